@@ -8,6 +8,7 @@ use expr::resolve::{self, Coercion, Resolver};
 use expr::{CastMethod, Collation, Datum, Definitions, Domain, Expr, FunctionId, Oid, SqlType};
 use syntax::ast;
 
+use super::collation::under_collation;
 use super::pending::Pending;
 use super::row::{field_of, holds_records};
 use super::sets::needs_sets;
@@ -74,8 +75,13 @@ impl Binder<'_> {
             let message = format!("arrays of domain {} are not supported, because it is an array", domain.name);
             return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
+        let collation = self.catalog().domain_chain(to.oid).find_map(|(_, domain)| domain.collation);
+        let collated = |value: Expr| match collation.filter(|_| context == CastContext::Explicit) {
+            Some(oid) => under_collation(value, Collation::from_oid(oid)),
+            None => value,
+        };
         let checked = |arg| Expr::CheckDomain { arg: Box::new(arg), domain, each_element: !to.is_domain() };
-        Ok(self.try_coerce(expr, base, context, at)?.map(checked))
+        Ok(self.try_coerce(expr, base, context, at)?.map(collated).map(checked))
     }
 
     /// Converts between `record` and other row types, field by field.

@@ -75,12 +75,9 @@ impl Binder<'_> {
             return Ok(());
         }
         for operand in operands {
-            let ty = operand.ty();
-            let defers = ty.collation == Collation::DEFAULT && is_row_free(operand);
-            if ty.is_collatable() && ty.collation != common && !defers {
-                let arg = Box::new(std::mem::replace(*operand, literal::null()));
-                let ty = ty.with_collation(common);
-                **operand = Expr::Cast { arg, method: CastMethod::Relabel, ty, explicit: false };
+            // A constant without a collation defers to the other operands by itself.
+            if operand.ty().collation != Collation::DEFAULT || !is_row_free(operand) {
+                **operand = under_collation(std::mem::replace(*operand, literal::null()), common);
             }
         }
         Ok(())
@@ -131,6 +128,15 @@ impl Binder<'_> {
         let (text, pattern) = (lower(&args[0])?, lower(&args[1])?);
         self.binary(symbol, text, pattern, at)
     }
+}
+
+/// Gives a value another collation, if its type has one.
+pub(super) fn under_collation(value: Expr, collation: Collation) -> Expr {
+    let ty = value.ty();
+    if !ty.is_collatable() || ty.collation == collation {
+        return value;
+    }
+    Expr::Cast { arg: Box::new(value), method: CastMethod::Relabel, ty: ty.with_collation(collation), explicit: false }
 }
 
 /// The type of an expression that combines the collations of its operands.

@@ -9,6 +9,7 @@ use syntax::ast::{self, ExprKind};
 use super::call::{Called, FunctionCall};
 use super::coerce::cast;
 use super::from::Item;
+use super::inline_table::fold_fields;
 use super::row::{anonymous_row, field_of};
 use super::scope::{Clause, Scope};
 use super::stage::{Applied, apply_subqueries, new_field, substitute, substitute_typed};
@@ -40,10 +41,17 @@ impl Binder<'_> {
             self.columns_to_slots(expr, &mut bindings);
         }
         let is_scalar = matches!(&functions[..], [function] if function.is_scalar) && !written.ordinality;
-        let plan = self.function_scan(functions, written.ordinality, &subqueries);
         let name = written.calls.first().and_then(|function| column_name(&function.expr.kind)).unwrap_or_default();
         let own_name = || ast::Alias { name: ast::Name::new(name, written.at), columns: Vec::new() };
-        let mut scope = self.named_scope(&plan, Some(&written.alias.clone().unwrap_or_else(own_name)), written.at)?;
+        let alias = written.alias.clone().unwrap_or_else(own_name);
+        // A locking clause must not reach the tables in a function.
+        let is_plain = !written.ordinality && subqueries.is_empty() && !self.level().locked.includes(&alias.name);
+        let inlined = match &functions[..] {
+            [function] if is_plain => self.inlined_scan(function),
+            _ => None,
+        };
+        let plan = inlined.unwrap_or_else(|| self.function_scan(functions, written.ordinality, &subqueries));
+        let mut scope = self.named_scope(&plan, Some(&alias), written.at)?;
         scope.relations[0].is_scalar = is_scalar;
         Ok(Item { plan, scope, bindings })
     }
@@ -182,6 +190,18 @@ impl Binder<'_> {
         };
         let message = "function return row and query-specified return row do not match";
         Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message).with_detail(detail))
+    }
+
+    fn inlined_scan(&mut self, function: &TableFunction) -> Option<Plan> {
+        let (query, result) = self.inline_table_function(&function.call)?;
+        let (mut exprs, mut fields) = (Vec::new(), Vec::new());
+        for (name, mut value) in function.columns.iter().cloned() {
+            fields.push(new_field(&name, value.ty()));
+            substitute(&mut value, &mut |_| Some(result.clone()));
+            fold_fields(&mut value);
+            exprs.push(value);
+        }
+        Some(Plan::new(Node::Project { input: Box::new(query), exprs }, fields))
     }
 
     /// Scans the functions side by side. Subqueries in their arguments run first and are passed in as parameters.

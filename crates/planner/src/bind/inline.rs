@@ -3,7 +3,9 @@
 //! The conditions are those of PostgreSQL's `inline_function`. A call that does not meet them stays a call, and any error
 //! in the body is reported when it runs.
 
-use catalog::{Language, RoutineDescriptor, SqlResult};
+use std::sync::Arc;
+
+use catalog::{Language, RoutineDescriptor, SqlResult, StoredQuery};
 use expr::Function;
 use expr::casts::CastContext;
 use expr::{Expr, SqlType, Volatility, functions};
@@ -21,30 +23,65 @@ const DEPTH_MAX: usize = 4;
 /// An argument with more nodes than this is not duplicated.
 const CHEAP_NODES_MAX: usize = 10;
 
-/// The arguments of the function being inlined. Argument `n` has slot `n`.
-struct Arguments<'a> {
-    routine: &'a RoutineDescriptor,
-    values: &'a [Expr],
+/// The arguments of the function being inlined. They have consecutive slots until they are filled in.
+pub(super) struct Arguments<'a> {
+    pub routine: &'a RoutineDescriptor,
+    pub values: &'a [Expr],
+    pub first_slot: usize,
+}
+
+impl Arguments<'_> {
+    fn variable(&self, position: usize) -> Option<Variable> {
+        self.values.get(position).map(|value| Variable { slot: self.first_slot + position, ty: value.ty() })
+    }
+
+    /// Replaces the slots of the arguments by their values.
+    pub fn fill(&self, expr: &mut Expr) {
+        expr.walk_mut(&mut |node| {
+            if let Expr::Param { index, .. } = node
+                && let Some(value) = index.checked_sub(self.first_slot).and_then(|position| self.values.get(position))
+            {
+                *node = value.clone();
+            }
+        });
+    }
+}
+
+/// The body of a function that consists of one statement.
+pub(super) struct Body<'r> {
+    pub statement: Statement,
+    text: &'r str,
+    stored: Option<&'r Arc<StoredQuery>>,
+}
+
+pub(super) fn only_statement(routine: &RoutineDescriptor) -> Option<Body<'_>> {
+    let stored = match routine.standard_body.as_ref().map(|body| &body.statements[..]) {
+        Some([statement]) => Some(statement),
+        Some(_) => return None,
+        None => None,
+    };
+    let text = stored.map_or(&routine.source, |stored| &stored.text);
+    let [parsed] = <[_; 1]>::try_from(syntax::parse(text).ok()?).ok()?;
+    Some(Body { statement: parsed.statement, text, stored })
 }
 
 impl Variables for Arguments<'_> {
     fn slots(&self) -> usize {
-        self.values.len()
+        self.first_slot + self.values.len()
     }
 
     fn named(&self, parts: &[&str]) -> SqlResult<Option<(Variable, usize)>> {
         let find = |name: &str| self.routine.inputs().position(|parameter| parameter.name.as_deref() == Some(name));
         let qualified = match parts {
-            [routine, name, ..] if *routine == self.routine.name => find(name).map(|slot| (slot, 2)),
+            [routine, name, ..] if *routine == self.routine.name => find(name).map(|position| (position, 2)),
             _ => None,
         };
         let found = qualified.or_else(|| Some((find(parts.first()?)?, 1)));
-        Ok(found.map(|(slot, used)| (Variable { slot, ty: self.values[slot].ty() }, used)))
+        Ok(found.and_then(|(position, used)| Some((self.variable(position)?, used))))
     }
 
     fn numbered(&self, number: u32) -> SqlResult<Option<Variable>> {
-        let slot = number as usize - 1;
-        Ok(self.values.get(slot).map(|value| Variable { slot, ty: value.ty() }))
+        Ok(self.variable(number as usize - 1))
     }
 
     fn conflict(&self) -> VariableConflict {
@@ -52,22 +89,33 @@ impl Variables for Arguments<'_> {
     }
 }
 
-impl Binder<'_> {
+impl<'a> Binder<'a> {
+    pub(super) fn may_inline(&self, routine: &RoutineDescriptor) -> bool {
+        let is_plain = routine.language == Language::Sql && !routine.security_definer && routine.settings.is_empty();
+        is_plain && !self.is_definition && self.inline_depth < DEPTH_MAX
+    }
+
+    pub(super) fn body_environment<'b>(&self, body: &Body<'b>, arguments: &'b Arguments<'b>) -> Environment<'b>
+    where
+        'a: 'b,
+    {
+        let environment = Environment::new(self.catalog(), self.environment.path, body.text)
+            .with_variables(arguments)
+            .with_cancellation(self.environment.cancellation)
+            .with_row_security(self.environment.row_security);
+        body.stored.map_or(environment, |stored| environment.with_bindings(stored))
+    }
+
     /// The body of the called function with the arguments substituted, if that has the same effect as the call.
     pub(super) fn inline(&mut self, call: &FunctionCall) -> Option<Expr> {
         let Function::User(function) = &call.found.function else { return None };
         let routine = self.catalog().routine(function.oid)?;
-        let is_plain = routine.language == Language::Sql && !routine.security_definer && routine.settings.is_empty();
         let returns_scalar = !call.ty.is_row() && call.ty != SqlType::VOID;
-        if !is_plain
-            || !returns_scalar
-            || self.is_definition
-            || self.inline_depth >= DEPTH_MAX
-            || self.is_indexed(routine)
-        {
+        if !self.may_inline(routine) || !returns_scalar || self.is_indexed(routine) {
             return None;
         }
-        let mut body = self.bind_body(routine, call)?;
+        let arguments = Arguments { routine, values: &call.args, first_slot: 0 };
+        let mut body = self.bind_body(&arguments, call.found.result.into())?;
         if body.volatility() > routine.volatility || body.any(&mut |node| matches!(node, Expr::Let { .. })) {
             return None;
         }
@@ -80,32 +128,19 @@ impl Binder<'_> {
         if routine.strict && body.any(&mut |node| !is_strict(node)) {
             return None;
         }
-        body.walk_mut(&mut |node| {
-            if let Expr::Param { index, .. } = node {
-                *node = call.args[*index].clone();
-            }
-        });
+        arguments.fill(&mut body);
         Some(body)
     }
 
-    fn bind_body(&mut self, routine: &RoutineDescriptor, call: &FunctionCall) -> Option<Expr> {
-        let stored = match routine.standard_body.as_ref().map(|body| &body.statements[..]) {
-            Some([statement]) => Some(statement),
-            Some(_) => return None,
-            None => None,
-        };
-        let text = stored.map_or(&routine.source, |stored| &stored.text);
-        let statements = syntax::parse(text).ok()?;
-        let [parsed] = &statements[..] else { return None };
-        let written = only_expression(&parsed.statement)?;
-        let arguments = Arguments { routine, values: &call.args };
-        let environment = Environment::new(self.catalog(), self.environment.path, text).with_variables(&arguments);
-        let environment = stored.map_or(environment, |stored| environment.with_bindings(stored));
+    fn bind_body(&mut self, arguments: &Arguments<'_>, result: SqlType) -> Option<Expr> {
+        let body = only_statement(arguments.routine)?;
+        let written = only_expression(&body.statement)?;
+        let environment = self.body_environment(&body, arguments);
         let mut binder = Binder { inline_depth: self.inline_depth + 1, ..Binder::new(environment) };
         let bound = binder.in_level(Scope::default(), Clause::SelectList, |binder| {
             let value = binder.expr(written)?;
             let value = binder.settle(value, written.at)?;
-            binder.coerce(value, call.found.result.into(), CastContext::Assignment, written.at)
+            binder.coerce(value, result, CastContext::Assignment, written.at)
         });
         self.needs.routines.append(&mut binder.needs.routines);
         bound.ok().filter(|(_, level)| level.pending.is_empty()).map(|(body, _)| body)

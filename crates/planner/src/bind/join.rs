@@ -12,6 +12,9 @@ use catalog::SqlError;
 use catalog::SqlResult;
 use syntax::ast::{self, JoinConstraint, JoinType, TableRef};
 
+/// PostgreSQL's limit.
+const COLUMNS_MAX: usize = 32_767;
+
 impl Binder<'_> {
     pub(super) fn join(&mut self, join: &ast::JoinRef, outer: &Scope) -> SqlResult<Item> {
         let left = stacker::maybe_grow(128 << 10, 2 << 20, || self.table_ref(&join.left, outer))?;
@@ -51,6 +54,10 @@ impl Binder<'_> {
             _ if is_merge => self.merged(left, right, kind, &names, join)?,
             _ => self.joined(left, right, kind, None)?,
         };
+        if item.scope.visible.len() > COLUMNS_MAX {
+            let message = format!("joins can have at most {COLUMNS_MAX} columns");
+            return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+        }
         if let Some(alias) = &join.alias {
             let mut columns = item.scope.visible.clone();
             self.rename_columns(&mut columns, alias)?;

@@ -34,6 +34,7 @@ mod from_function;
 mod grouping;
 mod implicit_casts;
 mod inline;
+mod inline_table;
 mod join;
 mod join_subquery;
 mod lift;

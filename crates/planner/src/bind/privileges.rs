@@ -37,6 +37,12 @@ impl Needs {
         Mention(self.relations.len() - 1)
     }
 
+    /// Adds the needs of an inlined function.
+    pub fn append(&mut self, mut other: Needs) {
+        self.relations.append(&mut other.relations);
+        self.routines.append(&mut other.routines);
+    }
+
     pub fn role(&self, mention: Mention) -> Option<Oid> {
         self.relations[mention.0].role
     }

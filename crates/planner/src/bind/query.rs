@@ -3,6 +3,7 @@
 use expr::{Expr, SortKey, SqlType};
 
 use super::Binder;
+use super::collation::under_collation;
 use super::from::columns_of;
 use super::row::is_star;
 use super::scope::{Clause, Level, Relation, Scope};
@@ -149,12 +150,16 @@ impl Binder<'_> {
         for (column, ty) in types.iter().enumerate() {
             self.type_literals(&mut plan, column, ty.base(), at)?;
         }
-        if plan.fields.iter().zip(types).all(|(field, ty)| field.ty.oid == ty.oid) {
+        let needs_collation =
+            |from: SqlType, to: &SqlType| to.collation.is_linguistic() && from.collation != to.collation;
+        if plan.fields.iter().zip(types).all(|(field, ty)| field.ty.oid == ty.oid && !needs_collation(field.ty, ty)) {
             return Ok(plan);
         }
-        let columns = plan.columns().into_iter();
-        let exprs =
-            columns.zip(types).map(|(column, ty)| self.implicit(column, ty.base(), at)).collect::<SqlResult<_>>()?;
+        let mut exprs = Vec::with_capacity(types.len());
+        for (column, ty) in plan.columns().into_iter().zip(types) {
+            let value = self.implicit(column, ty.base(), at)?;
+            exprs.push(if needs_collation(value.ty(), ty) { under_collation(value, ty.collation) } else { value });
+        }
         Ok(plan.project(exprs))
     }
 

@@ -32,6 +32,11 @@ impl Slots {
         self.next - 1
     }
 
+    /// Continues after the `count` slots that another binder has used.
+    pub fn skip_to(&mut self, count: usize) {
+        self.next = self.next.max(count);
+    }
+
     pub fn for_let(&mut self) -> usize {
         let slot = self.shared_let.unwrap_or_else(|| self.allocate());
         *self.shared_let.insert(slot)

@@ -124,6 +124,9 @@ fn check_inline_language(language: &str) -> SqlResult<()> {
             let message = format!("language \"{language}\" does not support inline code execution");
             Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
         }
+        "plperl" | "plperlu" | "plpython3u" | "pltcl" | "pltclu" => {
+            Err(SqlError::not_supported(format!("language \"{language}\"")))
+        }
         _ => Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("language \"{language}\" does not exist"))),
     }
 }

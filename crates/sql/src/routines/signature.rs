@@ -36,6 +36,11 @@ impl Signature {
             // The modifier of a record names its columns.
             parameters.push(argument.filter(|argument| ty == SqlType::RECORD && argument.is_row()).unwrap_or(ty));
         }
+        // As in PostgreSQL, the body compares its arguments under the collation of the call.
+        if let Some(collation) = arg_types.iter().map(|ty| ty.collation).find(|it| it.is_linguistic()) {
+            let collatable = parameters.iter_mut().filter(|ty| ty.is_collatable());
+            collatable.for_each(|ty| *ty = ty.with_collation(collation));
+        }
         let result = match (instantiate(routine.result)?, expected) {
             (SqlType::RECORD, Some(expected)) => expected,
             (SqlType::RECORD, None) => output_record(routine, &parameters, definitions),

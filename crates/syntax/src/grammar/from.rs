@@ -88,6 +88,9 @@ impl Parser<'_> {
             })?;
             return self.functions(calls, lateral, at);
         }
+        if self.is(Kw::Xmltable) && self.peek_at(1) == TokenKind::LeftParen {
+            return Err(self.locate(crate::SyntaxError::not_supported("XMLTABLE"), self.at()));
+        }
         if self.begins_function() || self.begins_keyword_function() {
             let function = self.table_function()?;
             return self.functions(vec![function], lateral, at);

@@ -1,0 +1,89 @@
+//! Inlining of set-returning SQL functions in FROM, so that conditions and joins can use the indexes of their tables.
+//!
+//! The conditions are those of PostgreSQL's `inline_set_returning_function`. A call that does not meet them stays a call,
+//! and any error in the body is reported when it runs.
+
+use catalog::{RoutineDescriptor, TableUse};
+use expr::{Definitions, Expr, SqlType, Volatility};
+use syntax::ast::Statement;
+
+use super::inline::{Arguments, only_statement};
+use super::row::field_of;
+use super::{Binder, bind_until_stable};
+use crate::plan::expression::is_volatile;
+use crate::plan::{Callee, Plan, SetCall, deeper};
+
+impl Binder<'_> {
+    /// The function's query, and its result as an expression over that query. The arguments must not refer to columns.
+    pub(super) fn inline_table_function(&mut self, call: &SetCall) -> Option<(Plan, Expr)> {
+        let (Callee::Routine(callee), &[ty]) = (&call.function, &call.columns[..]) else { return None };
+        let routine = self.catalog().routine(callee.oid)?;
+        let is_repeatable = |arg: &Expr| !is_volatile(arg) && !arg.calls_routine();
+        if !self.may_inline(routine)
+            || routine.strict
+            || routine.volatility == Volatility::Volatile
+            || !call.args.iter().all(is_repeatable)
+        {
+            return None;
+        }
+        let body = only_statement(routine)?;
+        let Statement::Query(query) = &body.statement else { return None };
+        let arguments = Arguments { routine, values: &call.args, first_slot: self.slots.count() };
+        let (inner, mut plan) = bind_until_stable(self.body_environment(&body, &arguments), |inner| {
+            (inner.inline_depth, inner.next_cte) = (self.inline_depth + 1, self.next_cte);
+            inner.query(query)
+        })
+        .ok()?;
+        if inner.tables.iter().any(|(_, how)| *how != TableUse::Read) {
+            return None;
+        }
+        let value = self.result_over(&plan, routine, ty)?;
+        fill_arguments(&mut plan, &arguments);
+        inner.tables.iter().for_each(|(table, how)| self.uses(table, *how));
+        self.slots.skip_to(inner.slots.count());
+        self.next_cte = inner.next_cte;
+        self.calls_volatile_routine |= inner.calls_volatile_routine;
+        self.needs.append(inner.needs);
+        Some((plan, value))
+    }
+
+    /// A value of the result type `ty` from the columns of `plan`; `None` if that needs a conversion or a domain's check.
+    fn result_over(&self, plan: &Plan, routine: &RoutineDescriptor, ty: SqlType) -> Option<Expr> {
+        let mut declared = routine.outputs().map(|output| output.ty).chain([routine.result]).map(SqlType::from);
+        if declared.any(|ty| self.erase_domain(ty).oid != ty.oid) {
+            return None;
+        }
+        let fits = |value: &Expr, to: &SqlType| value.ty() == *to || value.ty().with_typmod(-1) == *to;
+        let mut fields = plan.columns();
+        if matches!(&fields[..], [only] if fits(only, &ty)) {
+            return fields.pop();
+        }
+        let wanted: Vec<SqlType> = match ty.record_columns() {
+            Some(columns) => columns.iter().map(|(_, ty)| *ty).collect(),
+            None => self.definitions().user_type(ty.oid)?.attributes().iter().map(|attribute| attribute.ty).collect(),
+        };
+        let matches = fields.len() == wanted.len() && fields.iter().zip(&wanted).all(|(value, to)| fits(value, to));
+        (ty.is_row() && matches).then_some(Expr::Row { fields, ty })
+    }
+}
+
+fn fill_arguments(plan: &mut Plan, arguments: &Arguments<'_>) {
+    plan.node.exprs_mut(&mut |expr| {
+        arguments.fill(expr);
+        fold_fields(expr);
+    });
+    for input in plan.node.inputs_mut() {
+        deeper(|| fill_arguments(input, arguments));
+    }
+}
+
+/// Replaces `(ROW(a, b)).f1` by `a`.
+pub(super) fn fold_fields(expr: &mut Expr) {
+    expr.walk_mut(&mut |node| {
+        if let Expr::Field { arg, index, ty } = node
+            && matches!(**arg, Expr::Row { .. })
+        {
+            *node = field_of(arg, *index, *ty);
+        }
+    });
+}
