@@ -7,9 +7,10 @@ use crate::isolation_runner;
 use crate::process;
 
 /// After a spec's setup: its tables cut between the first keys.
-const SEVERAL_RANGES: [(&str, &str); 8] = [
+const SEVERAL_RANGES: [(&str, &str); 9] = [
     ("hermitage", "ALTER TABLE test SPLIT AT VALUES (2), (3), (4)"),
     ("foreign_keys", "ALTER TABLE parent SPLIT AT VALUES (2); ALTER TABLE child SPLIT AT VALUES (1)"),
+    ("partition_keys", ""),
     ("row_locks", "ALTER TABLE stock SPLIT AT VALUES (2), (3)"),
     ("unique_keys", "ALTER TABLE invoice SPLIT AT VALUES (2016, 2), (2016, 3)"),
     ("advisory_locks", ""),

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalog::{ForeignKeyDescriptor, ObjectId, SqlError, SqlResult, Table, TableDescriptor};
+use catalog::{Catalog, ForeignKeyDescriptor, ObjectId, SqlError, SqlResult, Table, TableDescriptor};
 use expr::Oid;
 
 use crate::ddl::Editor;
@@ -55,7 +55,8 @@ pub async fn follow_detach(editor: &mut Editor<'_>, parent: &TableDescriptor, de
         rewrite::abort_stale_writers(editor, table.oid);
         for key in obsolete.into_iter().filter(|key| key.target == detached.oid && table.stores_rows()) {
             let checked = rewrite::validate_foreign_key(editor, &editor.table(*oid), table.declared_key(key)).await;
-            checked.map_err(|error| still_referenced(error, detached, &table, key))?;
+            let (child, key) = listed_key(editor.cx.catalog, &table, key);
+            checked.map_err(|error| still_referenced(error, detached, child, key))?;
         }
     }
     Ok(())
@@ -110,11 +111,26 @@ async fn derive(
     Ok(())
 }
 
+/// For a derived key of a referencing partition, its counterpart in the table that declares the key. Users know only that one.
+fn listed_key<'a>(
+    catalog: &'a Catalog,
+    table: &'a Table,
+    key: &'a ForeignKeyDescriptor,
+) -> (&'a Table, &'a ForeignKeyDescriptor) {
+    let counterpart = || {
+        let (parent, declared) = (catalog.table(table.partition_of?)?, table.declared_key(key).parent?);
+        let is_same = |it: &&ForeignKeyDescriptor| it.target == key.target && parent.declared_key(it).oid == declared;
+        Some(listed_key(catalog, parent, parent.foreign_keys.iter().find(is_same)?))
+    };
+    counterpart().unwrap_or((table, key))
+}
+
 /// Rewords a missing parent row as the refusal to remove its partition.
 fn still_referenced(mut error: SqlError, partition: &Table, child: &Table, key: &ForeignKeyDescriptor) -> SqlError {
     if error.state() == sqlstate::FOREIGN_KEY_VIOLATION {
         error.0.message =
             format!("removing partition \"{}\" violates foreign key constraint \"{}\"", partition.name, key.name);
+        error.0.constraint = Some(key.name.clone());
         let value = error.0.detail.as_ref().and_then(|detail| detail.rsplit_once(" is not present in table "));
         error.0.detail = value.map(|(value, _)| format!("{value} is still referenced from table \"{}\".", child.name));
     }
