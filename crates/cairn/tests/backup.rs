@@ -1,7 +1,9 @@
 //! `cairn backup`, `cairn restore` and `cairn job` against real processes, and against a real S3 server where SeaweedFS
 //! (`weed`) is installed.
-#![expect(clippy::disallowed_methods, reason = "a test waits for a server in real time")]
+#![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "a test waits for a server of its own")]
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -113,7 +115,7 @@ fn a_wrong_key_or_a_damaged_file_is_named_and_restores_nothing() {
     operator.fails_with("cairn backup create file:../b", "outside the external directory");
 }
 
-/// SeaweedFS on loopback, with one user.
+/// SeaweedFS on loopback, with one user and the bucket `backups`.
 struct S3Server {
     process: Child,
     endpoint: String,
@@ -130,22 +132,28 @@ impl S3Server {
             format!(r#"{{"identities": [{{"name": "t", "credentials": {credentials}, "actions": ["Admin"]}}]}}"#);
         std::fs::write(folder.path().join("s3.json"), identities).unwrap();
         let port = || process::free_address().rsplit_once(':').unwrap().1.to_owned();
-        let (mut weed, s3_port) = (Command::new("weed"), port());
+        let (mut weed, s3_port, filer_port) = (Command::new("weed"), port(), port());
         weed.args(["server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false"]);
         weed.args(["-master.volumeSizeLimitMB=16", "-volume.max=32", "-volume.minFreeSpace=0"]);
         weed.args(["-s3", "-s3.config=s3.json", "-s3.port.iceberg=0", &format!("-s3.port={s3_port}")]);
         weed.args(["-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock"]);
-        let others = ["master", "volume", "filer"]
-            .into_iter()
-            .flat_map(|part| [format!("{part}.port"), format!("{part}.port.grpc")]);
-        weed.args(others.chain(["s3.port.grpc".to_owned()]).map(|flag| format!("-{flag}={}", port())));
+        weed.arg(format!("-filer.port={filer_port}"));
+        for flag in
+            ["master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port.grpc", "s3.port.grpc"]
+        {
+            weed.arg(format!("-{flag}={}", port()));
+        }
         let process = weed.current_dir(&folder).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         let mut server = S3Server { process, endpoint: format!("127.0.0.1:{s3_port}"), _folder: folder };
-        #[expect(clippy::disallowed_types, reason = "a test probes its own server")]
-        while std::net::TcpStream::connect(&server.endpoint).is_err() {
+        while TcpStream::connect(&server.endpoint).is_err() {
             assert!(server.process.try_wait().unwrap().is_none(), "SeaweedFS has exited");
             std::thread::sleep(Duration::from_millis(100));
         }
+        // A bucket is a folder of the filer.
+        let (mut filer, mut response) = (TcpStream::connect(format!("127.0.0.1:{filer_port}")).unwrap(), String::new());
+        filer.write_all(b"POST /buckets/backups/ HTTP/1.0\r\nContent-Length: 0\r\n\r\n").unwrap();
+        filer.read_to_string(&mut response).unwrap();
+        assert!(response.contains("201 Created"), "{response}");
         server
     }
 }
@@ -173,7 +181,7 @@ fn the_nodes_write_to_s3_and_show_no_secret() {
     source.prints(&format!("{FILL}; cairn backup create {right}"), "full backup");
     source.prints(&format!("cairn sql -c 'DELETE FROM t WHERE n > 10'; cairn backup create {right}"), "incremental");
     source.prints(&format!("cairn backup verify {right}"), "(2 rows)");
-    assert!(!source.fails_with(&format!("cairn backup list {wrong}"), "403").contains("s3cret"));
+    assert!(!source.fails_with(&format!("cairn backup list {wrong}"), "SignatureDoesNotMatch").contains("s3cret"));
     target.prints(&format!("cairn restore {right}; cairn sql -c 'SELECT sum(n) FROM t'"), " 55\n");
     let listed = source.shell("cairn job ls").unwrap();
     assert!(listed.contains("to s3://backups/main") && !listed.contains("s3cret"), "{listed}");

@@ -113,7 +113,7 @@ impl Store {
             Some(ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => sqlstate::DISK_FULL,
             _ => sqlstate::IO_ERROR,
         };
-        let cause = self.without_secrets(io_error.map_or_else(|| error.to_string(), ToString::to_string));
+        let cause = self.without_secrets(io_error.map_or_else(|| summary(&error.to_string()), ToString::to_string));
         SqlError::new(state, format!("could not {action} \"{file}\" in \"{}\": {cause}", self.name))
     }
 
@@ -121,4 +121,10 @@ impl Store {
     fn without_secrets(&self, text: String) -> String {
         self.secrets.iter().fold(text, |text, secret| text.replace(secret, "***"))
     }
+}
+
+/// The code and the message of an XML error response, or else the whole text.
+fn summary(text: &str) -> String {
+    let element = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
+    element("Code").zip(element("Message")).map_or(text.to_owned(), |(code, message)| format!("{code}: {message}"))
 }

@@ -19,7 +19,8 @@ use super::Store;
 use crate::external_dir::{ExternalDir, resolve_below};
 
 /// How long a failing request is retried before the job fails.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRIES_MAX: usize = 100;
 
 #[derive(Clone, Copy)]
 enum Provider {
@@ -167,7 +168,8 @@ fn connect(
             if is_plain_http {
                 builder = builder.with_config("allow_http".parse()?, "true");
             }
-            let retry = RetryConfig { retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() };
+            let retry =
+                RetryConfig { retry_timeout: RETRY_TIMEOUT, max_retries: RETRIES_MAX, ..RetryConfig::default() };
             Ok(Arc::new(builder.$with_bucket(bucket).with_retry(retry).build()?))
         }};
     }
