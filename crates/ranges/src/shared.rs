@@ -83,12 +83,12 @@ pub struct Shared {
     /// Serializes the corrections of range sizes; see `format/size.rs`.
     pub counting: tokio::sync::Mutex<()>,
     pub admission: Admission,
-    replicas: RwLock<Replicas>,
+    replicas: RwLock<ReplicaIndex>,
     pub statuses: StatusIndex,
 }
 
 #[derive(Default)]
-struct Replicas {
+struct ReplicaIndex {
     by_id: HashMap<RangeId, Arc<Replica>, FixedState>,
     /// The initialized replicas by their start key.
     by_start: BTreeMap<Key, RangeId>,

@@ -1,168 +1,64 @@
-//! Opening, creating, splitting, quarantining and removing replicas.
+//! Opening, creating, splitting, merging and removing replicas.
+
+use std::collections::BTreeSet;
 
 use env::probe;
-use keyspace::{RangeId, ReplicaId};
+use keyspace::{RangeId, ReplicaId, Timestamp};
 use rpc::range::RangeDescriptor;
 use rpc::{KvError, KvResult};
 use storage::{Batch, Durability, RaftLog};
 
-use super::LogLoop;
 use super::peer::{Halt, Peer};
-use crate::consensus::{Consensus, Defect, begin_log};
+use super::removals::RemovalNotices;
+use super::replicas::Replicas;
+use crate::consensus::{Defect, begin_log};
 use crate::format::state::{self, Applied, INITIAL_INDEX, Identity, Members};
 use crate::peer_message::PeerMessage;
 
-impl LogLoop {
-    /// Opens the replicas that are on disk.
-    pub(super) fn load(&mut self) -> storage::Result<()> {
-        for descriptor in state::subsumed(&*self.shared.engine)? {
-            // The process may have stopped before the range's log was erased.
-            self.subsumed.insert(descriptor.id, descriptor);
-        }
-        for range in state::left(&*self.shared.engine)? {
-            if RaftLog::open(self.shared.engine.clone(), range.0).is_ok_and(|log| log.last_index() > 0) {
-                self.flushes.erase_now(range);
-            }
-        }
-        let before = self.shared.engine.snapshot();
-        for identity in state::identities(&*self.shared.engine)? {
-            let range = identity.descriptor.id;
-            let installing = state::installing(&*self.shared.engine, range)?;
-            let identity = match installing.filter(|_| !env::sabotage("forget_an_interrupted_snapshot")) {
-                None => {
-                    if state::has_chunks(&*before, range)? {
-                        // The sender will start the snapshot over.
-                        let mut batch = Batch::new();
-                        state::clear_chunks(&mut batch, range);
-                        self.shared.engine.write(&batch, Durability::Unlogged)?;
-                    }
-                    identity
-                }
-                Some(installing) => {
-                    probe!("snapshot_reinstalled_after_crash");
-                    // The span in an uninitialized replica's descriptor may belong to other ranges by now.
-                    let old_span = identity.has_state().then_some(&identity.descriptor.span);
-                    super::snapshot::install_chunks(&*self.shared.engine, &installing, old_span)?;
-                    installing.identity
-                }
-            };
-            self.open(identity)?;
-        }
-        Ok(())
+#[derive(Default)]
+pub struct Lifecycle {
+    removals: RemovalNotices,
+    /// Set during an offline replay: the ranges whose replica stays even if its log removes it, because it is the last one.
+    kept: Option<BTreeSet<RangeId>>,
+    /// An error that ends the loop before its next turn.
+    fatal: Option<storage::Error>,
+}
+
+impl Lifecycle {
+    pub fn for_replay(kept: BTreeSet<RangeId>) -> Lifecycle {
+        Lifecycle { kept: Some(kept), ..Lifecycle::default() }
     }
 
-    fn open(&mut self, identity: Identity) -> storage::Result<()> {
-        let range = identity.descriptor.id;
-        let snapshot = self.shared.engine.snapshot();
-        let applied = state::applied(&*snapshot, range)?;
-        let log = match RaftLog::open(self.shared.engine.clone(), range.0) {
-            Ok(log) => log,
-            Err(storage::Error::Corrupt(what)) => {
-                tracing::error!(%range, what, "a replica is out of use: its log cannot be read");
-                self.shared.add_replica(&identity).set_defect(what);
-                self.broken.insert(range, identity);
-                return Ok(());
-            }
-            Err(error) => return Err(error),
-        };
-        if self.add_peer(identity, applied, log).is_err() {
-            return Ok(());
-        }
-        let peer = self.peers.get_mut(&range).expect("it was just added");
-        if let Some(why) = state::defect(&*self.shared.engine, range)? {
-            // Without other replicas, retrying this one is the only option.
-            if peer.replica.can_be_spared() {
-                peer.quarantine(&Defect::Damaged(why));
-                return Ok(());
-            }
-            let mut forget = Batch::new();
-            state::forget_defect(&mut forget, range);
-            self.shared.engine.write(&forget, Durability::Logged)?;
-        }
-        if !env::sabotage("forget_intents") {
-            peer.replica.intents.replace(crate::replica::intents::load(&*snapshot, &peer.identity.descriptor.span)?);
-        }
-        if !peer.replica.intents.is_empty() {
-            probe!("replica_opened_with_intents");
-        }
-        self.campaign_if_alone(range);
-        Ok(())
+    pub fn is_replaying(&self) -> bool {
+        self.kept.is_some()
     }
 
-    /// Starts driving a replica whose log and state are on disk or are being written.
-    pub(super) fn add_peer(&mut self, identity: Identity, applied: Applied, log: RaftLog) -> Result<(), Defect> {
-        let env = self.shared.env.clone();
-        let replica = self.shared.add_replica(&identity);
-        let timing = self.shared.timing();
-        let members = identity.members.clone();
-        let opened = Consensus::open(
-            identity.replica,
-            self.shared.engine.clone(),
-            log,
-            members,
-            applied.index,
-            timing,
-            env.now(),
-            &mut |bound| env.random_below(bound),
-        );
-        match opened {
-            Ok(consensus) => {
-                let peer = Peer::new(replica, identity, applied, consensus, self.shared.lease());
-                self.awake.insert(peer.replica.range);
-                let previous = self.peers.insert(peer.replica.range, peer);
-                assert!(previous.is_none(), "a node has one replica of a range");
-                Ok(())
-            }
-            Err(defect) => {
-                tracing::error!(range = %replica.range, %defect, "a replica is out of use");
-                replica.set_defect(defect.to_string());
-                self.broken.insert(replica.range, identity);
-                Err(defect)
-            }
-        }
+    pub fn check_health(&mut self) -> storage::Result<()> {
+        self.fatal.take().map_or(Ok(()), Err)
     }
 
-    /// Takes a replica out of service, also across restarts. Its data may be wrong, and so may its vote.
-    pub(super) fn quarantine(&mut self, range: RangeId, defect: &Defect) {
-        let Some(peer) = self.peers.get_mut(&range) else { return };
-        peer.quarantine(defect);
-        self.awake.insert(range);
-        let mut note = Batch::new();
-        state::put_defect(&mut note, range, &defect.to_string());
-        let noted = self.shared.engine.write(&note, Durability::Logged).and_then(|()| self.shared.engine.sync());
-        if let Err(error) = noted {
-            tracing::error!(%range, %error, "it could not be noted that a replica is out of use");
-        }
-    }
-
-    /// A sole voter campaigns at once.
-    pub(super) fn campaign_if_alone(&mut self, range: RangeId) {
-        let now = self.shared.env.now();
-        let Some(peer) = self.touch(range) else { return };
-        if peer.consensus.is_sole_voter()
-            && let Err(defect) = peer.consensus.campaign(now)
-        {
-            self.quarantine(range, &defect);
-        }
+    pub fn keep_house(&mut self, replicas: &mut Replicas) {
+        check_memberships(replicas);
+        self.removals.notify(&mut replicas.peers, &mut replicas.outbox, replicas.ticks);
     }
 
     /// Creates a replica of a new range, if `applied` has a state, or an uninitialized replica of an existing range.
-    pub(super) fn create(&mut self, identity: Identity, applied: Applied) -> KvResult<()> {
+    pub fn create(&mut self, replicas: &mut Replicas, identity: Identity, applied: Applied) -> KvResult<()> {
         let (range, replica) = (identity.descriptor.id, identity.replica);
-        if let Some(peer) = self.peers.get(&range) {
+        if let Some(peer) = replicas.peers.get(&range) {
             return if peer.replica.id == replica {
                 Ok(())
             } else {
                 Err(refused(range, "another replica of it is here"))
             };
         }
-        if self.broken.contains_key(&range) {
+        if replicas.broken.contains_key(&range) {
             return Err(refused(range, "a damaged replica of it is here"));
         }
-        if self.flushes.has_obsolete_log(range) {
+        if replicas.flushes.has_obsolete_log(range) {
             return Err(refused(range, "the log of an earlier replica is still here"));
         }
-        let engine = self.shared.engine.clone();
+        let engine = replicas.shared.engine.clone();
         if state::gone(&*engine, range)
             .map_err(|error| self.cannot_create(range, error))?
             .is_some_and(|gone| gone >= replica)
@@ -170,7 +66,7 @@ impl LogLoop {
             return Err(refused(range, "this replica was here and left"));
         }
         // An uninitialized replica may overlap ranges that its first snapshot will replace.
-        let in_its_place = self.outlived_by(&identity.descriptor);
+        let in_its_place = replicas.outlived_by(&identity.descriptor);
         if in_its_place.is_none_or(|ranges| identity.has_state() && !ranges.is_empty()) {
             return Err(refused(range, "its keys still belong to another range on this node"));
         }
@@ -184,8 +80,8 @@ impl LogLoop {
         // Logged, so that it precedes all later writes of this replica.
         let written = engine.write(&batch, Durability::Logged).and_then(|()| engine.sync());
         written.map_err(|error| self.cannot_create(range, error))?;
-        self.add_peer(identity, applied, log).map_err(|defect| refused(range, &defect.to_string()))?;
-        self.campaign_if_alone(range);
+        replicas.add_peer(identity, applied, log).map_err(|defect| refused(range, &defect.to_string()))?;
+        replicas.campaign_if_alone(range);
         Ok(())
     }
 
@@ -203,20 +99,20 @@ impl LogLoop {
     }
 
     /// Handles a leader's message that `replica` of its range belongs on this node.
-    pub(super) fn introduced(&mut self, descriptor: &RangeDescriptor, replica: ReplicaId) {
+    pub fn introduced(&mut self, replicas: &mut Replicas, descriptor: &RangeDescriptor, replica: ReplicaId) {
         let names_us =
-            descriptor.replicas.iter().any(|known| known.replica == replica && known.node == self.shared.node);
-        let here = self.identity(descriptor.id).map(|identity| identity.replica);
+            descriptor.replicas.iter().any(|known| known.replica == replica && known.node == replicas.shared.node);
+        let here = replicas.identity(descriptor.id).map(|identity| identity.replica);
         if !names_us || here.is_some_and(|here| here >= replica) {
             return;
         }
         // Replica ids increase, so an older replica here has been removed or never became a member.
         if here.is_some() {
             probe!("replica_replaced_by_introduction");
-            self.destroy(descriptor.id);
+            destroy(replicas, descriptor.id);
         }
         probe!("replica_created_by_introduction");
-        match self.create(waiting_identity(descriptor, replica), Applied::default()) {
+        match self.create(replicas, waiting_identity(descriptor, replica), Applied::default()) {
             Ok(()) => {
                 tracing::info!(range = %descriptor.id, %replica, "a replica begins, waiting for its first snapshot")
             }
@@ -225,194 +121,283 @@ impl LogLoop {
     }
 
     /// Publishes a changed descriptor to requests. All tickets are revoked first.
-    pub(super) fn described(&mut self, range: RangeId, index: u64) {
-        let silence = self.shared.env.knobs().election_ticks;
-        let Some(peer) = self.peers.get_mut(&range) else { return };
+    pub fn described(&mut self, replicas: &mut Replicas, range: RangeId, index: u64) {
+        let silence = replicas.shared.env.knobs().election_ticks;
+        let Some(peer) = replicas.peers.get_mut(&range) else { return };
         peer.replica.leadership.pause();
         peer.replica.set_merging(peer.identity.merging.clone());
         if peer.consensus.is_leader() {
-            self.removals.note_change(&peer.replica.descriptor(), &peer.identity.descriptor, self.ticks);
+            self.removals.note_change(&peer.replica.descriptor(), &peer.identity.descriptor, replicas.ticks);
         }
         peer.replica.set_descriptor(peer.identity.descriptor.clone());
-        self.shared.reindex(&peer.replica);
+        replicas.shared.reindex(&peer.replica);
         peer.note_caught_up(silence);
         tracing::debug!(%range, index, epoch = %peer.identity.descriptor.epoch, "the range changed");
         if peer.is_member() {
             peer.serve_if_possible();
         } else if let Some(kept) = &self.kept {
             if !kept.contains(&range) {
-                self.destroy(range);
+                destroy(replicas, range);
             }
         } else if env::sabotage("leave_at_once") {
-            self.destroy(range);
+            destroy(replicas, range);
         } else {
             // It steps down, but keeps voting until it is released.
             peer.consensus.step_down();
-            self.mark_dirty(range);
+            replicas.mark_dirty(range);
         }
     }
+}
 
-    /// Starts the right-hand side of a split, whose state is in the engine.
-    pub(super) fn split(
-        &mut self,
-        left: RangeId,
-        right: RangeDescriptor,
-        right_replica: ReplicaId,
-    ) -> storage::Result<()> {
-        let Some(left) = self.peers.get(&left) else { return Ok(()) };
-        let (left_replica, led_here) = (left.replica.clone(), left.consensus.is_leader());
-        let range = right.id;
-        self.drop_parts(range);
-        if let Some(waiting) = self.peers.remove(&range) {
-            // An uninitialized replica was created before the split was applied here. It now has its state.
-            assert!(
-                waiting.replica.id == right_replica && !waiting.is_initialized(),
-                "the right-hand side begins here and now"
-            );
-            self.shared.remove_replica(range);
-            self.syncs.reset_numbers(range);
+/// Opens the replicas that are on disk.
+pub fn load(replicas: &mut Replicas) -> storage::Result<()> {
+    for descriptor in state::subsumed(&*replicas.shared.engine)? {
+        replicas.subsumed.insert(descriptor.id, descriptor);
+    }
+    // The process may have stopped before the logs of removed replicas were erased.
+    for range in state::left(&*replicas.shared.engine)? {
+        if RaftLog::open(replicas.shared.engine.clone(), range.0).is_ok_and(|log| log.last_index() > 0) {
+            replicas.flushes.erase_now(range);
         }
-        let at = right.span.start.clone();
-        let snapshot = self.shared.engine.snapshot();
-        let identity =
-            state::identity(&*snapshot, range)?.expect("the right-hand side was written together with the split");
-        let applied = state::applied(&*snapshot, range)?;
-        let log = RaftLog::open(self.shared.engine.clone(), range.0)?;
-        if self.add_peer(identity, applied, log).is_err() {
+    }
+    let before = replicas.shared.engine.snapshot();
+    for identity in state::identities(&*replicas.shared.engine)? {
+        let range = identity.descriptor.id;
+        let installing = state::installing(&*replicas.shared.engine, range)?;
+        let identity = match installing.filter(|_| !env::sabotage("forget_an_interrupted_snapshot")) {
+            None => {
+                if state::has_chunks(&*before, range)? {
+                    // The sender will start the snapshot over.
+                    let mut batch = Batch::new();
+                    state::clear_chunks(&mut batch, range);
+                    replicas.shared.engine.write(&batch, Durability::Unlogged)?;
+                }
+                identity
+            }
+            Some(installing) => {
+                probe!("snapshot_reinstalled_after_crash");
+                // The span in an uninitialized replica's descriptor may belong to other ranges by now.
+                let old_span = identity.has_state().then_some(&identity.descriptor.span);
+                super::snapshot::install_chunks(&*replicas.shared.engine, &installing, old_span)?;
+                installing.identity
+            }
+        };
+        open(replicas, identity)?;
+    }
+    Ok(())
+}
+
+fn open(replicas: &mut Replicas, identity: Identity) -> storage::Result<()> {
+    let range = identity.descriptor.id;
+    let snapshot = replicas.shared.engine.snapshot();
+    let applied = state::applied(&*snapshot, range)?;
+    let log = match RaftLog::open(replicas.shared.engine.clone(), range.0) {
+        Ok(log) => log,
+        Err(storage::Error::Corrupt(what)) => {
+            tracing::error!(%range, what, "a replica is out of use: its log cannot be read");
+            replicas.shared.add_replica(&identity).set_defect(what);
+            replicas.broken.insert(range, identity);
             return Ok(());
         }
-        let now = self.shared.env.now();
-        let peer = self.touch(range).expect("it was just added");
-        if !env::sabotage("split_without_intents") {
-            peer.replica.intents.replace(left_replica.intents.split_off(&at));
-        }
-        if !peer.replica.intents.is_empty() {
-            probe!("split_with_intents");
-        }
-        if !led_here {
-            probe!("split_applied_by_a_follower");
-        }
-        // Locks move along if the leader stays the same, and otherwise fail validation at commit. Earlier reads are
-        // covered by the new leader's low-water mark.
-        left_replica.locks.split_into(&at, &peer.replica.locks);
-        if !peer.replica.locks.is_empty() {
-            probe!("locks_moved_with_a_split");
-        }
-        peer.inherits_locks_in = led_here.then(|| peer.consensus.term() + 1);
-        if led_here && let Err(defect) = peer.consensus.campaign(now) {
-            self.quarantine(range, &defect);
-        }
-        for (from, message) in self.early.take(range) {
-            probe!("message_buffered_until_split");
-            self.step(range, from, message, now);
-        }
-        Ok(())
+        Err(error) => return Err(error),
+    };
+    if replicas.add_peer(identity, applied, log).is_err() {
+        return Ok(());
     }
-
-    /// The identity of a local replica, including a quarantined one.
-    pub(super) fn identity(&self, range: RangeId) -> Option<&Identity> {
-        self.peers.get(&range).map(|peer| &peer.identity).or_else(|| self.broken.get(&range))
+    let peer = replicas.peers.get_mut(&range).expect("it was just added");
+    if let Some(why) = state::defect(&*replicas.shared.engine, range)? {
+        // Without other replicas, retrying this one is the only option.
+        if peer.replica.can_be_spared() {
+            peer.quarantine(&Defect::Damaged(why));
+            return Ok(());
+        }
+        let mut forget = Batch::new();
+        state::forget_defect(&mut forget, range);
+        replicas.shared.engine.write(&forget, Durability::Logged)?;
     }
+    if !env::sabotage("forget_intents") {
+        peer.replica.intents.replace(crate::replica::intents::load(&*snapshot, &peer.identity.descriptor.span)?);
+    }
+    if !peer.replica.intents.is_empty() {
+        probe!("replica_opened_with_intents");
+    }
+    replicas.campaign_if_alone(range);
+    Ok(())
+}
 
-    /// Asks peers whether local replicas are still members. That is needed by removed replicas, which stay until they
-    /// are released ([`Peer::release`]), by quarantined ones, by non-voters without a leader, and occasionally by
-    /// sleeping ones, which may have missed their removal.
-    pub(super) fn check_memberships(&mut self) {
-        let sleepers_ask = self.ticks.is_multiple_of(SLEEPERS_ASK_TICKS);
-        let asks = |peer: &&Peer| {
-            matches!(peer.halted, Some(Halt::Defect))
-                || peer.consensus.is_orphaned_learner()
-                || !peer.is_member()
-                || peer.is_told_to_go()
-        };
-        let awake = self.awake.iter().filter_map(|range| self.peers.get(range)).filter(asks);
-        let all = sleepers_ask.then(|| self.peers.values()).into_iter().flatten();
-        let sleepers = all.filter(|peer| peer.is_asleep() && !peer.consensus.is_leader());
-        let asking = awake.chain(sleepers).map(|peer| (&peer.identity, peer.others()));
-        let broken = self.broken.values().map(|identity| (identity, &identity.descriptor));
-        for (identity, others) in asking.chain(broken) {
-            let mut alone = identity.descriptor.clone();
-            alone.replicas.retain(|replica| replica.replica == identity.replica);
-            let question = PeerMessage::Introduce(alone);
-            for other in others.replicas.iter().filter(|other| other.replica != identity.replica) {
-                self.outbox.push(identity.descriptor.id, identity.replica, (other.node, other.replica), &question);
-            }
+/// Starts the right-hand side of a split, whose state is in the engine.
+pub fn split(
+    replicas: &mut Replicas,
+    left: RangeId,
+    right: RangeDescriptor,
+    right_replica: ReplicaId,
+) -> storage::Result<()> {
+    let Some(left) = replicas.peers.get(&left) else { return Ok(()) };
+    let (left_replica, led_here) = (left.replica.clone(), left.consensus.is_leader());
+    let range = right.id;
+    replicas.drop_parts(range);
+    if let Some(waiting) = replicas.peers.remove(&range) {
+        // An uninitialized replica was created before the split was applied here. It now has its state.
+        assert!(
+            waiting.replica.id == right_replica && !waiting.is_initialized(),
+            "the right-hand side begins here and now"
+        );
+        replicas.shared.remove_replica(range);
+        replicas.syncs.reset_numbers(range);
+    }
+    let at = right.span.start.clone();
+    let snapshot = replicas.shared.engine.snapshot();
+    let identity =
+        state::identity(&*snapshot, range)?.expect("the right-hand side was written together with the split");
+    let applied = state::applied(&*snapshot, range)?;
+    let log = RaftLog::open(replicas.shared.engine.clone(), range.0)?;
+    if replicas.add_peer(identity, applied, log).is_err() {
+        return Ok(());
+    }
+    let now = replicas.shared.env.now();
+    let peer = replicas.touch(range).expect("it was just added");
+    if !env::sabotage("split_without_intents") {
+        peer.replica.intents.replace(left_replica.intents.split_off(&at));
+    }
+    if !peer.replica.intents.is_empty() {
+        probe!("split_with_intents");
+    }
+    if !led_here {
+        probe!("split_applied_by_a_follower");
+    }
+    // Locks move along if the leader stays the same, and otherwise fail validation at commit. Earlier reads are
+    // covered by the new leader's low-water mark.
+    left_replica.locks.split_into(&at, &peer.replica.locks);
+    if !peer.replica.locks.is_empty() {
+        probe!("locks_moved_with_a_split");
+    }
+    peer.inherits_locks_in = led_here.then(|| peer.consensus.term() + 1);
+    if led_here && let Err(defect) = peer.consensus.campaign(now) {
+        replicas.quarantine(range, &defect);
+    }
+    Ok(())
+}
+
+/// Updates the in-memory state after the engine has merged `right` into `left`.
+pub fn merge(
+    replicas: &mut Replicas,
+    left: RangeId,
+    right: &RangeDescriptor,
+    low_water: Timestamp,
+) -> storage::Result<()> {
+    replicas.let_go(right.id);
+    replicas.subsumed.insert(right.id, right.clone());
+    // Its log is needed until the merge is flushed.
+    replicas.flushes.erase_after_flush(right.id);
+    let Some(peer) = replicas.peers.get(&left) else { return Ok(()) };
+    let snapshot = replicas.shared.engine.snapshot();
+    let intents = crate::replica::intents::load(&*snapshot, &right.span)?;
+    if !intents.is_empty() {
+        probe!("merged_with_intents");
+    }
+    if !env::sabotage("merge_without_intents") {
+        peer.replica.intents.extend(intents);
+    }
+    if !env::sabotage("forget_reads_of_the_right_range") {
+        peer.replica.cache.raise_low_water(low_water);
+    }
+    peer.replica.recent_writes.raise_horizon(low_water);
+    probe!("ranges_were_merged");
+    tracing::info!(%left, right = %right.id, "a range was taken in");
+    Ok(())
+}
+
+/// Asks peers whether local replicas are still members. That is needed by removed replicas, which stay until they
+/// are released ([`Peer::release`]), by quarantined ones, by non-voters without a leader, and occasionally by
+/// sleeping ones, which may have missed their removal.
+fn check_memberships(replicas: &mut Replicas) {
+    let sleepers_ask = replicas.ticks.is_multiple_of(SLEEPERS_ASK_TICKS);
+    let asks = |peer: &&Peer| {
+        matches!(peer.halted, Some(Halt::Defect))
+            || peer.consensus.is_orphaned_learner()
+            || !peer.is_member()
+            || peer.is_told_to_go()
+    };
+    let awake = replicas.awake.iter().filter_map(|range| replicas.peers.get(range)).filter(asks);
+    let all = sleepers_ask.then(|| replicas.peers.values()).into_iter().flatten();
+    let sleepers = all.filter(|peer| peer.is_asleep() && !peer.consensus.is_leader());
+    let asking = awake.chain(sleepers).map(|peer| (&peer.identity, peer.others()));
+    let broken = replicas.broken.values().map(|identity| (identity, &identity.descriptor));
+    for (identity, others) in asking.chain(broken) {
+        let mut alone = identity.descriptor.clone();
+        alone.replicas.retain(|replica| replica.replica == identity.replica);
+        let question = PeerMessage::Introduce(alone);
+        for other in others.replicas.iter().filter(|other| other.replica != identity.replica) {
+            replicas.outbox.push(identity.descriptor.id, identity.replica, (other.node, other.replica), &question);
         }
     }
+}
 
-    /// Handles a peer's descriptor that does not list this replica.
-    pub(super) fn retire(&mut self, range: RangeId, replica: ReplicaId, from: ReplicaId, descriptor: &RangeDescriptor) {
-        let Some(identity) = self.identity(range).filter(|identity| identity.replica == replica) else { return };
-        // The same epoch counts too: this replica may have applied its removal and missed the end of the joint
-        // configuration.
-        let is_current = descriptor.id == range && descriptor.epoch.config >= identity.descriptor.epoch.config;
-        let is_in = descriptor.replicas.iter().any(|member| member.replica == replica);
-        // A descriptor without replicas means that the range was subsumed. The local merge may still need this replica.
-        let is_needed = descriptor.replicas.is_empty() && self.heir(range, descriptor.epoch.span).is_some();
-        if !is_current || is_in || is_needed || env::sabotage("stay_when_removed") {
-            return;
-        }
-        probe!("removal_learned_from_peer");
-        self.mark_active(range);
-        if self.peers.get_mut(&range).is_none_or(|peer| peer.release(from, descriptor)) {
-            self.destroy(range);
-        }
+/// Handles a peer's descriptor that does not list this replica.
+pub fn retire(
+    replicas: &mut Replicas,
+    range: RangeId,
+    replica: ReplicaId,
+    from: ReplicaId,
+    descriptor: &RangeDescriptor,
+) {
+    let Some(identity) = replicas.identity(range).filter(|identity| identity.replica == replica) else { return };
+    // The same epoch counts too: this replica may have applied its removal and missed the end of the joint
+    // configuration.
+    let is_current = descriptor.id == range && descriptor.epoch.config >= identity.descriptor.epoch.config;
+    let is_in = descriptor.replicas.iter().any(|member| member.replica == replica);
+    // A descriptor without replicas means that the range was subsumed. The local merge may still need this replica.
+    let is_needed = descriptor.replicas.is_empty() && replicas.heir(range, descriptor.epoch.span).is_some();
+    if !is_current || is_in || is_needed || env::sabotage("stay_when_removed") {
+        return;
     }
-
-    /// Deletes a removed replica with all its data.
-    fn destroy(&mut self, range: RangeId) {
-        if self.peers.get(&range).is_some_and(|peer| matches!(peer.halted, Some(Halt::Installing))) {
-            // Another task is installing a snapshot. The replica asks again afterwards.
-            return;
-        }
-        if self.broken.contains_key(&range) {
-            return self.destroy_broken(range);
-        }
-        let Some(peer) = self.let_go(range) else { return };
-        tracing::info!(%range, replica = %peer.replica.id, "a replica was removed from its range and goes");
-        let mut batch = Batch::new();
-        let durability = if peer.is_initialized() {
-            // After a crash, ranges split from this one are recreated from its log until they are flushed. So the log
-            // stays until the next flush, and the state is deleted atomically with that flush.
-            mvcc::clear_span(&peer.identity.descriptor.span, &mut batch);
-            self.flushes.erase_after_flush(range);
-            Durability::Unlogged
-        } else {
-            peer.consensus.into_log().destroy(&mut batch);
-            Durability::Logged
-        };
-        state::destroy(&mut batch, range, peer.replica.id);
-        if let Err(error) = self.shared.engine.write(&batch, durability) {
-            tracing::error!(%error, "the engine refuses the removal of a replica");
-        }
+    probe!("removal_learned_from_peer");
+    replicas.mark_active(range);
+    if replicas.peers.get_mut(&range).is_none_or(|peer| peer.release(from, descriptor)) {
+        destroy(replicas, range);
     }
+}
 
-    /// Stops driving a replica, and leaves its state on disk.
-    pub(super) fn let_go(&mut self, range: RangeId) -> Option<Peer> {
-        self.shared.remove_replica(range);
-        self.broken.remove(&range);
-        self.dirty.remove(&range);
-        self.awake.remove(&range);
-        self.syncs.remove(range);
-        let mut peer = self.peers.remove(&range)?;
-        peer.lose_leadership();
-        peer.replica.change_view(|view| *view = Default::default());
-        Some(peer)
+/// Deletes a removed replica with all its data.
+fn destroy(replicas: &mut Replicas, range: RangeId) {
+    if replicas.peers.get(&range).is_some_and(|peer| matches!(peer.halted, Some(Halt::Installing))) {
+        // Another task is installing a snapshot. The replica asks again afterwards.
+        return;
     }
+    if replicas.broken.contains_key(&range) {
+        return destroy_broken(replicas, range);
+    }
+    let Some(peer) = replicas.let_go(range) else { return };
+    tracing::info!(%range, replica = %peer.replica.id, "a replica was removed from its range and goes");
+    let mut batch = Batch::new();
+    let durability = if peer.is_initialized() {
+        // After a crash, ranges split from this one are recreated from its log until they are flushed. So the log
+        // stays until the next flush, and the state is deleted atomically with that flush.
+        mvcc::clear_span(&peer.identity.descriptor.span, &mut batch);
+        replicas.flushes.erase_after_flush(range);
+        Durability::Unlogged
+    } else {
+        peer.consensus.into_log().destroy(&mut batch);
+        Durability::Logged
+    };
+    state::destroy(&mut batch, range, peer.replica.id);
+    if let Err(error) = replicas.shared.engine.write(&batch, durability) {
+        tracing::error!(%error, "the engine refuses the removal of a replica");
+    }
+}
 
-    fn destroy_broken(&mut self, range: RangeId) {
-        let Some(identity) = self.broken.remove(&range) else { return };
-        tracing::info!(%range, replica = %identity.replica, "a damaged replica goes");
-        self.shared.remove_replica(range);
-        let mut batch = Batch::new();
-        if identity.has_state() {
-            mvcc::clear_span(&identity.descriptor.span, &mut batch);
-        }
-        state::destroy(&mut batch, range, identity.replica);
-        RaftLog::erase(range.0, &mut batch);
-        if let Err(error) = self.shared.engine.write(&batch, Durability::Logged) {
-            tracing::error!(%error, "the engine refuses the removal of a damaged replica");
-        }
+fn destroy_broken(replicas: &mut Replicas, range: RangeId) {
+    let Some(identity) = replicas.broken.remove(&range) else { return };
+    tracing::info!(%range, replica = %identity.replica, "a damaged replica goes");
+    replicas.shared.remove_replica(range);
+    let mut batch = Batch::new();
+    if identity.has_state() {
+        mvcc::clear_span(&identity.descriptor.span, &mut batch);
+    }
+    state::destroy(&mut batch, range, identity.replica);
+    RaftLog::erase(range.0, &mut batch);
+    if let Err(error) = replicas.shared.engine.write(&batch, Durability::Logged) {
+        tracing::error!(%error, "the engine refuses the removal of a damaged replica");
     }
 }
 

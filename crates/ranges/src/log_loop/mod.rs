@@ -35,78 +35,52 @@ mod node_heartbeats;
 mod outbox;
 mod peer;
 mod removals;
-mod replay;
+mod replicas;
 mod sleep;
 mod snapshot;
 mod snapshot_sender;
+mod stepper;
 mod sync_pipeline;
 mod tick;
 mod truncate;
 mod turn;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use env::{BoxFuture, Mono};
-use keyspace::{NodeId, RangeId};
-use rpc::range::RangeDescriptor;
+use keyspace::RangeId;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::consensus::{Defect, Timing};
-use crate::format::state::Identity;
+use crate::consensus::Defect;
 use crate::input::Input;
 use crate::proposal::Proposal;
-use crate::shared::Shared;
-use catch_up::CatchUp;
-use early::EarlyMessages;
-use flushes::Flushes;
+use crate::shared::{HOUSEKEEPING_TICKS, Shared};
+use apply::Applier;
+use lifecycle::Lifecycle;
 pub use lifecycle::waiting_identity;
-use node_heartbeats::NodeHeartbeats;
-use outbox::Outbox;
+use messages::Router;
 use peer::Peer;
-use removals::RemovalNotices;
+use replicas::Replicas;
+use sleep::Sleeper;
+use snapshot::Receiver;
 use snapshot_sender::Transfers;
-use sync_pipeline::{SyncGroup, SyncPipeline};
+use stepper::Stepper;
+use sync_pipeline::SyncGroup;
+use tick::Ticker;
+use turn::Turn;
 
-/// Schedules the replicas of a node. Each of its helper types has one job, and keeps its fields private.
+/// Waits for events, and hands each to the part that handles it.
 pub struct LogLoop {
-    shared: Arc<Shared>,
     inbox: mpsc::UnboundedReceiver<Input>,
-    peers: BTreeMap<RangeId, Peer>,
-    /// Replicas whose log cannot be opened.
-    broken: BTreeMap<RangeId, Identity>,
-    /// Ranges that were merged into others, with the descriptor to send to their remaining replicas.
-    subsumed: BTreeMap<RangeId, RangeDescriptor>,
-    /// Replicas to poll in the next turn.
-    dirty: BTreeSet<RangeId>,
-    /// Replicas that tick.
-    awake: BTreeSet<RangeId>,
-    /// Replicas with entries to apply.
-    to_apply: BTreeSet<RangeId>,
-    /// True while the engine takes no writes, as of the last tick.
-    is_stalled: bool,
-
-    outbox: Outbox,
-    syncs: SyncPipeline,
-    flushes: Flushes,
-    heartbeats: NodeHeartbeats,
-    /// The dead nodes without which some range has fallen asleep.
-    slept_without: BTreeSet<NodeId>,
-    catch_up: CatchUp,
-    removals: RemovalNotices,
+    replicas: Replicas,
+    lifecycle: Lifecycle,
+    applier: Applier,
+    stepper: Stepper,
+    sleeper: Sleeper,
+    ticker: Ticker,
     transfers: Transfers,
-    early: EarlyMessages,
-
-    /// The timing that the replicas were last given.
-    timing: Timing,
-    ticks: u64,
-    ticked_at: Mono,
-    /// Set during an offline replay: the ranges whose replica stays even if its log removes it, because it is the last one.
-    kept: Option<BTreeSet<RangeId>>,
-    is_leaving: bool,
-    /// An error that ends the loop before its next turn.
-    fatal: Option<storage::Error>,
     stopping: Option<oneshot::Sender<()>>,
 }
 
@@ -123,55 +97,65 @@ enum Event {
 
 /// The most inputs in one turn, so that ticks and syncs are not starved.
 const INPUTS_PER_TURN: usize = 1024;
+
 impl LogLoop {
     pub fn new(shared: Arc<Shared>, inbox: mpsc::UnboundedReceiver<Input>) -> LogLoop {
         let (incarnation, now) = (shared.env.random_u64(), shared.env.now());
         LogLoop {
             inbox,
-            peers: BTreeMap::new(),
-            broken: BTreeMap::new(),
-            subsumed: BTreeMap::new(),
-            dirty: BTreeSet::new(),
-            awake: BTreeSet::new(),
-            to_apply: BTreeSet::new(),
-            is_stalled: false,
-            outbox: Outbox::new(shared.node),
-            syncs: SyncPipeline::default(),
-            flushes: Flushes::default(),
-            heartbeats: NodeHeartbeats::new(incarnation),
-            slept_without: BTreeSet::new(),
-            catch_up: CatchUp::new(now),
-            removals: RemovalNotices::default(),
+            ticker: Ticker::new(shared.timing(), now),
+            replicas: Replicas::new(shared),
+            lifecycle: Lifecycle::default(),
+            applier: Applier::default(),
+            stepper: Stepper::new(now),
+            sleeper: Sleeper::new(incarnation),
             transfers: Transfers::default(),
-            early: EarlyMessages::default(),
-            timing: shared.timing(),
-            ticks: 0,
-            ticked_at: now,
-            kept: None,
-            is_leaving: false,
-            fatal: None,
             stopping: None,
-            shared,
         }
     }
 
-    /// Opens the replicas on disk. None of them counts as caught up yet.
+    /// Opens the replicas on disk.
     pub fn start(&mut self) -> storage::Result<()> {
-        self.load()?;
-        self.catch_up.restart(&self.shared, &self.peers);
+        lifecycle::load(&mut self.replicas)?;
+        self.stepper.start(&self.replicas);
+        Ok(())
+    }
+
+    /// Applies all entries of a stopped store that are known to be committed, without any network traffic, and flushes.
+    /// The replicas of the ranges in `kept` stay even
+    /// if their logs remove them.
+    pub(crate) fn replay(mut self, kept: BTreeSet<RangeId>) -> storage::Result<()> {
+        self.lifecycle = Lifecycle::for_replay(kept);
+        lifecycle::load(&mut self.replicas)?;
+        self.run_until_idle()?;
+        // A replica with an apply backlog has not campaigned yet. A sole voter commits the end of its log by
+        // campaigning.
+        let left = self.replicas.peers.iter().filter(|(_, peer)| peer.halted.is_none() && !peer.consensus.is_leader());
+        let left: Vec<RangeId> = left.map(|(range, _)| *range).collect();
+        left.into_iter().for_each(|range| self.replicas.campaign_if_alone(range));
+        self.run_until_idle()?;
+        self.replicas.abandon();
+        self.replicas.shared.engine.flush()
+    }
+
+    /// Turns until there is nothing to do.
+    fn run_until_idle(&mut self) -> storage::Result<()> {
+        while !self.replicas.dirty.is_empty() {
+            self.turn().run()?;
+        }
         Ok(())
     }
 
     /// Runs until the node stops or its disk fails.
     pub async fn run(mut self) {
-        let _stop_the_node = StopOnPanic(self.shared.clone());
+        let _stop_the_node = StopOnPanic(self.replicas.shared.clone());
         let outcome = self.drive().await;
         let stopping = self.stopping.take();
-        *self.shared.moved_at.lock() = None;
-        self.abandon();
+        *self.replicas.shared.moved_at.lock() = None;
+        self.replicas.abandon();
         if let Err(error) = outcome {
             tracing::error!(%error, "the log loop ends: the disk failed");
-            (self.shared.on_fatal)(error);
+            (self.replicas.shared.on_fatal)(error);
         }
         if let Some(stopping) = stopping {
             let _nobody_waits = stopping.send(());
@@ -179,10 +163,10 @@ impl LogLoop {
     }
 
     async fn drive(&mut self) -> storage::Result<()> {
-        let tick = self.shared.env.knobs().raft_tick;
-        let mut next_tick = self.shared.env.sleep(tick);
+        let tick = self.replicas.shared.env.knobs().raft_tick;
+        let mut next_tick = self.replicas.shared.env.sleep(tick);
         loop {
-            let event = match self.dirty.is_empty() {
+            let event = match self.replicas.dirty.is_empty() {
                 true => Some(self.next_event(&mut next_tick).await),
                 false => self.ready_event(&mut next_tick).await,
             };
@@ -191,21 +175,24 @@ impl LogLoop {
                 self.take_event(event)?;
             }
             self.drain();
-            self.fatal.take().map_or(Ok(()), Err)?;
-            self.turn()?;
+            self.lifecycle.check_health()?;
+            self.turn().run()?;
             if ticks {
                 // Measured from the end of the tick's work. Otherwise, with thousands of awake replicas, every turn
                 // would start with a tick.
-                next_tick = self.shared.env.sleep(tick);
+                next_tick = self.replicas.shared.env.sleep(tick);
             }
-            if self.stopping.is_some() && self.dirty.is_empty() && self.syncs.running_since().is_none() {
-                return self.shared.engine.flush();
+            if self.stopping.is_some()
+                && self.replicas.dirty.is_empty()
+                && self.replicas.syncs.running_since().is_none()
+            {
+                return self.replicas.shared.engine.flush();
             }
         }
     }
 
     async fn next_event(&mut self, next_tick: &mut BoxFuture<'static, ()>) -> Event {
-        let Self { syncs, inbox, .. } = self;
+        let Self { replicas: Replicas { syncs, .. }, inbox, .. } = self;
         tokio::select! {
             biased;
             () = next_tick => Event::Tick,
@@ -216,7 +203,7 @@ impl LogLoop {
 
     /// Returns an event if one is ready.
     async fn ready_event(&mut self, next_tick: &mut BoxFuture<'static, ()>) -> Option<Event> {
-        let Self { syncs, .. } = self;
+        let syncs = &mut self.replicas.syncs;
         tokio::select! {
             biased;
             () = next_tick => Some(Event::Tick),
@@ -230,12 +217,12 @@ impl LogLoop {
             Event::Tick => {
                 // The loop may never hit an error that a reader or a flush has met, because quarantined replicas write
                 // nothing.
-                self.shared.engine.health()?;
+                self.replicas.shared.engine.health()?;
                 self.tick();
             }
             Event::Synced(outcome) => {
                 let (since, group) = outcome?;
-                self.synced(since, group);
+                self.turn().synced(since, group);
             }
             Event::Input(Some(input)) => self.take(input),
             // All senders are gone.
@@ -262,31 +249,31 @@ impl LogLoop {
                 self.propose(proposal, |peer, proposal| peer.propose_members(proposal, &steps))
             }
             Input::Confirm { range, term, reply } => {
-                self.mark_active(range);
-                if let Some(peer) = self.touch(range) {
+                self.replicas.mark_active(range);
+                if let Some(peer) = self.replicas.touch(range) {
                     peer.confirm(term, reply);
                 }
             }
             Input::Messages(envelopes) => {
-                self.shared.messages_waiting.fetch_sub(envelopes.len(), Ordering::Relaxed);
-                let now = self.shared.env.now();
+                self.replicas.shared.messages_waiting.fetch_sub(envelopes.len(), Ordering::Relaxed);
+                let now = self.replicas.shared.env.now();
                 for envelope in envelopes {
-                    self.receive(envelope, now);
+                    self.router().receive(envelope, now);
                 }
             }
-            Input::LinkChanged { node, health } => self.link_changed(node, health),
+            Input::LinkChanged { node, health } => self.replicas.link_changed(node, health),
             Input::BroadcastCommit(range) => {
-                self.mark_active(range);
-                self.broadcast_commit(range);
+                self.replicas.mark_active(range);
+                self.replicas.broadcast_commit(range);
             }
             Input::Transfer { range, to } => {
-                self.mark_active(range);
-                if let Some(peer) = self.touch(range) {
+                self.replicas.mark_active(range);
+                if let Some(peer) = self.replicas.touch(range) {
                     peer.begin_transfer(to);
                 }
             }
             Input::LowWaterSet { range, term, low_water } => {
-                if let Some(peer) = self.touch(range)
+                if let Some(peer) = self.replicas.touch(range)
                     && peer.consensus.is_leader()
                     && peer.consensus.term() == term
                 {
@@ -296,43 +283,60 @@ impl LogLoop {
                 }
             }
             Input::Create { identity, applied, reply } => {
-                let _nobody_waits = reply.send(self.create(identity, applied));
+                let _nobody_waits = reply.send(self.lifecycle.create(&mut self.replicas, identity, applied));
             }
-            Input::Flushed { applied, outcome } => self.flushed(applied, outcome),
-            Input::Installed { range, outcome } => self.installed(range, outcome),
+            Input::Flushed { applied, outcome } => truncate::flushed(&mut self.replicas, applied, outcome),
+            Input::Installed { range, outcome } => snapshot::installed(&mut self.replicas, range, outcome),
             Input::ReadyForSnapshot { range, from, id, accept, outcome } => {
-                self.offer_snapshot(range, from, id, *accept, outcome);
+                Receiver { replicas: &mut self.replicas, stepper: &mut self.stepper }
+                    .offer_snapshot(range, from, id, *accept, outcome);
             }
-            Input::SnapshotSent { range, to, id, arrived } => self.snapshot_sent(range, to, id, arrived),
+            Input::SnapshotSent { range, to, id, arrived } => {
+                self.transfers.snapshot_sent(&mut self.replicas, range, to, id, arrived)
+            }
             Input::Condemn { range, replica, why } => {
                 let is_meant = |peer: &Peer| peer.replica.id == replica && peer.halted.is_none();
-                if self.peers.get(&range).is_some_and(|peer| is_meant(peer) && peer.replica.can_be_spared()) {
-                    self.quarantine(range, &Defect::Damaged(why));
+                if self.replicas.peers.get(&range).is_some_and(|peer| is_meant(peer) && peer.replica.can_be_spared()) {
+                    self.replicas.quarantine(range, &Defect::Damaged(why));
                 }
             }
-            Input::Leave => self.announce_leaving(),
+            Input::Leave => self.stepper.announce_leaving(&mut self.replicas),
             Input::Stop(reply) => self.stopping = Some(reply),
         }
     }
 
     fn propose(&mut self, proposal: Proposal, how: impl FnOnce(&mut Peer, Proposal)) {
         let range = proposal.range;
-        self.mark_active(range);
-        match self.touch(range) {
+        self.replicas.mark_active(range);
+        match self.replicas.touch(range) {
             Some(peer) => how(peer, proposal),
             None => proposal.completion.failed(rpc::KvError::RangeNotFound { range }),
         }
     }
 
-    /// Returns a replica and schedules it for the next turn.
-    fn touch(&mut self, range: RangeId) -> Option<&mut Peer> {
-        let peer = self.peers.get_mut(&range)?;
-        self.dirty.insert(range);
-        Some(peer)
+    fn tick(&mut self) {
+        let replicas = &mut self.replicas;
+        let now = replicas.shared.env.now();
+        self.applier.check_write_stall(&replicas.shared);
+        self.ticker.tick(replicas, now);
+        if replicas.ticks.is_multiple_of(HOUSEKEEPING_TICKS) {
+            self.lifecycle.keep_house(replicas);
+            self.sleeper.wake_for_returned_nodes(replicas);
+            snapshot::drop_abandoned_parts(replicas, now);
+        }
+        self.stepper.tick(replicas, now);
+        self.sleeper.exchange_heartbeats(replicas);
+        replicas.send();
     }
 
-    fn mark_dirty(&mut self, range: RangeId) {
-        self.dirty.insert(range);
+    fn turn(&mut self) -> Turn<'_> {
+        let Self { replicas, lifecycle, applier, stepper, transfers, .. } = self;
+        Turn { replicas, lifecycle, applier, stepper, transfers }
+    }
+
+    fn router(&mut self) -> Router<'_> {
+        let Self { replicas, lifecycle, applier, stepper, sleeper, transfers, .. } = self;
+        Router { replicas, lifecycle, stepper, sleeper, transfers, is_stalled: applier.is_stalled() }
     }
 }
 

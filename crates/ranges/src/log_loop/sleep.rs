@@ -26,8 +26,9 @@ use std::collections::BTreeSet;
 use env::probe;
 use keyspace::{NodeId, RangeId, ReplicaId, SYSTEM_RANGE};
 
-use super::LogLoop;
+use super::node_heartbeats::NodeHeartbeats;
 use super::peer::Peer;
+use super::replicas::Replicas;
 use crate::consensus::RaftMessage;
 use crate::peer_message::PeerMessage;
 use crate::shared::Shared;
@@ -53,62 +54,29 @@ struct Round {
 /// The interval at which the set of nodes that need heartbeats is recomputed.
 const PEER_REFRESH_TICKS: u64 = 100;
 
-impl LogLoop {
-    /// Wakes the range and records that it is in use.
-    pub(super) fn mark_active(&mut self, range: RangeId) {
-        if let Some(peer) = self.peers.get_mut(&range) {
-            peer.mark_active();
-            self.awake.insert(range);
-        }
-    }
+/// Puts replicas to sleep, and watches the nodes that they share ranges with.
+pub struct Sleeper {
+    heartbeats: NodeHeartbeats,
+    /// The dead nodes without which some range has fallen asleep.
+    slept_without: BTreeSet<NodeId>,
+}
 
-    /// Wakes a replica for a raft message. A late acknowledgement does not wake a leader.
-    pub(super) fn wake_for(&mut self, range: RangeId, message: &RaftMessage) {
-        let Some(peer) = self.peers.get_mut(&range).filter(|peer| peer.sleep.is_asleep) else { return };
-        if !(peer.consensus.is_leader() && crate::consensus::is_answer(message)) {
-            peer.sleep.is_asleep = false;
-            self.awake.insert(range);
-        }
-    }
-
-    /// Wakes a follower whose leader reports that it is quarantined.
-    pub(super) fn wake_if_led_by(&mut self, range: RangeId, from: ReplicaId) {
-        let Some(peer) = self.peers.get_mut(&range).filter(|peer| peer.sleep.is_asleep) else { return };
-        if peer.consensus.standing().leader == Some(from) {
-            peer.sleep.is_asleep = false;
-            self.awake.insert(range);
-        }
-    }
-
-    pub(super) fn wake_leaders(&mut self) {
-        for (range, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.sleep.is_asleep) {
-            if peer.consensus.is_leader() {
-                peer.sleep.is_asleep = false;
-                self.awake.insert(*range);
-            }
-        }
-    }
-
-    /// Offers the followers to sleep if the range is idle. Called about once a second.
-    pub(super) fn offer_sleep(&mut self, range: RangeId) {
-        let knobs = self.shared.env.knobs();
-        let Some(peer) = self.peers.get_mut(&range) else { return };
-        if knobs.sleep_ticks == 0 || !peer.may_sleep(&self.shared) {
-            return;
-        }
-        // A replica makes at most one offer in a tick.
-        let round = self.ticks;
-        peer.sleep.round =
-            Some(Round { number: round, sleeping: BTreeSet::new(), ticks_left: knobs.election_ticks / 4 });
-        let (term, index) = (peer.consensus.term(), peer.consensus.last_index());
-        for follower in peer.live_followers(&self.shared) {
-            self.enqueue(range, follower, &PeerMessage::Sleep { round, term, index });
-        }
+impl Sleeper {
+    pub fn new(incarnation: u64) -> Sleeper {
+        Sleeper { heartbeats: NodeHeartbeats::new(incarnation), slept_without: BTreeSet::new() }
     }
 
     /// Handles the leader's offer to sleep.
-    pub(super) fn fall_asleep(&mut self, range: RangeId, leader: ReplicaId, round: u64, term: u64, index: u64) {
-        let Some(peer) = self.peers.get_mut(&range) else { return };
+    pub fn fall_asleep(
+        &mut self,
+        replicas: &mut Replicas,
+        range: RangeId,
+        leader: ReplicaId,
+        round: u64,
+        term: u64,
+        index: u64,
+    ) {
+        let Some(peer) = replicas.peers.get_mut(&range) else { return };
         let standing = peer.consensus.standing();
         let is_same = !peer.consensus.is_leader() && (standing.term, standing.leader) == (term, Some(leader));
         let is_there = (peer.applied.index, peer.consensus.committed_index(), peer.consensus.last_index());
@@ -117,93 +85,134 @@ impl LogLoop {
             return;
         }
         peer.sleep.is_asleep = true;
-        self.awake.remove(&range);
+        replicas.awake.remove(&range);
         if let Some(node) = peer.node_of(leader) {
-            self.heartbeats.expect(node, self.ticks);
+            self.heartbeats.expect(node, replicas.ticks);
         }
-        self.enqueue(range, leader, &PeerMessage::Slept { round });
+        replicas.enqueue(range, leader, &PeerMessage::Slept { round });
     }
 
-    pub(super) fn follower_sleeps(&mut self, range: RangeId, follower: ReplicaId, round: u64) {
-        let Some(peer) = self.peers.get_mut(&range) else { return };
-        let live = peer.live_followers(&self.shared);
+    pub fn follower_sleeps(&mut self, replicas: &mut Replicas, range: RangeId, follower: ReplicaId, round: u64) {
+        let Some(peer) = replicas.peers.get_mut(&range) else { return };
+        let live = peer.live_followers(&replicas.shared);
         let Some(Round { sleeping, .. }) = peer.sleep.round.as_mut().filter(|current| current.number == round) else {
             return;
         };
         sleeping.insert(follower);
-        if live.is_subset(sleeping) && peer.may_sleep(&self.shared) {
+        if live.is_subset(sleeping) && peer.may_sleep(&replicas.shared) {
             probe!("a_range_fell_asleep");
             peer.sleep.round = None;
             peer.sleep.is_asleep = true;
             peer.replica.cache.collapse();
             peer.replica.recent_writes.collapse();
-            self.awake.remove(&range);
+            replicas.awake.remove(&range);
             for follower in peer.consensus.peers().into_keys() {
                 match peer.node_of(follower) {
-                    Some(node) if live.contains(&follower) => self.heartbeats.expect(node, self.ticks),
+                    Some(node) if live.contains(&follower) => self.heartbeats.expect(node, replicas.ticks),
                     dead => self.slept_without.extend(dead),
                 }
             }
         }
     }
 
-    // ---- nodes ----
-
     /// Sends this node's heartbeats, and wakes the ranges that it shares with a node whose heartbeats have stopped.
-    pub(super) fn exchange_heartbeats(&mut self) {
-        let knobs = self.shared.env.knobs();
-        if self.ticks.is_multiple_of(PEER_REFRESH_TICKS) {
-            let asleep = self.peers.values().filter(|peer| peer.sleep.is_asleep);
+    pub fn exchange_heartbeats(&mut self, replicas: &mut Replicas) {
+        let knobs = replicas.shared.env.knobs();
+        if replicas.ticks.is_multiple_of(PEER_REFRESH_TICKS) {
+            let asleep = replicas.peers.values().filter(|peer| peer.sleep.is_asleep);
             let nodes = asleep.flat_map(|peer| &peer.descriptor().replicas).map(|replica| replica.node);
-            self.heartbeats.set_peers(nodes.filter(|node| *node != self.shared.node).collect());
+            self.heartbeats.set_peers(nodes.filter(|node| *node != replicas.shared.node).collect());
         }
-        if self.ticks.is_multiple_of(knobs.heartbeat_ticks.max(1)) {
-            self.heartbeats.send(&mut self.outbox);
+        if replicas.ticks.is_multiple_of(knobs.heartbeat_ticks.max(1)) {
+            self.heartbeats.send(&mut replicas.outbox);
         }
-        let silence = self.timing.promise_ticks.unwrap_or(knobs.election_ticks);
-        for node in self.heartbeats.take_silent_before(self.ticks.saturating_sub(silence)) {
-            self.wake_followers_of(node);
+        let silence = replicas.shared.timing().promise_ticks.unwrap_or(knobs.election_ticks);
+        for node in self.heartbeats.take_silent_before(replicas.ticks.saturating_sub(silence)) {
+            wake_followers_of(replicas, node);
         }
     }
 
     /// Wakes the leaders that fell asleep without a node that is back, so that its replicas catch up.
-    pub(super) fn wake_for_returned_nodes(&mut self) {
+    pub fn wake_for_returned_nodes(&mut self, replicas: &mut Replicas) {
         let returned: Vec<NodeId> =
-            self.slept_without.extract_if(.., |node| !self.shared.disk_space.is_silent(*node)).collect();
-        for (range, peer) in self.peers.iter_mut().filter(|_| !returned.is_empty()) {
+            self.slept_without.extract_if(.., |node| !replicas.shared.disk_space.is_silent(*node)).collect();
+        for (range, peer) in replicas.peers.iter_mut().filter(|_| !returned.is_empty()) {
             if peer.consensus.is_leader()
                 && peer.descriptor().replicas.iter().any(|other| returned.contains(&other.node))
             {
                 peer.mark_active();
-                self.awake.insert(*range);
+                replicas.awake.insert(*range);
             }
         }
     }
 
-    pub(super) fn receive_heartbeat(&mut self, node: NodeId, incarnation: u64) {
-        if self.heartbeats.receive(node, incarnation, self.ticks) {
-            self.wake_followers_of(node);
+    pub fn receive_heartbeat(&mut self, replicas: &mut Replicas, node: NodeId, incarnation: u64) {
+        if self.heartbeats.receive(node, incarnation, replicas.ticks) {
+            wake_followers_of(replicas, node);
         }
     }
+}
 
-    fn wake_followers_of(&mut self, node: NodeId) {
-        let env = self.shared.env.clone();
-        for (range, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.sleep.is_asleep) {
-            if peer.consensus.is_leader() {
-                // The follower may need a snapshot, or the news of its removal.
-                if peer.descriptor().replicas.iter().any(|replica| replica.node == node) {
-                    peer.sleep.is_asleep = false;
-                    self.awake.insert(*range);
-                }
-                continue;
-            }
-            let leader = peer.consensus.standing().leader.and_then(|leader| peer.node_of(leader));
-            if leader == Some(node) {
-                probe!("an_election_after_sleep");
+/// Offers the followers to sleep if the range is idle. Called about once a second.
+pub fn offer_sleep(replicas: &mut Replicas, range: RangeId) {
+    let knobs = replicas.shared.env.knobs();
+    let Some(peer) = replicas.peers.get_mut(&range) else { return };
+    if knobs.sleep_ticks == 0 || !peer.may_sleep(&replicas.shared) {
+        return;
+    }
+    // A replica makes at most one offer in a tick.
+    let round = replicas.ticks;
+    peer.sleep.round = Some(Round { number: round, sleeping: BTreeSet::new(), ticks_left: knobs.election_ticks / 4 });
+    let (term, index) = (peer.consensus.term(), peer.consensus.last_index());
+    for follower in peer.live_followers(&replicas.shared) {
+        replicas.enqueue(range, follower, &PeerMessage::Sleep { round, term, index });
+    }
+}
+
+/// Wakes a replica for a raft message. A late acknowledgement does not wake a leader.
+pub fn wake_for(replicas: &mut Replicas, range: RangeId, message: &RaftMessage) {
+    let Some(peer) = replicas.peers.get_mut(&range).filter(|peer| peer.sleep.is_asleep) else { return };
+    if !(peer.consensus.is_leader() && crate::consensus::is_answer(message)) {
+        peer.sleep.is_asleep = false;
+        replicas.awake.insert(range);
+    }
+}
+
+/// Wakes a follower whose leader reports that it is quarantined.
+pub fn wake_if_led_by(replicas: &mut Replicas, range: RangeId, from: ReplicaId) {
+    let Some(peer) = replicas.peers.get_mut(&range).filter(|peer| peer.sleep.is_asleep) else { return };
+    if peer.consensus.standing().leader == Some(from) {
+        peer.sleep.is_asleep = false;
+        replicas.awake.insert(range);
+    }
+}
+
+pub fn wake_leaders(replicas: &mut Replicas) {
+    for (range, peer) in replicas.peers.iter_mut().filter(|(_, peer)| peer.sleep.is_asleep) {
+        if peer.consensus.is_leader() {
+            peer.sleep.is_asleep = false;
+            replicas.awake.insert(*range);
+        }
+    }
+}
+
+fn wake_followers_of(replicas: &mut Replicas, node: NodeId) {
+    let env = replicas.shared.env.clone();
+    for (range, peer) in replicas.peers.iter_mut().filter(|(_, peer)| peer.sleep.is_asleep) {
+        if peer.consensus.is_leader() {
+            // The follower may need a snapshot, or the news of its removal.
+            if peer.descriptor().replicas.iter().any(|replica| replica.node == node) {
                 peer.sleep.is_asleep = false;
-                peer.consensus.miss_leader(&mut |bound| env.random_below(bound));
-                self.awake.insert(*range);
+                replicas.awake.insert(*range);
             }
+            continue;
+        }
+        let leader = peer.consensus.standing().leader.and_then(|leader| peer.node_of(leader));
+        if leader == Some(node) {
+            probe!("an_election_after_sleep");
+            peer.sleep.is_asleep = false;
+            peer.consensus.miss_leader(&mut |bound| env.random_below(bound));
+            replicas.awake.insert(*range);
         }
     }
 }

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::{Mono, probe};
-use keyspace::{NodeId, RangeId, ReplicaId};
+use keyspace::{NodeId, RangeId, ReplicaId, SYSTEM_RANGE};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use crate::consensus::RaftMessage;
-use crate::format::state::Installing;
+use super::peer::Peer;
+use super::replicas::Replicas;
+use crate::consensus::{Outgoing, RaftMessage};
+use crate::format::state::{self, Identity, Installing};
 use crate::input::Input;
 use crate::peer_message::PeerMessage;
 use crate::shared::Shared;
@@ -34,13 +36,59 @@ pub struct Transfers {
 }
 
 impl Transfers {
+    /// Starts sending the snapshot that raft has requested. `state` is the range at that point.
+    pub fn send_snapshot(
+        &mut self,
+        replicas: &mut Replicas,
+        range: RangeId,
+        to: ReplicaId,
+        accept: RaftMessage,
+        state: Option<Outgoing>,
+    ) {
+        let Some(peer) = replicas.peers.get_mut(&range) else { return };
+        let head = state.and_then(|outgoing| {
+            let head = head_of(&*outgoing.state, peer, to, outgoing.index).ok()?;
+            Some((head, outgoing.state, peer.node_of(to)?))
+        });
+        let may_go = |node: NodeId| {
+            let has_space = range == SYSTEM_RANGE || !replicas.shared.disk_space.is_low(node);
+            has_space && self.has_capacity()
+        };
+        let Some((head, state, node)) = head.filter(|(_, _, node)| may_go(*node)) else {
+            peer.consensus.report_snapshot(to, false);
+            return replicas.mark_dirty(range);
+        };
+        peer.snapshots_sent.insert(to, head.index);
+        self.start(&replicas.shared, peer.replica.id, node, head, Arc::from(state), accept);
+        self.allow_snapshots(replicas);
+    }
+
+    pub fn snapshot_sent(&mut self, replicas: &mut Replicas, range: RangeId, to: ReplicaId, id: u64, arrived: bool) {
+        self.finish(id);
+        self.allow_snapshots(replicas);
+        tracing::info!(%range, %to, arrived, "a snapshot has been sent");
+        if let Some(peer) = replicas.touch(range) {
+            peer.consensus.report_snapshot(to, arrived);
+            if !arrived {
+                peer.snapshots_sent.remove(&to);
+            }
+        }
+    }
+
+    fn allow_snapshots(&self, replicas: &mut Replicas) {
+        let allowed = self.has_capacity();
+        for peer in replicas.peers.values_mut() {
+            peer.consensus.allow_snapshots(allowed);
+        }
+    }
+
     /// True if another snapshot may be sent now.
-    pub fn has_capacity(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         self.active.len() < TRANSFERS_MAX
     }
 
     /// Sends `state` in the background, followed by raft's message `accept`. It ends with [`Input::SnapshotSent`].
-    pub fn start(
+    fn start(
         &mut self,
         shared: &Arc<Shared>,
         from: ReplicaId,
@@ -68,7 +116,7 @@ impl Transfers {
         }
     }
 
-    pub fn finish(&mut self, id: u64) {
+    fn finish(&mut self, id: u64) {
         self.active.remove(&id);
     }
 }
@@ -157,4 +205,16 @@ impl Transfer {
         }
         false
     }
+}
+
+/// The header of a snapshot for replica `to`.
+fn head_of(state: &dyn storage::Snapshot, peer: &Peer, to: ReplicaId, index: u64) -> storage::Result<Installing> {
+    let applied = state::applied(state, peer.replica.range)?;
+    assert!(applied.index == index, "the engine's state and its applied index are one");
+    // Read from the snapshot, because later entries may have changed it.
+    let identity = state::identity(state, peer.replica.range)?;
+    let missing = || storage::Error::Corrupt(format!("{} has no identity", peer.replica.range));
+    let identity = Identity { replica: to, ..identity.ok_or_else(missing)? };
+    let metadata_entries = state::metadata_entries(state, peer.replica.range)?;
+    Ok(Installing { index, term: applied.term, chunks: 0, identity, applied, metadata_entries })
 }

@@ -5,70 +5,65 @@ use env::{Knobs, probe};
 use keyspace::RangeId;
 use storage::{Batch, RaftLog};
 
-use super::LogLoop;
 use super::peer::Peer;
+use super::replicas::Replicas;
 use crate::disk_space::DiskSpace;
 use crate::input::Input;
 
-impl LogLoop {
-    /// Begins a flush of the engine when enough has been applied since the last one.
-    pub(super) fn flush_if_due(&mut self) {
-        if !self.flushes.begin_if_due(&self.shared.env) {
-            return;
-        }
-        let applied: Vec<(RangeId, u64)> =
-            self.peers.iter().map(|(range, peer)| (*range, peer.applied.index)).collect();
-        let (shared, env) = (self.shared.clone(), self.shared.env.clone());
-        self.shared.env.spawn("flush", async move {
-            let engine = shared.engine.clone();
-            let outcome = env.blocking(move || engine.flush()).await;
-            let _stopped = shared.inbox.send(Input::Flushed { applied, outcome });
-        });
+/// Begins a flush of the engine when enough has been applied since the last one.
+pub fn flush_if_due(replicas: &mut Replicas) {
+    if !replicas.flushes.begin_if_due(&replicas.shared.env) {
+        return;
     }
+    let applied: Vec<(RangeId, u64)> =
+        replicas.peers.iter().map(|(range, peer)| (*range, peer.applied.index)).collect();
+    let (shared, env) = (replicas.shared.clone(), replicas.shared.env.clone());
+    replicas.shared.env.spawn("flush", async move {
+        let engine = shared.engine.clone();
+        let outcome = env.blocking(move || engine.flush()).await;
+        let _stopped = shared.inbox.send(Input::Flushed { applied, outcome });
+    });
+}
 
-    pub(super) fn flushed(&mut self, applied: Vec<(RangeId, u64)>, outcome: storage::Result<()>) {
-        self.flushes.finish(outcome.is_ok());
-        if let Err(error) = outcome {
-            // The engine fails all calls from now on, and the next tick ends the loop.
-            tracing::error!(%error, "a flush failed");
-            return;
-        }
-        for (range, index) in applied {
-            if let Some(peer) = self.touch(range) {
-                peer.durable = peer.durable.max(index);
-            }
+pub fn flushed(replicas: &mut Replicas, applied: Vec<(RangeId, u64)>, outcome: storage::Result<()>) {
+    replicas.flushes.finish(outcome.is_ok());
+    if let Err(error) = outcome {
+        // The engine fails all calls from now on, and the next tick ends the loop.
+        tracing::error!(%error, "a flush failed");
+        return;
+    }
+    for (range, index) in applied {
+        if let Some(peer) = replicas.touch(range) {
+            peer.durable = peer.durable.max(index);
         }
     }
+}
 
-    /// Truncates and erases logs after a flush, in the batch of this turn. Returns false if there was no flush.
-    pub(super) fn truncate_logs(&mut self, batch: &mut Batch) -> storage::Result<bool> {
-        let Some(erasable) = self.flushes.take_erasable() else { return Ok(false) };
-        for range in erasable {
-            RaftLog::erase(range.0, batch);
-        }
-        for peer in self.peers.values_mut().filter(|peer| peer.halted.is_none()) {
-            let through = truncation_index(peer, self.shared.env.knobs(), &self.shared.disk_space);
-            if through >= peer.consensus.first_index() {
-                assert!(through <= peer.applied.index, "only applied entries are truncated");
-                probe!("log_truncated");
-                peer.consensus.truncate_log(through, batch)?;
-                peer.log_size.cut(through);
-            }
-        }
-        Ok(true)
+/// Truncates and erases logs after a flush, in the batch of this turn. Returns false if there was no flush.
+pub fn truncate_logs(replicas: &mut Replicas, batch: &mut Batch) -> storage::Result<bool> {
+    let Some(erasable) = replicas.flushes.take_erasable() else { return Ok(false) };
+    for range in erasable {
+        RaftLog::erase(range.0, batch);
     }
+    for peer in replicas.peers.values_mut().filter(|peer| peer.halted.is_none()) {
+        let through = truncation_index(peer, replicas.shared.env.knobs(), &replicas.shared.disk_space);
+        if through >= peer.consensus.first_index() {
+            assert!(through <= peer.applied.index, "only applied entries are truncated");
+            probe!("log_truncated");
+            peer.consensus.truncate_log(through, batch)?;
+            peer.log_size.cut(through);
+        }
+    }
+    Ok(true)
+}
 
-    /// Frees the space of truncated entries and flushed deletions in the background.
-    pub(super) fn reclaim_space(&self) {
-        if self.is_replaying() {
-            return;
-        }
-        let engine = self.shared.engine.clone();
-        let reclaimed = self.shared.env.blocking(move || engine.reclaim());
-        self.shared.env.spawn("reclaim space", async move {
-            let _the_next_tick_meets_the_error = reclaimed.await;
-        });
-    }
+/// Frees the space of truncated entries and flushed deletions in the background.
+pub fn reclaim_space(replicas: &Replicas) {
+    let engine = replicas.shared.engine.clone();
+    let reclaimed = replicas.shared.env.blocking(move || engine.reclaim());
+    replicas.shared.env.spawn("reclaim space", async move {
+        let _the_next_tick_meets_the_error = reclaimed.await;
+    });
 }
 
 /// The last entry that may be removed.

@@ -1,56 +1,72 @@
 //! One turn of the log loop: poll raft, write the logs, send messages, sync, apply.
 
-use env::{Mono, moment};
+use env::{Mono, buggify, moment};
 use keyspace::{RangeId, ReplicaId};
 use storage::{Batch, Durability};
 
-use super::LogLoop;
+use super::apply::Applier;
+use super::lifecycle::Lifecycle;
+use super::replicas::Replicas;
+use super::snapshot_sender::Transfers;
+use super::stepper::Stepper;
 use super::sync_pipeline::{SyncGroup, Unsynced};
-use crate::consensus::{Output, RaftMessage, vote_in};
+use super::{election, snapshot, truncate};
+use crate::consensus::{Outgoing, Output, RaftMessage, vote_in, withhold_commit};
+use crate::peer_message::PeerMessage;
 
-impl LogLoop {
-    pub(super) fn turn(&mut self) -> storage::Result<()> {
+pub struct Turn<'l> {
+    pub replicas: &'l mut Replicas,
+    pub lifecycle: &'l mut Lifecycle,
+    pub applier: &'l mut Applier,
+    pub stepper: &'l mut Stepper,
+    pub transfers: &'l mut Transfers,
+}
+
+impl Turn<'_> {
+    pub fn run(&mut self) -> storage::Result<()> {
         let mut log = Batch::new();
         // Read before any message of this turn is sent, because leases start here.
-        let now = self.shared.env.now();
-        for range in std::mem::take(&mut self.dirty) {
+        let now = self.replicas.shared.env.now();
+        for range in std::mem::take(&mut self.replicas.dirty) {
             self.poll(range, now, &mut log);
         }
-        let has_truncated = self.truncate_logs(&mut log)?;
+        let has_truncated = truncate::truncate_logs(self.replicas, &mut log)?;
         if !log.is_empty() {
-            self.shared.engine.write(&log, Durability::Logged)?;
-            moment!(&self.shared.env, "proposed");
+            self.replicas.shared.engine.write(&log, Durability::Logged)?;
+            moment!(&self.replicas.shared.env, "proposed");
         }
-        if has_truncated {
-            self.reclaim_space();
+        if has_truncated && !self.lifecycle.is_replaying() {
+            truncate::reclaim_space(self.replicas);
         }
-        self.send();
+        self.replicas.send();
         // A sync on another thread runs beside the apply; one on this thread follows it.
         if !self.syncs_inline() {
             self.begin_sync()?;
         }
-        self.apply()?;
+        for range in self.applier.apply(self.replicas, self.lifecycle)? {
+            self.stepper.deliver_held(self.replicas, range);
+        }
         self.begin_sync()?;
-        self.flush_if_due();
+        truncate::flush_if_due(self.replicas);
         Ok(())
     }
 
     fn poll(&mut self, range: RangeId, now: Mono, log: &mut Batch) {
-        let Some(peer) = self.peers.get_mut(&range) else { return };
+        let Some(peer) = self.replicas.peers.get_mut(&range) else { return };
         peer.propose_queued();
         if peer.halted.is_some() {
             return;
         }
-        peer.advance_transfer(self.shared.env.knobs(), self.shared.cluster_version());
+        peer.advance_transfer(self.replicas.shared.env.knobs(), self.replicas.shared.cluster_version());
         peer.ask_for_confirmation(now);
         match peer.consensus.poll(log) {
             Ok(None) => {}
             Ok(Some(output)) => {
                 // Poll it again in the next turn, after the new inputs.
-                self.dirty.insert(range);
+                self.replicas.dirty.insert(range);
                 self.take_output(range, now, output, log);
             }
-            Err(defect) => self.quarantine(range, &defect),
+            Err(defect) => self.replicas.quarantine(range, &defect),
         }
     }
 
@@ -68,80 +84,101 @@ impl LogLoop {
             entries_to_sync,
             transfers_in,
         } = output;
-        if let Some(standing) = standing {
-            self.new_standing(range, standing);
+        if let (Some(standing), Some(peer)) = (standing, self.replicas.peers.get_mut(&range)) {
+            election::new_standing(&self.replicas.shared, peer, standing);
         }
-        if let (Some(term), Some(peer)) = (transfers_in, self.peers.get_mut(&range)) {
+        if let (Some(term), Some(peer)) = (transfers_in, self.replicas.peers.get_mut(&range)) {
             peer.forfeit_lease(term);
         }
         self.enqueue_raft(range, messages, outgoing);
-        let Some(peer) = self.peers.get_mut(&range) else { return };
+        let Some(peer) = self.replicas.peers.get_mut(&range) else { return };
         let replica = peer.replica.id;
         for context in reads {
             peer.confirmed(context, now);
         }
         if !entries.is_empty() {
             peer.unapplied.extend(entries);
-            self.to_apply.insert(range);
+            self.applier.schedule(range);
         }
-        let installing = snapshot.map(|at| self.accept_snapshot(range, at, log));
-        let waits = must_sync || self.syncs.holds(range);
+        let installing = snapshot.map(|at| snapshot::accept_snapshot(self.replicas, range, at, log));
+        let waits = must_sync || self.replicas.syncs.holds(range);
         if !waits {
             // Neither this output nor an earlier one waits for a sync.
             self.persisted(range, replica, number);
             return self.enqueue_raft(range, after_sync, Vec::new());
         }
         let unsynced = Unsynced { replica, number, after_sync, snapshot: installing.flatten() };
-        self.syncs.add(range, unsynced, entries_to_sync);
+        self.replicas.syncs.add(range, unsynced, entries_to_sync);
     }
 
-    /// Whether the loop's own thread does the next sync.
+    /// True if the loop's own thread does the next sync. A replay polls no futures, so it always does.
     fn syncs_inline(&self) -> bool {
-        let few = self.syncs.waiting_entries() <= self.shared.env.knobs().inline_sync_entries;
-        let alone = |range| self.peers.get(&range).is_none_or(|peer| peer.consensus.is_sole_voter());
-        self.is_replaying() || few && self.syncs.waiting_ranges().all(alone)
+        let few = self.replicas.syncs.waiting_entries() <= self.replicas.shared.env.knobs().inline_sync_entries;
+        let alone = |range| self.replicas.peers.get(&range).is_none_or(|peer| peer.consensus.is_sole_voter());
+        self.lifecycle.is_replaying() || few && self.replicas.syncs.waiting_ranges().all(alone)
     }
 
     /// Starts a sync of everything written since the last one began, unless a sync is running.
     fn begin_sync(&mut self) -> storage::Result<()> {
         let inline = self.syncs_inline();
-        let Some((group, entries)) = self.syncs.take_group() else { return Ok(()) };
-        self.shared.metrics.entries_synced.inc_by(entries as u64);
-        let since = self.shared.env.now();
+        let Some((group, entries)) = self.replicas.syncs.take_group() else { return Ok(()) };
+        self.replicas.shared.metrics.entries_synced.inc_by(entries as u64);
+        let since = self.replicas.shared.env.now();
         if env::sabotage("skip_sync") {
             self.synced(since, group);
         } else if inline {
-            self.shared.engine.sync()?;
+            self.replicas.shared.engine.sync()?;
             self.synced(since, group);
         } else {
-            let engine = self.shared.engine.clone();
-            self.syncs.start(group, since, Box::pin(self.shared.env.blocking(move || engine.sync())));
+            let engine = self.replicas.shared.engine.clone();
+            self.replicas.syncs.start(group, since, Box::pin(self.replicas.shared.env.blocking(move || engine.sync())));
         }
         Ok(())
     }
 
-    pub(super) fn synced(&mut self, since: Mono, group: SyncGroup) {
-        self.shared.metrics.note_sync(self.shared.env.now().since(since));
-        moment!(&self.shared.env, "synced");
+    pub fn synced(&mut self, since: Mono, group: SyncGroup) {
+        self.replicas.shared.metrics.note_sync(self.replicas.shared.env.now().since(since));
+        moment!(&self.replicas.shared.env, "synced");
         let is_vote = |message: &RaftMessage| vote_in(message).is_some_and(|vote| vote.voter != vote.candidate);
         let voted = group.values().flat_map(|unsynced| &unsynced.after_sync).any(is_vote);
         for (range, Unsynced { replica, number, after_sync, snapshot }) in group {
             self.persisted(range, replica, number);
             self.enqueue_raft(range, after_sync, Vec::new());
             if let Some(installing) = snapshot {
-                self.install(range, installing);
+                snapshot::install(self.replicas, range, installing);
             }
         }
-        self.send();
+        self.replicas.send();
         if voted {
-            moment!(&self.shared.env, "voted");
+            moment!(&self.replicas.shared.env, "voted");
         }
     }
 
     fn persisted(&mut self, range: RangeId, replica: ReplicaId, number: u64) {
-        let Some(peer) = self.touch(range).filter(|peer| peer.replica.id == replica) else { return };
+        let Some(peer) = self.replicas.touch(range).filter(|peer| peer.replica.id == replica) else { return };
         if let Err(defect) = peer.consensus.persisted(number) {
-            self.quarantine(range, &defect);
+            self.replicas.quarantine(range, &defect);
+        }
+    }
+
+    fn enqueue_raft(&mut self, range: RangeId, messages: Vec<RaftMessage>, mut outgoing: Vec<Outgoing>) {
+        for mut message in messages {
+            let to = ReplicaId(message.to);
+            if buggify!(&self.replicas.shared.env, "commit_index_withheld", 0.7) {
+                withhold_commit(&mut message);
+            }
+            if message.snapshot.is_some() {
+                let place = outgoing.iter().position(|state| state.to == message.to);
+                self.transfers.send_snapshot(
+                    self.replicas,
+                    range,
+                    to,
+                    message,
+                    place.map(|place| outgoing.swap_remove(place)),
+                );
+            } else {
+                self.replicas.enqueue(range, to, &PeerMessage::Raft(message));
+            }
         }
     }
 }

@@ -2,17 +2,15 @@
 
 use std::sync::Arc;
 
-use env::probe;
-use keyspace::{RangeId, Timestamp};
+use keyspace::Timestamp;
 use rpc::KvError;
 use rpc::range::RangeDescriptor;
-use storage::{Batch, Engine, RaftLog};
+use storage::Engine;
 
 use super::{ApplyResult, Changes, Effect};
 use crate::consensus::{Committed, Defect};
-use crate::format::merging::{Merging, Step, voting_nodes};
+use crate::format::merging::{Step, voting_nodes};
 use crate::format::state::{self, Identity};
-use crate::log_loop::LogLoop;
 use crate::log_loop::peer::Peer;
 
 pub(super) fn apply_step(
@@ -93,77 +91,4 @@ fn describe(peer: &Peer, entry: &Committed, changes: &mut Changes) {
 
 fn too_late() -> ApplyResult {
     ApplyResult::NoOp(KvError::Refused { why: "the merge has ended, or its ranges have changed meanwhile".to_owned() })
-}
-
-impl LogLoop {
-    /// Updates the in-memory state after the engine has merged `right` into `left`.
-    pub(super) fn subsumed(
-        &mut self,
-        left: RangeId,
-        right: &RangeDescriptor,
-        low_water: Timestamp,
-    ) -> storage::Result<()> {
-        self.let_go(right.id);
-        self.subsumed.insert(right.id, right.clone());
-        // Its log is needed until the merge is flushed.
-        self.flushes.erase_after_flush(right.id);
-        let Some(peer) = self.peers.get(&left) else { return Ok(()) };
-        let snapshot = self.shared.engine.snapshot();
-        let intents = crate::replica::intents::load(&*snapshot, &right.span)?;
-        if !intents.is_empty() {
-            probe!("merged_with_intents");
-        }
-        if !env::sabotage("merge_without_intents") {
-            peer.replica.intents.extend(intents);
-        }
-        if !env::sabotage("forget_reads_of_the_right_range") {
-            peer.replica.cache.raise_low_water(low_water);
-        }
-        peer.replica.recent_writes.raise_horizon(low_water);
-        probe!("ranges_were_merged");
-        tracing::info!(%left, right = %right.id, "a range was taken in");
-        Ok(())
-    }
-
-    /// The local ranges that overlap `descriptor` only because this node has missed their merge: it contains their
-    /// start key under a later epoch. `None` if any other range overlaps it.
-    pub(in crate::log_loop) fn outlived_by(&self, descriptor: &RangeDescriptor) -> Option<Vec<RangeId>> {
-        let peers = self.peers.values().flat_map(Peer::holdings);
-        let broken = self.broken.values().filter(|identity| identity.has_state());
-        let broken = broken.map(|identity| (&identity.descriptor, false));
-        let conflicting =
-            peers.chain(broken).filter(|(other, _)| other.id != descriptor.id && other.span.overlaps(&descriptor.span));
-        let is_outlived = |other: &RangeDescriptor| {
-            let heir = self.heir(other.id, descriptor.epoch.span);
-            // An heir that is also replaced no longer needs it.
-            let is_needed =
-                heir.is_some_and(|heir| heir.id != descriptor.id && !descriptor.span.contains(&heir.span.start));
-            descriptor.span.contains(&other.span.start) && other.epoch.span < descriptor.epoch.span && !is_needed
-        };
-        conflicting.map(|(other, is_busy)| (is_outlived(other) && !is_busy).then_some(other.id)).collect()
-    }
-
-    /// The local range that may still need a frozen range's data, because it or a range split from it has yet to apply
-    /// the merge. It contains the left range's start key, and its span has not reached `version`, by which the merge
-    /// was applied elsewhere.
-    pub(in crate::log_loop) fn heir(&self, frozen: RangeId, version: u64) -> Option<&RangeDescriptor> {
-        let Some(Merging::Right { left_start, .. }) = &self.identity(frozen)?.merging else { return None };
-        let identities = self.peers.values().map(|peer| &peer.identity).chain(self.broken.values());
-        let mut others = identities.map(|identity| &identity.descriptor).filter(|other| other.id != frozen);
-        others.find(|other| other.span.contains(left_start) && other.epoch.span < version)
-    }
-
-    /// Removes ranges that an incoming snapshot covers, whose span has this `version`. `log` must be synced before the
-    /// snapshot is installed.
-    pub(in crate::log_loop) fn remove_subsumed(&mut self, ranges: Vec<RangeId>, version: u64, log: &mut Batch) {
-        for range in ranges {
-            let Some(identity) = self.identity(range).cloned() else { continue };
-            probe!("snapshot_subsumed_ranges");
-            self.let_go(range);
-            let gone = state::gone_descriptor(&identity.descriptor, version);
-            state::subsume(log, identity.replica, &gone);
-            RaftLog::erase(range.0, log);
-            self.subsumed.insert(range, gone);
-        }
-    }
 }

@@ -9,17 +9,19 @@
 mod checksum;
 mod merge;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use env::{moment, probe};
+use env::{buggify, moment, probe};
 use keyspace::{Key, RangeId, ReplicaId, Timestamp};
 use rpc::KvError;
 use rpc::range::RangeDescriptor;
 use storage::{Batch, Durability, Family, Operation, RaftLog, SUFFIX_LEN};
 
-use super::LogLoop;
+use super::election;
+use super::lifecycle::{self, Lifecycle};
 use super::peer::{Peer, content_bytes};
+use super::replicas::Replicas;
 use crate::consensus::{Committed, Content, Defect, MemberChange, begin_log};
 use crate::format::command::{Body, Command, MetadataChange, sets_metadata};
 use crate::format::size::{COUNTED, Counted};
@@ -27,6 +29,7 @@ use crate::format::state::{self, Applied, INITIAL_INDEX, INITIAL_TERM, Identity,
 use crate::proposal::Completion;
 use crate::replica::checksums::COMPARED;
 use crate::replica::intents::IntentHead;
+use crate::shared::Shared;
 
 /// An effect of an entry outside the engine. Effects are processed in log order.
 pub enum Effect {
@@ -104,112 +107,143 @@ const BYTES_PER_TURN: usize = 4 << 20;
 /// The capacity that the queue of unapplied entries keeps.
 const ENTRIES_KEPT: usize = 16;
 
-impl LogLoop {
-    /// Applies the committed entries of many ranges with one write, unless the engine is stalled.
-    pub(super) fn apply(&mut self) -> storage::Result<()> {
+#[derive(Default)]
+pub struct Applier {
+    /// Replicas with entries to apply.
+    to_apply: BTreeSet<RangeId>,
+    /// True while the engine takes no writes, as of the last tick.
+    is_stalled: bool,
+}
+
+impl Applier {
+    pub fn schedule(&mut self, range: RangeId) {
+        self.to_apply.insert(range);
+    }
+
+    pub fn is_stalled(&self) -> bool {
+        self.is_stalled
+    }
+
+    pub fn check_write_stall(&mut self, shared: &Shared) {
+        let chance = if self.is_stalled { 0.8 } else { 0.005 };
+        let is_stalled = shared.engine.is_stalled() || buggify!(&shared.env, "writes_are_stalled", chance);
+        match (std::mem::replace(&mut self.is_stalled, is_stalled), is_stalled) {
+            (false, true) => tracing::warn!("flushes or compactions are too far behind: postponing writes"),
+            (true, false) => tracing::info!("flushes and compactions have caught up: writing again"),
+            _ => {}
+        }
+    }
+
+    /// Applies the committed entries of many ranges with one write, unless the engine is stalled. Returns the ranges that
+    /// splits have created.
+    pub fn apply(&mut self, replicas: &mut Replicas, lifecycle: &mut Lifecycle) -> storage::Result<Vec<RangeId>> {
         if self.to_apply.is_empty() {
-            return Ok(());
+            return Ok(Vec::new());
         }
         if self.is_stalled {
             probe!("apply_postponed_by_write_stall");
-            return Ok(());
+            return Ok(Vec::new());
         }
         let mut changes = Changes::default();
         let (mut applied, mut defects) = (Vec::new(), Vec::new());
         for range in std::mem::take(&mut self.to_apply) {
-            let Some(peer) = self.peers.get_mut(&range).filter(|peer| peer.halted.is_none()) else { continue };
+            let Some(peer) = replicas.peers.get_mut(&range).filter(|peer| peer.halted.is_none()) else { continue };
             let entries = take_for_one_turn(&mut peer.unapplied);
             if !peer.unapplied.is_empty() {
                 self.to_apply.insert(range);
             }
             let Some(last) = entries.last().map(|entry| entry.index) else { continue };
-            self.shared.metrics.entries_applied.inc_by(entries.len() as u64);
-            match apply_entries(&self.shared.engine, peer, entries, &mut changes) {
+            replicas.shared.metrics.entries_applied.inc_by(entries.len() as u64);
+            match apply_entries(&replicas.shared.engine, peer, entries, &mut changes) {
                 Ok(()) => applied.push((range, last)),
                 Err(defect) => defects.push((range, defect)),
             }
         }
         for (range, defect) in defects {
-            self.quarantine(range, &defect);
+            replicas.quarantine(range, &defect);
         }
         let Changes { mut batch, logs, effects, subsumed, freed_bytes } = changes;
         // Last, so that it also removes what those replicas wrote in this turn.
         subsumed.iter().for_each(|(replica, gone)| state::subsume(&mut batch, *replica, gone));
         if !logs.is_empty() {
             // Synced first, because the engine may flush the right-hand side of a split at any time.
-            self.shared.engine.write(&logs, Durability::Logged)?;
+            replicas.shared.engine.write(&logs, Durability::Logged)?;
             if !env::sabotage("split_before_the_log_is_synced") {
-                self.shared.engine.sync()?;
+                replicas.shared.engine.sync()?;
             }
         }
         if !batch.is_empty() {
-            self.flushes.note_applied(batch.bytes() as u64 + freed_bytes.saturating_mul(FREED_WEIGHT));
-            self.shared.engine.write(&batch, Durability::Unlogged)?;
+            replicas.flushes.note_applied(batch.bytes() as u64 + freed_bytes.saturating_mul(FREED_WEIGHT));
+            replicas.shared.engine.write(&batch, Durability::Unlogged)?;
         }
         for (range, index) in applied {
-            let Some(peer) = self.peers.get_mut(&range) else { continue };
+            let Some(peer) = replicas.peers.get_mut(&range) else { continue };
             peer.replica.set_applied(&peer.applied);
             match peer.consensus.applied(index) {
-                Ok(()) => self.mark_dirty(range),
-                Err(defect) => self.quarantine(range, &defect),
+                Ok(()) => replicas.mark_dirty(range),
+                Err(defect) => replicas.quarantine(range, &defect),
             }
         }
+        let mut created = Vec::new();
         for effect in effects {
-            self.take_effect(effect)?;
+            if let Effect::Split { right, .. } = &effect {
+                created.push(right.id);
+            }
+            take_effect(replicas, lifecycle, effect)?;
         }
-        Ok(())
+        Ok(created)
     }
+}
 
-    fn take_effect(&mut self, effect: Effect) -> storage::Result<()> {
-        match effect {
-            Effect::Intent { range, key, head } => {
-                if let Some(peer) = self.peers.get(&range) {
-                    match head {
-                        Some(head) => peer.replica.intents.insert(&key, head),
-                        None => peer.replica.intents.remove(&key),
-                    }
+fn take_effect(replicas: &mut Replicas, lifecycle: &mut Lifecycle, effect: Effect) -> storage::Result<()> {
+    match effect {
+        Effect::Intent { range, key, head } => {
+            if let Some(peer) = replicas.peers.get(&range) {
+                match head {
+                    Some(head) => peer.replica.intents.insert(&key, head),
+                    None => peer.replica.intents.remove(&key),
                 }
             }
-            Effect::Record { range, key, value } => {
-                if let Some(peer) = self.peers.get(&range) {
-                    note_record(peer, &key, value)?;
-                }
-            }
-            Effect::Described { range, index } => self.described(range, index),
-            Effect::Split { left, right, right_replica } => {
-                self.split(left, right, right_replica)?;
-                moment!(&self.shared.env, "split_applied");
-            }
-            Effect::Subsumed { left, right, low_water } => {
-                self.subsumed(left, &right, low_water)?;
-                moment!(&self.shared.env, "merge_applied");
-            }
-            Effect::Compare { range, id } => {
-                if let Some(peer) = self.peers.get(&range) {
-                    checksum::take_checksum(&self.shared, &peer.replica, &peer.identity, id);
-                }
-            }
-            Effect::BroadcastCommit { range } => self.broadcast_commit(range),
-            Effect::Done { range, index, term, response } => self.done(range, index, term, response),
         }
-        Ok(())
+        Effect::Record { range, key, value } => {
+            if let Some(peer) = replicas.peers.get(&range) {
+                note_record(peer, &key, value)?;
+            }
+        }
+        Effect::Described { range, index } => lifecycle.described(replicas, range, index),
+        Effect::Split { left, right, right_replica } => {
+            lifecycle::split(replicas, left, right, right_replica)?;
+            moment!(&replicas.shared.env, "split_applied");
+        }
+        Effect::Subsumed { left, right, low_water } => {
+            lifecycle::merge(replicas, left, &right, low_water)?;
+            moment!(&replicas.shared.env, "merge_applied");
+        }
+        Effect::Compare { range, id } => {
+            if let Some(peer) = replicas.peers.get(&range) {
+                checksum::take_checksum(&replicas.shared, &peer.replica, &peer.identity, id);
+            }
+        }
+        Effect::BroadcastCommit { range } => replicas.broadcast_commit(range),
+        Effect::Done { range, index, term, response } => done(replicas, range, index, term, response),
     }
+    Ok(())
+}
 
-    fn done(&mut self, range: RangeId, index: u64, term: u64, response: ApplyResult) {
-        let Some(peer) = self.peers.get_mut(&range) else { return };
-        if let Some(completion) = peer.take_completion(index, term) {
-            conclude(completion, response);
-            moment!(&self.shared.env, "acknowledged");
-        }
-        peer.unpause(index);
-        if peer.halted.is_some() {
-            return;
-        }
-        if peer.consensus.is_leader() && term == peer.consensus.term() && !peer.replica.leadership.view().leads {
-            self.own_entry_applied(range, term, index);
-        } else if peer.may_serve == Some(peer.consensus.term()) && peer.replica.leadership.ticket().is_none() {
-            peer.serve_if_possible();
-        }
+fn done(replicas: &mut Replicas, range: RangeId, index: u64, term: u64, response: ApplyResult) {
+    let Some(peer) = replicas.peers.get_mut(&range) else { return };
+    if let Some(completion) = peer.take_completion(index, term) {
+        conclude(completion, response);
+        moment!(&replicas.shared.env, "acknowledged");
+    }
+    peer.unpause(index);
+    if peer.halted.is_some() {
+        return;
+    }
+    if peer.consensus.is_leader() && term == peer.consensus.term() && !peer.replica.leadership.view().leads {
+        election::own_entry_applied(&replicas.shared, peer, term, index);
+    } else if peer.may_serve == Some(peer.consensus.term()) && peer.replica.leadership.ticket().is_none() {
+        peer.serve_if_possible();
     }
 }
 

@@ -1,0 +1,244 @@
+//! The replicas of a node, and the work that is queued for them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use env::probe;
+use keyspace::{NodeId, RangeId, ReplicaId};
+use rpc::LinkHealth;
+use rpc::range::RangeDescriptor;
+use storage::{Batch, Durability, RaftLog};
+
+use super::flushes::Flushes;
+use super::outbox::Outbox;
+use super::peer::Peer;
+use super::sync_pipeline::SyncPipeline;
+use crate::consensus::{Consensus, Defect};
+use crate::format::merging::Merging;
+use crate::format::state::{self, Applied, Identity};
+use crate::peer_message::PeerMessage;
+use crate::shared::Shared;
+
+/// The table that the other parts of the log loop work on.
+pub struct Replicas {
+    pub shared: Arc<Shared>,
+    pub peers: BTreeMap<RangeId, Peer>,
+    /// Replicas whose log cannot be opened.
+    pub broken: BTreeMap<RangeId, Identity>,
+    /// Ranges that were merged into others, with the descriptor to send to their remaining replicas.
+    pub subsumed: BTreeMap<RangeId, RangeDescriptor>,
+    /// Replicas to poll in the next turn.
+    pub dirty: BTreeSet<RangeId>,
+    /// Replicas that tick.
+    pub awake: BTreeSet<RangeId>,
+    /// The ticks since the loop started.
+    pub ticks: u64,
+    pub outbox: Outbox,
+    pub syncs: SyncPipeline,
+    pub flushes: Flushes,
+}
+
+impl Replicas {
+    pub fn new(shared: Arc<Shared>) -> Replicas {
+        Replicas {
+            peers: BTreeMap::new(),
+            broken: BTreeMap::new(),
+            subsumed: BTreeMap::new(),
+            dirty: BTreeSet::new(),
+            awake: BTreeSet::new(),
+            ticks: 0,
+            outbox: Outbox::new(shared.node),
+            syncs: SyncPipeline::default(),
+            flushes: Flushes::default(),
+            shared,
+        }
+    }
+
+    /// Returns a replica and schedules it for the next turn.
+    pub fn touch(&mut self, range: RangeId) -> Option<&mut Peer> {
+        let peer = self.peers.get_mut(&range)?;
+        self.dirty.insert(range);
+        Some(peer)
+    }
+
+    pub fn mark_dirty(&mut self, range: RangeId) {
+        self.dirty.insert(range);
+    }
+
+    /// Wakes the range and records that it is in use.
+    pub fn mark_active(&mut self, range: RangeId) {
+        if let Some(peer) = self.peers.get_mut(&range) {
+            peer.mark_active();
+            self.awake.insert(range);
+        }
+    }
+
+    /// The identity of a local replica, including a quarantined one.
+    pub fn identity(&self, range: RangeId) -> Option<&Identity> {
+        self.peers.get(&range).map(|peer| &peer.identity).or_else(|| self.broken.get(&range))
+    }
+
+    /// Starts driving a replica whose log and state are on disk or are being written.
+    pub fn add_peer(&mut self, identity: Identity, applied: Applied, log: RaftLog) -> Result<(), Defect> {
+        let env = self.shared.env.clone();
+        let replica = self.shared.add_replica(&identity);
+        let timing = self.shared.timing();
+        let members = identity.members.clone();
+        let opened = Consensus::open(
+            identity.replica,
+            self.shared.engine.clone(),
+            log,
+            members,
+            applied.index,
+            timing,
+            env.now(),
+            &mut |bound| env.random_below(bound),
+        );
+        match opened {
+            Ok(consensus) => {
+                let peer = Peer::new(replica, identity, applied, consensus, self.shared.lease());
+                self.awake.insert(peer.replica.range);
+                let previous = self.peers.insert(peer.replica.range, peer);
+                assert!(previous.is_none(), "a node has one replica of a range");
+                Ok(())
+            }
+            Err(defect) => {
+                tracing::error!(range = %replica.range, %defect, "a replica is out of use");
+                replica.set_defect(defect.to_string());
+                self.broken.insert(replica.range, identity);
+                Err(defect)
+            }
+        }
+    }
+
+    /// A sole voter campaigns at once.
+    pub fn campaign_if_alone(&mut self, range: RangeId) {
+        let now = self.shared.env.now();
+        let Some(peer) = self.touch(range) else { return };
+        if peer.consensus.is_sole_voter()
+            && let Err(defect) = peer.consensus.campaign(now)
+        {
+            self.quarantine(range, &defect);
+        }
+    }
+
+    /// Takes a replica out of service, also across restarts. Its data may be wrong, and so may its vote.
+    pub fn quarantine(&mut self, range: RangeId, defect: &Defect) {
+        let Some(peer) = self.peers.get_mut(&range) else { return };
+        peer.quarantine(defect);
+        self.awake.insert(range);
+        let mut note = Batch::new();
+        state::put_defect(&mut note, range, &defect.to_string());
+        let noted = self.shared.engine.write(&note, Durability::Logged).and_then(|()| self.shared.engine.sync());
+        if let Err(error) = noted {
+            tracing::error!(%range, %error, "it could not be noted that a replica is out of use");
+        }
+    }
+
+    /// Stops driving a replica, and leaves its state on disk.
+    pub fn let_go(&mut self, range: RangeId) -> Option<Peer> {
+        self.shared.remove_replica(range);
+        self.broken.remove(&range);
+        self.dirty.remove(&range);
+        self.awake.remove(&range);
+        self.syncs.remove(range);
+        let mut peer = self.peers.remove(&range)?;
+        peer.lose_leadership();
+        peer.replica.change_view(|view| *view = Default::default());
+        Some(peer)
+    }
+
+    /// Deletes the received chunks, unless raft has accepted the snapshot. They are then needed until it is installed,
+    /// even across a restart.
+    pub fn drop_parts(&mut self, range: RangeId) {
+        let Some(peer) = self.peers.get_mut(&range) else { return };
+        if peer.halted.is_some() || peer.consensus.holds_snapshot() || peer.incoming.take().is_none() {
+            return;
+        }
+        let mut batch = Batch::new();
+        state::clear_chunks(&mut batch, range);
+        if let Err(error) = self.shared.engine.write(&batch, Durability::Unlogged) {
+            tracing::error!(%range, %error, "parts of a snapshot could not be removed");
+        }
+    }
+
+    /// Fails all waiting requests when the loop ends.
+    pub fn abandon(&mut self) {
+        for peer in self.peers.values_mut() {
+            peer.lose_leadership();
+            peer.replica.change_view(|view| *view = Default::default());
+        }
+    }
+
+    /// The local ranges that overlap `descriptor` only because this node has missed their merge: it contains their
+    /// start key under a later epoch. `None` if any other range overlaps it.
+    pub fn outlived_by(&self, descriptor: &RangeDescriptor) -> Option<Vec<RangeId>> {
+        let peers = self.peers.values().flat_map(Peer::holdings);
+        let broken = self.broken.values().filter(|identity| identity.has_state());
+        let broken = broken.map(|identity| (&identity.descriptor, false));
+        let conflicting =
+            peers.chain(broken).filter(|(other, _)| other.id != descriptor.id && other.span.overlaps(&descriptor.span));
+        let is_outlived = |other: &RangeDescriptor| {
+            let heir = self.heir(other.id, descriptor.epoch.span);
+            // An heir that is also replaced no longer needs it.
+            let is_needed =
+                heir.is_some_and(|heir| heir.id != descriptor.id && !descriptor.span.contains(&heir.span.start));
+            descriptor.span.contains(&other.span.start) && other.epoch.span < descriptor.epoch.span && !is_needed
+        };
+        conflicting.map(|(other, is_busy)| (is_outlived(other) && !is_busy).then_some(other.id)).collect()
+    }
+
+    /// The local range that may still need a frozen range's data, because it or a range split from it has yet to apply
+    /// the merge. It contains the left range's start key, and its span has not reached `version`, by which the merge
+    /// was applied elsewhere.
+    pub fn heir(&self, frozen: RangeId, version: u64) -> Option<&RangeDescriptor> {
+        let Some(Merging::Right { left_start, .. }) = &self.identity(frozen)?.merging else { return None };
+        let identities = self.peers.values().map(|peer| &peer.identity).chain(self.broken.values());
+        let mut others = identities.map(|identity| &identity.descriptor).filter(|other| other.id != frozen);
+        others.find(|other| other.span.contains(left_start) && other.epoch.span < version)
+    }
+
+    /// Removes ranges that an incoming snapshot covers, whose span has this `version`. `log` must be synced before the
+    /// snapshot is installed.
+    pub fn remove_subsumed(&mut self, ranges: Vec<RangeId>, version: u64, log: &mut Batch) {
+        for range in ranges {
+            let Some(identity) = self.identity(range).cloned() else { continue };
+            probe!("snapshot_subsumed_ranges");
+            self.let_go(range);
+            let gone = state::gone_descriptor(&identity.descriptor, version);
+            state::subsume(log, identity.replica, &gone);
+            RaftLog::erase(range.0, log);
+            self.subsumed.insert(range, gone);
+        }
+    }
+
+    /// Leaders stop streaming entries into a lossy link, and resend what is missing as soon as it is restored. Sleeping
+    /// ranges have nothing to resend.
+    pub fn link_changed(&mut self, node: NodeId, health: LinkHealth) {
+        for range in &self.awake {
+            let Some(peer) = self.peers.get_mut(range).filter(|peer| peer.halted.is_none()) else { continue };
+            let Some(follower) = peer.lagging_follower_on(node) else { continue };
+            peer.consensus.report_unreachable(follower);
+            if health == LinkHealth::Restored {
+                peer.consensus.heartbeat_now();
+                self.dirty.insert(*range);
+            }
+        }
+    }
+
+    pub fn broadcast_commit(&mut self, range: RangeId) {
+        if let Some(peer) = self.touch(range).filter(|peer| peer.halted.is_none()) {
+            peer.consensus.broadcast_commit();
+        }
+    }
+
+    pub fn enqueue(&mut self, range: RangeId, to: ReplicaId, message: &PeerMessage) {
+        let Some(peer) = self.peers.get(&range) else { return };
+        let Some(node) = peer.node_of(to) else { return };
+        self.outbox.push(range, peer.replica.id, (node, to), message);
+    }
+
+    pub fn send(&mut self) {
+        self.outbox.flush(&self.shared.env, &*self.shared.network);
+    }
+}
