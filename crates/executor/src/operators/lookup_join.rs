@@ -3,6 +3,8 @@
 //! If the join key identifies at most one row, the lookups of a whole batch are one request. Otherwise each input row
 //! has its own scan, and several of these run at once.
 
+use std::collections::VecDeque;
+
 use catalog::SqlResult;
 use expr::Datum;
 use futures::future::try_join_all;
@@ -18,7 +20,7 @@ use crate::scan::{KeyedRow, Reader, lock};
 use crate::spans::{Entries, Targets, scan_targets};
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 
-/// The most input rows that are looked up together. Each may match many rows.
+/// The most input rows that are looked up together. A page of matches is held for each.
 const KEYS_MAX: usize = 256;
 
 /// The scans that wait for their ranges at the same time.
@@ -31,6 +33,10 @@ pub struct LookupJoin {
     demand: Demand,
     /// How many input rows were last looked up together. It starts at the demand, and doubles.
     keys_max: usize,
+    /// The input rows that have been looked up, and the matches of those from `position` on.
+    outer: Batch,
+    position: usize,
+    pending: VecDeque<Matches>,
     error: DeferredError,
 }
 
@@ -41,6 +47,15 @@ struct Lookup {
     condition: JoinCondition,
 }
 
+/// The table rows for one input row, before the filter and the join condition are applied.
+#[derive(Default)]
+struct Matches {
+    page: Vec<KeyedRow>,
+    /// The scan that may have further pages.
+    rest: Option<Box<Entries>>,
+    has_match: bool,
+}
+
 impl LookupJoin {
     pub fn new(input: BoxOperator, kind: JoinKind, plan: &PlanRef, demand: &Demand) -> LookupJoin {
         assert!(!matches!(kind, JoinKind::Right | JoinKind::Full), "a lookup join cannot find unmatched table rows");
@@ -48,102 +63,136 @@ impl LookupJoin {
         let filter = scan.try_map(|scan| scan.filter.as_ref()).map(Predicate::new);
         let condition =
             JoinCondition::new(node_part!(plan, Node::LookupJoin { condition, .. } => condition).transpose());
-        let lookup = Lookup { kind, scan, filter, condition };
-        let (input, demand, error) = (BufferedInput::new(input), demand.clone(), DeferredError::default());
-        LookupJoin { input, lookup, reader: None, demand, keys_max: 0, error }
+        LookupJoin {
+            input: BufferedInput::new(input),
+            lookup: Lookup { kind, scan, filter, condition },
+            reader: None,
+            demand: demand.clone(),
+            keys_max: 0,
+            outer: Batch::default(),
+            position: 0,
+            pending: VecDeque::new(),
+            error: DeferredError::default(),
+        }
     }
 
     async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
-        while output.is_empty() {
-            self.keys_max = self.demand.rows().max(self.keys_max * 2).min(KEYS_MAX);
-            let Some(batch) = self.input.next(ctx, self.keys_max).await? else { break };
-            ctx.yield_if_due().await?;
-            let reader = match &mut self.reader {
-                Some(reader) => reader,
-                none => none.insert(Reader::new(ctx, &self.lookup.scan)?),
-            };
-            let found = self.lookup.look_up(ctx, reader, &batch).await?;
-            for (index, found) in found.into_iter().enumerate() {
-                let found = self.lookup.filter_and_lock(ctx, found).await?;
-                self.lookup.join(ctx, batch.row(index), found, output).await?;
+        let reader = match &mut self.reader {
+            Some(reader) => reader,
+            none => none.insert(Reader::new(ctx, &self.lookup.scan)?),
+        };
+        while !output.is_full() {
+            if let Some(matches) = self.pending.front_mut() {
+                if self.lookup.join_page(ctx, reader, self.outer.row(self.position), matches, output).await? {
+                    self.pending.pop_front();
+                    self.position += 1;
+                }
+                continue;
             }
+            if !output.is_empty() {
+                break;
+            }
+            self.keys_max = self.demand.rows().max(self.keys_max * 2).min(KEYS_MAX);
+            let Some(outer) = self.input.next(ctx, self.keys_max).await? else { break };
+            ctx.yield_if_due().await?;
+            self.pending = self.lookup.look_up(ctx, reader, &outer).await?.into();
+            (self.outer, self.position) = (outer, 0);
         }
         Ok(())
     }
 }
 
 impl Lookup {
-    /// The table rows for each input row, before the filter and the join condition are applied.
-    async fn look_up(&self, ctx: &Context, reader: &Reader, outer: &Batch) -> SqlResult<Vec<Vec<KeyedRow>>> {
-        let mut wanted: Vec<Targets> = Vec::with_capacity(outer.len());
-        for index in 0..outer.len() {
-            wanted.push(scan_targets(ctx, &self.scan, reader.index(), outer.row(index)).await?);
-        }
-        let mut found: Vec<Vec<KeyedRow>> = Vec::with_capacity(outer.len());
-        let (mut points, mut scans): (Vec<(usize, Key)>, Vec<_>) = Default::default();
-        for (at, wanted) in wanted.into_iter().enumerate() {
-            found.push(Vec::new());
-            match wanted {
+    /// The first page of table rows for each input row.
+    async fn look_up(&self, ctx: &Context, reader: &Reader, outer: &Batch) -> SqlResult<Vec<Matches>> {
+        let (mut found, mut points) = (Vec::with_capacity(outer.len()), Vec::new());
+        for at in 0..outer.len() {
+            let mut matches = Matches::default();
+            match scan_targets(ctx, &self.scan, reader.index(), outer.row(at)).await? {
                 Targets::Points(keys) => points.extend(keys.into_iter().map(|key| (at, key))),
-                spans => scans.push((at, spans)),
+                spans => matches.rest = Some(Box::new(Entries::new(spans, self.scan.reverse))),
             }
+            found.push(matches);
         }
-        while !scans.is_empty() {
-            let mut reads = Vec::with_capacity(SCANS_MAX);
-            for (at, spans) in scans.drain(..scans.len().min(SCANS_MAX)) {
-                reads.push(async move { SqlResult::Ok((at, self.read_spans(ctx, reader, spans).await?)) });
+        for chunk in found.chunks_mut(SCANS_MAX) {
+            let mut reads = Vec::new();
+            for matches in chunk.iter_mut().filter(|matches| matches.rest.is_some()) {
+                reads.push(self.read_page(ctx, reader, matches));
             }
-            try_join_all(reads).await?.into_iter().for_each(|(at, rows)| found[at] = rows);
+            try_join_all(reads).await?;
         }
-        if points.is_empty() {
-            return Ok(found);
+        if !points.is_empty() {
+            self.read_points(ctx, reader, points, &mut found).await?;
         }
+        Ok(found)
+    }
+
+    /// `points` are pairs of an index into `found` and a key.
+    async fn read_points(
+        &self,
+        ctx: &Context,
+        reader: &Reader,
+        points: Vec<(usize, Key)>,
+        found: &mut [Matches],
+    ) -> SqlResult<()> {
         // Rows of a batch often have the same key.
         let mut keys: Vec<Key> = points.iter().map(|(_, key)| key.clone()).collect();
         keys.sort_unstable();
         keys.dedup();
         let values = ctx.txn().get(ctx.snapshot(), &keys, None).await?;
-        let mut entries = Vec::new();
-        let mut owners = Vec::new();
+        let (mut entries, mut owners) = (Vec::new(), Vec::new());
         for (at, key) in points {
-            let position = keys.binary_search(&key).expect("all keys were requested");
-            if let Some(value) = &values[position] {
+            if let Some(value) = &values[keys.binary_search(&key).expect("all keys were requested")] {
                 entries.push((key, value.clone()));
                 owners.push(at);
             }
         }
         let rows = reader.rows(ctx, entries, self.scan.lock.is_some()).await?;
-        for (at, row) in owners.into_iter().zip(rows) {
-            found[at].push(row);
-        }
-        Ok(found)
-    }
-
-    async fn read_spans(&self, ctx: &Context, reader: &Reader, spans: Targets) -> SqlResult<Vec<KeyedRow>> {
-        let (mut entries, mut rows) = (Entries::new(spans, self.scan.reverse), Vec::new());
-        while let Some(page) = entries.next(ctx).await? {
-            if !page.is_empty() {
-                rows.extend(reader.rows(ctx, page, self.scan.lock.is_some()).await?);
-            }
-        }
-        Ok(rows)
-    }
-
-    async fn join(&mut self, ctx: &Context, left: &[Datum], found: Vec<KeyedRow>, output: &mut Batch) -> SqlResult<()> {
-        let mut has_match = false;
-        for right in found {
-            ctx.step().await?;
-            if !self.condition.holds(ctx, left, &right.row).await? {
-                continue;
-            }
-            has_match = true;
-            if !self.kind.returns_right() {
-                break;
-            }
-            output.push_parts(&[left, &right.row]);
-        }
-        push_left_only(output, self.kind, left, has_match, self.scan.columns.len());
+        owners.into_iter().zip(rows).for_each(|(at, row)| found[at].page.push(row));
         Ok(())
+    }
+
+    /// Reads the next page, or ends the scan.
+    async fn read_page(&self, ctx: &Context, reader: &Reader, matches: &mut Matches) -> SqlResult<()> {
+        while let Some(rest) = &mut matches.rest {
+            match rest.next(ctx).await? {
+                None => matches.rest = None,
+                Some(entries) if entries.is_empty() => {}
+                Some(entries) => {
+                    matches.page = reader.rows(ctx, entries, self.scan.lock.is_some()).await?;
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Joins an input row with the current page of its matches. Returns whether the row is finished.
+    async fn join_page(
+        &mut self,
+        ctx: &Context,
+        reader: &Reader,
+        left: &[Datum],
+        matches: &mut Matches,
+        output: &mut Batch,
+    ) -> SqlResult<bool> {
+        for right in self.filter_and_lock(ctx, std::mem::take(&mut matches.page)).await? {
+            ctx.step().await?;
+            if self.condition.holds(ctx, left, &right.row).await? {
+                matches.has_match = true;
+                if !self.kind.returns_right() {
+                    matches.rest = None;
+                    break;
+                }
+                output.push_parts(&[left, &right.row]);
+            }
+        }
+        self.read_page(ctx, reader, matches).await?;
+        let is_finished = matches.page.is_empty();
+        if is_finished {
+            push_left_only(output, self.kind, left, matches.has_match, self.scan.columns.len());
+        }
+        Ok(is_finished)
     }
 
     async fn filter_and_lock(&mut self, ctx: &Context, rows: Vec<KeyedRow>) -> SqlResult<Vec<KeyedRow>> {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use env::Reservation;
 use expr::Row;
 
 use super::open_for;
@@ -18,6 +19,8 @@ pub struct Recursive {
     iteration: Option<BoxOperator>,
     /// The output of the current iteration, which is the working table of the next one.
     produced: Vec<Row>,
+    /// The charges for `produced` and for the working table.
+    held: [Option<Reservation>; 2],
     is_distinct: bool,
     seen: Option<KeySet>,
 }
@@ -32,7 +35,17 @@ impl Recursive {
         demand: &Demand,
     ) -> Recursive {
         let (step, scope, demand) = (plan.input(1), scope.clone(), demand.clone());
-        Recursive { id, step, scope, demand, iteration: Some(base), produced: Vec::new(), is_distinct, seen: None }
+        Recursive {
+            id,
+            step,
+            scope,
+            demand,
+            iteration: Some(base),
+            produced: Vec::new(),
+            held: [None, None],
+            is_distinct,
+            seen: None,
+        }
     }
 }
 
@@ -44,6 +57,7 @@ impl Operator for Recursive {
                 let Some(mut batch) = iteration.next(ctx).await? else {
                     self.iteration = None;
                     if !self.produced.is_empty() {
+                        self.held = [None, self.held[0].take()];
                         let scope = self.scope.with_rows(self.id, std::mem::take(&mut self.produced));
                         self.iteration = Some(open_for(&self.step, &scope, &self.demand)?);
                     }
@@ -54,6 +68,8 @@ impl Operator for Recursive {
                     batch = batch.try_filter(|row| seen.insert(row))?;
                 }
                 if !batch.is_empty() {
+                    let bytes = batch.bytes() + batch.len() * size_of::<Row>();
+                    self.held[0].get_or_insert_with(|| ctx.reservation()).grow(bytes)?;
                     self.produced.extend(batch.iter().map(<[_]>::to_vec));
                     return Ok(Some(batch));
                 }

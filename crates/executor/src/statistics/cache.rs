@@ -14,6 +14,11 @@ use planner::statistics::TableStatistics;
 const STALE_ROWS: u64 = 500;
 const STALE_FRACTION: f64 = 0.1;
 
+/// Statistics that are younger than this are replaced only if they are very stale, so that a busy table is not read all the
+/// time.
+const INTERVAL_MICROS: i64 = 60 * 1_000_000;
+const VERY_STALE_FACTOR: u64 = 10;
+
 #[derive(Default)]
 pub struct StatisticsCache {
     entries: RwLock<BTreeMap<TableId, Arc<StatisticsEntry>>>,
@@ -140,6 +145,13 @@ impl StatisticsEntry {
     /// If the statistics are stale, the transaction that made them so.
     pub fn stale_since(&self) -> Option<TxnId> {
         (self.changes.load(Relaxed) >= self.changes_max.load(Relaxed)).then(|| TxnId(self.writer.load(Relaxed)))
+    }
+
+    /// Whether an automatic ANALYZE should wait, because the last one was recent.
+    pub fn is_too_early(&self, now_micros: i64) -> bool {
+        let last = self.current().and_then(|statistics| statistics.auto_analyzed_at);
+        last.is_some_and(|last| (0..INTERVAL_MICROS).contains(&(now_micros - last)))
+            && self.changes.load(Relaxed) < self.changes_max.load(Relaxed) * VERY_STALE_FACTOR
     }
 
     /// Whether an automatic ANALYZE is to start now: the table has changed much, or nothing is known about it. One that

@@ -97,8 +97,9 @@ impl Server {
         self.load(&used).await?;
         let catalog = self.catalogs.at(self.config.txn.stamp().await?, None).await?;
         for entry in &used {
-            if entry.stale_since().is_some_and(|writer| self.config.txn.may_hold_locks(writer)) {
-                // Its changes would not be seen yet.
+            // The changes of an open transaction would not be seen yet.
+            let must_wait = |writer| self.config.txn.may_hold_locks(writer) || entry.is_too_early(self.now_micros());
+            if entry.stale_since().is_some_and(must_wait) {
                 entry.note_use();
             } else if let Some(table) = table_of(&catalog, entry).filter(|_| entry.begin_analysis())
                 && let Err(error) = self.analyze_automatically(entry).await
