@@ -106,16 +106,29 @@ pub fn end(code: i32) -> ! {
     unsafe { libc::_exit(code) }
 }
 
-/// `cairn status | head` exits quietly, as other commands do, instead of panicking. Servers keep ignoring SIGPIPE.
-fn exit_on_closed_pipe() {
-    // SAFETY: the default action of a signal is no code of ours, and no other thread runs yet.
-    unsafe { libc::signal(libc::SIGPIPE, libc::SIG_DFL) };
+/// Makes `cairn status | head` exit quietly, as other commands do. SIGPIPE must stay ignored, because a TLS write to a
+/// closed socket would raise it too.
+fn exit_quietly_when_output_closes() {
+    let default_hook = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        let broken_pipe = std::io::Error::from_raw_os_error(libc::EPIPE);
+        if panic.payload_as_str() == Some(format!("failed printing to stdout: {broken_pipe}").as_str()) {
+            exit_for_closed_output();
+        }
+        default_hook(panic);
+    }));
+}
+
+/// Exits with the code that a shell reports for SIGPIPE.
+pub fn exit_for_closed_output() -> ! {
+    // SAFETY: it takes a number and does not return.
+    unsafe { libc::_exit(128 + libc::SIGPIPE) }
 }
 
 fn main() {
     let verb = Arguments::parse().verb;
     if !matches!(verb, Verb::Start(_) | Verb::Demo(_)) {
-        exit_on_closed_pipe();
+        exit_quietly_when_output_closes();
     }
     // A simulation has no RocksDB, and its profile is written by an exit handler (scripts/fast-sim).
     let end = if matches!(verb, Verb::Sim(_)) { std::process::exit } else { end };

@@ -317,7 +317,12 @@ async fn converse(
             Message::CopyInResponse(body) => copy::send(session, input, body.format() == 1, &mut interrupt).await?,
             Message::CopyOutResponse(_) if is_shown => output.data_follows(),
             // After a failed write the remaining data is discarded.
-            Message::CopyData(data) if unwritten.is_none() => unwritten = copy_to.write_all(data.data()).err(),
+            Message::CopyData(data) if unwritten.is_none() => {
+                unwritten = copy_to.write_all(data.data()).err();
+                if is_shown && unwritten.as_ref().is_some_and(|error| error.kind() == io::ErrorKind::BrokenPipe) {
+                    crate::exit_for_closed_output();
+                }
+            }
             Message::CopyDone if unwritten.is_none() => unwritten = copy_to.flush().err(),
             Message::NotificationResponse(body) => println!(
                 "Asynchronous notification \"{}\" with payload \"{}\" received from server process with PID {}.",

@@ -8,6 +8,7 @@ mod certs;
 mod command_line;
 mod contention;
 mod demo;
+mod encodings;
 mod fuzz;
 mod hostile;
 mod import;
