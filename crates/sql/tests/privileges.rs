@@ -125,6 +125,21 @@ fn a_table_of_an_earlier_release_is_open_until_it_is_revoked() {
 }
 
 #[test]
+fn drop_role_finds_what_a_concurrent_transaction_gave_the_role() {
+    block_on(async {
+        let server = server(Vec::new()).await;
+        let (mut granting, mut dropping) = (connect(&server).await, connect(&server).await);
+        execute(&mut granting, "CREATE ROLE ann; CREATE TABLE t (id int)").await;
+        execute(&mut granting, "BEGIN; GRANT SELECT ON t TO ann").await;
+        let (dropped, ()) = futures::join!(outcome(&mut dropping, "DROP ROLE ann"), async {
+            execute(&mut granting, "SELECT pg_sleep(0.1)").await;
+            execute(&mut granting, "COMMIT").await;
+        });
+        assert_eq!(dropped, "2BP01");
+    });
+}
+
+#[test]
 fn a_password_is_in_no_error_and_no_view() {
     block_on(async {
         let server = server(Vec::new()).await;

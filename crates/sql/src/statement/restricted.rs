@@ -60,7 +60,7 @@ pub(super) fn check_command(session: &SessionContext, statement: Option<&Stateme
     let action = match statement {
         Some(Statement::Ddl(_)) => "change the schema",
         Some(Statement::Explain(explain)) => return check_command(session, Some(&explain.statement)),
-        Some(Statement::Utility(utility)) => match utility {
+        Some(Statement::Utility(utility)) => match &**utility {
             Utility::DeclareCursor(declare) if declare.hold => "create a cursor WITH HOLD",
             Utility::Prepare { .. } | Utility::Deallocate(_) => "change prepared statements",
             Utility::Discard(_) | Utility::CloseCursor(_) | Utility::Listen(_) | Utility::Unlisten(_) => {

@@ -8,9 +8,9 @@ use catalog::{
     Acl, CastConversion, Descriptor, Privileges, RelationKind, Securable, SqlResult, TypeDefinition, builtin,
 };
 use expr::Oid;
-use syntax::ast::Ddl;
+use syntax::ast::{Ddl, ObjectKind};
 
-use super::defaults;
+use super::{defaults, owned};
 use crate::ddl::Editor;
 
 pub async fn complete(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
@@ -26,7 +26,10 @@ pub async fn complete(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()>
         }
     }
     editor.saved.clear();
-    Ok(())
+    match statement {
+        Ddl::Drop(drop) if drop.kind == ObjectKind::Role => owned::check_no_new_uses(editor, drop).await,
+        _ => Ok(()),
+    }
 }
 
 fn check_definition(

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use catalog::{
-    Acl, AclItem, Descriptor, DescriptorKind, ObjectId, RelationKind, RoleDescriptor, RoleUse, SequenceDescriptor,
-    SqlError, SqlResult, builtin,
+    Acl, AclItem, Catalog, Descriptor, DescriptorKind, ObjectId, RelationKind, Retry, RoleDescriptor, RoleUse,
+    SCHEMA_CHANGED, SequenceDescriptor, SqlError, SqlResult, builtin,
 };
 use expr::Oid;
-use syntax::ast::{DropBehavior, RoleName};
+use syntax::ast::{DropBehavior, DropObjects, RoleName};
 
 use super::acl::{self, AclEdit};
 use super::defaults;
@@ -149,6 +149,24 @@ pub fn check_unused(editor: &Editor<'_>, role: &RoleDescriptor) -> SqlResult<()>
     }
     Err(in_use(format!("role \"{}\" cannot be dropped because some objects depend on it", role.name))
         .with_detail(lines.join("\n")))
+}
+
+/// Waits for the transactions that rely on the roles which the statement has dropped. The statement runs again if one of
+/// them has given such a role an object or a privilege.
+pub(super) async fn check_no_new_uses(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {
+    editor.flush().await?;
+    let (cx, cache) = (&editor.cx, editor.cx.used.cache());
+    let now = cache.at(cache.client().oracle().fresh().await?, None).await?;
+    let then = cache.at(cx.txn.stamp(), None).await?;
+    for role in drop.names.iter().filter_map(|name| cx.catalog.role(name.name.as_str())) {
+        let uses = |catalog: &Catalog| catalog.role_uses().filter(|(oid, ..)| *oid == role.oid).count();
+        if uses(&now) > uses(&then) {
+            return Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED)
+                .with_detail(format!("A concurrent transaction made an object depend on role \"{}\".", role.name))
+                .retryable(Retry::Statement));
+        }
+    }
+    Ok(())
 }
 
 fn describe(editor: &Editor<'_>, used: &RoleUse) -> String {
