@@ -4,7 +4,7 @@ use expr::{Datum, Expr, SqlType};
 
 use super::indexes::{TableScan, is_key};
 use super::sargs::plain_column;
-use super::selectivity::{Estimator, UNKNOWN_COUNT, VIRTUAL_ROWS, table_rows};
+use super::selectivity::{Estimator, FUNCTION_ROWS, UNKNOWN_COUNT, VIRTUAL_ROWS, table_rows};
 use crate::plan::expression::columns;
 use crate::plan::{ApplyKind, Join, JoinKind, KeyRanges, Node, Plan, SetKind, deeper};
 
@@ -30,7 +30,7 @@ impl Estimator<'_> {
             Node::Values { rows } => rows.len() as f64,
             Node::Scan(scan) => self.scan_rows(TableScan { scan, ids: &plan.ids }).max(1.0),
             Node::VirtualScan { filter, .. } => (VIRTUAL_ROWS * self.optional(filter.as_ref())).max(1.0),
-            Node::FunctionScan { .. } | Node::CteScan { .. } => 1000.0,
+            Node::FunctionScan { .. } | Node::CteScan { .. } => FUNCTION_ROWS,
             Node::Filter { input, condition } => (rows(input) * self.selectivity(condition)).max(1.0),
             Node::Project { input, .. }
             | Node::Barrier { input }

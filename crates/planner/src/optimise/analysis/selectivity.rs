@@ -14,9 +14,10 @@ use super::sargs::{conditions_of, is_scan_constant, without_widening};
 use crate::plan::{KeyBound, KeyMatch, Node, Plan, Scan, deeper, like_prefix};
 use crate::statistics::{ColumnStatistics, TableStatistics};
 
-/// The assumed size of a table without statistics, and of a system view.
+/// The assumed size of a table without statistics, of a system view, and of the result of a function or a CTE.
 const TABLE_ROWS: f64 = 10_000.0;
 pub const VIRTUAL_ROWS: f64 = 500.0;
+pub const FUNCTION_ROWS: f64 = 1000.0;
 
 /// The selectivities of conditions without statistics.
 pub const EQUALITY: f64 = 0.005;
@@ -93,7 +94,34 @@ impl Sources {
             Node::Project { exprs, .. } | Node::Aggregate { keys: exprs, .. } => {
                 plan.ids.iter().zip(exprs).for_each(|(id, expr)| self.define(*id, expr));
             }
+            Node::Append(append) => self.add_append(&append.inputs, &plan.ids),
+            Node::Values { rows } => self.add_unique(&plan.ids, rows.len() as f64),
+            Node::VirtualScan { .. } => self.add_unique(&plan.ids, VIRTUAL_ROWS),
+            Node::FunctionScan { .. } => self.add_unique(&plan.ids, FUNCTION_ROWS),
             _ => {}
+        }
+    }
+
+    /// Columns about which nothing is known are taken for keys, as join columns often are.
+    fn add_unique(&mut self, ids: &[usize], rows: f64) {
+        let rows = rows.max(1.0);
+        ids.iter()
+            .for_each(|id| self.set(*id, Source { scan: ids[0], table_rows: rows, distinct: rows, statistics: None }));
+    }
+
+    /// A column with many values is assumed to have other ones in each input, and one with few the same in all.
+    fn add_append(&mut self, inputs: &[Plan], ids: &[usize]) {
+        let outputs: Vec<_> = inputs.iter().map(Plan::outputs).collect();
+        for (position, id) in ids.iter().enumerate() {
+            let mut all = Source { scan: ids[0], table_rows: 0.0, distinct: 0.0, statistics: None };
+            for part in outputs.iter().filter_map(|columns| self.of_expr(&columns.get(position)?.expr())) {
+                let has_many = part.distinct > part.table_rows / 10.0;
+                all.distinct = if has_many { all.distinct + part.distinct } else { all.distinct.max(part.distinct) };
+                all.table_rows += part.table_rows;
+            }
+            if all.distinct > 0.0 {
+                self.set(*id, all);
+            }
         }
     }
 

@@ -3,6 +3,7 @@
 mod access;
 mod barriers;
 mod decorrelate;
+mod distinct_counts;
 mod implied_conditions;
 mod init_plans;
 mod inline_ctes;
@@ -42,6 +43,7 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("parameter sensitivity", record_sensitivity),
     ("late subqueries", late_subqueries::postpone_subqueries),
     ("semi joins", semi_joins::invert_semi_joins),
+    ("distinct counts", distinct_counts::count_after_distinct),
     ("prune for costs", prune_for_costs),
     ("order joins", join_order::order_joins),
     ("join keys", join_keys::find_join_keys),
