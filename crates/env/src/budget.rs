@@ -15,7 +15,7 @@ struct Pool {
     parent: Option<Budget>,
 }
 
-/// What was asked for did not fit.
+/// A charge exceeded the budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BudgetExceeded {
     pub wanted_bytes: usize,
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_child_charges_its_parent_and_gives_back() {
+    fn a_child_budget_charges_and_refunds_its_parent() {
         let node = Budget::new(100);
         let statement = node.child(60);
         let mut held = statement.reservation();

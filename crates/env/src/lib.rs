@@ -69,8 +69,8 @@ pub trait Host: Send + Sync + 'static {
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()>;
     /// Runs `task` to its end, or until the host stops (a simulated node crashes).
     fn spawn(&self, name: &'static str, task: BoxFuture<'static, ()>);
-    /// Runs `task` on an operating-system thread of its own where there are threads: for loops that
-    /// call blocking disk operations. The simulator runs it like any other task.
+    /// Runs `task` on a dedicated thread, for loops that make blocking disk calls. The simulator runs it like any other
+    /// task.
     fn spawn_thread(&self, name: &'static str, task: BoxFuture<'static, ()>);
     /// Runs blocking `work` (an fsync, a flush) off the async threads. The simulator runs it in place,
     /// after a simulated delay.

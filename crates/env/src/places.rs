@@ -79,7 +79,7 @@ mod tests {
     use futures::FutureExt;
 
     #[test]
-    fn the_oldest_makes_room() {
+    fn the_oldest_is_evicted() {
         let places = Places::new(2);
         let (mut first, mut second) = (places.take(), places.take());
         assert_eq!((&mut first).now_or_never(), None);

@@ -159,7 +159,7 @@ impl Span {
         self.start < other.end && other.start < self.end
     }
 
-    /// What both have in common; may be empty.
+    /// The keys in both spans; may be empty.
     pub fn intersection(&self, other: &Span) -> Span {
         Span { start: self.start.clone().max(other.start.clone()), end: self.end.clone().min(other.end.clone()) }
     }
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn cuts_go_between_tables_indexes_and_rows() {
+    fn split_keys_are_between_tables_indexes_and_rows() {
         let row = |table, index, rest: &[u8]| [&index_span(TableId(table), IndexId(index)).start[..], rest].concat();
         let cut = |before: &[u8], at: &[u8]| row_boundary(before, at).to_string();
         assert_eq!(cut(&row(1000, 1, b"a"), &row(1000, 1, b"b")), "/1000/1/b");

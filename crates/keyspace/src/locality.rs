@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn constraints_want_tiers_or_do_not() {
+    fn constraints_require_or_exclude_tiers() {
         let met = |constraints: &str, at: &str| {
             let constraints: Constraints = constraints.parse().expect("they are constraints");
             constraints.are_met(&locality(at))

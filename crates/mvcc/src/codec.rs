@@ -30,7 +30,7 @@ impl<'a> Reader<'a> {
         Ok(u64::from_be_bytes(self.array()?))
     }
 
-    /// What follows a length of four bytes.
+    /// Bytes with a four-byte length prefix.
     pub fn bytes(&mut self) -> Result<&'a [u8]> {
         let len = self.u32()? as usize;
         if self.rest.len() < len {

@@ -201,7 +201,7 @@ impl Collector {
 pub struct CollectedRecords {
     /// Removes them.
     pub batch: Batch,
-    /// Where to go on.
+    /// The key to resume at.
     pub resume: Option<Vec<u8>>,
     /// The lowest GC threshold at which a visited record that stays becomes garbage.
     pub next_threshold: Option<Timestamp>,

@@ -148,7 +148,7 @@ impl<'s> Scan<'s> {
         Ok(Some(Row { key: &self.key, value: &stored[HEADER_LEN..], at: self.head.at, writer: self.head.writer }))
     }
 
-    /// What is left of `span`, seen from the row that was lent last.
+    /// The rest of `span`, from the last row that was visited.
     fn rest(&self, span: &Span, rest: Rest) -> Span {
         let here = Key::from(&self.key[..]);
         match (self.direction, rest) {

@@ -17,10 +17,10 @@ pub fn approximate_bytes(engine: &dyn Engine, span: &Span) -> Result<u64> {
     Ok(data + intents)
 }
 
-/// What a span holds, counted.
+/// The exact size of a span.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Measured {
-    /// Of all versions, their keys included; intents are not counted.
+    /// The bytes of all versions, including their keys. Intents are not counted.
     pub bytes: u64,
     pub versions: u64,
     /// A split key between two rows that gives halves of similar size. `None` if there are fewer than two rows.

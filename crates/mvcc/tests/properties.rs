@@ -19,7 +19,7 @@ fn key() -> impl Strategy<Value = Key> {
     prop::sample::select(KEYS.to_vec()).prop_map(Key::from)
 }
 
-/// What may bound a span: keys, successors, prefixes and their ends.
+/// Span bounds: keys, successors, prefixes and their ends.
 fn bound() -> impl Strategy<Value = Key> {
     let prefix = prop::sample::select(vec![&[1][..], &[1, 1], &[2], &[2, 0]]).prop_map(Key::from);
     prop_oneof![
@@ -117,7 +117,7 @@ proptest! {
     }
 
     #[test]
-    fn garbage_is_what_nobody_above_the_floor_sees(model in history(), threshold in 0..42_u64, max in 1..6_u64, visited in 1..9_u64) {
+    fn garbage_is_invisible_above_the_gc_threshold(model in history(), threshold in 0..42_u64, max in 1..6_u64, visited in 1..9_u64) {
         let engine = engine_of(&model);
         let checksum = |engine: &MemoryEngine| mvcc::checksum(&*engine.snapshot(), &Span::all(), Timestamp(threshold)).unwrap();
         let before = checksum(&engine);
@@ -127,7 +127,7 @@ proptest! {
             engine.write(&collected.batch, Durability::Logged).unwrap();
             span = collected.resume;
             next_threshold = next_threshold.into_iter().chain(collected.next_threshold).min();
-            // After every chunk, not only at the end, readers above the floor see what they saw.
+            // Reads above the GC threshold are unchanged after every chunk.
             for at in threshold..42 {
                 prop_assert_eq!(scan(&engine, &Span::all(), at, Direction::Forward, 0).0, visible(&model, &Span::all(), at));
             }
@@ -146,7 +146,7 @@ proptest! {
     }
 
     #[test]
-    fn a_copy_is_the_span_and_nothing_else(model in history(), span in range_span(), bytes in 1..200_usize) {
+    fn a_copy_has_exactly_its_span(model in history(), span in range_span(), bytes in 1..200_usize) {
         let engine = engine_of(&model);
         let snapshot = engine.snapshot();
         let target = engine_of(&model); // what was there before is cleared
@@ -173,7 +173,7 @@ proptest! {
     }
 
     #[test]
-    fn a_cut_leaves_keys_on_both_sides_and_none_in_two(model in history(), span in span(), near in bound()) {
+    fn a_split_key_leaves_whole_keys_on_both_sides(model in history(), span in span(), near in bound()) {
         let keys: BTreeSet<&Key> = model.iter().filter(|(key, versions)| span.contains(key) && !versions.is_empty()).map(|(key, _)| key).collect();
         let engine = engine_of(&model);
         let measured = mvcc::measure(&*engine.snapshot(), &span).unwrap();
@@ -194,13 +194,13 @@ proptest! {
     }
 
     #[test]
-    fn the_highest_number_is_that_of_the_last_version(model in history()) {
+    fn the_highest_timestamp_is_that_of_the_last_version(model in history()) {
         let highest = model.values().flat_map(|versions| versions.keys()).max().copied().unwrap_or(0);
         prop_assert_eq!(mvcc::highest_timestamp(&*engine_of(&model).snapshot()).unwrap(), Timestamp(highest));
     }
 
     #[test]
-    fn what_is_collected_is_counted(model in history(), threshold in 0..42_u64, max in 1..5_u64) {
+    fn collected_versions_are_counted(model in history(), threshold in 0..42_u64, max in 1..5_u64) {
         let engine = engine_of(&model);
         let mut expected = mvcc::measure(&*engine.snapshot(), &Span::all()).unwrap();
         let mut span = Some(Span::all());
@@ -237,7 +237,7 @@ proptest! {
     }
 
     #[test]
-    fn intents_come_back_as_they_were(txn: u64, at: u64, attempt: u32, sequence: u32, anchor: Vec<u8>, value: Option<Vec<u8>>, changes_key: bool) {
+    fn intents_round_trip(txn: u64, at: u64, attempt: u32, sequence: u32, anchor: Vec<u8>, value: Option<Vec<u8>>, changes_key: bool) {
         let intent = Intent { txn: TxnId(txn), at: Timestamp(at), anchor: anchor.into(), attempt, sequence, value: value.map(Bytes::from), changes_key };
         let stored = intent.encode();
         prop_assert_eq!(Intent::decode(&stored).unwrap(), intent);

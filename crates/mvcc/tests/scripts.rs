@@ -1,4 +1,4 @@
-//! Runs the stories in tests/scripts, each on the memory engine and on RocksDB, which must tell the same.
+//! Runs the scripts in tests/scripts on the memory engine and on RocksDB, which must give the same output.
 //!
 //! Keys are words, timestamps are integers, and a transaction is named by its start timestamp. Commands:
 //!

@@ -70,7 +70,7 @@ impl Clearing {
                 biased;
                 _stopped = stopping.wait_for(|stopping| *stopping) => return,
                 looked = self.look() => if let Err(error) = looked {
-                    tracing::debug!(%error, "dropped tables are looked at again later");
+                    tracing::debug!(%error, "clearing dropped tables failed, and will be retried");
                 },
             }
         }
@@ -94,17 +94,19 @@ impl Clearing {
         let catalog = CatalogCache::new(self.txn.clone()).at(self.txn.oracle().fresh().await?, None).await?;
         for note in notes {
             if note.is_in_use(&catalog) {
-                tracing::error!(storage = %note.storage, "a table that is said to be dropped is in use: it stays");
+                tracing::error!(storage = %note.storage, "a table that is listed as dropped is in use, and is not cleared");
                 continue;
             }
             match self.clear(&note.span(), threshold).await {
                 Ok(0) => match self.let_merge(&note.span()).await {
                     Ok(()) => self.forget(note.key).await?,
                     // Other tables need not wait for that.
-                    Err(error) => tracing::debug!(storage = %note.storage, %error, "its ranges stay apart for now"),
+                    Err(error) => {
+                        tracing::debug!(storage = %note.storage, %error, "the splits of a dropped table stay sticky for now")
+                    }
                 },
                 Ok(versions) => tracing::info!(storage = %note.storage, versions, "a dropped table was cleared"),
-                Err(error) => tracing::debug!(storage = %note.storage, %error, "a dropped table waits"),
+                Err(error) => tracing::debug!(storage = %note.storage, %error, "a dropped table cannot be cleared yet"),
             }
         }
         Ok(())

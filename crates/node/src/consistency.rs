@@ -18,7 +18,7 @@ pub struct Consistency {
 
 impl Consistency {
     pub async fn run(self, mut stopping: watch::Receiver<bool>) {
-        // Of ranges that are led from here: when it is their turn.
+        // When each range that this node leads is next compared.
         let mut due: BTreeMap<RangeId, Mono> = BTreeMap::new();
         loop {
             tokio::select! {
@@ -56,7 +56,7 @@ impl Consistency {
             Ok(found) => {
                 let replicas: Vec<String> = found.differ.iter().map(ToString::to_string).collect();
                 let why = "its data differs from that of the majority".to_owned();
-                self.placement.note(range, format!("{} is out of use", replicas.join(" and ")), why);
+                self.placement.note(range, format!("{} is quarantined", replicas.join(" and ")), why);
             }
             Err(error) => tracing::info!(%range, %error, "replicas could not be compared"),
         }

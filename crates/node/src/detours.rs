@@ -32,9 +32,9 @@ use rpc::{
 };
 use tokio::sync::{Notify, watch};
 
-/// Between two looks at who has answered.
+/// The interval between two checks of which peers have responded.
 const LOOK: Duration = Duration::from_millis(250);
-/// A node that is there answers a greeting in this time, also through another one.
+/// A live node responds to a greeting within this time, even through a relay.
 const GREETING: Duration = Duration::from_millis(500);
 /// After a search without success: the node is probably down.
 const REST: Duration = Duration::from_secs(1);
@@ -65,7 +65,7 @@ struct Peer {
     found_a_way: Notify,
 }
 
-/// What was seen of a peer at the last look.
+/// A peer's state at the last check.
 struct Seen {
     calls: u64,
     answers: u64,
@@ -114,7 +114,7 @@ impl Detours {
         if let Some(Ok(_)) = self.env.timeout(GREETING, self.transport.call(peer.node, greeting())).await {
             peer.set_via(None);
             if let Some(via) = before {
-                tracing::info!(node = %peer.node, %via, "it answers directly again");
+                tracing::info!(node = %peer.node, %via, "the direct link to a node works again");
             }
             return true;
         }
@@ -128,7 +128,7 @@ impl Detours {
             asked.iter().map(|via| async { self.is_reached_over(*via, peer).await.then_some(*via) }).collect();
         while let Some(answer) = answers.next().await {
             if let Some(via) = answer {
-                tracing::warn!(node = %peer.node, %via, "it does not answer directly: requests take another way");
+                tracing::warn!(node = %peer.node, %via, "a node does not respond directly: relaying requests through another");
                 probe!("request_relayed");
                 peer.set_via(Some(via));
                 peer.found_a_way.notify_waiters();
@@ -342,7 +342,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_living_are_asked_for_a_way_however_many_have_died() {
+    async fn live_nodes_are_tried_as_relays_however_many_are_dead() {
         let env = Env::os();
         let detours = Detours::new(env.clone(), rpc::InProcessNetwork::new(crate::scheduler(&env)).endpoint("here"));
         for living in [100, 3] {

@@ -28,7 +28,7 @@ pub struct GarbageCollection {
     pub contact: Arc<Contact>,
 }
 
-/// What the last pass over a range has found.
+/// The result of the last pass over a range.
 struct Pass {
     /// The span version of the range's epoch.
     span: u64,

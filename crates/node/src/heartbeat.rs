@@ -37,7 +37,7 @@ pub struct Heartbeat {
     pub sql: Arc<sql::session::Server>,
 }
 
-/// What the leader and this node know of each other.
+/// The state that this node shares with the system range's leader.
 #[derive(Debug, Default)]
 pub struct Contact {
     last: Mutex<Option<Mono>>,
@@ -155,7 +155,7 @@ impl Heartbeat {
         self.tell_locality(&mut reported.locality).await;
         self.tell_disk(&mut reported.disk).await;
         let life = *self.contact.life.lock();
-        // Before the statuses are taken: what changes in between is told once more.
+        // Read before the statuses, so that a change in between is reported again.
         let marks = self.store.marks();
         let oldest_read = self.sql.oldest_read();
         let report = |replicas: Vec<ReplicaStatus>| {
@@ -186,7 +186,7 @@ impl Heartbeat {
                 }
                 self.learn(&nodes).await;
             }
-            Ok(_) => tracing::warn!("a heartbeat got an answer of another kind"),
+            Ok(_) => tracing::warn!("unexpected kind of response to a heartbeat"),
             Err(KvError::Refused { why }) => {
                 if self.contact.refusal().as_ref() != Some(&why) {
                     tracing::error!(why, "the cluster refuses this node");
@@ -297,7 +297,7 @@ impl Heartbeat {
     }
 }
 
-/// What the leader was told of the replicas here.
+/// The replica statuses that were reported to the leader.
 #[derive(Default)]
 struct ToldReplicas {
     to: Option<NodeId>,
@@ -306,7 +306,7 @@ struct ToldReplicas {
     beats: u32,
 }
 
-/// Beats after which all is told again: the leader may have begun another term.
+/// The heartbeats between two full reports. The leader may have begun another term.
 const TOLD_AGAIN: u32 = 20;
 
 impl ToldReplicas {
@@ -330,17 +330,17 @@ impl ToldReplicas {
     }
 }
 
-/// Beats until the leader is told again where this node is.
+/// The heartbeats until this node's address is reported again.
 #[derive(Default)]
 struct ToldLocality {
     beats_left: u32,
     failures: u32,
 }
 
-/// Beats after which a node that has room says so again, to hear how the others are.
+/// The heartbeats between two reports of a healthy disk, whose response has the disk status of the other nodes.
 const DISK_TOLD_AGAIN: u32 = 4;
 
-/// What the leader was told of the disk here, and beats until it is told again.
+/// The last reported disk status, and the heartbeats until the next report.
 #[derive(Default)]
 struct ToldDisk {
     is_low: bool,
@@ -348,7 +348,7 @@ struct ToldDisk {
     failures: u32,
 }
 
-/// What was said and done last time.
+/// The state that is kept between heartbeats.
 #[derive(Default)]
 struct Reported {
     locality: ToldLocality,

@@ -28,8 +28,8 @@ use crate::heartbeat::Contact;
 /// Since this version of the cluster all its nodes know how ranges are merged.
 const VERSION: u32 = 2;
 
-/// Age of an attempt from which on others end it: before those who wait for the right range give up
-/// (`Knobs::range_unavailable`).
+/// The age at which other nodes end an attempt. It is below `Knobs::range_unavailable`, when waiters for the right
+/// range give up.
 const TIMEOUT: Duration = Duration::from_secs(7);
 const LOOK_FOR_ATTEMPTS: Duration = Duration::from_secs(1);
 /// How long the replicas of a range may take to get to the point at which it was frozen, and to make that durable.
@@ -37,7 +37,7 @@ const SETTLING: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(20);
 /// Between two looks for ranges that could be merged, where there was none.
 const LOOK_AGAIN_MAX: Duration = Duration::from_secs(10);
-/// Of the size at which a range is split, so much may two have that are merged.
+/// Two ranges are merged if their total size is at most the split size divided by this.
 const SIZE_DIVISOR: u64 = 4;
 
 #[derive(Clone)]
@@ -119,7 +119,7 @@ impl Merges {
         let (right, bytes) = match self.ask(end, MergeStep::Consider { quiet: after }).await {
             Ok(AdminReply::Quiet { range, bytes }) => (range, bytes),
             answer => {
-                tracing::debug!(%left, at = %end, ?answer, "neighbours stay apart");
+                tracing::debug!(%left, at = %end, ?answer, "ranges were not merged");
                 return true;
             }
         };
@@ -129,7 +129,7 @@ impl Merges {
         if let Some((from, to)) = apart(&status.descriptor, &right) {
             let move_replica = || ClusterRequest::Move { range: right.id, wish: Wish::Replica { from, to } };
             let asked = self.placement.leader().ask(move_replica).await;
-            tracing::debug!(%left, right = %right.id, %from, %to, ?asked, "neighbours lie apart");
+            tracing::debug!(%left, right = %right.id, %from, %to, ?asked, "neighbouring ranges are on different nodes");
             return true;
         }
         match self.merge(&status.descriptor.span.start, Some(after)).await {
@@ -139,7 +139,7 @@ impl Merges {
                 // It may have another neighbour like that.
                 tried.remove(&left);
             }
-            Err(error) => tracing::debug!(%left, %error, "it stays apart from its neighbour"),
+            Err(error) => tracing::debug!(%left, %error, "a range was not merged with its neighbour"),
         }
         true
     }
@@ -216,7 +216,7 @@ impl Merges {
         Ok(())
     }
 
-    /// Sees to it that an attempt which has not succeeded never will, and that its ranges go on.
+    /// Makes sure that an attempt that has not succeeded never will, and that its ranges serve again.
     async fn end(&self, attempt: &Attempt) -> KvResult<()> {
         let Attempt { number, left_start, right_start, right_epoch } = attempt;
         let number = *number;
@@ -290,7 +290,7 @@ impl Merges {
         let end = |(range, attempt): (RangeId, Attempt)| async move {
             match self.end(&attempt).await {
                 Ok(()) => probe!("merge_ended_by_another_node"),
-                Err(error) => tracing::info!(%range, %error, "a merge that was left behind cannot be ended yet"),
+                Err(error) => tracing::info!(%range, %error, "an abandoned merge cannot be ended yet"),
             }
         };
         join_all(old.into_iter().map(end)).await;

@@ -1,5 +1,5 @@
-//! What an operator asks for (`CALL cairn.…`, `cairn node`, `cairn range`), carried out through the leader of the system
-//! range, or through the range's own.
+//! Operator commands (`CALL cairn.…`, `cairn node`, `cairn range`), executed by the leader of the system range or of
+//! the range itself.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -94,7 +94,7 @@ impl ClusterSight {
         if !differ.is_empty() {
             found += &format!("; it differs on {}: quarantined there, and being replaced", nodes(&differ));
             let why = "its data differs from that of the majority".to_owned();
-            self.placement.note(range, format!("the replica on {} is out of use", nodes(&differ)), why);
+            self.placement.note(range, format!("the replica on {} is quarantined", nodes(&differ)), why);
         }
         if !silent.is_empty() {
             found += &format!("; no answer from {}", nodes(&silent));

@@ -10,8 +10,7 @@
 //!
 //! Beside it, [`accept_loss`] lets a single node start again that has lost a part of its log.
 //!
-//! How replicas are changed is told in [`ranges::recovery`], what the system range has to learn in
-//! [`placement::recovery`].
+//! [`ranges::recovery`] changes the replicas, and [`placement::recovery`] the state of the system range.
 
 mod file;
 mod plan;
@@ -53,10 +52,10 @@ pub struct Stopped {
     node: NodeId,
 }
 
-/// What a plan has changed on one node.
+/// The changes that a plan has made on one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Changed {
-    /// Ranges that go on from here alone.
+    /// Ranges whose only replica is now on this node.
     pub alone: usize,
     /// Replicas that are gone.
     pub removed: usize,
@@ -64,7 +63,7 @@ pub struct Changed {
     pub made: usize,
 }
 
-/// What a node has left that does without a part of its log.
+/// The state of a node that has accepted the loss of a part of its log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Left {
     /// The count of ranges without another replica, which continue without the lost writes.
@@ -174,7 +173,7 @@ impl Stopped {
         Ok(Some(changed))
     }
 
-    /// The node must not have run since it was looked at.
+    /// The node must not have run since its report was made.
     fn check_unchanged(&self, steps: &[&Step]) -> Result<(), NodeError> {
         let here: BTreeMap<u64, (u64, u64)> =
             recovery::remains(&self.engine)?.iter().map(|it| (it.identity.descriptor.id.0, it.last)).collect();
@@ -240,7 +239,7 @@ impl Stopped {
     }
 }
 
-/// Tells plans apart: two that say the same are the same.
+/// A hash of the plan's content.
 fn number_of(plan: &Plan) -> Bytes {
     let text = serde_json::to_vec(plan).expect("a plan can be written");
     Bytes::copy_from_slice(&crc32fast::hash(&text).to_be_bytes())

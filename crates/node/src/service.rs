@@ -27,7 +27,7 @@ pub struct Membership {
     pub sql: Arc<sql::session::Server>,
     /// Without detours: for what is passed on.
     pub network: Arc<dyn Network>,
-    /// How long a node that is drained takes no sessions, until it is told so again.
+    /// How long a draining node rejects sessions, unless the order is renewed.
     pub refusal: Duration,
 }
 
@@ -95,7 +95,7 @@ impl Service for NodeService {
 }
 
 impl Membership {
-    /// What is asked of this very node, or else of the system range's leader.
+    /// Handles a request for this node, or else for the system range's leader.
     async fn answer(&self, from: NodeId, request: ClusterRequest) -> ClusterResponse {
         match request {
             ClusterRequest::CreateReplica { range, replica } => {

@@ -31,7 +31,7 @@ pub struct Splits {
     pub placement: Placement,
 }
 
-/// What is remembered of a range that is led from here.
+/// The state kept for a range that this node leads.
 #[derive(Default)]
 struct Seen {
     /// The span version under which its size is known to be exact.
@@ -72,7 +72,7 @@ impl Splits {
                 let range = status.descriptor.id;
                 let outcome = self.consider(&status, seen.entry(range).or_default()).await;
                 if let Err(error) = outcome {
-                    tracing::debug!(%range, %error, "the range is looked at again later");
+                    tracing::debug!(%range, %error, "the split check failed, and will be retried");
                 }
             }
             self.tell_loads(&mut seen).await;

@@ -35,7 +35,7 @@ impl TableRules {
                 biased;
                 _stopped = stopping.wait_for(|stopping| *stopping) => return,
                 looked = self.look(&mut told) => if let Err(error) = looked {
-                    tracing::debug!(%error, "the rules of tables are looked at again later");
+                    tracing::debug!(%error, "applying table rules failed, and will be retried");
                 },
             }
         }
@@ -69,7 +69,7 @@ impl TableRules {
     }
 }
 
-/// Of the tables that have any, in the order of their keys.
+/// The tables that have placement rules, in key order.
 fn rules(catalog: &Catalog) -> Vec<(Span, PlacementRules)> {
     let mut rules = Vec::new();
     for database in catalog.databases() {

@@ -1,4 +1,4 @@
-//! What `cairn.nodes` and `cairn.ranges` show: the cluster as the leader of the system range sees it.
+//! The content of `cairn.nodes` and `cairn.ranges`: the cluster as the system range's leader sees it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -53,7 +53,7 @@ impl ClusterSight {
         self.peers.list().into_iter().filter(move |info| info.live && info.node != own).map(|info| info.node)
     }
 
-    /// What operators decided about nodes. A leader of an older version knows of none, and does not answer.
+    /// The node modes that operators have set. A leader of an older version does not respond.
     pub(crate) async fn modes(&self) -> Vec<NodeModeStatus> {
         let limit = self.env.knobs().rpc_timeout;
         match self.placement.leader().ask_within(limit, || ClusterRequest::NodeModes).await {
@@ -106,7 +106,7 @@ impl ClusterSight {
         }
     }
 
-    /// What another node says; nothing if it does not answer.
+    /// The waits on another node, or none if it does not respond.
     async fn waits_at(&self, node: NodeId) -> Vec<WaitEdge> {
         let call = self.network.call(node, Request::Cluster(ClusterRequest::Waits));
         match self.env.timeout(self.env.knobs().node_heartbeat, call).await {

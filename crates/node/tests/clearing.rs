@@ -81,7 +81,7 @@ async fn until_forgotten(client: &TxnClient, notes: impl Fn() -> Span) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn dropped_spans_are_emptied_while_ranges_split_and_nodes_go() {
+async fn dropped_spans_are_cleared_during_splits_and_node_failures() {
     let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs: quick() };
     let mut cluster = limited("starting", Cluster::start(options)).await.unwrap();
     let client = cluster.node(0).txn().clone();
@@ -145,7 +145,7 @@ async fn files_shrink_and_ranges_merge_after_drop_table() {
                 FROM generate_series(1, 200000) AS n";
     client.batch_execute(fill).await.unwrap();
     client.batch_execute("ALTER TABLE t SPLIT AT VALUES (50000), (100000)").await.unwrap();
-    // The nodes tell of their ranges with the next heartbeat.
+    // The nodes report their ranges with the next heartbeat.
     limited("splitting", until_ranges(&client, |ranges| ranges == 4)).await;
     let full = used();
     assert!(full > 20 << 20, "{full}");
@@ -157,7 +157,7 @@ async fn files_shrink_and_ranges_merge_after_drop_table() {
     })
     .await;
     limited("merging what was cut apart by hand", until_ranges(&client, |ranges| ranges == 2)).await;
-    // A table with rules of its own has ranges of its own: they end where it begins and where it ends.
+    // A table with placement rules is split off at both of its ends.
     client.batch_execute("CREATE TABLE ruled (id int PRIMARY KEY) WITH (constraints = 'region=eu')").await.unwrap();
     client.batch_execute("CREATE TABLE behind (id int PRIMARY KEY); INSERT INTO behind VALUES (1)").await.unwrap();
     limited("cutting a table off", until_ranges(&client, |ranges| ranges == 4)).await;

@@ -111,9 +111,9 @@ async fn three_nodes_replicate_and_survive_the_loss_of_any() {
     limited("stopping all", cluster.shut_down()).await;
 }
 
-/// What is past is answered by the replicas of the node that is asked, the leader's and the others.
+/// A historical read is served by the gateway's own replica, whether it leads or not.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_past_is_read_on_every_node() {
+async fn every_node_serves_historical_reads() {
     let knobs = Knobs { follower_read_age: Duration::from_millis(200), ..quick() };
     let cluster = limited("starting", Cluster::start(ClusterOptions { knobs, ..options(3) })).await.unwrap();
     write(&cluster, 0, "a", "old").await;
@@ -149,7 +149,7 @@ async fn leader_of_system_range(cluster: &Cluster, among: &[usize]) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_isolated_oracle_answers_nobody_and_another_takes_over() {
+async fn an_isolated_oracle_issues_nothing_and_is_replaced() {
     let cluster = limited("starting", Cluster::start(options(3))).await.unwrap();
     let old = leader_of_system_range(&cluster, &[0, 1, 2]).await;
     let others: Vec<usize> = (0..3).filter(|index| *index != old).collect();
@@ -236,7 +236,7 @@ async fn a_deadlock_over_two_nodes_is_broken() {
     let crossed = async {
         tokio::join!(lock(&one, "z"), async {
             let outcome = lock(&two, "a").await;
-            // The victim's locks are given up, as `sql` does it, and the other goes on.
+            // The victim releases its locks, as `sql` does, and the other proceeds.
             if outcome.is_err() {
                 two.rollback().await;
             }
@@ -325,7 +325,7 @@ async fn busy_ranges_are_split_where_that_halves_the_load() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    // What was written is not what is hammered on.
+    // The load of the writes must fade before that of the reads is measured.
     tokio::time::sleep(Duration::from_secs(2)).await;
     hammer(1, Duration::from_secs(4)).await;
     assert_eq!(user_ranges(&cluster).len(), 1, "a key cannot be halved");
@@ -496,7 +496,7 @@ async fn a_zone_that_joins_gets_a_replica_of_each_range() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn replicas_and_leaders_are_moved_by_hand() {
+async fn replicas_and_leaders_are_moved_manually() {
     let cluster = limited("starting", Cluster::start(options(4))).await.unwrap();
     write(&cluster, 0, "a", "1").await;
     let range = |cluster: &Cluster| user_ranges(cluster)[0].clone();
@@ -527,7 +527,7 @@ async fn replicas_and_leaders_are_moved_by_hand() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn busy_ranges_come_to_be_led_from_different_nodes() {
+async fn the_leaders_of_busy_ranges_spread_over_nodes() {
     let options = options(3);
     options.knobs.range_load_max.set(20);
     let cluster = limited("starting", Cluster::start(options)).await.unwrap();

@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_split_shows_as_each_half_reports() {
+    fn a_split_appears_as_each_half_reports() {
         let mut directory = Directory::default();
         assert!(directory.observe(NodeId(1), &status(descriptor(2, 1, 1, ("a", "z")), 5, true), Mono(0)));
         assert_eq!(at(&directory, "m"), Some(2));
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_merge_shows_as_the_whole_reports() {
+    fn a_merge_appears_when_the_merged_range_reports() {
         let mut directory = Directory::default();
         for (id, span) in [(2, ("a", "m")), (3, ("m", "t")), (4, ("t", "z"))] {
             directory.observe(NodeId(1), &status(descriptor(id, 1, 2, span), 5, true), Mono(0));

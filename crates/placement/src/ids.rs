@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_are_given_out_once_over_leaders() {
+    fn ids_are_unique_across_leaders() {
         let mut persisted = [0_u64; 5];
         let mut given = Vec::new();
         for _leader in 0..3 {

@@ -315,7 +315,7 @@ impl Shared {
     fn end(&self) {
         self.oracle.follow();
         if let Some(leading) = self.leading.lock().take() {
-            tracing::info!(term = leading.term(), "leads the system range no longer");
+            tracing::info!(term = leading.term(), "no longer leads the system range");
             self.news.notify_one();
         }
     }
@@ -352,10 +352,10 @@ impl Shared {
     async fn lead(&self, leading: Arc<Leading>) {
         while self.still_leads(&leading) {
             if let Err(error) = leading.settle_version(self).await {
-                tracing::debug!(%error, "the cluster's version is looked at again later");
+                tracing::debug!(%error, "raising the cluster version failed, and will be retried");
             }
             if let Err(error) = leading.settle_members(self).await {
-                tracing::debug!(%error, "the members are written down later");
+                tracing::debug!(%error, "persisting the members failed, and will be retried");
             }
             let began = self.env.now();
             let decisions = leading.plan(self);
@@ -374,7 +374,7 @@ impl Shared {
             return;
         }
         if let Ok(reply) = self.oracle.timestamps(1).await {
-            tracing::info!(?dead, "nodes are silent for too long: their sessions are over");
+            tracing::info!(?dead, "node heartbeats have expired: ending their sessions");
             leading.bury(&dead, reply.first, self.env.now());
         }
     }

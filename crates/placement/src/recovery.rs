@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn bounds_only_rise_and_members_only_come() {
+    fn bounds_only_rise_and_members_are_only_added() {
         let big_endian = |value: u64| Bytes::copy_from_slice(&value.to_be_bytes());
         let mut registry = Registry::load(None, Duration::ZERO, Mono::default()).unwrap();
         registry.admit(11, info(1));

@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn members_survive_leaders_and_signs_of_life_do_not() {
+    fn members_survive_a_leader_change_and_liveness_does_not() {
         let expiry = Duration::from_secs(5);
         let mut registry = Registry::load(None, expiry, Mono(0)).unwrap();
         assert!(registry.join(NodeId(1), &request(11), Mono(0)));

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_build_takes_part_in_what_it_knows() {
+    fn a_build_joins_only_versions_that_it_supports() {
         let build = Versions { min: 2, max: 3 };
         assert!(check(build, 2).is_ok() && check(build, 3).is_ok());
         assert_eq!(

@@ -20,13 +20,13 @@ use rpc::range::RangeDescriptor;
 use rpc::{KvError, KvResult, Network, NetworkError, RaftEnvelope, Request, Response};
 use tokio::sync::watch;
 
-/// The log of the system range, and who leads it.
+/// The log of the system range, and its leader.
 #[derive(Default)]
 struct Group {
     leader: Mutex<Option<(NodeId, u64)>>,
     metadata_entries: Mutex<BTreeMap<String, Bytes>>,
     catalog: Mutex<(CatalogKey, Timestamp)>,
-    /// The next write of this register fails, and the term goes on.
+    /// The next write of this metadata key fails, and the term continues.
     refused: Mutex<Option<&'static str>>,
     /// Told when a leader asks to be replaced.
     resigned: tokio::sync::Notify,
@@ -431,7 +431,7 @@ async fn the_cluster_works_at_the_version_that_all_its_members_know() {
 }
 
 #[tokio::test]
-async fn a_catalog_change_is_unsettled_until_it_shows() {
+async fn a_catalog_change_is_unsettled_until_it_is_visible() {
     let cluster = Cluster::start(1);
     cluster.elect(1).await;
     let clock = cluster.placements[0].timestamps();
@@ -445,7 +445,7 @@ async fn a_catalog_change_is_unsettled_until_it_shows() {
     assert_eq!((after.unsettled, after.catalog), (false, number.first));
 }
 
-/// Of one and the same process.
+/// A join request, always from the same process.
 fn join() -> ClusterRequest {
     let NodeInfo { rpc_address, sql_address, http_address, .. } = info(2);
     ClusterRequest::Join(JoinRequest { token: 77, rpc_address, sql_address, http_address, versions: VERSIONS })
@@ -466,7 +466,7 @@ async fn a_retried_join_is_known_to_the_next_leader() {
 }
 
 #[tokio::test]
-async fn a_deposed_leader_does_not_agree_to_what_it_takes_for_settled() {
+async fn a_deposed_leader_confirms_nothing_from_stale_state() {
     let cluster = Cluster::start(2);
     cluster.elect(1).await;
     tokio::time::sleep(Duration::from_millis(100)).await;
@@ -546,7 +546,7 @@ impl Network for Graveyard {
     fn send_raft(&self, _to: NodeId, _envelopes: Vec<RaftEnvelope>) {}
 }
 
-/// Of nine nodes every third lives.
+/// Nine nodes, of which every third is live.
 fn graveyard(env: Env, leader: u64) -> (LeaderClient, Arc<Graveyard>) {
     let peers = Peers::default();
     peers.learn(&(1..=9).map(|node| NodeInfo { live: node % 3 == 0, ..info(node) }).collect::<Vec<_>>());
@@ -563,13 +563,13 @@ async fn search((client, network): &(LeaderClient, Arc<Graveyard>)) -> Vec<u64> 
 }
 
 #[tokio::test]
-async fn a_leader_is_looked_for_among_the_living_first() {
+async fn a_leader_search_tries_live_nodes_first() {
     assert_eq!(search(&graveyard(Env::os(), 6)).await, [9, 3, 6]);
     assert_eq!(search(&graveyard(impatient(), 5)).await.last(), Some(&5), "who was dead may have come back");
 }
 
 #[tokio::test]
-async fn each_search_for_a_leader_begins_with_the_living() {
+async fn each_leader_search_begins_with_live_nodes() {
     let env = impatient();
     let nodes = graveyard(env.clone(), 3);
     assert_eq!(search(&nodes).await, [9, 3]);

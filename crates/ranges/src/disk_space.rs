@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_low_until_there_is_some_more_room() {
+    fn a_disk_stays_low_until_it_is_well_above_the_reserve() {
         let disks = DiskSpace::new(NodeId(1));
         assert_eq!((has(&disks, 300), disks.low()), (None, None));
         assert_eq!((has(&disks, 255), disks.low()), (Some(true), Some(255 * MIB)));
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_go_where_a_majority_has_room() {
+    fn writes_need_a_majority_with_free_space() {
         let disks = DiskSpace::new(NodeId(1));
         let (three, alone) = (range(2, &[1, 2, 3]), range(3, &[1]));
         has(&disks, 200);
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_holds_back_where_others_get_along() {
+    fn a_full_follower_drops_appends_if_the_others_are_a_quorum() {
         let disks = DiskSpace::new(NodeId(1));
         let three = range(2, &[1, 2, 3]);
         has(&disks, 100);

@@ -5,7 +5,7 @@ use keyspace::{Key, RangeId, ReplicaId, Span, Timestamp};
 use rpc::KvError;
 use rpc::range::*;
 
-/// Asks for one command's worth; how much went, and where to go on.
+/// Clears one command's worth. Returns the count of versions and the key to resume at.
 async fn clear_some(client: &Client, from: &Key, end: &str, threshold: Timestamp) -> Result<(u64, Key), KvError> {
     let span = Span::new(from.clone(), end.into());
     match client.0.ask(from, RangeBody::Admin(AdminRequest::Clear { span, threshold })).await? {

@@ -15,12 +15,12 @@ async fn three_nodes(seed: u64) -> (Cluster, Client) {
     for n in 0..50 {
         client.put(&format!("k{n:02}"), &n.to_string()).await.unwrap();
     }
-    // Until the leader knows who is there.
+    // Until the leader has heard its followers.
     tokio::time::sleep(Duration::from_secs(2)).await;
     (cluster, client)
 }
 
-/// What the placement of a cluster does about it.
+/// Replaces the damaged replica, as placement would.
 async fn make_anew(cluster: &Cluster, client: &Client, node: u64, number: u64) {
     let old = ReplicaId(200 + node);
     client.admin("k", AdminRequest::ChangeReplicas { add: vec![], remove: vec![old] }).await.unwrap();
@@ -71,7 +71,7 @@ async fn a_replica_that_differs_is_found_and_replaced() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_differs_gives_way() {
+async fn a_divergent_leader_steps_down() {
     let (cluster, client) = three_nodes(310).await;
     let leader = cluster.leader("k").await;
     cluster.falsify(leader, "k07");
@@ -84,7 +84,7 @@ async fn a_leader_that_differs_gives_way() {
 
 /// The leader's damage goes to a learner with the snapshot, and the learner takes the place of a sound voter while they are compared.
 #[tokio::test(start_paused = true)]
-async fn two_that_differ_do_not_take_the_quorum_with_them() {
+async fn removing_two_divergent_replicas_keeps_the_quorum() {
     let cluster = Cluster::new(311, 4, |_| {});
     cluster.bootstrap(3).await;
     let client = cluster.client();
@@ -134,7 +134,7 @@ async fn a_failed_removal_of_divergent_replicas_is_an_error() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_cannot_read_gives_way() {
+async fn a_leader_that_cannot_read_steps_down() {
     let (cluster, client) = three_nodes(320).await;
     let leader = cluster.leader("k").await;
     cluster.damage_next_read(leader);
@@ -144,7 +144,7 @@ async fn a_leader_that_cannot_read_gives_way() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn so_does_one_that_has_only_just_been_elected() {
+async fn a_new_leader_that_cannot_read_steps_down() {
     let (cluster, client) = three_nodes(321).await;
     let next = 1 + cluster.leader("k").await % 3;
     client.admin("k", AdminRequest::TransferLeader { to: NodeId(next) }).await.unwrap();
@@ -157,7 +157,7 @@ async fn so_does_one_that_has_only_just_been_elected() {
 
 /// It is made again elsewhere: what is left of it goes, although it hears nothing of its range.
 #[tokio::test(start_paused = true)]
-async fn a_damaged_replica_that_is_not_wanted_goes() {
+async fn a_damaged_replica_that_was_removed_is_destroyed() {
     let (cluster, client) = three_nodes(330).await;
     let leader = cluster.leader("k").await;
     let follower = 1 + leader % 3;
@@ -171,7 +171,7 @@ async fn a_damaged_replica_that_is_not_wanted_goes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_ends_if_a_bad_block_is_in_the_way_of_a_new_replica() {
+async fn a_node_stops_if_a_bad_block_prevents_a_new_replica() {
     let cluster = Cluster::new(340, 2, |_| {});
     cluster.bootstrap(1).await;
     *cluster.world.ended.lock() = Some(Vec::new());

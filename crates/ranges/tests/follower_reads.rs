@@ -70,7 +70,7 @@ async fn nothing_commits_below_a_closed_timestamp() {
         assert_eq!(ask(&cluster, node, "b", at).await, Ok(None), "node {node}");
     }
 
-    // What is closed is read without a word to anybody.
+    // A closed timestamp is read without any message.
     let away = others(leader).next().unwrap();
     cluster.isolate(away, true);
     assert_eq!(ask(&cluster, away, "a", at).await, Ok(Some("1".to_owned())));
@@ -106,7 +106,7 @@ async fn pages_are_those_of_the_leader() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_is_final_under_the_next_leader() {
+async fn a_follower_read_is_final_under_the_next_leader() {
     for seed in 61..65 {
         let (mut cluster, client) = three_nodes(seed).await;
         client.put("a", "1").await.unwrap();
@@ -129,7 +129,7 @@ async fn it_is_final_under_the_next_leader() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_is_final_on_both_sides_of_a_split() {
+async fn a_follower_read_is_final_on_both_sides_of_a_split() {
     let (cluster, client) = three_nodes(66).await;
     for key in ["a", "z"] {
         client.put(key, "1").await.unwrap();
@@ -154,7 +154,7 @@ async fn it_is_final_on_both_sides_of_a_split() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_transaction_that_may_yet_commit_there_is_waited_for() {
+async fn closing_waits_for_an_undecided_transaction() {
     let (cluster, client) = three_nodes(67).await;
     client.put("a", "1").await.unwrap();
     let follower = others(cluster.leader("a").await).next().unwrap();
@@ -162,7 +162,7 @@ async fn a_transaction_that_may_yet_commit_there_is_waited_for() {
     let written_at = client.0.now();
     client.prewrite(writes(writer, written_at, &[("b", Some("2"))]), "b", None).await.unwrap();
     let at = client.0.now();
-    // Not for long: the leader can tell what is at `a`.
+    // Only briefly: the leader can resolve the intent at `a`.
     let began = tokio::time::Instant::now();
     assert!(matches!(ask(&cluster, follower, "a", at).await, Err(KvError::NotLeader { .. })));
     assert!(began.elapsed() < Duration::from_secs(1), "{:?}", began.elapsed());
@@ -190,14 +190,14 @@ async fn a_follower_that_lags_behind_waits() {
 
 /// A replica that is removed while a read waits at it has no rows left. That is not an answer.
 #[tokio::test(start_paused = true)]
-async fn a_replica_that_goes_meanwhile_has_nothing_to_say() {
+async fn a_replica_that_is_removed_during_a_read_serves_nothing() {
     let (cluster, client) = three_nodes(70).await;
     client.put("a", "1").await.unwrap();
     let leader = cluster.leader("a").await;
     let follower = others(leader).next().unwrap();
     tokio::time::sleep(Duration::from_secs(1)).await;
     let at = client.0.now();
-    // What the leader says of the past is on its way for so long.
+    // Delays the leader's response with the closed timestamp.
     cluster.delay_answers(Duration::from_millis(300));
     let removal = async {
         tokio::time::sleep(Duration::from_millis(20)).await;

@@ -7,7 +7,7 @@ use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::range::*;
 use tokio::time::{Instant, sleep};
 
-/// Of all ranges in these tests, unless they split.
+/// The range of these tests, unless they split it.
 const RANGE: u64 = 2;
 
 async fn three_nodes(seed: u64) -> (Cluster, Client, u64) {
@@ -40,7 +40,7 @@ fn check_one_lease(cluster: &Cluster, nodes: impl IntoIterator<Item = u64> + Clo
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_was_cut_off_answers_until_its_lease_is_over() {
+async fn an_isolated_leader_serves_until_its_lease_expires() {
     for seed in 0..10 {
         let (cluster, client, old) = three_nodes(seed).await;
         client.get("a").await.unwrap();
@@ -126,7 +126,7 @@ async fn a_lease_is_renewed_while_it_is_used() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_is_given_up_before_the_leader_moves() {
+async fn a_lease_is_forfeited_before_a_transfer() {
     for seed in 20..30 {
         let (cluster, client, mut leader) = three_nodes(seed).await;
         for _ in 0..6 {
@@ -198,7 +198,7 @@ async fn other_voters_mean_another_lease() {
     for (role, tries) in [(ReplicaRole::Learner, 1), (ReplicaRole::Voter, 50)] {
         for _ in 0..tries {
             client.get("a").await.unwrap();
-            // Renewed for the last time, and not asked for since.
+            // Renewed for the last time, and not requested since.
             sleep(Duration::from_millis(300)).await;
             assert!(cluster.leased(leader, RANGE).is_some());
             let add = AdminRequest::ChangeReplicas { add: vec![replica(4, 204, role)], remove: vec![] };
@@ -224,7 +224,7 @@ async fn other_voters_mean_another_lease() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_right_side_of_a_split_has_a_lease_of_its_own() {
+async fn the_right_side_of_a_split_needs_its_own_lease() {
     let (cluster, client, leader) = three_nodes(60).await;
     client.put("m", "1").await.unwrap();
     client.get("a").await.unwrap();

@@ -1,5 +1,5 @@
-//! Locks when their leader goes (protocol.md, rules 19 and 22): handed over by one that goes on purpose, lost with one that crashes,
-//! and then every transaction that relied on them finds out.
+//! Locks across leader changes (protocol.md, rules 19 and 22). A transfer keeps them. A crash loses them, and every
+//! transaction that relied on them fails.
 
 use std::time::Duration;
 
@@ -65,7 +65,7 @@ async fn adopt(client: &Client) -> Result<(), KvError> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lock_that_was_lost_is_not_taken_again_as_if_it_had_been_held() {
+async fn a_lost_lock_is_not_silently_reacquired() {
     let (mut cluster, client, leader) = three_nodes(1).await;
     let deleter = client.0.txn();
     let table = update_lock(&client, deleter).await;
@@ -77,7 +77,7 @@ async fn a_lock_that_was_lost_is_not_taken_again_as_if_it_had_been_held() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_goes_on_purpose_hands_its_locks_over() {
+async fn a_leader_transfer_moves_the_locks() {
     for seed in 0..10 {
         let (cluster, client, leader) = three_nodes(seed).await;
         let deleter = client.0.txn();
@@ -92,7 +92,7 @@ async fn a_leader_that_goes_on_purpose_hands_its_locks_over() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn more_locks_than_fit_into_an_entry_are_handed_over() {
+async fn a_lock_table_larger_than_an_entry_is_transferred() {
     let (cluster, client, leader) = three_nodes(2).await;
     let loader = client.0.txn();
     let table = update_lock(&client, loader).await;
@@ -165,4 +165,17 @@ async fn a_bulk_write_waits_for_a_concurrent_lock() {
     client.release(locker, "b").await.unwrap();
     write.await.unwrap().unwrap();
     assert_eq!(client.get("b").await.unwrap().as_deref(), Some("1"));
+}
+
+/// A commit cannot be cancelled, so an insert that has not locked its key must not wait long for another transaction.
+#[tokio::test(start_paused = true)]
+async fn a_blind_insert_waits_only_briefly_for_a_lock() {
+    let (_cluster, client, _) = three_nodes(1).await;
+    let holder = client.0.txn();
+    update_lock(&client, holder).await;
+    let mut insert = writes(client.0.txn(), client.0.now(), &[("parent", Some("2"))]);
+    insert.mutations[0].must_be_absent = true;
+    let (key, commit) = ("parent".into(), RangeBody::CommitOneRange(CommitRequest { writes: insert }));
+    let outcome = timeout(Duration::from_millis(500), client.0.ask(&key, commit)).await.expect("it gives way in time");
+    assert_eq!(outcome.unwrap_err(), KvError::GaveWay { key, holder });
 }

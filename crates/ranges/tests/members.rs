@@ -23,10 +23,10 @@ fn change(add: Vec<ReplicaDescriptor>, remove: Vec<ReplicaId>) -> AdminRequest {
     AdminRequest::ChangeReplicas { add, remove }
 }
 
-/// What a split has cut off lives in the log of the range that it was cut from until it is flushed, also on nodes which that range has left
-/// meanwhile.
+/// Until it is flushed, the right-hand side of a split depends on the left one's log, even on nodes that the left one
+/// has left.
 #[tokio::test(start_paused = true)]
-async fn what_was_cut_off_survives_where_the_rest_has_gone() {
+async fn a_split_range_survives_the_removal_of_its_left_side() {
     for seed in 0..16 {
         let mut cluster = Cluster::new(50 + seed, 5, |_| {});
         cluster.bootstrap(3).await;
@@ -64,7 +64,7 @@ async fn what_was_cut_off_survives_where_the_rest_has_gone() {
 
 /// Three of five replicas are no majority if two of them only learn: neither for a write nor in an election.
 #[tokio::test(start_paused = true)]
-async fn learners_have_the_log_and_no_say() {
+async fn learners_have_the_log_and_no_vote() {
     let cluster = Cluster::new(1, 5, |_| {});
     cluster.bootstrap(3).await;
     let client = cluster.client();
@@ -99,7 +99,7 @@ async fn learners_have_the_log_and_no_say() {
 /// Each of two admins takes one replica of three away. Together they would leave a single one, which neither of them
 /// wants.
 #[tokio::test(start_paused = true)]
-async fn of_two_admins_one_has_to_look_again() {
+async fn one_of_two_concurrent_membership_changes_is_refused() {
     let cluster = Cluster::new(2, 3, |_| {});
     cluster.bootstrap(3).await;
     cluster.client().put("a", "1").await.unwrap();
@@ -140,10 +140,9 @@ async fn move_replica(cluster: &Cluster, client: &Client, from: u64, to: u64) {
     panic!("the replica on node {from} does not get to node {to}");
 }
 
-/// A range moves to three other nodes while it is written to: a move is a change of the members, not a copy and a
-/// switch, so whatever was acknowledged on the way is there.
+/// A range moves to three other nodes under writes. A move is a membership change, so no acknowledged write is lost.
 #[tokio::test(start_paused = true)]
-async fn what_is_written_while_a_range_moves_moves_along() {
+async fn writes_during_a_move_reach_the_new_replica() {
     let mut cluster = Cluster::new(3, 6, |knobs| {
         // Some get it by snapshot and log, and logs are cut meanwhile.
         knobs.flush_bytes = 5_000;
@@ -180,7 +179,7 @@ async fn what_is_written_while_a_range_moves_moves_along() {
     cluster.check_replicas_agree("k").await;
 }
 
-/// It asks by itself only after a long while. The other range keeps its node in touch with the leader's.
+/// A sleeping replica asks only rarely. The other range keeps its node in contact with the leader's.
 #[tokio::test(start_paused = true)]
 async fn a_replica_that_sleeps_through_its_removal_is_told() {
     let cluster = Cluster::new(69, 3, |knobs| knobs.sleep_ticks = 20);
@@ -233,14 +232,14 @@ async fn a_replaced_voter_stays_until_its_removal_is_durable() {
     }
 }
 
-/// The range would answer nothing until the hand-over is given up, after an election timeout.
+/// Otherwise the range would serve nothing until the transfer is abandoned, after an election timeout.
 #[tokio::test(start_paused = true)]
 async fn leadership_is_not_transferred_to_a_stopped_node() {
     hand_over_to_who_has_stopped(1_000).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn nor_does_a_leader_that_slept_while_it_stopped() {
+async fn a_sleeping_leader_does_not_transfer_to_a_stopped_node() {
     hand_over_to_who_has_stopped(5).await;
 }
 

@@ -9,7 +9,7 @@ use rpc::{KvError, KvResult};
 
 const ATTEMPT: u64 = 7;
 
-/// What `node/merges.rs` does, step by step.
+/// The steps of `node/merges.rs`.
 struct Merge {
     client: Client,
     left: RangeDescriptor,
@@ -78,7 +78,7 @@ impl Merge {
         self.subsume(frozen).await.unwrap();
     }
 
-    /// What others do when the one who began it is gone. True: it had not succeeded.
+    /// Ends the attempt, as another node does when its coordinator is lost. True if it had not succeeded.
     async fn end(&self) -> bool {
         let canceled = self.ask(&self.left, MergeStep::Cancel { attempt: ATTEMPT }).await.unwrap();
         if matches!(canceled, AdminReply::Canceled { was_open: false }) {
@@ -135,7 +135,7 @@ async fn two_ranges_become_one_and_survive_crashes_of_all_nodes() {
             let rows = client.scan("k", "l").await.unwrap();
             assert_eq!(rows.len(), 20, "seed {seed} round {round}");
             assert_eq!((rows[15].1.as_str(), rows[16].1.as_str()), ("1", "after"), "seed {seed} round {round}");
-            // So much that logs are cut in between.
+            // Enough for the logs to be truncated in between.
             for n in 0..40 {
                 client.put("k01", &n.to_string()).await.unwrap();
             }
@@ -151,7 +151,7 @@ async fn two_ranges_become_one_and_survive_crashes_of_all_nodes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_read_and_what_is_intended_in_the_right_range_still_counts() {
+async fn a_merge_keeps_the_reads_and_intents_of_the_right_range() {
     let (mut cluster, client) = two_ranges(20, 1).await;
     let writer = client.0.txn();
     let at = client.0.now();
@@ -215,7 +215,7 @@ async fn ending_an_attempt_reports_whether_it_succeeded() {
 
 /// The network delivers once more what belonged to an attempt that was ended long ago.
 #[tokio::test(start_paused = true)]
-async fn late_copies_do_not_begin_an_attempt_again() {
+async fn delayed_requests_do_not_restart_an_attempt() {
     let (cluster, client) = two_ranges(40, 3).await;
     let merge = Merge::of(&client, "k", "k10").await;
     merge.begin().await.unwrap();
@@ -243,7 +243,7 @@ async fn late_copies_do_not_begin_an_attempt_again() {
 
 /// One replica has missed both the thaw of the right range and its own removal. Its data will never be subsumed.
 #[tokio::test(start_paused = true)]
-async fn a_frozen_replica_that_was_removed_goes() {
+async fn a_frozen_replica_that_was_removed_is_destroyed() {
     let (cluster, client) = two_ranges(41, 3).await;
     let leaders = [cluster.leader("k").await, cluster.leader("k10").await];
     let away = (1..=3).find(|node| !leaders.contains(node)).unwrap();
@@ -261,7 +261,7 @@ async fn a_frozen_replica_that_was_removed_goes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_range_that_was_cut_off_by_hand_stays_apart() {
+async fn a_manual_split_is_sticky() {
     let (_cluster, client) = two_ranges(42, 1).await;
     let merge = Merge::of(&client, "k", "k10").await;
     let consider = || merge.ask(&merge.right, MergeStep::Consider { quiet: Duration::ZERO });
@@ -294,7 +294,7 @@ async fn merged_without_one(keep: u64) -> (Cluster, Client, u64) {
     (cluster, client, away)
 }
 
-/// What it has of the range that is gone must not keep the new one away.
+/// Its replica of the subsumed range must not block the new one.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_misses_a_merge_and_a_split_gets_both_sides() {
     for keep in [1_u64 << 20, 500] {

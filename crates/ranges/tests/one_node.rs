@@ -15,7 +15,7 @@ async fn one_node(seed: u64) -> (Cluster, Client) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_acknowledged_survives_crashes() {
+async fn acknowledged_writes_survive_crashes() {
     let (mut cluster, client) = one_node(1).await;
     for round in 0..20 {
         for key in 0..10 {
@@ -34,7 +34,7 @@ async fn what_was_acknowledged_survives_crashes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_log_that_was_cut_does_not_forget() {
+async fn writes_survive_log_truncation() {
     let mut cluster = Cluster::new(2, 1, |knobs| {
         knobs.flush_bytes = 2_000;
         knobs.log_keep_bytes = 1;
@@ -67,7 +67,7 @@ async fn reads_and_newer_versions_reject_a_commit_timestamp() {
     client.read(Some(reader), reader.start(), vec![op], None).await.unwrap();
     let refused = client.commit_at(early, early.start(), &[("b", Some("x"))]).await;
     assert_eq!(refused, Err(KvError::Pushed { key: "b".into(), above: reader.start() }));
-    // What the refused one locked by itself is free again; it may have given up.
+    // The locks that the rejected commit took implicitly are released, since it may have given up.
     assert_eq!(client.commit_at(reader, reader.start(), &[("b", Some("mine"))]).await, Ok(reader.start()));
 
     // First committer wins, where the writer says what it knows.
@@ -176,9 +176,9 @@ async fn scans_are_paged_by_rows_and_resume() {
     assert_eq!(reply.results[0].resume.as_ref().unwrap().end, Key::from("k18"));
 }
 
-/// Whether it is a version, an intent of a committed transaction or one's own.
+/// This holds for a version, the intent of a committed transaction, and one's own intent.
 #[tokio::test(start_paused = true)]
-async fn a_row_tells_who_wrote_it() {
+async fn a_row_names_its_writer() {
     let (_cluster, client) = one_node(20).await;
     let (first, second, third) = (client.0.txn(), client.0.txn(), client.0.txn());
     let rows = [("a", Some("1")), ("b", Some("1")), ("c", Some("1"))];
@@ -204,7 +204,7 @@ async fn writer(client: &Client, reader: Option<TxnId>, at: Timestamp, key: &str
 }
 
 #[tokio::test(start_paused = true)]
-async fn locks_queue_and_tell_of_newer_versions() {
+async fn locks_queue_and_report_newer_versions() {
     let (_cluster, client) = one_node(9).await;
     client.put("a", "1").await.unwrap();
     let (first, second) = (client.0.txn(), client.0.txn());

@@ -48,7 +48,7 @@ fn go_on_alone(cluster: &Cluster, node: u64, without: &[u64]) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_of_three_goes_on_with_all_that_it_had() {
+async fn one_of_three_replicas_recovers_with_all_its_data() {
     for seed in 0..6 {
         let (mut cluster, client) = filled(400 + seed, 3).await;
         (1..=3).for_each(|node| cluster.crash(node));
@@ -79,7 +79,7 @@ async fn one_of_three_goes_on_with_all_that_it_had() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_no_quorum_had_counts_too() {
+async fn uncommitted_entries_are_recovered_too() {
     let (mut cluster, client) = filled(410, 3).await;
     let leader = cluster.leader("k").await;
     cluster.isolate(leader, true);
@@ -112,7 +112,7 @@ async fn a_long_log_is_replayed_to_its_end() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn replicas_come_again_and_those_that_left_do_not() {
+async fn a_recovered_range_gets_new_replicas_and_excludes_the_old() {
     let (mut cluster, client) = filled(420, 5).await;
     (1..=5).for_each(|node| cluster.crash(node));
     settle().await;

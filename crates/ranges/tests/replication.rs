@@ -1,4 +1,4 @@
-//! What followers are sent and when, what a leader does when its log cannot commit, and when a node has caught up.
+//! Messages to followers, a leader whose log cannot commit, and when a node counts as caught up.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Disks that are nearly full: rows go where a majority has room, and who has none leaves its entries to the others.
+//! Nearly full disks: writes need a majority with free space, and a full follower leaves the entries to the others.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use keyspace::NodeId;
 use rpc::KvError;
 
 const PLENTY_MIB: u64 = 10_000;
-/// Of a reserve of 256.
+/// Below the reserve of 256 MiB.
 const LOW_MIB: u64 = 200;
 const FULL_MIB: u64 = 100;
 
@@ -33,7 +33,7 @@ async fn fill(cluster: &Cluster, nodes: &[u64], free_mib: u64) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn rows_are_refused_when_no_majority_has_room() {
+async fn writes_are_refused_when_no_majority_has_free_space() {
     let (cluster, client) = three_nodes(1).await;
     let leader = cluster.leader("k").await;
     let others = [1 + leader % 3, 1 + (leader + 1) % 3];
@@ -54,7 +54,7 @@ async fn rows_are_refused_when_no_majority_has_room() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_without_room_catches_up_when_it_has_some() {
+async fn a_full_follower_catches_up_when_it_has_space() {
     let (cluster, client) = three_nodes(2).await;
     let leader = cluster.leader("k").await;
     let [follower, other] = [1 + leader % 3, 1 + (leader + 1) % 3];
@@ -79,7 +79,7 @@ async fn a_follower_without_room_catches_up_when_it_has_some() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_without_room_is_there_when_another_one_is_not() {
+async fn a_full_follower_appends_when_the_quorum_needs_it() {
     let (mut cluster, client) = three_nodes(3).await;
     let leader = cluster.leader("k").await;
     let [follower, other] = [1 + leader % 3, 1 + (leader + 1) % 3];

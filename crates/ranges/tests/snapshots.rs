@@ -52,7 +52,7 @@ async fn until_both_are_there(cluster: &Cluster) {
 /// Power fails while the left side is put in place. It is done again at the next start, and must leave alone what the
 /// replica was once told to be its range's and is another's now.
 #[tokio::test(start_paused = true)]
-async fn what_is_put_in_place_again_leaves_other_ranges_alone() {
+async fn a_reinstalled_snapshot_leaves_other_ranges_alone() {
     let done_again = || {
         let hits = env::probe_hits();
         hits.into_iter().find(|(name, _)| *name == "snapshot_reinstalled_after_crash").map(|(_, hits)| hits)
@@ -84,7 +84,7 @@ async fn snapshots_that_hold_the_same_keys_take_turns() {
 
 /// The snapshot of the whole arrives late, and is older than what the right side has by then.
 #[tokio::test(start_paused = true)]
-async fn a_late_snapshot_does_not_take_back_what_another_range_has_written() {
+async fn a_late_snapshot_does_not_overwrite_another_range() {
     let (cluster, client) = begin(8).await;
     split(&client).await;
     client.put("k7", "newer").await.unwrap();
@@ -116,14 +116,14 @@ async fn a_later_replica_of_the_right_side_waits_for_the_split() {
 
 /// The sender of a snapshot is cut off in the middle of it, and later the receiver begins another life.
 #[tokio::test(start_paused = true)]
-async fn parts_of_a_snapshot_that_comes_to_nothing_go() {
+async fn the_chunks_of_an_abandoned_snapshot_are_deleted() {
     let mut cluster = Cluster::new(4, 2, |_| {});
     cluster.bootstrap(1).await;
     let client = cluster.client();
     for n in 0..10 {
         client.put(&format!("k{n}"), &"v".repeat(300_000)).await.unwrap();
     }
-    // Each part takes so long to be read.
+    // The time to read each chunk.
     cluster.slow_down(1, Duration::from_millis(200));
     add_learner(&client, "k", 202).await;
     until("a part", || cluster.has_parts(2, LEFT)).await;
@@ -145,8 +145,8 @@ async fn parts_of_a_snapshot_that_comes_to_nothing_go() {
     cluster.check_replicas_agree("k").await;
 }
 
-/// Node 3 misses a split and gets the left side as it is afterwards. Before anybody tells it of the right side, the leader
-/// of that is lost.
+/// Node 3 misses a split and gets a snapshot of the left side. The right side loses its leader before node 3 hears of
+/// it.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_missed_a_split_is_asked_for_its_vote() {
     let mut cluster = Cluster::new(5, 3, |knobs| (knobs.log_keep_bytes, knobs.flush_bytes) = (0, 1));
@@ -189,7 +189,7 @@ fn applied(cluster: &Cluster, node: u64) -> u64 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_snapshot_keeps_to_its_rate_and_goes_on_where_it_was_interrupted() {
+async fn a_snapshot_is_throttled_and_resumes_after_an_interruption() {
     let (cluster, _client) = begin_slowly(6).await;
     sleep(Duration::from_secs(5)).await;
     assert_eq!(applied(&cluster, 2), 0, "it takes six seconds");

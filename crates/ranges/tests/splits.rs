@@ -98,7 +98,7 @@ async fn a_request_under_the_old_descriptor_is_refused_with_the_new_ones() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn locks_intents_and_reads_go_along() {
+async fn locks_intents_and_reads_move_to_the_right_side() {
     let cluster = Cluster::new(11, 1, |_| {});
     cluster.bootstrap(1).await;
     let client = cluster.client();

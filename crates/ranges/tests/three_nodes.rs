@@ -14,7 +14,7 @@ async fn three_nodes(seed: u64) -> (Cluster, Client) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn commits_go_on_through_loss_and_crashes() {
+async fn commits_continue_through_message_loss_and_crashes() {
     for seed in 0..10 {
         let (mut cluster, client) = three_nodes(seed).await;
         cluster.lose_messages(100);
@@ -41,7 +41,7 @@ async fn commits_go_on_through_loss_and_crashes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn all_at_once_lose_nothing_acknowledged() {
+async fn a_crash_of_all_nodes_loses_nothing_acknowledged() {
     let (mut cluster, client) = three_nodes(20).await;
     for round in 0..8 {
         for key in 0..5 {
@@ -62,7 +62,7 @@ async fn all_at_once_lose_nothing_acknowledged() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_was_cut_off_answers_nothing_stale() {
+async fn an_isolated_leader_serves_nothing_stale() {
     let (cluster, client) = three_nodes(21).await;
     client.put("a", "old").await.unwrap();
     let old = cluster.leader("a").await;
@@ -105,7 +105,7 @@ async fn a_leader_that_was_cut_off_answers_nothing_stale() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_comes_back_does_not_topple_the_leader() {
+async fn a_returning_node_does_not_depose_the_leader() {
     let (cluster, client) = three_nodes(22).await;
     client.put("a", "1").await.unwrap();
     let leader = cluster.leader("a").await;
@@ -156,7 +156,7 @@ async fn a_replica_joins_by_snapshot_becomes_a_voter_and_leads() {
     }
     cluster.check_replicas_agree("k").await;
 
-    // The leader moves when asked to, but not to who has just restarted (protocol.md, rule 25).
+    // The leader transfers on request, but not to a node that has just restarted (protocol.md, rule 25).
     tokio::time::sleep(Duration::from_millis(1_100)).await;
     for to in [3, 1, 2] {
         client.admin("k", AdminRequest::TransferLeader { to: NodeId(to) }).await.unwrap();
@@ -167,7 +167,7 @@ async fn a_replica_joins_by_snapshot_becomes_a_voter_and_leads() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_removed_replica_finds_out_and_goes() {
+async fn a_removed_replica_destroys_itself() {
     let (mut cluster, client) = three_nodes(24).await;
     client.put("a", "1").await.unwrap();
     let leader = cluster.leader("a").await;
@@ -193,9 +193,9 @@ async fn a_removed_replica_finds_out_and_goes() {
     assert_eq!(client.get("a").await.unwrap().as_deref(), Some("2"));
 }
 
-/// It cannot stand for election, by which others would see that it is a stranger, and remembers who led.
+/// A learner never campaigns, which would show the others that it is no member, and it remembers its leader.
 #[tokio::test(start_paused = true)]
-async fn a_removed_learner_finds_out_and_goes() {
+async fn a_removed_learner_destroys_itself() {
     let cluster = Cluster::new(29, 3, |_| {});
     cluster.bootstrap(2).await;
     let client = cluster.client();
@@ -285,7 +285,7 @@ async fn a_voter_is_replaced_through_a_joint_configuration() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_goes_hands_over_first() {
+async fn a_stopping_node_transfers_leadership_first() {
     let (cluster, client) = three_nodes(40).await;
     client.put("a", "1").await.unwrap();
     let old = cluster.leader("a").await;

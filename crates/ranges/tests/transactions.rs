@@ -153,13 +153,13 @@ async fn recovery_fences_what_is_absent_before_it_aborts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_transaction_without_a_record_is_aborted_before_its_intents_go() {
+async fn a_transaction_without_a_record_is_aborted_before_its_intents_are_removed() {
     let (_cluster, client) = two_ranges(30, 1).await;
     let txn = client.0.txn();
     let at = client.0.now();
     client.prewrite(writes(txn, at, &[("z", Some("1"))]), "a", None).await.unwrap();
     assert_eq!(client.get("z").await.unwrap().as_deref(), Some("0"));
-    // What was delayed comes too late.
+    // The delayed prewrite arrives too late.
     let late = client.prewrite(writes(txn, at, &[("a", Some("1"))]), "a", None).await;
     assert_eq!(late, Err(KvError::TxnAborted));
     let stage = client.prewrite(writes(txn, at, &[("a", Some("1"))]), "a", Some(&["a", "z"])).await;
@@ -167,7 +167,7 @@ async fn a_transaction_without_a_record_is_aborted_before_its_intents_go() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn readers_wait_while_the_coordinator_shows_signs_of_life() {
+async fn readers_wait_while_the_coordinator_sends_heartbeats() {
     let (_cluster, client) = two_ranges(40, 1).await;
     let txn = client.0.txn();
     let at = client.0.now();
@@ -280,7 +280,7 @@ async fn intents_become_versions_at_a_later_timestamp() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_younger_gives_way_in_the_commit_phase() {
+async fn the_younger_transaction_yields_in_the_commit_phase() {
     let (_cluster, client) = two_ranges(60, 1).await;
     let (older, younger) = (client.0.txn(), client.0.txn());
     let at = client.0.now();
@@ -327,7 +327,7 @@ async fn a_committed_holder_fails_no_younger_writer() {
     client.prewrite(writes(younger, client.0.now(), &[("z", Some("younger"))]), "a", None).await.unwrap();
 }
 
-/// The same in one round: its client is told while the record still says Staging.
+/// The same in one round: the commit is acknowledged while the record still says Staging.
 #[tokio::test(start_paused = true)]
 async fn a_staged_holder_fails_no_younger_writer() {
     let (_cluster, client) = two_ranges(63, 1).await;
@@ -418,7 +418,7 @@ async fn a_non_blocking_request_releases_an_orphaned_lock() {
     assert!(matches!(nowait("w").await, Err(KvError::LockNotAvailable { .. })));
     tokio::time::sleep(Duration::from_millis(1_100)).await;
     write("x").await.unwrap();
-    // The holder was just looked at, for the sake of another key.
+    // The holder was just checked for another key.
     assert!(matches!(nowait("y").await, Err(KvError::LockNotAvailable { .. })));
     tokio::time::sleep(Duration::from_millis(1_100)).await;
     nowait("y").await.unwrap();
@@ -524,7 +524,7 @@ async fn nowait_and_skip_locked_do_not_wait_for_a_dead_coordinator() {
 
 /// A failed statement has locked some rows, and the client does not know which.
 #[tokio::test(start_paused = true)]
-async fn what_a_failed_statement_locked_can_be_given_up() {
+async fn the_locks_of_a_failed_statement_can_be_released() {
     let (_cluster, client) = two_ranges(93, 1).await;
     client.put("b", "0").await.unwrap();
     client.put("c", "0").await.unwrap();

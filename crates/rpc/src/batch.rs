@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn what_gathers_leaves_as_one_frame() {
+    fn queued_messages_are_sent_as_one_frame() {
         let outbox = Arc::new(Outbox::default());
         let mut frames = Frames(outbox.clone());
         assert!(frames.next().now_or_never().is_none());

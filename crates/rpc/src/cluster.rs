@@ -318,6 +318,5 @@ pub struct PlacementLine {
     pub range: RangeId,
     pub action: String,
     pub why: String,
-    /// What went wrong.
     pub failure: Option<String>,
 }

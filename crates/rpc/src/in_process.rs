@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_is_carried_out_when_its_answer_is_lost() {
+    async fn a_request_is_executed_when_its_response_is_lost() {
         let (network, nodes, echoes) = pair();
         network.set_judge(|passage| if passage.is_answer { Fate::Drop } else { Fate::Deliver });
         assert_eq!(Echo::ask(&*nodes[0], NodeId(2), 5).await, Err(NetworkError::Unreachable(NodeId(2))));
@@ -380,7 +380,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn strangers_are_answered_by_address() {
+    async fn unknown_nodes_are_answered_by_address() {
         let (network, _nodes, _echoes) = pair();
         let stranger = network.endpoint("c");
         let answer = stranger.ask("b", ClusterRequest::Survey).await.unwrap();

@@ -90,7 +90,7 @@ impl fmt::Display for Failure {
     }
 }
 
-/// What the loop does after a failure.
+/// The loop's reaction to a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
     /// Pause, then try again.
@@ -107,7 +107,7 @@ pub trait LeaderSearch {
 
     fn range(&self) -> RangeId;
 
-    /// The node to try after so many failures.
+    /// The node to try after this many failures.
     fn candidate(&self, failures: u32) -> KvResult<NodeId>;
 
     fn request(&mut self) -> Request;

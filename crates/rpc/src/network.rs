@@ -51,7 +51,7 @@ pub enum Lane {
     Snapshot,
 }
 
-/// Whether messages of [`Lane::Log`] get through to a node.
+/// The state of the link that carries [`Lane::Log`] to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkHealth {
     /// Messages were dropped, or may have been.

@@ -385,7 +385,7 @@ pub struct LockedKey {
     pub lock_table: LockTableId,
 }
 
-/// What prewrites and one-range commits have in common.
+/// The common part of prewrites and one-range commits.
 #[derive(Clone, Debug)]
 pub struct Writes {
     pub txn: TxnId,

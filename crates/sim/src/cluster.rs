@@ -21,7 +21,7 @@ use crate::host::{Ambush, DiskDelay};
 use crate::world::spawn;
 use crate::{ClockFaults, Random, SimHost, SimNetwork, World};
 
-/// What a disk says of its size.
+/// The size that a disk reports.
 pub const DISK_BYTES: u64 = 1 << 30;
 
 /// Cheap to clone.
@@ -36,7 +36,7 @@ struct Inner {
     knobs: Knobs,
     gateways: Gateways,
     seats: Vec<Seat>,
-    /// Of every process that ever ran.
+    /// The metrics of every process that has run.
     metrics: Mutex<Vec<Metrics>>,
     /// Nodes whose disks are gone.
     lost: Mutex<Vec<NodeId>>,
@@ -163,7 +163,7 @@ impl SimCluster {
             0 if self.lost().is_empty() => Formation::Alone,
             _ => Formation::Join((0..self.len()).map(|other| address(other, "")).collect()),
         };
-        // Of five nodes two and two share a zone, so that some places are better for a replica than others.
+        // Five nodes are in three zones, so that some placements are better than others.
         let zone = (self.len() == 5).then(|| format!("zone=z{}", node % 3).parse().expect("it is a locality"));
         NodeConfig {
             addresses,
@@ -219,17 +219,17 @@ impl SimCluster {
         self.inner.seats[node].is_vacant.load(Ordering::Relaxed)
     }
 
-    /// The run is over.
+    /// Ends the run.
     pub fn end(&self) {
         (0..self.len()).for_each(|node| self.crash(node));
     }
 
-    /// Has the seat a process that has not ended by itself?
+    /// True if the node has a process that has not exited.
     pub fn is_running(&self, node: usize) -> bool {
         self.inner.seats[node].process.lock().as_ref().is_some_and(|process| process.host.is_running())
     }
 
-    /// Starts what is not running: after a fault, or because it ended by itself.
+    /// Starts the node if a fault has stopped it or it has exited.
     pub fn revive(&self, node: usize) {
         if !self.is_running(node) && !self.is_vacant(node) {
             self.crash(node);
@@ -286,7 +286,7 @@ impl SimCluster {
         &self.inner.seats[node].disk
     }
 
-    /// What the monotonic clock of a running process shows.
+    /// The monotonic clock of a running process.
     pub fn clock(&self, node: usize) -> Option<Mono> {
         self.host(node).map(|host| host.mono())
     }
@@ -306,7 +306,7 @@ impl SimCluster {
         (0..self.len()).filter_map(|number| Some((number, self.node(number)?)))
     }
 
-    /// What the counter `name` of `/metrics` has counted in all processes that ever ran.
+    /// The sum of the counter `name` of `/metrics` over all processes that have run.
     pub fn counted(&self, name: &str) -> u64 {
         self.inner.metrics.lock().iter().map(|metrics| metrics.counted(name)).sum()
     }
@@ -351,7 +351,7 @@ impl SimCluster {
                 );
             }
             for (range, replica, why) in node.store().defects() {
-                text += &format!("\n    {range} {replica} is out of use: {why}");
+                text += &format!("\n    {range} {replica} is quarantined: {why}");
             }
             for edge in node.store().wait_edges() {
                 text += &format!("\n    {} waits for {} at {}", edge.waiter, edge.holder, edge.range);
@@ -389,7 +389,7 @@ impl SimCluster {
         true
     }
 
-    /// Restarts processes that end by themselves, as a supervisor would.
+    /// Restarts processes that exit, as a supervisor would.
     pub fn supervise(&self, stop: crate::workload::Shift) {
         let cluster = self.clone();
         spawn(async move {

@@ -5,7 +5,7 @@
 pub enum Fault {
     /// Power failure of one node.
     Crash,
-    /// Of all nodes at once.
+    /// All nodes crash at once.
     CrashAll,
     Pause,
     /// One node against the others.
@@ -28,7 +28,7 @@ pub enum Fault {
     MoveReplica,
     /// One range or several.
     Split,
-    /// A range takes in the one behind it.
+    /// A range subsumes its right neighbour.
     Merge,
     /// Power failure, pause or isolation of a node at the instant at which it is in the middle of something.
     Ambush,
@@ -42,7 +42,7 @@ pub enum Fault {
     ForgottenVote,
     /// A process gets a processor now and then only.
     Starve,
-    /// Hardly any room is left on a disk for a while.
+    /// A disk is nearly full for a while.
     LowDisk,
     /// SIGTERM, which hands leaders over, and a start.
     Restart,

@@ -1,4 +1,4 @@
-//! What goes wrong: faults drawn from the seed, several at a time, each with an end.
+//! Fault injection: faults are drawn from the seed, several at a time, and each ends.
 
 mod elections;
 mod operations;
@@ -31,7 +31,7 @@ impl Fault {
 
     /// How long clients work without pauses after the fault begins.
     fn rush(self) -> Duration {
-        // What it is about comes late, and is seen only by those who ask then.
+        // This fault takes effect late, and only clients that are active then can see it.
         if self == Fault::DeafLeader { 8 * RUSH } else { RUSH }
     }
 }
@@ -109,7 +109,7 @@ impl Saboteur {
                         one.carry_out(number, fault, &mut dice).await;
                         rhythm.rush(RUSH);
                     };
-                    // What goes on breaking things once all is healed would be taken for a fault of the cluster.
+                    // A fault that continued after healing would look like a failure of the cluster.
                     tokio::select! {
                         biased;
                         () = one.until_healed() => {}
@@ -120,7 +120,7 @@ impl Saboteur {
         });
     }
 
-    /// What happens when `drawn` was drawn.
+    /// The fault to inject for `drawn`.
     fn in_place_of(&self, drawn: Fault, random: &mut Random) -> Fault {
         if self.cluster.vacant().next().is_some() && random.chance(0.6) {
             return Fault::Join;

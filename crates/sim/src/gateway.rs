@@ -19,7 +19,7 @@ pub struct Gateway {
     pub txn: TxnClient,
 }
 
-/// What became of a transaction, as its client knows it.
+/// The outcome of a transaction, as its client knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome<T> {
     /// Acknowledged.

@@ -3,8 +3,8 @@
 //! A crash ends all its tasks where they stand (their values are dropped, nothing more of them runs), and
 //! whatever they still hold of the host does nothing. A restart is a new host with the same name.
 //!
-//! Each host has clocks of its own: a monotonic one with a drift, a wall clock with an offset besides.
-//! Safety must not depend on either, except for bounded drift where a feature says so.
+//! Each host has a monotonic clock with a drift, and a wall clock that also has an offset. Safety must not depend on
+//! either, except for bounded drift where a feature says so.
 
 use std::any::Any;
 use std::future::Future;
@@ -27,7 +27,7 @@ const EPOCH_MS: u64 = 1_800_000_000_000;
 /// How wrong a host's clocks are.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ClockFaults {
-    /// The monotonic clock runs so many times as fast as time.
+    /// The rate of the monotonic clock relative to simulated time.
     pub rate: f64,
     /// The wall clock is ahead by this; negative: behind.
     pub wall_offset_ms: i64,
@@ -74,7 +74,7 @@ struct State {
 /// A fault that waits for this process to reach a moment ([`env::moment!`]).
 pub struct Ambush {
     pub moment: &'static str,
-    /// So many times it gets away.
+    /// How many more times the host is spared.
     pub spared: u64,
     /// Done there and then.
     pub strike: Box<dyn FnOnce(&SimHost) + Send>,
@@ -123,7 +123,7 @@ impl SimHost {
         self.state.lock().clocks.wall_offset_ms += by_ms;
     }
 
-    /// What its monotonic clock shows.
+    /// The host's monotonic clock.
     pub fn mono(&self) -> Mono {
         let rate = self.state.lock().clocks.rate;
         Mono((self.elapsed().as_nanos() as f64 * rate) as u64 + 1_000_000_000)
@@ -148,7 +148,7 @@ impl SimHost {
         true
     }
 
-    /// `kill -9`. What the tasks hold is dropped by the runtime, in the order in which they were started.
+    /// `kill -9`. The runtime drops the tasks in the order in which they were started.
     pub fn crash(&self) {
         let tasks = {
             let mut state = self.state.lock();
@@ -166,7 +166,7 @@ impl SimHost {
         }
     }
 
-    /// `kill -STOP`: no task makes a step. Time goes on.
+    /// `kill -STOP`: no task runs, and time continues.
     pub fn pause(&self) {
         let mut state = self.state.lock();
         if state.life == Life::Running {

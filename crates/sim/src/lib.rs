@@ -12,9 +12,9 @@
 //!   World: one seed, one tokio thread with paused time, the trace, the violations
 //! ```
 //!
-//! Time jumps from timer to timer, so a simulated minute takes as long as its work takes. Everything that
-//! happens is hashed into a trace: the same seed gives the same hash, or something in the code looked
-//! past `env` (a clock, the order of a random hash map), which is an error by itself.
+//! Time jumps from timer to timer, so a simulated minute takes only as long as its work. Every event is hashed into a
+//! trace. If one seed gives two hashes, some code has bypassed `env` (a clock, the order of a random hash map), which
+//! is a bug.
 //!
 //! ## Parts
 //! * [`World`]: the runtime, the seed, the trace.

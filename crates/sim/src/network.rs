@@ -1,9 +1,8 @@
 //! The wires between the processes.
 //!
-//! Every message is encoded when it is sent and decoded when it arrives, and takes its own time: so one
-//! may overtake another. It may be lost, arrive twice, or arrive once more much later. What a crashed
-//! process had not answered yet fails for its callers as a closed connection does: at once. What is lost
-//! on the way fails after [`SILENCE`], or never if the caller does not wait so long.
+//! Every message is encoded when it is sent and decoded when it arrives. Each has its own latency, so messages are
+//! reordered. One may be lost, arrive twice, or arrive again much later. Calls to a process that crashes fail at once,
+//! as on a closed connection. Lost calls fail after [`SILENCE`], unless the caller gives up earlier.
 //!
 //! A partition is a set of directed links that carry nothing. Besides, a process may be deaf to raft's messages for a while, or
 //! mute: they travel on connections of their own, and one of those may hang while requests get through.
@@ -33,7 +32,7 @@ const SILENCE: Duration = Duration::from_secs(5);
 /// Messages kept to be delivered once more.
 const REMEMBERED: usize = 64;
 
-/// What happens to messages between two different processes. Probabilities are per message.
+/// The network between two different processes. Probabilities are per message.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct LinkFaults {
     pub delay_min: Duration,
@@ -83,11 +82,11 @@ struct State {
     /// By the time at which it arrives and the order in which it was sent.
     under_way: BTreeMap<(Duration, u64), Delivery>,
     sent: u64,
-    /// When the courier looks again; `None`: when he is told to.
+    /// When the delivery task wakes next; `None` if only on a notification.
     courier_wakes: Option<Duration>,
 }
 
-/// What happens after a while.
+/// A scheduled event.
 enum Delivery {
     Parcel(Parcel, Option<AnswerTo>),
     Answer {
@@ -199,14 +198,14 @@ impl SimNetwork {
         self.wires.state.lock().cut.retain(|(_, cut)| **cut != *to);
     }
 
-    /// For so long no message of raft reaches `address`; all others do. Nothing else ends it.
+    /// Drops all raft messages to `address` for this long. Healing does not end it.
     pub fn deafen(&self, address: &str, lasts: Duration) {
         let until = self.wires.world.elapsed() + lasts;
         self.wires.world.milestone(format!("{address} is deaf to raft for {} ms", lasts.as_millis()));
         self.wires.state.lock().deaf.insert(address.to_owned(), until);
     }
 
-    /// For so long no message of raft leaves `address`.
+    /// Drops all raft messages from `address` for this long.
     pub fn silence(&self, address: &str, lasts: Duration) {
         let until = self.wires.world.elapsed() + lasts;
         self.wires.world.milestone(format!("{address} is mute to raft for {} ms", lasts.as_millis()));
@@ -377,7 +376,7 @@ impl State {
         self.cut.iter().any(|(cut_from, cut_to)| **cut_from == *from && **cut_to == *to)
     }
 
-    /// The first that is there by now, or else when there will be one.
+    /// The first delivery that is due, or else the time of the next one.
     fn take_arrived(&mut self, now: Duration) -> (Option<Delivery>, Option<Duration>) {
         self.courier_wakes = self.under_way.first_key_value().map(|((at, _), _)| *at);
         match self.under_way.first_entry().filter(|first| first.key().0 <= now) {

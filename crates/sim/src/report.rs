@@ -1,4 +1,4 @@
-//! What a run was like: enough to tell a clean run from one in which nothing happened.
+//! The summary of a run, which distinguishes a clean run from one in which nothing happened.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,7 +13,7 @@ const COMMITS_OVER_RANGES_MIN: u64 = 100;
 const FAULTS_MIN: u64 = 5;
 const ACKNOWLEDGED_MIN: u64 = 100;
 
-/// What a run was like. Two runs of one seed are equal.
+/// The summary of a run. Two runs of one seed are equal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SimReport {
     pub options: SimOptions,
@@ -26,7 +26,7 @@ pub struct SimReport {
     /// Those that began, in order.
     pub faults: Vec<(FaultNumber, Fault)>,
     pub counts: Counts,
-    /// Of each workload whose history was judged: operations that were acknowledged, and all.
+    /// By checked workload: the acknowledged operations, and all operations.
     pub recorded: BTreeMap<&'static str, (u64, u64)>,
     /// If something is wrong: the histories, as files.
     pub histories: BTreeMap<&'static str, String>,
@@ -37,7 +37,7 @@ pub struct SimReport {
     pub last_events: Vec<Event>,
 }
 
-/// What clients did and nodes counted.
+/// The counters of clients and nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Transfers that were acknowledged.
@@ -58,7 +58,7 @@ pub struct Counts {
     pub commits_one_range: u64,
     /// Commits over several ranges.
     pub commits_over_ranges: u64,
-    /// Commits that moved to another number and looked whether their reads still hold.
+    /// Commits that moved to a later timestamp and refreshed their reads.
     pub refreshes: u64,
     /// The commit timestamps rejected because of a read or a newer version.
     pub pushes: u64,

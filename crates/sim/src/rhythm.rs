@@ -36,7 +36,7 @@ impl Rhythm {
         Rhythm { inner: Arc::new(Inner { world: world.clone(), shift: shift.clone(), until, awake }) }
     }
 
-    /// Tells the clients when to work, until their shift is over.
+    /// Starts and pauses the clients until the run ends.
     pub fn start(&self) {
         let Rhythm { inner } = self.clone();
         let mut random = inner.world.split_random();
@@ -66,7 +66,7 @@ impl Rhythm {
 }
 
 impl Inner {
-    /// Of the burst.
+    /// The rest of the burst.
     fn left(&self) -> Option<Duration> {
         self.until.lock().checked_sub(self.world.elapsed()).filter(|left| !left.is_zero())
     }

@@ -23,14 +23,14 @@ pub struct SimOptions {
     /// Simulated time during which things go wrong.
     pub duration: Duration,
     pub nodes: usize,
-    /// Those of them that are there before the faults begin; the others join in the middle of them.
+    /// How many of them start before the faults. The others join during the faults.
     pub first_nodes: usize,
     pub faults: Vec<Fault>,
-    /// Of the faults of the seed's story only these; all if there is nothing here.
+    /// Only these faults of the seed are injected; all if `None`.
     pub only_faults: Option<BTreeSet<FaultNumber>>,
     /// Are the points of [`env::buggify!`] switched on?
     pub wild: bool,
-    /// What is recorded and judged at the end, beside what always runs; `None`: what the seed draws.
+    /// The workloads with checked histories, beside those that always run. `None` leaves the choice to the seed.
     pub workloads: Option<Vec<Kind>>,
     /// A guard to take away (docs/internals/sabotage.md). Only in builds with the feature `sabotage`.
     pub sabotage: Option<&'static str>,
@@ -102,7 +102,7 @@ const FORMATION: Duration = Duration::from_secs(120);
 const HEALING: Duration = Duration::from_secs(120);
 const SETTLING: Duration = Duration::from_secs(20);
 
-/// Leases are over soon, so they are looked at so many times as often.
+/// Leases are short, so they are checked this many times as often.
 const LOOKS_AT_LEASES: u32 = 20;
 
 /// Clients of each workload that is recorded.
@@ -247,7 +247,7 @@ impl Run {
         recorded.chain([self.bank.acknowledged()]).any(|done| done < expected)
     }
 
-    /// Invariants that are looked at all the time.
+    /// Checks the invariants that must hold at all times.
     fn look(&self) {
         self.one_leader.check(&self.world, &self.cluster);
         self.one_lease.check(&self.world, &self.cluster);
@@ -350,11 +350,11 @@ impl Run {
         self.world.violation("healing", "no client can read everything");
     }
 
-    /// What was dropped is cleared, where garbage is collected soon enough to wait for it.
+    /// Waits until dropped tables are cleared, if the GC TTL is short enough for that.
     async fn until_cleared(&self) {
         let Some(ttl) = self.cluster.nodes().next().map(|(_, node)| node.env().knobs().gc_ttl) else { return };
         let (mut left, begin) = (None, self.world.elapsed());
-        // After a clock has stepped back the oracle's time stands still until it is reached again, and the floor with it.
+        // After a clock steps back, the oracle's time and the GC threshold stand still until the clock catches up.
         let mut numbers: Option<(Timestamp, Timestamp)> = None;
         for node in (0..self.cluster.len()).cycle() {
             if let Some(gateway) = self.cluster.gateways().get(node) {
@@ -380,7 +380,7 @@ impl Run {
         }
     }
 
-    /// What was recorded gets its last reads.
+    /// The final reads of the recorded workloads.
     async fn read_all(&self, gateway: &Gateway) -> bool {
         for recorded in &self.recorded {
             if !recorded.read_all(gateway).await {
@@ -394,7 +394,7 @@ impl Run {
     fn check_defects(&self) {
         for (number, node) in self.cluster.nodes() {
             for (range, replica, why) in node.store().defects() {
-                let what = format!("{range} {replica} on node {} is out of use: {why}", number + 1);
+                let what = format!("{range} {replica} on node {} is quarantined: {why}", number + 1);
                 self.world.violation("no_defect", what);
             }
         }
@@ -520,7 +520,7 @@ fn draw_knobs(random: &mut Random) -> Knobs {
         knobs.range_load_seconds = random.between(1, 5) as usize;
     }
     knobs.compare_every = Duration::from_millis(random.between(3_000, 60_000));
-    // Among those who write, or well behind them.
+    // Either close to the writers or well behind them.
     knobs.follower_read_age = Duration::from_millis(random.between(0, 3_000));
     if random.chance(0.5) {
         knobs.snapshot_part_bytes = random.between(1_000, 20_000) as usize;

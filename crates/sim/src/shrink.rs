@@ -1,15 +1,13 @@
-//! Which faults does a failure need? The story of a failing seed is told again and again with some of them left
-//! out, until none can be spared.
+//! Shrinking: a failing seed is rerun with subsets of its faults, until each remaining one is needed.
 //!
-//! Without one fault everything that comes after it is another story, so that which violation is found may change:
-//! any counts. What comes out need not be the smallest set there is, but each of its faults is needed.
+//! Removing a fault changes everything after it, so any violation counts. The result need not be the smallest set.
 
 use std::collections::BTreeSet;
 
 use crate::faults::FaultNumber;
 use crate::{SimOptions, SimReport, simulate};
 
-/// What is left of a failing seed.
+/// The result of shrinking a failing seed.
 pub struct Shrunk {
     /// The failing run with no fault to spare.
     pub report: SimReport,

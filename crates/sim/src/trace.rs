@@ -1,4 +1,4 @@
-//! What has happened: a hash over all of it, and the last events as they were.
+//! The trace: a hash of all events, and the most recent events themselves.
 
 use std::collections::VecDeque;
 use std::fmt;

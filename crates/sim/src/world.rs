@@ -52,7 +52,7 @@ struct State {
     faults: BTreeSet<Fault>,
 }
 
-/// One in so many.
+/// One in this many is enabled.
 const POINTS_SWITCHED_ON: u64 = 2;
 
 /// Whether a seed always gives the same run. Tokio's own random choices can be seeded only with `--cfg tokio_unstable`,
@@ -72,7 +72,7 @@ fn seeded_runtime(_: u64) -> Builder {
 }
 
 impl World {
-    /// Runs `simulation` to its end in a world of its own, on the calling thread.
+    /// Runs `simulation` to its end in a new world, on the calling thread.
     pub fn run<F: Future>(seed: u64, simulation: impl FnOnce(World) -> F) -> F::Output {
         let mut random = Random::new(seed);
         let runtime = seeded_runtime(random.next())
@@ -99,7 +99,7 @@ impl World {
         self.inner.begin.elapsed()
     }
 
-    /// A generator of its own for a part of the simulation. The order of calls matters.
+    /// A separate generator for a part of the simulation. The order of calls matters.
     pub fn split_random(&self) -> Random {
         self.inner.state.lock().random.split()
     }

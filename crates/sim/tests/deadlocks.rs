@@ -26,10 +26,9 @@ async fn begin(cluster: &SimCluster, node: usize, name: &'static str) -> Arc<Tra
     begun.await.expect("the node runs").expect("the key is free")
 }
 
-/// One half of the circle was reported to the node that looks for circles, and that node dies. The other half comes
-/// later.
+/// Half of the cycle was reported to the deadlock detector's node, which then dies. The other half forms later.
 #[test]
-fn a_deadlock_is_found_by_who_comes_next() {
+fn a_deadlock_is_found_by_the_next_leader() {
     World::run(1, |world| async move {
         let cluster = form(&world, Knobs::default()).await;
         let (one, two) = (begin(&cluster, 1, "a").await, begin(&cluster, 2, "z").await);
@@ -44,7 +43,7 @@ fn a_deadlock_is_found_by_who_comes_next() {
                 let two = two.clone();
                 cluster.run_on(2, async move { lock(&two, "a").await }).await
             };
-            // The younger one gives way, and its locks up.
+            // The younger one is aborted and releases its locks.
             let two = Arc::into_inner(two).expect("its wait has ended");
             cluster.run_on(2, async move { two.rollback().await }).await;
             refused

@@ -1,6 +1,6 @@
 //! Applies each mutation of docs/internals/sabotage.md in turn and tries seeds until the simulator detects it.
-//! Runs with `cargo test --release -p sim --features sabotage --test sabotage`; without the feature there is
-//! nothing to take away. `CAIRN_GUARDS=skip_sync,forget_votes` takes only these away.
+//! Runs with `cargo test --release -p sim --features sabotage --test sabotage`.
+//! `CAIRN_GUARDS=skip_sync,forget_votes` tries only these, also if they are marked "no".
 #![cfg(feature = "sabotage")]
 
 use std::collections::BTreeSet;
@@ -10,16 +10,18 @@ use std::path::Path;
 use sim::workload::Kind;
 use sim::{SimOptions, simulate};
 
-/// The most seeds tried for one mutation. Most are detected within ten; the rarest needs over a hundred.
-const TRIES: u64 = 500;
+/// The seeds within which a mutation marked "yes" must be detected. Needing more means that the simulator has become weaker.
+const SEEDS_USUALLY: u64 = 50;
+/// The same for "rarely".
+const SEEDS_RARELY: u64 = 500;
 
 /// A row of docs/internals/sabotage.md.
 #[derive(Debug)]
 struct Row {
     guard: &'static str,
-    /// Whether the simulator is expected to detect the mutation.
-    detected: bool,
-    /// What has to run, where the draw of the seed does not do.
+    /// The seeds within which the simulator must detect the mutation, if it is expected to.
+    seeds: Option<u64>,
+    /// The workloads to run instead of the seed's own choice.
     workloads: Option<Vec<Kind>>,
 }
 
@@ -28,24 +30,30 @@ fn listed() -> Vec<Row> {
     let row = |line: &str| {
         let mut cells = line.strip_prefix("| `")?.split('|').map(str::trim);
         let guard: &'static str = cells.next()?.trim_end_matches('`').to_owned().leak();
-        let detected = cells.next()? == "yes";
+        let seeds = match cells.next()? {
+            "yes" => Some(SEEDS_USUALLY),
+            "rarely" => Some(SEEDS_RARELY),
+            "no" => None,
+            other => panic!("{guard} is marked {other:?}"),
+        };
         let workload = cells.next()?;
         let workloads = (!workload.is_empty()).then(|| workload.split(',').map(|name| name.parse().unwrap()).collect());
-        Some(Row { guard, detected, workloads })
+        Some(Row { guard, seeds, workloads })
     };
     text.lines().filter_map(row).collect()
 }
 
 #[test]
-fn every_listed_breakage_is_found() {
+fn every_listed_mutation_is_detected() {
     let only = std::env::var("CAIRN_GUARDS").unwrap_or_default();
-    let chosen = |row: &Row| row.detected && (only.is_empty() || only.split(',').any(|guard| guard == row.guard));
+    let chosen =
+        |row: &Row| if only.is_empty() { row.seeds.is_some() } else { only.split(',').any(|guard| guard == row.guard) };
     let missed: Vec<Row> = listed().into_iter().filter(chosen).filter(|row| !is_found(row)).collect();
-    assert!(missed.is_empty(), "these breakages go unnoticed: {missed:?}");
+    assert!(missed.is_empty(), "these mutations were not detected: {missed:?}");
 }
 
 fn is_found(row: &Row) -> bool {
-    (1..=TRIES).any(|seed| {
+    (1..=row.seeds.unwrap_or(SEEDS_USUALLY)).any(|seed| {
         let (sabotage, workloads) = (Some(row.guard), row.workloads.clone());
         let report = simulate(&SimOptions { sabotage, workloads, ..SimOptions::new(seed) });
         let Some(violation) = report.violations.first() else { return false };
@@ -55,9 +63,8 @@ fn is_found(row: &Row) -> bool {
     })
 }
 
-/// Every guard that can be taken away is in the list, and the other way round.
 #[test]
-fn the_list_is_that_of_the_code() {
+fn the_table_lists_exactly_the_mutations_in_the_code() {
     let mut in_the_code = BTreeSet::new();
     for crate_folder in fs::read_dir("..").unwrap() {
         let folder = crate_folder.unwrap().path();
@@ -83,9 +90,8 @@ fn collect(folder: &Path, found: &mut BTreeSet<String>) {
     }
 }
 
-/// What is found in a build with every guard in its place is not found because one is missing.
 #[test]
-fn nothing_is_found_while_every_guard_is_there() {
+fn there_is_no_violation_without_a_mutation() {
     for seed in 1..4 {
         assert_eq!(simulate(&SimOptions::new(seed)).violations, []);
     }

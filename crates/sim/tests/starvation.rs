@@ -15,7 +15,7 @@ use txn::{Isolation, Transaction, TxnOptions, TxnResult};
 
 const LEVELS: [Isolation; 3] = [Isolation::Serializable, Isolation::RepeatableRead, Isolation::ReadCommitted];
 
-/// From now on each node begins so many reads every millisecond, of the keys that `name` gives for their running numbers.
+/// Makes each node start this many reads every millisecond. `name` maps a read's sequence number to its key.
 fn start_readers(world: &World, cluster: &SimCluster, per_ms: u64, name: fn(u64) -> String) {
     for node in 0..3 {
         let (world, gateway) = (world.clone(), gateway(cluster, node));
@@ -58,7 +58,7 @@ where
 
 /// Rule 11, in one range and over two.
 #[test]
-fn keys_that_everybody_reads_are_written() {
+fn constantly_read_keys_can_be_written() {
     World::run(1, |world| async move {
         let cluster = form(&world, Knobs::default()).await;
         start_readers(&world, &cluster, 2, |number| ["a", "z"][number as usize % 2].to_owned());
@@ -89,7 +89,7 @@ fn a_long_commit_gets_through_a_range_whose_other_keys_are_read() {
         cluster.network().set_faults(LinkFaults { delay_min: delay, delay_max: delay, ..LinkFaults::default() });
         start_readers(&world, &cluster, 1, |number| format!("c{number}"));
         for isolation in LEVELS {
-            // Each is a request of its own.
+            // Each needs a separate request.
             let value = Bytes::from(vec![isolation as u8; 300 << 10]);
             let rows = || (0..100).map(|row| key(&format!("b{row}")));
             let written = value.clone();

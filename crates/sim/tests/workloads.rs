@@ -1,5 +1,4 @@
-//! The workloads against the fake cluster of `txn`, which has no faults of its own: nothing is wrong while nothing is
-//! broken, and much happens.
+//! The workloads against the fake cluster of `txn`, without faults: they make progress and report no violation.
 
 use std::time::Duration;
 

@@ -100,7 +100,7 @@ pub struct DiskUsage {
     pub free_bytes: u64,
 }
 
-/// Of the disk as a whole.
+/// The space of the whole disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FreeSpace {
     pub free_bytes: u64,

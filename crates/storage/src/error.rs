@@ -1,4 +1,4 @@
-//! What can go wrong below the ranges.
+//! Storage errors.
 
 use thiserror::Error;
 
@@ -13,7 +13,7 @@ pub enum Error {
     /// The disk is full. It is as fatal as [`Error::Disk`], and separate for the message and the exit code.
     #[error("the disk is full: {0}")]
     DiskFull(String),
-    /// What was read back is not what was written.
+    /// Data that was read back differs from what was written.
     #[error("corrupt data: {0}")]
     Corrupt(String),
     /// The directory belongs to another store, another format, or is in use.

@@ -1,4 +1,4 @@
-//! # What a node keeps on disk
+//! # Storage
 //!
 //! One [`Engine`] per node. It has the raft logs of all replicas, which are written ahead and synced, and the applied state: an
 //! ordered map from bytes to bytes in four [`Family`]s, which is rebuilt from the logs after a crash.

@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_log_remembers_the_term_before_its_first_entry() {
+    fn a_truncated_log_remembers_the_term_before_its_first_entry() {
         let disk = MemoryDisk::new();
         let (engine, mut log) = filled(&disk);
         let mut batch = Batch::new();
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_do_not_meet() {
+    fn the_logs_of_ranges_are_independent() {
         let disk = MemoryDisk::new();
         let (engine, log) = filled(&disk);
         let mut other = RaftLog::open(engine.clone(), 8).unwrap();

@@ -25,7 +25,7 @@ use crate::{
 const SHARDS: usize = 64;
 /// Longer rows are not cached, because copying them costs as much as it saves.
 const ROW_BYTES_MAX: usize = 4096;
-/// What a row takes beside its bytes: its place in the table, and the allocator's rounding.
+/// The memory of a row beside its bytes: its slot in the table, and the allocator's rounding.
 const OVERHEAD_BYTES: usize = 80;
 /// A shard remembers this many deleted spans, and widens the last one for more.
 const DELETED_SPANS_MAX: usize = 8;

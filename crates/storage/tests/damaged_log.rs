@@ -106,7 +106,7 @@ fn found(engine: &RocksEngine) -> u64 {
 }
 
 #[test]
-fn the_end_that_was_not_synced_may_be_torn() {
+fn an_unsynced_tail_may_be_torn() {
     let tears: [fn(&mut Vec<u8>, usize); 6] = [
         |log, synced| log.truncate(synced),
         |log, synced| log.truncate(synced + 5),
@@ -150,7 +150,7 @@ fn a_wal_that_is_torn_from_its_beginning_lacks_nothing() {
         let store = Store::new(1);
         let engine = store.open().unwrap();
         append(&engine, 1..21);
-        // What was synced is in tables now, and another log begins.
+        // The synced writes are now in SST files, and a new log begins.
         engine.flush().unwrap();
         append(&engine, 21..31);
         drop(engine);
@@ -162,7 +162,7 @@ fn a_wal_that_is_torn_from_its_beginning_lacks_nothing() {
 }
 
 #[test]
-fn damage_to_what_was_synced_is_not_passed_over() {
+fn damage_to_synced_writes_is_detected() {
     for format in FORMATS {
         let (store, file, whole) = Store::filled(format);
         let refused = |bytes: &[u8], what: &str| {
@@ -211,7 +211,7 @@ fn the_file_beside_the_log_may_be_damaged() {
 }
 
 #[test]
-fn a_log_that_is_gone_is_missed() {
+fn a_missing_log_is_detected() {
     let (emptied, removed) = (FORMATS.map(Store::filled), Store::filled(2));
     emptied.iter().for_each(|(_, file, _)| fs::write(file, b"").unwrap());
     fs::remove_dir_all(removed.0.log_folder()).unwrap();

@@ -125,7 +125,7 @@ fn batch_of(changes: &[Change]) -> Batch {
     batch
 }
 
-/// What the operation shows on the snapshot.
+/// The result of the operation on the snapshot.
 fn observe(snapshot: &dyn Snapshot, op: &Op) -> Vec<Option<Pair>> {
     match op {
         Op::Get(family, key) => vec![snapshot.get(*family, key).unwrap().map(|value| (key.clone(), value))],

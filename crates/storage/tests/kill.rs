@@ -1,6 +1,6 @@
-//! A process that writes to a store is killed (`SIGKILL`), which loses its memtables and its log buffer. What a new process finds must be a state that the contract
-//! allows: everything up to some flush cut, the logged batches up to some log cut on top, and neither cut
-//! before what was flushed or synced.
+//! A process that writes to a store is killed (`SIGKILL`), which loses its memtables and its log buffer. A new process
+//! must find a state that the contract allows: a prefix of all batches, and a prefix of the logged ones on top of it.
+//! Each includes everything that was flushed or synced.
 //!
 //! The child is this test binary again ([`the_child`]); both sides derive the operations from a seed.
 
@@ -58,7 +58,7 @@ fn open(path: &Path) -> RocksEngine {
     RocksEngine::open(directory, &options).unwrap()
 }
 
-/// Not a test of its own: what the child process does. It writes down what it has synced, and dies.
+/// The body of the child process, not a test. It records its syncs, and dies.
 #[test]
 fn the_child() {
     let Ok(arguments) = std::env::var(CHILD) else { return };
@@ -96,8 +96,8 @@ struct Progress {
 }
 
 #[test]
-fn what_a_killed_process_leaves_is_an_allowed_state() {
-    // Seed 0 ends with a flush that meets another one under way, which RocksDB does not wait for by itself in most of its runs.
+fn a_killed_process_leaves_an_allowed_state() {
+    // Seed 0 ends with a flush during another one, which RocksDB usually does not wait for.
     for seed in (0..40).chain(std::iter::repeat_n(0, 10)) {
         let dir = tempfile::tempdir().unwrap();
         let status = Command::new(std::env::current_exe().unwrap())
@@ -179,7 +179,7 @@ fn the_first_failed_write_is_the_last() {
         .output()
         .unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
-    // What was synced before is there for the next process.
+    // The next process has the writes that were synced before.
     let engine = open(dir.path());
     assert_eq!(engine.get(Family::Local, b"synced").unwrap().unwrap(), "yes");
 }

@@ -1,5 +1,5 @@
-//! What a power failure leaves of a new data directory. A file that was synced may be there without a name: names are
-//! durable when the directory that they are in was synced after they were made.
+//! A new data directory under a power failure. A synced file may lack its name, which is durable only once its
+//! directory is synced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::c_int;
@@ -37,7 +37,7 @@ const NAMED: Identity = Identity { token: 7, member: Some(Member { cluster: 8, n
 
 /// A node that has a place in its cluster has promised things: whatever leads to them must be there again.
 #[test]
-fn the_way_to_the_data_is_durable() {
+fn the_directory_entries_of_a_store_are_durable() {
     let folder = tempfile::tempdir().unwrap();
     let above = folder.path().canonicalize().unwrap();
     let path = above.join("cluster/node1");

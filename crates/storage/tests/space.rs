@@ -45,7 +45,7 @@ fn a_deleted_span_is_reclaimed_after_a_flush() {
 }
 
 #[test]
-fn space_comes_back_by_itself() {
+fn space_is_reclaimed_automatically() {
     let folder = tempfile::tempdir().unwrap();
     let engine = filled(folder.path());
     let size = || engine.approximate_bytes(Family::Data, b"t", b"u").unwrap();

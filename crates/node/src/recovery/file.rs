@@ -1,16 +1,16 @@
-//! What the steps of a recovery write down for each other: JSON, so that people can read it, too.
+//! The files that the steps of a recovery exchange. They are JSON, so that operators can read them.
 
 use keyspace::Key;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// What one stopped node has: `cairn recover look`.
+/// The report of one stopped node: `cairn recover look`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
     pub cluster: Hex<u64>,
     pub node: u64,
-    /// What it drew when it joined.
+    /// The random token with which it joined.
     pub token: Hex<u64>,
-    /// What the cluster works at, as far as it has heard.
+    /// The last cluster version that it knew.
     pub version: u32,
     /// The highest in its data, or that it knows to be given out.
     pub highest_timestamp: u64,
@@ -48,14 +48,14 @@ pub struct Replica {
     /// Voters of the configuration that is being left.
     pub outgoing: Vec<u64>,
     pub applied: u64,
-    /// Of the last entry of its log.
+    /// The term of the last entry of its log.
     pub last_term: u64,
     pub last_index: u64,
     /// It answers nothing, because this range is about to take it in.
     pub frozen_for: Option<u64>,
     /// It may still take a neighbour in.
     pub may_take_in: bool,
-    /// Why it was out of use.
+    /// Why it was quarantined.
     pub defect: Option<String>,
 }
 
@@ -70,11 +70,11 @@ pub struct Known {
     pub members: Vec<(u64, u64)>,
 }
 
-/// What is to be done on all nodes that are left: `cairn recover plan`.
+/// The steps for all surviving nodes: `cairn recover plan`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
     pub cluster: Hex<u64>,
-    /// What it does and what it costs, for people.
+    /// An explanation of the plan and its losses for the operator.
     pub notes: Vec<String>,
     /// Those that are left.
     pub nodes: Vec<u64>,
@@ -115,7 +115,7 @@ pub enum Action {
     },
 }
 
-/// What is in use, so that nothing is given out twice.
+/// The highest values in use, so that none is issued twice.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bounds {
     pub numbers: u64,
@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_and_large_numbers_come_back() {
+    fn keys_and_large_numbers_round_trip() {
         let known =
             Known { range: 7, start: Hex(Key::MIN), end: Hex(Key::from(vec![0, 0xff, 0x10])), ..Known::default() };
         let plan = Plan { cluster: Hex(u64::MAX), given_up: vec![3], ..Plan::default() };

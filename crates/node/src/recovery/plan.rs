@@ -1,5 +1,4 @@
-//! Which of the replicas that are left go on, and what is lost with the others: a plain function of what all surviving
-//! nodes have.
+//! Choosing the surviving replicas that continue, as a pure function of the reports of all surviving nodes.
 //!
 //! * **A range that can still form a quorum is left alone.**
 //! * **Of any other the most complete log goes on**, by the term and index of its last entry, as in an election.
@@ -19,7 +18,7 @@ use super::file::{Action, Bounds, Hex, Plan, Replica, Report, Step};
 /// How far above the highest known timestamp the oracle continues. Lost timestamps may be some seconds ahead of the
 /// written ones, from a clock that was ahead of this one. Timestamps advance at half speed until the clocks catch up.
 const NUMBERS_MARGIN_MS: u64 = 60_000;
-/// Lost replicas that go on among themselves do not get so far.
+/// Lost replicas that keep running on their own never reach a configuration epoch that much higher.
 const CONFIG_MARGIN: u64 = 1_000_000;
 /// The ranges that recovery creates get this id plus the time in milliseconds, which the system range never reaches.
 const FIRST_EMPTIED: u64 = 1_000_000_000;
@@ -162,7 +161,7 @@ fn is_coming(ranges: &Ranges<'_>, newest: &Left<'_>, voter: u64) -> bool {
     })
 }
 
-/// Of each range without a quorum the replica that goes on; and why some have to wait.
+/// The replica that continues each range without a quorum, and why some ranges must wait.
 fn choose<'r>(ranges: &Ranges<'r>) -> (BTreeMap<u64, Left<'r>>, Vec<String>) {
     let best = |copies: &[Left<'r>]| {
         let completeness = |copy: &&Left<'r>| {
@@ -192,7 +191,7 @@ fn choose<'r>(ranges: &Ranges<'r>) -> (BTreeMap<u64, Left<'r>>, Vec<String>) {
     (chosen, waiting)
 }
 
-/// What is chosen gives up the keys that later ranges have, and goes on with the others.
+/// A chosen replica drops the keys that belong to later ranges, and keeps the rest.
 fn go_on_alone(
     reports: &[Report],
     ranges: &Ranges<'_>,
@@ -272,8 +271,8 @@ fn gaps(claims: &mut [Claim]) -> Vec<Span> {
     gaps
 }
 
-/// New ranges in the place of those that are gone. Replicas that still wait for a state of those go, too. `false`: some
-/// have no place yet, because nodes still have their keys as part of a range that goes on there.
+/// Replaces lost ranges with empty ones, and removes their uninitialized replicas. Returns false if some cannot be
+/// placed yet, because their keys are still part of a surviving range on the nodes.
 fn fill(reports: &[Report], ranges: &Ranges<'_>, gaps: &[Span], wall_ms: u64, plan: &mut Plan) -> bool {
     let known = reports.iter().flat_map(|report| &report.directory).map(|known| known.range);
     let highest = ranges.keys().copied().chain(known).max().unwrap_or(0);
@@ -443,7 +442,7 @@ mod tests {
     }
 
     #[test]
-    fn the_most_complete_log_goes_on() {
+    fn the_most_complete_log_is_chosen() {
         // Two of five voters are left of range 2, and two of three of the others.
         let mut reports = Vec::new();
         for (node, last_index) in [(1, 30), (3, 40)] {
@@ -460,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_its_quorum_is_left_alone() {
+    fn a_range_with_a_quorum_is_unchanged() {
         let ranges = |node| vec![replica(1, node, SYSTEM, 9), replica(2, node, ("c", "Max"), 9)];
         let why = plan(&[report(1, ranges(1)), report(2, ranges(2))], 0, true).unwrap_err();
         assert_eq!(why, "Every range can form a quorum from these nodes: start them. There is nothing to recover.");
@@ -474,7 +473,7 @@ mod tests {
     }
 
     #[test]
-    fn with_the_system_range_go_bounds_above_all_that_is_in_use() {
+    fn a_recovered_system_range_gets_bounds_above_all_values_in_use() {
         let mut one = report(2, vec![replica(1, 2, SYSTEM, 9), replica(2, 2, ("c", "Max"), 9)]);
         (one.highest_timestamp, one.highest_table, one.version) = (77 << Timestamp::COUNTER_BITS, 1_034, 2);
         one.directory.push(Known { range: 12, members: vec![(1, 300)], ..Known::default() });
@@ -488,7 +487,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_without_a_replica_get_a_new_range_if_that_is_wanted() {
+    fn keys_without_a_replica_get_a_new_range_on_request() {
         let mut one = report(1, vec![replica(1, 1, SYSTEM, 9), replica(3, 1, ("m", "Max"), 9)]);
         let lost = Known { range: 2, start: Hex("c".into()), end: Hex("m".into()), span: 11, ..Known::default() };
         one.directory.push(lost);
@@ -513,7 +512,7 @@ mod tests {
         assert_eq!(steps(&made), ["r4: n3 alone under 1000004.10", "r2: n1 alone under 1000004.8 to k"]);
         assert!(made.notes.iter().any(|note| note.starts_with("Nothing is left of the keys [p, Max).")));
 
-        // Range 3 was taken in by range 2.
+        // Range 2 has subsumed range 3.
         let mut whole = replica(2, 3, ("c", "Max"), 9);
         whole.span = 9;
         let left_behind = replica(3, 1, ("m", "Max"), 9);
@@ -522,7 +521,7 @@ mod tests {
     }
 
     #[test]
-    fn a_merge_is_decided_by_who_takes_in() {
+    fn a_merge_is_decided_by_the_left_range() {
         let mut right = replica(3, 1, ("m", "Max"), 20);
         right.frozen_for = Some(2);
         let mut left = replica(2, 1, ("c", "m"), 9);
@@ -534,7 +533,7 @@ mod tests {
         let two = report(2, vec![system(2), on(2, &left)]);
         let why = plan(&[one, two], 0, true).unwrap_err();
         assert!(why.starts_with("r3 is left as it is: r2 was taking it in") && why.contains("Every other"), "{why}");
-        // Neither has: both go on from the node with the more complete left log.
+        // Neither has: both continue on the node with the more complete left log.
         let five = |mut replica: Replica| {
             replica.voters.extend([98, 99]);
             replica

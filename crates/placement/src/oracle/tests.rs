@@ -120,7 +120,7 @@ fn a_new_leader_starts_at_the_bound_and_an_old_one_has_forgotten() {
 }
 
 #[test]
-fn nothing_is_given_out_before_the_bound_is_persisted_in_this_term() {
+fn nothing_is_issued_before_the_bound_is_persisted_in_this_term() {
     let mut world = World::new();
     let bound = world.oracle.lead(4, 0, world.wall_ms, world.now);
     assert_eq!(world.take(1), Taken::NotServing);
@@ -182,7 +182,7 @@ fn settled_timestamps_share_one_lookup() {
 }
 
 #[test]
-fn a_change_that_was_announced_commits_and_shows() {
+fn an_announced_change_commits_and_becomes_visible() {
     let mut world = World::leading();
     let before = world.timestamps(1);
     let txn = TxnId(before.first.0);

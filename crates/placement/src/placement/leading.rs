@@ -353,7 +353,7 @@ impl Leading {
     pub fn note_disk(&self, shared: &Shared, node: NodeId, free_bytes: Option<u64>) -> ClusterResponse {
         let mut state = self.state.lock();
         if state.registry.set_low_disk(node, free_bytes).ok_or_else(|| not_a_member(node))? {
-            tracing::info!(%node, free_bytes, "a disk is nearly full, or no longer");
+            tracing::info!(%node, free_bytes, "the disk status of a node has changed");
             shared.news.notify_one();
         }
         Ok(ClusterReply::LowDisks { nodes: state.registry.low_disks(shared.env.now()).into_iter().collect() })
@@ -444,7 +444,7 @@ impl Leading {
             return Err(KvError::Refused { why: format!("{node} is not a member of this cluster") });
         };
         if is_news {
-            tracing::info!(%node, ?mode, "an operator decided what a node does");
+            tracing::info!(%node, ?mode, "an operator changed the mode of a node");
         }
         // Also without a change, because an earlier attempt may have failed before its write.
         self.persist_modes(shared).await?;

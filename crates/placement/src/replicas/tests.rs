@@ -338,7 +338,7 @@ fn a_lost_node_is_replaced_in_one_change() {
 }
 
 #[test]
-fn a_damaged_replica_is_made_again_on_its_node() {
+fn a_damaged_replica_is_rebuilt_on_its_node() {
     let mut cluster = Cluster::new(3, 1);
     cluster.settle();
     let damaged = cluster.ranges[0].descriptor.replicas.iter().find(|replica| replica.node.0 == 3).unwrap().replica;
@@ -472,7 +472,7 @@ fn a_drained_node_leads_nothing_and_keeps_its_replicas() {
 }
 
 #[test]
-fn a_node_without_room_gives_its_leaders_away_once() {
+fn a_node_with_a_full_disk_sheds_its_leaders_once() {
     let mut cluster = Cluster::new(4, 12);
     cluster.settle();
     let leaders = |cluster: &Cluster| cluster.loads().iter().map(|[leaders, ..]| *leaders).collect::<Vec<_>>();
@@ -491,7 +491,7 @@ fn a_node_without_room_gives_its_leaders_away_once() {
 }
 
 #[test]
-fn a_node_without_room_gets_no_replicas() {
+fn a_node_with_a_full_disk_gets_no_replicas() {
     let mut cluster = Cluster::new(4, 2);
     cluster.low_disks.insert(NodeId(4));
     cluster.settle();
@@ -517,7 +517,7 @@ fn a_node_without_room_gets_no_replicas() {
 }
 
 #[test]
-fn what_an_operator_moves_is_moved_and_stays() {
+fn a_manual_move_is_made_and_not_undone() {
     let mut cluster = Cluster::new(4, 2);
     cluster.settle();
     let range = cluster.ranges[1].descriptor.clone();
@@ -698,7 +698,7 @@ fn zones_that_join_get_a_replica_of_each_range_and_nothing_moves_twice() {
 }
 
 #[test]
-fn a_better_place_that_takes_nothing_just_now_is_waited_for() {
+fn a_move_waits_for_a_better_node_that_is_busy() {
     let mut cluster = Cluster::empty(0);
     cluster.grow_at("zone=a", 3);
     cluster.grow_at("zone=b", 1);
@@ -714,7 +714,7 @@ fn a_better_place_that_takes_nothing_just_now_is_waited_for() {
 }
 
 #[test]
-fn rules_of_tables_are_met_or_said_to_be_broken() {
+fn table_rules_are_met_or_reported_as_violated() {
     let mut cluster = Cluster::empty(0);
     for zone in ["region=us,zone=a", "region=us,zone=b", "region=eu,zone=a", "region=eu,zone=b"] {
         cluster.grow_at(zone, 1);
@@ -886,7 +886,7 @@ fn settle_quietly(cluster: &mut Cluster) -> (usize, usize) {
 }
 
 #[test]
-fn busy_leaders_are_spread_and_idle_ones_make_up_for_their_number() {
+fn busy_leaders_are_spread_and_idle_ones_even_out_the_counts() {
     let mut cluster = Cluster::new(3, 12);
     cluster.settle();
     cluster.heat(2, &[5_000; 3]);
@@ -918,7 +918,7 @@ fn the_data_of_a_small_cluster_stays_beside_the_oracle() {
 }
 
 #[test]
-fn no_leader_moves_for_a_small_load_or_for_one_that_it_would_take_along() {
+fn no_leader_moves_for_a_small_load_or_a_single_hot_range() {
     for rates in [&[400, 400, 400][..], &[50_000]] {
         let mut cluster = Cluster::new(3, 12);
         cluster.settle();
@@ -928,7 +928,7 @@ fn no_leader_moves_for_a_small_load_or_for_one_that_it_would_take_along() {
 }
 
 #[test]
-fn loads_that_waver_do_not_keep_leaders_moving() {
+fn fluctuating_loads_do_not_keep_leaders_moving() {
     let mut cluster = Cluster::new(20, 600);
     cluster.settle();
     let zipf: Vec<u64> = (3..30).map(|rank| 30_000 / rank).collect();

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_vote_is_told_by_its_bytes() {
+    fn a_vote_is_recognized_in_its_encoding() {
         let mut message = Message { from: 2, to: 3, term: 7, ..Message::default() };
         let mut vote = |kind, reject| {
             message.set_msg_type(kind);

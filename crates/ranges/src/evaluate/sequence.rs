@@ -113,7 +113,7 @@ async fn write_back(shared: &Arc<Shared>, replica: &Arc<Replica>, key: &Key, cou
     };
     let request = Evaluation { shared, replica: replica.clone(), from: shared.node, epoch: replica.descriptor().epoch };
     if let Err(error) = store(&request, key, reservation.state, reservation.version).await {
-        tracing::debug!(%key, %error, "unused values of a sequence were not given back");
+        tracing::debug!(%key, %error, "unused values of a sequence were not returned");
     }
 }
 

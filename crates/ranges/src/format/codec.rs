@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_descriptors_come_back() {
+    fn numbers_and_descriptors_round_trip() {
         for value in [0, 1, 127, 128, 300, u64::MAX >> 1, u64::MAX] {
             let mut out = Vec::new();
             put_varint(&mut out, value);

@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_come_back_and_torn_ones_do_not() {
+    fn commands_round_trip_and_truncated_ones_are_rejected() {
         let epoch = Epoch { config: 5, span: 6 };
         for body in examples() {
             let mut encoded = body.encode(4, epoch);

@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_and_states_come_back_from_their_bytes() {
+    fn steps_and_states_round_trip() {
         for step in steps(u64::MAX) {
             let mut out = Vec::new();
             step.put(&mut out);

@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn differences_come_back_and_do_not_go_below_zero() {
+    fn corrections_round_trip_and_saturate_at_zero() {
         let counted = Counted { span: 7, bytes: -500, versions: 3 };
         assert_eq!(Counted::decode(counted.encode()), Ok(counted));
         assert!(Counted::decode(counted.encode().slice(..5)).is_err());

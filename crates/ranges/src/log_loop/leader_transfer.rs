@@ -204,10 +204,10 @@ impl Peer {
         let Some(parts) = self.locks_left_before(index) else { return };
         match self.replica.locks.adopt(parts) {
             Ok(true) => probe!("locks_transferred"),
-            Ok(false) => tracing::debug!(range = %self.replica.range, "a crash has cut a hand-over of locks short"),
+            Ok(false) => tracing::debug!(range = %self.replica.range, "a lock transfer was interrupted by a crash"),
             // Another release wrote them in an unknown format. They are lost, which their holders detect at commit.
             Err(error) => {
-                tracing::warn!(range = %self.replica.range, %error, "locks that were handed over cannot be read")
+                tracing::warn!(range = %self.replica.range, %error, "transferred locks cannot be decoded")
             }
         }
     }

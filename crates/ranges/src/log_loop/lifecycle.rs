@@ -114,7 +114,7 @@ impl Lifecycle {
         probe!("replica_created_by_introduction");
         match self.create(replicas, waiting_identity(descriptor, replica), Applied::default()) {
             Ok(()) => {
-                tracing::info!(range = %descriptor.id, %replica, "a replica begins, waiting for its first snapshot")
+                tracing::info!(range = %descriptor.id, %replica, "created a replica, which waits for its first snapshot")
             }
             Err(error) => tracing::debug!(range = %descriptor.id, %replica, %error, "not created"),
         }
@@ -194,7 +194,7 @@ fn open(replicas: &mut Replicas, identity: Identity) -> storage::Result<()> {
     let log = match RaftLog::open(replicas.shared.engine.clone(), range.0) {
         Ok(log) => log,
         Err(storage::Error::Corrupt(what)) => {
-            tracing::error!(%range, what, "a replica is out of use: its log cannot be read");
+            tracing::error!(%range, what, "quarantined a replica: its log cannot be read");
             replicas.shared.add_replica(&identity).set_defect(what);
             replicas.broken.insert(range, identity);
             return Ok(());
@@ -303,7 +303,7 @@ pub fn merge(
     }
     peer.replica.recent_writes.raise_horizon(low_water);
     probe!("ranges_were_merged");
-    tracing::info!(%left, right = %right.id, "a range was taken in");
+    tracing::info!(%left, right = %right.id, "merged a range");
     Ok(())
 }
 
@@ -368,7 +368,7 @@ fn destroy(replicas: &mut Replicas, range: RangeId) {
         return destroy_broken(replicas, range);
     }
     let Some(peer) = replicas.let_go(range) else { return };
-    tracing::info!(%range, replica = %peer.replica.id, "a replica was removed from its range and goes");
+    tracing::info!(%range, replica = %peer.replica.id, "destroying a replica that was removed from its range");
     let mut batch = Batch::new();
     let durability = if peer.is_initialized() {
         // After a crash, ranges split from this one are recreated from its log until they are flushed. So the log
@@ -382,13 +382,13 @@ fn destroy(replicas: &mut Replicas, range: RangeId) {
     };
     state::destroy(&mut batch, range, peer.replica.id);
     if let Err(error) = replicas.shared.engine.write(&batch, durability) {
-        tracing::error!(%error, "the engine refuses the removal of a replica");
+        tracing::error!(%error, "destroying a replica failed");
     }
 }
 
 fn destroy_broken(replicas: &mut Replicas, range: RangeId) {
     let Some(identity) = replicas.broken.remove(&range) else { return };
-    tracing::info!(%range, replica = %identity.replica, "a damaged replica goes");
+    tracing::info!(%range, replica = %identity.replica, "destroying a damaged replica");
     replicas.shared.remove_replica(range);
     let mut batch = Batch::new();
     if identity.has_state() {
@@ -397,7 +397,7 @@ fn destroy_broken(replicas: &mut Replicas, range: RangeId) {
     state::destroy(&mut batch, range, identity.replica);
     RaftLog::erase(range.0, &mut batch);
     if let Err(error) = replicas.shared.engine.write(&batch, Durability::Logged) {
-        tracing::error!(%error, "the engine refuses the removal of a damaged replica");
+        tracing::error!(%error, "destroying a damaged replica failed");
     }
 }
 

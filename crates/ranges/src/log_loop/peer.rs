@@ -432,7 +432,7 @@ impl Peer {
 
     /// Stops driving this replica permanently.
     pub fn quarantine(&mut self, defect: &Defect) {
-        tracing::error!(range = %self.replica.range, replica = %self.replica.id, %defect, "a replica is out of use");
+        tracing::error!(range = %self.replica.range, replica = %self.replica.id, %defect, "quarantined a replica");
         self.replica.set_defect(defect.to_string());
         self.lose_leadership();
         self.replica.change_view(|view| *view = Default::default());

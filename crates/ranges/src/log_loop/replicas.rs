@@ -103,7 +103,7 @@ impl Replicas {
                 Ok(())
             }
             Err(defect) => {
-                tracing::error!(range = %replica.range, %defect, "a replica is out of use");
+                tracing::error!(range = %replica.range, %defect, "quarantined a replica");
                 replica.set_defect(defect.to_string());
                 self.broken.insert(replica.range, identity);
                 Err(defect)
@@ -131,7 +131,7 @@ impl Replicas {
         state::put_defect(&mut note, range, &defect.to_string());
         let noted = self.shared.engine.write(&note, Durability::Logged).and_then(|()| self.shared.engine.sync());
         if let Err(error) = noted {
-            tracing::error!(%range, %error, "it could not be noted that a replica is out of use");
+            tracing::error!(%range, %error, "persisting the quarantine of a replica failed");
         }
     }
 
@@ -158,7 +158,7 @@ impl Replicas {
         let mut batch = Batch::new();
         state::clear_chunks(&mut batch, range);
         if let Err(error) = self.shared.engine.write(&batch, Durability::Unlogged) {
-            tracing::error!(%range, %error, "parts of a snapshot could not be removed");
+            tracing::error!(%range, %error, "deleting snapshot chunks failed");
         }
     }
 

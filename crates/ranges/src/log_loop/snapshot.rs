@@ -73,7 +73,7 @@ impl Receiver<'_> {
         let next = incoming.next;
         // The flush that precedes the marker makes the chunks durable.
         if let Err(error) = self.replicas.shared.engine.write(&batch, Durability::Unlogged) {
-            tracing::error!(%range, %error, "a part of a snapshot could not be kept");
+            tracing::error!(%range, %error, "storing a snapshot chunk failed");
             return self.replicas.enqueue(range, from, &PeerMessage::Declined { id });
         }
         self.replicas.enqueue(range, from, &PeerMessage::Received { id, next });
@@ -228,7 +228,7 @@ pub fn installed(replicas: &mut Replicas, range: RangeId, outcome: storage::Resu
         }
     };
     probe!("snapshot_installed");
-    tracing::info!(%range, index = installing.index, "a snapshot is in place");
+    tracing::info!(%range, index = installing.index, "installed a snapshot");
     assert!(installing.index >= peer.applied.index, "a snapshot never moves the applied index back");
     peer.halted = None;
     peer.incoming = None;

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_closed_holds_for_one_span() {
+    fn a_closed_timestamp_holds_for_one_span() {
         let past = ClosedPast::default();
         assert!(!past.covers(Timestamp(1), 1));
         past.learn(Timestamp(20), 1);

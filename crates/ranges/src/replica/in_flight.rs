@@ -475,7 +475,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_refused_writers_the_first_reads_on() {
+    fn the_first_of_two_pushed_writers_continues_to_read() {
         let home = Arc::new(InFlightWrites::default());
         let key = Key::from("a");
         for txn in [1, 2] {
@@ -494,7 +494,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_that_read_what_the_other_writes_the_older_one_goes_on() {
+    fn the_older_of_two_crossed_writers_proceeds() {
         let home = Arc::new(InFlightWrites::default());
         for (txn, key) in [(1, "a"), (2, "b")] {
             home.register_write(TxnId(txn), Timestamp(10), keys(&[key]), usize::MAX)
@@ -511,7 +511,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_writer_holds_readers_above_its_bound_for_a_while() {
+    fn a_reservation_blocks_readers_above_its_bound_until_it_expires() {
         let home = Arc::new(InFlightWrites::default());
         let key = Key::from("a");
         home.register_write(TxnId(1), Timestamp(10), keys(&["a"]), usize::MAX)
@@ -575,7 +575,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_run_is_as_good_as_its_keys(acts in proptest::collection::vec(act(), 1..30)) {
+        fn a_run_behaves_like_its_keys(acts in proptest::collection::vec(act(), 1..30)) {
             let homes = [Arc::new(InFlightWrites::default()), Arc::new(InFlightWrites::default())];
             let mut open: Vec<[InFlightWrite; 2]> = Vec::new();
             for act in acts {

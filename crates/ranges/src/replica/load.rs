@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn cuts_only_where_it_helps() {
+    fn a_split_key_is_chosen_only_if_it_divides_the_load() {
         assert_eq!(cut(&["a", "b", "c", "d"]).as_deref(), Some("c"));
         assert_eq!(cut(&["a"]), None, "one key has it all");
         assert_eq!(cut(&["a", "m", "m", "m", "m", "z"]), None, "one key has most of it");
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_window_has_some_of_everything() {
+    async fn a_window_samples_all_requests() {
         let (env, load) = (Env::os(), Load::default());
         for second in 0..4 {
             for n in 0..100_000_u32 {

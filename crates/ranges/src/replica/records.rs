@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_counts_from_the_first_question() {
+    fn silence_counts_from_the_first_query() {
         let records = Records::default();
         let second = Duration::from_secs(1);
         assert_eq!(records.silence(TxnId(1), Mono(0)), Duration::ZERO);

@@ -25,10 +25,10 @@ use rpc::{BoxFuture, KvError, KvResult, Lane, Network, NetworkError, RaftEnvelop
 use storage::memory::Faults;
 use storage::{Batch, Durability, Engine as _, Family, FreeSpace, MemoryDisk, MemoryEngine};
 
-/// What all nodes share.
+/// The state shared by all nodes.
 pub struct World {
     stores: Mutex<BTreeMap<NodeId, Store>>,
-    /// Why nodes have ended by themselves. Unless a test has put a list here, none may.
+    /// The fatal errors of nodes. Unless a test has put a list here, none is allowed.
     pub ended: Mutex<Option<Vec<String>>>,
     random: Mutex<SmallRng>,
     loss_permille: AtomicU64,
@@ -271,7 +271,7 @@ impl Cluster {
         engine.write(&batch, Durability::Logged).unwrap();
     }
 
-    /// So much seems to be free on the node's disk.
+    /// Sets the free space that the node's disk reports.
     pub fn set_free_mib(&self, node: u64, free_mib: u64) {
         let room = FreeSpace { free_bytes: free_mib << 20, total_bytes: 100_000 << 20 };
         self.nodes[&NodeId(node)].disk.set_free_space(room);
@@ -287,7 +287,7 @@ impl Cluster {
         self.nodes[&NodeId(node)].disk.set_faults(Faults { corrupt_read: Some(1), ..Faults::default() });
     }
 
-    /// Whatever this node does on its disk beside the loop takes so long, until it is started again.
+    /// Sets the duration of the node's background disk work, until it is restarted.
     pub fn slow_down(&self, node: u64, to: Duration) {
         self.nodes[&NodeId(node)].host.as_ref().expect("it runs").set_blocking_time(to);
     }
@@ -304,7 +304,7 @@ impl Cluster {
         state::has_chunks(&*engine.snapshot(), RangeId(range)).unwrap()
     }
 
-    /// What the node has written so far survives a crash.
+    /// Makes the node's writes durable.
     pub fn sync(&self, node: u64) {
         self.nodes[&NodeId(node)].engine.as_ref().expect("it runs").sync().unwrap();
     }
@@ -336,7 +336,7 @@ impl Cluster {
         entry.disk.clone()
     }
 
-    /// What a node has that does not run, as a tool opens it.
+    /// Opens a stopped node's store, as an offline tool does.
     pub fn open_stopped(&self, node: u64) -> (Env, Arc<dyn storage::Engine>) {
         let entry = &self.nodes[&NodeId(node)];
         assert!(entry.host.is_none(), "it does not run");
@@ -583,7 +583,7 @@ impl Client {
         self.read(Some(txn), txn.start(), vec![op], Some(LockSpec { mode, wait, absent_too: true })).await
     }
 
-    /// The transaction is over, as far as the range of `key` is concerned.
+    /// Ends the transaction in the range of `key`.
     pub async fn release(&self, txn: TxnId, key: &str) -> KvResult<()> {
         let body = RangeBody::ReleaseLocks(ReleaseLocksRequest { txn, keys: None, weaken: Vec::new() });
         self.0.ask(&key.into(), body).await.map(drop)

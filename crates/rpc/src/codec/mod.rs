@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_newer_is_refused_by_name() {
+    fn a_newer_variant_is_refused_by_name() {
         assert_eq!(
             decode_request(vec![VERSION, 9].into()).unwrap_err(),
             DecodeError::UnknownVariant { of: "Request", tag: 9 }

@@ -1,4 +1,4 @@
-//! Faults around elections, each the situation that a guard of consensus is there for.
+//! Faults around elections. Each creates the situation that one safety rule of consensus is for.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,7 +57,7 @@ impl Saboteur {
         }
     }
 
-    /// Restarts `node` in isolation, so that it must know by itself that it may not lead.
+    /// Restarts `node` in isolation, so that only its own state can keep it from leading.
     pub(super) async fn lonely_reboot(&self, node: usize, random: &mut Random) {
         // The first node's log goes back to when it was alone.
         let node = if random.chance(0.5) { 0 } else { node };

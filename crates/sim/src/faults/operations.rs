@@ -1,4 +1,4 @@
-//! What operators do, and what machines make them do: nodes come, rest, go and lose their disks.
+//! Operational faults: nodes join, are drained and decommissioned, and lose their disks.
 //!
 //! Three replicas survive the loss of one, so a seed has at most one permanent loss: a disk, a block or a row.
 
@@ -82,7 +82,7 @@ impl Saboteur {
         self.cluster.write_behind_its_back(node, &batch);
     }
 
-    /// Something else takes the room on the disk for a while.
+    /// Another program fills the disk for a while.
     pub(super) async fn low_disk(&self, node: usize, random: &mut Random) {
         self.cluster.set_free_bytes(node, random.below(DISK_BYTES / 16));
         self.last(random, 1_500, 8_000).await;
@@ -106,7 +106,8 @@ impl Saboteur {
         self.may_lose.swap(false, Ordering::Relaxed)
     }
 
-    /// What an operator does when all is over: nodes that are there serve, those whose disks are gone are decommissioned.
+    /// The operator's cleanup after the faults: running nodes serve again, and those that lost their disks are
+    /// decommissioned.
     pub async fn expire_drains(&self) {
         let Some(ClusterReply::NodeModes { modes }) = self.ask(ClusterRequest::NodeModes).await else { return };
         let lost = self.cluster.lost();

@@ -20,7 +20,7 @@ pub struct LogMatching {
 #[derive(Default)]
 struct Seen {
     disks: Vec<Logs>,
-    /// Of a range and two disks: up to where their logs were found to be the same, or only one has an entry.
+    /// By range and pair of disks: the index up to which their logs agree, or only one has entries.
     same: BTreeMap<(u64, usize, usize), u64>,
 }
 
@@ -31,7 +31,7 @@ struct Logs {
     entries: BTreeMap<(u64, u64), LogEntry>,
     /// The index after which the log of each range begins.
     begins: BTreeMap<u64, u64>,
-    /// Of each range the lowest index at which something has changed since it was compared.
+    /// By range: the lowest index that has changed since the last comparison.
     changed: BTreeMap<u64, u64>,
 }
 
@@ -45,7 +45,7 @@ impl LogMatching {
 }
 
 impl Seen {
-    /// What is wrong.
+    /// Returns the violation, if any.
     fn look(&mut self, disks: &[&MemoryDisk], ranges: &[u64]) -> Vec<String> {
         self.disks.resize_with(disks.len(), Logs::default);
         let mut wrong = Vec::new();
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_difference_is_found_whenever_it_comes() {
+    fn a_difference_is_found_in_any_order() {
         for earlier in [false, true] {
             let (mut a, mut b, mut seen) = (Replica::new(), Replica::new(), Seen::default());
             a.append(1, &[(1, "a"), (1, "b"), (2, "c")]);

@@ -18,7 +18,7 @@ pub enum Agreement {
     Differ(String),
 }
 
-/// What one node says of its replica of a range.
+/// One node's view of its replica of a range.
 struct Copy {
     node: usize,
     applied: u64,

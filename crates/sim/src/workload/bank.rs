@@ -49,7 +49,7 @@ struct State {
     looks: Vec<(Timestamp, Vec<Account>)>,
 }
 
-/// Client and its running number.
+/// A client and its sequence number.
 type Receipt = (i64, i64);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,8 +1,7 @@
 //! Checks the catalog version that comes with each timestamp (rules 31 and 32). Some clients change the catalog. Others
 //! begin transactions, and compare the version from the oracle with the version key at that timestamp.
 //!
-//! That changes get through at all while numbers are asked for all the time is a promise, too: when all faults are
-//! over one has to.
+//! Schema changes must not starve under constant timestamp requests, so one must succeed after the faults have ended.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -102,7 +101,7 @@ impl Catalog {
         }
     }
 
-    /// Nothing is in the way of a change any more but other clients.
+    /// Only other clients can still block a change.
     pub async fn can_change(&self, gateways: &Gateways) -> bool {
         for node in (0..gateways.len()).cycle().take(TRIES) {
             if let Some(gateway) = gateways.get(node)

@@ -175,7 +175,7 @@ impl Families {
         }
     }
 
-    /// Everything, when all is over.
+    /// Checks everything at the end of the run.
     async fn audit(&self, gateway: &Gateway) -> bool {
         let outcome = gateway.transact(TxnOptions::default(), |txn| async move {
             Ok((scan(&txn, rows_span(CHILDREN, &[])).await?, scan(&txn, rows_span(PARENTS, &[])).await?))
@@ -233,7 +233,7 @@ impl Recorded for Families {
         [CHILDREN, PARENTS].into_iter().flat_map(|table| (1..6).map(move |part| row_key(table, &[60 * part]))).collect()
     }
 
-    /// Of four clients one founds, two adopt, of whom one also buries, one looks.
+    /// Of four clients, one adds parents, two add children, and one reads. One of the two also deletes parents.
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         let (families, gateways, shift) = (self.clone(), gateways.clone(), shift.clone());
         let mut random = self.world.split_random();
@@ -278,7 +278,7 @@ impl Recorded for Families {
         self.state.lock().acknowledged
     }
 
-    /// What is wrong is seen at once.
+    /// Violations are reported as they happen.
     fn judge(&self) {}
 
     fn counts(&self) -> (u64, u64) {

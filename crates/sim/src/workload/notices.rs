@@ -28,7 +28,7 @@ const BOARD: TableId = TableId(1041);
 
 const PLACES: i64 = 3;
 
-/// Client and its running number.
+/// A client and its sequence number.
 type Note = (i64, i64);
 
 /// Cheap to clone.
@@ -73,7 +73,7 @@ impl Notices {
         }
     }
 
-    /// Now and then also whether what is on the board is there.
+    /// Sometimes also checks that the notices on the board exist.
     async fn look(&self, gateway: &Gateway, finds: bool) {
         let options = TxnOptions { read_only: true, ..TxnOptions::default() };
         let outcome = gateway.transact(options, move |txn| async move {
@@ -100,7 +100,7 @@ impl Notices {
         }
     }
 
-    /// Everything, when all is over.
+    /// Checks everything at the end of the run.
     async fn audit(&self, gateway: &Gateway) -> bool {
         let outcome =
             gateway.transact(TxnOptions::default(), |txn| async move { scan(&txn, rows_span(NOTES, &[])).await });
@@ -169,7 +169,7 @@ impl Recorded for Notices {
         (1..4).flat_map(|client| (0..4).map(move |part| row_key(NOTES, &[client, 100 * part]))).collect()
     }
 
-    /// Of four clients one looks, three write.
+    /// Of four clients, one reads and three write.
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         let (notices, gateways, shift) = (self.clone(), gateways.clone(), shift.clone());
         let random = self.world.split_random();
@@ -193,7 +193,7 @@ impl Recorded for Notices {
         self.counts().0
     }
 
-    /// What is wrong is seen at once.
+    /// Violations are reported as they happen.
     fn judge(&self) {}
 
     fn counts(&self) -> (u64, u64) {

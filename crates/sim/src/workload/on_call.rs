@@ -49,7 +49,7 @@ struct Doctor {
     turn: u64,
 }
 
-/// What makes a turn right at its level.
+/// The mechanism that makes a change safe at its isolation level.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Manner {
     /// SERIALIZABLE and nothing else.

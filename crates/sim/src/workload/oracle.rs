@@ -1,5 +1,4 @@
-//! The oracle's promise, watched from all nodes: a number that is asked for after another was received is
-//! above it.
+//! Checks from all nodes that a timestamp requested after another was received is higher.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,7 +16,7 @@ use crate::world::spawn;
 #[derive(Clone)]
 pub struct OracleWatch {
     world: World,
-    /// The highest number that anybody has received.
+    /// The highest timestamp that any client has received.
     highest: Arc<Mutex<Timestamp>>,
     numbers: Arc<AtomicU64>,
 }

@@ -1,7 +1,7 @@
-//! Clients whose history is judged when all is over.
+//! Clients whose history is checked at the end of the run.
 //!
-//! A load says which operation comes next, a workload how it is carried out; the recorder runs the clients, writes
-//! down what they asked for and were told, reads everything once more at the end, and asks the checker.
+//! A load chooses the next operation, and a workload executes it. The recorder runs the clients, records their requests
+//! and results, reads everything again at the end, and calls the checker.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::gateway::{Gateway, Gateways, Outcome};
 use crate::world::spawn;
 use crate::{Random, World};
 
-/// What clients of one kind do.
+/// The operations of one kind of client.
 pub(super) trait Workload: Send + Sync + 'static {
     type Op: Checked + Send + Sync + 'static;
     type Load: Load<Op = Self::Op> + Send + 'static;
@@ -38,7 +38,7 @@ pub(super) trait Workload: Send + Sync + 'static {
         random: &mut Random,
     ) -> impl Future<Output = Outcome<Self::Op>> + Send;
 
-    /// What was promised to the transactions of this run.
+    /// The isolation level of this run's transactions.
     fn promise(&self) -> Level {
         Level::StrictSerializable
     }

@@ -62,7 +62,7 @@ pub(super) async fn scan(txn: &Transaction, span: Span) -> TxnResult<Vec<KeyValu
     all_rows(txn, span, false).await
 }
 
-/// What is there now, as a constraint check looks at it: nothing makes sure that it is still so at the commit.
+/// Reads the latest state, as a constraint check does. The read is not validated at commit.
 pub(super) async fn check(txn: &Transaction, span: Span) -> TxnResult<Vec<KeyValue>> {
     all_rows(txn, span, true).await
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use tokio::sync::Notify;
 
-/// Told to all clients of a run: go on, rest until all go on at once, or come to an end.
+/// The signal to all clients of a run: work, pause until all resume together, or stop.
 #[derive(Clone, Default)]
 pub struct Shift {
     inner: Arc<Inner>,

@@ -223,7 +223,7 @@ struct MemoryIter<'s> {
     start: Box<[u8]>,
     end: Box<[u8]>,
     entry: Option<(Bytes, Bytes)>,
-    /// What follows `entry`, as far as it was read.
+    /// The entries after `entry` that were read ahead.
     ahead: VecDeque<(Bytes, Bytes)>,
     page: usize,
 }

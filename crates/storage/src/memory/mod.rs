@@ -41,7 +41,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_takes_what_it_may_and_leaves_what_it_must() {
+    fn a_crash_loses_only_writes_that_are_not_durable() {
         const LUCKY: u64 = u64::MAX;
         // The choices: whether RocksDB has flushed by itself, where if it has, and how the log is torn.
         for (choices, left) in [
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_failure_is_the_last() {
+    fn the_engine_stays_failed_after_an_error() {
         for faults in
             [Faults { fail_sync: Some(1), ..Faults::default() }, Faults { full_at_write: Some(2), ..Faults::default() }]
         {
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_block_is_an_error_once_and_not_the_end() {
+    fn a_bad_block_fails_its_read_but_not_the_engine() {
         let disk = MemoryDisk::new();
         let engine = MemoryEngine::open(&disk);
         disk.set_faults(Faults { corrupt_read: Some(2), ..Faults::default() });

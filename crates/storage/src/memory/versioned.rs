@@ -84,7 +84,7 @@ impl Versioned {
         self.families[family_index(family)].get(key)?.visible(sequence)
     }
 
-    /// What `sequence` shows, in order.
+    /// The entries visible at `sequence`, in order.
     pub(super) fn from<'s>(
         &'s self,
         family: Family,

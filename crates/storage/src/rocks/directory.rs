@@ -199,7 +199,7 @@ fn decode(path: &Path, text: &str) -> Result<(Identity, Format)> {
     if lines.next() != Some(TITLE) {
         return Err(unusable(path, "is not a data directory of Cairn"));
     }
-    // The format is looked at before the checksum: a newer one may be checked in another way.
+    // The format is read before the checksum, because a newer format may use another one.
     let mut field = |name: &str| lines.next()?.strip_prefix(name)?.strip_prefix(' ');
     let format: u32 = field("format").and_then(|format| format.parse().ok()).ok_or_else(damaged)?;
     let Some(format) = [Format::LogInRocksDb, Format::SegmentedLog].into_iter().find(|known| *known as u32 == format)
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn strange_directories_are_left_alone() {
+    fn foreign_directories_are_left_alone() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("letter.txt"), "dear").unwrap();
         let error = StoreDirectory::open(dir.path()).unwrap_err();

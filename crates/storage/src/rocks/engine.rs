@@ -384,7 +384,7 @@ mod tests {
     /// Two files in level 0 are no reason for a compaction by themselves.
     #[test]
     #[expect(clippy::disallowed_methods, reason = "RocksDB's threads run in real time")]
-    fn what_is_deleted_in_bulk_is_freed_without_further_writes() {
+    fn bulk_deletions_free_space_without_further_writes() {
         let folder = tempfile::tempdir().unwrap();
         let mut directory = StoreDirectory::open(folder.path()).unwrap();
         directory.set_identity(crate::Identity { token: 1, member: None }).unwrap();

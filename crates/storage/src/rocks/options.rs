@@ -170,8 +170,8 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
     cf
 }
 
-/// A file with this many deletions among so many entries in a row is compacted soon. Rows that are updated again and again
-/// have fewer: each new version is an entry, too.
+/// A file with too many deletions among this many consecutive entries is compacted soon. Frequently updated rows have
+/// fewer, since each new version is an entry too.
 const DELETIONS_WINDOW: usize = 4096;
 const DELETIONS_IN_WINDOW: usize = 3072;
 

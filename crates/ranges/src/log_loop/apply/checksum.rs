@@ -19,7 +19,7 @@ pub fn take_checksum(shared: &Arc<Shared>, replica: &Arc<Replica>, identity: &Id
             Ok(hash) => replica.checksum.set(comparison, Checksum::Is(hash)),
             // A random checksum makes this replica differ from the others.
             Err(storage::Error::Corrupt(what)) => {
-                tracing::error!(range = %replica.range, what, "data that cannot be read");
+                tracing::error!(range = %replica.range, what, "a checksum failed on unreadable data");
                 replica.checksum.set(comparison, Checksum::Is(shared.env.random_u64()));
             }
             Err(error) => tracing::debug!(range = %replica.range, %error, "no checksum"),

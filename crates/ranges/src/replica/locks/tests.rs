@@ -152,7 +152,7 @@ async fn a_dropped_wait_leaves_its_queue() {
 }
 
 #[tokio::test]
-async fn a_timeout_and_a_broken_wait_are_told_apart() {
+async fn a_timeout_differs_from_a_broken_wait() {
     let deadlocks = Arc::new(Deadlocks::default());
     let locks = Locks::new(Env::os(), RangeId(1), deadlocks.clone());
     let key = Key::from("k");
@@ -178,7 +178,7 @@ async fn a_timeout_and_a_broken_wait_are_told_apart() {
 
 /// A request that was in flight when its node died is rejected, also by ranges that were created later.
 #[tokio::test]
-async fn a_session_that_is_over_takes_no_lock() {
+async fn an_ended_session_takes_no_lock() {
     let deadlocks = Arc::new(Deadlocks::default());
     let locks = Locks::new(Env::os(), RangeId(1), deadlocks.clone());
     let key = Key::from("k");
