@@ -140,6 +140,29 @@ fn drop_role_finds_what_a_concurrent_transaction_gave_the_role() {
 }
 
 #[test]
+fn maintenance_by_a_superuser_runs_functions_as_the_owner() {
+    block_on(async {
+        let server = server(Vec::new()).await;
+        let mut root = connect(&server).await;
+        let setup = "
+            CREATE ROLE ann; GRANT CREATE ON SCHEMA public TO ann; SET ROLE ann;
+            CREATE FUNCTION checked(n int) RETURNS int LANGUAGE plpgsql IMMUTABLE
+                AS $$ BEGIN ASSERT current_user = 'ann'; RETURN n; END $$;
+            CREATE FUNCTION fired() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM checked(1); RETURN NULL; END $$;
+            CREATE TABLE t (n int);
+            CREATE INDEX ON t (checked(n));
+            CREATE CONSTRAINT TRIGGER late AFTER INSERT ON t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION fired();
+            CREATE FUNCTION add_row() RETURNS int LANGUAGE sql AS 'INSERT INTO t VALUES (1) RETURNING n';
+            CREATE MATERIALIZED VIEW m AS SELECT add_row() WITH NO DATA;
+            RESET ROLE";
+        execute(&mut root, setup).await;
+        for statement in ["REFRESH MATERIALIZED VIEW m", "CHECK TABLE t", "ANALYZE t", "REINDEX DATABASE cairn"] {
+            execute(&mut root, statement).await;
+        }
+    });
+}
+
+#[test]
 fn a_password_is_in_no_error_and_no_view() {
     block_on(async {
         let server = server(Vec::new()).await;
