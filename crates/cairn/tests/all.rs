@@ -29,4 +29,5 @@ mod slt;
 mod slt_runner;
 mod terminal;
 mod tls;
+mod tpcc;
 mod wire;

@@ -181,15 +181,15 @@ async fn pages_need_a_login_except_for_health() {
         (false, "/health/live", "", "200"),
         (true, "/health/live", "", "200"),
         (false, "/metrics", token.as_str(), "403"),
-        (false, "/status.json", &watcher, "403"),
+        (false, "/status.json", watcher.as_str(), "403"),
         (true, "/metrics", "", "401"),
         (true, "/metrics", "Bearer wrong", "401"),
-        (true, "/metrics", &token, "200"),
-        (true, "/status.json", &token, "401"),
-        (true, "/status.json", &watcher, "200"),
-        (true, "/status.json", &wrong, "401"),
-        (true, "/status.json", &app, "403"),
-        (true, "/status.json", &locked, "403"),
+        (true, "/metrics", token.as_str(), "200"),
+        (true, "/status.json", token.as_str(), "401"),
+        (true, "/status.json", watcher.as_str(), "200"),
+        (true, "/status.json", wrong.as_str(), "401"),
+        (true, "/status.json", app.as_str(), "403"),
+        (true, "/status.json", locked.as_str(), "403"),
     ] {
         let response = get(is_tls, path, authorization).await;
         assert_eq!(response.split(' ').nth(1), Some(code), "{path} with {authorization:?}: {response}");
@@ -216,9 +216,9 @@ async fn broken_handshakes_are_closed() {
     };
     assert_eq!(send(&site.node.sql, &[&SSL_REQUEST[..], &login].concat()).until_ready().state(), "08P01");
 
-    let mut tls_1_1 = vec![0x16, 3, 2, 0, 45, 1, 0, 0, 41, 3, 2];
+    let mut tls_1_1: Vec<u8> = vec![0x16, 3, 2, 0, 45, 1, 0, 0, 41, 3, 2];
     tls_1_1.extend([&[0; 32][..], &[0, 0, 2, 0xc0, 0x09, 1, 0]].concat());
-    let huge_handshake = [&[0x16, 3, 3, 0x40, 0, 1, 0xff, 0xff, 0xff][..], &[0; 0x3ffc]].concat();
+    let huge_handshake: Vec<u8> = [&[0x16, 3, 3, 0x40, 0, 1, 0xff, 0xff, 0xff][..], &[0; 0x3ffc]].concat();
     for address in [&site.node.sql, &site.node.rpc, &site.node.http] {
         for bytes in [&tls_1_1, &huge_handshake] {
             assert!(send(address, bytes).is_closed_within(Duration::from_secs(60)), "{address}");
