@@ -48,8 +48,7 @@ impl Needs {
     }
 
     pub fn add(&mut self, mention: Mention, privileges: Privileges) {
-        let relation = &mut self.relations[mention.0];
-        relation.privileges = relation.privileges | privileges;
+        self.relations[mention.0].privileges |= privileges;
     }
 
     pub fn add_column(&mut self, mention: Mention, privilege: Privileges, attnum: i16) {
