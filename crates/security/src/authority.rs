@@ -77,7 +77,10 @@ impl Authority {
     pub fn open(dir: &CertsDir) -> Result<Authority> {
         let path = dir.ca_key();
         if path.try_exists().is_ok_and(|exists| !exists) {
-            return Err(Error::in_file(&path, "the CA's key is not here; `cairn cert init` creates a CA"));
+            return Err(Error::in_file(
+                &path,
+                "the CA's key is not here; use the directory in which the CA was created",
+            ));
         }
         let key = KeyPair::try_from(&read_key(&path)?)
             .map_err(|_| Error::in_file(&path, "the key is not a supported key in PKCS #8 format"))?;

@@ -36,8 +36,9 @@ const VARIABLES: [(&str, &str); 22] = [
     ("service", "PGSERVICE"),
 ];
 
+/// The timeout covers the login too, and is longer than a node takes to report that it has no quorum.
 const DEFAULTS: [(&str, &str); 4] =
-    [("user", "root"), ("dbname", "cairn"), ("application_name", "cairn"), ("connect_timeout", "10")];
+    [("user", "root"), ("dbname", "cairn"), ("application_name", "cairn"), ("connect_timeout", "20")];
 
 #[derive(Default)]
 pub struct Parameters {
