@@ -8,12 +8,12 @@ use catalog::{
     Acl, CastConversion, Descriptor, Privileges, RelationKind, Securable, SqlResult, TypeDefinition, builtin,
 };
 use expr::Oid;
-use syntax::ast::{Ddl, ObjectKind};
+use syntax::ast::Ddl;
 
-use super::{defaults, owned};
+use super::defaults;
 use crate::ddl::Editor;
 
-pub async fn complete(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
+pub async fn check_and_protect(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
     let saved: Vec<Descriptor> =
         std::mem::take(&mut editor.saved).into_iter().filter_map(|id| editor.descriptor(id)).collect();
     for descriptor in saved {
@@ -26,10 +26,7 @@ pub async fn complete(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()>
         }
     }
     editor.saved.clear();
-    match statement {
-        Ddl::Drop(drop) if drop.kind == ObjectKind::Role => owned::check_no_new_uses(editor, drop).await,
-        _ => Ok(()),
-    }
+    Ok(())
 }
 
 fn check_definition(

@@ -14,10 +14,9 @@ pub mod policy;
 
 use catalog::{Principal, Privileges, Securable, SqlError, SqlResult};
 use expr::Oid;
-use syntax::ast::Access;
+use syntax::ast::{Access, Ddl, ObjectKind};
 
 pub use self::authorize::{authorize, authorize_before_locking};
-pub use self::created::complete;
 use crate::ddl::Editor;
 
 pub async fn run(editor: &mut Editor<'_>, statement: &Access) -> SqlResult<()> {
@@ -34,6 +33,14 @@ pub async fn run(editor: &mut Editor<'_>, statement: &Access) -> SqlResult<()> {
         Access::RenamePolicy { name, table, to } => policy::rename(editor, table, name.as_str(), to.as_str()),
         Access::ReassignOwned { roles, to } => owned::reassign(editor, roles, to),
         Access::DropOwned { roles, behavior } => owned::drop(editor, roles, *behavior),
+    }
+}
+
+pub async fn complete(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
+    created::check_and_protect(editor, statement).await?;
+    match statement {
+        Ddl::Drop(drop) if drop.kind == ObjectKind::Role => owned::check_no_new_uses(editor, drop).await,
+        _ => Ok(()),
     }
 }
 
