@@ -175,7 +175,8 @@ impl Batch {
     }
 
     pub fn into_rows(self) -> Vec<Row> {
-        if self.len == 1 { vec![self.values] } else { self.into_iter().collect() }
+        let is_one_row = self.len == 1 && self.values.capacity() <= 2 * self.width.max(2);
+        if is_one_row { vec![self.values] } else { self.into_iter().collect() }
     }
 }
 

@@ -35,7 +35,7 @@ pub struct Sorted {
 }
 
 enum Source {
-    Memory { rows: Batch, entries: std::vec::IntoIter<Entry>, _memory: WorkMemory },
+    Memory { rows: Batch, entries: std::vec::IntoIter<Entry>, memory: WorkMemory },
     Runs(Merge),
 }
 
@@ -77,9 +77,7 @@ impl Sorter {
     /// The rows in order, cut to their first `width` columns.
     pub async fn finish(mut self, ctx: &Context, width: usize) -> SqlResult<Sorted> {
         let source = match self.file.clone() {
-            None => {
-                Source::Memory { entries: self.sort(ctx).await?.into_iter(), rows: self.rows, _memory: self.memory }
-            }
+            None => Source::Memory { entries: self.sort(ctx).await?.into_iter(), rows: self.rows, memory: self.memory },
             Some(file) => {
                 self.spill(ctx).await?;
                 while self.runs.len() > RUNS_MAX {
@@ -149,8 +147,10 @@ impl Operator for Sorted {
             let rows_max = self.remaining.min(BATCH_ROWS);
             let batch = match &mut self.source {
                 Source::Runs(merge) => merge.next(rows_max, self.width)?,
-                Source::Memory { rows, entries, .. } => {
+                Source::Memory { rows, entries, memory } => {
                     let mut batch = Batch::with_capacity(rows_max.min(entries.len()), self.width);
+                    // The consumer charges the rows that it keeps.
+                    memory.scale(entries.len().saturating_sub(rows_max), entries.len());
                     entries.take(rows_max).for_each(|(_, index)| batch.push(rows.take_row(index).take(self.width)));
                     batch
                 }

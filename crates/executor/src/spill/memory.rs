@@ -62,6 +62,14 @@ impl WorkMemory {
         Ok(self.held.grow(bytes - self.held.bytes())?)
     }
 
+    /// Reduces the charge to the share of `left` rows among `rows`.
+    pub fn scale(&mut self, left: usize, rows: usize) {
+        let bytes = self.held.bytes() / rows.max(1) * left;
+        self.held.clear();
+        // Another statement may take the bytes in between. The rows are in memory either way.
+        let _exceeded = self.held.grow(bytes);
+    }
+
     pub fn release(&mut self) {
         self.held.clear();
     }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use catalog::ColumnId;
-use expr::{Datum, EvalContext, Expr, FunctionId, Quantifier, operators};
+use expr::{Datum, EvalContext, Expr, FunctionId, Quantifier, TypeCategory, operators};
 use smallvec::SmallVec;
 
 use super::indexes::{TableScan, is_key};
@@ -162,11 +162,13 @@ impl Sources {
         self.0[id] = Some(source);
     }
 
-    /// Casts are looked through: those that change the distribution are rare in comparisons.
+    /// Casts among numbers, among times and among strings are looked through. They seldom change the distribution.
     fn of_expr(&self, expr: &Expr) -> Option<&Source> {
         match without_widening(expr) {
             Expr::Column { index, .. } => self.0.get(*index)?.as_ref(),
-            Expr::Cast { arg, ty, .. } if arg.ty().category() == ty.category() => self.of_expr(arg),
+            Expr::Cast { arg, ty, .. } if arg.ty().category() == ty.category() && is_scalar(ty.category()) => {
+                self.of_expr(arg)
+            }
             _ => None,
         }
     }
@@ -416,6 +418,10 @@ impl<'e> Estimator<'e> {
             filter => table_rows(table.scan) * self.optional(filter.as_ref()),
         }
     }
+}
+
+fn is_scalar(category: TypeCategory) -> bool {
+    matches!(category, TypeCategory::Numeric | TypeCategory::DateTime | TypeCategory::String)
 }
 
 fn extrapolated<T>(items: &[T], fraction: impl Fn(&T) -> f64) -> f64 {
