@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use catalog::Map;
-use catalog::virtual_relations::{VirtualRelation, by_name};
+use catalog::virtual_relations::VirtualRelation;
 use expr::{ArrayValue, Datum, Oid, Row, SqlType};
 use hashbrown::HashMap;
 use parking_lot::RwLock;
@@ -168,12 +168,6 @@ pub(super) struct Equal<'a> {
 }
 
 impl Equal<'_> {
-    /// The same conditions on another relation of the schema that has the same columns.
-    pub fn on(&self, name: &str) -> Self {
-        let relation = by_name(self.relation.table.schema, name).expect("it is a system relation");
-        Equal { relation, pairs: self.pairs }
-    }
-
     fn get(&self, name: &str) -> Option<&Datum> {
         let wanted = |(position, _): &&(usize, Datum)| self.relation.table.columns[*position].name == name;
         self.pairs.iter().find(wanted).map(|(_, datum)| datum)
