@@ -6,6 +6,7 @@ use expr::extensions::{self, Extension};
 use expr::{Datum, Oid, Row};
 
 use super::VirtualContext;
+use super::plpgsql::EXTENSION as PLPGSQL;
 use super::row::{Equal, row};
 
 /// `UTF8`, the only server encoding.
@@ -13,7 +14,6 @@ pub(super) const UTF8: i32 = 6;
 /// `pg_default`.
 const TABLESPACE: Oid = Oid(1663);
 /// The extension that every database has.
-const PLPGSQL: Oid = Oid(13_559);
 const PLPGSQL_EXTENSION: Extension =
     Extension { name: "plpgsql", version: "1.0", comment: "PL/pgSQL procedural language" };
 

@@ -233,12 +233,9 @@ fn array_edge(element: Oid) -> Option<Edge> {
 }
 
 fn extension_members(cx: &VirtualContext<'_>) -> Vec<Edge> {
-    let mut edges = Vec::new();
+    let edge = |member, extension| (member, Address::new(class::EXTENSION, extension), 'e');
+    let mut edges: Vec<Edge> = plpgsql::members().map(|(member, _)| edge(member, plpgsql::EXTENSION)).collect();
     for extension in cx.catalog.extensions(cx.database()) {
-        let edge = |member| (member, Address::new(class::EXTENSION, extension.oid), 'e');
-        if extension.name == plpgsql::EXTENSION {
-            edges.extend(plpgsql::members().map(|(member, _)| edge(member)));
-        }
         for member in ObjectId::members_of(&extension.name) {
             let companion = match member {
                 ObjectId::Type(oid) => array_edge(oid).map(|(array, ..)| array),
@@ -246,7 +243,7 @@ fn extension_members(cx: &VirtualContext<'_>) -> Vec<Edge> {
                 _ => None,
             };
             let addresses = [Address::of(cx.catalog, member)].into_iter().chain(companion);
-            edges.extend(addresses.map(edge));
+            edges.extend(addresses.map(|address| edge(address, extension.oid)));
         }
     }
     edges

@@ -6,7 +6,10 @@ use expr::{FunctionId, Oid, SqlType, Volatility};
 
 use super::depend::{Address, class};
 
-pub(super) const EXTENSION: &str = "plpgsql";
+const NAME: &str = "plpgsql";
+
+/// The OID of the extension, which every database has without a descriptor.
+pub(super) const EXTENSION: Oid = Oid(13_559);
 
 const LANGUAGE: Oid = Oid(13_563);
 const LANGUAGE_HANDLER_TYPE: Oid = Oid(2280);
@@ -30,7 +33,7 @@ pub(super) fn handlers() -> [FunctionEntry; 3] {
         arg_modes: Box::default(),
         arg_names: Box::default(),
         defaults: Box::default(),
-        extension: Some(EXTENSION),
+        extension: Some(NAME),
     };
     [
         handler(13_560, "plpgsql_call_handler", None, LANGUAGE_HANDLER_TYPE),
@@ -45,5 +48,5 @@ pub(super) fn members() -> impl Iterator<Item = (Address, String)> {
         let arg = handler.args.first().and_then(|arg| SqlType::from(*arg).entry()).map_or("", |ty| ty.name);
         (Address::new(class::ROUTINE, Oid(handler.id.0)), format!("function {}({arg})", handler.name))
     });
-    functions.into_iter().chain([(Address::new(class::LANGUAGE, LANGUAGE), format!("language {EXTENSION}"))])
+    functions.into_iter().chain([(Address::new(class::LANGUAGE, LANGUAGE), format!("language {NAME}"))])
 }
