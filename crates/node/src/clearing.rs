@@ -10,8 +10,8 @@
 //!   a later look at the span finds nothing: the row goes
 //! ```
 //!
-//! The rows are all that is remembered. A new leader, or a node that comes back, begins a span again and finds what is
-//! left of it; two that do it at once do no harm.
+//! The catalog rows are the only state. A new leader starts a span over and finds what remains. Two that clear it at
+//! once do no harm.
 //!
 //! The second pass is for coordinators that were declared dead while they wrote rows ahead of a commit. The commit can
 //! no longer succeed, but those rows are separate transactions.

@@ -1,5 +1,5 @@
-//! Compares the replicas of the ranges that are led from here, each once in `Knobs::compare_every`, one after the other: a
-//! comparison reads all of a range on every node that has it.
+//! Runs the consistency check of each range that this node leads, once per `Knobs::compare_every`. Checks run one at a
+//! time, because each reads the whole range on every replica.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A way around a link that is broken.
+//! Relaying requests around a broken link.
 //!
 //! In a partial partition, two nodes cannot reach each other while a third reaches both. A range that one of them leads
 //! keeps its quorum, so no election helps the other node's clients. Their requests are relayed through the third node
@@ -36,12 +36,12 @@ use tokio::sync::{Notify, watch};
 const LOOK: Duration = Duration::from_millis(250);
 /// A live node responds to a greeting within this time, even through a relay.
 const GREETING: Duration = Duration::from_millis(500);
-/// After a search without success: the node is probably down.
+/// The pause after a failed search for a relay. The node is probably down.
 const REST: Duration = Duration::from_secs(1);
-/// Nodes that are asked at once whether they reach the silent one.
+/// The most nodes that are tried as relays at once.
 const ASKED_MAX: usize = 5;
 
-/// The network of a node that knows ways around. Cheap to use for the node itself.
+/// A node's network, with relaying. Calls to the node itself are cheap.
 pub struct Detours {
     env: Env,
     transport: Arc<dyn Transport>,
@@ -52,13 +52,13 @@ pub struct Detours {
 
 struct Peer {
     node: NodeId,
-    /// As the system range's leader last said.
+    /// As last reported by the system range's leader.
     is_live: AtomicBool,
-    /// Direct calls since the process began, those that were answered, and those that wait now.
+    /// The counts of direct calls: started, answered and pending.
     calls: AtomicU64,
     answers: AtomicU64,
     waiting: AtomicU64,
-    /// The node over which requests go; 0: directly.
+    /// The relay node, or 0 for the direct link.
     via: AtomicU64,
     /// The message version that the peer last understood through another node. No connection negotiates it.
     version: AtomicU8,
@@ -139,7 +139,8 @@ impl Detours {
         false
     }
 
-    /// Some nodes that might reach `silent`, others each time. The dead come last: in an old cluster they are the most.
+    /// Candidates for a relay to `silent`, different ones each time. Dead nodes come last, since an old cluster has
+    /// many.
     fn go_betweens(&self, silent: NodeId) -> Vec<NodeId> {
         let peers = self.peers.read();
         let mut others: Vec<&Arc<Peer>> = peers.values().filter(|other| other.node != silent).collect();
@@ -174,7 +175,7 @@ impl Detours {
     }
 
     async fn call_peer(&self, peer: &Peer, request: Request) -> Result<Response, NetworkError> {
-        // Before the look at `via`, so that none is missed that is found right after it.
+        // Subscribed before `via` is read, so that no relay is missed in between.
         let found_a_way = peer.found_a_way.notified();
         let answer = async {
             match peer.via() {
@@ -202,7 +203,7 @@ impl Detours {
     }
 }
 
-/// A request of another node that cannot reach the one it is for, or that one's answer to it.
+/// Forwards a request for another node, and returns the response.
 pub async fn pass_on(service: &dyn Service, network: &dyn Network, node: NodeId, passed: Passed) -> ClusterResponse {
     let Passed { from, to, request } = passed;
     if to != node {
@@ -263,7 +264,7 @@ impl Peer {
         self.via.store(via.map_or(0, |via| via.0), Ordering::Relaxed);
     }
 
-    /// Was it asked since the last look, or before, without any answer in between?
+    /// True if the peer has had a call pending since the last check, and has not responded to any.
     fn is_suspect(&self, seen: &mut BTreeMap<NodeId, Seen>, now: Mono) -> bool {
         let (calls, answers) = (self.calls.load(Ordering::Relaxed), self.answers.load(Ordering::Relaxed));
         let last = seen.entry(self.node).or_insert(Seen { calls, answers, rests_until: now });
@@ -273,7 +274,7 @@ impl Peer {
     }
 }
 
-/// A direct call under way.
+/// A pending direct call.
 struct Call<'a> {
     peer: &'a Peer,
 }

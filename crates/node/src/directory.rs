@@ -1,4 +1,4 @@
-//! Where ranges are, as this node finds out: from its own replicas, else from the system range's leader.
+//! Finds ranges: among the local replicas, or else through the system range's leader.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ pub struct ClusterDirectory {
 
 impl ClusterDirectory {
     async fn find(&self, key: &Key) -> KvResult<(RangeDescriptor, Option<NodeId>)> {
-        // A replica here that knows its leader is as good a witness as any.
+        // A local replica that knows its leader is as reliable as the directory.
         if let Some((descriptor, Some(leader))) = self.store.lookup(key) {
             return Ok(((*descriptor).clone(), Some(leader)));
         }
@@ -44,7 +44,7 @@ impl txn::Directory for ClusterDirectory {
     }
 }
 
-/// The cluster as the store sees it, until the node stops: the store and its way out hold each other.
+/// The store's access to the cluster. It is cleared when the node stops, because the two refer to each other.
 pub struct StoreClusterAccess(RwLock<Option<Arc<Clients>>>);
 
 struct Clients {

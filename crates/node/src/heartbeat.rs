@@ -15,10 +15,10 @@ use rpc::{KvError, Transport, codec};
 use storage::{Batch, Durability, Engine, Family};
 use tokio::sync::watch;
 
-/// Where the addresses of the other nodes are kept, so that a restarted node finds them.
+/// The key of the other nodes' addresses, by which a restarted node finds them.
 pub const NEIGHBOURS: &[u8] = b"n/neighbours";
 
-/// Where the version of the cluster is kept: a build that does not know it must not touch the rest.
+/// The key of the cluster version. A build that does not support that version must not touch the store.
 const VERSION: &[u8] = b"n/version";
 
 pub struct Heartbeat {
@@ -33,7 +33,7 @@ pub struct Heartbeat {
     pub transport: Arc<dyn Transport>,
     pub engine: Arc<dyn Engine>,
     pub contact: Arc<Contact>,
-    /// Its sessions have transactions open.
+    /// The source of the oldest open transaction.
     pub sql: Arc<sql::session::Server>,
 }
 
@@ -44,18 +44,18 @@ pub struct Contact {
     life: Mutex<Timestamp>,
     gc_threshold: Mutex<Timestamp>,
     version: AtomicU32,
-    /// Why the leader does not take this node for a member.
+    /// The reason why the leader rejects this node.
     refusal: Mutex<Option<String>>,
     /// For each node, the timestamp before which its sessions have ended.
     sessions_over: Mutex<BTreeMap<NodeId, Timestamp>>,
-    /// Where nodes are, as far as they say.
+    /// The localities that nodes have declared.
     localities: Mutex<Vec<(NodeId, Locality)>>,
-    /// Nodes whose disks are nearly full, and the bytes that are free there.
+    /// Nodes whose disks are nearly full, with their free bytes.
     low_disks: Mutex<Vec<(NodeId, u64)>>,
 }
 
 impl Contact {
-    /// `version`: what was kept of an earlier life ([`load_version`]). It never falls.
+    /// `version` is the stored cluster version ([`load_version`]), which never decreases.
     pub fn new(version: u32) -> Contact {
         Contact { version: AtomicU32::new(version), ..Contact::default() }
     }
@@ -88,7 +88,7 @@ impl Contact {
         self.sessions_over.lock().get(&node).is_some_and(|before| began < *before)
     }
 
-    /// Where nodes were when the leader last said so.
+    /// The localities of the nodes, as last reported by the leader.
     pub fn localities(&self) -> Vec<(NodeId, Locality)> {
         self.localities.lock().clone()
     }
@@ -97,7 +97,7 @@ impl Contact {
         *self.localities.lock() = localities;
     }
 
-    /// Nodes whose disks were nearly full when the leader last said so, and the bytes that were free there.
+    /// The nodes with nearly full disks and their free bytes, as last reported by the leader.
     pub fn low_disks(&self) -> Vec<(NodeId, u64)> {
         self.low_disks.lock().clone()
     }
@@ -108,7 +108,7 @@ impl Contact {
     }
 }
 
-/// The addresses that were kept.
+/// The stored addresses of the other nodes.
 pub fn load_peers(engine: &dyn Engine) -> storage::Result<Vec<NodeInfo>> {
     match engine.get(Family::Local, NEIGHBOURS)? {
         Some(record) => {
@@ -118,7 +118,7 @@ pub fn load_peers(engine: &dyn Engine) -> storage::Result<Vec<NodeInfo>> {
     }
 }
 
-/// The version that the cluster had when this node last heard of it; 0 if it never has.
+/// The stored cluster version, or 0.
 pub fn load_version(engine: &dyn Engine) -> storage::Result<u32> {
     match engine.get(Family::Local, VERSION)? {
         Some(stored) => match stored[..].try_into() {
@@ -216,8 +216,8 @@ impl Heartbeat {
         }
     }
 
-    /// Before the heartbeat that lets replicas come here. Told again now and then, as the answer says where the others
-    /// are.
+    /// Reports the locality before the heartbeat that attracts replicas. It is repeated, because the response has the
+    /// other nodes' localities.
     async fn tell_locality(&self, told: &mut ToldLocality) {
         if told.beats_left > 0 {
             told.beats_left -= 1;
@@ -238,7 +238,7 @@ impl Heartbeat {
         }
     }
 
-    /// Before the heartbeat, too, and at once when it is news.
+    /// Reports the disk status before the heartbeat, and at once when it changes.
     async fn tell_disk(&self, told: &mut ToldDisk) {
         let free_bytes = self.store.low_disk();
         if told.beats_left > 0 && told.is_low == free_bytes.is_some() {
@@ -263,7 +263,8 @@ impl Heartbeat {
         }
     }
 
-    /// Kept before it is used. It never falls: a late answer may be that of an earlier leader.
+    /// The version is persisted before it is used. It never decreases, since a late response may come from an earlier
+    /// leader.
     async fn learn_version(&self, version: u32) {
         if version <= self.contact.version() {
             return;

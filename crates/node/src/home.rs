@@ -11,13 +11,13 @@ use txn::{MemoryScratch, Scratch};
 use scratch::FolderScratch;
 
 pub trait Home: Send + Sync + 'static {
-    /// Whose directory it is.
+    /// The node that the directory belongs to.
     fn identity(&self) -> Option<Identity>;
 
     /// Durable when the call returns, and set once.
     fn set_identity(&self, identity: Identity) -> Result<()>;
 
-    /// Where write buffers go that outgrow memory. Nothing there survives the process.
+    /// The place for write buffers that outgrow memory. Nothing in it survives the process.
     fn scratch(&self) -> Arc<dyn Scratch>;
 }
 

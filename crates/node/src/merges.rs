@@ -25,17 +25,17 @@ use txn::TxnClient;
 
 use crate::heartbeat::Contact;
 
-/// Since this version of the cluster all its nodes know how ranges are merged.
+/// The cluster version that introduced merges.
 const VERSION: u32 = 2;
 
 /// The age at which other nodes end an attempt. It is below `Knobs::range_unavailable`, when waiters for the right
 /// range give up.
 const TIMEOUT: Duration = Duration::from_secs(7);
 const LOOK_FOR_ATTEMPTS: Duration = Duration::from_secs(1);
-/// How long the replicas of a range may take to get to the point at which it was frozen, and to make that durable.
+/// The time that the replicas of a range get to apply its freeze and make it durable.
 const SETTLING: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(20);
-/// Between two looks for ranges that could be merged, where there was none.
+/// The longest pause between two searches that found nothing to merge.
 const LOOK_AGAIN_MAX: Duration = Duration::from_secs(10);
 /// Two ranges are merged if their total size is at most the split size divided by this.
 const SIZE_DIVISOR: u64 = 4;
@@ -50,18 +50,18 @@ pub struct Merges {
     pub contact: Arc<Contact>,
 }
 
-/// A merge that is under way, or was left behind.
+/// A merge that is running or was abandoned.
 struct Attempt {
     number: u64,
     left_start: Key,
     right_start: Key,
-    /// Under which the right range was to be frozen.
+    /// The epoch at which the right range is frozen.
     right_epoch: Epoch,
 }
 
 impl Merges {
     pub async fn run(self, stopping: watch::Receiver<bool>) {
-        // A merge from here may have to wait for others; ranges that are frozen do not wait for that.
+        // Concurrently, so that frozen ranges never wait for a merge of this node.
         join(self.merge_neighbours(stopping.clone()), self.end_attempts(stopping)).await;
     }
 
@@ -72,7 +72,7 @@ impl Merges {
         while self.pause(pause, &mut stopping).await {
             let may = !after.is_zero() && self.contact.version() >= VERSION;
             let was_one = may && self.look_for_neighbours(&mut tried, after).await;
-            // Where no range has been quiet for that long, none will be in a moment.
+            // If no range has been idle long enough, none will be soon.
             pause = if was_one { shortest } else { (after / 60).min(LOOK_AGAIN_MAX).max(shortest) };
         }
     }
@@ -84,7 +84,7 @@ impl Merges {
         }
     }
 
-    /// `false`: the node stops.
+    /// Returns false if the node is stopping.
     async fn pause(&self, pause: Duration, stopping: &mut watch::Receiver<bool>) -> bool {
         tokio::select! {
             biased;
@@ -93,9 +93,9 @@ impl Merges {
         }
     }
 
-    // ---- which ----
+    // ---- choosing ranges ----
 
-    /// Was there one that could have a neighbour like it?
+    /// Returns true if some range was a candidate for a merge.
     async fn look_for_neighbours(&self, tried: &mut BTreeMap<RangeId, Mono>, after: Duration) -> bool {
         let now = self.env.now();
         tried.retain(|_, at| now.since(*at) < after);
@@ -115,7 +115,7 @@ impl Merges {
         if *end == Key::MAX {
             return true;
         }
-        // Before anything is moved for it.
+        // Checked before any replica is moved for the merge.
         let (right, bytes) = match self.ask(end, MergeStep::Consider { quiet: after }).await {
             Ok(AdminReply::Quiet { range, bytes }) => (range, bytes),
             answer => {
@@ -136,7 +136,7 @@ impl Merges {
             Ok((_, right)) => {
                 let why = format!("both are small, and have been idle for {} s", after.as_secs());
                 self.placement.note(left, format!("took in {}", right.id), why);
-                // It may have another neighbour like that.
+                // Its new neighbour may be a candidate too.
                 tried.remove(&left);
             }
             Err(error) => tracing::debug!(%left, %error, "a range was not merged with its neighbour"),
@@ -144,7 +144,7 @@ impl Merges {
         true
     }
 
-    // ---- how ----
+    // ---- merging ----
 
     /// Merges the range that holds `key` with its right-hand neighbour, and returns both old descriptors. With `quiet`,
     /// the right range must have been idle for that long and not be split manually.
@@ -177,7 +177,7 @@ impl Merges {
         };
         if let Err(error) = self.carry_out(&left, &right, &attempt, quiet).await {
             self.end(&attempt).await?;
-            // It may have succeeded, and the answer not have come.
+            // It may have succeeded although the response was lost.
             let now = self.txn.describe(&left.span.start).await;
             if !now.is_ok_and(|now| now.span.contains(&right.span.start)) {
                 return Err(error);
@@ -195,8 +195,8 @@ impl Merges {
     ) -> KvResult<()> {
         let (number, right_epoch) = (attempt.number, attempt.right_epoch);
         let begin = MergeStep::Begin { right: attempt.right_start.clone(), right_epoch, attempt: number };
-        // Should another one have taken it in, that one has noted the attempt now, and it could give away the key at which the
-        // attempt is looked for.
+        // If another range has subsumed the left one, that range now holds the attempt, and could split off the key at
+        // which others look for it.
         self.ask_for(left.id, &attempt.left_start, begin).await?;
         let freeze = MergeStep::Freeze {
             left: left.id,
@@ -238,7 +238,7 @@ impl Merges {
         }
     }
 
-    /// The same where the answer is the descriptor of `range`.
+    /// The same for a request whose response is the descriptor of `range`.
     async fn ask_for(&self, range: RangeId, key: &Key, step: MergeStep) -> KvResult<RangeDescriptor> {
         match self.ask(key, step).await? {
             AdminReply::Descriptors(now) => now.into_iter().find(|now| now.id == range).ok_or_else(changed),
@@ -246,7 +246,7 @@ impl Merges {
         }
     }
 
-    /// Every replica has applied all up to this epoch, durably.
+    /// Waits until every replica has durably applied this epoch.
     async fn settle(&self, range: &RangeDescriptor) -> KvResult<()> {
         let settled = join_all(range.replicas.iter().map(|replica| self.settle_on(range, replica.node))).await;
         settled.into_iter().collect()
@@ -273,7 +273,7 @@ impl Merges {
         }
     }
 
-    // ---- what others left behind ----
+    // ---- abandoned attempts ----
 
     async fn end_what_was_left(&self, seen: &mut BTreeMap<(RangeId, u64), Mono>) {
         let now = self.env.now();

@@ -124,7 +124,7 @@ impl ClusterSight {
         self.ask(ClusterRequest::SetNodeMode { node, mode }).await.map(drop)
     }
 
-    /// The last node in use stays so.
+    /// The last serving node must keep serving.
     async fn others_must_serve(&self, node: NodeId) -> SqlResult<()> {
         let survey = self.survey().await?;
         let ClusterReply::NodeModes { modes } = self.ask(ClusterRequest::NodeModes).await? else {

@@ -8,7 +8,7 @@
 //!   apply    on every node that is left       its part, in one batch
 //! ```
 //!
-//! Beside it, [`accept_loss`] lets a single node start again that has lost a part of its log.
+//! [`accept_loss`] lets a single node start again after it has lost a part of its log.
 //!
 //! [`ranges::recovery`] changes the replicas, and [`placement::recovery`] the state of the system range.
 
@@ -40,7 +40,7 @@ use file::{Action, Bounds, Hex, Known, Place, Replica, Step};
 pub use file::{Plan, Report};
 pub use plan::plan;
 
-/// Which plan was carried out here last.
+/// The key of the last plan that was applied here.
 const APPLIED: &[u8] = b"n/recovered";
 
 /// The data directory of a stopped node, which is locked while this exists.
@@ -57,9 +57,9 @@ pub struct Stopped {
 pub struct Changed {
     /// Ranges whose only replica is now on this node.
     pub alone: usize,
-    /// Replicas that are gone.
+    /// Replicas that were removed.
     pub removed: usize,
-    /// New ranges without a row.
+    /// Empty ranges that were created.
     pub made: usize,
 }
 
@@ -87,7 +87,7 @@ pub fn accept_loss(data: &Path) -> Result<Option<Left>, NodeError> {
 }
 
 fn open_directory(data: &Path) -> Result<StoreDirectory, NodeError> {
-    // To open it would make one. Where STORE alone is missing, that is what is said then.
+    // Opening would create a store. If only the STORE file is missing, opening reports that.
     if !data.join("STORE").exists() && !data.join("data").exists() {
         return Err(refused(data, "is not the data directory of a node"));
     }
@@ -114,7 +114,7 @@ impl Stopped {
         Ok(Stopped { env: env.clone(), engine, token, cluster, node: NodeId(node) })
     }
 
-    /// Brings the replicas to where their logs are, as every start does, and reads all keys. Changes nothing else.
+    /// Applies the logs, as every start does, and reads all keys. It changes nothing else.
     pub fn look(&self) -> Result<Report, NodeError> {
         recovery::replay(&self.env, self.node, &self.engine)?;
         let snapshot = self.engine.snapshot();
@@ -132,10 +132,10 @@ impl Stopped {
         })
     }
 
-    /// Carries out this node's part, all of it or nothing. `None`: that was done before.
+    /// Applies this node's part of the plan atomically. Returns `None` if it was applied before.
     ///
     /// # Errors
-    /// The plan is of another cluster, or of what this node had before it ran again.
+    /// The plan is for another cluster, or this node has run since its report.
     pub fn apply(&self, plan: &Plan) -> Result<Option<Changed>, NodeError> {
         if plan.cluster.0 != self.cluster || !plan.nodes.contains(&self.node.0) {
             let why =

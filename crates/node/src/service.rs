@@ -1,4 +1,4 @@
-//! Everything that arrives from other nodes, and from this one, passes here once.
+//! The entry point of all requests to this node, including its own.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use rpc::{BoxFuture, KvError, LinkHealth, Network, RaftEnvelope, Request, Respon
 
 use crate::detours::{self, Passed};
 
-/// Answers for the process: little while it looks for its cluster, everything when it is a node.
+/// Serves the process's requests: only a few until it has found its cluster.
 #[derive(Default)]
 pub struct NodeService {
     member: OnceLock<Membership>,
@@ -25,7 +25,7 @@ pub struct Membership {
     pub peers: Peers,
     pub txn: txn::TxnClient,
     pub sql: Arc<sql::session::Server>,
-    /// Without detours: for what is passed on.
+    /// The direct network, for relayed requests.
     pub network: Arc<dyn Network>,
     /// How long a draining node rejects sessions, unless the order is renewed.
     pub refusal: Duration,

@@ -1,4 +1,4 @@
-//! Splits the ranges that are led from here when they have grown too large, or too busy. The system range never.
+//! Splits the ranges that this node leads when they are too large or too busy. The system range is never split.
 //!
 //! * **By size**: above `Knobs::range_bytes_max`, at the middle row. The size is exact, because the leader measures a
 //!   range after each split (`ranges/format/size.rs`) and again before it splits it.
@@ -40,7 +40,7 @@ struct Seen {
     stuck_bytes: Option<u64>,
     /// When its requests were last taken.
     load_since: Option<Mono>,
-    /// Requests that placement has not been told of.
+    /// Requests that have not been reported to placement.
     untold: u64,
     /// The same by gateway, for a range whose leader could move.
     untold_by_gateway: BTreeMap<NodeId, u64>,
@@ -169,7 +169,7 @@ impl Splits {
         let last = seen.busy.back().map(|window| window.samples.clone()).unwrap_or_default();
         let samples: Vec<_> = seen.busy.drain(..).flat_map(|window| window.samples).collect();
         let Some(key) = halving_key(&samples) else { return Ok(()) };
-        // Where keys grow, all that comes from now on would be on the right.
+        // With increasing keys, all future load would be on the right side.
         if !halves(&last, &key) {
             probe!("load_split_skipped_for_sequential_keys");
             return Ok(());

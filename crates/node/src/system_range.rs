@@ -1,4 +1,4 @@
-//! The system range's replica on this node, as `placement` wants to see it.
+//! Adapts this node's replica of the system range to `placement`.
 
 use bytes::Bytes;
 use env::BoxFuture;

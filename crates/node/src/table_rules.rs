@@ -45,7 +45,7 @@ impl TableRules {
         self.env.sleep(self.env.knobs().node_heartbeat).await;
         let term = *self.store.system_term().borrow();
         let Some(term) = term else { return Ok(()) };
-        // A look at the version key, which is here, costs next to nothing.
+        // Reading the local version key is cheap.
         let newest = self.store.system_key(&catalog_version_key(), None).map_err(unavailable)?.newest;
         if *told != Some((term, newest)) {
             let catalog = self.sql.catalogs().at(self.txn.oracle().fresh().await?, None).await?;
@@ -76,7 +76,7 @@ fn rules(catalog: &Catalog) -> Vec<(Span, PlacementRules)> {
         for table in catalog.relations(database.oid) {
             let of_table = table.placement_rules();
             if let Some(storage) = table.storage().filter(|_| of_table != PlacementRules::default()) {
-                // Up to where the next table would begin: two that stand side by side share this border.
+                // Up to the start of the next table, so that adjacent tables share one split.
                 let next = TableId(storage.0 + 1);
                 rules.push((Span::new(table_span(storage).start, table_span(next).start), of_table));
             }

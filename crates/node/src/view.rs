@@ -47,7 +47,7 @@ impl ClusterSight {
         }
     }
 
-    /// Without the dead: their sessions are over, and every look at the cluster would wait for them.
+    /// Dead nodes are skipped: their sessions have ended, and every query would wait for them.
     fn others(&self) -> impl Iterator<Item = NodeId> {
         let own = self.node;
         self.peers.list().into_iter().filter(move |info| info.live && info.node != own).map(|info| info.node)
@@ -62,7 +62,7 @@ impl ClusterSight {
         }
     }
 
-    /// Where nodes are: as the leader knows it, else as it last said.
+    /// The localities of the nodes, from the leader or else from its last report.
     async fn localities(&self) -> BTreeMap<NodeId, Locality> {
         let tell = || ClusterRequest::Locality { node: self.node, locality: self.locality.clone() };
         let localities = match self.placement.leader().ask_within(self.env.knobs().rpc_timeout, tell).await {
@@ -72,7 +72,7 @@ impl ClusterSight {
         localities.into_iter().filter(|(_, locality)| !locality.tiers.is_empty()).collect()
     }
 
-    /// Nodes whose disks are nearly full, and the bytes that are free there: as the leader knows it, or last said.
+    /// The nodes with nearly full disks and their free bytes, from the leader or else from its last report.
     async fn low_disks(&self) -> BTreeMap<NodeId, u64> {
         let tell = || ClusterRequest::Disk { node: self.node, free_bytes: self.store.low_disk() };
         let nodes = match self.placement.leader().ask_within(self.env.knobs().rpc_timeout, tell).await {
@@ -82,7 +82,7 @@ impl ClusterSight {
         nodes.into_iter().collect()
     }
 
-    /// Ranges that are not as their tables want them, and why.
+    /// The ranges that violate their tables' rules, with the reasons.
     async fn violations(&self) -> BTreeMap<RangeId, String> {
         match self.placement.leader().ask_within(self.env.knobs().rpc_timeout, || ClusterRequest::Violations).await {
             Ok(ClusterReply::Violations { ranges }) => ranges.into_iter().collect(),
@@ -243,7 +243,7 @@ fn node_row(
     }
 }
 
-/// In a word where a node stands, and what is left to do.
+/// A node's state in one word, and the remaining work.
 fn progress(live: bool, mode: Option<&NodeModeStatus>, replicas: u64, leaders: u64) -> (&'static str, Option<String>) {
     let Some(mode) = mode else { return (if live { "live" } else { "dead" }, None) };
     match mode.mode {

@@ -223,6 +223,7 @@ async fn lock(txn: &Transaction, name: &str) -> Result<(), TxnError> {
 async fn a_deadlock_over_two_nodes_is_broken() {
     let cluster = start_in_virtual_time(options(3)).await;
     limited("splitting", cluster.node(0).txn().split_at(key("m"))).await.unwrap();
+    until("reporting the halves", || user_ranges(&cluster).len() == 2).await;
     limited("replicating the halves", cluster.until_replicated()).await;
     let range_of = |name: &str| user_ranges(&cluster).into_iter().find(|it| it.descriptor.span.contains(&key(name)));
     for (name, on) in [("a", NodeId(1)), ("z", NodeId(2))] {

@@ -1,4 +1,4 @@
-//! The nodes of a run: real ones, on simulated hosts, disks and wires.
+//! The nodes of a run: production code on simulated hosts, disks and network.
 //!
 //! A *seat* is what survives a process: an address, a disk, a wrong clock. A *process* is one life of a
 //! node on it.
@@ -112,7 +112,7 @@ impl SimCluster {
         &self.inner.seats[node].address
     }
 
-    /// Starts a process on a seat that has none; it takes clients some time later.
+    /// Starts a node's process. It accepts clients some time later.
     pub fn start(&self, node: usize) {
         let seat = &self.inner.seats[node];
         let host = SimHost::start(&self.inner.world, &seat.address, seat.clocks);
@@ -275,7 +275,7 @@ impl SimCluster {
         self.disk(node).set_free_space(FreeSpace { free_bytes, total_bytes: DISK_BYTES });
     }
 
-    /// Changes what a running node has without its knowing.
+    /// Changes a running node's store directly, bypassing its log.
     pub fn write_behind_its_back(&self, node: usize, batch: &Batch) {
         if let Some(process) = &*self.inner.seats[node].process.lock() {
             let _its_disk_has_failed = process.engine.write(batch, Durability::Logged);
@@ -365,7 +365,8 @@ impl SimCluster {
         self.nodes().find_map(|(_, node)| node.placement().survey())
     }
 
-    /// Every node takes clients, and every range has a leader and `voters` voters, and no replica on a disk that is gone.
+    /// True if every node accepts clients, and every range has a leader, `voters` voters, and no replica on a lost
+    /// disk.
     pub fn is_whole(&self, voters: usize) -> bool {
         let all_ready = (0..self.len()).all(|node| self.is_vacant(node) || self.inner.gateways.get(node).is_some());
         let lost = self.lost();

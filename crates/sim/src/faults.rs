@@ -43,18 +43,18 @@ pub struct Saboteur {
     cluster: SimCluster,
     /// Keys at which ranges may be split.
     split_keys: Vec<Key>,
-    /// Those that happen, so that one sees which of them a failure needs; all if there is nothing here.
+    /// If set, only these faults are injected.
     only: Option<Arc<BTreeSet<FaultNumber>>>,
     done: Arc<Mutex<Vec<(FaultNumber, Fault)>>>,
     healed: Arc<watch::Sender<bool>>,
-    /// Everything has three replicas, of which none was lost yet.
+    /// True once all ranges have three replicas, until one is lost.
     may_lose: Arc<AtomicBool>,
 }
 
 /// How long clients work without pauses from just before a fault, and again from its end.
 const RUSH: Duration = Duration::from_millis(400);
 
-/// The place of a fault in the story of its seed, from 1 on.
+/// The position of a fault in its run, from 1.
 pub type FaultNumber = u64;
 
 impl Saboteur {
@@ -103,7 +103,7 @@ impl Saboteur {
                 saboteur.done.lock().push((number, fault));
                 spawn(async move {
                     let breaking = async {
-                        // In the middle of everything, and what comes after it meets work, too.
+                        // Clients are active during the fault and after it.
                         rhythm.rush(fault.rush());
                         one.last(&mut dice, 0, 300).await;
                         one.carry_out(number, fault, &mut dice).await;
@@ -128,7 +128,7 @@ impl Saboteur {
         if drawn.is_a_loss() && !self.take_the_loss() { Fault::Crash } else { drawn }
     }
 
-    /// Ends everything that has not ended: the network carries, every process runs.
+    /// Ends all faults: the network delivers, and every process runs.
     pub fn heal(&self) {
         self.healed.send_replace(true);
         self.cluster.network().heal();
@@ -226,7 +226,7 @@ impl Saboteur {
                     let delay_max = Duration::from_millis(random.between(20, 200));
                     self.cluster.network().set_faults(LinkFaults { delay_max, ..LinkFaults::default() });
                 }
-                // Where rows are locked it is refused: many tries, of which some succeed. Where a node is missing each takes long.
+                // A range with locks refuses, so it takes many attempts. Each is slow while a node is missing.
                 let until = self.world.elapsed() + Duration::from_secs(10);
                 for _ in 0..random.between(4, 12) {
                     if self.world.elapsed() < until {
@@ -257,7 +257,7 @@ impl Saboteur {
         (0..self.cluster.len()).filter(|other| *other != node).map(|other| self.cluster.address(other)).collect()
     }
 
-    /// Waits until `node` is in the middle of something, and strikes there and then.
+    /// Injects a fault exactly when `node` passes a moment.
     async fn ambush(&self, node: usize, random: &mut Random) {
         let moment = *random.pick(env::MOMENTS).expect("there are moments");
         let (tell, struck) = oneshot::channel();
@@ -371,7 +371,7 @@ impl Saboteur {
         self.transfer(node, &running, status, to).await;
     }
 
-    /// Asks for a replica to be elsewhere: that takes a learner, a snapshot and a joint change.
+    /// Requests a replica move, which takes a learner, a snapshot and a joint change.
     async fn move_replica(&self, node: usize, random: &mut Random) {
         let Some(running) = self.cluster.node(node) else { return };
         let statuses = running.store().statuses();
@@ -388,7 +388,7 @@ impl Saboteur {
         let _refused = self.cluster.run_on(node, ask).await;
     }
 
-    /// Every leader hands over to the one on `node`.
+    /// Transfers all leaders to `node`.
     async fn gather_leaders(&self, node: usize) {
         let Some(to) = self.cluster.node(node).map(|node| node.id()) else { return };
         for (other, running) in self.cluster.nodes().filter(|(other, _)| *other != node) {

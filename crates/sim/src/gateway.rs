@@ -1,4 +1,4 @@
-//! The nodes as clients see them: one of them is asked, and it may be gone before it answers.
+//! The nodes as clients see them. A gateway may crash before it responds.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -24,7 +24,7 @@ pub struct Gateway {
 pub enum Outcome<T> {
     /// Acknowledged.
     Committed(T),
-    /// Nothing of it happened and nothing will.
+    /// It had no effect, and never will.
     Failed(TxnError),
     /// The gateway crashed, or said that it does not know.
     Unknown,

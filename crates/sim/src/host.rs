@@ -21,10 +21,10 @@ use tokio::task::AbortHandle;
 use crate::world::{sleep, spawn};
 use crate::{Happening, Random, World};
 
-/// Unix time at the begin of each run, in milliseconds.
+/// Unix time at the start of each run, in milliseconds.
 const EPOCH_MS: u64 = 1_800_000_000_000;
 
-/// How wrong a host's clocks are.
+/// The errors of a host's clocks.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ClockFaults {
     /// The rate of the monotonic clock relative to simulated time.
@@ -76,7 +76,7 @@ pub struct Ambush {
     pub moment: &'static str,
     /// How many more times the host is spared.
     pub spared: u64,
-    /// Done there and then.
+    /// Runs at that moment, on the same thread.
     pub strike: Box<dyn FnOnce(&SimHost) + Send>,
 }
 

@@ -1,6 +1,6 @@
 //! # A whole cluster in one thread, from one seed
 //!
-//! The nodes are the real ones (`node`'s assembly with everything below it); what they stand on is not:
+//! The nodes are production code, from `node`'s assembly down. Their environment is simulated:
 //!
 //! ```text
 //!              nodes: ranges, placement, txn, sql …                the code of production

@@ -1,11 +1,11 @@
-//! The wires between the processes.
+//! The simulated network.
 //!
 //! Every message is encoded when it is sent and decoded when it arrives. Each has its own latency, so messages are
 //! reordered. One may be lost, arrive twice, or arrive again much later. Calls to a process that crashes fail at once,
 //! as on a closed connection. Lost calls fail after [`SILENCE`], unless the caller gives up earlier.
 //!
-//! A partition is a set of directed links that carry nothing. Besides, a process may be deaf to raft's messages for a while, or
-//! mute: they travel on connections of their own, and one of those may hang while requests get through.
+//! A partition is a set of directed links that deliver nothing. A process may also lose only its incoming or outgoing
+//! raft messages, because those use separate connections.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future;
@@ -65,7 +65,7 @@ struct Wires {
     world: World,
     votes: OneVote,
     state: Mutex<State>,
-    /// Something arrives before anything that the courier knew of.
+    /// Wakes the delivery task for a message that is due before all others.
     sooner: Notify,
 }
 
@@ -192,7 +192,7 @@ impl SimNetwork {
         }
     }
 
-    /// Whatever was cut on the way to `to` carries again.
+    /// Restores all links to `to`.
     pub fn mend_to(&self, to: &str) {
         self.wires.world.milestone(format!("the links to {to} heal"));
         self.wires.state.lock().cut.retain(|(_, cut)| **cut != *to);
@@ -217,7 +217,7 @@ impl SimNetwork {
         self.wires.votes.last_of(voter)
     }
 
-    /// All links carry again, without faults other than their delay.
+    /// Restores all links, and ends all faults but their delay.
     pub fn heal(&self) {
         self.wires.world.milestone("the network heals");
         let mut state = self.wires.state.lock();
@@ -278,13 +278,13 @@ impl Wires {
         self.replay(parcel);
     }
 
-    /// In some seeds a few requests come once more, when they are long answered.
+    /// In some seeds a few requests are delivered again, long after their response.
     fn late_copy(&self, parcel: &Parcel) -> Option<Duration> {
         if !matches!(parcel.content, Content::Request(..)) || !self.world.is_switched_on("late_copies") {
             return None;
         }
         let random = &mut self.state.lock().random;
-        // Mostly soon: while what the first copy belongs to is being decided.
+        // Mostly soon, while the first copy's transaction is being decided.
         let scales = if random.chance(0.5) { 7 } else { 12 };
         let longest = 1 << random.below(scales);
         random.chance(0.15).then(|| Duration::from_millis(random.below(longest)))
@@ -345,12 +345,12 @@ impl Wires {
     }
 }
 
-/// When a timer for this time goes off: the runtime's know whole milliseconds.
+/// When a timer for this time fires. The runtime's timers have millisecond resolution.
 fn timer_at(at: Duration) -> u128 {
     at.as_nanos().div_ceil(1_000_000)
 }
 
-/// Brings everything that is under way where it belongs: one task with one timer, not one for each message.
+/// Delivers all messages, with one task and one timer.
 async fn carry(wires: Arc<Wires>) {
     loop {
         let now = wires.world.elapsed();

@@ -11,7 +11,7 @@ impl Random {
         Random { state: seed }
     }
 
-    /// A generator that goes its own way.
+    /// An independent generator.
     pub fn split(&mut self) -> Random {
         Random { state: self.next() ^ 0x5851_f42d_4c95_7f2d }
     }

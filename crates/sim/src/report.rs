@@ -21,7 +21,7 @@ pub struct SimReport {
     pub events: u64,
     /// Simulated time from the first process to the last check.
     pub simulated: Duration,
-    /// The part of it in which things went wrong.
+    /// The part of it with faults.
     pub under_faults: Duration,
     /// Those that began, in order.
     pub faults: Vec<(FaultNumber, Fault)>,
@@ -44,9 +44,9 @@ pub struct Counts {
     pub transfers: u64,
     /// Transfers that failed, each checked to have left nothing.
     pub transfers_failed: u64,
-    /// Transfers of which the client knows nothing.
+    /// Transfers with an unknown outcome.
     pub transfers_unknown: u64,
-    /// Looks at all accounts.
+    /// Reads of all accounts.
     pub reads: u64,
     /// Doctors who went on or off call.
     pub turns: u64,
@@ -88,7 +88,7 @@ impl SimReport {
         (faults < FAULTS_MIN).then(|| format!("only {faults} faults"))
     }
 
-    /// Is it only that too little has happened? Shorter runs than those that count are left as they are.
+    /// True if the run lacks only progress. Runs that are too short to count are not extended.
     pub(crate) fn would_count_if_longer(&self) -> bool {
         self.options.duration >= BROKEN_MIN && self.too_thin().is_some()
     }

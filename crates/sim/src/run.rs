@@ -1,5 +1,4 @@
-//! One seed from begin to end: a cluster is formed, clients work, things go wrong, everything heals, and
-//! what must hold then is checked.
+//! One seed from start to end: form a cluster, run clients under faults, heal, and check.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +19,7 @@ use crate::{ClockFaults, Fault, Gateway, Outcome, Random, SimReport, Violation, 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SimOptions {
     pub seed: u64,
-    /// Simulated time during which things go wrong.
+    /// The simulated time with faults.
     pub duration: Duration,
     pub nodes: usize,
     /// How many of them start before the faults. The others join during the faults.
@@ -28,11 +27,11 @@ pub struct SimOptions {
     pub faults: Vec<Fault>,
     /// Only these faults of the seed are injected; all if `None`.
     pub only_faults: Option<BTreeSet<FaultNumber>>,
-    /// Are the points of [`env::buggify!`] switched on?
+    /// True if the points of [`env::buggify!`] are enabled.
     pub wild: bool,
     /// The workloads with checked histories, beside those that always run. `None` leaves the choice to the seed.
     pub workloads: Option<Vec<Kind>>,
-    /// A guard to take away (docs/internals/sabotage.md). Only in builds with the feature `sabotage`.
+    /// The mutation to apply (docs/internals/sabotage.md). Only in builds with the feature `sabotage`.
     pub sabotage: Option<&'static str>,
 }
 
@@ -76,8 +75,7 @@ pub fn simulate(options: &SimOptions) -> SimReport {
     })
 }
 
-/// Runs one seed twice. If the second story is another one, something in the code looks past `env`, and no
-/// seed can be trusted: a violation like any other.
+/// Runs one seed twice. If the runs differ, some code bypasses `env` and no seed is reproducible, which is a violation.
 pub fn simulate_twice(options: &SimOptions) -> SimReport {
     let (mut first, second) = (simulate(options), simulate(options));
     if first != second {
@@ -108,7 +106,7 @@ const LOOKS_AT_LEASES: u32 = 20;
 /// Clients of each workload that is recorded.
 const RECORDED_CLIENTS: u32 = 4;
 
-/// Between two looks at the invariants.
+/// The interval between two checks of the invariants.
 const LOOK: Duration = Duration::from_millis(200);
 
 /// Transfers and operations of each recorded workload below which clients do not rest: well above what a seed must have
@@ -232,7 +230,7 @@ impl Run {
         self.cluster.until_whole(self.options.first_nodes.min(3), FORMATION).await
     }
 
-    /// A run in which too little has happened by the end of its time gets as much again.
+    /// A run with too little progress is extended by its own duration.
     fn goes_on(&self, passed: Duration) -> bool {
         self.under_faults.set(passed);
         let is_thin = || self.options.only_faults.is_none() && self.report().would_count_if_longer();
@@ -240,7 +238,7 @@ impl Run {
         !is_over && self.world.violations().is_empty()
     }
 
-    /// Has too little been done for the time that has passed?
+    /// True if there is too little progress for the elapsed time.
     fn is_behind(&self, passed: Duration) -> bool {
         let expected = (DONE_PER_MINUTE * passed.as_secs_f64() / 60.0) as u64;
         let recorded = self.recorded.iter().map(|recorded| recorded.acknowledged());
@@ -275,7 +273,7 @@ impl Run {
         ranges
     }
 
-    /// Faults end; everything must come back, and then be right.
+    /// Ends the faults. The cluster must recover and then pass all checks.
     async fn heal(&self, clients: &Shift) {
         if !self.world.violations().is_empty() {
             return;
@@ -311,7 +309,7 @@ impl Run {
         self.compare().await;
     }
 
-    /// With the little that an operator has to do for it.
+    /// Waits for repair, and does the operator's part of it.
     async fn until_repaired(&self) -> bool {
         let deadline = self.world.elapsed() + HEALING;
         while self.world.elapsed() < deadline {

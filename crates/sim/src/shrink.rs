@@ -15,7 +15,8 @@ pub struct Shrunk {
     pub runs: u64,
 }
 
-/// `None`: nothing is wrong with the seed. `told` hears of each failing run that needs less than those before.
+/// Returns `None` if the seed has no violation. `told` is called with each failing run that has fewer faults than those
+/// before.
 pub fn shrink(options: &SimOptions, mut told: impl FnMut(&SimReport)) -> Option<Shrunk> {
     let mut search = Search { best: simulate(options), runs: 1 };
     if search.best.is_clean() {

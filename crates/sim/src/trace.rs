@@ -23,7 +23,7 @@ impl fmt::Display for TraceHash {
 /// Something that happened, when, and where.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Event {
-    /// Simulated nanoseconds since the begin.
+    /// Simulated nanoseconds since the start.
     pub at: u64,
     pub what: Happening,
 }

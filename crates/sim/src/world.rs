@@ -1,4 +1,4 @@
-//! One run: the runtime with paused time, the seed, the trace, and what was found to be wrong.
+//! One run: the runtime with paused time, the seed, the trace and the violations.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use crate::trace::Trace;
 use crate::{Event, Fault, Happening, Random, TraceHash};
 
-/// A promise that was broken.
+/// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     /// Which invariant, as a name: `one_leader_per_term`, `panic`, …

@@ -1,5 +1,4 @@
-//! Scratch files in a folder. A file loses its name as soon as it is open, so that it is gone with the process
-//! however that ends.
+//! Scratch files in a folder. A file is unlinked as soon as it is open, so that it never outlives the process.
 
 use std::fs::{self, File};
 use std::io;
@@ -21,7 +20,7 @@ struct NamelessFile {
 }
 
 impl FolderScratch {
-    /// The folder is made when the first file is.
+    /// The folder is created with the first file.
     pub fn new(folder: PathBuf) -> FolderScratch {
         FolderScratch { folder, next: AtomicU64::new(0) }
     }

@@ -12,13 +12,13 @@ pub struct Report {
     pub token: Hex<u64>,
     /// The last cluster version that it knew.
     pub version: u32,
-    /// The highest in its data, or that it knows to be given out.
+    /// The highest timestamp in its data, or known to have been issued.
     pub highest_timestamp: u64,
     pub highest_table: u64,
     /// All nodes that it knows, itself included.
     pub nodes: Vec<Place>,
     pub replicas: Vec<Replica>,
-    /// Where ranges are, if it has a replica of the system range.
+    /// The range directory, if it has a replica of the system range.
     pub directory: Vec<Known>,
 }
 
@@ -34,7 +34,7 @@ pub struct Place {
 pub struct Replica {
     pub range: u64,
     pub replica: u64,
-    /// For people; what counts are `start` and `end`.
+    /// The span in readable form. Only `start` and `end` are used.
     pub keys: String,
     pub start: Hex<Key>,
     pub end: Hex<Key>,
@@ -51,9 +51,9 @@ pub struct Replica {
     /// The term of the last entry of its log.
     pub last_term: u64,
     pub last_index: u64,
-    /// It answers nothing, because this range is about to take it in.
+    /// The range that is about to subsume this frozen one.
     pub frozen_for: Option<u64>,
-    /// It may still take a neighbour in.
+    /// True if it may still subsume a neighbour.
     pub may_take_in: bool,
     /// Why it was quarantined.
     pub defect: Option<String>,
@@ -76,9 +76,9 @@ pub struct Plan {
     pub cluster: Hex<u64>,
     /// An explanation of the plan and its losses for the operator.
     pub notes: Vec<String>,
-    /// Those that are left.
+    /// The surviving nodes.
     pub nodes: Vec<u64>,
-    /// Those that are not.
+    /// The lost nodes.
     pub given_up: Vec<u64>,
     pub steps: Vec<Step>,
     /// For the node that has the system range, if that has lost its quorum.
@@ -95,7 +95,7 @@ pub struct Step {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// The replica there is the range from now on. `end`: from there on its keys belong to others.
+    /// The replica becomes the range's only one. Keys from `end` on belong to other ranges.
     Alone {
         last_term: u64,
         last_index: u64,

@@ -26,14 +26,14 @@ const FIRST_EMPTIED: u64 = 1_000_000_000;
 const NO_SYSTEM_RANGE: &str = "none of these nodes has the system range, and without the catalog in it nothing else \
     can be read: restore a backup";
 
-/// A replica and where it is.
+/// A replica and its node.
 #[derive(Clone, Copy, Debug)]
 struct Left<'r> {
     node: u64,
     replica: &'r Replica,
 }
 
-/// A range that will be there, and which keys it has under which epoch.
+/// A range after the recovery, with its span and epoch.
 struct Claim {
     range: u64,
     span: Span,
@@ -138,7 +138,7 @@ impl Left<'_> {
 
 type Ranges<'r> = BTreeMap<u64, Vec<Left<'r>>>;
 
-/// Can the replicas of a range elect a leader, by the newest configuration that one of them knows?
+/// True if a range can elect a leader, by the newest configuration that any of its replicas knows.
 fn has_quorum(ranges: &Ranges<'_>, range: u64) -> bool {
     let Some(copies) = ranges.get(&range) else { return false };
     let sound = || copies.iter().filter(|copy| copy.is_sound());
@@ -150,7 +150,7 @@ fn has_quorum(ranges: &Ranges<'_>, range: u64) -> bool {
     is_majority(&newest.replica.voters) && is_majority(&newest.replica.outgoing)
 }
 
-/// Has its node still to apply the split that makes this replica? The range that was split has to be alive for that.
+/// True if its node has yet to apply the split that creates this replica, and the split range is alive.
 fn is_coming(ranges: &Ranges<'_>, newest: &Left<'_>, voter: u64) -> bool {
     let Replica { members, start, span, .. } = newest.replica;
     let Some((node, _)) = members.iter().find(|(_, replica)| *replica == voter) else { return false };
@@ -238,14 +238,14 @@ impl Left<'_> {
     }
 }
 
-/// The highest configuration of a range that anybody has heard of.
+/// The highest configuration epoch of a range in any report.
 fn latest(reports: &[Report], range: u64) -> u64 {
     let replicas = reports.iter().flat_map(|report| &report.replicas).map(|replica| (replica.range, replica.config));
     let known = reports.iter().flat_map(|report| &report.directory).map(|known| (known.range, known.config));
     replicas.chain(known).filter(|(known, _)| *known == range).map(|(_, config)| config).max().unwrap_or(0)
 }
 
-/// The highest epoch under which anybody has heard of keys of `span`.
+/// The highest span epoch of any key of `span` in any report.
 fn latest_epoch(reports: &[Report], span: &Span) -> u64 {
     let overlaps = |start: &Hex<Key>, end: &Hex<Key>| start.0 < span.end && span.start < end.0;
     let replicas = reports.iter().flat_map(|report| &report.replicas);
@@ -335,7 +335,7 @@ fn bounds(reports: &[Report], wall_ms: u64) -> Bounds {
     }
 }
 
-// ---- in words ----
+// ---- explanations ----
 
 const WHAT_IS_LOST: &str = "What only the lost nodes had of these ranges is gone, also what clients were told of: \
     those of the last moments, or more where the replica that is left had lagged behind. What was on its way and not \

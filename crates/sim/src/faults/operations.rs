@@ -40,8 +40,8 @@ impl Saboteur {
         if random.chance(0.5) { self.restart(node, random).await } else { self.set_mode(id, NodeMode::Active).await }
     }
 
-    /// As soon as the cluster says that the node holds nothing its machine is given away, and another one joins. If that
-    /// takes too long it is recommissioned, in the middle of whatever moves.
+    /// As soon as the node is reported empty, its disk is wiped and a new node joins. If that takes too long, it is
+    /// recommissioned in the middle of the moves.
     pub(super) async fn decommission(&self, node: usize, random: &mut Random) {
         let Some(id) = self.cluster.id(node) else { return };
         self.set_mode(id, NodeMode::Decommissioning).await;

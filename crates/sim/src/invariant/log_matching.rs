@@ -1,5 +1,5 @@
-//! If two logs of a range have an entry of the same index and term, they are the same up to there. Looked up
-//! on the disks, not asked of the nodes; of what was compared before only what was written since.
+//! If two logs of a range have an entry with the same index and term, they are equal up to it. This is checked
+//! incrementally, on the disks.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;

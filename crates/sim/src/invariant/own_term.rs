@@ -4,7 +4,7 @@ use ranges::consensus::command_in;
 use ranges::format::command::term_of;
 use storage::LogEntry;
 
-/// Looks at entries of one replica's log.
+/// Checks entries of one replica's log.
 pub fn check_own_term<'e>(entries: impl IntoIterator<Item = &'e LogEntry>) -> Result<(), String> {
     for entry in entries {
         let evaluated = command_in(entry).and_then(term_of);

@@ -116,7 +116,7 @@ impl Bank {
         matches!(outcome.await, Outcome::Committed(()))
     }
 
-    /// One client: transfers, and now and then looks at everything. Each of its operations goes to some node.
+    /// One client, which makes transfers and sometimes reads all accounts. Each operation goes to a random node.
     pub fn start_client(&self, number: i64, gateways: &Gateways, shift: &Shift) {
         let (bank, gateways, shift) = (self.clone(), gateways.clone(), shift.clone());
         let mut random = self.world.split_random();
@@ -280,7 +280,7 @@ impl Bank {
     }
 }
 
-/// Answers with how many transfers each of the two accounts has had then.
+/// Returns the resulting count of transfers of both accounts.
 async fn carry_out(txn: &Transaction, transfer: Transfer, locks: bool) -> TxnResult<[u64; 2]> {
     let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: false };
     let keys = [account_key(transfer.from), account_key(transfer.to)];

@@ -3,9 +3,9 @@
 //! and children pick the one being created. A child whose check found its parent at a fresh timestamp must not commit
 //! below that timestamp. Readers fetch their timestamps early and read late.
 //!
-//! Every other parent is buried again, if it has no child, as a DELETE with a foreign key on it does it: what the look for children
-//! found is true at the commit only because the parent's row has been locked all the time (rule 19). The others are founded by two at
-//! once, as an INSERT does it: that there is no such row yet is known under its lock alone, and one of them must be told that there is.
+//! Every other parent is deleted again if it has no child, as by a DELETE under a foreign key. The check for children
+//! holds at commit only because the parent's row stays locked (rule 19). The other parents are inserted by two clients
+//! at once. Only the lock shows that the row is absent, and one of the two must fail.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -198,7 +198,7 @@ fn is_contested(parent: i64) -> bool {
     parent % 2 == 0
 }
 
-/// Is there such a row *now*? Its key is locked, whether there is or not.
+/// True if the row exists *now*. Its key is locked either way.
 async fn look_under_lock(txn: &Transaction, key: &Key, mode: LockMode) -> TxnResult<bool> {
     let wait = LockWait::Block { timeout: None };
     let lock = LockSpec { mode, wait, absent_too: mode != LockMode::KeyShare };

@@ -225,7 +225,7 @@ impl Manner {
     }
 }
 
-/// Goes off call if the other is on, on call if oneself is off. Answers with what was seen.
+/// Goes off call if the other doctor is on call, or on call if this one is off. Returns the rows that it read.
 async fn take_turn(world: &World, txn: &Transaction, turn: Turn) -> TxnResult<[Doctor; 2]> {
     let Turn { number, pair, side, manner, thinks } = turn;
     let wait = LockWait::Block { timeout: None };

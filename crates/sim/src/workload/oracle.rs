@@ -30,7 +30,7 @@ impl OracleWatch {
         *self.highest.lock()
     }
 
-    /// Numbers that were received.
+    /// The count of timestamps received.
     pub fn numbers(&self) -> u64 {
         self.numbers.load(Ordering::SeqCst)
     }

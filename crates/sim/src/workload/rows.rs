@@ -37,7 +37,7 @@ impl Spread {
         (self.tables[number as usize % 2], i64::from(number / 2 % BUCKETS))
     }
 
-    /// Where the tables are split at the begin: three ranges.
+    /// The initial split keys, for three ranges.
     pub fn split_keys(&self) -> Vec<Key> {
         vec![row_key(self.tables[0], &[1]), row_key(self.tables[1], &[1])]
     }
@@ -100,7 +100,7 @@ pub(super) fn decode_one(bytes: &[u8]) -> TxnResult<u32> {
     }
 }
 
-/// Conflicts and unavailability are everyday; other errors are not.
+/// Conflicts and unavailability are expected; other errors are not.
 pub(super) fn check_failure(world: &World, invariant: &'static str, error: &TxnError) {
     let is_everyday = matches!(
         error,
