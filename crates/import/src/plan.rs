@@ -316,7 +316,7 @@ fn with_width_checked(mut record: Record, names: &[String]) -> Record {
     let named = names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
     let filled = record.cells.iter().rposition(|cell| !cell.is_blank()).map_or(0, |last| last + 1);
     if record.cells.len() < named || filled > names.len() {
-        record.problem.get_or_insert_with(|| format!("it has {} fields instead of {named}", record.cells.len()));
+        record.problem.get_or_insert_with(|| format!("expected {named} fields, found {}", record.cells.len()));
     }
     record.cells.truncate(names.len());
     record

@@ -98,7 +98,7 @@ fn a_bad_row_is_named() {
     for (row, problem) in [
         ("9,Bo,n/a,2025-01-01", "line 4, column paid: \"n/a\" is not a number like 1234.5"),
         ("9,Bo,1,2025-02-30", "line 4, column arrived: \"2025-02-30\" is not a date like"),
-        ("9,Bo", "line 4: it has 2 fields instead of 4"),
+        ("9,Bo", "line 4: expected 4 fields, found 2"),
         ("9,\"Bo\"b,1,2025-01-01", "line 4: field 2 continues after its closing quote"),
         ("9,\"Bo,1,2025-01-01", "a quote on line 4 is not closed"),
         (",Total,1247.25,", "line 4: it looks like a row of totals"),
