@@ -3,13 +3,17 @@
 //! Projections and filters are not nodes of their own: a filter is a detail of the node below it, and a
 //! projection is shown, with VERBOSE, as that node's output.
 
+mod aliases;
 pub mod json;
 mod key_ranges;
 mod text;
 mod title;
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use self::aliases::Aliases;
 use self::title::{JoinMethod, Title};
 use super::deparse::{aggregate, count, expression, list, sort_keys, symbol};
 use super::*;
@@ -78,50 +82,11 @@ struct Shown<'p> {
 }
 
 fn show<'p>(plan: &'p Plan, style: &ExplainStyle<'_>) -> Shown<'p> {
-    let mut relations = Relations::default();
+    let mut relations = Aliases::default();
     relations.gather(plan);
     let qualified = relations.count > 1 || style.verbose;
-    Viewer { verbose: style.verbose, qualified, relations, ctes: Vec::new() }.node(plan, Vec::new())
-}
-
-/// The aliases of table scans: the table's name, with a number if it is read several times.
-#[derive(Default)]
-struct Relations {
-    count: usize,
-    /// By the address of the scan's column list, which is stable while the plan is borrowed.
-    names: Vec<(*const ColumnId, String)>,
-}
-
-impl Relations {
-    fn gather(&mut self, plan: &Plan) {
-        match &plan.node {
-            Node::Scan(scan) => self.add(&scan.table.name, &scan.columns),
-            Node::VirtualScan { table, columns, .. } => self.add(&table.name, columns),
-            Node::FunctionScan { .. } | Node::CteScan { .. } => self.count += 1,
-            _ => {}
-        }
-        plan.node.inputs().into_iter().for_each(|input| deeper(|| self.gather(input)));
-        if let Node::LookupJoin { scan, .. } = &plan.node {
-            self.add(&scan.table.name, &scan.columns);
-        }
-    }
-
-    fn add(&mut self, table: &str, columns: &[ColumnId]) {
-        self.count += 1;
-        let mut name = table.to_owned();
-        let mut number = 0;
-        while self.names.iter().any(|(_, known)| *known == name) {
-            number += 1;
-            name = format!("{table}_{number}");
-        }
-        self.names.push((columns.as_ptr(), name));
-    }
-
-    fn name<'s>(&'s self, table: &'s str, columns: &[ColumnId]) -> &'s str {
-        // Empty lists have no address of their own.
-        let found = self.names.iter().find(|(at, _)| *at == columns.as_ptr() && !columns.is_empty());
-        found.map_or(table, |(_, name)| name)
-    }
+    Viewer { verbose: style.verbose, qualified, relations, ctes: Vec::new(), names: RefCell::default() }
+        .node(plan, Vec::new())
 }
 
 /// A column that is computed by a longer expression is shown by its name.
@@ -131,8 +96,10 @@ struct Viewer {
     verbose: bool,
     /// Columns are shown with their tables' names.
     qualified: bool,
-    relations: Relations,
+    relations: Aliases,
     ctes: Vec<(usize, String)>,
+    /// The column names of the nodes that have been asked for them, by address.
+    names: RefCell<BTreeMap<*const Plan, Vec<String>>>,
 }
 
 /// A labelled detail of a node: `Filter: (a > 1)`.
@@ -398,6 +365,16 @@ impl Viewer {
 
     /// The names by which expressions over a plan refer to its columns.
     fn names(&self, plan: &Plan) -> Vec<String> {
+        let address = std::ptr::from_ref(plan);
+        if let Some(names) = self.names.borrow().get(&address) {
+            return names.clone();
+        }
+        let names = deeper(|| self.derive_names(plan));
+        self.names.borrow_mut().insert(address, names.clone());
+        names
+    }
+
+    fn derive_names(&self, plan: &Plan) -> Vec<String> {
         match &plan.node {
             Node::Scan(scan) => self.table_columns(&scan.table, &scan.columns),
             Node::VirtualScan { table, columns, .. } => self.table_columns(table, columns),
