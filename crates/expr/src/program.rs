@@ -1,8 +1,8 @@
 //! Push-down programs: the filter and projection that a range applies to a scan before it returns rows.
 //!
 //! A program is self-contained: it has the row layout, the filter, the output columns and the statement's parameters,
-//! times and settings. The layers between `sql` and `ranges` treat it as opaque bytes that begin with a version. A
-//! range that does not know the version reports that, and the gateway repeats the scan without the program.
+//! times and settings. The layers between `sql` and `ranges` treat it as opaque bytes that begin with a version. The
+//! gateway sends a program only if the cluster version says that every node knows its version.
 
 use crate::context::Settings;
 use crate::keys::KeyColumn;

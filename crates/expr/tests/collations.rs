@@ -1,8 +1,7 @@
 //! The sort keys of linguistic collations.
 
 use expr::types::CollationRules;
-use expr::{Collation, Datum, SqlType, compare, keys};
-use sha2::{Digest, Sha256};
+use expr::{Collation, Datum, SqlType, compare, hash, keys};
 
 const SAMPLES: [&str; 24] = [
     "", " ", "a", "A", "a b", "a-b", "ab", "aa", "ä", "a\u{308}", "å", "ch", "côte", "coté", "i", "ı", "ß", "ss", "z",
@@ -36,8 +35,12 @@ fn sort_keys_agree_with_comparisons() {
 /// Indexes store sort keys. If an update of the ICU crates changes them, the version must change too.
 #[test]
 fn the_version_identifies_the_sort_keys() {
-    let mut digest = Sha256::new();
-    Collation::all().for_each(|collation| digest.update(sort_key(&SAMPLES.concat(), collation)));
-    let version = user_defined("und", true).version();
-    assert_eq!((version, &digest.finalize()[..4]), (Some("49.0.2.4"), &[0, 0, 0, 0][..]));
+    let languages = Collation::all().filter(|collation| collation.is_icu()).filter_map(Collation::locale);
+    // Under a nondeterministic collation, the hash of a string is that of its sort key.
+    let digest = |language| {
+        let ty = SqlType::TEXT.with_collation(user_defined(language, false));
+        i128::from(hash::value(&Datum::text(SAMPLES.concat()), ty, 0).unwrap())
+    };
+    let sum: i128 = languages.filter(|locale| !locale.contains('-')).map(digest).sum();
+    assert_eq!((user_defined("und", true).version(), sum), (Some("49.0.2.4"), -390_888_065_130_149_930_572));
 }

@@ -204,10 +204,10 @@ impl Digits {
             return Digits::zero(self.scale + other.scale);
         }
         let mut sums = vec![0_u64; self.digits.len() + other.digits.len()];
-        // Carries are spread before the sums can overflow: each product is below 10^8.
+        // Each product is below 10^8, so the sums cannot overflow before the carries are spread.
         for (i, a) in self.digits.iter().enumerate().filter(|(_, a)| **a != 0) {
-            for (j, b) in other.digits.iter().enumerate() {
-                sums[i + j + 1] += u64::from(*a) * u64::from(*b);
+            for (sum, b) in sums[i + 1..].iter_mut().zip(&other.digits) {
+                *sum += u64::from(u32::from(*a) * u32::from(*b));
             }
         }
         let mut carry = 0;
