@@ -132,10 +132,10 @@ fn every_dependency_is_used() {
     for name in members() {
         let mut code = String::new();
         walk(&top().join("crates").join(&name).join("src"), &mut |_, text| code.push_str(text));
-        // Only generated code names prost, and the package md-5 is the crate md5.
+        // Only generated code names prost, the package md-5 is the crate md5, and reqwest is declared for a feature.
         let is_used = |crate_name: &str| {
             code.contains(&format!("{}::", crate_name.replace('-', "_")))
-                || matches!(crate_name, "prost" | "tonic-prost" | "md-5")
+                || matches!(crate_name, "prost" | "tonic-prost" | "md-5" | "reqwest")
         };
         let names = dependencies(&name).into_iter().filter(|dependency| !dependency.starts_with('#'));
         unused
@@ -144,27 +144,47 @@ fn every_dependency_is_used() {
     assert!(unused.is_empty(), "remove these dependencies:\n{}", unused.join("\n"));
 }
 
-/// For each folder directly below `src`, the sibling folders that its code names as `crate::folder`. Tests do not count.
+fn is_identifier(character: char) -> bool {
+    character.is_alphanumeric() || character == '_'
+}
+
+/// The first segment of each path that follows `crate::`, also within `crate::{…}`.
+fn crate_paths(code: &str) -> impl Iterator<Item = &str> {
+    code.split("crate::").skip(1).flat_map(|rest| {
+        let paths = rest.strip_prefix('{').and_then(|group| group.split(';').next());
+        let paths: Vec<&str> = paths.map_or_else(|| vec![rest], |group| group.split(',').collect());
+        paths.into_iter().filter_map(|path| path.trim_start().split(|c| !is_identifier(c)).next())
+    })
+}
+
+/// For each name that the crate root re-exports, the module that it comes from.
+fn reexports(root: &str) -> BTreeMap<&str, &str> {
+    let uses = root.split("pub use ").skip(1).filter_map(|rest| rest.split(';').next());
+    let uses = uses.filter_map(|path| path.trim_start_matches("crate::").trim_start_matches("self::").split_once("::"));
+    uses.flat_map(|(module, names)| names.split(|c| !is_identifier(c)).map(move |name| (name, module))).collect()
+}
+
+/// For each folder directly below `src`, the sibling folders that its code names, directly or through a re-export of the crate
+/// root. Tests do not count.
 fn folder_imports(src: &Path) -> BTreeMap<String, BTreeSet<String>> {
     let entries = std::fs::read_dir(src).expect("each crate has sources").flatten();
-    let folders: Vec<String> =
+    let folders: BTreeSet<String> =
         entries.filter(|entry| entry.path().is_dir()).map(|entry| entry.file_name().to_string_lossy().into()).collect();
+    let root = std::fs::read_to_string(src.join("lib.rs")).unwrap_or_default();
+    let reexports = reexports(&root);
     let imports_of = |folder: &String| {
         let mut imports = BTreeSet::new();
-        walk(&src.join(folder), &mut |path, text| {
-            let code = if path.ends_with("tests.rs") {
-                ""
-            } else {
-                text.split("#[cfg(test)]\nmod tests {").next().unwrap_or("")
-            };
-            for line in code.lines().filter(|line| !line.trim_start().starts_with("//")) {
-                let names = line.split("crate::").skip(1);
-                let names = names.filter_map(|rest| rest.split(|c: char| !c.is_alphanumeric() && c != '_').next());
-                imports.extend(
-                    names.filter(|name| name != folder && folders.iter().any(|it| it == name)).map(str::to_owned),
-                );
+        let mut add = |path: &Path, text: &str| {
+            let code = text.split("#[cfg(test)]\nmod tests {").next().filter(|_| !path.ends_with("tests.rs"));
+            let lines = code.unwrap_or("").lines().filter(|line| !line.trim_start().starts_with("//"));
+            for name in crate_paths(&lines.collect::<Vec<_>>().join("\n")).filter(|name| !name.is_empty()) {
+                let module = folders.get(name).or_else(|| folders.get(*reexports.get(name)?));
+                imports.extend(module.filter(|module| *module != folder).cloned());
             }
-        });
+        };
+        walk(&src.join(folder), &mut add);
+        let module_file = src.join(folder).with_extension("rs");
+        add(&module_file, &std::fs::read_to_string(&module_file).unwrap_or_default());
         (folder.clone(), imports)
     };
     folders.iter().map(imports_of).collect()
