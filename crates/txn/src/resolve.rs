@@ -27,7 +27,7 @@ pub(crate) async fn finish(
         all_applied &= resolve(client, txn, batch, commit_at).await;
     }
     if all_applied && let Err(error) = record(client, txn, anchor, RecordOp::Forget).await {
-        tracing::debug!(%txn, %error, "a record that is no longer needed stays");
+        tracing::debug!(%txn, %error, "could not release a transaction record");
     }
 }
 
@@ -46,7 +46,7 @@ async fn resolve(client: &Client, txn: TxnId, batch: Written, commit_at: Option<
         }
     };
     for error in &errors {
-        tracing::debug!(%txn, %error, "intents of a decided transaction stay for others to resolve");
+        tracing::debug!(%txn, %error, "could not resolve intents; readers will");
     }
     errors.is_empty()
 }

@@ -114,7 +114,7 @@ async fn write_skew_is_refused() {
 
 /// What is long past is read on the reader's own node, also while its range has no leader.
 #[tokio::test(start_paused = true)]
-async fn the_past_is_read_nearby() {
+async fn historical_reads_use_the_local_follower() {
     let fake = Fake::new(fake::env(), 3, []);
     let at = |seconds: u64| Timestamp::new(seconds * 1000, 0);
     fake.oracle().advance_to(at(100));

@@ -30,7 +30,7 @@ enum Told {
 type Ledger = Arc<Mutex<BTreeMap<Key, Told>>>;
 
 #[test]
-fn what_is_told_is_true() {
+fn reported_outcomes_match_the_store_under_faults() {
     for seed in 1..=100 {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
         runtime.block_on(run(seed));

@@ -81,7 +81,7 @@ async fn count(txn: &Transaction, reverse: bool) -> usize {
 
 /// The rows of an owned span are written as final versions before the commit, without intents.
 #[tokio::test(start_paused = true)]
-async fn what_is_owned_is_written_ahead() {
+async fn owned_spans_are_written_ahead() {
     for isolation in [Isolation::Serializable, Isolation::RepeatableRead, Isolation::ReadCommitted] {
         let (fake, client) = two_ranges();
         let txn = owner(&client, isolation).await;
@@ -123,7 +123,7 @@ async fn cleanup_that_claims_first_stops_the_commit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_given_up_again_is_not_written() {
+async fn a_dropped_owned_span_is_not_written() {
     let (fake, client) = two_ranges();
     let txn = owner(&client, Isolation::Serializable).await;
     txn.put(ahead().given_up, Some(Bytes::new()), false).unwrap();
@@ -185,7 +185,7 @@ async fn owned_rows(txn: &Transaction) -> usize {
 /// Each round lays down one intent more and is refused for the others: more refusals than a commit takes in a row, in more time than
 /// it may be silent, and no round is as long as the pause between two heartbeats.
 #[tokio::test(start_paused = true)]
-async fn a_commit_that_gets_on_outlasts_its_refusals_and_gives_signs_of_life() {
+async fn a_commit_that_makes_progress_survives_pushes_and_heartbeats() {
     const KEYS: u32 = 17;
     const ROUND: Duration = Duration::from_millis(400);
     let env = fake::env();

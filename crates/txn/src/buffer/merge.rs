@@ -1,4 +1,4 @@
-//! The map in memory and the runs on disk as one ordered command of keys with all their versions.
+//! The map in memory and the runs on disk as one ordered sequence of keys with all their versions.
 
 use std::collections::btree_map;
 use std::iter::Peekable;

@@ -217,7 +217,7 @@ impl Buffer {
 
     fn spill(&mut self, scratch: &dyn Scratch) -> TxnResult<()> {
         let run = Run::write(scratch, self.keys.len(), self.keys.iter())?;
-        tracing::debug!(keys = run.keys, bytes = run.bytes, "a write buffer was written out");
+        tracing::debug!(keys = run.keys, bytes = run.bytes, "spilled a write buffer");
         self.runs.push(run);
         self.keys.clear();
         self.journal.clear();

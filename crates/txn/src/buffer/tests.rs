@@ -153,7 +153,7 @@ fn unreachable_versions_and_their_journal_entries_are_discarded() {
 }
 
 #[test]
-fn without_room_and_without_scratch_it_says_so() {
+fn a_full_buffer_without_scratch_space_fails() {
     let budget = Budget::new(1 << 20);
     let fill = |buffer: &mut Buffer| -> TxnResult<u32> {
         for number in 0..20_000_u32 {

@@ -427,7 +427,9 @@ impl Commit<'_> {
                         resolve::finish(&client, txn, &undecided.anchor, undecided.written, Some(at)).await;
                     }
                     Ok(state) => panic!("{txn} was told committed at {at} and its record is {state:?}"),
-                    Err(error) => tracing::info!(%txn, %error, "a staged transaction stays for others to finish"),
+                    Err(error) => {
+                        tracing::info!(%txn, %error, "could not commit a staged record; readers will recover it")
+                    }
                 }
             });
         }
