@@ -108,7 +108,7 @@ fn a_table_of_an_earlier_release_is_open_until_it_is_revoked() {
         table.set_acl(Acl::LEGACY);
         let txn = server.catalogs().client().begin(TxnOptions::default()).await.unwrap();
         txn.put(descriptor_key(table.kind(), table.oid()), Some(table.encode().into()), false).unwrap();
-        catalog::record_changes(&txn, [table.id()].into()).await.unwrap();
+        catalog::record_changes(&txn, [table.id()]).await.unwrap();
         txn.commit().await.unwrap();
 
         assert_eq!(outcome(&mut ann, "INSERT INTO t VALUES (1) RETURNING id").await, "1");
