@@ -9,7 +9,7 @@ use std::rc::Rc;
 use expr::{Definitions, SqlType};
 
 use super::Binder;
-use super::query::column_place;
+use super::query::column_position;
 use super::row::holds_records;
 use super::search_cycle::term_is_no_select;
 use super::stage::new_field;
@@ -312,10 +312,10 @@ impl Binder<'_> {
         }
         if step.width() != fields.len() {
             let message = "each UNION query must have the same number of columns";
-            return Err(self.error_at(column_place(union.right, 0), sqlstate::SYNTAX_ERROR, message));
+            return Err(self.error_at(column_position(union.right, 0), sqlstate::SYNTAX_ERROR, message));
         }
         for (column, (field, given)) in fields.iter().zip(&step.fields).enumerate() {
-            self.check_recursive_type(name, column, field.ty, given.ty, column_place(union.left, column))?;
+            self.check_recursive_type(name, column, field.ty, given.ty, column_position(union.left, column))?;
             if !union.all {
                 self.require_equality(field.ty, union.at)?;
             }

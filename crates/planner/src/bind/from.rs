@@ -376,7 +376,7 @@ fn scan(table: &Table, system_columns: &[SystemColumn]) -> Plan {
 }
 
 /// The fields of a table row.
-pub(super) fn row_fields(table: &TableDescriptor) -> Vec<Field> {
+pub(super) fn stored_fields(table: &TableDescriptor) -> Vec<Field> {
     table.row_columns().map(|column| stored_field(table, column)).collect()
 }
 

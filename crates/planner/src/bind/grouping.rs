@@ -284,9 +284,9 @@ impl Binder<'_> {
 
     /// The error for an ungrouped column. It points at the first reference in the expression that begins at `start`.
     fn ungrouped(&mut self, column: usize, start: ast::At) -> SqlError {
-        let Level { scope, mentions, .. } = self.level();
+        let Level { scope, references, .. } = self.level();
         let positions: Vec<ast::At> =
-            mentions.iter().filter(|(index, _)| *index == column).map(|(_, at)| *at).collect();
+            references.iter().filter(|(index, _)| *index == column).map(|(_, at)| *at).collect();
         let first = positions.iter().filter(|at| **at >= start).min();
         let at = first.or(positions.iter().max()).copied().unwrap_or(start);
         let named = scope.relations.iter().find_map(|relation| {

@@ -11,6 +11,7 @@ use catalog::{
 use expr::{Expr, Oid};
 use syntax::ast;
 
+use super::from::stored_fields;
 use super::scope::{Clause, Scope};
 use super::stage::{Applied, apply_subqueries};
 use super::subquery::PendingSubquery;
@@ -128,7 +129,7 @@ impl<'a> Binder<'a> {
         let Some(principal) = self.restricted(table, role)? else { return Ok(Vec::new()) };
         let check = |test: Test<'_>| {
             let id = self.new_cte();
-            let rows = Plan::new(Node::WorkingTable { id }, super::from::row_fields(table));
+            let rows = Plan::new(Node::WorkingTable { id }, stored_fields(table));
             let passing = RowQuery { id, plan: Box::new(self.passing(table, rows, role, &test)?) };
             Ok(PolicyCheck { row, policy: test.name.map(str::to_owned), passing })
         };

@@ -126,7 +126,7 @@ impl Binder<'_> {
             SetKind::Intersect => "INTERSECT",
             SetKind::Except => "EXCEPT",
         };
-        let place = |column| column_place(written, column);
+        let place = |column| column_position(written, column);
         if left.width() != right.width() {
             let message = format!("each {word} query must have the same number of columns");
             return Err(self.error_at(place(0), sqlstate::SYNTAX_ERROR, message));
@@ -266,12 +266,12 @@ pub(super) fn concatenated(mut rows: Vec<Plan>, fields: Vec<Field>) -> Plan {
 }
 
 /// The position of an output column in the source. For a column that may come from `*`, it is that of the star.
-pub(super) fn column_place(query: &ast::Query, column: usize) -> ast::At {
+pub(super) fn column_position(query: &ast::Query, column: usize) -> ast::At {
     let exprs: Vec<&ast::Expr> = match &query.body {
         QueryBody::Select(select) => select.targets.iter().map(|target| &target.expr).collect(),
         QueryBody::Values(rows) => rows.first().into_iter().flatten().collect(),
-        QueryBody::SetOperation { left, .. } => return column_place(left, column),
-        QueryBody::Nested(inner) => return column_place(inner, column),
+        QueryBody::SetOperation { left, .. } => return column_position(left, column),
+        QueryBody::Nested(inner) => return column_position(inner, column),
     };
     let found = exprs.iter().take(column + 1).find(|expr| is_star(expr)).or(exprs.get(column));
     found.map_or(query.at, |expr| expr.start())

@@ -25,7 +25,7 @@ pub(super) struct Level {
     /// The clause being bound.
     pub clause: Clause,
     /// Column references in clauses that are evaluated after grouping, for the position of a grouping error.
-    pub mentions: Vec<(usize, ast::At)>,
+    pub references: Vec<(usize, ast::At)>,
     /// The items of FROM that a locking clause applies to.
     pub locked: Locked,
 }
@@ -328,7 +328,7 @@ impl Binder<'_> {
     /// query become parameter slots, which that query fills.
     pub(super) fn reach(&mut self, depth: usize, mut expr: Expr, at: ast::At) -> Expr {
         substitute_typed(&mut expr, &mut |index, ty| {
-            self.mention(depth, index, at);
+            self.note_reference(depth, index, at);
             (depth + 1 < self.levels.len()).then(|| Expr::Param { index: self.slot_for(depth, index, ty), ty })
         });
         expr
@@ -345,10 +345,10 @@ impl Binder<'_> {
         slot
     }
 
-    fn mention(&mut self, depth: usize, column: usize, at: ast::At) {
+    fn note_reference(&mut self, depth: usize, column: usize, at: ast::At) {
         let level = &mut self.levels[depth];
         if level.clause.is_over_groups() {
-            level.mentions.push((column, at));
+            level.references.push((column, at));
         }
     }
 
