@@ -19,7 +19,7 @@ pub fn functions() -> impl Iterator<Item = &'static FunctionEntry> {
             FunctionKind::Aggregate => Accumulator::supports(entry),
             _ => functions::native(entry.id).is_some() || set_returning::is_native(entry.id),
         };
-        has_code && entry.args.iter().all(|oid| has_input((*oid).into()))
+        has_code && entry.args.iter().chain([&entry.result]).all(|oid| has_input((*oid).into()))
     })
 }
 
@@ -40,6 +40,11 @@ mod tests {
         assert!(has_type("int4range") && has_type("hstore") && !has_type("point") && !has_type("anyarray"));
         let has_function = |name| functions().any(|entry| entry.name == name);
         assert!(has_function("lower") && has_function("unnest") && has_function("range_agg"));
-        assert!(!has_function("xmlagg") && !has_function("area") && !has_function("pgp_pub_encrypt"));
+        assert!(
+            !has_function("xmlagg")
+                && !has_function("area")
+                && !has_function("point_in")
+                && !has_function("pgp_pub_encrypt")
+        );
     }
 }

@@ -14,6 +14,7 @@ pub(super) fn implementation(function: &FunctionEntry) -> Option<ScalarFn> {
             || is_generic && matches!(function.name, "enum_out" | "enum_send")
     };
     match SqlType::from(function.result) {
+        result if result.category() == TypeCategory::Pseudo && result != SqlType::CSTRING => None,
         // An input function that takes a modifier would have to validate it.
         result if first == SqlType::CSTRING && function.args.len() == 1 => {
             is_named(result.oid, |entry| entry.input).then_some(input)
