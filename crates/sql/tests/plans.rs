@@ -1,9 +1,9 @@
-//! A statement means the same however it is planned: with the passes of the optimiser or where they have nothing to
-//! hold on to, and as a text, with parameters, or by a plan that was made earlier.
+//! A statement has the same result however it is planned: with or without indexes and statistics, and with literals,
+//! parameters or a cached plan.
 
-use crate::support::{Answer, block_on, connect, run, server};
+use crate::support::{Answer, block_on, connect, run, server, server_of};
 use bytes::Bytes;
-use env::Env;
+use env::{Env, Knobs};
 use expr::Oid;
 use sql::session::Session;
 
@@ -22,7 +22,7 @@ const TABLES: &str = "CREATE TABLE a (id int PRIMARY KEY, k int, v int, s text);
         CASE g % 4 WHEN 0 THEN 'x' WHEN 1 THEN 'xy' WHEN 2 THEN 'z' END FROM generate_series(1, 12) g;
     INSERT INTO b SELECT g, NULLIF(g * 2 % 6, 4), g % 4 FROM generate_series(1, 8) g";
 
-/// Also of one side alone, which an outer join does not filter by.
+/// Some read only one side, by which an outer join must not filter.
 const JOINED_ON: [&str; 6] = [
     "a.k = b.k",
     "a.id = b.id",
@@ -85,7 +85,7 @@ impl Conditions<'_> {
 /// What passes a condition is what it is true of. As a column of the answer it stands above everything: no pass can
 /// move it into a join, to an index or into a subquery, or lose it on the way.
 #[test]
-fn a_condition_lets_through_what_it_is_true_of() {
+fn a_filter_returns_the_rows_for_which_it_is_true() {
     block_on(async {
         let server = server(Vec::new()).await;
         let mut session = connect(&server).await;
@@ -93,10 +93,13 @@ fn a_condition_lets_through_what_it_is_true_of() {
         let env = txn::fake::env();
         let mut found = 0;
         for round in 0..200 {
+            if round == 100 {
+                run(&mut session, "ANALYZE").await.unwrap();
+            }
             let tables: &[&str] = if round % 3 == 0 { &["a"] } else { &["a", "b"] };
             let conditions = Conditions { env: &env, tables };
             let (condition, on) = (conditions.any(1 + round % 2), conditions.pick(&JOINED_ON));
-            // With the rows that the query is to draw from, and all that has to be true of them.
+            // The FROM clause, its unfiltered equivalent, and the condition over that.
             let (from, naive, whole) = match round % 3 {
                 0 => ("a".to_owned(), "a".to_owned(), condition.clone()),
                 1 => (format!("a JOIN b ON {on}"), "a CROSS JOIN b".to_owned(), format!("({on}) AND ({condition})")),
@@ -105,10 +108,10 @@ fn a_condition_lets_through_what_it_is_true_of() {
             let ids = tables.iter().map(|table| format!("{table}.id")).collect::<Vec<_>>().join(", ");
             let query = format!("SELECT {ids} FROM {from} WHERE {condition}");
             let mut filtered = rows(&mut session, &query).await;
-            let judged = rows(&mut session, &format!("SELECT {ids}, ({whole}) FROM {naive}")).await;
+            let evaluated = rows(&mut session, &format!("SELECT {ids}, ({whole}) FROM {naive}")).await;
             let is_true = |row: &Vec<Option<String>>| row[tables.len()].as_deref() == Some("t");
             let mut expected: Rows =
-                judged.into_iter().filter(is_true).map(|row| row[..tables.len()].to_vec()).collect();
+                evaluated.into_iter().filter(is_true).map(|row| row[..tables.len()].to_vec()).collect();
             filtered.sort();
             expected.sort();
             assert_eq!(filtered, expected, "{query}");
@@ -118,9 +121,9 @@ fn a_condition_lets_through_what_it_is_true_of() {
     });
 }
 
-/// An order that an index has is used, and a LIMIT stops at it; one of expressions is made by sorting everything.
+/// A LIMIT over an index agrees with a sort of all rows by equivalent expressions.
 #[test]
-fn the_first_rows_are_the_first_of_all() {
+fn a_limit_over_an_index_agrees_with_a_full_sort() {
     block_on(async {
         let server = server(Vec::new()).await;
         let mut session = connect(&server).await;
@@ -142,6 +145,22 @@ fn the_first_rows_are_the_first_of_all() {
             let all = format!("SELECT a.id FROM a WHERE {condition} ORDER BY {by_sorting}, a.id + 0");
             let expected: Rows = rows(&mut session, &all).await.into_iter().skip(offset).take(limit).collect();
             assert_eq!(rows(&mut session, &query).await, expected, "{query}");
+        }
+    });
+}
+
+#[test]
+fn temporary_files_are_limited_and_their_space_is_reused() {
+    block_on(async {
+        let env = txn::fake::env_with(Knobs { spill_bytes_max: 64 << 10, ..Knobs::default() });
+        let server = server_of(env.clone(), txn::fake::cluster(env, Vec::new())).await;
+        let mut session = connect(&server).await;
+        run(&mut session, "SET statement_memory = '64kB'").await.unwrap();
+        let sort = |count| format!("SELECT n FROM generate_series(1, {count}) AS n ORDER BY n DESC OFFSET {count} - 1");
+        let Err(error) = run(&mut session, &sort(30_000)).await else { panic!("the runs exceed the quota") };
+        assert_eq!(error.state(), sqlstate::CONFIGURATION_LIMIT_EXCEEDED);
+        for _ in 0..2 {
+            assert_eq!(rows(&mut session, &sort(12_000)).await, [[Some("1".to_owned())]]);
         }
     });
 }
@@ -200,7 +219,7 @@ async fn execute(session: &mut Session, name: &str, params: &[&str], in_binary: 
 
 /// Each plan is made once and used again, also when tables, indexes and the search path have changed under it.
 #[test]
-fn a_plan_that_is_used_again_gives_what_the_text_gives() {
+fn a_cached_plan_agrees_with_a_fresh_one() {
     block_on(async {
         let server = server(Vec::new()).await;
         let mut session = connect(&server).await;
