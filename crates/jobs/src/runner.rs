@@ -108,7 +108,9 @@ impl Runner {
         update.job.revoke_lease();
         (update.job.node, update.job.next_run_ms) = (Some(self.node.0), None);
         self.renew(&mut update);
-        Ok(Some(update.commit().await?.lease()))
+        let job = update.commit().await?;
+        tracing::debug!(job = id, kind = job.kind, "adopted a job");
+        Ok(Some(job.lease()))
     }
 
     fn renew(&self, update: &mut JobUpdate) {

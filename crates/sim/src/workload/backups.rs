@@ -144,6 +144,7 @@ impl Backups {
                 self.state.lock().unaudited.push(name);
                 return false;
             }
+            tracing::debug!(name, "audited a restored database");
         }
     }
 
