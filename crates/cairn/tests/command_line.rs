@@ -52,8 +52,8 @@ fn a_workload_that_can_prove_nothing_is_refused() {
 
     let folder = tempfile::tempdir().expect("a folder can be made");
     let node = process::Node::start(folder.path(), &[]);
-    fails_with(&["workload", "run", "bank", &node.url], 1, "there is no bank here");
-    fails_with(&["workload", "run", "shop", &node.url], 1, "there is no shop here");
+    fails_with(&["workload", "run", "bank", &node.url], 1, "the bank tables do not exist");
+    fails_with(&["workload", "run", "shop", &node.url], 1, "the shop tables do not exist");
     fails_with(&["workload", "run", "append", &node.url], 1, "run `cairn workload init append` first");
     stdout_of(&["workload", "init", "bank", "--accounts", "2", &node.url]);
     stdout_of(&["sql", &node.url, "-c", "delete from bank_accounts where id = 1"]);
