@@ -3,11 +3,12 @@
 
 use catalog::rows::descriptor_key;
 use catalog::{Acl, Descriptor};
+use keyspace::Timestamp;
 use sql::session::{Session, Startup};
 use txn::TxnOptions;
 
 use crate::pair::pair;
-use crate::support::{block_on, connect, run, server};
+use crate::support::{block_on, cluster, connect, run, server};
 
 /// The values of the result, or the SQLSTATE.
 async fn outcome(session: &mut Session, text: &str) -> String {
@@ -53,10 +54,12 @@ fn a_revocation_binds_the_next_statement_on_another_node() {
 #[test]
 fn the_past_is_read_under_todays_privileges_and_policies() {
     block_on(async {
-        let server = server(Vec::new()).await;
+        const START_MS: u64 = 1_795_233_600_000;
+        let (server, cluster) = cluster(Vec::new()).await;
         let mut root = connect(&server).await;
+        cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
         execute(&mut root, SETUP).await;
-        execute(&mut root, "SELECT pg_sleep(10)").await;
+        cluster.oracle().advance_to(Timestamp::new(START_MS + 10_000, 0));
         let (mut ann, past) = (log_in(&server, "ann").await, "SELECT id FROM t AS OF SYSTEM TIME '-5s'");
         assert_eq!(outcome(&mut ann, past).await, "1 2");
         execute(&mut root, "ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON t USING (id = 2)").await;

@@ -1,11 +1,10 @@
-//! One setting's value: read from what SET was given, written as SHOW and `pg_settings` write it.
+//! Parses and formats the value of a setting.
 
 use std::sync::Arc;
 
 use super::Identity;
 use super::definition::{Definition, Kind, Unit};
-use catalog::RoleDescriptor;
-use catalog::{SqlError, SqlResult};
+use catalog::{RoleDescriptor, SqlError, SqlResult};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Value {
@@ -145,7 +144,7 @@ fn parse_scaled(definition: &Definition, text: &str, unit: Unit) -> SqlResult<f6
     }
 }
 
-/// The longest start of `text` that reads as a number.
+/// The length of the number at the start of `text`.
 fn number_length(text: &str) -> usize {
     let bytes = text.as_bytes();
     let sign = usize::from(matches!(bytes.first(), Some(b'+' | b'-')));
@@ -219,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn as_postgresql_reads_and_shows_them() {
+    fn values_are_parsed_and_shown_as_in_postgresql() {
         assert_eq!(set("work_mem", "64MB"), "65536 64MB");
         assert_eq!(set("work_mem", "1500 kB"), "1500 1500kB");
         assert_eq!(set("work_mem", "1.5MB"), "1536 1536kB");

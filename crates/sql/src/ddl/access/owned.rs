@@ -1,4 +1,4 @@
-//! What depends on a role: REASSIGN OWNED, DROP OWNED, and the objection to DROP ROLE.
+//! What depends on a role: REASSIGN OWNED, DROP OWNED, and the checks of DROP ROLE.
 
 use std::collections::BTreeMap;
 
