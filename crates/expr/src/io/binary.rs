@@ -117,7 +117,7 @@ fn read(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult
         SqlType::TIME => Datum::Time(read_time(input)?),
         SqlType::TIMETZ => {
             let (time, zone) = (read_time(input)?, input.i32()?);
-            if zone.abs() >= 16 * 3600 {
+            if zone.unsigned_abs() >= 16 * 3600 {
                 return Err(EvalError::new(
                     sqlstate::INVALID_TIME_ZONE_DISPLACEMENT_VALUE,
                     "time zone displacement out of range",
