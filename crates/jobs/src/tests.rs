@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::{SqlError, SqlResult};
-use keyspace::NodeId;
+use keyspace::{NodeId, Timestamp};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use txn::fake;
@@ -44,7 +44,16 @@ impl JobKind for Counter {
 impl Counter {
     fn new() -> Arc<Counter> {
         let env = fake::env();
-        Arc::new(Counter { jobs: Jobs::new(env.clone(), fake::cluster(env, [])), log: Mutex::default() })
+        let cluster = fake::Fake::new(env.clone(), 1, []);
+        let (clock, oracle) = (env.clone(), cluster.oracle());
+        // Leases expire by the time of timestamps, which the fake only counts.
+        env.spawn("clock", async move {
+            loop {
+                oracle.advance_to(Timestamp::new(clock.now().0 / 1_000_000, 0));
+                clock.sleep(Duration::from_millis(100)).await;
+            }
+        });
+        Arc::new(Counter { jobs: Jobs::new(env, cluster.client(NodeId(1))), log: Mutex::default() })
     }
 
     /// The node stops when the result is dropped.

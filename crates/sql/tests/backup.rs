@@ -15,6 +15,7 @@ use sql::session::{Server, Session, Startup};
 use sql::{SqlError, SqlResult};
 use tokio::sync::watch;
 use txn::TxnClient;
+use txn::fake::FakeOracle;
 
 use crate::support;
 
@@ -49,6 +50,7 @@ impl ProtectedTimestamps for Protections {
 pub struct Cluster {
     env: Env,
     txn: TxnClient,
+    oracle: Arc<FakeOracle>,
     server: Arc<Server>,
     session: Session,
     protections: Arc<Protections>,
@@ -63,7 +65,7 @@ impl Cluster {
         let (cluster, external_dir) = (id, Some(files.clone()));
         server.start_jobs(JobsConfig { cluster, protections: protections.clone(), external_dir }, stopping.subscribe());
         let session = support::connect(&server).await;
-        Cluster { env, txn, server, session, protections, _stopping: stopping }
+        Cluster { env, txn, oracle: fake.oracle(), server, session, protections, _stopping: stopping }
     }
 
     pub async fn connect(&mut self, user: &str, database: &str) {
@@ -84,8 +86,12 @@ impl Cluster {
         format!("{}: {}", error.state(), error.0.message)
     }
 
+    /// Jobs take the time from timestamps, which the fake only counts.
     pub async fn sleep(&self, seconds: u64) {
-        self.env.sleep(Duration::from_secs(seconds)).await;
+        for _ in 0..seconds {
+            self.env.sleep(Duration::from_secs(1)).await;
+            self.oracle.advance_to(Timestamp::new(self.oracle.last().unix_ms() + 1000, 0));
+        }
     }
 
     async fn now(&self) -> Timestamp {
@@ -304,6 +310,6 @@ fn the_statements_need_a_superuser_and_valid_options() {
         for statement in ["BACKUP TO 'file:a'", "RESTORE FROM 'file:a'", "LIST BACKUPS IN 'file:a'", "CANCEL JOB 1"] {
             assert!(cluster.fails(statement).await.starts_with("42501"), "{statement}");
         }
-        assert_eq!(cluster.run("SELECT count(*) FROM cairn.jobs").await, "0");
+        assert!(cluster.fails("TABLE cairn.jobs").await.starts_with("42501"));
     });
 }
