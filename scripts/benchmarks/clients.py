@@ -31,6 +31,12 @@ def sysbench(server: Server, seconds: int, test: str) -> float:
     return _total_rate(server, commands, r"transactions: +\d+ +\(([\d.]+) per sec")
 
 
+def tpcc(server: Server, seconds: int, cairn: str, clients: int) -> float:
+    """Connects to the first node only."""
+    command = [cairn, "workload", "run", "tpcc", f"--clients={clients}", f"--seconds={seconds}", "--no-check"]
+    return _total_rate(server, [[*command, server.dsn]], r"([\d.]+) new orders per minute") / 60
+
+
 def sysbench_command(port: int, *arguments: str) -> list[str]:
     target = f"--db-driver=pgsql --pgsql-host=127.0.0.1 --pgsql-port={port} --pgsql-user=root --pgsql-db=bench"
     return ["sysbench", *target.split(), "--tables=4", "--table-size=50000", *arguments]

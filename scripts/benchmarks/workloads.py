@@ -109,6 +109,16 @@ def queue_endurance(c: Comparison) -> None:
     c.record("queue-endurance", ["", f"{rates[-1]:,.0f}/s"], rates[-1] / rates[0] if all(rates) else 0, remark)
 
 
+def tpcc(c: Comparison) -> None:
+    """Order entry without think times, at SERIALIZABLE on both servers. The rate counts new orders."""
+
+    def load(server: Server) -> None:
+        clients.call(c.options.cairn, "workload", "init", "tpcc", f"--warehouses={c.options.warehouses}", server.dsn)
+
+    c.duration("tpcc-load", load)
+    c.rate("tpcc", partial(clients.tpcc, cairn=c.options.cairn, clients=c.options.warehouses))
+
+
 def _load_accounts(c: Comparison) -> None:
     if "load" not in c.ratios:
         c.duration("load", lambda server: clients.call("pgbench", "-iq", f"-s{c.options.scale}", server.dsn))
