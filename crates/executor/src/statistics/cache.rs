@@ -41,6 +41,8 @@ pub struct StatisticsEntry {
     /// The transaction whose changes made the statistics stale.
     writer: AtomicU64,
     was_analyzed: AtomicBool,
+    /// A plan has joined the table with one that has statistics.
+    is_wanted: AtomicBool,
 }
 
 impl StatisticsCache {
@@ -76,7 +78,7 @@ impl StatisticsCache {
 
 impl StatisticsEntry {
     fn new(table: Oid, storage: TableId) -> StatisticsEntry {
-        let (current, generation, is_loaded, was_used, changes, writer, was_analyzed) = Default::default();
+        let (current, generation, is_loaded, was_used, changes, writer, was_analyzed, is_wanted) = Default::default();
         let changes_max = AtomicU64::new(STALE_ROWS);
         StatisticsEntry {
             table,
@@ -89,6 +91,7 @@ impl StatisticsEntry {
             changes_max,
             writer,
             was_analyzed,
+            is_wanted,
         }
     }
 
@@ -165,8 +168,16 @@ impl StatisticsEntry {
         is_due
     }
 
-    /// Whether the result of an automatic ANALYZE is worth storing. A small table does well without statistics.
+    /// Asks for statistics however small the table is.
+    pub fn want_statistics(&self) {
+        if !self.is_wanted.swap(true, Relaxed) {
+            self.was_analyzed.store(false, Relaxed);
+        }
+    }
+
+    /// Whether the result of an automatic ANALYZE is worth storing. A small table does well without statistics, unless its
+    /// guessed size is compared with the true sizes of others.
     pub fn is_worth_keeping(&self, statistics: &TableStatistics) -> bool {
-        statistics.rows >= STALE_ROWS as f64 || self.current().is_some()
+        statistics.rows >= STALE_ROWS as f64 || self.current().is_some() || self.is_wanted.load(Relaxed)
     }
 }

@@ -40,6 +40,9 @@ impl PlanStatistics {
             entries.push((entry.clone(), entry.generation()));
             entry.current()
         });
+        if entries.iter().any(|(entry, _)| entry.current().is_some()) {
+            entries.iter().for_each(|(entry, _)| entry.want_statistics());
+        }
         let mut planning = Planning { slots: bound.slots, cancellation };
         let (plan, sensitivity) =
             optimise_for(std::mem::replace(&mut bound.plan, Plan::one_row()), &mut planning, hints)?;

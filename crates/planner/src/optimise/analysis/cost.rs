@@ -17,7 +17,7 @@ const REQUEST_COST: f64 = 20.0;
 /// For each row of a hash join's right and left input, and for each pair that a nested loop compares.
 pub const BUILD_COST: f64 = 1.0;
 pub const PROBE_COST: f64 = 0.5;
-pub const PAIR_COST: f64 = 0.1;
+pub const PAIR_COST: f64 = 0.5;
 
 /// Reading a whole table costs at least this much. A small table may have grown since it was analysed, and a serializable
 /// transaction that has read all of it conflicts with every write to it.
