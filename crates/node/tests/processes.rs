@@ -168,6 +168,6 @@ async fn what_cannot_start_says_why() {
     let Err(error) = sockets.start(folder.path(), config, env()).await else { panic!("no node listens") };
     assert_eq!(
         error.to_string(),
-        "could not join a cluster within 0 s: no response from 127.0.0.1:1: Connection refused (os error 111); is a node running at each address of --join?"
+        "could not join a cluster within 0 s: no response from 127.0.0.1:1: Connection refused (os error 111); is a node running at each address of --join, and do all nodes have --certs-dir or none?"
     );
 }
