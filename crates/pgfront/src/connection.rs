@@ -1,7 +1,7 @@
 //! The message loop of one connection.
 //!
-//! Responses are buffered, and written when no further input is waiting, so a pipeline of a thousand messages costs few
-//! writes. When a message of the extended protocol fails, its error is sent at once and messages up to the next Sync
+//! Responses are buffered until ReadyForQuery, or until no further input is waiting, so a thousand messages before one
+//! Sync cost few writes. When a message of the extended protocol fails, its error is sent at once and messages up to the next Sync
 //! are skipped.
 
 use std::collections::BTreeMap;
@@ -309,7 +309,8 @@ where
         let _client_may_be_gone = self.flush().await;
     }
 
-    /// ReadyForQuery, after pending notifications if no transaction block is open.
+    /// ReadyForQuery, after pending notifications if no transaction block is open. It is written at once, as in PostgreSQL,
+    /// because the next statement of a pipeline may run for long.
     async fn ready(&mut self) -> Next {
         let status = self.session.status();
         if status == TransactionStatus::Idle {
@@ -319,7 +320,7 @@ where
             }
         }
         backend::ready_for_query(self.out.buffer(), status);
-        Next::Go
+        Next::Write
     }
 
     fn send_notifications(&mut self) -> SqlResult<()> {
