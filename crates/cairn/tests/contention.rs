@@ -100,7 +100,7 @@ fn waits_are_seen_from_every_node() {
 }
 
 #[test]
-fn explain_analyze_shows_what_was_waited() {
+fn explain_analyze_shows_wait_times() {
     let cluster = Cluster::start(1);
     let (mut holder, mut waiter) = (cluster.session(0), cluster.session(0));
     ask(&mut holder, "create table t (a int primary key, v int); insert into t values (1, 0)");
@@ -168,7 +168,7 @@ fn is_conflict(wire: &mut Wire, text: &str, details: &[&str]) {
 }
 
 #[test]
-fn a_conflict_says_key_table_and_transaction() {
+fn a_conflict_names_key_table_and_transaction() {
     let cluster = Cluster::start(1);
     let (mut one, mut two) = (cluster.session(0), cluster.session(0));
     ask(&mut one, "create table account (id int primary key, owner text, balance int)");
@@ -293,7 +293,7 @@ fn deadlocks_of_advisory_and_row_locks_end() {
 }
 
 #[test]
-fn rollback_to_weakens_what_was_strengthened_since() {
+fn rollback_to_weakens_locks_upgraded_since() {
     let cluster = Cluster::start(1);
     let (mut one, mut two) = (cluster.session(0), cluster.session(0));
     ask(&mut one, "create table t (a int primary key, v int); insert into t values (1, 0), (2, 0)");

@@ -91,7 +91,7 @@ fn nodes_end_with_a_killed_demo() {
 }
 
 #[test]
-fn the_shell_goes_on_without_a_node_and_with_ctrl_c() {
+fn the_shell_survives_a_lost_node_and_ctrl_c() {
     let _others_wait = alone();
     let folder = tempfile::tempdir().expect("a folder can be made");
     let mut terminal = Terminal::run(&mut demo(folder.path(), &[]));

@@ -19,7 +19,7 @@ const GC_TTL_MS: &str = "200";
 const OPEN_FOR: Duration = Duration::from_secs(10);
 
 #[test]
-fn what_an_open_transaction_reads_is_not_collected() {
+fn an_open_transaction_holds_back_garbage_collection() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let node = Node::start(&folder.path().join("node"), &["--gc-ttl-ms", GC_TTL_MS]);
     let mut writer = Wire::session(&node.sql);

@@ -43,7 +43,7 @@ fn comes_to_say(arguments: &[&str], part: &str) -> String {
 const REPLICATED: &str = "select count(*) as whole from cairn.ranges where cardinality(voters) = 3";
 
 #[test]
-fn one_node_of_three_goes_on() {
+fn a_cluster_is_recovered_from_one_node_of_three() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let path = |name: &str| folder.path().join(name).to_str().expect("a plain path").to_owned();
     let [one, two, three, report, plan] = ["1", "2", "3", "2.json", "plan.json"].map(path);

@@ -9,7 +9,7 @@ use crate::slt_runner;
 const EPILOGUE: &str = "connection epilogue\nstatement ok\nCHECK TABLE\n";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_node_answers_as_postgresql_does() {
+async fn one_node_matches_postgresql() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let node = process::Node::start(folder.path(), &[]);
     let tests = Path::new("../../sql-tests/slt");

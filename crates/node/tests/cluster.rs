@@ -408,7 +408,7 @@ async fn nodes_are_drained_and_decommissioned() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_disk_fills_up_gives_its_leaders_away() {
+async fn a_node_whose_disk_fills_up_sheds_its_leaders() {
     let cluster = limited("starting", Cluster::start(options(3))).await.unwrap();
     write(&cluster, 0, "a", "1").await;
     for at in ["b", "c", "d", "e"] {

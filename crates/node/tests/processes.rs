@@ -150,7 +150,7 @@ async fn three_started_at_once_form_one_cluster_and_come_back() {
 }
 
 #[tokio::test]
-async fn what_cannot_start_says_why() {
+async fn a_failed_start_names_its_cause() {
     let folder = tempfile::tempdir().unwrap();
     let sockets = listeners().await;
     let taken = sockets.addresses().sql.clone();

@@ -62,7 +62,7 @@ fn a_restart_undoes_all_that_a_function_did() {
 }
 
 #[test]
-fn a_procedure_that_has_committed_is_not_run_again() {
+fn a_procedure_that_has_committed_is_not_retried() {
     block_on(async {
         let server = server(Vec::new()).await;
         let (mut caller, mut other) = (connect(&server).await, connect(&server).await);

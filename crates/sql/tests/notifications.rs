@@ -17,7 +17,7 @@ async fn heard(session: &mut Session) -> Vec<String> {
 }
 
 #[test]
-fn only_what_commits_after_listen_is_heard_and_in_commit_order() {
+fn notifications_committed_after_listen_arrive_in_commit_order() {
     block_on(async {
         let [one, two] = pair().await;
         let (mut early, mut late) = (connect(&one).await, connect(&two).await);
@@ -99,7 +99,7 @@ fn a_large_transaction_loses_nothing() {
 }
 
 #[test]
-fn the_log_is_trimmed_and_goes_on() {
+fn notifications_continue_after_the_log_is_trimmed() {
     block_on(async {
         let (server, below) = cluster(Vec::new()).await;
         let rows = async || {

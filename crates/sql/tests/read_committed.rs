@@ -36,7 +36,7 @@ fn restarts(plan: &[String]) -> u32 {
 
 /// Somebody changes a row in each batch that the statement has not locked yet, all the time.
 #[test]
-fn a_long_statement_does_not_run_again_for_each_batch() {
+fn a_long_statement_does_not_restart_for_each_batch() {
     let statements = [
         ("READ COMMITTED", "UPDATE item SET n = n + 1"),
         ("SERIALIZABLE", "UPDATE item SET n = n + 1"),
@@ -248,7 +248,7 @@ fn a_writer_outlives_schema_changes() {
 
 /// The old plan would read the rows that the table had before.
 #[test]
-fn a_statement_that_runs_again_has_the_schema_of_its_new_number() {
+fn a_restarted_statement_uses_the_schema_of_its_new_timestamp() {
     block_on(async {
         let server = server(Vec::new()).await;
         let (mut one, mut two) = (session(&server).await, session(&server).await);

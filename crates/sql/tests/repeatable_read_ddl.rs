@@ -18,7 +18,7 @@ async fn refused(session: &mut Session, text: &str) -> String {
 }
 
 #[test]
-fn what_others_have_changed_since_the_snapshot_is_no_obstacle() {
+fn changes_since_the_snapshot_do_not_fail_ddl() {
     block_on(async {
         let server = server(Vec::new()).await;
         let (mut one, mut two) = (connect(&server).await, connect(&server).await);
@@ -77,7 +77,7 @@ fn a_savepoint_takes_a_schema_change_back() {
 
 /// Whoever reads at the snapshot would find such a table empty.
 #[test]
-fn a_table_that_was_written_anew_since_is_refused() {
+fn a_table_rewritten_since_the_snapshot_is_refused() {
     block_on(async {
         let server = server(Vec::new()).await;
         let (mut one, mut two) = (connect(&server).await, connect(&server).await);

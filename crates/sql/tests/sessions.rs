@@ -82,7 +82,7 @@ fn a_chained_transaction_does_not_start_over() {
 
 /// What is set for the transaction of a message holds for all of its answer, also for rows that wait for the commit.
 #[test]
-fn the_settings_of_a_message_end_behind_its_answer() {
+fn the_settings_of_a_message_end_after_its_response() {
     block_on(async {
         let server = server(Vec::new()).await;
         let mut session = connect(&server).await;
@@ -191,7 +191,7 @@ fn a_deferred_child_and_its_parents_end_exclude_each_other() {
 
 /// What others have committed by the time of COMMIT counts, also where the transaction's snapshot is older.
 #[test]
-fn a_deferred_check_sees_what_is_there_at_commit() {
+fn a_deferred_check_sees_the_rows_at_commit() {
     block_on(async {
         let server = server(Vec::new()).await;
         let (mut one, mut two) = (connect(&server).await, connect(&server).await);
@@ -278,7 +278,7 @@ fn an_index_that_is_built_beside_them_waits_for_open_writers() {
 
 /// A statement that waited for a change of its table uses the table as it is then, and any later change of the catalog finds that so.
 #[test]
-fn who_waited_for_a_schema_change_can_commit_behind_it() {
+fn a_writer_that_waited_for_a_schema_change_commits_after_it() {
     block_on(async {
         let server = server(Vec::new()).await;
         let (mut changer, mut writer) = (connect(&server).await, connect(&server).await);
@@ -327,7 +327,7 @@ fn an_index_that_cannot_be_built_is_gone() {
 /// One row by its key, prepared, alone in its transaction: the short way gives what the long one does, and knows when it must not be
 /// taken.
 #[test]
-fn a_row_by_its_key_is_what_it_is_now() {
+fn a_point_read_returns_the_current_row() {
     block_on(async {
         let server = server(Vec::new()).await;
         let (mut one, mut two) = (connect(&server).await, connect(&server).await);
@@ -431,7 +431,7 @@ fn a_restarted_sequence_is_the_old_one_to_others_until_the_commit() {
 /// A key that was free when a statement looked, and is taken when it writes, is a conflict: alone, or first in its block,
 /// the statement runs again. One that was taken all the time is a duplicate.
 #[test]
-fn a_statement_whose_number_was_taken_takes_the_next() {
+fn a_pushed_statement_commits_at_a_later_timestamp() {
     block_on(async {
         let server = server(Vec::new()).await;
         let (mut one, mut two) = (connect(&server).await, connect(&server).await);

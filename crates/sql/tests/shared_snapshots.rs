@@ -19,7 +19,7 @@ async fn export(session: &mut Session) -> String {
 }
 
 #[test]
-fn sessions_of_all_nodes_see_what_one_saw() {
+fn an_exported_snapshot_can_be_imported_on_any_node() {
     block_on(async {
         let [first, second] = pair().await;
         let (mut one, mut near, mut far) = (connect(&first).await, connect(&first).await, connect(&second).await);

@@ -13,7 +13,7 @@ fn state<T>(result: Result<T, sql::SqlError>) -> String {
 }
 
 #[test]
-fn one_session_ends_what_another_runs() {
+fn a_session_can_cancel_or_terminate_another() {
     block_on(async {
         let server = server(Vec::new()).await;
         let (mut one, mut two) = (connect(&server).await, connect(&server).await);

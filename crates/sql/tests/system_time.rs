@@ -72,7 +72,7 @@ fn a_statement_reads_rows_and_schema_of_its_time() {
 }
 
 #[test]
-fn what_followers_may_answer_is_some_seconds_old() {
+fn the_follower_read_timestamp_is_a_few_seconds_old() {
     block_on(async {
         let (server, cluster) = cluster(Vec::new()).await;
         let session = &mut connect(&server).await;
@@ -89,7 +89,7 @@ fn what_followers_may_answer_is_some_seconds_old() {
 }
 
 #[test]
-fn every_way_to_run_a_query_goes_back() {
+fn every_way_to_run_a_query_reads_the_past() {
     block_on(async {
         let (server, cluster) = cluster(Vec::new()).await;
         let session = &mut connect(&server).await;
@@ -138,7 +138,7 @@ fn a_transaction_stays_where_it_went() {
 }
 
 #[test]
-fn what_cannot_be_read_is_refused() {
+fn an_unreadable_timestamp_is_refused() {
     block_on(async {
         let (server, cluster) = cluster(Vec::new()).await;
         let session = &mut connect(&server).await;

@@ -69,7 +69,7 @@ fn ways_that_fail(is_right: impl AsyncFn(Way) -> bool) -> Vec<Way> {
 }
 
 #[test]
-fn an_advisory_lock_stays_when_the_next_statement_runs_again() {
+fn an_advisory_lock_survives_a_restart_of_the_next_statement() {
     let failed = ways_that_fail(async |way| {
         let (mut one, mut two) = pair().await;
         ask(&mut one, "BEGIN ISOLATION LEVEL READ COMMITTED").await;
@@ -85,7 +85,7 @@ fn an_advisory_lock_stays_when_the_next_statement_runs_again() {
 }
 
 #[test]
-fn a_statement_that_has_released_an_advisory_lock_does_not_run_again() {
+fn a_statement_that_has_released_an_advisory_lock_is_not_retried() {
     for begin in ["SELECT", "BEGIN ISOLATION LEVEL READ COMMITTED", "BEGIN ISOLATION LEVEL REPEATABLE READ"] {
         block_on(async {
             let (mut one, mut two) = pair().await;
@@ -171,7 +171,7 @@ fn explain_analyze_does_what_its_statement_does() {
 
 /// The old plan would read the rows that the table had before.
 #[test]
-fn explain_analyze_plans_anew_when_it_runs_again() {
+fn explain_analyze_replans_after_a_restart() {
     block_on(async {
         let (mut one, mut two) = pair().await;
         ask(&mut one, "CREATE TABLE price (p int); INSERT INTO price VALUES (10)").await;
