@@ -56,6 +56,13 @@ pub(super) fn check_action(table: &TableDescriptor, action: &AlterTableAction, o
     }
 }
 
+/// True if the subcommand sets the default of a column that the same statement adds. Partitions fill a new column with their
+/// parent's default, so they must have it first.
+pub(super) fn must_follow_partitions(table: &TableDescriptor, action: &AlterTableAction) -> bool {
+    let AlterTableAction::AlterColumn { name, change: ColumnChange::SetDefault(_) } = action else { return false };
+    scheme::has_partitions(table) && table.column_named(name.as_str()).is_none()
+}
+
 fn needs_recursion() -> SqlError {
     SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, "cannot alter only the partitioned table when partitions exist")
         .with_hint("Do not specify the ONLY keyword.")

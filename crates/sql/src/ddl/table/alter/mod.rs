@@ -30,9 +30,13 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()>
         Some(found) => {
             let table = editor.table(found.oid());
             alter.actions.iter().try_for_each(|action| check_applies(&table, action, alter.only))?;
-            alter_one(editor, table.oid, &alter.actions, Scope::Named { only: alter.only }).await?;
-            if !alter.only {
-                alter_partitions(editor, table.oid, &alter.actions).await?;
+            let (later, first): (Vec<_>, Vec<_>) =
+                alter.actions.iter().cloned().partition(|action| inherit::must_follow_partitions(&table, action));
+            for actions in [first, later].into_iter().filter(|actions| !actions.is_empty()) {
+                alter_one(editor, table.oid, &actions, Scope::Named { only: alter.only }).await?;
+                if !alter.only {
+                    alter_partitions(editor, table.oid, &actions).await?;
+                }
             }
             for action in &alter.actions {
                 if let AlterTableAction::AlterColumn { name, change: ColumnChange::SetType { .. } } = action {
