@@ -1,0 +1,1 @@
+//! Change streams: logical replication in and out, and change feeds.

@@ -1,0 +1,3 @@
+//! A tool that measures and breaks clusters of real processes.
+
+fn main() {}

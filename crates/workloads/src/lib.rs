@@ -1,0 +1,1 @@
+//! Self-checking workloads and TPC-C, for any PostgreSQL URL.
