@@ -14,6 +14,7 @@
 //!   index have the same count of parts. So `mvcc` can append a timestamp to a key and keep its versions adjacent.
 //! * **Not empty**: the empty key is only ever a bound, the start of everything.
 
+pub mod cluster_version;
 pub mod encoding;
 mod ids;
 mod key;

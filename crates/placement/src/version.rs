@@ -4,6 +4,7 @@
 //! raises the cluster version to the highest one that all members support. It never decreases, so a build that does not
 //! support it cannot join from then on (docs/internals/decisions/0009).
 
+use keyspace::cluster_version::{V5, V6};
 use rpc::cluster::Versions;
 
 /// The cluster versions that this build supports. A format change adds a version, and is used only once that is active:
@@ -18,13 +19,14 @@ use rpc::cluster::Versions;
 /// | 4 | catalog descriptors for routines, user types, triggers and the newer kinds of indexes and relations |
 /// | 5 | privileges, statistics and jobs in the catalog; `Export`, protected timestamps and shorter election timeouts |
 /// | 5 | stores of format 2, whose raft logs are in segment files |
-pub const VERSIONS: Versions = Versions { min: 1, max: 5 };
+/// | 6 | range requests for bulk loads, change feeds and plan fragments; reads and commits that take their timestamp at the leader |
+pub const VERSIONS: Versions = Versions { min: 1, max: V6 };
 
 /// The version from which on protected timestamps are honoured by every possible leader of the system range.
-pub(crate) const PROTECTED_TIMESTAMPS: u32 = 5;
+pub(crate) const PROTECTED_TIMESTAMPS: u32 = V5;
 
 /// The version from which on a store may move its raft logs out of RocksDB.
-pub const SEGMENTED_LOG: u32 = 5;
+pub const SEGMENTED_LOG: u32 = V5;
 
 /// The metadata key of the cluster version.
 pub const VERSION: &str = "version";

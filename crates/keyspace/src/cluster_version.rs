@@ -1,0 +1,8 @@
+//! Cluster versions. A stored or wire format is used only once the version that adds it is active, so that every node reads it.
+//!
+//! `placement::version` lists what each version adds, and raises the active one.
+
+pub const V3: u32 = 3;
+pub const V4: u32 = 4;
+pub const V5: u32 = 5;
+pub const V6: u32 = 6;
