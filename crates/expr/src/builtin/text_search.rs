@@ -17,6 +17,13 @@ pub struct Configuration {
     pub dictionary_oid: Oid,
 }
 
+impl Configuration {
+    /// True for the languages of other scripts whose ASCII words go to the English dictionary.
+    pub fn ascii_is_english(&self) -> bool {
+        matches!(self.name, "hindi" | "russian")
+    }
+}
+
 static CONFIGURATIONS: LazyLock<Vec<Configuration>> = LazyLock::new(|| {
     let read = |mut row: Fields| Configuration {
         name: row.text(),

@@ -13,7 +13,8 @@ const SNOWBALL_TEMPLATE: Oid = Oid(13_150);
 const SIMPLE_DICTIONARY: Oid = Oid(3765);
 
 /// The token types that a configuration stems, and those that it passes to the dictionary `simple`.
-const WORD_TOKENS: [i32; 6] = [1, 2, 10, 11, 16, 17];
+const ASCII_WORD_TOKENS: [i32; 3] = [1, 11, 16];
+const WORD_TOKENS: [i32; 3] = [2, 10, 17];
 const OTHER_TOKENS: [i32; 13] = [3, 4, 5, 6, 7, 8, 9, 15, 18, 19, 20, 21, 22];
 
 pub(super) fn configurations(equal: &Equal<'_>) -> Vec<Row> {
@@ -28,8 +29,10 @@ pub(super) fn mappings(equal: &Equal<'_>) -> Vec<Row> {
         row! { equal.relation; mapcfg: configuration, maptokentype: token, mapseqno: 1, mapdict: dictionary }
     };
     let of = |entry: &Configuration| {
+        let of_ascii = text_search::configuration_named("english").filter(|_| entry.ascii_is_english());
+        let ascii = ASCII_WORD_TOKENS.map(|token| make(entry.oid, token, of_ascii.unwrap_or(entry).dictionary_oid));
         let words = WORD_TOKENS.map(|token| make(entry.oid, token, entry.dictionary_oid));
-        words.into_iter().chain(OTHER_TOKENS.map(|token| make(entry.oid, token, SIMPLE_DICTIONARY)))
+        ascii.into_iter().chain(words).chain(OTHER_TOKENS.map(|token| make(entry.oid, token, SIMPLE_DICTIONARY)))
     };
     text_search::configurations().iter().flat_map(of).collect()
 }

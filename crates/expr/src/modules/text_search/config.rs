@@ -2,36 +2,14 @@
 
 use std::sync::LazyLock;
 
-use rust_stemmers::{Algorithm, Stemmer};
-
 use super::lexeme;
 use super::parser::{Token, tokenize};
 use super::query::{Node, Operator, Term};
+use super::stemmer::Stemmer;
 use super::vector::{Entry, Position, TsVector};
 use crate::builtin::text_search::{self, Configuration};
 use crate::table::{Rows, StaticMap};
 use crate::{EvalContext, EvalError, EvalResult, letter_case};
-
-const STEMMERS: [(&str, Algorithm); 18] = [
-    ("arabic", Algorithm::Arabic),
-    ("danish", Algorithm::Danish),
-    ("dutch", Algorithm::Dutch),
-    ("english", Algorithm::English),
-    ("finnish", Algorithm::Finnish),
-    ("french", Algorithm::French),
-    ("german", Algorithm::German),
-    ("greek", Algorithm::Greek),
-    ("hungarian", Algorithm::Hungarian),
-    ("italian", Algorithm::Italian),
-    ("norwegian", Algorithm::Norwegian),
-    ("portuguese", Algorithm::Portuguese),
-    ("romanian", Algorithm::Romanian),
-    ("russian", Algorithm::Russian),
-    ("spanish", Algorithm::Spanish),
-    ("swedish", Algorithm::Swedish),
-    ("tamil", Algorithm::Tamil),
-    ("turkish", Algorithm::Turkish),
-];
 
 /// PostgreSQL does not stem longer words.
 const STEMMED_BYTES_MAX: usize = 1000;
@@ -51,6 +29,7 @@ pub(super) struct Config {
     /// `None` in the configuration `simple`.
     stemmer: Option<Stemmer>,
     stop_words: &'static [&'static str],
+    ascii_is_english: bool,
 }
 
 /// The value of `default_text_search_config`.
@@ -63,15 +42,10 @@ pub(super) fn current(ctx: &EvalContext<'_>) -> EvalResult<&'static Configuratio
 }
 
 impl Config {
-    pub fn new(configuration: &Configuration) -> EvalResult<Config> {
+    pub fn new(configuration: &Configuration) -> Config {
         let name = configuration.name;
-        let stemmer =
-            STEMMERS.iter().find(|(language, _)| *language == name).map(|(_, algorithm)| Stemmer::create(*algorithm));
-        if stemmer.is_none() && name != "simple" {
-            let message = format!("text search configuration \"{name}\" is not supported");
-            return Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
-        }
-        Ok(Config { name, stemmer, stop_words: STOP_WORDS.get(name).map_or(&[], |words| words) })
+        let stop_words = STOP_WORDS.get(name).map_or(&[][..], |words| words);
+        Config { name, stemmer: Stemmer::of(name), stop_words, ascii_is_english: configuration.ascii_is_english() }
     }
 
     /// The dictionary of the configuration. `None` for a stop word.
@@ -84,9 +58,8 @@ impl Config {
         }
     }
 
-    /// Russian text uses the English dictionary for words in Latin letters.
     fn takes_as_english(&self, token: Token<'_>) -> bool {
-        self.name == "russian" && token.kind.is_word() && token.text.is_ascii()
+        self.ascii_is_english && token.kind.is_word() && token.text.is_ascii()
     }
 
     /// The configuration whose dictionary receives the token.
@@ -103,7 +76,7 @@ impl Config {
     pub fn lexeme(&self, token: Token<'_>) -> Option<Option<String>> {
         match token.kind {
             _ if token.kind.is_ignored() || token.text.len() > lexeme::BYTES_MAX => None,
-            _ if self.takes_as_english(token) => Some(Config::new(self.dictionary(token)?).ok()?.stem(token.text)),
+            _ if self.takes_as_english(token) => Some(Config::new(self.dictionary(token)?).stem(token.text)),
             kind if kind.is_word() => Some(self.stem(token.text)),
             _ => Some(Some(letter_case::lower(token.text))),
         }

@@ -165,14 +165,14 @@ fn check_parser(parser: &Datum) -> EvalResult<()> {
 fn config_where(kind: &str, oid: OidArg, oid_of: fn(&Configuration) -> u32) -> EvalResult<Config> {
     let missing =
         || EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("text search {kind} with OID {} does not exist", oid.0));
-    Config::new(text_search::configurations().iter().find(|entry| oid_of(entry) == oid.0).ok_or_else(missing)?)
+    text_search::configurations().iter().find(|entry| oid_of(entry) == oid.0).map(Config::new).ok_or_else(missing)
 }
 
 /// The configuration that the first argument names or else the default one, and the other arguments.
 fn configured<'a, 'b>(call: &Call<'_>, args: &'a [&'b Datum]) -> EvalResult<(Config, &'a [&'b Datum])> {
     match args {
         [Datum::Oid(oid), rest @ ..] => Ok((config_where("configuration", OidArg(*oid), |entry| entry.oid.0)?, rest)),
-        _ => Ok((Config::new(config::current(call.ctx)?)?, args)),
+        _ => Ok((Config::new(config::current(call.ctx)?), args)),
     }
 }
 

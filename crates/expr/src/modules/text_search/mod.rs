@@ -11,6 +11,7 @@ mod query_text;
 mod rank;
 mod rewrite;
 mod statistics;
+mod stemmer;
 mod vector;
 
 pub(crate) use query::{Node, Operator, TsQuery};

@@ -1,0 +1,59 @@
+//! The Snowball stemmer of each language.
+//!
+//! Two crates supply them. `rust_stemmers` has the algorithms of PostgreSQL 15, but not for all its languages.
+//! `waken_snowball` has every language in a later version, which stems some words of English and others differently.
+
+use std::borrow::Cow;
+
+use rust_stemmers::Algorithm;
+use waken_snowball::Algorithm as Further;
+
+pub(super) enum Stemmer {
+    Common(rust_stemmers::Stemmer),
+    Further(Further),
+}
+
+impl Stemmer {
+    /// `None` for the configuration `simple`.
+    pub fn of(language: &str) -> Option<Stemmer> {
+        let common = |algorithm| Stemmer::Common(rust_stemmers::Stemmer::create(algorithm));
+        Some(match language {
+            "arabic" => common(Algorithm::Arabic),
+            "danish" => common(Algorithm::Danish),
+            "dutch" => common(Algorithm::Dutch),
+            "english" => common(Algorithm::English),
+            "finnish" => common(Algorithm::Finnish),
+            "french" => common(Algorithm::French),
+            "german" => common(Algorithm::German),
+            "greek" => common(Algorithm::Greek),
+            "hungarian" => common(Algorithm::Hungarian),
+            "italian" => common(Algorithm::Italian),
+            "norwegian" => common(Algorithm::Norwegian),
+            "portuguese" => common(Algorithm::Portuguese),
+            "romanian" => common(Algorithm::Romanian),
+            "russian" => common(Algorithm::Russian),
+            "spanish" => common(Algorithm::Spanish),
+            "swedish" => common(Algorithm::Swedish),
+            "tamil" => common(Algorithm::Tamil),
+            "turkish" => common(Algorithm::Turkish),
+            "armenian" => Stemmer::Further(Further::Armenian),
+            "basque" => Stemmer::Further(Further::Basque),
+            "catalan" => Stemmer::Further(Further::Catalan),
+            "hindi" => Stemmer::Further(Further::Hindi),
+            "indonesian" => Stemmer::Further(Further::Indonesian),
+            "irish" => Stemmer::Further(Further::Irish),
+            "lithuanian" => Stemmer::Further(Further::Lithuanian),
+            "nepali" => Stemmer::Further(Further::Nepali),
+            "serbian" => Stemmer::Further(Further::Serbian),
+            "yiddish" => Stemmer::Further(Further::Yiddish),
+            _ => return None,
+        })
+    }
+
+    pub fn stem<'a>(&self, word: &'a str) -> Cow<'a, str> {
+        match self {
+            Stemmer::Common(stemmer) => stemmer.stem(word),
+            Stemmer::Further(algorithm) => waken_snowball::stem(*algorithm, word),
+        }
+    }
+}
