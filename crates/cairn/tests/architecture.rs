@@ -84,7 +84,7 @@ fn crates_depend_only_on_earlier_members() {
 #[test]
 fn engines_stay_in_their_crates() {
     let only: BTreeMap<&str, &str> =
-        [("rocksdb", "storage"), ("raft", "ranges"), ("tonic", "rpc"), ("sqlparser", "syntax"), ("pgwire", "pgfront")]
+        [("rocksdb", "storage"), ("raft", "ranges"), ("tonic", "rpc"), ("sqlparser", "import"), ("pgwire", "pgfront")]
             .into();
     for name in members() {
         for dependency in dependencies(&name) {
