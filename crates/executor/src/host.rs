@@ -67,6 +67,12 @@ pub trait Host: Send + Sync {
     /// Counts rows that the statement has inserted, updated or deleted, so that statistics are refreshed in time.
     fn count_changes(&self, ctx: &Context, table: &TableDescriptor, rows: u64);
 
+    /// Counts started scans of an index and the entries that they have read, for `pg_stat_user_indexes`.
+    fn count_reads(&self, _scan: &planner::plan::Scan, _scans: u64, _rows: u64) {}
+
+    /// Counts changed rows, for `pg_stat_user_tables` and so that statistics are refreshed in time.
+    fn count_writes(&self, _ctx: &Context, _table: &TableDescriptor, _inserted: u64, _updated: u64, _deleted: u64) {}
+
     /// `None` if the node cannot write temporary files.
     fn spill_space(&self) -> Option<SpillSpace>;
 

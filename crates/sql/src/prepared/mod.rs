@@ -29,7 +29,7 @@ pub struct Prepared {
     /// The whole text, in which error positions count.
     pub source: Arc<str>,
     /// The part of `source` that is this statement, if it is known.
-    range: Option<Range<usize>>,
+    pub range: Option<Range<usize>>,
     /// `None` for an empty statement.
     pub statement: Option<Statement>,
     /// The declared parameter types; 0 leaves one to inference.
@@ -43,6 +43,8 @@ pub struct Prepared {
     /// Set for a template: a statement that stands for all that differ from it only in their literals.
     literals: Option<Box<[TemplateLiteral]>>,
     is_cursor: bool,
+    /// The `queryid` of `pg_stat_statements`, once it has been needed.
+    pub query_id: OnceLock<i64>,
     cursor: OnceLock<Arc<Prepared>>,
     /// The newest is last.
     plans: Mutex<Vec<Arc<Planned>>>,
@@ -66,6 +68,7 @@ impl Prepared {
             source,
             range: None,
             is_cursor: false,
+            query_id: OnceLock::new(),
             cursor: OnceLock::new(),
             statement: None,
             declared: Vec::new(),

@@ -39,6 +39,8 @@ pub struct Planned {
     /// Filled by the first execution.
     pub formats: Arc<Formats>,
     pub write_plans: Arc<executor::write::WritePlans>,
+    /// The query id and the plan id of `pg_stat_statements`, once they have been needed.
+    pub identity: OnceLock<(i64, u64)>,
     point: OnceLock<Option<PointRead>>,
     /// The descriptors and name lookups from which the plan was made.
     reads: CatalogReads,
@@ -87,6 +89,7 @@ impl Planned {
             denial,
             formats: Arc::default(),
             write_plans: Arc::default(),
+            identity: OnceLock::new(),
             point: if is_historic { OnceLock::from(None) } else { OnceLock::new() },
             reads,
             settings,
