@@ -13,7 +13,7 @@ use tokio::process::{Child, Command};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::Failure;
-use crate::connect::{self, Config, Target};
+use crate::connect::{self, Config};
 use crate::shell;
 
 /// Run three nodes on this machine with sample data and a SQL shell, and remove them afterwards
@@ -230,7 +230,7 @@ impl Cluster {
         let url =
             format!("postgresql://root@{}/cairn?connect_timeout={}", addresses.join(","), CONNECT_TIMEOUT.as_secs());
         // The user's PG* variables are meant for other servers.
-        Target { url: Some(url), certs_dir: None }.config_in(&|_| None)
+        Config::of_url(&url)
     }
 
     /// Asks all nodes to stop, and waits. A node that takes too long is left to [`Cluster::kill`].
