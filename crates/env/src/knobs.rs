@@ -5,25 +5,47 @@ use std::time::Duration;
 
 /// A knob that an operator can change while the node runs. Read it at each use. A clone is independent.
 #[derive(Debug)]
-pub struct Reloadable(AtomicU64);
+pub struct Reloadable {
+    own: AtomicU64,
+    of_cluster: AtomicU64,
+}
+
+const UNSET: u64 = u64::MAX;
 
 impl Reloadable {
     fn new(value: u64) -> Reloadable {
-        Reloadable(AtomicU64::new(value))
+        Reloadable { own: AtomicU64::new(value), of_cluster: AtomicU64::new(UNSET) }
     }
 
+    /// The value in effect.
     pub fn get(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
+        match self.of_cluster.load(Ordering::Relaxed) {
+            UNSET => self.own(),
+            value => value,
+        }
+    }
+
+    /// The value of this node's configuration.
+    pub fn own(&self) -> u64 {
+        self.own.load(Ordering::Relaxed)
     }
 
     pub fn set(&self, value: u64) {
-        self.0.store(value, Ordering::Relaxed);
+        self.own.store(value, Ordering::Relaxed);
+    }
+
+    /// Sets the value of ALTER SYSTEM, which overrides the node's own.
+    pub fn set_for_cluster(&self, value: Option<u64>) {
+        self.of_cluster.store(value.unwrap_or(UNSET), Ordering::Relaxed);
     }
 }
 
 impl Clone for Reloadable {
     fn clone(&self) -> Reloadable {
-        Reloadable::new(self.get())
+        Reloadable {
+            of_cluster: AtomicU64::new(self.of_cluster.load(Ordering::Relaxed)),
+            ..Reloadable::new(self.own())
+        }
     }
 }
 
@@ -58,8 +80,8 @@ pub struct Knobs {
     pub entry_bytes_max: usize,
     /// Locks go to the next leader in log entries of about this size.
     pub lock_part_bytes: usize,
-    /// A sole voter's log loop syncs up to this many entries on its own thread, and more on another thread. 0 always
-    /// uses another thread.
+    /// A log loop that sends no heartbeats syncs up to this many entries on its own thread, and more on another thread.
+    /// 0 always uses another thread.
     pub inline_sync_entries: usize,
     /// The bytes of applied log that are kept for lagging followers, so that they need no snapshot.
     pub log_keep_bytes: u64,
@@ -73,6 +95,10 @@ pub struct Knobs {
     pub scan_page_bytes: usize,
     /// Rows in one page of a scan's answer.
     pub scan_page_rows: usize,
+    /// The parts of one large scan that are read at the same time.
+    pub scan_tasks: usize,
+    /// The memory for the decoded columns of spans that large scans have read.
+    pub column_cache_bytes: usize,
     /// The spans that one range's timestamp cache holds before it evicts.
     pub timestamp_cache_spans: usize,
     /// The age of a transaction's last heartbeat after which others may abort it.
@@ -100,7 +126,7 @@ pub struct Knobs {
     pub repair_after: Duration,
     /// The size at which a range is split in the middle.
     pub range_bytes_max: Reloadable,
-    /// The keys per second at which a replicated range is split to halve its load.
+    /// The keys per second at which a replicated range is split to halve its load. The default keeps about one core busy.
     pub range_load_max: Reloadable,
     /// The consecutive seconds for which the load must exceed `range_load_max`.
     pub range_load_seconds: usize,
@@ -165,6 +191,8 @@ impl Default for Knobs {
             snapshot_rate: Reloadable::new(64 << 20),
             scan_page_bytes: 1 << 20,
             scan_page_rows: 10_000,
+            scan_tasks: 4,
+            column_cache_bytes: 64 << 20,
             timestamp_cache_spans: 4096,
             txn_expiry: Duration::from_secs(5),
             txn_heartbeat: Duration::from_secs(1),
@@ -178,7 +206,7 @@ impl Default for Knobs {
             node_expiry: Duration::from_secs(5),
             repair_after: Duration::from_secs(300),
             range_bytes_max: Reloadable::new(512 << 20),
-            range_load_max: Reloadable::new(10_000),
+            range_load_max: Reloadable::new(100_000),
             range_load_seconds: 10,
             merge_after: Duration::from_secs(600),
             gc_ttl: Duration::from_secs(600),

@@ -1,16 +1,19 @@
-//! The fast path for a query of one row by its primary key: parameters to a key, and a stored value to a result row.
+//! The fast paths for statements that read or update one row by its primary key. They open no operators.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
+use catalog::{Catalog, ColumnId, SqlResult, TableDescriptor};
 use expr::keys::KeyColumn;
 use expr::rows::Layout;
-use expr::{Datum, Expr, Row};
+use expr::{Datum, EvalContext, Expr, Row};
 use keyspace::Key;
-
-use super::row_format::{Formats, TableFormat, malformed};
-use catalog::{Catalog, SqlResult};
+use planner::plan::write::{Assignment, Operation};
 use planner::plan::{Conversion, KeyMatch, KeyRange, KeyRanges, Node, Plan, Scan};
+use txn::{LockMode, LockSpec, LockWait, Snapshot, Transaction};
+
+use crate::may_wait;
+use crate::row_format::{Formats, TableFormat, decode_row};
 
 pub struct PointRead {
     format: Arc<TableFormat>,
@@ -39,6 +42,10 @@ impl PointRead {
             },
             _ => return None,
         };
+        PointRead::of_scan(scan, output, formats)
+    }
+
+    fn of_scan(scan: &Scan, output: Option<Vec<usize>>, formats: &Formats) -> Option<PointRead> {
         let format = formats.get(&scan.table, &Catalog::default()).ok().filter(|format| !format.depends_on_types())?;
         let key = key_parts(scan, &format)?;
         let positions = scan.columns.iter().map(|id| format.position(*id)).collect::<Option<Vec<_>>>()?;
@@ -52,18 +59,90 @@ impl PointRead {
             Part::Param(index) => params[*index].clone(),
             Part::Const(value) => value.clone(),
         };
-        let values: Vec<Datum> = self.key.iter().map(value).collect();
-        self.format.primary().point(&values)
+        match &self.key[..] {
+            [part] => self.format.primary().point(&[value(part)]),
+            parts => self.format.primary().point(&parts.iter().map(value).collect::<Vec<_>>()),
+        }
     }
 
     pub fn row(&self, key: &Key, value: &Bytes) -> SqlResult<Row> {
-        let mut row = Row::new();
-        self.layout.decode(key, value, &mut row).map_err(|_| malformed(key))?;
+        let row = decode_row(&self.layout, key, value)?;
         Ok(match &self.output {
             None => row,
             Some(positions) => positions.iter().map(|position| row[*position].clone()).collect(),
         })
     }
+}
+
+/// An UPDATE that writes only the row itself: no index, constraint, trigger or policy depends on the assigned columns.
+pub struct PointUpdate {
+    /// Reads the whole table row.
+    read: PointRead,
+    assignments: Vec<Assignment>,
+    not_null: Vec<usize>,
+}
+
+impl PointUpdate {
+    /// `None` if the plan is not such an update.
+    pub fn of(plan: &Plan, formats: &Formats) -> Option<PointUpdate> {
+        let Node::Modify(node) = &plan.node else { return None };
+        let (Operation::Update(assignments), Node::Scan(scan)) = (&node.operation, &node.input.node) else {
+            return None;
+        };
+        let table = &node.table;
+        let is_plain = node.returning.is_empty()
+            && node.view_checks.is_empty()
+            && node.policy_checks.is_empty()
+            && scan.table.oid == table.oid
+            && has_plain_rows(table);
+        let read = is_plain.then(|| PointRead::of_scan(scan, None, formats))??;
+        let columns = &read.format.columns;
+        let is_simple = |it: &Assignment| !may_wait(&it.value) && !is_part_of_a_key(table, columns[it.column]);
+        if scan.columns != *columns || !assignments.iter().all(is_simple) {
+            return None;
+        }
+        let not_null = table.visible_columns().enumerate().filter(|(_, column)| column.not_null);
+        let not_null = not_null.map(|(position, _)| position).collect();
+        Some(PointUpdate { read, assignments: assignments.clone(), not_null })
+    }
+
+    /// Locks and updates the row, and returns whether it exists. `None` means that nothing is written and that the write
+    /// pipeline must run the statement, to report a violated constraint.
+    pub async fn run(&self, txn: &Transaction, snapshot: Snapshot, eval: &EvalContext<'_>) -> SqlResult<Option<bool>> {
+        let Some(key) = self.read.key(eval.params)? else { return Ok(Some(false)) };
+        let lock = LockSpec { mode: LockMode::NoKeyUpdate, wait: LockWait::Block { timeout: None }, absent_too: false };
+        let Some(value) = txn.get(snapshot, std::slice::from_ref(&key), Some(lock)).await?.pop().flatten() else {
+            return Ok(Some(false));
+        };
+        let old = self.read.row(&key, &value)?;
+        let mut new = old.clone();
+        for Assignment { column, value } in &self.assignments {
+            new[*column] = value.eval(&old, eval)?;
+        }
+        if self.not_null.iter().any(|position| new[*position].is_null()) {
+            return Ok(None);
+        }
+        txn.put_as(snapshot, key, Some(self.read.format.primary().value_of(&new)), false)?;
+        Ok(Some(true))
+    }
+
+    pub fn table(&self) -> &TableDescriptor {
+        &self.read.format.table
+    }
+}
+
+/// True if a new row needs no computation and no check besides NOT NULL, indexes and foreign keys.
+fn has_plain_rows(table: &TableDescriptor) -> bool {
+    table.stores_rows()
+        && table.partition_of.is_none()
+        && table.triggers.is_empty()
+        && table.checks.is_empty()
+        && table.visible_columns().all(|column| column.generated.is_none())
+}
+
+fn is_part_of_a_key(table: &TableDescriptor, column: ColumnId) -> bool {
+    table.indexes.iter().any(|index| index.used_columns().contains(&column))
+        || table.foreign_keys.iter().any(|key| key.columns.contains(&column))
 }
 
 fn column(expr: &Expr) -> Option<usize> {

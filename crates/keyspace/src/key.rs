@@ -22,6 +22,10 @@ impl Key {
         Key(bytes.into())
     }
 
+    pub fn to_bytes(&self) -> Bytes {
+        self.0.clone()
+    }
+
     /// The first byte string after this one.
     pub fn successor(&self) -> Key {
         let mut bytes = Vec::with_capacity(self.0.len() + 1);
@@ -66,6 +70,12 @@ impl Borrow<[u8]> for Key {
 impl From<Vec<u8>> for Key {
     fn from(bytes: Vec<u8>) -> Key {
         Key(bytes.into())
+    }
+}
+
+impl From<Key> for Bytes {
+    fn from(key: Key) -> Bytes {
+        key.0
     }
 }
 

@@ -28,7 +28,7 @@ pub struct Cursor {
 impl Cursor {
     /// The begin of a span's state.
     pub fn start(span: &Span) -> Cursor {
-        Cursor { family: FAMILIES[0], entry: span.start.0.clone() }
+        Cursor { family: FAMILIES[0], entry: span.start.to_bytes() }
     }
 }
 
@@ -57,7 +57,7 @@ pub fn export_chunk(
             }
             iter.next()?;
         }
-        entry = span.start.0.clone();
+        entry = span.start.to_bytes();
     }
     Ok((seal(chunk), None))
 }
@@ -87,7 +87,7 @@ pub fn import_chunk(chunk: &[u8], span: &Span, batch: &mut Batch) -> Result<()> 
 /// those of ranges are.
 pub fn clear_span(span: &Span, batch: &mut Batch) {
     for family in FAMILIES {
-        batch.delete_range(family, span.start.0.clone(), span.end.0.clone());
+        batch.delete_range(family, span.start.to_bytes(), span.end.to_bytes());
     }
 }
 

@@ -42,6 +42,10 @@ impl txn::Directory for ClusterDirectory {
     fn leader_here(&self, range: RangeId) -> Option<NodeId> {
         self.store.leader_view(range)?.leader
     }
+
+    fn cluster_version(&self) -> u32 {
+        self.store.cluster_version()
+    }
 }
 
 /// The store's access to the cluster. It is cleared when the node stops, because the two refer to each other.

@@ -218,17 +218,7 @@ impl Shared {
             ClusterRequest::PlacementLog => {
                 Ok(ClusterReply::PlacementLog { lines: self.log.lock().iter().cloned().collect() })
             }
-            ClusterRequest::StandingWaits { .. }
-            | ClusterRequest::RefuseSessions
-            | ClusterRequest::Waits
-            | ClusterRequest::Sessions { .. }
-            | ClusterRequest::MayHoldLocks { .. }
-            | ClusterRequest::BreakWait { .. }
-            | ClusterRequest::CreateReplica { .. }
-            | ClusterRequest::PassOn { .. }
-            | ClusterRequest::Hello { .. } => {
-                Err(KvError::NotSupported { what: "a question to the node itself".into() })
-            }
+            _ => Err(KvError::NotSupported { what: "a request for the node itself".into() }),
         }
     }
 

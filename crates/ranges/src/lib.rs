@@ -33,6 +33,7 @@
 //! * An entry that cannot be applied stops its replica. The first error of the engine stops the node.
 
 mod admission;
+mod column_cache;
 mod committed;
 pub mod consensus;
 mod disk_space;

@@ -16,6 +16,7 @@ use storage::Engine;
 use tokio::sync::{mpsc, watch};
 
 use crate::admission::Admission;
+use crate::column_cache::ColumnCache;
 use crate::committed::Committed;
 use crate::consensus::Timing;
 use crate::disk_space::DiskSpace;
@@ -67,6 +68,7 @@ pub struct Shared {
     pub inbox: mpsc::UnboundedSender<Input>,
     pub deadlocks: Arc<Deadlocks>,
     pub committed: Committed,
+    pub(crate) column_cache: ColumnCache,
     /// The term in which this node leads the system range. The channel exists even without a local replica.
     pub system_term: Arc<watch::Sender<Option<u64>>>,
     /// The time of the log loop's last tick, or the start of its running sync. `None` after the loop has ended.
@@ -112,6 +114,7 @@ impl Shared {
             inbox,
             deadlocks: Arc::default(),
             committed: Committed::default(),
+            column_cache: ColumnCache::default(),
             system_term: Arc::new(watch::Sender::new(None)),
             moved_at: Mutex::new(Some(started_at)),
             messages_waiting: AtomicUsize::new(0),

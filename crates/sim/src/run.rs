@@ -528,5 +528,7 @@ fn draw_knobs(random: &mut Random) -> Knobs {
         knobs.merge_after = Duration::from_millis(random.between(2_000, 6_000));
     }
     knobs.lock_part_bytes = random.between(0, 200) as usize;
+    knobs.column_cache_bytes = [0, 4 << 10, 64 << 20][random.below(3) as usize];
+    knobs.scan_tasks = random.between(1, 4) as usize;
     knobs
 }

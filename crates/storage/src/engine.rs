@@ -85,6 +85,21 @@ pub trait Engine: Send + Sync + 'static {
         false
     }
 
+    /// True if reads have lately had to wait for the disk, because the data does not fit into memory. It is cheap.
+    fn reads_from_disk(&self) -> bool {
+        false
+    }
+
+    /// True if the newest version of this key in [`Family::Data`] is known without a seek.
+    fn has_cached(&self, _prefix: &[u8]) -> bool {
+        false
+    }
+
+    /// An integer property of RocksDB, such as `rocksdb.estimate-pending-compaction-bytes`.
+    fn property(&self, _family: Family, _name: &str) -> Option<u64> {
+        None
+    }
+
     /// The free space on this engine's disk. It is cheap, unlike [`Engine::disk_usage`].
     fn free_space(&self) -> Option<FreeSpace> {
         None

@@ -324,6 +324,10 @@ impl Engine for RowCache {
         self.engine.is_stalled()
     }
 
+    fn property(&self, family: Family, name: &str) -> Option<u64> {
+        self.engine.property(family, name)
+    }
+
     fn free_space(&self) -> Option<FreeSpace> {
         self.engine.free_space()
     }

@@ -187,6 +187,11 @@ impl TxnClient {
         self.shared.lockers.contains(txn)
     }
 
+    /// See [`Directory::cluster_version`].
+    pub fn cluster_version(&self) -> u32 {
+        self.shared.router.cluster_version()
+    }
+
     pub fn oracle(&self) -> &dyn Oracle {
         &*self.shared.oracle
     }

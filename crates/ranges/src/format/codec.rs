@@ -115,7 +115,7 @@ impl Reader {
     }
 
     pub fn key(&mut self) -> Result<Key> {
-        Ok(Key(self.bytes()?))
+        Ok(Key::new(self.bytes()?))
     }
 
     pub fn list<T>(&mut self, mut read: impl FnMut(&mut Reader) -> Result<T>) -> Result<Vec<T>> {

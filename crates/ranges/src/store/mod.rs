@@ -99,6 +99,10 @@ impl Store {
         self.shared.learn_cluster_version(version);
     }
 
+    pub fn cluster_version(&self) -> u32 {
+        self.shared.cluster_version()
+    }
+
     /// The number of voters here that have not caught up with a leader since this node started or was cut off.
     pub fn replicas_catching_up(&self) -> usize {
         self.shared.replicas_catching_up.load(Ordering::Relaxed)

@@ -310,11 +310,12 @@ impl Wire for Bytes {
 
 impl Wire for Key {
     fn put(&self, out: &mut Output<'_>) {
-        self.0.put(out);
+        out.put_varint(self.len() as u64);
+        out.bytes.extend_from_slice(self);
     }
 
     fn take(input: &mut Input) -> Result<Self, DecodeError> {
-        input.take_bytes().map(Key)
+        input.take_bytes().map(Key::new)
     }
 }
 
@@ -479,7 +480,7 @@ mod sample {
 
     impl Sample for Key {
         fn sample(choices: &mut Choices<'_>) -> Self {
-            Key(Bytes::sample(choices))
+            Key::new(Bytes::sample(choices))
         }
     }
 

@@ -171,6 +171,10 @@ impl Engine for RocksEngine {
         self.inner.has_backlog(&STALLED)
     }
 
+    fn property(&self, family: Family, name: &str) -> Option<u64> {
+        self.inner.db.property_int_value_cf(self.inner.family(family), name).ok().flatten()
+    }
+
     fn free_space(&self) -> Option<FreeSpace> {
         self.inner.directory.lock().free_space()
     }

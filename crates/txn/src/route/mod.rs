@@ -19,6 +19,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use env::{BoxFuture, Env};
 use futures::stream::{FuturesUnordered, StreamExt};
+use keyspace::cluster_version::V5;
 use keyspace::{Key, NodeId, RangeId, Span};
 use parking_lot::RwLock;
 use rpc::leader::{Backoff, call_leader};
@@ -36,6 +37,11 @@ pub trait Directory: Send + Sync + 'static {
     /// The leader of the range according to a replica on this node.
     fn leader_here(&self, _range: RangeId) -> Option<NodeId> {
         None
+    }
+
+    /// The cluster version as far as this node knows it. Requests that a later version adds must not be sent.
+    fn cluster_version(&self) -> u32 {
+        V5
     }
 }
 
@@ -101,6 +107,10 @@ impl Router {
         metrics: Arc<Metrics>,
     ) -> Router {
         Router { env, node, network, directory, routes: RwLock::default(), metrics }
+    }
+
+    pub fn cluster_version(&self) -> u32 {
+        self.directory.cluster_version()
     }
 
     // ---- the cache ----

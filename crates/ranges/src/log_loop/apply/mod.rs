@@ -380,12 +380,12 @@ fn apply_writes(peer: &mut Peer, writes: Batch, changes: &mut Changes) -> Result
                 let intent = mvcc::Intent::decode(value).map_err(|error| Defect::Unreadable(error.to_string()))?;
                 changes.effects.push(Effect::Intent {
                     range,
-                    key: Key(key.clone()),
+                    key: Key::new(key.clone()),
                     head: Some(IntentHead::from(&intent)),
                 });
             }
             Operation::Delete { family: Family::Intents, key } => {
-                changes.effects.push(Effect::Intent { range, key: Key(key.clone()), head: None });
+                changes.effects.push(Effect::Intent { range, key: Key::new(key.clone()), head: None });
             }
             Operation::Put { family: Family::Txns, key, value } => {
                 changes.effects.push(Effect::Record { range, key: key.clone(), value: Some(value.clone()) });
