@@ -14,6 +14,7 @@ mod fingerprint;
 mod grammar;
 pub mod keyword;
 mod lexer;
+mod normalize;
 pub mod plpgsql;
 mod redact;
 #[cfg(test)]
@@ -25,6 +26,7 @@ use self::ast::{At, Expr, Statement, TypeName};
 pub use self::error::{SyntaxError, SyntaxFailure, SyntaxResult};
 pub use self::fingerprint::{Fingerprint, Literal, LiteralKind, fingerprint};
 use self::grammar::Parser;
+pub use self::normalize::{normalize, statement_id};
 pub use self::redact::{is_sensitive, redact};
 
 /// How high a syntax tree may be, counted in nested expressions and queries.

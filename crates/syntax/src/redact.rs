@@ -33,6 +33,8 @@ pub fn is_sensitive(text: &str) -> bool {
     };
     has_one_of(&["password"]) && has_one_of(&["create", "alter"]) && has_one_of(&["role", "user", "group"])
         || has_one_of(&["backup", "backups", "restore"]) && has_one_of(&["to", "from", "in"])
+        || has_one_of(&["subscription"]) && has_one_of(&["connection"])
+        || has_one_of(&["changefeed"])
 }
 
 #[cfg(test)]
@@ -50,6 +52,8 @@ mod tests {
             "do $$ begin create role ann password 'hunter2'; end $$",
             "select run(format('alter role %I password %L', 'ann', 'hunter2'))",
             "backup to 's3://key:hunter2@bucket/path'",
+            "create subscription s connection 'password=hunter2' publication p",
+            "create changefeed for t into 'https://ann:hunter2@example.com'",
         ] {
             assert!(!redact(text).contains("ter2"), "{}", redact(text));
         }

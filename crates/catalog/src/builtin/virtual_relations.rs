@@ -27,7 +27,11 @@ struct Relations {
 }
 
 static RELATIONS: LazyLock<Relations> = LazyLock::new(|| {
-    let all: Vec<VirtualRelation> = of_postgres().into_iter().chain(of_cairn()).collect();
+    let all: Vec<VirtualRelation> = of_postgres()
+        .into_iter()
+        .chain(views(PG_CATALOG, include_str!("../../data/pg_stat_statements.tsv")))
+        .chain(views(CAIRN, include_str!("../../data/cairn.tsv")))
+        .collect();
     let by_oid = all.iter().enumerate().map(|(at, relation)| (relation.table.oid, at)).collect();
     let mut by_name: Map<Oid, Map<String, usize>> = Map::default();
     for (at, relation) in all.iter().enumerate() {
@@ -36,7 +40,7 @@ static RELATIONS: LazyLock<Relations> = LazyLock::new(|| {
     Relations { all, by_oid, by_name }
 });
 
-/// Sorted by OID.
+/// PostgreSQL's own first.
 pub fn all() -> &'static [VirtualRelation] {
     &RELATIONS.all
 }
@@ -78,12 +82,14 @@ fn of_postgres() -> Vec<VirtualRelation> {
     lines(include_str!("../../data/relations.tsv")).map(read).collect()
 }
 
-fn of_cairn() -> Vec<VirtualRelation> {
+/// Each line of `data` has the OID and the name of a view, and the name and the type of a column. In `cairn.tsv` the
+/// meaning of the column follows, for the manual.
+fn views(schema: Oid, data: &'static str) -> Vec<VirtualRelation> {
     let mut tables: Vec<TableDescriptor> = Vec::new();
-    for line in lines(include_str!("../../data/cairn.tsv")) {
+    for line in lines(data) {
         let oid = Oid(number(line[0]));
         if tables.last().is_none_or(|last| last.oid != oid) {
-            tables.push(empty(oid, CAIRN, line[1]));
+            tables.push(empty(oid, schema, line[1]));
         }
         let ty = types::by_name(line[3]).unwrap_or_else(|| panic!("{} is not a type", line[3])).oid;
         tables.last_mut().expect("one was pushed").add_column(line[2], ty.into());

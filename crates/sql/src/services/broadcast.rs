@@ -37,7 +37,7 @@ impl Server {
             Some(Event::NotificationsCommitted(NotificationsCommitted { timestamp })) => {
                 self.channels.note_commit(Timestamp(timestamp));
             }
-            None => tracing::warn!("ignored an unknown broadcast from another node"),
+            _ => tracing::warn!("ignored an unknown broadcast from another node"),
         }
     }
 }
