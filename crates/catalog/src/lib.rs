@@ -42,8 +42,8 @@ pub use error::{NO_QUORUM, Notice, Retry, SCHEMA_CHANGED, Severity, SqlError, Sq
 pub use guard::{Recorded, TableModes, TableUse, UsedTables};
 pub use load::{CatalogCache, Converter, record_changes};
 pub use snapshot::{
-    Catalog, CatalogDefinitions, CatalogReads, Named, Principal, Protection, RequiredColumns, Requirement, RoleUse,
-    SearchPath,
+    Catalog, CatalogDefinitions, CatalogReads, Named, Principal, Protection, Published, RequiredColumns, Requirement,
+    RoleUse, SearchPath,
 };
 pub use system_column::SystemColumn;
 

@@ -16,6 +16,8 @@
 //! | 10 temporary | node, storage id | a marker: a session on the node has a temporary relation there |
 //! | 20 statistics | storage id | the results of ANALYZE (`planner::statistics`) |
 //! | 30 jobs | see `jobs` | background jobs |
+//! | 31 slots | name | a replication slot (`changes::publish`) |
+//! | 35 subscription | subscription, table or 0 | how far a subscription has applied (`changes::subscribe`) |
 //!
 //! Table ids below 100 belong to the catalog, and those from 100 to `placement`.
 

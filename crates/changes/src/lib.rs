@@ -1,1 +1,5 @@
 //! Change streams: logical replication in and out, and change feeds.
+
+mod lsn;
+
+pub use lsn::Lsn;

@@ -210,6 +210,16 @@ impl<'a> Deparser<'a> {
                 format!("operator class {} for access method {}", self.operator_class_name(class), class.method.name())
             }
             ObjectId::Collation(oid) => format!("collation {}", self.collation_name(oid)?),
+            ObjectId::Publication(oid) => format!("publication {}", catalog.publication_by_oid(oid)?.name),
+            ObjectId::PublicationMember { publication, member } => {
+                let publication = catalog.publication_by_oid(publication)?;
+                let table =
+                    publication.tables.iter().find(|it| it.oid == member).map(|it| ObjectId::Relation(it.table));
+                let schema =
+                    publication.schemas.iter().find(|it| it.oid == member).map(|it| ObjectId::Schema(it.schema));
+                format!("publication of {} in publication {}", self.try_describe(table.or(schema)?)?, publication.name)
+            }
+            ObjectId::Subscription(oid) => format!("subscription {}", catalog.subscription_by_oid(oid)?.name),
         })
     }
 }

@@ -8,11 +8,11 @@ use super::{
     ColumnDescriptor, Descriptor, IndexDescriptor, IndexMethod, ObjectId, Persistence, RelationKind, StoredExpr,
     TableDescriptor,
 };
-use crate::cluster_version::V5;
+use crate::cluster_version::{V5, V6};
 use crate::error::{SqlError, SqlResult};
 
 /// The newest cluster version (`placement::version`) whose relations this build understands.
-pub(crate) const SUPPORTED: u32 = V5;
+pub(crate) const SUPPORTED: u32 = V6;
 
 /// A build that knows only earlier versions would take a sharded index for a plain one, and miss its rows.
 pub const SHARDED_SINCE: u32 = 2;
@@ -30,6 +30,7 @@ impl Descriptor {
             | Descriptor::Operator(_)
             | Descriptor::Cast(_)
             | Descriptor::Collation(_) => Some(USER_OBJECTS_SINCE),
+            Descriptor::Publication(_) | Descriptor::Subscription(_) => Some(V6),
             Descriptor::Database(_)
             | Descriptor::Schema(_)
             | Descriptor::Role(_)

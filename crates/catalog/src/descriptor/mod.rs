@@ -15,11 +15,13 @@ mod operator_class;
 mod ownership;
 mod partition;
 mod policy;
+mod publication;
 mod relation;
 mod role;
 mod routine;
 mod stored_expr;
 mod stored_query;
+mod subscription;
 mod trigger;
 mod user_type;
 
@@ -37,11 +39,13 @@ pub use self::operator::*;
 pub use self::operator_class::*;
 pub use self::partition::*;
 pub use self::policy::*;
+pub use self::publication::*;
 pub use self::relation::*;
 pub use self::role::*;
 pub use self::routine::*;
 pub use self::stored_expr::*;
 pub use self::stored_query::*;
+pub use self::subscription::*;
 pub use self::trigger::*;
 pub use self::user_type::*;
 
@@ -59,6 +63,8 @@ pub enum Descriptor {
     Operator(Arc<OperatorDescriptor>),
     Cast(Arc<CastDescriptor>),
     Collation(Arc<CollationDescriptor>),
+    Publication(Arc<PublicationDescriptor>),
+    Subscription(Arc<SubscriptionDescriptor>),
 }
 
 /// The first part of a descriptor's key. The numbers are stored.
@@ -75,6 +81,8 @@ pub enum DescriptorKind {
     Operator = 9,
     Cast = 10,
     Collation = 11,
+    Publication = 12,
+    Subscription = 13,
 }
 
 /// Identifies a descriptor.
@@ -103,6 +111,10 @@ pub enum NameClass {
     Cast = 9,
     /// The parent is a schema.
     Collation = 10,
+    /// The parent is a database.
+    Publication = 11,
+    /// The parent is a database.
+    Subscription = 12,
 }
 
 /// A name that a descriptor occupies.
@@ -115,7 +127,7 @@ pub struct NameEntry {
 }
 
 impl DescriptorKind {
-    pub const ALL: [DescriptorKind; 11] = [
+    pub const ALL: [DescriptorKind; 13] = [
         DescriptorKind::Role,
         DescriptorKind::Database,
         DescriptorKind::Schema,
@@ -127,6 +139,8 @@ impl DescriptorKind {
         DescriptorKind::Operator,
         DescriptorKind::Cast,
         DescriptorKind::Collation,
+        DescriptorKind::Publication,
+        DescriptorKind::Subscription,
     ];
 
     pub fn from_code(code: u64) -> Option<DescriptorKind> {
@@ -148,6 +162,8 @@ impl Descriptor {
             Descriptor::Operator(operator) => (DescriptorKind::Operator, operator.oid),
             Descriptor::Cast(cast) => (DescriptorKind::Cast, cast.oid),
             Descriptor::Collation(collation) => (DescriptorKind::Collation, collation.oid),
+            Descriptor::Publication(publication) => (DescriptorKind::Publication, publication.oid),
+            Descriptor::Subscription(subscription) => (DescriptorKind::Subscription, subscription.oid),
         }
     }
 
@@ -172,7 +188,20 @@ impl Descriptor {
             | Descriptor::Schema(_)
             | Descriptor::Role(_)
             | Descriptor::Comment(_)
+            | Descriptor::Publication(_)
+            | Descriptor::Subscription(_)
             | Descriptor::Cast(_) => None,
+        }
+    }
+
+    /// The database of an object that belongs to it directly, without a schema.
+    pub(crate) fn own_database(&self) -> Option<Oid> {
+        match self {
+            Descriptor::Schema(schema) => Some(schema.database),
+            Descriptor::Cast(cast) => Some(cast.database),
+            Descriptor::Publication(publication) => Some(publication.database),
+            Descriptor::Subscription(subscription) => Some(subscription.database),
+            _ => None,
         }
     }
 
@@ -186,6 +215,8 @@ impl Descriptor {
             Descriptor::Routine(routine) => Some(routine.owner),
             Descriptor::Operator(operator) => Some(operator.owner),
             Descriptor::Collation(collation) => Some(collation.owner),
+            Descriptor::Publication(publication) => Some(publication.owner),
+            Descriptor::Subscription(subscription) => Some(subscription.owner),
             Descriptor::Role(_) | Descriptor::Comment(_) | Descriptor::Extension(_) | Descriptor::Cast(_) => None,
         }
     }
@@ -217,6 +248,8 @@ impl Descriptor {
             Descriptor::Operator(operator) => own(NameClass::Operator, operator.schema, &operator.name),
             Descriptor::Cast(cast) => own(NameClass::Cast, cast.database, &CastDescriptor::key(cast.from, cast.to)),
             Descriptor::Collation(collation) => own(NameClass::Collation, collation.schema, &collation.name),
+            Descriptor::Publication(it) => own(NameClass::Publication, it.database, &it.name),
+            Descriptor::Subscription(it) => own(NameClass::Subscription, it.database, &it.name),
         }
     }
 
@@ -238,6 +271,8 @@ impl Descriptor {
             Descriptor::Operator(operator) => Arc::as_ptr(operator).cast(),
             Descriptor::Cast(cast) => Arc::as_ptr(cast).cast(),
             Descriptor::Collation(collation) => Arc::as_ptr(collation).cast(),
+            Descriptor::Publication(publication) => Arc::as_ptr(publication).cast(),
+            Descriptor::Subscription(subscription) => Arc::as_ptr(subscription).cast(),
         }
     }
 }
@@ -282,4 +317,6 @@ variants! {
     Operator: OperatorDescriptor,
     Cast: CastDescriptor,
     Collation: CollationDescriptor,
+    Publication: PublicationDescriptor,
+    Subscription: SubscriptionDescriptor,
 }

@@ -51,6 +51,13 @@ pub enum ObjectId {
     Cast(Oid),
     /// A class of an extension. It has no descriptor.
     OperatorClass(Oid),
+    Publication(Oid),
+    /// The entry of a table or schema in a publication.
+    PublicationMember {
+        publication: Oid,
+        member: Oid,
+    },
+    Subscription(Oid),
     Collation(Oid),
 }
 
@@ -135,6 +142,10 @@ impl ObjectId {
             ObjectId::Operator(oid) | ObjectId::OperatorClass(oid) => (DescriptorKind::Operator, oid),
             ObjectId::Cast(oid) => (DescriptorKind::Cast, oid),
             ObjectId::Collation(oid) => (DescriptorKind::Collation, oid),
+            ObjectId::Publication(oid) | ObjectId::PublicationMember { publication: oid, .. } => {
+                (DescriptorKind::Publication, oid)
+            }
+            ObjectId::Subscription(oid) => (DescriptorKind::Subscription, oid),
         }
     }
 
@@ -145,6 +156,7 @@ impl ObjectId {
             | ObjectId::Constraint { constraint: oid, .. }
             | ObjectId::Trigger { trigger: oid, .. }
             | ObjectId::Policy { policy: oid, .. }
+            | ObjectId::PublicationMember { member: oid, .. }
             | ObjectId::DomainConstraint { constraint: oid, .. } => oid,
             other => other.descriptor().1,
         }

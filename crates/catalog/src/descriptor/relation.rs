@@ -53,6 +53,8 @@ pub struct TableDescriptor {
     /// Incremented when a constraint that is stored elsewhere, such as a domain's, starts to apply to the rows. That
     /// aborts concurrent writers which did not check it.
     pub constraint_epoch: Option<u32>,
+    /// Incremented by TRUNCATE, so that a change stream can tell it from a rewrite.
+    pub truncations: Option<u32>,
     pub acl: Acl,
     /// The columns on which privileges were granted. Entries of dropped columns have no meaning.
     pub column_acls: Vec<(ColumnId, Vec<AclItem>)>,
@@ -159,6 +161,7 @@ impl TableDescriptor {
             replica_identity: None,
             replica_index: None,
             constraint_epoch: None,
+            truncations: None,
             acl: Acl::default(),
             column_acls: Vec::new(),
             row_type_acl: Acl::default(),

@@ -39,6 +39,8 @@ impl Descriptor {
             Descriptor::Operator(operator) => operator.write(&mut out),
             Descriptor::Cast(cast) => cast.write(&mut out),
             Descriptor::Collation(collation) => collation.write(&mut out),
+            Descriptor::Publication(publication) => publication.write(&mut out),
+            Descriptor::Subscription(subscription) => subscription.write(&mut out),
         }
         out
     }
@@ -58,6 +60,8 @@ impl Descriptor {
             DescriptorKind::Operator => OperatorDescriptor::read(body)?.into(),
             DescriptorKind::Cast => CastDescriptor::read(body)?.into(),
             DescriptorKind::Collation => CollationDescriptor::read(body)?.into(),
+            DescriptorKind::Publication => PublicationDescriptor::read(body)?.into(),
+            DescriptorKind::Subscription => SubscriptionDescriptor::read(body)?.into(),
         })
     }
 }
@@ -115,7 +119,7 @@ record!(TableDescriptor {
     0 min_version, 1 oid, 2 database, 3 schema, 4 name, 5 owner, 6 kind, 7 columns, 8 next_column, 9 indexes, 10 next_index,
     11 checks, 12 foreign_keys, 13 referenced_by, 14 options, 15 replica_identity, 16 replica_index, 17 persistence,
     18 triggers, 19 partition_of, 20 constraint_epoch, 21 foreign_keys_disabled, 22 acl, 23 column_acls, 24 row_type_acl,
-    25 row_security, 26 force_row_security, 27 policies,
+    25 row_security, 26 force_row_security, 27 policies, 28 truncations,
 });
 codes!(ReplicaIdentity { 1 Nothing, 2 Full, 3 Index });
 record!(SequenceDescriptor {
@@ -262,7 +266,8 @@ variants!(ObjectId {
     7 Constraint { 1 table: table, 2 constraint: constraint }, 8 Trigger { 1 table: table, 2 trigger: trigger },
     9 Type { 1 0: oid }, 10 DomainConstraint { 1 domain: domain, 2 constraint: constraint }, 11 Routine { 1 0: oid },
     12 Operator { 1 0: oid }, 13 Cast { 1 0: oid }, 14 Collation { 1 0: oid }, 15 OperatorClass { 1 0: oid },
-    16 Policy { 1 table: table, 2 policy: policy },
+    16 Policy { 1 table: table, 2 policy: policy }, 17 Publication { 1 0: oid },
+    18 PublicationMember { 1 publication: publication, 2 member: member }, 19 Subscription { 1 0: oid },
 });
 
 // ---- types, routines, operators and casts ----
@@ -293,3 +298,17 @@ record!(OperatorDescriptor {
 record!(CastDescriptor { 1 oid, 2 database, 3 from, 4 to, 5 context, 6 conversion });
 codes!(CastContext { 1 Implicit, 2 Assignment, 3 Explicit });
 variants!(CastConversion { 1 Function { 1 0: oid }, 2 InOut {}, 3 Binary {} });
+
+// ---- logical replication ----
+
+record!(PublicationDescriptor {
+    1 oid, 2 database, 3 name, 4 owner, 5 all_tables, 6 actions, 7 via_root, 8 tables, 9 schemas,
+});
+codes!(PublishedAction { 1 Insert, 2 Update, 3 Delete, 4 Truncate });
+record!(PublishedTable { 1 oid, 2 table, 3 columns, 4 filter });
+record!(PublishedSchema { 1 oid, 2 schema });
+record!(SubscriptionDescriptor {
+    1 oid, 2 database, 3 name, 4 owner, 5 connection, 6 publications, 7 slot, 8 enabled, 9 disable_on_error,
+    10 synchronous_commit, 11 skip_lsn, 12 tables,
+});
+record!(SubscribedTable { 1 table, 2 copy_data });

@@ -10,7 +10,7 @@ use super::Catalog;
 use super::objects::Entry;
 use crate::descriptor::{
     Descriptor, DescriptorId, DescriptorKind, DescriptorVariant, IndexDescriptor, IndexState, NameClass, NameEntry,
-    ObjectId, Table, TableDescriptor,
+    ObjectId, RoutineDescriptor, Table, TableDescriptor,
 };
 
 impl Catalog {
@@ -76,8 +76,19 @@ impl Catalog {
             Descriptor::Comment(comment) => {
                 is_known(descriptor.id()) || self.object(comment.object).map(ObjectId::descriptor).is_some_and(is_known)
             }
+            // No other session could resolve its signature.
+            Descriptor::Routine(routine) if self.has_temporary_signature(routine) => true,
             other => other.schema().is_some() && other.schema() == self.temporary_schema,
         }
+    }
+
+    fn has_temporary_signature(&self, routine: &RoutineDescriptor) -> bool {
+        let mut types = routine.parameters.iter().map(|parameter| parameter.ty).chain([routine.result]);
+        let is_temporary = |ty| {
+            self.type_identity(routine.database, ty).is_some_and(|(schema, _)| Some(schema) == self.temporary_schema)
+        };
+        self.temporary.contains_key(&(DescriptorKind::Routine, routine.oid))
+            || self.temporary_schema.is_some() && types.any(is_temporary)
     }
 
     /// The session's temporary tables, views and sequences.

@@ -101,11 +101,13 @@ impl Catalog {
 
     /// The database that contains a user object.
     pub fn database_of(&self, object: ObjectId) -> Option<Oid> {
-        match &self.entry(object.descriptor())?.descriptor {
-            Descriptor::Schema(schema) => Some(schema.database),
-            Descriptor::Cast(cast) => Some(cast.database),
+        self.database_containing(&self.entry(object.descriptor())?.descriptor)
+    }
+
+    pub(super) fn database_containing(&self, descriptor: &Descriptor) -> Option<Oid> {
+        match descriptor {
             Descriptor::Extension(extension) => Some(extension.database),
-            other => self.schema_by_oid(other.schema()?).map(|schema| schema.database),
+            other => other.own_database().or_else(|| self.schema_by_oid(other.schema()?).map(|schema| schema.database)),
         }
     }
 

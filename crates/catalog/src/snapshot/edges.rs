@@ -16,6 +16,8 @@ pub(super) fn edges_of(descriptor: &Descriptor) -> Vec<Dependency> {
         Descriptor::Cast(cast) => edges.cast(cast),
         Descriptor::Extension(extension) => ObjectId::Extension(extension.oid),
         Descriptor::Collation(collation) => ObjectId::Collation(collation.oid),
+        Descriptor::Publication(publication) => edges.publication(publication),
+        Descriptor::Subscription(subscription) => ObjectId::Subscription(subscription.oid),
         Descriptor::Database(_) | Descriptor::Schema(_) | Descriptor::Role(_) | Descriptor::Comment(_) => {
             return Vec::new();
         }
@@ -141,6 +143,23 @@ impl Edges {
         }
         let parent = relation.partition_of.zip(trigger.parent);
         self.add(this, Internal, parent.map(|(table, trigger)| ObjectId::Trigger { table, trigger }));
+    }
+
+    fn publication(&mut self, publication: &PublicationDescriptor) -> ObjectId {
+        let this = ObjectId::Publication(publication.oid);
+        let member = |member| ObjectId::PublicationMember { publication: publication.oid, member };
+        for entry in &publication.tables {
+            self.add(member(entry.oid), Auto, [this, ObjectId::Relation(entry.table)]);
+            self.add(member(entry.oid), Normal, columns_of(entry.table, &entry.columns));
+            if let Some(filter) = &entry.filter {
+                self.add(member(entry.oid), Normal, columns_of(entry.table, &filter.columns()));
+                self.add_expressions(member(entry.oid), [filter]);
+            }
+        }
+        for entry in &publication.schemas {
+            self.add(member(entry.oid), Auto, [this, ObjectId::Schema(entry.schema)]);
+        }
+        this
     }
 
     fn user_type(&mut self, ty: &TypeDescriptor) -> ObjectId {

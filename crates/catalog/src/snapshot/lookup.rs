@@ -105,7 +105,7 @@ impl Catalog {
     }
 
     pub fn name_in(&self, schema: Oid, name: &str) -> Option<Named> {
-        if let Some(table) = builtin::relation_named(schema, name) {
+        if let Some(table) = builtin::relation_named(schema, name).or_else(|| self.extension_view(schema, name)) {
             return Some(Named::Relation(table.oid));
         }
         let oid = *self.named(NameClass::Relation, schema, name).last()?;
@@ -113,6 +113,13 @@ impl Catalog {
             return Some(Named::Relation(oid));
         }
         self.index(oid).map(|(table, index)| Named::Index { oid, table: table.oid, index: index.id })
+    }
+
+    /// The views of an extension are in `pg_catalog`, and are also found in the schema in which it was created.
+    fn extension_view(&self, schema: Oid, name: &str) -> Option<&'static Table> {
+        let extension = name.starts_with("pg_stat_statements").then_some("pg_stat_statements")?;
+        let created_in = self.extension(self.schema_by_oid(schema)?.database, extension)?.schema;
+        builtin::relation_named(builtin::PG_CATALOG, name).filter(|_| created_in == schema)
     }
 
     /// True if the unqualified name finds the relation in this schema (`pg_table_is_visible`).
@@ -180,6 +187,8 @@ impl Catalog {
             ObjectId::Operator,
             ObjectId::Cast,
             ObjectId::Collation,
+            ObjectId::Publication,
+            ObjectId::Subscription,
         ];
         let mut candidates = ObjectId::of_type(oid).into_iter().chain(kinds.map(|kind| kind(oid)));
         candidates.find(exists).or_else(|| self.part(oid).filter(exists))

@@ -36,7 +36,7 @@ pub(super) struct Objects {
     pub descriptors: OrdMap<DescriptorId, Entry>,
     /// By name class and parent, then by name.
     pub names: OrdMap<(NameClass, Oid), OrdMap<String, Oids>>,
-    /// Indexes, constraints, triggers and policies by their own OIDs.
+    /// Indexes, constraints, triggers, policies and the members of publications by their own OIDs.
     pub parts: OrdMap<Oid, ObjectId>,
     /// Sorted by the referenced object, so that its dependents are adjacent.
     pub dependencies: OrdSet<Dependency>,
@@ -120,6 +120,10 @@ fn parts_of(descriptor: &Descriptor) -> Vec<ObjectId> {
         Descriptor::Type(ty) => {
             let checks = ty.domain().into_iter().flat_map(|domain| &domain.checks);
             checks.map(|check| ObjectId::DomainConstraint { domain: ty.oid, constraint: check.oid }).collect()
+        }
+        Descriptor::Publication(publication) => {
+            let part = |member| ObjectId::PublicationMember { publication: publication.oid, member };
+            publication.members().map(part).collect()
         }
         _ => Vec::new(),
     }

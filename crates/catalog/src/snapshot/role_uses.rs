@@ -47,10 +47,7 @@ impl Catalog {
             let Descriptor::Role(role) = descriptor else { return Vec::new() };
             return of_builtins(&role.builtin_acls, None).collect();
         };
-        let database = match descriptor {
-            Descriptor::Schema(schema) => Some(schema.database),
-            other => other.schema().and_then(|schema| self.schema_by_oid(schema)).map(|schema| schema.database),
-        };
+        let database = self.database_containing(descriptor);
         let mut found = vec![(owner, database, RoleUse::Owner(descriptor.id()))];
         if let Some((object, protection)) = descriptor.securable().zip(descriptor.protection()) {
             found.extend(named_in(&protection.items(), owner, database, RoleUse::Privileges(object)));

@@ -234,9 +234,20 @@ pub fn drop_databases(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<
         if database.is_template {
             return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, "cannot drop a template database"));
         }
+        check_no_subscriptions(editor, &database)?;
         drop_database(editor, database.oid);
     }
     Ok(())
+}
+
+fn check_no_subscriptions(editor: &Editor<'_>, database: &DatabaseDescriptor) -> SqlResult<()> {
+    let detail = match editor.catalog.subscriptions(database.oid).len() {
+        0 => return Ok(()),
+        1 => "There is 1 subscription.".to_owned(),
+        count => format!("There are {count} subscriptions."),
+    };
+    let message = format!("database \"{}\" is being used by logical replication subscription", database.name);
+    Err(SqlError::new(sqlstate::OBJECT_IN_USE, message).with_detail(detail))
 }
 
 /// Nothing outside a database depends on an object in it.
@@ -247,6 +258,7 @@ fn drop_database(editor: &mut Editor<'_>, database: Oid) {
     let mut objects = contents(&editor.catalog, database);
     objects.extend(editor.catalog.extensions(database).into_iter().map(|it| ObjectId::Extension(it.oid)));
     objects.extend(editor.catalog.casts(database).into_iter().map(|cast| ObjectId::Cast(cast.oid)));
+    objects.extend(editor.catalog.publications(database).into_iter().map(|it| ObjectId::Publication(it.oid)));
     for object in objects.into_iter().chain(schemas) {
         remove::descriptor(editor, object.descriptor());
     }

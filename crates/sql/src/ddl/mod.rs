@@ -27,6 +27,7 @@ mod names;
 mod object;
 mod options;
 mod partition;
+mod publication;
 mod role;
 mod routine;
 mod schema;
@@ -138,6 +139,9 @@ async fn dispatch(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
         Ddl::Access(statement) => access::run(editor, statement).await,
         Ddl::CreateCollation(create) => collation::create(editor, create).await,
         Ddl::RefreshCollationVersion(name) => collation::refresh_version(editor, name),
+        Ddl::CreatePublication(create) => publication::create(editor, create).await,
+        Ddl::AlterPublication { name, change } => publication::alter(editor, name, change).await,
+        Ddl::CreateSubscription(_) | Ddl::AlterSubscription(_) => Err(SqlError::not_supported(command_tag(statement))),
     }
 }
 

@@ -36,6 +36,10 @@ pub(crate) mod class {
     pub const EXTENSION: Oid = Oid(3079);
     pub const POLICY: Oid = Oid(3256);
     pub const COLLATION: Oid = Oid(3456);
+    pub const SUBSCRIPTION: Oid = Oid(6100);
+    pub const PUBLICATION: Oid = Oid(6104);
+    pub const PUBLISHED_TABLE: Oid = Oid(6106);
+    pub const PUBLISHED_SCHEMA: Oid = Oid(6237);
 }
 
 /// PostgreSQL's `ObjectAddress`.
@@ -77,6 +81,12 @@ impl Address {
             ObjectId::OperatorClass(_) => class::OPERATOR_CLASS,
             ObjectId::Cast(_) => class::CAST,
             ObjectId::Collation(_) => class::COLLATION,
+            ObjectId::Subscription(_) => class::SUBSCRIPTION,
+            ObjectId::Publication(_) => class::PUBLICATION,
+            ObjectId::PublicationMember { publication, member } => {
+                let mut tables = catalog.publication_by_oid(publication).into_iter().flat_map(|it| &it.tables);
+                if tables.any(|entry| entry.oid == member) { class::PUBLISHED_TABLE } else { class::PUBLISHED_SCHEMA }
+            }
         };
         Address::new(class, object.oid())
     }

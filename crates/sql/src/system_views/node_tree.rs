@@ -23,6 +23,8 @@ pub(crate) enum NodeTree {
     ArgumentDefaults(Oid),
     PolicyUsing(Oid),
     PolicyCheck(Oid),
+    /// Of a row of `pg_publication_rel`.
+    RowFilter(Oid),
     /// Of a routine. `pg_get_expr` cannot print it.
     Query(Oid),
 }
@@ -41,6 +43,7 @@ impl ToDatum for NodeTree {
             NodeTree::ArgumentDefaults(oid) => ("ARGUMENTDEFAULTS", oid),
             NodeTree::PolicyUsing(oid) => ("POLICYUSING", oid),
             NodeTree::PolicyCheck(oid) => ("POLICYCHECK", oid),
+            NodeTree::RowFilter(oid) => ("ROWFILTER", oid),
             NodeTree::Query(oid) => ("QUERY", oid),
         };
         Datum::text(format!("{{{tag} {oid}}}"))
@@ -63,6 +66,7 @@ impl NodeTree {
             "ARGUMENTDEFAULTS" => NodeTree::ArgumentDefaults(oid),
             "POLICYUSING" => NodeTree::PolicyUsing(oid),
             "POLICYCHECK" => NodeTree::PolicyCheck(oid),
+            "ROWFILTER" => NodeTree::RowFilter(oid),
             "QUERY" => NodeTree::Query(oid),
             _ => return None,
         })
@@ -112,6 +116,11 @@ impl NodeTree {
             NodeTree::PolicyCheck(oid) => catalog
                 .policy(oid)
                 .and_then(|(table, policy)| Some(deparser.policy_condition(policy.with_check.as_ref()?, table))),
+            NodeTree::RowFilter(oid) => {
+                let publication = catalog.publication_by_oid(catalog.object(oid)?.descriptor().1)?;
+                let entry = publication.tables.iter().find(|entry| entry.oid == oid)?;
+                Some(deparser.expression(entry.filter.as_ref()?, catalog.table(entry.table)?))
+            }
             NodeTree::Query(_) => None,
         }
     }

@@ -1,20 +1,56 @@
-//! Cairn's own statements for backups, restores and jobs.
+//! Cairn's own statements for backups, restores, change feeds and jobs.
 
-use super::{Name, ObjectName, Setting, SourceExpr};
+use super::{Expr, Name, ObjectName, Setting, SourceExpr, Target};
 
 /// Any string literal in these statements may be a secret.
 #[derive(Clone, Debug)]
 pub enum JobStatement {
     /// `BACKUP TO 'url' [AS OF SYSTEM TIME …] [WITH (…)]`
-    Backup { url: String, system_time: Option<SourceExpr>, options: Vec<Setting> },
+    Backup {
+        url: String,
+        system_time: Option<SourceExpr>,
+        options: Vec<Setting>,
+    },
     /// `RESTORE [scope] FROM 'url' [AS OF SYSTEM TIME …] [WITH (…)]`
-    Restore { scope: RestoreScope, url: String, system_time: Option<SourceExpr>, options: Vec<Setting> },
+    Restore {
+        scope: RestoreScope,
+        url: String,
+        system_time: Option<SourceExpr>,
+        options: Vec<Setting>,
+    },
     /// `LIST BACKUPS IN 'url' [WITH (…)]`, or the same with VERIFY.
-    ListBackups { url: String, verify: bool, options: Vec<Setting> },
+    ListBackups {
+        url: String,
+        verify: bool,
+        options: Vec<Setting>,
+    },
     /// `BACKUP PROTOCOL $1 [AS OF SYSTEM TIME …]`: one step of a client that keeps the files on its own machine.
-    BackupProtocol { system_time: Option<SourceExpr> },
+    BackupProtocol {
+        system_time: Option<SourceExpr>,
+    },
+    CreateChangefeed(Box<CreateChangefeed>),
     /// `PAUSE JOB id`, `RESUME JOB id` or `CANCEL JOB id`
-    Control { action: JobAction, job: i64 },
+    Control {
+        action: JobAction,
+        job: i64,
+    },
+}
+
+/// `CREATE CHANGEFEED [FOR TABLE name, …] INTO 'url' [AS OF SYSTEM TIME …] [WITH (…)] [AS SELECT … FROM name [WHERE …]]`
+#[derive(Clone, Debug)]
+pub struct CreateChangefeed {
+    pub sources: Vec<ChangefeedSource>,
+    pub url: String,
+    pub system_time: Option<SourceExpr>,
+    pub options: Vec<Setting>,
+}
+
+#[derive(Clone, Debug)]
+pub struct ChangefeedSource {
+    pub table: ObjectName,
+    /// The select list, which is empty after FOR TABLE.
+    pub targets: Vec<Target>,
+    pub filter: Option<Expr>,
 }
 
 #[derive(Clone, Debug)]

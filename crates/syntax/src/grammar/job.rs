@@ -1,4 +1,4 @@
-//! Grammar of backups, restores and job control. None of their words is a keyword.
+//! Grammar of backups, restores, change feeds and job control. None of their words is a keyword.
 
 use crate::SyntaxResult;
 use crate::ast::*;
@@ -37,6 +37,23 @@ impl Parser<'_> {
             Some((_, action)) => Ok(JobStatement::Control { action, job: self.signed_integer()? }),
             None => Err(self.unexpected()),
         }
+    }
+
+    /// The statement from the word CHANGEFEED on.
+    pub(crate) fn create_changefeed(&mut self) -> SyntaxResult<JobStatement> {
+        self.advance();
+        let tables = if self.take_kws(&[Kw::For, Kw::Table]) { self.list(Self::object_name)? } else { Vec::new() };
+        let whole = |table| ChangefeedSource { table, targets: Vec::new(), filter: None };
+        let mut sources: Vec<ChangefeedSource> = tables.into_iter().map(whole).collect();
+        self.expect_kw(Kw::Into)?;
+        let (url, system_time, options) = (self.string()?, self.system_time()?, self.with_options()?);
+        if sources.is_empty() {
+            self.expect_kws(&[Kw::As, Kw::Select])?;
+            let targets = self.targets()?;
+            self.expect_kw(Kw::From)?;
+            sources.push(ChangefeedSource { table: self.object_name()?, targets, filter: self.where_clause()? });
+        }
+        Ok(JobStatement::CreateChangefeed(Box::new(CreateChangefeed { sources, url, system_time, options })))
     }
 
     fn restore_scope(&mut self) -> SyntaxResult<RestoreScope> {

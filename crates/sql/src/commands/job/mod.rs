@@ -37,6 +37,7 @@ pub async fn run(cx: &StatementContext, statement: &JobStatement, command: Comma
         JobStatement::BackupProtocol { system_time } => {
             vec![vec![Box::pin(serve_client(cx, service, command.params, system_time.as_ref())).await?]]
         }
+        JobStatement::CreateChangefeed(_) => return Err(SqlError::not_supported(tag)),
         JobStatement::Control { action, job } => {
             cx.guard(control(service, *action, *job)).await?;
             return Ok(Execution::done(tag));
@@ -49,6 +50,7 @@ fn tag(statement: &JobStatement) -> &'static str {
     match statement {
         JobStatement::Backup { .. } | JobStatement::BackupProtocol { .. } => "BACKUP",
         JobStatement::Restore { .. } => "RESTORE",
+        JobStatement::CreateChangefeed(_) => "CREATE CHANGEFEED",
         JobStatement::ListBackups { verify: false, .. } => "LIST BACKUPS",
         JobStatement::ListBackups { verify: true, .. } => "VERIFY BACKUPS",
         JobStatement::Control { action: JobAction::Pause, .. } => "PAUSE JOB",
@@ -67,6 +69,7 @@ pub fn fields(statement: &JobStatement) -> Option<Vec<Field>> {
             backup::BackupSummary::COLUMNS.into_iter().zip(types).collect()
         }
         JobStatement::BackupProtocol { .. } => vec![("response", T::BYTEA)],
+        JobStatement::CreateChangefeed(_) => vec![("job_id", T::INT8)],
         JobStatement::Control { .. } => return None,
     };
     Some(columns.into_iter().map(|(name, ty)| Field { name: name.to_owned(), ty, origin: None }).collect())

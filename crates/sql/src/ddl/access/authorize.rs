@@ -105,7 +105,13 @@ impl Check<'_, '_> {
             | Ddl::CreateOperator { .. }
             | Ddl::CreateCollation(_) => Ok(()),
             // These have rules of their own.
-            Ddl::CreateRole(_) | Ddl::AlterRole(_) | Ddl::Access(_) => Ok(()),
+            Ddl::CreateRole(_)
+            | Ddl::AlterRole(_)
+            | Ddl::Access(_)
+            | Ddl::CreatePublication(_)
+            | Ddl::AlterPublication { .. }
+            | Ddl::CreateSubscription(_)
+            | Ddl::AlterSubscription(_) => Ok(()),
         }
     }
 
@@ -211,7 +217,7 @@ impl Check<'_, '_> {
         let descriptor = self.own(object)?;
         match object.kind {
             ObjectKind::Database => editor.require_create_db("rename database"),
-            ObjectKind::Schema if descriptor.is_some() => self.require_create_in_database(),
+            ObjectKind::Schema | ObjectKind::Publication if descriptor.is_some() => self.require_create_in_database(),
             ObjectKind::Type | ObjectKind::Domain => Ok(()),
             _ if object.member.is_some() => Ok(()),
             _ => descriptor.and_then(|it| it.schema()).map_or(Ok(()), |schema| editor.require_create(schema)),

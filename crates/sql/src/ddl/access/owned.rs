@@ -12,7 +12,7 @@ use syntax::ast::{DropBehavior, DropObjects, RoleName};
 use super::acl::{self, AclEdit};
 use super::defaults;
 use super::grant::class_name;
-use crate::ddl::object::cascade;
+use crate::ddl::object::{cascade, owner};
 use crate::ddl::{Editor, role};
 
 pub fn reassign(editor: &mut Editor<'_>, roles: &[RoleName], to: &RoleName) -> SqlResult<()> {
@@ -27,6 +27,7 @@ pub fn reassign(editor: &mut Editor<'_>, roles: &[RoleName], to: &RoleName) -> S
         if id.0 == DescriptorKind::Database {
             editor.require_create_db("change owner of database")?;
         }
+        owner::check_needs_no_superuser(editor, &descriptor, new_owner)?;
         descriptor.set_owner(new_owner);
         editor.save(descriptor);
     }
@@ -39,7 +40,8 @@ pub fn drop(editor: &mut Editor<'_>, roles: &[RoleName], behavior: DropBehavior)
     let mut objects = Vec::new();
     for (role, used) in uses_here(editor, &roles) {
         match used {
-            RoleUse::Owner((DescriptorKind::Database, _)) => {}
+            // Dropping a subscription also drops its slot on the publisher, which DROP SUBSCRIPTION does.
+            RoleUse::Owner((DescriptorKind::Database | DescriptorKind::Subscription, _)) => {}
             RoleUse::Owner((_, oid)) => {
                 objects.extend(editor.catalog.object(oid).filter(|it| !is_part_of_table(editor, *it)))
             }

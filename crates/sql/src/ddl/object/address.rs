@@ -60,6 +60,14 @@ pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<Objec
         ObjectKind::Operator => operator::resolve(editor, object).map(ObjectId::Operator),
         ObjectKind::Cast => cast::resolve(editor, object).map(ObjectId::Cast),
         ObjectKind::Collation => collation::named(editor, name).map(|found| ObjectId::Collation(found.oid)),
+        ObjectKind::Publication => {
+            let found = editor.catalog.require_publication(editor.database(), name.name.as_str());
+            found.map(|publication| ObjectId::Publication(publication.oid))
+        }
+        ObjectKind::Subscription => match editor.catalog.subscription(editor.database(), name.name.as_str()) {
+            Some(subscription) => Ok(ObjectId::Subscription(subscription.oid)),
+            None => Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("subscription \"{name}\" does not exist"))),
+        },
         // No object of the remaining kinds can be created.
         kind => {
             let kind = command::keywords(kind).to_lowercase();

@@ -49,9 +49,26 @@ fn transfer(editor: &mut Editor<'_>, mut descriptor: Descriptor, owner: Oid) -> 
     if !editor.principal().is_superuser() {
         check_could_create(editor, &descriptor, owner)?;
     }
+    check_needs_no_superuser(editor, &descriptor, owner)?;
     descriptor.set_owner(owner);
     editor.save(descriptor);
     Ok(())
+}
+
+/// Fails if the object is one that only a superuser may own, and `owner` is not one.
+pub fn check_needs_no_superuser(editor: &Editor<'_>, descriptor: &Descriptor, owner: Oid) -> SqlResult<()> {
+    let by_superuser = editor.principal().is_superuser();
+    let (kind, name, variety) = match descriptor {
+        _ if editor.catalog.is_superuser(owner) => return Ok(()),
+        Descriptor::Subscription(subscription) => ("subscription", &subscription.name, ""),
+        Descriptor::Publication(it) if it.all_tables && !by_superuser => ("publication", &it.name, "FOR ALL TABLES "),
+        Descriptor::Publication(it) if !it.schemas.is_empty() && !by_superuser => {
+            ("publication", &it.name, "FOR TABLES IN SCHEMA ")
+        }
+        _ => return Ok(()),
+    };
+    Err(SqlError::permission_denied(format!("permission denied to change owner of {kind} \"{name}\""))
+        .with_hint(format!("The owner of a {variety}{kind} must be a superuser.")))
 }
 
 /// A transfer may only achieve what dropping the object and creating it as the new owner would.

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use catalog::{
-    ColumnDescriptor, ColumnId, Descriptor, DescriptorId, DescriptorKind, IndexDescriptor, ObjectId, Table,
-    TableDescriptor, TypeDefinition, TypeDescriptor,
+    ColumnDescriptor, ColumnId, Descriptor, DescriptorId, DescriptorKind, IndexDescriptor, ObjectId,
+    PublicationDescriptor, Table, TableDescriptor, TypeDefinition, TypeDescriptor,
 };
 use expr::Oid;
 use keyspace::IndexId;
@@ -35,6 +35,7 @@ pub fn all(editor: &mut Editor<'_>, objects: &[ObjectId]) {
         match editor.descriptor(id) {
             Some(Descriptor::Relation(table)) => table_parts(editor, &table, &parts),
             Some(Descriptor::Type(ty)) => domain_constraints(editor, &ty, &parts),
+            Some(Descriptor::Publication(publication)) => publication_members(editor, &publication, &parts),
             _ => {}
         }
     }
@@ -143,4 +144,12 @@ fn domain_constraints(editor: &mut Editor<'_>, old: &TypeDescriptor, parts: &BTr
     }
     parts.iter().for_each(|part| editor.delete((DescriptorKind::Comment, part.oid())));
     editor.save(ty);
+}
+
+fn publication_members(editor: &mut Editor<'_>, old: &PublicationDescriptor, parts: &BTreeSet<ObjectId>) {
+    let is_kept = |member| !parts.contains(&ObjectId::PublicationMember { publication: old.oid, member });
+    let mut publication = old.clone();
+    publication.tables.retain(|entry| is_kept(entry.oid));
+    publication.schemas.retain(|entry| is_kept(entry.oid));
+    editor.save(publication);
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use catalog::{
-    CollationDescriptor, ColumnId, Descriptor, ObjectId, RelationKind, RoutineDescriptor, SqlError, SqlResult, Table,
-    TableDescriptor, TypeDescriptor,
+    CollationDescriptor, ColumnId, Descriptor, ObjectId, RelationKind, RoutineDescriptor, SqlError, SqlResult,
+    SubscriptionDescriptor, Table, TableDescriptor, TypeDescriptor,
 };
 use expr::Oid;
 use syntax::ast::{ObjectKind, Rename};
@@ -15,7 +15,7 @@ use crate::ddl::partition::scheme;
 use crate::ddl::routine::signature;
 use crate::ddl::table::{checks, columns};
 use crate::ddl::user_type::domain;
-use crate::ddl::{Editor, collation, database, role, schema, trigger};
+use crate::ddl::{Editor, collation, database, publication, role, schema, trigger};
 
 pub fn rename(editor: &mut Editor<'_>, rename: &Rename) -> SqlResult<()> {
     let (object, to) = (&rename.object, rename.to.as_str());
@@ -52,8 +52,18 @@ pub fn rename(editor: &mut Editor<'_>, rename: &Rename) -> SqlResult<()> {
         (_, Some(Descriptor::Collation(old))) => {
             collation::save_moved(editor, CollationDescriptor { name: to.to_owned(), ..Arc::unwrap_or_clone(old) })
         }
+        (_, Some(Descriptor::Publication(old))) => publication::rename(editor, &old, to),
+        (_, Some(Descriptor::Subscription(old))) => subscription(editor, &old, to),
         _ => Err(SqlError::not_supported(format!("renaming {}", editor.describe(id)))),
     }
+}
+
+fn subscription(editor: &mut Editor<'_>, old: &SubscriptionDescriptor, to: &str) -> SqlResult<()> {
+    if editor.catalog.subscription(old.database, to).is_some() {
+        return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, format!("subscription \"{to}\" already exists")));
+    }
+    editor.save(SubscriptionDescriptor { name: to.to_owned(), ..old.clone() });
+    Ok(())
 }
 
 fn relation(editor: &mut Editor<'_>, oid: Oid, to: &str) -> SqlResult<()> {

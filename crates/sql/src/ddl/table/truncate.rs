@@ -38,6 +38,7 @@ pub async fn empty(editor: &mut Editor<'_>, table: Oid) -> SqlResult<()> {
     let mut table = editor.edit_table(table);
     if table.stores_rows() {
         editor.replace_storage(&mut table).await?;
+        table.truncations = Some(table.truncations.map_or(1, |count| count.wrapping_add(1)));
         editor.save_table(table);
     }
     Ok(())

@@ -9,9 +9,11 @@ mod index;
 mod object;
 mod partition;
 mod policy;
+mod publication;
 mod role;
 mod routine;
 mod sequence;
+mod subscription;
 mod table;
 mod trigger;
 mod user_type;
@@ -26,6 +28,9 @@ use crate::lexer::TokenKind;
 impl Parser<'_> {
     pub(crate) fn create(&mut self) -> SyntaxResult<Statement> {
         self.expect_kw(Kw::Create)?;
+        if self.is_word("changefeed") {
+            return self.create_changefeed().map(|job| Statement::Utility(Box::new(Utility::Job(job))));
+        }
         let or_replace = self.take_kws(&[Kw::Or, Kw::Replace]);
         let persistence = self.persistence();
         let unique = self.take_kw(Kw::Unique);
@@ -55,6 +60,8 @@ impl Parser<'_> {
             Kw::Cast => self.create_cast().map(ddl),
             Kw::Collation => self.create_collation().map(ddl),
             Kw::Policy => self.create_policy(),
+            Kw::Publication => self.create_publication().map(ddl),
+            Kw::Subscription => self.create_subscription().map(ddl),
             Kw::Language | Kw::Trusted | Kw::Procedural => self.create_language(or_replace),
             _ => self.create_other(keyword),
         }
@@ -78,8 +85,6 @@ impl Parser<'_> {
             Kw::Conversion | Kw::Default => "CREATE CONVERSION",
             Kw::Operator => "CREATE OPERATOR CLASS or FAMILY",
             Kw::Tablespace => "CREATE TABLESPACE",
-            Kw::Publication => "CREATE PUBLICATION",
-            Kw::Subscription => "CREATE SUBSCRIPTION",
             Kw::Statistics => "CREATE STATISTICS",
             Kw::Event => "CREATE EVENT TRIGGER",
             Kw::Access => "CREATE ACCESS METHOD",
@@ -119,6 +124,8 @@ impl Parser<'_> {
             Kw::Collation => self.alter_collation(),
             Kw::Extension => self.alter_extension(),
             Kw::Policy => self.alter_policy(),
+            Kw::Publication => self.alter_publication(),
+            Kw::Subscription => self.alter_subscription(),
             Kw::Text => Ok(self.skip_unsupported("ALTER TEXT SEARCH")),
             Kw::Large => Ok(self.skip_unsupported("ALTER LARGE OBJECT")),
             Kw::Rule
@@ -127,8 +134,6 @@ impl Parser<'_> {
             | Kw::Language
             | Kw::Procedural
             | Kw::Tablespace
-            | Kw::Publication
-            | Kw::Subscription
             | Kw::Statistics
             | Kw::Event
             | Kw::Server

@@ -114,6 +114,7 @@ pub fn check_unused(editor: &Editor<'_>, table: &TableDescriptor, column: &Colum
                 ("in a trigger definition", depends(""))
             }
             ObjectId::Policy { .. } => ("in a policy definition", depends("")),
+            ObjectId::PublicationMember { .. } => ("by a publication WHERE clause", depends("")),
             ObjectId::Routine(_) => ("by a function or procedure", depends("")),
             ObjectId::Column { column: generated, .. } => {
                 let generated = table.column(generated).map_or("", |generated| &generated.name);

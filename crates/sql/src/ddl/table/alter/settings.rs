@@ -54,6 +54,12 @@ fn set_logged(editor: &mut Editor<'_>, table: &mut TableDescriptor, is_logged: b
         true => (Persistence::Permanent, "logged", "unlogged"),
         false => (Persistence::Unlogged, "unlogged", "logged"),
     };
+    let is_listed = editor.catalog.publications(table.database).iter().any(|it| it.entry(table.oid).is_some());
+    if !is_logged && is_listed {
+        let message = format!("cannot change table \"{}\" to unlogged because it is part of a publication", table.name);
+        return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            .with_detail("Unlogged relations cannot be replicated."));
+    }
     let related =
         if is_logged { table.foreign_keys.iter().map(|key| key.target).collect() } else { table.referenced_by.clone() };
     let mut related = related.into_iter().filter(|oid| *oid != table.oid).map(|oid| editor.table(oid));
