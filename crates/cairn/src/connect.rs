@@ -1,40 +1,30 @@
 //! Connects to a server the way libpq does. Every client verb goes through here.
 //!
-//! A parameter comes from the URL, else from `--certs-dir`, else from its `PG*` variable, else it is the default of a
+//! A parameter comes from its flag, else from the URL, else from `--certs-dir`, else from its `PG*` variable, else it is the default of a
 //! node on this machine. Several hosts are tried in their order.
 
+pub mod http;
 mod parameters;
 mod password;
+mod target;
 mod tls;
 
 use std::future::poll_fn;
 use std::net::IpAddr;
-use std::path::PathBuf;
 
 use rand::seq::SliceRandom;
-use security::{ALPN_POSTGRESQL, CertsDir, ClientTls};
+use security::{ALPN_POSTGRESQL, ClientTls};
 use tokio_postgres::config::{LoadBalanceHosts, SslMode};
 use tokio_postgres::error::DbError;
 use tokio_postgres::{AsyncMessage, Client};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use self::parameters::Parameters;
+pub use self::http::HttpTarget;
 pub use self::parameters::split_host;
 pub use self::password::Passwords;
+pub use self::target::{CONNECTION_HEADING, Target};
 pub use self::tls::TlsSettings;
 use crate::Failure;
-
-// The arguments that name a server. (clap would take a doc comment for that of the command.)
-#[derive(Clone, Debug, Default, clap::Args)]
-pub struct Target {
-    /// postgresql://USER@HOST:PORT/DATABASE or "host=… port=…", with several HOST:PORT,… for the nodes of a cluster.
-    /// Missing parts come from libpq's PG* variables and ~/.pgpass [default: root@127.0.0.1:15432/cairn]
-    #[arg(value_name = "URL")]
-    pub url: Option<String>,
-    /// Verify the server with DIR/ca.crt, and log in with DIR/client.USER.crt if it exists
-    #[arg(long, env = "CAIRN_CERTS_DIR", value_name = "DIR")]
-    pub certs_dir: Option<PathBuf>,
-}
 
 /// Everything that is needed to connect.
 #[derive(Clone)]
@@ -69,35 +59,12 @@ pub enum Refusal {
     Unreachable(String),
 }
 
-impl Target {
-    /// A URL that is not the command's own [`Target`]. `CAIRN_CERTS_DIR` applies to it too.
-    pub fn of(url: impl Into<String>) -> Target {
-        Target { url: Some(url.into()), certs_dir: std::env::var_os("CAIRN_CERTS_DIR").map(PathBuf::from) }
-    }
-
-    pub fn config(&self) -> Result<Config, Failure> {
-        self.config_in(&|name| std::env::var(name).ok())
-    }
-
-    /// `variable` reads the environment.
-    pub fn config_in(&self, variable: &dyn Fn(&str) -> Option<String>) -> Result<Config, Failure> {
-        let mut parameters = Parameters::parse(self.url.as_deref().unwrap_or_default())?;
-        if let Some(dir) = &self.certs_dir {
-            parameters.default_to("sslmode", "verify-full");
-            parameters.default_to("sslrootcert", &CertsDir::new(dir).ca_certificates().to_string_lossy());
-        }
-        parameters.complete(variable);
-        let home = variable("HOME").map(PathBuf::from);
-        let tls = TlsSettings::take(&mut parameters, self.certs_dir.as_ref().map(CertsDir::new), home.as_deref())?;
-        let passwords = Passwords::take(&mut parameters, home.as_deref());
-        let endpoints = parameters.take_endpoints()?;
-        let mut options = parameters.into_options()?;
-        options.ssl_mode(tls.mode);
-        Ok(Config { endpoints, options, tls, passwords })
-    }
-}
-
 impl Config {
+    /// Ignores the environment, whose variables may be meant for other servers.
+    pub fn of_url(url: &str) -> Result<Config, Failure> {
+        Target { url: Some(url.to_owned()), ..Target::default() }.config_in(&|_| None)
+    }
+
     pub fn user(&self) -> &str {
         self.options.get_user().unwrap_or_default()
     }
@@ -283,7 +250,7 @@ mod tests {
 
     fn config(url: &str, variables: &[(&str, &str)]) -> Result<Config, String> {
         let variable = |name: &str| variables.iter().find(|(it, _)| *it == name).map(|(_, value)| (*value).to_owned());
-        Target { url: Some(url.to_owned()), certs_dir: None }.config_in(&variable).map_err(|Failure(why)| why)
+        Target { url: Some(url.to_owned()), ..Target::default() }.config_in(&variable).map_err(|Failure(why)| why)
     }
 
     fn endpoints(url: &str, variables: &[(&str, &str)]) -> String {
@@ -295,6 +262,7 @@ mod tests {
     fn several_hosts_have_one_port_or_one_each() {
         assert_eq!(endpoints("", &[]), "127.0.0.1:15432");
         assert_eq!(endpoints("postgresql://root@a:1,[::1]:2,c/cairn", &[]), "a:1 [::1]:2 c:5432");
+        assert_eq!(endpoints("a:1,[::1]:2", &[]), "a:1 [::1]:2");
         assert_eq!(endpoints("postgres://a", &[("PGPORT", "9")]), "a:9");
         assert_eq!(endpoints("host=a,b port = '7'", &[("PGHOST", "x")]), "a:7 b:7");
         assert_eq!(endpoints("", &[("PGHOST", "a,b,c"), ("PGPORT", "1,,3")]), "a:1 b:15432 c:3");

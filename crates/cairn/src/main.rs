@@ -8,7 +8,9 @@ mod cert;
 mod connect;
 mod demo;
 mod enrol;
+mod generate;
 mod job;
+mod listing;
 mod operate;
 mod recover;
 mod shell;
@@ -19,9 +21,10 @@ mod table;
 mod transfer;
 mod workload;
 
+use std::ffi::OsString;
 use std::io::Write;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 
 // One allocator for Rust and for RocksDB's C++.
 #[global_allocator]
@@ -62,6 +65,7 @@ enum Verb {
     Recover(recover::Arguments),
     Workload(workload::Arguments),
     Sim(sim::Arguments),
+    Generate(generate::Arguments),
 }
 
 /// The largest duration of any argument, a year, so that adding it to a clock cannot overflow.
@@ -125,8 +129,17 @@ pub fn exit_for_closed_output() -> ! {
     unsafe { libc::_exit(128 + libc::SIGPIPE) }
 }
 
+/// In client verbs `-h` names the host, as in psql. Without a value it still asks for help.
+fn command_line() -> Vec<OsString> {
+    let mut words: Vec<OsString> = std::env::args_os().collect();
+    if let Some(last) = words.last_mut().filter(|last| *last == "-h") {
+        *last = "--help".into();
+    }
+    words
+}
+
 fn main() {
-    let verb = Arguments::parse().verb;
+    let verb = Arguments::parse_from(command_line()).verb;
     if !matches!(verb, Verb::Start(_) | Verb::Demo(_)) {
         exit_quietly_when_output_closes();
     }
@@ -148,6 +161,7 @@ fn main() {
         Verb::Recover(arguments) => recover::run(arguments),
         Verb::Workload(arguments) => workload::run(arguments),
         Verb::Sim(arguments) => sim::run(arguments),
+        Verb::Generate(arguments) => generate::run(arguments, Arguments::command()),
     };
     end(match result {
         Ok(()) => 0,

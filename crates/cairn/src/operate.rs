@@ -3,10 +3,11 @@
 
 use std::time::{Duration, Instant};
 
-use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
+use tokio_postgres::Client;
 
 use crate::connect::{self, Target, with_client};
-use crate::{Failure, SECONDS_MAX, cert, table};
+use crate::listing::{self, Format};
+use crate::{Failure, SECONDS_MAX, cert};
 
 /// Add, inspect, drain or decommission nodes
 #[derive(clap::Args)]
@@ -23,10 +24,7 @@ enum NodeVerb {
     /// that node's RPC address in --join.
     Token(cert::TokenArguments),
     /// List the nodes with their addresses, replicas and states
-    Ls {
-        #[command(flatten)]
-        target: Target,
-    },
+    Ls(ListArguments),
     /// Move leadership off a node and refuse new sessions there, until its process restarts
     Drain {
         /// Node id, as in `cairn node ls`
@@ -74,10 +72,7 @@ pub struct RangeArguments {
 #[derive(clap::Subcommand)]
 enum RangeVerb {
     /// List the ranges: their keys, sizes, leaders and replicas
-    Ls {
-        #[command(flatten)]
-        target: Target,
-    },
+    Ls(ListArguments),
     /// Split a range into halves of similar size (`ALTER TABLE … SPLIT AT` splits at a given key)
     Split {
         /// Range id, as in `cairn range ls`
@@ -129,6 +124,15 @@ enum RangeVerb {
 }
 
 #[derive(clap::Args)]
+struct ListArguments {
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
+    #[command(flatten)]
+    target: Target,
+}
+
+#[derive(clap::Args)]
 struct Wait {
     /// Time to wait for completion; 0 only starts the operation
     #[arg(long, default_value_t = 600, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(..=SECONDS_MAX))]
@@ -138,7 +142,7 @@ struct Wait {
 pub fn run_node(arguments: NodeArguments) -> Result<(), Failure> {
     match arguments.verb {
         NodeVerb::Token(arguments) => cert::print_tokens(&arguments),
-        NodeVerb::Ls { target } => list(&target, "SELECT * FROM cairn.nodes ORDER BY node_id"),
+        NodeVerb::Ls(arguments) => list(&arguments, "SELECT * FROM cairn.nodes ORDER BY node_id"),
         NodeVerb::Undrain { node, target } => call(&target, &format!("undrain_node({node})")),
         NodeVerb::Recommission { node, target } => call(&target, &format!("recommission_node({node})")),
         NodeVerb::Drain { node, wait, target } => with_client(&target, async |client| {
@@ -154,13 +158,13 @@ pub fn run_node(arguments: NodeArguments) -> Result<(), Failure> {
 
 pub fn run_range(arguments: RangeArguments) -> Result<(), Failure> {
     match arguments.verb {
-        RangeVerb::Ls { target } => list(&target, "SELECT * FROM cairn.ranges"),
+        RangeVerb::Ls(arguments) => list(&arguments, "SELECT * FROM cairn.ranges"),
         RangeVerb::Split { range, target } => call(&target, &format!("split_range({range})")),
         RangeVerb::Merge { range, target } => call(&target, &format!("merge_range({range})")),
         RangeVerb::Check { range: Some(range), target } => call(&target, &format!("check_range({range})")),
         RangeVerb::Check { range: None, target } => with_client(&target, async |client| {
             for range in rows(client, "SELECT range_id FROM cairn.ranges ORDER BY range_id").await? {
-                call_on(client, &format!("check_range({})", range.get(0).unwrap_or_default())).await?;
+                call_on(client, &format!("check_range({})", range[0])).await?;
             }
             Ok(())
         }),
@@ -172,16 +176,8 @@ pub fn run_range(arguments: RangeArguments) -> Result<(), Failure> {
     }
 }
 
-fn list(target: &Target, query: &str) -> Result<(), Failure> {
-    with_client(target, async |client| {
-        let rows = rows(client, query).await?;
-        let Some(first) = rows.first() else { return Ok(()) };
-        let header: Vec<String> = first.columns().iter().map(|column| column.name().to_owned()).collect();
-        let cell = |row: &SimpleQueryRow, at: usize| row.get(at).map(str::to_owned);
-        let cells: Vec<Vec<_>> = rows.iter().map(|row| (0..header.len()).map(|at| cell(row, at)).collect()).collect();
-        print!("{}", table::render(&header, &cells));
-        Ok(())
-    })
+fn list(arguments: &ListArguments, query: &str) -> Result<(), Failure> {
+    with_client(&arguments.target, async |client| listing::print(client, arguments.format, query).await)
 }
 
 fn call(target: &Target, procedure: &str) -> Result<(), Failure> {
@@ -193,13 +189,10 @@ async fn call_on(client: &Client, procedure: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn rows(client: &Client, query: &str) -> Result<Vec<SimpleQueryRow>, Failure> {
-    let messages = client.simple_query(query).await.map_err(|error| connect::describe(&error))?;
-    let row = |message| match message {
-        SimpleQueryMessage::Row(row) => Some(row),
-        _ => None,
-    };
-    Ok(messages.into_iter().filter_map(row).collect())
+/// NULL becomes an empty string.
+async fn rows(client: &Client, query: &str) -> Result<Vec<Vec<String>>, Failure> {
+    let (_, rows) = listing::fetch(client, query).await?;
+    Ok(rows.into_iter().map(|row| row.into_iter().map(Option::unwrap_or_default).collect()).collect())
 }
 
 /// The state of a node that is being drained or decommissioned.
@@ -224,7 +217,7 @@ fn is_decommissioned(progress: &Progress) -> bool {
 /// A damaged replica leaves its range before another one takes its place, so an empty node does not prove that the next one may go.
 async fn ranges_short_of_a_voter(client: &Client) -> Result<String, Failure> {
     let found = rows(client, "SELECT count(*) FROM cairn.ranges WHERE lacking_voters IS DISTINCT FROM 0").await?;
-    Ok(match found.first().and_then(|row| row.get(0)) {
+    Ok(match found.first().map(|row| row[0].as_str()) {
         None | Some("0") => String::new(),
         Some(short) => format!("{short} ranges are still short of a voter; if no node is free for it, start one more"),
     })
@@ -244,7 +237,7 @@ async fn await_node(
         let query = format!("SELECT state, replicas, leaders, remaining FROM cairn.nodes WHERE node_id = {node}");
         let found = rows(client, &query).await?;
         // A node that holds nothing and is stopped is no longer shown.
-        let mut progress = found.first().map_or_else(|| gone("decommissioned"), progress_of);
+        let mut progress = found.first().map_or_else(|| gone("decommissioned"), |row| progress_of(row));
         if progress.state == "decommissioned" {
             progress.remaining = ranges_short_of_a_voter(client).await?;
         }
@@ -267,10 +260,9 @@ fn gone(state: &str) -> Progress {
     Progress { state: state.to_owned(), replicas: 0, leaders: 0, remaining: String::new() }
 }
 
-fn progress_of(row: &SimpleQueryRow) -> Progress {
-    let text = |at: usize| row.get(at).unwrap_or_default().to_owned();
-    let number = |at: usize| text(at).parse().unwrap_or(0);
-    Progress { state: text(0), replicas: number(1), leaders: number(2), remaining: text(3) }
+fn progress_of(row: &[String]) -> Progress {
+    let number = |at: usize| row[at].parse().unwrap_or(0);
+    Progress { state: row[0].clone(), replicas: number(1), leaders: number(2), remaining: row[3].clone() }
 }
 
 fn describe(node: u64, progress: &Progress) -> String {
@@ -288,7 +280,7 @@ async fn await_move(client: &Client, (range, from, to): (u64, u64, u64), wait: &
     );
     loop {
         let found = rows(client, &query).await?;
-        if found.first().and_then(|row| row.get(0)) == Some("t") {
+        if found.first().map(|row| row[0].as_str()) == Some("t") {
             println!("range {range} is on node {to} and no longer on node {from}");
             return Ok(());
         }

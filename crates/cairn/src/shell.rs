@@ -6,13 +6,16 @@ mod commands;
 mod completion;
 mod copy;
 mod describe;
+mod editor;
 mod input;
 mod loss;
 mod output;
+mod pager;
 mod pattern;
 mod report;
 mod session;
 mod statements;
+mod watch;
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -25,7 +28,7 @@ use postgres_protocol::message::backend::Message;
 use postgres_protocol::message::frontend;
 use report::Report;
 use session::Session;
-use statements::Statements;
+use statements::{Item, Statements};
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -68,6 +71,21 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     shell.conclude()
 }
 
+/// A backslash command that the program around the shell adds.
+pub struct Extension {
+    pub name: &'static str,
+    /// The arguments of each form, and what it does.
+    pub help: &'static [(&'static str, &'static str)],
+    /// Takes the arguments, and returns the text to print or the reason for a failure.
+    pub run: Box<dyn FnMut(&str) -> Result<String, String> + Send>,
+}
+
+/// Runs `commands`, or without any the statements of standard input.
+pub fn embedded(config: Config, extension: Extension, commands: &[String]) -> Result<(), Failure> {
+    let mut shell = Shell { extension: Some(extension), ..Shell::open(config)? };
+    if commands.is_empty() { shell.run_standard_input() } else { shell.run_commands(commands) }
+}
+
 /// Runs the shell on standard input, until \q or its end.
 pub fn interactive(config: Config) -> Result<(), Failure> {
     Shell::open(config)?.run_standard_input()
@@ -83,6 +101,9 @@ struct Shell {
     session: Session,
     config: Config,
     layout: Layout,
+    extension: Option<Extension>,
+    /// The statement that `\g`, `\e` and `\watch` use if no other one has been begun.
+    previous_statement: Option<String>,
     shows_timing: bool,
     stops_on_error: bool,
     /// The transaction status in the prompt: empty, `*` inside a transaction, `!` inside a failed one.
@@ -108,6 +129,8 @@ impl Shell {
             session,
             config,
             layout: Layout::default(),
+            extension: None,
+            previous_statement: None,
             shows_timing: false,
             stops_on_error: false,
             mark: "",
@@ -125,6 +148,7 @@ impl Shell {
             self.read(&mut input)?;
             return self.conclude();
         }
+        self.layout.is_paged = true;
         let (endpoint, database) = (self.session.endpoint(), self.config.database());
         println!("Connected to {endpoint}, database {database}. \\? lists commands, \\q ends.");
         println!("psql reaches the same: {}", self.psql());
@@ -136,8 +160,8 @@ impl Shell {
         let mut input = Input::standard()?;
         for command in commands {
             match command.trim().strip_prefix('\\') {
-                Some(command) => self.backslash(command, &mut input),
-                None => self.execute(command, &mut input),
+                Some(command) => self.backslash(command, &mut Statements::default(), &mut input),
+                None => self.run_statement(command.clone(), &mut input),
             }
             self.check_script()?;
         }
@@ -162,25 +186,24 @@ impl Shell {
                 }
                 Line::End => break,
             };
-            if let Some(command) = line.trim().strip_prefix('\\').filter(|_| statements.is_empty()) {
-                input.remember(&line);
-                self.backslash(command, input);
-                continue;
-            }
-            if input.is_terminal() && statements.is_empty() {
+            if input.is_terminal() {
                 self.replace_lost_session();
             }
             statements.push(&line);
-            while let Some(statement) = statements.next() {
-                input.remember(&statement);
-                self.execute(&statement, input);
+            while !self.is_quitting
+                && let Some(item) = statements.next()
+            {
+                match item {
+                    Item::Statement(statement) => self.run_statement(statement, input),
+                    Item::Command(command) => self.backslash(&command, &mut statements, input),
+                }
                 if !input.is_terminal() {
                     self.check_script()?;
                 }
             }
         }
-        if let Some(last) = statements.last().filter(|_| !input.is_terminal()) {
-            self.execute(&last, input);
+        if let Some(last) = statements.take().filter(|_| !input.is_terminal() && !self.is_quitting) {
+            self.run_statement(last, input);
             self.check_script()?;
         }
         Ok(())
@@ -216,6 +239,13 @@ impl Shell {
         )
     }
 
+    /// Runs a statement of the user.
+    fn run_statement(&mut self, statement: String, input: &mut Input) {
+        input.remember(&statement);
+        self.execute(&statement, input);
+        self.previous_statement = Some(statement);
+    }
+
     /// Runs statements and prints their results.
     fn execute(&mut self, sql: &str, input: &mut Input) {
         self.execute_with(sql, input, None);
@@ -241,6 +271,9 @@ impl Shell {
         let succeeded = match self.runtime.block_on(converse(&mut self.session, sql, input, output, copy_to)) {
             Ok(ended) => {
                 self.mark = ended.mark;
+                if ended.was_interrupted {
+                    self.abort_reason = Some("interrupted");
+                }
                 ended.succeeded
             }
             Err(error) => {
@@ -279,6 +312,7 @@ impl Shell {
 /// The state of the session after a text of statements.
 struct Ended {
     succeeded: bool,
+    was_interrupted: bool,
     mark: &'static str,
 }
 
@@ -293,7 +327,7 @@ async fn converse(
     let (is_shown, mut stdout) = (copy_to.is_none(), io::stdout());
     let copy_to = copy_to.unwrap_or(&mut stdout);
     let mut interrupt = signal(SignalKind::interrupt())?;
-    let (mut succeeded, mut unwritten) = (true, None);
+    let (mut succeeded, mut was_interrupted, mut unwritten) = (true, false, None);
     session.send(|message| frontend::query(sql, message)).await?;
     loop {
         let message = tokio::select! {
@@ -301,6 +335,7 @@ async fn converse(
             _ = interrupt.recv() => {
                 // The server responds with an error, unless the statement finishes first.
                 session.canceller().cancel().await?;
+                was_interrupted = true;
                 continue;
             }
         };
@@ -339,7 +374,7 @@ async fn converse(
                     b'E' => "!",
                     _ => "",
                 };
-                return Ok(Ended { succeeded: succeeded && unwritten.is_none(), mark });
+                return Ok(Ended { succeeded: succeeded && unwritten.is_none(), was_interrupted, mark });
             }
             _ => {}
         }

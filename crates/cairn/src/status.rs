@@ -1,53 +1,30 @@
 //! `cairn status`: a summary, then the nodes and ranges as one node knows them. It works without a quorum.
 
-mod http;
-
-use std::path::PathBuf;
-
-use security::CertsDir;
 use serde_json::Value;
 
-use crate::connect::{Config, Target};
+use crate::connect::HttpTarget;
+use crate::listing::Format;
 use crate::{Failure, table};
 
 /// Report whether the cluster is healthy, and how many nodes it can lose
 ///
-/// Exits with 1 if the node does not respond or any range has no quorum. On a secure node it logs in like `cairn sql`,
-/// with libpq's PG* variables and ~/.pgpass, or with the node's own certificate from --certs-dir.
+/// Exits with 1 if no node responds or any range has no quorum. On a secure node it logs in like `cairn sql`, or with the
+/// node's own certificate from --certs-dir.
 #[derive(clap::Args)]
 pub struct Arguments {
-    /// HTTP address of any node
-    #[arg(long, default_value = "127.0.0.1:15434", env = "CAIRN_HTTP_ADDR", value_name = "HOST:PORT")]
-    http_addr: String,
-    /// Verify the node with DIR/ca.crt, and log in with DIR/node.crt or DIR/client.USER.crt
-    #[arg(long, env = "CAIRN_CERTS_DIR", value_name = "DIR")]
-    certs_dir: Option<PathBuf>,
     /// Output format
-    #[arg(long, default_value = "table", value_parser = ["table", "json"])]
-    format: String,
-}
-
-impl Arguments {
-    /// A node's certificate is preferred, because it is also accepted by a node that has never reached a quorum.
-    fn config(&self) -> Result<Config, Failure> {
-        let mut config = Target { url: None, certs_dir: self.certs_dir.clone() }.config()?;
-        if let Some(dir) = self.certs_dir.as_ref().map(CertsDir::new).filter(|dir| dir.node_key().exists()) {
-            config.tls.identity = Some((dir.node_certificate(), dir.node_key()));
-        }
-        Ok(config)
-    }
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
+    #[command(flatten)]
+    target: HttpTarget,
 }
 
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
-    // A node's own CAIRN_HTTP_ADDR may be the wildcard address, which no certificate names.
-    let address = arguments.http_addr.strip_prefix("0.0.0.0:").map(|port| format!("127.0.0.1:{port}"));
-    let address = address.as_ref().unwrap_or(&arguments.http_addr);
-    let body = crate::block_on(http::get(&arguments.config()?, address, "/status.json"))?;
+    let body = crate::block_on(arguments.target.get("/status.json"))?;
     let status: Value = serde_json::from_str(&body)?;
-    if arguments.format == "json" {
-        println!("{body}");
-    } else {
-        print_tables(&status);
+    match arguments.format {
+        Format::Json => println!("{body}"),
+        Format::Table => print_tables(&status),
     }
     match status["has_quorum"].as_bool() {
         Some(false) => Err(Failure::new("the cluster, or a part of it, has no quorum")),

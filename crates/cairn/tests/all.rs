@@ -10,6 +10,7 @@ mod contention;
 mod demo;
 mod encodings;
 mod fuzz;
+mod generated;
 mod hostile;
 mod import;
 mod isolation;

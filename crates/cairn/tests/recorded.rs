@@ -1,4 +1,4 @@
-//! The recorded workloads find no anomaly on a healthy node, and do find one in a history that was tampered with.
+//! The workloads find no anomaly on a healthy node, and do find one in a history that was tampered with.
 
 use std::path::Path;
 use std::process::Output;
@@ -16,19 +16,14 @@ fn cairn(arguments: &[&str]) -> Output {
 fn run(name: &str, url: &str, folder: &Path) -> String {
     let history = folder.join(format!("{name}.history"));
     let history = history.to_str().expect("a plain path");
-    // A busy machine needs longer for enough operations.
-    for seconds in ["1", "4", "16"] {
-        let made = cairn(&["workload", "init", name, url]);
-        assert!(made.status.success(), "init {name}: {made:?}");
-        assert!(String::from_utf8_lossy(&made.stdout).contains("split into ranges"), "{made:?}");
-        let done = cairn(&["workload", "run", name, url, "--seconds", seconds, "--clients", "4", "--history", history]);
-        assert!(done.status.success(), "run {name}: {done:?}");
-        let text = std::fs::read_to_string(history).expect("the history is there");
-        if text.lines().filter(|line| line.contains(" ok ")).count() > 20 {
-            return history.to_owned();
-        }
-    }
-    panic!("{name}: too few operations were acknowledged");
+    let made = cairn(&["workload", "init", name, url]);
+    assert!(made.status.success(), "init {name}: {made:?}");
+    assert!(String::from_utf8_lossy(&made.stdout).contains("split into ranges"), "{made:?}");
+    let done = cairn(&["workload", "run", name, url, "--operations", "300", "--clients", "4", "--history", history]);
+    assert!(done.status.success(), "run {name}: {done:?}");
+    let text = std::fs::read_to_string(history).expect("the history is there");
+    assert!(text.lines().filter(|line| line.contains(" ok ")).count() > 20, "{name}: too few operations");
+    history.to_owned()
 }
 
 #[test]
@@ -56,4 +51,15 @@ fn a_violation_is_reported_with_exit_code_1() {
     assert!(stdout.contains("part 2 was there, and later part 0 was not"), "{stdout}");
     let without_init = cairn(&["workload", "run", "sequential", &node.url]);
     assert!(String::from_utf8_lossy(&without_init.stderr).contains("workload init sequential"), "{without_init:?}");
+}
+
+#[test]
+fn the_bank_and_the_shop_check_their_tables() {
+    let operator = process::operator::Operator::new();
+    for name in ["bank", "shop"] {
+        let script = format!("cairn workload init {name}; cairn workload run {name} --clients 3 --operations 50");
+        operator.prints(&script, "all consistent");
+    }
+    operator.prints("cairn workload run bank --operations 5 --log log; cairn workload check bank --log log", "checked");
+    operator.fails_with("echo 0 ok 7 >>log; cairn workload check bank --log log", "7 was acknowledged and is not in");
 }

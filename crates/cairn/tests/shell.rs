@@ -5,6 +5,7 @@ use std::process::Stdio;
 
 use crate::process;
 use crate::process::Node;
+use crate::process::operator::Operator;
 use crate::terminal::Terminal;
 
 fn node() -> (tempfile::TempDir, Node) {
@@ -96,6 +97,47 @@ fn the_first_reachable_host_is_used() {
 }
 
 #[test]
+fn every_client_verb_takes_hosts_in_every_form() {
+    let operator = Operator::new();
+    let Node { sql, http, .. } = &operator.node;
+    for verb in ["sql -c 'select 1'", "status", "node ls", "range ls", "job ls", "workload init bank"] {
+        for hosts in [format!("127.0.0.1:1,{sql}"), format!("-h 127.0.0.1:1,{sql} -U root -d cairn")] {
+            operator.prints(&format!("PGPORT=1 cairn {verb} {hosts}"), "");
+        }
+        operator.prints(&format!("cairn {verb} -h"), "Connection options");
+    }
+    operator.prints(&format!("PGPORT=1 cairn status http://127.0.0.1:1,{http}/"), sql);
+    operator.prints("cairn node ls --format json", "\"node_id\": 1,");
+}
+
+#[test]
+fn a_statement_can_be_repeated_and_edited() {
+    let operator = Operator::new();
+    let script = "create sequence s; select nextval('s') as n \\watch 0 c=2\n\\g\nselect 'dropped' \\r\n\\echo done";
+    assert_eq!(shell(&operator.node.url, &["--format", "csv"], script).0, "n\n1\nn\n2\nn\n3\ndone\n");
+    let edit = |editor: &str| format!("echo 'select 41 as n; \\e' | EDITOR='{editor}' cairn sql --format csv");
+    assert_eq!(operator.shell(&edit("sed -i s/41/42/")).as_deref(), Ok("n\n41\nn\n42\n"));
+    assert_eq!(operator.shell(&edit("true")).as_deref(), Ok("n\n41\n"), "nothing was saved, so nothing runs");
+    operator.fails_with(&edit("false"), "the editor `false` failed");
+}
+
+#[test]
+fn on_a_terminal_large_tables_are_paged_and_ctrl_c_ends_a_watch() {
+    let (_folder, node) = node();
+    let mut command = process::command();
+    let mut terminal =
+        Terminal::run(command.args(["sql", &node.url]).env_remove("HOME").env("PAGER", "sed s/^/paged/"));
+    terminal.wait_for("cairn=> ");
+    terminal.type_in("select generate_series(1, 100);\r");
+    terminal.wait_for("paged(100 rows)");
+    terminal.wait_for("cairn=> ");
+    terminal.type_in("select 1 \\watch 600\r");
+    assert!(!terminal.wait_for("(1 row)").contains("paged"));
+    terminal.type_in("\x03");
+    terminal.wait_for("cairn=> ");
+}
+
+#[test]
 fn results_come_as_csv_json_or_expanded() {
     let (_folder, node) = node();
     let query =
@@ -136,7 +178,7 @@ fn objects_are_listed_described_and_completed() {
     let schema = r#"create table "It's" (id int primary key, total numeric(5, 2) not null default 1 check (total > 0));
         create table invoices (it int references "It's");"#;
     let listings = ["d", "dt", "di", "dv", "dm", "ds", "dp", "df", "dT", "dn", "du", "dx", "l"];
-    let listings: String = listings.map(|command| format!("\\{command}\n\\{command} in*\n")).concat();
+    let listings: String = listings.map(|command| format!("\\{command}\n\\{command}+\n\\{command}+ in*\n")).concat();
     assert_eq!(shell(&node.url, &[], &format!("{schema}\n{listings}")).1, "");
     let listed = shell(&node.url, &["--format", "csv", "-c", "\\dt public.i*"], "").0;
     assert_eq!(listed, "Schema,Name,Type,Owner\npublic,invoices,table,root\n");

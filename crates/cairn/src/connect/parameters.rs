@@ -6,7 +6,7 @@ use super::Endpoint;
 use crate::Failure;
 
 const DEFAULT_HOST: &str = "127.0.0.1";
-const DEFAULT_PORT: &str = "15432";
+pub const DEFAULT_PORT: &str = "15432";
 /// The port of a URL that names a host without one, as with every other PostgreSQL client.
 const URL_PORT: &str = "5432";
 
@@ -51,6 +51,7 @@ impl Parameters {
         let mut parameters = Parameters::default();
         let parsed = match text.strip_prefix("postgresql://").or_else(|| text.strip_prefix("postgres://")) {
             Some(url) => parameters.read_url(url),
+            None if text.split(',').all(is_host_and_port) => parameters.read_url(text),
             None => parameters.read_assignments(text),
         };
         let may_have_password = text.contains('@') || text.contains("password");
@@ -68,15 +69,9 @@ impl Parameters {
         let (user, password) = credentials.split_once(':').unwrap_or((credentials, ""));
         let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (endpoints, database) = rest.split_once('/').unwrap_or((rest, ""));
-        let (hosts, mut ports): (Vec<&str>, Vec<&str>) = endpoints.split(',').map(split_host).unzip();
-        if ports.iter().all(|port| port.is_empty()) {
-            ports.clear();
-        }
-        let ports: Vec<&str> = ports.into_iter().map(|port| if port.is_empty() { URL_PORT } else { port }).collect();
         self.url_names_host = !endpoints.is_empty();
-        let (hosts, ports) = (hosts.join(","), ports.join(","));
-        let parts = [("user", user), ("password", password), ("host", &hosts), ("port", &ports), ("dbname", database)];
-        for (name, value) in parts {
+        self.set_endpoints(&percent_decode(endpoints)?, URL_PORT);
+        for (name, value) in [("user", user), ("password", password), ("dbname", database)] {
             self.set(name, percent_decode(value)?);
         }
         for assignment in query.split('&').filter(|assignment| !assignment.is_empty()) {
@@ -111,9 +106,19 @@ impl Parameters {
     }
 
     /// An empty value counts as missing.
-    fn set(&mut self, name: &str, value: String) {
+    pub fn set(&mut self, name: &str, value: String) {
         if !value.is_empty() {
             self.values.insert(name.to_owned(), value);
+        }
+    }
+
+    /// Takes a list of `HOST` or `HOST:PORT`. If only some entries have a port, the others get `default_port`.
+    pub fn set_endpoints(&mut self, list: &str, default_port: &str) {
+        let (hosts, ports): (Vec<&str>, Vec<&str>) = list.split(',').map(split_host).unzip();
+        self.set("host", hosts.join(","));
+        if ports.iter().any(|port| !port.is_empty()) {
+            let ports: Vec<&str> = ports.iter().map(|port| if port.is_empty() { default_port } else { port }).collect();
+            self.set("port", ports.join(","));
         }
     }
 
@@ -179,11 +184,15 @@ fn element(list: &[String], index: usize) -> Option<&str> {
     list.get(index).map(String::as_str).filter(|text| !text.is_empty())
 }
 
-/// Splits `host:port` or `[address]:port`. The port may be missing.
+fn is_host_and_port(text: &str) -> bool {
+    !text.contains(['=', ' ']) && split_host(text).1.parse::<u16>().is_ok()
+}
+
+/// Splits `host:port` or `[address]:port`. The port may be missing, and then also the brackets.
 pub fn split_host(endpoint: &str) -> (&str, &str) {
     match endpoint.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         Some((address, rest)) => (address, rest.strip_prefix(':').unwrap_or(rest)),
-        None => endpoint.split_once(':').unwrap_or((endpoint, "")),
+        None => endpoint.split_once(':').filter(|(_, port)| !port.contains(':')).unwrap_or((endpoint, "")),
     }
 }
 

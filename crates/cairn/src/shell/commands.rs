@@ -8,54 +8,90 @@ use super::copy::FileCopy;
 use super::describe::LISTINGS;
 use super::input::Input;
 use super::output::Format;
-use super::{Shell, session};
+use super::statements::Statements;
+use super::watch::Schedule;
+use super::{Shell, editor, session};
 use crate::Failure;
 
 /// A script that includes itself ends here.
 const NESTING_MAX: usize = 32;
 
 /// The commands other than listings: name, arguments and help.
-pub const COMMANDS: [(&str, &str, &str); 11] = [
+pub const COMMANDS: [(&str, &str, &str); 18] = [
     ("c", "DATABASE [USER]", "connect to another database, or as another user; - keeps the database"),
     ("conninfo", "", "show the connection"),
     ("copy", "TABLE FROM|TO FILE", "COPY with a file on this machine"),
+    ("e", "[FILE]", "edit the current or the previous statement, or a file, and run it"),
+    ("echo", "[TEXT]", "print a line"),
     ("format", "table|csv|json", "set the format of results"),
+    ("g", "", "run the current or the previous statement"),
+    ("gx", "", "the same, with each column on a line of its own"),
     ("i", "FILE", "run the statements of a file"),
     ("nodes", "", "list the nodes of the cluster"),
+    ("pager", "[on|off]", "show large tables in the program that PAGER names"),
+    ("r", "", "discard the current statement"),
     ("ranges", "", "list the ranges of the cluster"),
     ("timing", "[on|off]", "show how long statements take"),
+    ("watch", "[SECONDS] [c=COUNT]", "repeat the current or the previous statement until Ctrl-C"),
     ("x", "[on|off]", "show each column on a line of its own"),
     ("?", "", "show this help"),
     ("q", "", "quit"),
 ];
 
 impl Shell {
-    /// Runs a command, which is given without its backslash.
-    pub(super) fn backslash(&mut self, command: &str, input: &mut Input) {
-        let command = command.trim_end_matches(';').trim_end();
+    /// Runs a command, which is given without its backslash. `buffer` holds the statement that has been begun.
+    pub(super) fn backslash(&mut self, command: &str, buffer: &mut Statements, input: &mut Input) {
+        input.remember(&format!("\\{command}"));
+        let command = command.trim_end().trim_end_matches(';').trim_end();
         let (name, argument) = command.split_once(char::is_whitespace).unwrap_or((command, ""));
-        if let Err(why) = self.dispatch(name, argument.trim_start(), input) {
+        if let Err(why) = self.dispatch(name, argument.trim_start(), buffer, input) {
             eprintln!("{why}");
             self.has_failed = true;
         }
     }
 
-    fn dispatch(&mut self, name: &str, argument: &str, input: &mut Input) -> Result<(), String> {
-        if let Some(listing) = LISTINGS.iter().find(|listing| listing.command == name) {
-            return self.list(listing, argument);
+    fn dispatch(
+        &mut self,
+        name: &str,
+        argument: &str,
+        buffer: &mut Statements,
+        input: &mut Input,
+    ) -> Result<(), String> {
+        if let Some(listing) = LISTINGS.iter().find(|listing| listing.command == name.trim_end_matches('+')) {
+            return self.list(listing, argument, name.ends_with('+'));
+        }
+        if let Some(extension) = self.extension.as_mut().filter(|extension| extension.name == name) {
+            let outcome = (extension.run)(argument).map(|text| text.lines().for_each(|line| println!("{line}")));
+            // The command may have stopped this session's server.
+            self.replace_lost_session();
+            return outcome;
         }
         match (name, argument) {
             ("c" | "connect", _) => self.switch_connection(argument)?,
             ("conninfo", "") => println!("You are {}.", self.connection()),
             ("copy", _) => self.copy_file(argument, input)?,
+            ("e" | "edit", _) => self.edit(argument, buffer).map_err(|Failure(why)| why)?,
+            ("echo", _) => println!("{}", split_words(argument).join(" ")),
+            ("g" | "gx", "") => {
+                let (statement, was_expanded) = (self.current_statement(buffer, input)?, self.layout.is_expanded);
+                self.layout.is_expanded |= name == "gx";
+                self.execute(&statement, input);
+                self.layout.is_expanded = was_expanded;
+            }
             ("format", _) => {
                 self.layout.format =
                     Format::from_str(argument, true).map_err(|_| "\\format takes table, csv or json")?;
             }
             ("i" | "include", _) => self.include(argument).map_err(|Failure(why)| why)?,
             ("nodes", "") => self.execute("SELECT * FROM cairn.nodes", input),
+            ("pager", _) => switch(&mut self.layout.is_paged, "The pager", argument)?,
+            ("r" | "reset", "") => drop(buffer.take()),
             ("ranges", "") => self.execute("SELECT * FROM cairn.ranges", input),
             ("timing", _) => switch(&mut self.shows_timing, "Timing", argument)?,
+            ("watch", _) => {
+                let statement = self.current_statement(buffer, input)?;
+                self.watch(&statement, Schedule::parse(argument)?).map_err(|error| error.to_string())?;
+            }
             ("x", _) => switch(&mut self.layout.is_expanded, "Expanded display", argument)?,
             ("?", "") => self.help(),
             ("q" | "quit", "") => self.is_quitting = true,
@@ -68,14 +104,38 @@ impl Shell {
     }
 
     fn help(&self) {
-        let listings =
-            LISTINGS.iter().map(|listing| (listing.command, "[PATTERN]", format!("list {}", listing.subject)));
-        for (name, arguments, help) in
-            listings.chain(COMMANDS.map(|(name, arguments, help)| (name, arguments, help.into())))
-        {
-            println!("  {:26} {help}", format!("\\{name} {arguments}"));
+        let line =
+            |name: &str, arguments: &str, help: &str| format!("  {:28} {help}\n", format!("\\{name} {arguments}"));
+        let mut text = String::new();
+        for listing in &LISTINGS {
+            text += &line(listing.command, "[PATTERN]", &format!("list {}", listing.subject));
         }
-        println!("psql has more: {}", self.psql());
+        text.extend(COMMANDS.map(|(name, arguments, help)| line(name, arguments, help)));
+        if let Some(extension) = &self.extension {
+            text.extend(extension.help.iter().map(|(arguments, help)| line(extension.name, arguments, help)));
+        }
+        self.layout.show(&format!("{text}A + after a listing adds detail. psql has more: {}\n", self.psql()));
+    }
+
+    /// Takes the statement that has been begun, or else the previous one.
+    fn current_statement(&mut self, buffer: &mut Statements, input: &mut Input) -> Result<String, String> {
+        if let Some(statement) = buffer.take() {
+            input.remember(&statement);
+            self.previous_statement = Some(statement);
+        }
+        self.previous_statement.clone().ok_or_else(|| "There is no statement to run.".to_owned())
+    }
+
+    /// The edited text is read as if it had been typed.
+    fn edit(&mut self, argument: &str, buffer: &mut Statements) -> Result<(), Failure> {
+        let text = match &split_words(argument)[..] {
+            [] => editor::edit_text(&self.current_statement(buffer, &mut Input::empty()).unwrap_or_default())?,
+            [path] => editor::edit_file(Path::new(path))?,
+            _ => return Err(Failure::new("\\e takes one file")),
+        };
+        *buffer = Statements::default();
+        buffer.push(&format!("{}\n", text.trim_start_matches('\u{feff}').trim_end()));
+        Ok(())
     }
 
     fn connection(&self) -> String {

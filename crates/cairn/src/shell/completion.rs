@@ -1,9 +1,9 @@
-//! Completes keywords, the names of objects, and backslash commands.
+//! Completes keywords, the names of objects, backslash commands and their files.
 
 use std::collections::BTreeSet;
 
 use rustyline::Context;
-use rustyline::completion::Completer;
+use rustyline::completion::{Completer, FilenameCompleter};
 
 use super::Shell;
 use super::commands::COMMANDS;
@@ -22,11 +22,16 @@ const NAMES: &str = "SELECT word, true FROM pg_catalog.pg_get_keywords()
 pub struct Names {
     keywords: BTreeSet<String>,
     objects: BTreeSet<String>,
+    /// The name of the shell's extension, and the first word of each of its forms.
+    extension: Option<(&'static str, Vec<&'static str>)>,
 }
 
 impl Shell {
     pub(super) fn names(&mut self) -> Names {
-        let mut names = Names::default();
+        let extension = self.extension.as_ref().map(|extension| {
+            (extension.name, extension.help.iter().filter_map(|(form, _)| form.split(' ').next()).collect())
+        });
+        let mut names = Names { extension, ..Names::default() };
         for row in self.query(NAMES).unwrap_or_default() {
             let set = if row[1].as_deref() == Some("t") { &mut names.keywords } else { &mut names.objects };
             set.extend(row[0].clone());
@@ -40,9 +45,8 @@ impl Names {
     fn candidates(&self, text: &str) -> (usize, Vec<String>) {
         let before = text.trim_end_matches(|character: char| character.is_alphanumeric() || "_\"".contains(character));
         let word = &text[before.len()..];
-        if before.trim_start() == "\\" {
-            let commands = LISTINGS.iter().map(|listing| listing.command).chain(COMMANDS.map(|(name, ..)| name));
-            return (before.len(), commands.filter(|name| name.starts_with(word)).map(str::to_owned).collect());
+        if let Some(words) = before.trim().strip_prefix('\\').and_then(|command| self.words_after(command)) {
+            return (before.len(), words.into_iter().filter(|it| it.starts_with(word)).map(str::to_owned).collect());
         }
         let folded = if word.starts_with('"') { word.to_owned() } else { word.to_lowercase() };
         let mut found: BTreeSet<String> =
@@ -53,12 +57,25 @@ impl Names {
         }
         (before.len(), found.into_iter().filter(|_| !word.is_empty()).collect())
     }
+
+    /// The fixed words that may follow a backslash and `command`, if there are any.
+    fn words_after(&self, command: &str) -> Option<Vec<&'static str>> {
+        if command.is_empty() {
+            let names = LISTINGS.iter().map(|listing| listing.command).chain(COMMANDS.map(|(name, ..)| name));
+            return Some(names.chain(self.extension.as_ref().map(|(name, _)| *name)).collect());
+        }
+        self.extension.as_ref().filter(|(name, _)| *name == command).map(|(_, words)| words.clone())
+    }
 }
 
 impl Completer for Names {
     type Candidate = String;
 
     fn complete(&self, line: &str, cursor: usize, _: &Context<'_>) -> rustyline::Result<(usize, Vec<String>)> {
+        if ["\\i ", "\\e "].iter().any(|command| line[..cursor].trim_start().starts_with(command)) {
+            let (start, paths) = FilenameCompleter::new().complete_path(line, cursor)?;
+            return Ok((start, paths.into_iter().map(|path| path.replacement).collect()));
+        }
         Ok(self.candidates(&line[..cursor]))
     }
 }

@@ -7,6 +7,7 @@ use serde_json::Value;
 use tokio_postgres::fallible_iterator::FallibleIterator;
 use tokio_postgres::types::Type;
 
+use super::pager;
 use crate::table;
 
 pub type Row = Vec<Option<String>>;
@@ -24,6 +25,16 @@ pub struct Layout {
     pub format: Format,
     /// `\x`. It applies only to tables.
     pub is_expanded: bool,
+    /// A table that does not fit the terminal goes to the pager.
+    pub is_paged: bool,
+}
+
+impl Layout {
+    pub fn show(self, text: &str) {
+        if !(self.is_paged && pager::show_if_large(text)) {
+            print!("{text}");
+        }
+    }
 }
 
 /// Receives the results of one text of statements. CSV and JSON are printed row by row. A table is as wide as its widest
@@ -109,8 +120,8 @@ impl Output {
         self.has_changed_names |= is_one_of(&["CREATE", "ALTER", "DROP"]);
         let (columns, rows) = (self.columns.take(), std::mem::take(&mut self.rows));
         match (layout.format, &columns) {
-            (Format::Table, Some((names, _))) if layout.is_expanded => print!("{}", table::expand(names, &rows)),
-            (Format::Table, Some((names, _))) => print!("{}", table::render(names, &rows)),
+            (Format::Table, Some((names, _))) if layout.is_expanded => layout.show(&table::expand(names, &rows)),
+            (Format::Table, Some((names, _))) => layout.show(&table::render(names, &rows)),
             (Format::Json, Some(_)) => println!("{}", if self.printed_rows == 0 { "[]" } else { "\n]" }),
             _ => {}
         }

@@ -1,5 +1,12 @@
 //! Splits lines of text into statements as psql does: at semicolons outside quotes, comments, parentheses and the bodies
-//! of routines.
+//! of routines. A backslash outside them begins a command, which ends with its line.
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Item {
+    Statement(String),
+    /// Without its backslash. An unfinished statement before it stays in the buffer.
+    Command(String),
+}
 
 #[derive(Default)]
 pub struct Statements {
@@ -36,23 +43,22 @@ impl Statements {
         self.text.push_str(lines);
     }
 
-    /// The first statement that is complete.
-    pub fn next(&mut self) -> Option<String> {
+    /// The first statement or command that is complete.
+    pub fn next(&mut self) -> Option<Item> {
         while self.seen < self.text.len() {
             let is_code = matches!(self.inside, Inside::Code);
+            if is_code && self.text[self.seen..].starts_with('\\') {
+                let end = self.text[self.seen..].find('\n').map_or(self.text.len(), |length| self.seen + length);
+                return Some(Item::Command(self.text.drain(self.seen..end).skip(1).collect()));
+            }
             let is_end =
                 is_code && self.parentheses == 0 && self.blocks == 0 && self.text[self.seen..].starts_with(';');
             self.seen += self.step();
-            if is_end && let Some(statement) = self.cut() {
-                return Some(statement);
+            if is_end && let Some(statement) = self.take() {
+                return Some(Item::Statement(statement));
             }
         }
         None
-    }
-
-    /// What lacks its semicolon at the end of all text.
-    pub fn last(&mut self) -> Option<String> {
-        self.cut()
     }
 
     /// True if no statement or comment is open.
@@ -60,7 +66,8 @@ impl Statements {
         !self.has_code && matches!(self.inside, Inside::Code)
     }
 
-    fn cut(&mut self) -> Option<String> {
+    /// Removes the text that has been scanned. `None` if it has no statement.
+    pub fn take(&mut self) -> Option<String> {
         let after = self.text.split_off(self.seen);
         let before = std::mem::replace(self, Statements { text: after, ..Statements::default() });
         before.has_code.then_some(before.text)
@@ -172,10 +179,21 @@ mod tests {
         let mut cut = Vec::new();
         for line in text.split_inclusive('\n') {
             statements.push(line);
-            cut.extend(std::iter::from_fn(|| statements.next()).map(|statement| statement.trim().to_owned()));
+            cut.extend(std::iter::from_fn(|| statements.next()).map(|item| match item {
+                Item::Statement(statement) => statement.trim().to_owned(),
+                Item::Command(command) => format!("[{command}]"),
+            }));
         }
-        cut.extend(statements.last().map(|last| format!("{}…", last.trim())));
+        cut.extend(statements.take().map(|last| format!("{}…", last.trim())));
         cut
+    }
+
+    #[test]
+    fn a_backslash_outside_quotes_begins_a_command() {
+        assert_eq!(
+            cut("select '\\x'; \\d a;\nselect \\x on\n2;"),
+            ["select '\\x';", "[d a;]", "[x on]", "select \n2;"]
+        );
     }
 
     #[test]

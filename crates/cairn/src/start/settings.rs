@@ -100,7 +100,7 @@ pub struct Arguments {
     #[arg(long, env = "CAIRN_RANGE_BYTES_MAX", value_name = "SIZE", value_parser = parse_size)]
     range_bytes_max: Option<u64>,
     /// Split ranges that serve more keys per second, if a split halves the load and another node can take one half
-    /// [default: 10000]
+    /// [default: 100000]
     #[arg(long, env = "CAIRN_RANGE_LOAD_MAX", value_name = "KEYS")]
     range_load_max: Option<u64>,
     /// Bytes per second that this node sends to new replicas. More repairs faster, less leaves more for clients

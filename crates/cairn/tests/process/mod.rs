@@ -2,6 +2,9 @@
 #![expect(clippy::disallowed_types, reason = "a test looks for a free port itself")]
 #![allow(dead_code, reason = "each test uses a part")]
 
+pub mod operator;
+pub mod postgres;
+
 use std::io::{BufRead, BufReader};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
@@ -69,6 +72,15 @@ impl Drop for Node {
 
 pub fn command() -> Command {
     Command::new(env!("CARGO_BIN_EXE_cairn"))
+}
+
+/// Runs statements with psql, and returns their rows unaligned and without headers. Panics if one fails.
+#[track_caller]
+pub fn psql(url: &str, sql: &str) -> String {
+    let output = Command::new("psql").args(["-XAtq", "-v", "ON_ERROR_STOP=1", "-d", url, "-c", sql]).output();
+    let output = output.expect("psql is installed");
+    assert!(output.status.success(), "{sql}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).expect("the output is UTF-8")
 }
 
 /// An address that stays free for a minute. Closing a connection leaves its port in TIME_WAIT: the kernel then gives it to

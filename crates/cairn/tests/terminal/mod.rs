@@ -25,8 +25,9 @@ impl Terminal {
     pub fn run(command: &mut Command) -> Terminal {
         let (mut master, mut slave) = (0, 0);
         let none = std::ptr::null_mut();
-        // SAFETY: two valid places for two numbers; the rest may be left out.
-        let code = unsafe { libc::openpty(&raw mut master, &raw mut slave, none, none.cast(), none.cast()) };
+        let size = libc::winsize { ws_row: 50, ws_col: 200, ws_xpixel: 0, ws_ypixel: 0 };
+        // SAFETY: two valid places for two numbers, and a valid size; the rest may be left out.
+        let code = unsafe { libc::openpty(&raw mut master, &raw mut slave, none, none.cast(), &raw const size) };
         assert_eq!(code, 0, "a terminal can be had");
         for side in [master, slave] {
             // SAFETY: a flag of a file of ours. Without it the process would keep its own terminal open.
