@@ -9,9 +9,9 @@ use crate::bounds::{after_entries, entries_end};
 use crate::version::{HEADER_LEN, data_key, decode_head, split_data_key};
 
 /// The bytes that a version counts for besides its key and value.
-const VERSION_OVERHEAD: usize = 16;
+pub(crate) const VERSION_OVERHEAD: usize = 16;
 /// A page ends after visiting this many times its size, so that a span with few changes takes a bounded time per page.
-const VISITED_FACTOR: usize = 16;
+pub(crate) const VISITED_FACTOR: usize = 16;
 
 /// The versions that an export wants.
 #[derive(Clone, Copy, Debug)]
@@ -76,7 +76,7 @@ pub fn read_history(snapshot: &dyn Snapshot, span: &Span, history: History, byte
 }
 
 /// Most keys have one version, so a step is tried before a seek.
-fn skip_key(iter: &mut dyn Iter, key: &[u8]) -> Result<()> {
+pub(crate) fn skip_key(iter: &mut dyn Iter, key: &[u8]) -> Result<()> {
     iter.next()?;
     if iter.valid() && split_data_key(iter.key())?.0 == key {
         iter.seek(&after_entries(key))?;

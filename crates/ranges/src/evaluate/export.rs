@@ -8,11 +8,11 @@ use mvcc::{History, HistoryPage};
 use rpc::KvResult;
 use rpc::range::{ExportReply, ExportRequest, ExportedVersion};
 
-use super::{Evaluation, engine_error};
+use super::{Evaluation, Obstacle, engine_error};
 use crate::replica::timestamp_cache::Read;
 
 /// The most intents in the span of one page, so that a large unresolved transaction does not make the request time out.
-const PAGE_INTENTS_MAX: usize = 4000;
+pub(super) const PAGE_INTENTS_MAX: usize = 4000;
 
 pub async fn export(request: &Evaluation<'_>, export: ExportRequest) -> KvResult<ExportReply> {
     let ExportRequest { after, at, first_key_at, .. } = export;
@@ -24,12 +24,7 @@ pub async fn export(request: &Evaluation<'_>, export: ExportRequest) -> KvResult
         request.check_keys_inside([&export.span.start])?;
         let span = export.span.intersection(&request.replica.descriptor().span);
         let span = request.replica.intents.limit_span(span, false, PAGE_INTENTS_MAX);
-        // A transaction that is already committing goes first and is not pushed (rule 11).
-        let obstacle = request.obstacle(&span, at, None).or_else(|| {
-            request.replica.cache.raise(&span, Read { at, reader: None });
-            request.obstacle(&span, at, None)
-        });
-        if let Some(obstacle) = obstacle {
+        if let Some(obstacle) = close_spans(request, std::slice::from_ref(&span), at) {
             request.wait_out(obstacle, None).await?;
             continue;
         }
@@ -44,6 +39,18 @@ pub async fn export(request: &Evaluation<'_>, export: ExportRequest) -> KvResult
             return Ok(reply(&export, span, page));
         }
     }
+}
+
+/// Forbids further commits into the spans at or below `at`, unless it returns a write that must be waited for first.
+pub(super) fn close_spans(request: &Evaluation<'_>, spans: &[Span], at: Timestamp) -> Option<Obstacle> {
+    let obstacle = || spans.iter().find_map(|span| request.obstacle(span, at, None));
+    // A transaction that is already committing goes first and is not pushed (rule 11).
+    obstacle().or_else(|| {
+        for span in spans {
+            request.replica.cache.raise(span, Read { at, reader: None });
+        }
+        obstacle()
+    })
 }
 
 /// `covered` is the part of the request's span that the page was read from.

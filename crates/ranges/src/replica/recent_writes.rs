@@ -3,6 +3,8 @@
 //!
 //! The list has every version of the range above its *horizon*. A new leader's horizon is its low-water mark, since a
 //! version above that timestamp is applied after it was fetched. Evicting a version raises the horizon to its timestamp.
+//!
+//! While a change stream follows the range, the list also keeps the versions that the stream has not read yet (rule 41).
 
 use std::collections::VecDeque;
 
@@ -13,6 +15,15 @@ use smallvec::SmallVec;
 
 /// A refresh compares each of its spans with up to this many keys.
 const CAPACITY: usize = 1024;
+
+/// Beyond this many entries a commit seeks its keys in the engine instead.
+const VISITED_MAX: usize = 256;
+
+/// A stream that is more versions behind than this has to scan the range.
+const FOLLOWED_CAPACITY: usize = 1 << 16;
+
+/// A stream that has been silent for this long is forgotten.
+const STREAM_EXPIRY_MS: u64 = 300_000;
 
 #[derive(Debug, Default)]
 pub struct RecentWrites(RwLock<State>);
@@ -25,6 +36,41 @@ struct State {
     horizon: Timestamp,
     /// False until the horizon covers the versions of earlier leaders.
     is_complete: bool,
+    streams: Vec<Stream>,
+}
+
+/// A change stream that follows the range, with the interval that it requested last.
+#[derive(Debug)]
+struct Stream {
+    id: u64,
+    after: Timestamp,
+    at: Timestamp,
+}
+
+impl State {
+    /// The versions above `from`. `None` if some are missing, or if more than `limit` entries would have to be searched.
+    fn above(&self, from: Timestamp, limit: usize) -> Option<impl Iterator<Item = &Write>> {
+        let beyond_limit = self.writes.len().checked_sub(limit + 1).map(|position| self.writes[position].highest);
+        let is_known = self.is_complete && from >= self.horizon.max(beyond_limit.unwrap_or_default());
+        let candidates = self.writes.iter().rev().take_while(move |write| write.highest > from);
+        is_known.then_some(candidates.filter(move |write| write.head.at > from))
+    }
+
+    /// Evicts versions until at most `kept` are left, unless a stream still needs them.
+    fn evict(&mut self, kept: usize, now: Timestamp) {
+        self.streams.retain(|stream| stream.at.unix_ms() + STREAM_EXPIRY_MS >= now.unix_ms());
+        let read_by_all = self.streams.iter().map(|stream| stream.after).min().unwrap_or(Timestamp::MAX);
+        while self.writes.len() > kept {
+            let is_full = self.writes.len() >= FOLLOWED_CAPACITY;
+            let Some(evicted) = self.writes.pop_front_if(|oldest| is_full || oldest.head.at <= read_by_all) else {
+                break;
+            };
+            self.horizon = self.horizon.max(evicted.head.at);
+        }
+        if self.writes.len() <= CAPACITY && self.writes.capacity() > 8 * CAPACITY {
+            self.writes.shrink_to(CAPACITY);
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -40,11 +86,7 @@ impl RecentWrites {
     pub fn note(&self, key: &[u8], head: VersionHead) {
         let state = &mut *self.0.write();
         let highest = state.writes.back().map_or(head.at, |last| last.highest.max(head.at));
-        if state.writes.len() == CAPACITY
-            && let Some(evicted) = state.writes.pop_front()
-        {
-            state.horizon = state.horizon.max(evicted.head.at);
-        }
+        state.evict(CAPACITY - 1, head.at);
         state.writes.push_back(Write { key: SmallVec::from_slice(key), head, highest });
     }
 
@@ -75,13 +117,51 @@ impl RecentWrites {
     /// A version in `(from, to]` in one of `spans`, if there is one. The outer `None` means that the engine must be asked.
     pub fn changed_in(&self, spans: &[Span], from: Timestamp, to: Timestamp) -> Option<Option<(Key, VersionHead)>> {
         let state = self.0.read();
-        if !state.is_complete || from < state.horizon {
-            return None;
-        }
-        let candidates = state.writes.iter().rev().take_while(|write| write.highest > from);
-        let mut between = candidates.filter(|write| from < write.head.at && write.head.at <= to);
+        let mut between = state.above(from, CAPACITY)?.filter(|write| write.head.at <= to);
         let changed = between.find(|write| spans.iter().any(|span| span.contains(&write.key)));
         Some(changed.map(|write| (Key::from(&write.key[..]), write.head)))
+    }
+
+    /// Calls `visit` with each version above `from`. Returns false instead if the engine must be asked.
+    pub fn visit_above(&self, from: Timestamp, mut visit: impl FnMut(&[u8], VersionHead)) -> bool {
+        let state = self.0.read();
+        let Some(writes) = state.above(from, VISITED_MAX) else { return false };
+        writes.for_each(|write| visit(&write.key, write.head));
+        true
+    }
+
+    /// Keeps the versions above `after` for a change stream, in place of those that it needed before.
+    pub fn follow(&self, id: u64, after: Timestamp, at: Timestamp) {
+        let state = &mut *self.0.write();
+        state.streams.retain(|stream| stream.id != id);
+        state.streams.push(Stream { id, after, at });
+        state.evict(CAPACITY, at);
+    }
+
+    /// The first `limit` keys in sorted `spans` that have a version in `(after, at]`, and whether these are all. `None` means
+    /// that the engine must be scanned.
+    pub fn keys_changed(
+        &self,
+        spans: &[Span],
+        after: Timestamp,
+        at: Timestamp,
+        limit: usize,
+    ) -> Option<(Vec<Key>, bool)> {
+        let state = self.0.read();
+        let is_wanted = |write: &&Write| {
+            let span = spans.get(spans.partition_point(|span| span.end[..] <= write.key[..]));
+            write.head.at <= at && span.is_some_and(|it| it.contains(&write.key))
+        };
+        let candidates = state.above(after, FOLLOWED_CAPACITY)?;
+        let mut keys: Vec<&[u8]> = candidates.filter(is_wanted).map(|write| &write.key[..]).collect();
+        let is_complete = keys.len() <= limit;
+        if !is_complete {
+            keys.select_nth_unstable(limit);
+            keys.truncate(limit);
+        }
+        keys.sort_unstable();
+        keys.dedup();
+        Some((keys.into_iter().map(Key::from).collect(), is_complete))
     }
 }
 
@@ -99,6 +179,30 @@ mod tests {
     fn change(recent: &RecentWrites, from: u64, to: u64) -> Option<Option<u64>> {
         let changed = recent.changed_in(&[Span::new("b".into(), "d".into())], Timestamp(from), Timestamp(to))?;
         Some(changed.map(|(_, head)| head.at.0))
+    }
+
+    #[test]
+    fn it_keeps_what_a_stream_has_not_read() {
+        let (recent, spans) = (RecentWrites::default(), [Span::new("b".into(), "e".into())]);
+        recent.begin(Timestamp(10));
+        recent.follow(1, Timestamp(10), Timestamp(11));
+        [("d", 21), ("a", 22), ("c", 23), ("d", 24), ("b", 99)]
+            .into_iter()
+            .for_each(|(key, at)| note(&recent, key, at));
+        (0..2 * CAPACITY).for_each(|_| note(&recent, "x", 50));
+        assert_eq!(
+            recent.keys_changed(&spans, Timestamp(11), Timestamp(60), 3),
+            Some((vec!["c".into(), "d".into()], true))
+        );
+        assert_eq!(recent.keys_changed(&spans, Timestamp(11), Timestamp(60), 1), Some((vec!["c".into()], false)));
+        assert_eq!(change(&recent, 11, 60), None, "a refresh does not search that far back");
+        recent.follow(1, Timestamp(100), Timestamp(101));
+        assert_eq!(
+            (recent.0.read().writes.len(), recent.keys_changed(&spans, Timestamp(11), Timestamp(60), 3)),
+            (CAPACITY, None)
+        );
+        (0..FOLLOWED_CAPACITY + 1).for_each(|_| note(&recent, "x", 200));
+        assert_eq!(recent.keys_changed(&spans, Timestamp(100), Timestamp(300), 3), None, "its size is bounded");
     }
 
     #[test]

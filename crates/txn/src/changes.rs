@@ -1,0 +1,37 @@
+//! Reading the changes of spans, for change streams (protocol.md, rule 41).
+
+use keyspace::{Key, Span};
+use rpc::leader::Backoff;
+use rpc::range::{ChangesReply, ChangesRequest, RangeBody, RangeReply};
+
+use crate::read::unexpected;
+use crate::{TxnClient, TxnResult};
+
+impl TxnClient {
+    /// Fetches one page. Requires cluster version 6.
+    pub async fn changes(&self, request: ChangesRequest) -> TxnResult<ChangesReply> {
+        let key = request.spans.first().map_or(Key::MIN, |span| span.start.clone());
+        match self.ask(&key, RangeBody::Changes(request)).await? {
+            RangeReply::Changed(page) => Ok(page),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// Divides sorted spans among the ranges that the range cache knows, so that those can be read in parallel.
+    pub async fn by_range(&self, spans: &[Span]) -> TxnResult<Vec<Vec<Span>>> {
+        let (mut groups, mut range) = (Vec::<Vec<Span>>::new(), Span::new(Key::MIN, Key::MIN));
+        for span in spans {
+            let mut start = span.start.clone();
+            while start < span.end {
+                if !range.contains(&start) {
+                    range = self.shared.router.route(&start, &mut Backoff::new()).await?.span().clone();
+                    groups.push(Vec::new());
+                }
+                let end = span.end.clone().min(range.end.clone());
+                let part = Span::new(std::mem::replace(&mut start, end.clone()), end);
+                groups.last_mut().expect("each range begins a group").push(part);
+            }
+        }
+        Ok(groups)
+    }
+}
