@@ -1,0 +1,1 @@
+//! Applying a sorted run of versions, which the engine may ingest as a file.
