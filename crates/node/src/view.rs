@@ -143,6 +143,10 @@ impl ClusterView for ClusterSight {
         })
     }
 
+    fn peers(&self) -> Vec<NodeId> {
+        self.others().collect()
+    }
+
     fn waits(&self) -> BoxFuture<'_, SqlResult<Vec<WaitRow>>> {
         Box::pin(async move {
             let told = join_all(self.others().map(|node| self.waits_at(node))).await;

@@ -9,6 +9,7 @@
 //! * [`system_views`]: the rows of `pg_catalog`, `information_schema` and `cairn`.
 //! * [`services`]: what the sessions of a node share, and how they reach other nodes.
 //! * `prepared`: parsed statements, their plans, and the statement cache.
+//! * [`monitor`]: statement statistics, table usage, and the names of keys.
 //! * [`ddl`]: statements that change the catalog.
 //! * `settings`: configuration parameters.
 
@@ -17,6 +18,7 @@ mod commands;
 pub mod ddl;
 mod functions;
 pub mod fuzzing;
+pub mod monitor;
 mod prepared;
 mod routines;
 pub mod services;

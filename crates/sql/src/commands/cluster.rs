@@ -9,6 +9,7 @@ use keyspace::NodeId;
 use syntax::ast::Call;
 
 use super::prepare;
+use crate::monitor::KeyNames;
 use crate::services::providers::Operation;
 use crate::statement::{Command, Execution, StatementContext, snapshot, transaction};
 
@@ -49,6 +50,8 @@ pub async fn call(cx: &StatementContext, call: &Call, command: Command<'_>) -> S
     let cluster = cx.server().views().cluster.as_ref();
     let cluster = cluster.ok_or_else(|| SqlError::not_supported("the operation of a cluster"))?;
     let done = cx.guard(cluster.operate(operation(&ids))).await?;
+    let named = KeyNames::new(&snapshot.catalog).split_sentence(&done).map(|(before, key)| format!("{before}{key}"));
+    let done = named.unwrap_or(done);
     cx.notice(Notice { severity: "NOTICE", error: SqlError::new(sqlstate::SUCCESSFUL_COMPLETION, done) });
     Ok(Execution::done("CALL"))
 }

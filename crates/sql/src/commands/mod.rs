@@ -1,5 +1,6 @@
 //! Statements that have no plan: transaction control, settings, cursors, COPY, EXPLAIN, maintenance, and the driver of DDL.
 
+mod alter_system;
 mod call;
 mod cluster;
 mod constraints;
@@ -107,6 +108,7 @@ async fn run_utility(
             Utility::Set(variable) => variable::set(cx, variable).await,
             Utility::Reset(name) => variable::reset(cx, name.as_deref()).await,
             Utility::Show(name) => variable::show(cx, name.as_deref()),
+            Utility::AlterSystem(variable) => alter_system::run(cx, variable).await,
             Utility::Prepare { name, types, statement } => {
                 prepare::prepare(cx, name.as_str(), types, statement, command.prepared).await
             }

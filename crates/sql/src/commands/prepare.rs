@@ -28,8 +28,9 @@ pub async fn prepare(
             declared.push(bind::bind_type(ty, within.environment(&catalog, &path))?.oid);
         }
     }
-    let prepared = Arc::new(Prepared::new(within.source.clone(), statement.clone(), declared));
-    let statement = NamedStatement { from_sql: true, ..NamedStatement::new(cx, prepared, false).await? };
+    let mut prepared = Prepared::new(within.source.clone(), statement.clone(), declared);
+    prepared.range.clone_from(&within.range);
+    let statement = NamedStatement { from_sql: true, ..NamedStatement::new(cx, Arc::new(prepared), false).await? };
     cx.session().statements.insert(name, statement);
     Ok(Execution::done("PREPARE"))
 }

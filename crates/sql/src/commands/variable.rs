@@ -9,7 +9,7 @@ use syntax::ast::{SetVariable, TransactionMode};
 
 use super::{text_field, transaction_control};
 use crate::services::Modes;
-use crate::settings::{self, Value};
+use crate::settings::{self, Definition, Value};
 use crate::statement::{Execution, StatementContext, transaction};
 
 pub async fn set(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Execution> {
@@ -72,8 +72,10 @@ pub fn show(cx: &StatementContext, name: Option<&str>) -> SqlResult<Execution> {
         Some(name) => vec![vec![Datum::text(value_of(cx, name)?)]],
         None => {
             let shown = settings::definitions().iter().filter(|definition| !definition.hidden);
-            let row = |name| [name, &value_of(cx, name).unwrap_or_default(), ""].map(Datum::text).to_vec();
-            shown.map(|definition| row(definition.name)).collect()
+            let row = |it: &Definition| {
+                [it.name, &value_of(cx, it.name).unwrap_or_default(), it.description()].map(Datum::text).to_vec()
+            };
+            shown.map(row).collect()
         }
     };
     Ok(Execution::with_rows("SHOW", fields(cx, name)?, rows))

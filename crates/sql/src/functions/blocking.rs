@@ -9,7 +9,7 @@ use executor::Context;
 use expr::{Datum, FunctionId, Oid, SqlType, functions};
 
 use super::catalog_info::size;
-use super::{Functions, flag, integer, oid, read_only_error, signal};
+use super::{Functions, flag, integer, monitoring, oid, read_only_error, signal};
 use crate::services::advisory::{LockName, Scope, Wanted};
 use crate::services::shared_snapshot::{SharedSnapshot, SnapshotId};
 use crate::services::{Effect, Signal, peers};
@@ -31,7 +31,7 @@ pub fn call<'a>(session: &'a Functions, ctx: &'a Context, function: FunctionId, 
         _ if source.starts_with("pg_advisory_") || source.starts_with("pg_try_advisory_") => {
             Box::pin(advisory(session, source, args))
         }
-        _ => return size::call(session, ctx, source, args),
+        _ => return monitoring::call(session, source, args).or_else(|| size::call(session, ctx, source, args)),
     })
 }
 

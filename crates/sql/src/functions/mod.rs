@@ -5,6 +5,7 @@
 pub mod blocking;
 mod catalog_info;
 mod definitions;
+mod monitoring;
 mod sequence;
 mod signal;
 
@@ -241,7 +242,7 @@ impl Environment for Functions {
                 Some(address) => Datum::parse(&address.ip().to_canonical().to_string(), entry.result.into(), ctx)?,
                 None => Datum::Null,
             },
-            "current_query" => Datum::text(&*self.state.activity().query),
+            "current_query" => Datum::text(self.state.query()),
             "pg_postmaster_start_time" | "pg_conf_load_time" => Datum::TimestampTz(self.server.started_at),
             "inet_client_port" => match self.state.client_address {
                 Some(address) => Datum::Int4(i32::from(address.port())),

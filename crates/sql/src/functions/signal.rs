@@ -59,10 +59,8 @@ async fn find(server: &Server, session: u32) -> SqlResult<Option<Found>> {
     if let Some(user) = server.sessions.user_of(session) {
         return Ok(Some(Found { node: own, user }));
     }
-    let Some(cluster) = server.views().cluster.clone() else { return Ok(None) };
-    let nodes = cluster.nodes().await?;
-    let others = nodes.iter().filter(|row| row.live && row.node != own.0).map(|row| NodeId(row.node));
-    for node in others.filter(|node| registry::may_be_of(*node, session)) {
+    let peers = server.views().cluster.as_ref().map(|cluster| cluster.peers()).unwrap_or_default();
+    for node in peers.into_iter().filter(|node| registry::may_be_of(*node, session)) {
         if let PeerResponse::User(Some(user)) = server.ask(node, &PeerRequest::UserOf(session)).await? {
             return Ok(Some(Found { node, user }));
         }

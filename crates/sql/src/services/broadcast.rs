@@ -29,7 +29,7 @@ impl Server {
     }
 
     /// `message` is what follows [`FORMAT`].
-    pub(crate) fn receive_broadcast(&self, message: &[u8]) {
+    pub(crate) async fn receive_broadcast(&self, message: &[u8]) {
         match Broadcast::decode(message).ok().and_then(|broadcast| broadcast.event) {
             Some(Event::CancelQuery(CancelQuery { session, key })) => {
                 self.sessions.cancel(session, key);
@@ -37,7 +37,12 @@ impl Server {
             Some(Event::NotificationsCommitted(NotificationsCommitted { timestamp })) => {
                 self.channels.note_commit(Timestamp(timestamp));
             }
-            _ => tracing::warn!("ignored an unknown broadcast from another node"),
+            Some(Event::SettingsChanged(_)) => {
+                if let Err(error) = self.load_settings().await {
+                    tracing::info!(%error, "could not read the changed cluster settings yet");
+                }
+            }
+            None => tracing::warn!("ignored an unknown broadcast from another node"),
         }
     }
 }

@@ -15,7 +15,8 @@ use super::SessionCounts;
 use super::Signal;
 use super::shared_snapshot::{SharedSnapshot, SnapshotId};
 use super::table_locks::Announcement;
-use super::{Server, broadcast};
+use super::waits::{self, WaitGraph};
+use super::{Server, broadcast, monitoring};
 use crate::services::providers::{AdvisoryLockRow, OwnerRow, SessionView, TransactionRow, Views};
 use catalog::{SqlError, SqlResult};
 
@@ -74,8 +75,11 @@ impl Server {
             return self.run_backup_task(task).await;
         }
         if let [broadcast::FORMAT, message @ ..] = &request[..] {
-            self.receive_broadcast(message);
+            self.receive_broadcast(message).await;
             return Bytes::new();
+        }
+        if let [monitoring::FORMAT, message @ ..] = &request[..] {
+            return self.answer_monitoring(message);
         }
         let response = match PeerRequest::decode(&request) {
             None => PeerResponse::Failed,
@@ -331,31 +335,10 @@ async fn all_owners(views: &Views) -> Vec<OwnerRow> {
 
 /// `pg_blocking_pids`: the sessions on any node whose transactions block that of `session`.
 pub(crate) async fn blockers(views: &Views, session: u32) -> SqlResult<Vec<u32>> {
-    let Some(cluster) = &views.cluster else { return Ok(Vec::new()) };
-    let (waits, owners) = futures::join!(cluster.waits(), all_owners(views));
+    let (waits, owners) = futures::join!(waits::all(views), all_owners(views));
+    let waiter = owners.iter().find(|owner| owner.session == session).copied();
     let waits = waits?;
-    let Some(waiter) = owners.iter().find(|owner| owner.session == session) else { return Ok(Vec::new()) };
-    // A waiter names only its predecessor, but all transactions ahead of it in the key's queue block it.
-    let mut holders: Vec<TxnId> = Vec::new();
-    for first in waits.iter().filter(|wait| waiter.owns(wait.waiter)) {
-        let mut at = holders.len();
-        holders.push(first.holder);
-        while let Some(before) = holders.get(at).copied() {
-            let next =
-                waits.iter().filter(|wait| wait.waiter == before && wait.key == first.key).map(|wait| wait.holder);
-            let new: Vec<TxnId> = next.filter(|holder| !holders.contains(holder)).collect();
-            holders.extend(new);
-            at += 1;
-        }
-    }
-    let mut blockers: Vec<u32> = owners
-        .iter()
-        .filter(|owner| holders.iter().any(|holder| owner.owns(*holder)))
-        .map(|owner| owner.session)
-        .collect();
-    blockers.sort_unstable();
-    blockers.dedup();
-    Ok(blockers)
+    Ok(waiter.map(|waiter| WaitGraph::new(&waits, owners).blockers(waiter)).unwrap_or_default())
 }
 
 async fn ask_others(views: &Views, request: &PeerRequest) -> Vec<PeerResponse> {

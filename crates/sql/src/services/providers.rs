@@ -13,13 +13,20 @@ use catalog::SequenceDescriptor;
 use catalog::sequence::SequenceState;
 use catalog::{SqlError, SqlResult};
 
+use crate::monitor::proto::{Database, Session};
+use crate::monitor::{StatementStatistics, TableUsage};
+
 /// The node's providers. A view whose provider is not registered has no rows.
 #[derive(Clone, Default)]
 pub struct Views {
     /// `cairn.nodes` and `cairn.ranges`: from `node`.
     pub cluster: Option<Arc<dyn ClusterView>>,
     /// `pg_stat_activity`, `pg_settings`, …: from `session`.
-    pub sessions: Option<Arc<dyn SessionView>>,
+    pub(crate) sessions: Option<Arc<dyn SessionView>>,
+    /// `pg_stat_statements`.
+    pub(crate) statements: Arc<StatementStatistics>,
+    /// `pg_stat_user_tables` and `pg_stat_user_indexes`.
+    pub(crate) usage: Arc<TableUsage>,
     /// `pg_stats` and `pg_class.reltuples`.
     pub statistics: Arc<executor::statistics::StatisticsCache>,
     /// `cairn.jobs`: set when the node starts its job runner.
@@ -33,6 +40,11 @@ pub trait ClusterView: Send + Sync {
     /// The active cluster version (`placement::version`), as far as this node knows.
     fn version(&self) -> Option<u32> {
         None
+    }
+
+    /// The other nodes that were live when this node last heard of them. It needs no quorum.
+    fn peers(&self) -> Vec<NodeId> {
+        Vec::new()
     }
 
     /// The lock waits on all reachable nodes.
@@ -181,54 +193,31 @@ pub trait SequenceView: Send + Sync {
     fn state<'a>(&'a self, sequence: &'a SequenceDescriptor) -> BoxFuture<'a, SqlResult<SequenceState>>;
 }
 
-pub trait SessionView: Send + Sync {
+pub(crate) trait SessionView: Send + Sync {
     /// All sessions of this node.
-    fn activity(&self) -> Vec<ActivityRow>;
+    fn activity(&self) -> Vec<Session>;
+
+    /// What the sessions of each database have done on this node.
+    fn databases(&self) -> Vec<Database>;
+
+    /// Makes [`SessionView::databases`] count from zero again.
+    fn reset_database(&self, database: Oid, now: i64);
+
     /// `session` is the session that runs the query.
     fn settings(&self, session: u32) -> Vec<SettingRow>;
 
     /// The open transactions of this node's sessions.
-    fn transactions(&self) -> Vec<TransactionRow> {
-        Vec::new()
-    }
+    fn transactions(&self) -> Vec<TransactionRow>;
 
     /// The ids under which this node's sessions hold locks, or wait for them.
-    fn owners(&self) -> Vec<OwnerRow> {
-        Vec::new()
-    }
+    fn owners(&self) -> Vec<OwnerRow>;
 
     /// The advisory locks that this node's sessions hold.
-    fn advisory_locks(&self) -> Vec<AdvisoryLockRow> {
-        Vec::new()
-    }
+    fn advisory_locks(&self) -> Vec<AdvisoryLockRow>;
 
-    fn prepared_statements(&self, session: u32) -> Vec<PreparedRow> {
-        let _ = session;
-        Vec::new()
-    }
+    fn prepared_statements(&self, session: u32) -> Vec<PreparedRow>;
 
-    fn cursors(&self, session: u32) -> Vec<CursorRow> {
-        let _ = session;
-        Vec::new()
-    }
-}
-
-/// Times are microseconds of UTC since 2000-01-01.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ActivityRow {
-    pub session: u32,
-    pub database: Oid,
-    pub user: Oid,
-    pub application_name: String,
-    pub client_address: Option<String>,
-    pub client_port: Option<i32>,
-    pub session_start: i64,
-    pub transaction_start: Option<i64>,
-    pub query_start: Option<i64>,
-    pub state_change: Option<i64>,
-    /// `active`, `idle`, `idle in transaction`, `idle in transaction (aborted)`.
-    pub state: &'static str,
-    pub query: String,
+    fn cursors(&self, session: u32) -> Vec<CursorRow>;
 }
 
 /// An open transaction and what it has locked.
@@ -267,12 +256,6 @@ pub struct OwnerRow {
     pub session: u32,
     pub txn: TxnId,
     pub advisory: TxnId,
-}
-
-impl OwnerRow {
-    pub fn owns(&self, txn: TxnId) -> bool {
-        txn != TxnId(0) && (txn == self.txn || txn == self.advisory)
-    }
 }
 
 /// A row of `pg_settings`.

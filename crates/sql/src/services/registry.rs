@@ -11,11 +11,14 @@ use keyspace::{NodeId, Timestamp, TxnId};
 use parking_lot::Mutex;
 use txn::{Isolation, LockHandle, LockMode};
 
+use super::activity::{Activity, Phase};
 use super::session_state::{OpenTransaction, SessionState};
 use super::shared_snapshot::{SharedSnapshot, SnapshotId};
 use super::table_locks::{Announcement, modes_of};
+use crate::monitor::Totals;
+use crate::monitor::proto::{Database, Session};
 use crate::services::providers::{
-    ActivityRow, AdvisoryLockRow, CursorRow, OwnerRow, PreparedRow, SessionView, SettingRow, TransactionRow,
+    AdvisoryLockRow, CursorRow, OwnerRow, PreparedRow, SessionView, SettingRow, TransactionRow,
 };
 use crate::settings::{self, Kind, SettingId, Value};
 
@@ -39,6 +42,10 @@ pub(crate) struct Registry {
     next: AtomicU32,
     sessions: Mutex<BTreeMap<u32, Weak<SessionState>>>,
     cancel_keys: Mutex<BTreeMap<u32, u32>>,
+    /// The totals of the closed sessions of each database. It is locked before `sessions`.
+    closed: Mutex<BTreeMap<Oid, Totals>>,
+    /// The counts of a database at its last `pg_stat_reset`.
+    baselines: Mutex<BTreeMap<Oid, Database>>,
     /// Timestamps of exported snapshots, each with the time until which this node protects it from garbage collection.
     kept: Mutex<Vec<(Timestamp, Mono)>>,
 }
@@ -62,6 +69,8 @@ impl Registry {
             next: AtomicU32::new(1),
             sessions: Mutex::default(),
             cancel_keys: Mutex::default(),
+            closed: Mutex::default(),
+            baselines: Mutex::default(),
             kept: Mutex::default(),
         }
     }
@@ -83,9 +92,27 @@ impl Registry {
         self.sessions.lock().insert(state.id, Arc::downgrade(state));
     }
 
-    pub fn remove(&self, session: u32) {
-        self.cancel_keys.lock().remove(&session);
-        self.sessions.lock().remove(&session);
+    pub fn remove(&self, session: &SessionState) {
+        self.cancel_keys.lock().remove(&session.id);
+        let mut closed = self.closed.lock();
+        session.totals(|totals| closed.entry(session.database.oid).or_default().add(totals));
+        self.sessions.lock().remove(&session.id);
+    }
+
+    /// The totals of each database, of open and closed sessions.
+    pub fn totals(&self) -> BTreeMap<Oid, Totals> {
+        let closed = self.closed.lock();
+        let mut sums = closed.clone();
+        for session in self.all() {
+            session.totals(|totals| sums.entry(session.database.oid).or_default().add(totals));
+        }
+        sums
+    }
+
+    /// The phase of each session, and the start of its transaction.
+    pub fn phases(&self) -> Vec<(Phase, Option<i64>)> {
+        let read = |activity: &Activity| (activity.phase, activity.transaction_start());
+        self.all().iter().map(|session| session.activity(read)).collect()
     }
 
     pub fn len(&self) -> usize {
@@ -176,32 +203,53 @@ impl Registry {
 }
 
 impl SessionView for Registry {
-    fn activity(&self) -> Vec<ActivityRow> {
+    fn activity(&self) -> Vec<Session> {
         let row = |session: &Arc<SessionState>| {
-            let activity = session.activity();
-            ActivityRow {
-                session: session.id,
-                database: session.database.oid,
-                user: session.user.oid,
+            let (activity, owner) = (session.activity(Activity::clone), owner_of(session));
+            Session {
+                node: self.node.0,
+                id: session.id,
+                database: session.database.oid.0,
+                user: session.user.oid.0,
                 application_name: session.settings(|settings| settings.show("application_name")).unwrap_or_default(),
-                client_address: session.client_address.map(|address| address.ip().to_string()),
+                client_address: session.client_address.map(|address| address.ip().to_canonical().to_string()),
                 client_port: session.client_address.map(|address| i32::from(address.port())),
                 session_start: session.started_at,
-                transaction_start: activity.transaction_start,
+                transaction_start: activity.transaction_start(),
                 query_start: activity.query_start,
-                state_change: Some(activity.state_change),
-                state: activity.state,
-                query: syntax::redact(&activity.query).into_owned(),
+                state_change: activity.state_change,
+                state: activity.phase.name().to_owned(),
+                query: activity.shown_query(),
+                query_id: activity.query_start.map(|_| syntax::statement_id(activity.query())),
+                transaction: owner.txn.0,
+                advisory_owner: owner.advisory.0,
             }
         };
         self.all().iter().map(row).collect()
+    }
+
+    fn databases(&self) -> Vec<Database> {
+        let (baselines, open) = (self.baselines.lock(), self.all());
+        let mut open_sessions: BTreeMap<Oid, u64> = BTreeMap::new();
+        open.iter().for_each(|session| *open_sessions.entry(session.database.oid).or_default() += 1);
+        let row = |(oid, totals): (Oid, Totals)| Database {
+            open_sessions: open_sessions.get(&oid).copied().unwrap_or(0),
+            ..counted_since(oid, &totals, baselines.get(&oid).copied().unwrap_or_default())
+        };
+        self.totals().into_iter().map(row).collect()
+    }
+
+    fn reset_database(&self, database: Oid, now: i64) {
+        let mut baselines = self.baselines.lock();
+        let counts = counted_since(database, &self.totals().remove(&database).unwrap_or_default(), Database::default());
+        baselines.insert(database, Database { reset_at: Some(now), ..counts });
     }
 
     fn transactions(&self) -> Vec<TransactionRow> {
         let row = |session: &Arc<SessionState>| {
             let open = session.open()?;
             let (sight, used) = (open.handle.look()?, open.used.upgrade()?);
-            let activity = session.activity();
+            let activity = session.activity(Activity::clone);
             let mut uses: BTreeMap<Oid, LockMode> = BTreeMap::new();
             let by_use = used.uses();
             for (table, mode) in by_use.iter().flat_map(|(table, how)| modes_of(table, *how)).chain(used.stated_modes())
@@ -221,9 +269,9 @@ impl SessionView for Registry {
                     Isolation::Serializable => "serializable",
                 }
                 .to_owned(),
-                state: activity.state.to_owned(),
-                started: activity.transaction_start,
-                query: syntax::redact(&activity.query).into_owned(),
+                state: activity.phase.name().to_owned(),
+                started: activity.transaction_start(),
+                query: activity.shown_query(),
                 buffered_bytes: sight.buffered_bytes as u64,
                 locks: sight.locks,
                 uses: uses.into_iter().collect(),
@@ -233,17 +281,7 @@ impl SessionView for Registry {
     }
 
     fn owners(&self) -> Vec<OwnerRow> {
-        // A finished transaction blocks no other, although its intents may still be unresolved.
-        let open = |session: &SessionState| {
-            let handle = session.open()?.handle;
-            handle.oldest_read().and_then(|_| handle.id())
-        };
-        let row = |session: &Arc<SessionState>| OwnerRow {
-            session: session.id,
-            txn: open(session).unwrap_or(TxnId(0)),
-            advisory: session.advisory.owner(),
-        };
-        self.all().iter().map(row).collect()
+        self.all().iter().map(|session| owner_of(session)).collect()
     }
 
     fn settings(&self, session: u32) -> Vec<SettingRow> {
@@ -278,6 +316,25 @@ impl SessionView for Registry {
     }
 }
 
+fn owner_of(session: &SessionState) -> OwnerRow {
+    // A finished transaction blocks no other, although its intents may still be unresolved.
+    let txn = session.open().and_then(|open| open.handle.oldest_read().and_then(|_| open.handle.id()));
+    OwnerRow { session: session.id, txn: txn.unwrap_or(TxnId(0)), advisory: session.advisory.owner() }
+}
+
+fn counted_since(database: Oid, totals: &Totals, baseline: Database) -> Database {
+    Database {
+        oid: database.0,
+        open_sessions: 0,
+        sessions: totals.sessions - baseline.sessions,
+        commits: totals.commits - baseline.commits,
+        rollbacks: totals.rollbacks - baseline.rollbacks,
+        deadlocks: totals.deadlocks - baseline.deadlocks,
+        active_micros: totals.latency.total_micros - baseline.active_micros,
+        reset_at: baseline.reset_at,
+    }
+}
+
 fn setting_row(settings: &settings::Settings, id: SettingId) -> SettingRow {
     let definition = id.definition();
     let value = settings.get(id);
@@ -294,7 +351,7 @@ fn setting_row(settings: &settings::Settings, id: SettingId) -> SettingRow {
         setting: value.setting(),
         unit: unit.map(str::to_owned),
         category: definition.category.to_owned(),
-        short_desc: String::new(),
+        short_desc: definition.description().to_owned(),
         context: definition.context.sql().to_owned(),
         vartype: definition.kind.sql().to_owned(),
         source: settings.source(id).to_owned(),

@@ -11,11 +11,13 @@ use keyspace::{NodeId, TableId, Timestamp};
 use parking_lot::Mutex;
 use txn::TxnClient;
 
+use super::cluster_settings::ClusterSettings;
 use super::notify::{Channels, Publisher};
 use super::providers::{ClusterView, SessionView, Views};
 use super::registry::Registry;
 use super::table_locks::TableLocks;
 use crate::ddl::IdPool;
+use crate::monitor::{StatementStatistics, TableUsage};
 use crate::prepared::StatementCache;
 
 /// The parts that `node` provides.
@@ -40,6 +42,11 @@ pub struct Server {
     pub(crate) sessions: Arc<Registry>,
     pub(crate) table_locks: TableLocks,
     pub(crate) statistics: Arc<StatisticsCache>,
+    pub(crate) statement_statistics: Arc<StatementStatistics>,
+    pub(crate) usage: Arc<TableUsage>,
+    /// By the class of their SQLSTATE.
+    pub(super) errors: Mutex<BTreeMap<String, u64>>,
+    pub(crate) settings: ClusterSettings,
     /// The disk space for the temporary files of all queries.
     pub(crate) spill_quota: Budget,
     /// Microseconds since 2000.
@@ -58,10 +65,15 @@ impl Server {
         let catalogs = CatalogCache::with_converter(config.txn.clone(), &planner::bind::TextConverter);
         let ids = IdPool::new(config.txn.clone());
         let sessions = Arc::new(Registry::new(config.node));
+        let started_at = micros_since_2000(&config.env);
         Arc::new(Server {
             statistics: Arc::default(),
+            statement_statistics: Arc::new(StatementStatistics::new(started_at)),
+            usage: Arc::new(TableUsage::new(catalogs.clone())),
+            errors: Mutex::default(),
+            settings: ClusterSettings::default(),
             spill_quota: Budget::new(config.env.knobs().spill_bytes_max),
-            started_at: micros_since_2000(&config.env),
+            started_at,
             config,
             catalogs,
             ids,
@@ -102,7 +114,13 @@ impl Server {
 
     fn local_views(&self) -> Views {
         let sessions: Arc<dyn SessionView> = self.sessions.clone();
-        Views { sessions: Some(sessions), statistics: self.statistics.clone(), ..Views::default() }
+        Views {
+            sessions: Some(sessions),
+            statistics: self.statistics.clone(),
+            statements: self.statement_statistics.clone(),
+            usage: self.usage.clone(),
+            ..Views::default()
+        }
     }
 
     /// The catalog as the sessions of this node see it.

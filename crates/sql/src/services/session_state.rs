@@ -9,11 +9,13 @@ use parking_lot::Mutex;
 use txn::{LockHandle, Transaction};
 
 use super::Modes;
+use super::activity::{Activity, Phase};
 use super::advisory::AdvisoryLocks;
 use super::sequence::SessionSequences;
 use super::shared_snapshot::SharedSnapshot;
+use crate::monitor::Totals;
 use crate::services::providers::{CursorRow, PreparedRow};
-use crate::settings::{Active, Identity, Settings};
+use crate::settings::{Active, Identity, Settings, Tracking};
 use catalog::Notice;
 use catalog::UsedTables;
 use executor::CancelToken;
@@ -49,6 +51,7 @@ struct Inner {
     /// The channels and payloads of the running statement's `pg_notify` calls.
     notifies: Vec<(String, String)>,
     activity: Activity,
+    totals: Totals,
     lists: Lists,
     sequences: SessionSequences,
     has_effects: bool,
@@ -62,16 +65,6 @@ pub(crate) enum Effect {
     /// It is undone when its own statement is retried, but not when an earlier part of the transaction is.
     AdvisoryLock,
     Irreversible,
-}
-
-/// What the session is doing. Times are microseconds since 2000.
-#[derive(Clone)]
-pub(crate) struct Activity {
-    pub state: &'static str,
-    pub query: Arc<str>,
-    pub query_start: Option<i64>,
-    pub transaction_start: Option<i64>,
-    pub state_change: i64,
 }
 
 /// The session's own statements and cursors, gathered when a statement asks for them.
@@ -90,19 +83,15 @@ impl SessionState {
         started_at: i64,
         settings: Settings,
     ) -> SessionState {
-        let activity = Activity {
-            state: "idle",
-            query: "".into(),
-            query_start: None,
-            transaction_start: None,
-            state_change: started_at,
-        };
+        let mut totals = Totals::default();
+        totals.sessions = 1;
         let inner = Inner {
             settings,
             modes: None,
             notices: Vec::new(),
             notifies: Vec::new(),
-            activity,
+            activity: Activity::new(started_at),
+            totals,
             lists: Lists::default(),
             sequences: SessionSequences::default(),
             has_effects: false,
@@ -148,6 +137,12 @@ impl SessionState {
 
     pub fn take_notices(&self) -> Vec<Notice> {
         std::mem::take(&mut self.inner.lock().notices)
+    }
+
+    /// True if there are notices to send, or the settings are no longer of this generation.
+    pub fn has_news(&self, settings_generation: u64) -> bool {
+        let inner = self.inner.lock();
+        !inner.notices.is_empty() || inner.settings.generation() != settings_generation
     }
 
     pub fn note_effect(&self, effect: Effect) {
@@ -209,25 +204,42 @@ impl SessionState {
         TxnId(self.txn.load(Ordering::Relaxed))
     }
 
-    pub fn activity(&self) -> Activity {
-        self.inner.lock().activity.clone()
+    pub fn activity<T>(&self, read: impl FnOnce(&Activity) -> T) -> T {
+        read(&self.inner.lock().activity)
     }
 
-    pub fn begin_query(&self, query: Arc<str>, now: i64) {
+    /// The running statement, or else the last one.
+    pub fn query(&self) -> String {
+        self.activity(|activity| activity.query().to_owned())
+    }
+
+    pub fn totals<T>(&self, action: impl FnOnce(&mut Totals) -> T) -> T {
+        action(&mut self.inner.lock().totals)
+    }
+
+    /// See [`Activity::begin`].
+    pub fn begin_statement(&self, text: &str, source: &Arc<str>, now: i64) {
         let mut inner = self.inner.lock();
         inner.is_irreversible = false;
-        let activity = &mut inner.activity;
-        activity.state = "active";
-        activity.query = query;
-        activity.query_start = Some(now);
-        activity.state_change = now;
+        inner.activity.begin(text, source, now);
     }
 
-    pub fn end_query(&self, state: &'static str, transaction_start: Option<i64>, now: i64) {
-        let activity = &mut self.inner.lock().activity;
-        activity.state = state;
-        activity.transaction_start = transaction_start;
-        activity.state_change = now;
+    /// `count` adds the statement to the session's totals. Returns how else it is to be recorded.
+    pub fn end_statement(
+        &self,
+        phase: Phase,
+        block_start: Option<i64>,
+        now: i64,
+        count: impl FnOnce(&mut Totals),
+    ) -> Tracking {
+        let mut inner = self.inner.lock();
+        inner.activity.end(phase, block_start, now);
+        count(&mut inner.totals);
+        inner.settings.active().tracking
+    }
+
+    pub fn set_phase(&self, phase: Phase, block_start: Option<i64>, now: i64) {
+        self.inner.lock().activity.end(phase, block_start, now);
     }
 
     pub fn lists<T>(&self, ask: impl FnOnce(&mut Lists) -> T) -> T {

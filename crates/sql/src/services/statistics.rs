@@ -66,6 +66,18 @@ impl Server {
         Ok(())
     }
 
+    /// `changed` has the inserted, the updated and the deleted rows.
+    pub(crate) fn count_writes(
+        self: &Arc<Server>,
+        session: u32,
+        table: &TableDescriptor,
+        changed: [u64; 3],
+        writer: TxnId,
+    ) {
+        self.usage.count_writes(session, table, changed);
+        self.count_changes(table, changed.iter().sum(), writer);
+    }
+
     pub(crate) fn count_changes(self: &Arc<Server>, table: &TableDescriptor, rows: u64, writer: TxnId) {
         let Some(entry) = self.statistics.entry_of(table) else { return };
         entry.count_changes(rows, writer);

@@ -8,8 +8,11 @@ use expr::Oid;
 use planner::plan::Field;
 
 use super::parameters::read_parameters;
+use super::record::Produced;
+use super::run::end_statement;
 use super::{Output, Session};
 use crate::commands;
+use crate::services::Phase;
 use crate::statement::execution::{self, Consumer};
 use crate::statement::named::NamedStatement;
 use crate::statement::portal::Progress;
@@ -82,7 +85,7 @@ impl Session {
         self.context.state.cancel.start_statement();
         let result = self.execute_portal(portal, if max_rows == 0 { usize::MAX } else { max_rows as usize }, out).await;
         self.forget_lookahead();
-        result.map_err(|error| self.failed(error, &self.context.state.activity().query))
+        result.map_err(|error| self.failed(error, &self.context.state.query()))
     }
 
     async fn execute_portal(&mut self, name: &str, rows_max: usize, out: &mut dyn Output) -> SqlResult<()> {
@@ -112,14 +115,15 @@ impl Session {
             };
             let Some(mut stored) = self.run(request, results, placement).await? else { return Ok(()) };
             stored.fetch(rows_max, &self.context.eval_scope().eval(), out).await?;
-            self.context.portals.with(name, |portal| portal.progress = Progress::Stored(Box::new(stored)));
+            self.context.portals.with(name, |portal| portal.progress = Progress::Stored(stored));
             return Ok(());
         }
         let cx = self.statement_context(Placement { commits: false, ..placement });
-        cx.state().begin_query(prepared.source.clone(), cx.started_at());
+        cx.state().begin_statement(&prepared.source, &prepared.source, cx.started_at());
+        let is_call = self.context.portals.with(name, |portal| matches!(portal.progress, Progress::Bound(_)));
         // Boxed, so that the future of an Execute without a row limit stays small.
         let result = Box::pin(self.fetch(&cx, name, rows_max, out)).await;
-        self.end_statement(result).await
+        end_statement(&cx, Request::new(&prepared, &[]), is_call == Some(true), result).await
     }
 
     /// Sends the next rows of a portal, which starts if it has not yet.
@@ -129,7 +133,7 @@ impl Session {
         name: &str,
         rows_max: usize,
         out: &mut dyn Output,
-    ) -> SqlResult<()> {
+    ) -> SqlResult<Produced> {
         // While it is borrowed, the portal survives a retry of its transaction.
         let mut borrowed = cx.session().portals.borrow(name).ok_or_else(|| no_such_portal(name))?;
         let portal = &mut *borrowed;
@@ -142,9 +146,11 @@ impl Session {
         let scope = cx.eval_scope();
         let execution = match (&mut portal.progress, &portal.described) {
             (Progress::Running(execution), _) => execution,
-            (Progress::Stored(stored), _) => return cx.guard(stored.fetch(rows_max, &scope.eval(), out)).await,
+            (Progress::Stored(stored), _) => {
+                return cx.guard(stored.fetch(rows_max, &scope.eval(), out)).await.map(|()| Produced::default());
+            }
             (_, Some(planned)) if planned.fields().is_some() => {
-                return out.complete(&ResultShape::Planned(planned.clone()).tag(0));
+                return out.complete(&ResultShape::Planned(planned.clone()).tag(0)).map(|()| Produced::default());
             }
             _ => {
                 let message = format!("portal \"{name}\" cannot be run");
@@ -160,7 +166,9 @@ impl Session {
         }
         transaction::queue_notifications(cx.session())?;
         self.report(out)?;
-        if sent == rows_max { out.suspended() } else { out.complete(&execution.shape().tag(sent as u64)) }
+        let (shape, rows) = (execution.shape().clone(), sent as u64);
+        if sent == rows_max { out.suspended() } else { out.complete(shape.tag_in(rows, &mut self.tag)) }?;
+        Ok(Produced { shape: Some(shape), rows })
     }
 
     /// Close for a statement. Closing one that does not exist is no error.
@@ -181,6 +189,8 @@ impl Session {
             Some(true) => {}
             Some(false) => {
                 let committed = Box::pin(transaction::commit(&self.statement_context(Placement::default()))).await;
+                self.context.state.totals(|totals| totals.count_transaction(committed.is_ok()));
+                self.context.state.set_phase(Phase::Idle, None, self.context.server.now_micros());
                 committed.map_err(|error| self.failed(error, "COMMIT"))?;
             }
         }

@@ -26,7 +26,8 @@ pub struct Startup {
     pub max_connections: Option<usize>,
     /// The value of the setting `ssl`: the listener offers TLS.
     pub has_tls: bool,
-    /// The session of a background job. It needs neither LOGIN nor CONNECT, and connection limits do not apply.
+    /// The session of a background job. It needs neither LOGIN nor CONNECT, and neither connection limits nor
+    /// the defaults of ALTER SYSTEM apply.
     pub is_job: bool,
 }
 
@@ -43,7 +44,10 @@ impl Server {
         let stamp = self.config.txn.oracle().fresh().await?;
         let catalog = self.catalogs.at(stamp, None).await?;
         let (role, found) = identify(&catalog, &startup).map_err(fatal)?;
-        let (settings, warnings) = self.settings_of(&startup, &catalog, role, found).map_err(fatal)?;
+        let (mut settings, warnings) = self.settings_of(&startup, &catalog, role, found).map_err(fatal)?;
+        if !startup.is_job {
+            settings.set_cluster(self.cluster_values().await?);
+        }
         let user = Identity { oid: role.oid, name: role.name.as_str().into() };
         let database = Identity { oid: found.oid, name: found.name.as_str().into() };
         let id = self.sessions.number();
@@ -58,7 +62,8 @@ impl Server {
         self.sessions.add(&state, cancel_key);
         let context = Arc::new(SessionContext::new(self.clone(), state, catalog.clone(), &Dispatcher));
         let reported = Reported { generation, values: reported };
-        let session = Session { context, reported, sync_follows: false, execute_follows: false, cancel_key };
+        let session =
+            Session { context, reported, sync_follows: false, execute_follows: false, cancel_key, tag: String::new() };
         if !startup.is_job {
             check_connection_limits(self, role, found).await.map_err(fatal)?;
         }

@@ -7,9 +7,11 @@
 //! messages up to Sync, and then call [`Session::sync`].
 
 mod extended;
+mod inspect;
 mod login;
 mod parameters;
 mod point;
+mod record;
 mod redact;
 mod run;
 mod simple;
@@ -21,10 +23,11 @@ pub use catalog::Notice;
 use catalog::{SqlError, SqlResult};
 pub use syntax::ast::CopyFormat;
 
+pub use self::inspect::SizeEstimate;
 pub use self::login::{MAX_CONNECTIONS_LIMIT, Startup};
 pub use crate::services::notify::Notification;
 pub use crate::services::{Server, ServerConfig};
-use crate::settings;
+use crate::settings::{self, Settings};
 pub use crate::statement::{Mark, Output, TransactionStatus};
 use crate::statement::{Placement, SessionContext, StatementContext, audit, transaction};
 
@@ -35,6 +38,8 @@ pub struct Session {
     sync_follows: bool,
     execute_follows: bool,
     cancel_key: u32,
+    /// Reused for the tag of each CommandComplete.
+    tag: String,
 }
 
 /// The values that the client has been sent in ParameterStatus messages.
@@ -72,10 +77,12 @@ impl Session {
 
     /// How long the client may stay idle now, and the error that ends the session afterwards.
     pub fn idle_limit(&self) -> Option<(Duration, SqlError)> {
-        let active = self.context.state.active();
+        let limits = |settings: &mut Settings| (settings.active().idle_session, settings.active().idle_in_transaction);
+        let (of_session, in_transaction) = self.context.state.settings(limits);
+        of_session.or(in_transaction)?;
         let (limit, state, what) = match self.status() {
-            TransactionStatus::Idle => (active.idle_session?, sqlstate::IDLE_SESSION_TIMEOUT, "idle-session"),
-            _ => (active.idle_in_transaction?, sqlstate::IDLE_IN_TRANSACTION_SESSION_TIMEOUT, "idle-in-transaction"),
+            TransactionStatus::Idle => (of_session?, sqlstate::IDLE_SESSION_TIMEOUT, "idle-session"),
+            _ => (in_transaction?, sqlstate::IDLE_IN_TRANSACTION_SESSION_TIMEOUT, "idle-in-transaction"),
         };
         Some((limit, login::fatal(SqlError::new(state, format!("terminating connection due to {what} timeout")))))
     }
@@ -123,6 +130,11 @@ impl Session {
     /// The last step for an error before the client gets it. `text` is the client's statement.
     fn failed(&self, error: SqlError, text: &str) -> SqlError {
         audit::failure(&self.context, &error, text);
+        self.context.server.count_error(&error);
+        self.context.state.totals(|totals| {
+            totals.errors += 1;
+            totals.deadlocks += u64::from(error.state() == sqlstate::DEADLOCK_DETECTED);
+        });
         redact::without_secrets(self.context.hide_values(error), text)
     }
 
@@ -133,6 +145,9 @@ impl Session {
     /// Sends pending notices, and the reported settings that have changed.
     fn report(&mut self, out: &mut dyn Output) -> SqlResult<()> {
         let (state, reported) = (&self.context.state, &mut self.reported);
+        if !state.has_news(reported.generation) {
+            return Ok(());
+        }
         for notice in state.take_notices() {
             if settings::rank(notice.severity) >= state.active().notice_rank {
                 out.notice(&notice)?;
@@ -164,6 +179,6 @@ impl Drop for Session {
         let held = self.context.block(|block| block.catalog()).unwrap_or_else(|| self.context.catalog());
         server.release_temporary_tables(held);
         state.advisory.clone().close(server.clone());
-        server.sessions.remove(state.id);
+        server.sessions.remove(state);
     }
 }

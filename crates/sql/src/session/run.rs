@@ -2,7 +2,8 @@
 
 use catalog::{SqlError, SqlResult};
 
-use super::{Session, TransactionStatus, point};
+use super::record::{self, Produced};
+use super::{Session, point};
 use crate::functions::EvalScope;
 use crate::statement::execution::{self, Consumer};
 use crate::statement::retry::{Attempt, Unit, retry};
@@ -17,16 +18,17 @@ impl Session {
         request: Request<'_>,
         mut results: ResultWriter<'_>,
         placement: Placement,
-    ) -> SqlResult<Option<StoredResult>> {
+    ) -> SqlResult<Option<Box<StoredResult>>> {
         self.check_block(request.prepared)?;
         let cx = self.statement_context(placement);
-        let text = request.literals.map_or_else(|| request.prepared.source.clone(), |literals| literals.text().into());
-        cx.state().begin_query(text, cx.started_at());
-        let result = self.run_and_send(&cx, request, &mut results).await;
+        let source = &request.prepared.source;
+        cx.state().begin_statement(request.literals.map_or(source, |it| it.text()), source, cx.started_at());
+        let mut stored = None;
+        let result = self.run_and_send(&cx, request, &mut results, &mut stored).await;
         if result.is_err() {
             results.fail()?;
         }
-        self.end_statement(result).await
+        end_statement(&cx, request, true, result).await.map(|()| stored)
     }
 
     async fn run_and_send(
@@ -34,38 +36,21 @@ impl Session {
         cx: &StatementContext,
         request: Request<'_>,
         results: &mut ResultWriter<'_>,
-    ) -> SqlResult<Option<StoredResult>> {
+        stored: &mut Option<Box<StoredResult>>,
+    ) -> SqlResult<Produced> {
         let (execution, scope) = retry(cx, Unit::Statement, &mut Drain { request, results }).await?;
-        let mut stored = None;
         if let (Some(fields), Some(scope)) = (execution.fields(), scope) {
-            stored = results.take_stored(execution.shape());
+            *stored = results.take_stored(execution.shape()).map(Box::new);
             if stored.is_none() {
                 results.flush(fields, &scope.eval()).await?;
             }
         }
         self.report(results.out())?;
+        let (rows, shape) = (execution.row_count(), execution.into_shape());
         if stored.is_none() {
-            results.out().complete(&execution.shape().tag(execution.row_count()))?;
+            results.out().complete(shape.tag_in(rows, &mut self.tag))?;
         }
-        Ok(stored)
-    }
-
-    /// Follows every statement and every fetch from a portal. A later retry no longer undoes the statement's side effects.
-    pub(super) async fn end_statement<T>(&mut self, result: SqlResult<T>) -> SqlResult<T> {
-        let context = &*self.context;
-        context.state.cancel.clear_deadline();
-        let result = result.map_err(|error| name_location(context, error));
-        if result.is_err() {
-            context.state.take_notifies();
-        }
-        context.state.advisory.end_statement(&context.server, false).await?;
-        let state = match self.status() {
-            TransactionStatus::Idle => "idle",
-            TransactionStatus::InTransaction => "idle in transaction",
-            TransactionStatus::Failed => "idle in transaction (aborted)",
-        };
-        context.state.end_query(state, context.block(|block| block.began_at), context.server.now_micros());
-        result
+        Ok(Produced { shape: Some(shape), rows })
     }
 
     /// A failed transaction block accepts only the statements that end it.
@@ -76,6 +61,25 @@ impl Session {
         }
         Ok(())
     }
+}
+
+/// Follows every statement and every fetch from a portal. A later retry no longer undoes the statement's side effects.
+/// `is_call` is false for the later fetches.
+pub(super) async fn end_statement(
+    cx: &StatementContext,
+    request: Request<'_>,
+    is_call: bool,
+    result: SqlResult<Produced>,
+) -> SqlResult<()> {
+    let context = cx.session();
+    context.state.cancel.clear_deadline();
+    let result = result.map_err(|error| name_location(context, error));
+    if result.is_err() {
+        context.state.take_notifies();
+    }
+    record::statement_end(cx, request, is_call, &result);
+    context.state.advisory.end_statement(&context.server, false).await?;
+    result.map(drop)
 }
 
 /// One attempt at a statement, including the commit of its implicit transaction.
@@ -90,7 +94,12 @@ impl Attempt for Drain<'_, '_> {
 
     async fn run(&mut self, cx: &StatementContext) -> SqlResult<Self::Output> {
         let mut execution = match point::read_without_transaction(cx, self.request).await? {
-            Some(execution) => execution,
+            Some(execution) => {
+                if let Some(planned) = execution.planned() {
+                    cx.server().usage.count_point_read(cx.state().id, &planned.plan, execution.has_ready_rows());
+                }
+                execution
+            }
             None => execution::start(cx, self.request, Consumer::Draining, Some(self.results)).await?,
         };
         if let Some(planned) = execution.planned() {

@@ -1,4 +1,5 @@
-//! The table of settings: the names, types and ranges of PostgreSQL 15 (data/settings.tsv), with Cairn's defaults.
+//! The table of settings: the names, types and ranges of PostgreSQL 15 (data/settings.tsv), with Cairn's defaults,
+//! its own settings, and the meaning of each that has an effect.
 
 use std::sync::LazyLock;
 
@@ -17,6 +18,20 @@ pub(crate) struct Definition {
     pub report: bool,
     /// Not in SHOW ALL.
     pub hidden: bool,
+    /// What it does in Cairn. `None` for a parameter of PostgreSQL that has no effect.
+    pub meaning: Option<&'static str>,
+}
+
+impl Definition {
+    /// `pg_settings.short_desc`.
+    pub fn description(&self) -> &'static str {
+        self.meaning.unwrap_or("Accepted for compatibility with PostgreSQL; it has no effect.")
+    }
+
+    /// True if ALTER SYSTEM can set it: a default of sessions, or one of Cairn's own settings.
+    pub fn is_cluster_wide(&self) -> bool {
+        matches!(self.context, Context::User | Context::Superuser) || self.name.contains('.')
+    }
 }
 
 /// Position in [`definitions`].
@@ -118,9 +133,10 @@ pub(crate) fn definitions() -> &'static [Definition] {
 
 /// Names are compared without regard to case.
 pub(crate) fn find(name: &str) -> Option<SettingId> {
-    let lower = name.to_ascii_lowercase();
-    let at =
-        DEFINITIONS.binary_search_by(|definition| definition.name.to_ascii_lowercase().as_str().cmp(&lower)).ok()?;
+    fn folded(name: &str) -> impl Iterator<Item = u8> {
+        name.bytes().map(|byte| byte.to_ascii_lowercase())
+    }
+    let at = DEFINITIONS.binary_search_by(|definition| folded(definition.name).cmp(folded(name))).ok()?;
     Some(SettingId(at as u16))
 }
 
@@ -174,6 +190,7 @@ fn read(line: &'static str) -> Definition {
     let mut next = || fields.next().unwrap_or("");
     let (name, unit, category, context, kind) = (next(), Unit::read(next()), next(), next(), next());
     let (min, max, words, boot) = (next(), next(), next(), next());
+    let meaning = Some(next()).filter(|text| !text.is_empty());
     let number = |text: &str| text.parse().unwrap_or_else(|_| unreachable!("{name} has a number as a bound"));
     let kind = match kind {
         "bool" => Kind::Bool,
@@ -192,7 +209,7 @@ fn read(line: &'static str) -> Definition {
         _ => Context::User,
     };
     let (list, report, hidden) = (LISTS.contains(&name), REPORTED.contains(&name), HIDDEN.contains(&name));
-    Definition { name, category, context, kind, boot, list, report, hidden }
+    Definition { name, category, context, kind, boot, list, report, hidden, meaning }
 }
 
 #[cfg(test)]

@@ -4,7 +4,9 @@
 //! `Arc`, so a savepoint clones two pointers, a rollback restores them, and a commit drops the local layer. The
 //! settings that every statement reads are kept decoded in [`Active`].
 
+mod active;
 mod check;
+mod cluster;
 mod definition;
 mod login;
 mod overrides;
@@ -14,19 +16,18 @@ mod value;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
+pub(crate) use active::{Active, Tracking, isolation, rank};
 pub(crate) use check::split_identifiers;
+pub(crate) use cluster::{ClusterValues, cluster_setting, cluster_text};
 pub(crate) use definition::{Definition, Kind, SettingId, definitions, find};
-use expr::encoding::{Converter, Encoding};
-use expr::{ByteaOutput, DateStyle, IntervalStyle, TimeZone};
 pub(crate) use login::stored_text;
 pub(crate) use overrides::Overridden;
 pub(crate) use privileges::{check_may_change, needs_catalog};
 pub(crate) use value::Value;
 
 use catalog::{Catalog, SqlError, SqlResult};
-use syntax::ast::{IsolationLevel, SettingValue};
+use syntax::ast::SettingValue;
 
 /// The value of `role` while statements run as the session user.
 const NO_ROLE: &str = "none";
@@ -44,6 +45,8 @@ pub(crate) struct Settings {
     /// Every custom setting that the session has ever set, with the value that RESET goes back to. A rollback does not
     /// remove a name from here.
     custom_start: BTreeMap<String, Arc<str>>,
+    /// The values of ALTER SYSTEM. They override the server's own, and all other sources override them.
+    cluster: Arc<ClusterValues>,
     layers: Layers,
     active: Arc<Active>,
     /// The role that authenticated, and its database. `None` if the settings only serve to validate a value.
@@ -58,6 +61,7 @@ pub(crate) struct Settings {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Source {
     Server,
+    System,
     Database,
     Role,
     RoleInDatabase,
@@ -84,37 +88,6 @@ impl Layer {
     }
 }
 
-/// The settings that are looked at in every statement, decoded.
-#[derive(Clone, Debug)]
-pub(crate) struct Active {
-    pub statement_timeout: Option<Duration>,
-    pub lock_timeout: Option<Duration>,
-    /// Bytes that a statement may hold.
-    pub statement_memory: usize,
-    pub idle_in_transaction: Option<Duration>,
-    pub idle_session: Option<Duration>,
-    pub default_isolation: IsolationLevel,
-    pub default_read_only: bool,
-    pub default_deferrable: bool,
-    /// As `SET search_path` gave it, `$user` not yet replaced.
-    pub search_path: Vec<String>,
-    /// The settings that affect the text form of values.
-    pub eval: expr::Settings,
-    pub client_encoding: Converter,
-    pub array_nulls: bool,
-    pub quote_all_identifiers: bool,
-    /// Notices of this rank and above reach the client.
-    pub notice_rank: u8,
-    /// `cairn.optimizer`: when false, plans run as they were bound.
-    pub optimizer: bool,
-    /// `session_replication_role = replica`.
-    pub is_replica: bool,
-    /// When false, a query that policies would restrict fails instead.
-    pub row_security: bool,
-    /// `enable_seqscan = off`.
-    pub avoids_seq_scans: bool,
-}
-
 impl Settings {
     /// Before the start-up message: built-in defaults, and what the server fixes (`server_version` …).
     fn new(fixed: &[(&str, &str)]) -> Settings {
@@ -125,8 +98,16 @@ impl Settings {
             let value = value.unwrap_or_else(|error| unreachable!("the server's own {name}: {error}"));
             start.insert(id, (value, Source::Server));
         }
-        let (custom_start, layers, active) = (BTreeMap::new(), Layers::default(), Arc::new(Active::defaults()));
-        let mut settings = Settings { start, custom_start, layers, active, login: None, definer: None, generation: 0 };
+        let mut settings = Settings {
+            start,
+            custom_start: BTreeMap::new(),
+            cluster: Arc::default(),
+            layers: Layers::default(),
+            active: Arc::new(Active::defaults()),
+            login: None,
+            definer: None,
+            generation: 0,
+        };
         settings.refresh();
         settings
     }
@@ -257,8 +238,10 @@ impl Settings {
         if self.layers.local.known.contains_key(&id) || self.layers.session.known.contains_key(&id) {
             return "session";
         }
-        match self.start.get(&id).map(|(_, source)| source) {
+        match self.start_of(id).map(|(_, source)| source) {
             None | Some(Source::Server) => "default",
+            // PostgreSQL keeps the values of ALTER SYSTEM in a file, and tools look for them under this name.
+            Some(Source::System) => "configuration file",
             Some(Source::Database) => "database",
             Some(Source::Role) => "user",
             Some(Source::RoleInDatabase) => "database user",
@@ -273,7 +256,14 @@ impl Settings {
 
     /// What RESET would set.
     pub fn default_of(&self, id: SettingId) -> &Value {
-        self.start.get(&id).map_or_else(|| &built_in()[usize::from(id.0)], |(value, _)| value)
+        self.start_of(id).map_or_else(|| &built_in()[usize::from(id.0)], |(value, _)| value)
+    }
+
+    fn start_of(&self, id: SettingId) -> Option<&(Value, Source)> {
+        match self.start.get(&id) {
+            Some(own) if own.1 != Source::Server => Some(own),
+            of_server => self.cluster.values.get(&id).or(of_server),
+        }
     }
 
     /// SHOW. Fails with 42704 for an unknown name.
@@ -414,6 +404,9 @@ struct Ids {
     replication_role: SettingId,
     row_security: SettingId,
     enable_seqscan: SettingId,
+    track: SettingId,
+    track_utility: SettingId,
+    log_min_duration: SettingId,
 }
 
 static IDS: std::sync::LazyLock<Ids> = std::sync::LazyLock::new(|| Ids {
@@ -442,105 +435,15 @@ static IDS: std::sync::LazyLock<Ids> = std::sync::LazyLock::new(|| Ids {
     row_security: SettingId::of("row_security"),
     enable_seqscan: SettingId::of("enable_seqscan"),
     optimizer: SettingId::of("cairn.optimizer"),
+    track: SettingId::of("pg_stat_statements.track"),
+    track_utility: SettingId::of("pg_stat_statements.track_utility"),
+    log_min_duration: SettingId::of("log_min_duration_statement"),
 });
-
-impl Active {
-    fn defaults() -> Active {
-        Active {
-            statement_timeout: None,
-            lock_timeout: None,
-            statement_memory: usize::MAX,
-            idle_in_transaction: None,
-            idle_session: None,
-            default_isolation: IsolationLevel::Serializable,
-            default_read_only: false,
-            default_deferrable: false,
-            search_path: Vec::new(),
-            eval: expr::Settings::default(),
-            client_encoding: Converter::default(),
-            array_nulls: true,
-            quote_all_identifiers: false,
-            notice_rank: rank("notice"),
-            optimizer: true,
-            is_replica: false,
-            row_security: true,
-            avoids_seq_scans: false,
-        }
-    }
-
-    fn of(settings: &Settings) -> Active {
-        let text = |id| match settings.get(id) {
-            Value::Text(text) => text.clone(),
-            other => unreachable!("a text, not {other:?}"),
-        };
-        let number = |id| match settings.get(id) {
-            Value::Integer(value) => *value,
-            other => unreachable!("an integer, not {other:?}"),
-        };
-        let flag = |id| *settings.get(id) == Value::Bool(true);
-        let limit = |id| Some(number(id)).filter(|ms| *ms > 0).map(|ms| Duration::from_millis(ms as u64));
-        Active {
-            statement_timeout: limit(IDS.statement_timeout),
-            lock_timeout: limit(IDS.lock_timeout),
-            statement_memory: (number(IDS.statement_memory) as usize) << 10,
-            idle_in_transaction: limit(IDS.idle_in_transaction),
-            idle_session: limit(IDS.idle_session),
-            default_isolation: isolation(&text(IDS.default_isolation)),
-            default_read_only: flag(IDS.default_read_only),
-            default_deferrable: flag(IDS.default_deferrable),
-            search_path: split_identifiers(&text(IDS.search_path)).unwrap_or_default(),
-            eval: expr::Settings {
-                time_zone: TimeZone::from_setting(&text(IDS.time_zone)).unwrap_or_else(|_| TimeZone::utc()),
-                date_style: DateStyle::default().parse(&text(IDS.date_style)).unwrap_or_default(),
-                interval_style: IntervalStyle::parse(&text(IDS.interval_style)).unwrap_or_default(),
-                bytea_output: match &*text(IDS.bytea_output) {
-                    "escape" => ByteaOutput::Escape,
-                    _ => ByteaOutput::Hex,
-                },
-                extra_float_digits: number(IDS.extra_float_digits) as i32,
-            },
-            client_encoding: Encoding::named(&text(IDS.client_encoding))
-                .and_then(|encoding| encoding.converter().ok())
-                .unwrap_or_default(),
-            array_nulls: flag(IDS.array_nulls),
-            quote_all_identifiers: flag(IDS.quote_all_identifiers),
-            notice_rank: rank(&text(IDS.client_min_messages)),
-            optimizer: flag(IDS.optimizer),
-            is_replica: &*text(IDS.replication_role) == "replica",
-            row_security: flag(IDS.row_security),
-            avoids_seq_scans: !flag(IDS.enable_seqscan),
-        }
-    }
-}
-
-/// Of a notice's severity, or of `client_min_messages`.
-pub(crate) fn rank(severity: &str) -> u8 {
-    match severity.to_ascii_lowercase().as_str() {
-        "debug5" => 0,
-        "debug4" => 1,
-        "debug3" => 2,
-        "debug2" => 3,
-        "debug1" | "debug" => 4,
-        "log" => 5,
-        "notice" => 6,
-        "warning" => 7,
-        "error" => 8,
-        // INFO always reaches the client.
-        _ => u8::MAX,
-    }
-}
-
-pub(crate) fn isolation(text: &str) -> IsolationLevel {
-    match text {
-        "read uncommitted" => IsolationLevel::ReadUncommitted,
-        "read committed" => IsolationLevel::ReadCommitted,
-        "repeatable read" => IsolationLevel::RepeatableRead,
-        _ => IsolationLevel::Serializable,
-    }
-}
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     fn settings() -> Settings {

@@ -18,6 +18,7 @@ pub(crate) fn check(definition: &Definition, value: &Value) -> SqlResult<()> {
         | "extension_destdir"
         | "ignore_checksum_failure"
         | "local_preload_libraries"
+        | "pg_stat_statements.track_planning"
         | "post_auth_delay"
         | "session_preload_libraries"
         | "standard_conforming_strings"
@@ -25,6 +26,7 @@ pub(crate) fn check(definition: &Definition, value: &Value) -> SqlResult<()> {
         | "transform_null_equals"
         | "zero_damaged_pages" => text == definition.boot,
         "backslash_quote" => text != "off",
+        "pg_stat_statements.track" => text != "all",
         "seed" => false,
         // Messages, month names and the separators of numbers are the same in C and in American English.
         "lc_messages" | "lc_monetary" | "lc_numeric" | "lc_time" => match Locale::parse(&text) {

@@ -60,7 +60,11 @@ impl StatementContext {
     pub fn top_level(session: &Arc<SessionContext>, placement: Placement) -> StatementContext {
         let SessionContext { server, state, .. } = &**session;
         let env = &server.config.env;
-        let deadline = state.active().statement_timeout.map(|timeout| env.now() + timeout);
+        let timeout = state.settings(|settings| {
+            server.settings.update(settings);
+            settings.active().statement_timeout
+        });
+        let deadline = timeout.map(|timeout| env.now() + timeout);
         match deadline {
             Some(deadline) => state.cancel.set_deadline(deadline, env),
             None => state.cancel.clear_deadline(),

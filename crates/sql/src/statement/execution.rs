@@ -1,6 +1,7 @@
 //! A statement that has started, and the steps that start it.
 
 use std::collections::VecDeque;
+use std::fmt::Write;
 use std::sync::Arc;
 
 use catalog::{Retry, SqlError, SqlResult};
@@ -118,7 +119,9 @@ pub async fn open(
         && let Some(key) = point.key(&invocation.slots)?
     {
         let read = snapshot.open.txn.get(snapshot.reads, std::slice::from_ref(&key), None);
-        if let Some(value) = cx.guard(read).await?.pop().flatten() {
+        let found = cx.guard(read).await?.pop().flatten();
+        cx.server().usage.count_point_read(cx.state().id, &planned.plan, found.is_some());
+        if let Some(value) = found {
             execution.ready.push_back(point.row(&key, &value)?);
         }
         return Ok(execution);
@@ -182,11 +185,19 @@ impl ResultShape {
 
     /// The tag of CommandComplete after `rows` rows.
     pub fn tag(&self, rows: u64) -> String {
-        match self {
-            ResultShape::Planned(planned) => format!("{} {rows}", planned.tag),
-            ResultShape::Command { tag, fields: Some(_) } if tag == "FETCH" => format!("{tag} {rows}"),
-            ResultShape::Command { tag, .. } => tag.clone(),
-        }
+        self.tag_in(rows, &mut String::new()).to_owned()
+    }
+
+    /// Like [`ResultShape::tag`], in a buffer that the caller reuses.
+    pub fn tag_in<'a>(&'a self, rows: u64, buffer: &'a mut String) -> &'a str {
+        let verb = match self {
+            ResultShape::Planned(planned) => planned.tag,
+            ResultShape::Command { tag, fields: Some(_) } if tag == "FETCH" => tag.as_str(),
+            ResultShape::Command { tag, .. } => return tag,
+        };
+        buffer.clear();
+        write!(buffer, "{verb} {rows}").expect("writing to a string does not fail");
+        buffer
     }
 }
 
@@ -215,6 +226,15 @@ impl Execution {
 
     pub fn shape(&self) -> &ResultShape {
         &self.shape
+    }
+
+    pub fn into_shape(self) -> ResultShape {
+        self.shape
+    }
+
+    /// True if there are rows that have been produced and not yet consumed.
+    pub fn has_ready_rows(&self) -> bool {
+        !self.ready.is_empty()
     }
 
     pub fn planned(&self) -> Option<&Arc<Planned>> {

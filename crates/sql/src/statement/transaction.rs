@@ -9,7 +9,7 @@ use txn::Transaction;
 use super::block::{Block, SessionMark};
 use super::retry::{Attempt, Unit, retry};
 use super::{SessionContext, StatementContext, after_commit, error_context, snapshot};
-use crate::services::Modes;
+use crate::services::{Modes, Phase};
 
 /// Opens an implicit block unless there is a block.
 pub fn ensure_block(session: &SessionContext) {
@@ -128,8 +128,8 @@ pub async fn fail(session: &SessionContext) {
         release_advisory_locks(session).await;
     }
     session.block(|block| block.failed = true);
-    let state = if explicit { "idle in transaction (aborted)" } else { "idle" };
-    session.state.end_query(state, (depth > 0).then_some(began_at), session.server.now_micros());
+    let phase = if explicit { Phase::InFailedTransaction } else { Phase::Idle };
+    session.state.set_phase(phase, (depth > 0).then_some(began_at), session.server.now_micros());
 }
 
 /// Sets a savepoint, and returns its position among the block's savepoints. A subtransaction's has no name.

@@ -1,11 +1,11 @@
 //! The schema `cairn`: the state of the cluster.
 
-use catalog::{SqlError, SqlResult, Table};
-use expr::{Datum, Oid, Row};
-use keyspace::{Key, TableId, encoding};
+use catalog::{SqlError, SqlResult};
+use expr::{Datum, Row};
 
 use super::row::{Equal, row};
-use super::{VirtualContext, locks, stat};
+use super::{VirtualContext, locks, sessions, stat, statements};
+use crate::monitor::KeyNames;
 use crate::services::EPOCH_MS;
 
 pub(super) async fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
@@ -16,6 +16,9 @@ pub(super) async fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResul
         "placement_log" => placement_log(cx, equal).await,
         "transactions" => locks::transactions(cx, equal).await,
         "locks" => locks::locks(cx, equal).await,
+        "sessions" => sessions::sessions(cx, equal).await,
+        "statements" => Ok(statements::statements(cx, equal).await),
+        "statement_plans" => Ok(statements::plans(cx, equal).await),
         "settings" => Ok(settings(cx, equal)),
         name => Err(SqlError::not_supported(format!("relation \"cairn.{name}\""))),
     }
@@ -44,8 +47,10 @@ async fn nodes(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>
 
 async fn ranges(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     let Some(cluster) = &cx.views.cluster else { return Ok(Vec::new()) };
+    let names = KeyNames::new(cx.catalog);
     let ranges = cluster.ranges().await?.into_iter().map(|range| {
-        let table = table_at(cx, &range.start);
+        let start = names.name(&range.start);
+        let table = start.table;
         row! { equal.relation;
             range_id: range.range as i64,
             start_key: range.start.to_string(),
@@ -60,6 +65,9 @@ async fn ranges(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row
             violation: range.violation,
             missing: range.missing.iter().map(|node| *node as i64).collect::<Vec<i64>>(),
             lacking_voters: range.lacking_voters.map(|voters| voters as i64),
+            index_name: start.index.map(|index| &index.name).filter(|name| !name.is_empty()),
+            start_name: start.to_string(),
+            end_name: names.name(&range.end).to_string(),
         }
     });
     Ok(ranges.collect())
@@ -67,7 +75,9 @@ async fn ranges(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row
 
 async fn placement_log(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     let Some(cluster) = &cx.views.cluster else { return Ok(Vec::new()) };
+    let names = KeyNames::new(cx.catalog);
     let lines = cluster.placement_log().await?.into_iter().map(|line| {
+        let key_name = names.split_sentence(&line.action).map(|(_, key)| key.to_string());
         row! { equal.relation;
             decided: Datum::TimestampTz(line.decided),
             decided_by: line.decided_by as i64,
@@ -75,6 +85,7 @@ async fn placement_log(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<
             action: line.action,
             reason: line.reason,
             failure: line.failure,
+            key_name: key_name,
         }
     });
     Ok(lines.collect())
@@ -105,18 +116,6 @@ async fn jobs(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>>
     Ok(jobs.collect())
 }
 
-/// The table, in any database, that contains the start key of a range.
-fn table_at<'a>(cx: &VirtualContext<'a>, key: &Key) -> Option<&'a Table> {
-    let mut rest: &[u8] = key;
-    let storage = TableId(encoding::take_uint(&mut rest)?);
-    let databases = cx.catalog.databases();
-    databases.into_iter().find_map(|database| find(cx, database.oid, storage))
-}
-
-fn find<'a>(cx: &VirtualContext<'a>, database: Oid, storage: TableId) -> Option<&'a Table> {
-    cx.catalog.relations(database).into_iter().find(|table| table.storage() == Some(storage))
-}
-
 fn settings(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let make = |setting: crate::services::providers::SettingRow| {
         row! { equal.relation;
@@ -133,7 +132,7 @@ fn settings(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             setting: version.to_string(),
             unit: None::<String>,
             category: "Cluster",
-            description: "What all nodes know how to work at; it rises by itself when the last of them is upgraded.",
+            description: "The newest version that all nodes support. It rises when the last of them is upgraded.",
         }
     });
     stat::setting_rows(cx).into_iter().map(make).chain(version).collect()

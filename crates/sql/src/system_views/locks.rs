@@ -1,7 +1,7 @@
 //! `cairn.transactions`, `cairn.locks` and `pg_locks`: the open transactions on all nodes, with the locks that they hold
 //! and wait for. A node that does not respond promptly is left out.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use catalog::SqlResult;
 use catalog::rows::parse_table_lock_key;
@@ -12,97 +12,148 @@ use txn::LockMode;
 
 use super::VirtualContext;
 use super::row::{Equal, row};
+use crate::monitor::KeyNames;
 use crate::services::advisory::LockName;
-use crate::services::peers;
-use crate::services::providers::{TransactionRow, WaitRow};
+use crate::services::providers::{OwnerRow, TransactionRow};
+use crate::services::waits::WaitGraph;
+use crate::services::{peers, waits};
+
+/// `pg_locks` does not show which row is locked.
+static ANY_ROW: Key = Key::MIN;
 
 /// The object that a locked key stands for.
-enum Locked {
+#[derive(Clone, Copy)]
+pub(super) enum Locked<'k> {
     Table(Oid),
     Advisory(LockName),
-    Row { table: Option<Oid>, text: String },
+    Row(&'k Key),
 }
 
-/// One lock.
-struct Lock {
-    locked: Locked,
+impl Locked<'_> {
+    pub fn at(key: &Key) -> Locked<'_> {
+        let other = parse_table_lock_key(key).map(Locked::Table);
+        other.or_else(|| LockName::of_queue_key(key).map(Locked::Advisory)).unwrap_or(Locked::Row(key))
+    }
+
+    /// `pg_locks.locktype`. In PostgreSQL a wait for a row is a wait for its holder's transaction.
+    pub fn kind(self) -> &'static str {
+        match self {
+            Locked::Table(_) => "relation",
+            Locked::Advisory(_) => "advisory",
+            Locked::Row(_) => "transactionid",
+        }
+    }
+}
+
+/// A lock that is held or awaited.
+#[derive(Clone, Copy)]
+struct Lock<'k> {
+    locked: Locked<'k>,
     mode: LockMode,
     /// A weak table lock, which the transaction only records locally.
     by_use: bool,
+    /// The transaction ahead in the queue; `None` if the lock is held.
+    blocked_by: Option<TxnId>,
+}
+
+impl Lock<'_> {
+    fn held(locked: Locked<'_>, mode: LockMode) -> Lock<'_> {
+        Lock { locked, mode, by_use: false, blocked_by: None }
+    }
+
+    /// PostgreSQL's name of the mode. Advisory locks are queued in the modes of row locks.
+    fn mode_name(&self) -> &'static str {
+        match (self.locked, self.mode) {
+            (Locked::Advisory(_), LockMode::Share) => "ShareLock",
+            (Locked::Advisory(_), _) => "ExclusiveLock",
+            (_, mode) => name_of(mode),
+        }
+    }
+}
+
+fn held_by(transaction: &TransactionRow) -> impl Iterator<Item = Lock<'_>> {
+    let by_use =
+        transaction.uses.iter().map(|(table, mode)| Lock { by_use: true, ..Lock::held(Locked::Table(*table), *mode) });
+    by_use.chain(transaction.locks.iter().map(|(key, mode)| Lock::held(Locked::at(key), *mode)))
+}
+
+/// One for each transaction that it waits for.
+fn awaited_by<'w>(graph: &WaitGraph<'w>, transaction: &TransactionRow) -> Vec<Lock<'w>> {
+    let owner = OwnerRow { session: transaction.session, txn: transaction.id, advisory: transaction.advisory };
+    let waits = graph.waits_of(owner);
+    waits.map(|wait| Lock { blocked_by: Some(wait.holder), ..Lock::held(Locked::at(&wait.key), wait.mode) }).collect()
 }
 
 pub(super) async fn transactions(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     let make = |transaction: TransactionRow| {
         row! { equal.relation;
-            node_id: transaction.node.0 as i64,
+            node_id: transaction.node.0,
             session_id: transaction.session as i32,
-            transaction_id: transaction.id.0 as i64,
+            transaction_id: transaction.id.0,
             isolation: transaction.isolation,
             state: transaction.state,
             started: transaction.started.map(Datum::TimestampTz),
             statement: transaction.query,
             locks: transaction.locks.len() as i64,
-            buffered_bytes: transaction.buffered_bytes as i64,
+            buffered_bytes: transaction.buffered_bytes,
         }
     };
     Ok(peers::all_transactions(cx.views).await.into_iter().map(make).collect())
 }
 
 pub(super) async fn locks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
-    let (waits, transactions) = futures::join!(waits(cx), peers::all_transactions(cx.views));
+    let (waits, transactions) = futures::join!(waits::all(cx.views), peers::all_transactions(cx.views));
     let waits = waits?;
-    let mut rows = Vec::new();
-    for transaction in transactions {
-        let mut push = |locked: &Locked, mode: LockMode, granted: bool, blocked_by: Option<i64>| {
-            let (table, key) = match locked {
-                Locked::Table(table) => (Some(*table), None),
-                Locked::Advisory(name) => (None, Some(format!("advisory lock {name}"))),
-                Locked::Row { table, text } => (*table, Some(text.clone())),
-            };
-            let name = table.and_then(|table| cx.catalog.table(table)).map(|table| table.name.clone());
-            rows.push(row! { equal.relation;
-                node_id: transaction.node.0 as i64,
-                session_id: transaction.session as i32,
-                transaction_id: transaction.id.0 as i64,
-                table_id: table,
-                table_name: name,
-                key: key,
-                mode: mode_in_words(locked, mode),
-                granted: granted,
-                blocked_by: blocked_by,
-            });
+    let (graph, names, eval) = (WaitGraph::new(&waits, []), KeyNames::new(cx.catalog), EvalContext::detached());
+    let make = |transaction: &TransactionRow, lock: Lock<'_>| {
+        let (table, key, key_name) = match lock.locked {
+            Locked::Table(table) => (Some(table), None, None),
+            Locked::Advisory(name) => (None, Some(format!("advisory lock {name}")), None),
+            Locked::Row(key) => {
+                let name = names.name(key);
+                let text = NamedKey::of(name.table, key, &eval).and_then(|named| named.text());
+                (name.table.map(|table| table.oid), Some(text.unwrap_or_else(|| key.to_string())), Some(name))
+            }
         };
-        for lock in locks_of(cx, &transaction) {
-            push(&lock.locked, lock.mode, true, None);
+        row! { equal.relation;
+            node_id: transaction.node.0,
+            session_id: transaction.session as i32,
+            transaction_id: transaction.id.0,
+            table_id: table,
+            table_name: table.and_then(|table| cx.catalog.table(table)).map(|table| &table.name),
+            key: key,
+            mode: lock.mode_name(),
+            granted: lock.blocked_by.is_none(),
+            blocked_by: lock.blocked_by.map(|holder| holder.0),
+            key_name: key_name.map(|name| name.to_string()),
         }
-        for wait in waits_of(&waits, &transaction) {
-            push(&locked_at(cx, transaction.database, &wait.key), wait.mode, false, Some(wait.holder.0 as i64));
-        }
+    };
+    let mut rows = Vec::new();
+    for transaction in &transactions {
+        rows.extend(held_by(transaction).chain(awaited_by(&graph, transaction)).map(|lock| make(transaction, lock)));
     }
     Ok(rows)
 }
 
-/// PostgreSQL lists locks on tables and advisory locks; a row lock appears only as a wait for the holder's transaction.
+/// As in PostgreSQL, a transaction's row locks appear as one lock on its own id, for which the waiters for its rows wait.
 pub(super) async fn pg_locks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     let (waits, transactions, advisory) =
-        futures::join!(waits(cx), peers::all_transactions(cx.views), peers::all_advisory_locks(cx.views));
+        futures::join!(waits::all(cx.views), peers::all_transactions(cx.views), peers::all_advisory_locks(cx.views));
     let waits = waits?;
+    let graph = WaitGraph::new(&waits, []);
+    let for_rows = waits.iter().filter(|wait| matches!(Locked::at(&wait.key), Locked::Row(_)));
+    let awaited: BTreeSet<TxnId> = for_rows.map(|wait| wait.holder).collect();
     let mut rows = Vec::new();
     for transaction in &transactions {
-        let holder = (transaction.session, transaction.id);
-        for lock in locks_of(cx, transaction).iter().filter(|lock| !matches!(lock.locked, Locked::Row { .. })) {
-            rows.push(pg_lock(equal, holder, transaction.database, lock, true));
-        }
+        let (of_rows, others): (Vec<_>, Vec<_>) =
+            held_by(transaction).partition(|lock| matches!(lock.locked, Locked::Row(_)));
+        let has_id = !of_rows.is_empty() || transaction.buffered_bytes > 0 || awaited.contains(&transaction.id);
+        let own_id = has_id.then(|| Lock::held(Locked::Row(&ANY_ROW), LockMode::Update));
         // A transaction that waits for several holders still waits for only one lock.
-        let mut seen = Vec::new();
-        for wait in waits_of(&waits, transaction) {
-            if !seen.contains(&&wait.key) {
-                seen.push(&wait.key);
-                let lock =
-                    Lock { locked: locked_at(cx, transaction.database, &wait.key), mode: wait.mode, by_use: false };
-                rows.push(pg_lock(equal, holder, transaction.database, &lock, false));
-            }
-        }
+        let locks = others.into_iter().chain(own_id).chain(awaited_by(&graph, transaction).first().copied());
+        rows.extend(
+            locks.map(|lock| pg_lock(equal, (transaction.session, transaction.id), transaction.database, lock)),
+        );
     }
     let open: BTreeMap<u32, TxnId> =
         transactions.iter().map(|transaction| (transaction.session, transaction.id)).collect();
@@ -110,81 +161,31 @@ pub(super) async fn pg_locks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlR
         let Some(name) = LockName::of_queue_key(&held.key) else { continue };
         let mode = if held.is_shared { LockMode::Share } else { LockMode::Update };
         let holder = (held.session, open.get(&held.session).copied().unwrap_or(TxnId(0)));
-        rows.push(pg_lock(
-            equal,
-            holder,
-            name.database,
-            &Lock { locked: Locked::Advisory(name), mode, by_use: false },
-            true,
-        ));
+        rows.push(pg_lock(equal, holder, name.database, Lock::held(Locked::Advisory(name), mode)));
     }
     Ok(rows)
 }
 
-fn pg_lock(equal: &Equal<'_>, (session, txn): (u32, TxnId), database: Oid, lock: &Lock, granted: bool) -> Row {
-    let mode = mode_in_words(&lock.locked, lock.mode);
-    let (kind, mode, database, relation, advisory) = match &lock.locked {
-        Locked::Table(table) => ("relation", mode, Some(database), Some(*table), None),
-        Locked::Advisory(name) => ("advisory", mode, Some(database), None, Some(name)),
-        Locked::Row { .. } => ("transactionid", "ShareLock", None, None, None),
+fn pg_lock(equal: &Equal<'_>, (session, txn): (u32, TxnId), database: Oid, lock: Lock<'_>) -> Row {
+    let (mode, relation, advisory, of_transaction) = match (lock.locked, lock.blocked_by) {
+        (Locked::Table(table), _) => (lock.mode_name(), Some(table), None, None),
+        (Locked::Advisory(name), _) => (lock.mode_name(), None, Some(name), None),
+        (Locked::Row(_), Some(holder)) => ("ShareLock", None, None, Some(holder)),
+        (Locked::Row(_), None) => ("ExclusiveLock", None, None, Some(txn)),
     };
     row! { equal.relation;
-        locktype: kind,
-        database: database,
+        locktype: lock.locked.kind(),
+        database: of_transaction.is_none().then_some(database),
         relation: relation,
+        transactionid: of_transaction.map(|txn| Oid(txn.0 as u32)),
         classid: advisory.map(|name| Oid((name.number >> 32) as u32)),
         objid: advisory.map(|name| Oid(name.number as u32)),
         objsubid: advisory.map(|name| 1 + i16::from(name.is_pair)),
         virtualtransaction: format!("{session}/{}", txn.0),
         pid: session as i32,
         mode: mode,
-        granted: granted,
+        granted: lock.blocked_by.is_none(),
         fastpath: lock.by_use,
-    }
-}
-
-async fn waits(cx: &VirtualContext<'_>) -> SqlResult<Vec<WaitRow>> {
-    match &cx.views.cluster {
-        Some(cluster) => cluster.waits().await,
-        None => Ok(Vec::new()),
-    }
-}
-
-fn waits_of<'w>(waits: &'w [WaitRow], transaction: &TransactionRow) -> impl Iterator<Item = &'w WaitRow> + use<'w> {
-    let (id, advisory) = (transaction.id, transaction.advisory);
-    waits.iter().filter(move |wait| wait.waiter == id || wait.waiter == advisory)
-}
-
-fn locks_of(cx: &VirtualContext<'_>, transaction: &TransactionRow) -> Vec<Lock> {
-    let by_use =
-        transaction.uses.iter().map(|(table, mode)| Lock { locked: Locked::Table(*table), mode: *mode, by_use: true });
-    let taken = transaction.locks.iter().map(|(key, mode)| Lock {
-        locked: locked_at(cx, transaction.database, key),
-        mode: *mode,
-        by_use: false,
-    });
-    by_use.chain(taken).collect()
-}
-
-fn locked_at(cx: &VirtualContext<'_>, database: Oid, key: &Key) -> Locked {
-    if let Some(table) = parse_table_lock_key(key) {
-        return Locked::Table(table);
-    }
-    if let Some(name) = LockName::of_queue_key(key) {
-        return Locked::Advisory(name);
-    }
-    let eval = EvalContext::detached();
-    let named = NamedKey::of(cx.catalog.relations(database), key, &eval);
-    let text = named.as_ref().and_then(NamedKey::text).unwrap_or_else(|| key.to_string());
-    Locked::Row { table: named.map(|named| named.table.oid), text }
-}
-
-/// PostgreSQL's name of the mode. Advisory locks are queued in the modes of row locks.
-fn mode_in_words(locked: &Locked, mode: LockMode) -> &'static str {
-    match (locked, mode) {
-        (Locked::Advisory(_), LockMode::Share) => "ShareLock",
-        (Locked::Advisory(_), _) => "ExclusiveLock",
-        (_, mode) => name_of(mode),
     }
 }
 

@@ -27,12 +27,15 @@ mod role;
 mod routine;
 mod row;
 mod sequence;
+mod sessions;
 mod stat;
+mod statements;
 mod statistics;
 mod text_search;
 mod trigger;
 mod types;
 mod updatable;
+mod usage;
 mod view;
 mod visibility;
 
@@ -57,6 +60,7 @@ pub(crate) use fixed::{language_oids, tablespace_oids};
 pub(crate) use node_tree::NodeTree;
 pub(crate) use rewrite::view_of_rule;
 pub(crate) use stat::all_settings;
+pub(crate) use statements::pg_stat_statements;
 pub(crate) use updatable::{UPDATE_AND_DELETE, updatable_events};
 pub(crate) use view::view_definition;
 
@@ -93,6 +97,15 @@ impl<'a> VirtualContext<'a> {
 
     fn role_name(&self, oid: Oid) -> &'a str {
         self.catalog.role_by_oid(oid).map_or("", |role| &role.name)
+    }
+
+    /// `None` if the role has been dropped.
+    fn name_of_role(&self, oid: Oid) -> Option<&'a str> {
+        Some(&self.catalog.role_by_oid(oid)?.name)
+    }
+
+    fn name_of_database(&self, oid: Oid) -> Option<&'a str> {
+        Some(&self.catalog.database_by_oid(oid)?.name)
     }
 
     /// The user relations of this database.
@@ -251,16 +264,18 @@ async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>>
         "pg_views" => view::views(cx, equal),
         "pg_indexes" => view::indexes(cx, equal),
         "pg_sequences" => return view::sequences(cx, equal).await,
-        "pg_stat_database" | "pg_stat_database_conflicts" => monitoring::databases(cx, equal),
+        "pg_stat_database" | "pg_stat_database_conflicts" => monitoring::databases(cx, equal).await,
         "pg_stat_archiver" | "pg_stat_bgwriter" | "pg_stat_wal" => monitoring::server(equal),
-        "pg_stat_gssapi" => monitoring::gssapi(cx, equal),
+        "pg_stat_gssapi" => sessions::gssapi(cx, equal).await,
         "pg_stats" => statistics::rows(cx, equal),
-        "pg_stat_activity" => return stat::activity(cx, equal).await,
+        "pg_stat_activity" => return sessions::activity(cx, equal).await,
+        "pg_stat_statements" => pg_stat_statements(cx.views, &cx.catalog.principal(cx.database(), cx.user), true).await,
+        "pg_stat_statements_info" => statements::info(cx, equal).await,
         "pg_settings" => stat::all_settings(cx.views, cx.session),
         "pg_locks" => return locks::pg_locks(cx, equal).await,
         "pg_prepared_statements" => stat::prepared(cx, equal),
         "pg_cursors" => stat::cursors(cx, equal),
-        name => return stat::relations(cx, equal).map_or_else(|| fixed::rows(name, equal), Ok),
+        name => return usage::relations(cx, equal).await.map_or_else(|| fixed::rows(name, equal), Ok),
     };
     Ok(rows)
 }

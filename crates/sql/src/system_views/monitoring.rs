@@ -1,13 +1,19 @@
-//! The statistics views that monitoring and administration tools read, and whose events Cairn does not count. Their
-//! counters are 0 and their times are NULL.
+//! `pg_stat_database`, and the statistics views whose events Cairn does not have. Their counters are 0 and their times
+//! are NULL.
+
+use std::collections::BTreeMap;
 
 use catalog::{ColumnDescriptor, DatabaseDescriptor};
-use expr::{Datum, Row, SqlType};
+use expr::{Datum, Oid, Row, SqlType};
 
-use super::row::{Equal, ToDatum, row};
-use super::{VirtualContext, stat};
+use super::VirtualContext;
+use super::row::{Equal, ToDatum};
+use super::usage::Counts;
+use crate::monitor::proto::request::Kind;
+use crate::monitor::proto::{Database, Nothing, Usage};
+use crate::services::monitoring::gather;
 
-fn zero(column: &ColumnDescriptor) -> Datum {
+pub(super) fn zero(column: &ColumnDescriptor) -> Datum {
     match column.ty {
         SqlType::INT8 => Datum::Int8(0),
         SqlType::FLOAT8 => Datum::Float8(0.0),
@@ -22,22 +28,45 @@ pub(super) fn server(equal: &Equal<'_>) -> Vec<Row> {
 }
 
 /// A view with one row for each database.
-pub(super) fn databases(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let sessions = stat::activity_rows(cx);
+pub(super) async fn databases(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let (reports, counts) = futures::join!(gather(cx.views, Kind::Databases(Nothing {})), Counts::of_cluster(cx));
+    let mut of_nodes: BTreeMap<Oid, Vec<Database>> = BTreeMap::new();
+    for database in reports.into_iter().flat_map(|report| report.databases) {
+        of_nodes.entry(Oid(database.oid)).or_default().push(database);
+    }
+    let mut of_tables: BTreeMap<Oid, Usage> = BTreeMap::new();
+    for (table, usage) in counts.0.iter().filter_map(|((table, _), usage)| Some((cx.catalog.table(*table)?, usage))) {
+        of_tables.entry(table.database).or_default().add(usage);
+    }
     let make = |database: &DatabaseDescriptor| {
-        let value = |column: &ColumnDescriptor| match column.name.as_str() {
-            "datid" => database.oid.to_datum(),
-            "datname" => (&database.name).to_datum(),
-            "numbackends" => (sessions.iter().filter(|it| it.database == database.oid).count() as i32).to_datum(),
-            _ => zero(column),
-        };
-        equal.relation.table.columns.iter().map(value).collect()
+        let nodes = of_nodes.get(&database.oid).map_or(&[][..], Vec::as_slice);
+        let usage = of_tables.get(&database.oid).copied().unwrap_or_default();
+        equal.relation.table.columns.iter().map(|column| database_column(database, nodes, usage, column)).collect()
     };
     cx.catalog.databases().into_iter().map(|database| make(database)).collect()
 }
 
-/// No session uses GSSAPI.
-pub(super) fn gssapi(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |pid: u32| row! { equal.relation; pid: pid as i32, gss_authenticated: false, encrypted: false };
-    stat::activity_rows(cx).into_iter().map(|activity| make(activity.session)).collect()
+fn database_column(
+    database: &DatabaseDescriptor,
+    nodes: &[Database],
+    usage: Usage,
+    column: &ColumnDescriptor,
+) -> Datum {
+    let sum = |count: fn(&Database) -> u64| nodes.iter().map(count).sum::<u64>();
+    match column.name.as_str() {
+        "datid" => database.oid.to_datum(),
+        "datname" => (&database.name).to_datum(),
+        "numbackends" => Datum::Int4(sum(|node| node.open_sessions) as i32),
+        "sessions" => sum(|node| node.sessions).to_datum(),
+        "xact_commit" => sum(|node| node.commits).to_datum(),
+        "xact_rollback" => sum(|node| node.rollbacks).to_datum(),
+        "deadlocks" => sum(|node| node.deadlocks).to_datum(),
+        "active_time" => Datum::Float8(sum(|node| node.active_micros) as f64 / 1000.0),
+        "tup_returned" | "tup_fetched" => usage.rows_read.to_datum(),
+        "tup_inserted" => usage.inserted.to_datum(),
+        "tup_updated" => usage.updated.to_datum(),
+        "tup_deleted" => usage.deleted.to_datum(),
+        "stats_reset" => nodes.iter().filter_map(|node| node.reset_at).max().map(Datum::TimestampTz).to_datum(),
+        _ => zero(column),
+    }
 }

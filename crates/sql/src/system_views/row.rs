@@ -31,6 +31,7 @@ to_datum! {
     i16: |value| Datum::Int2(value);
     i32: |value| Datum::Int4(value);
     i64: |value| Datum::Int8(value);
+    u64: |value| Datum::Int8(value.cast_signed());
     f32: |value| Datum::Float4(value);
     &str: |value| Datum::text(value);
     String: |value| Datum::text(value);

@@ -1,6 +1,6 @@
 //! Two nodes over one cluster whose sessions reach each other.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use env::{BoxFuture, Budget};
@@ -12,10 +12,13 @@ use txn::fake;
 
 use crate::support::cluster;
 
-#[derive(Default)]
-struct Both([OnceLock<Arc<Server>>; 2]);
+/// The cluster as one of the two nodes sees it.
+struct Member {
+    other: NodeId,
+    servers: [Arc<Server>; 2],
+}
 
-impl ClusterView for Both {
+impl ClusterView for Member {
     fn nodes(&self) -> BoxFuture<'_, SqlResult<Vec<NodeRow>>> {
         let row = |node| NodeRow {
             node,
@@ -42,9 +45,17 @@ impl ClusterView for Both {
         Some(u32::MAX)
     }
 
+    fn peers(&self) -> Vec<NodeId> {
+        vec![self.other]
+    }
+
     fn ask_sessions(&self, node: NodeId, question: Bytes) -> BoxFuture<'_, SqlResult<Bytes>> {
-        let server = self.0[node.0 as usize - 1].get().expect("both are there").clone();
+        let server = self.servers[node.0 as usize - 1].clone();
         Box::pin(async move { Ok(server.answer(question).await) })
+    }
+
+    fn ask_all_sessions(&self, question: Bytes) -> BoxFuture<'_, Vec<Bytes>> {
+        Box::pin(async move { self.ask_sessions(self.other, question).await.into_iter().collect() })
     }
 }
 
@@ -57,10 +68,9 @@ pub async fn pair() -> [Arc<Server>; 2] {
         version: "0.1.0".into(),
         memory: Budget::new(1 << 30),
     });
-    let both = Arc::new(Both::default());
-    for (server, place) in [&first, &second].into_iter().zip(&both.0) {
-        assert!(place.set(server.clone()).is_ok());
-        server.register_cluster(both.clone());
+    let servers = [first.clone(), second.clone()];
+    for (server, other) in [(&first, NodeId(2)), (&second, NodeId(1))] {
+        server.register_cluster(Arc::new(Member { other, servers: servers.clone() }));
     }
     [first, second]
 }

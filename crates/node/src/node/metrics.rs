@@ -1,0 +1,144 @@
+//! The contents of `/metrics`. What is kept elsewhere anyway is read at the time of the scrape, so that it costs statements
+//! nothing. The other metrics are in the registry of `env`.
+
+use rpc::cluster::{RangeSurvey, Survey};
+use rpc::range::ReplicaRole;
+use sql::monitor::StatementKind;
+use sql::session::Server;
+use storage::{Engine, Family};
+
+use super::exposition::Exposition;
+use super::{Node, process};
+use crate::status::missing;
+
+/// Name, help and RocksDB's property. They are summed over the column families.
+const OF_FAMILIES: [(&str, &str, &str); 5] = [
+    ("rocksdb_sst_bytes", "Size of the live table files", "rocksdb.live-sst-files-size"),
+    ("rocksdb_memtable_bytes", "Memory of all memtables", "rocksdb.size-all-mem-tables"),
+    ("rocksdb_immutable_memtables", "Memtables that wait to be flushed", "rocksdb.num-immutable-mem-table"),
+    (
+        "rocksdb_pending_compaction_bytes",
+        "Bytes that compactions have yet to rewrite",
+        "rocksdb.estimate-pending-compaction-bytes",
+    ),
+    (
+        "rocksdb_table_readers_bytes",
+        "Memory of indexes and filters outside the block cache",
+        "rocksdb.estimate-table-readers-mem",
+    ),
+];
+
+/// Those that are the same in every column family.
+const OF_DATABASE: [(&str, &str, &str); 3] = [
+    ("rocksdb_block_cache_bytes", "Memory of the block cache", "rocksdb.block-cache-usage"),
+    ("rocksdb_block_cache_limit_bytes", "Capacity of the block cache", "rocksdb.block-cache-capacity"),
+    ("rocksdb_running_compactions", "Compactions in progress", "rocksdb.num-running-compactions"),
+];
+
+impl Node {
+    /// It sends no message, so it works without a quorum.
+    pub async fn metrics(&self) -> String {
+        let engine = self.0.engine.clone();
+        let read_files = move || {
+            let mut out = Exposition::default();
+            process::expose(&mut out);
+            expose_storage(&*engine, &mut out);
+            out
+        };
+        let mut out = self.0.env.blocking(read_files).await;
+        expose_statements(&self.0.sql, &mut out);
+        expose_sessions(&self.0.sql, &mut out);
+        self.expose_replicas(&mut out);
+        if let Some(survey) = self.0.placement.survey() {
+            expose_cluster(&survey, &mut out);
+        }
+        out.followed_by(&self.0.env.metrics().render())
+    }
+
+    fn expose_replicas(&self, out: &mut Exposition) {
+        let (env, store, contact) = (&self.0.env, &self.0.store, &self.0.contact);
+        let has_quorum = contact.last().is_some_and(|last| env.now().since(last) < env.knobs().node_expiry);
+        out.gauge("node_ready", "1 while the node accepts clients", u8::from(self.ready().is_ok()));
+        out.gauge(
+            "node_has_quorum",
+            "1 while the leader of the system range responds to this node",
+            u8::from(has_quorum),
+        );
+        out.gauge("cluster_version", "The active cluster version", contact.version());
+        let statuses = store.statuses();
+        out.gauge("replicas", "Replicas on this node", statuses.len());
+        out.gauge("leaders", "Ranges that this node leads", statuses.iter().filter(|status| status.is_leader).count());
+        let bytes: u64 = statuses.iter().map(|status| status.size_bytes).sum();
+        out.gauge("replica_bytes", "Size of all row versions on this node, before compression", bytes);
+        out.gauge("replicas_damaged", "Replicas on this node that were found to be damaged", store.defects().len());
+        out.gauge(
+            "lock_waits",
+            "Waits of one transaction for another in the ranges that this node leads",
+            store.wait_edges().len(),
+        );
+    }
+}
+
+fn expose_statements(sql: &Server, out: &mut Exposition) {
+    let totals = sql.totals();
+    let by_kind = StatementKind::ALL.map(|(kind, label)| (label, totals.statements_of(kind)));
+    out.counters("sql_statements", "Statements of clients that have ended, by `kind`", "kind", by_kind);
+    out.histogram("sql_statement_seconds", "Time from the start of a statement to its result", &totals.latency);
+    let help = "Errors that were sent to clients, by the `class` of their SQLSTATE, its first two characters";
+    let mut errors = sql.errors_by_class();
+    // A rate needs a sample from before the first error.
+    for class in ["40", "53", "57", "XX"] {
+        errors.entry(class.to_owned()).or_default();
+    }
+    out.counters("sql_errors", help, "class", errors);
+    out.counter("sql_retries", "Restarts after a conflict that the client did not see", totals.retries);
+    out.counter("sql_deadlocks", "Statements that were aborted to end a deadlock", totals.deadlocks);
+    let outcomes = [("commit", totals.commits), ("rollback", totals.rollbacks)];
+    out.counters("sql_transactions", "Transactions of clients that have ended, by `outcome`", "outcome", outcomes);
+    out.counter("sql_sessions_opened", "Sessions that were opened", totals.sessions);
+}
+
+fn expose_sessions(sql: &Server, out: &mut Exposition) {
+    let load = sql.load_now();
+    out.gauges("sql_sessions", "Open sessions, by `state` as in pg_stat_activity", "state", load.sessions);
+    let age = load.oldest_transaction.as_secs_f64();
+    out.gauge("sql_oldest_transaction_seconds", "Age of the oldest open transaction", age);
+    out.gauge("sql_memory_bytes", "Memory that running statements hold", load.memory_bytes);
+    out.gauge("sql_memory_limit_bytes", "Memory that all statements together may hold", load.memory_bytes_max);
+    out.gauge("sql_spilled_bytes", "Size of the temporary files of running statements", load.spilled_bytes);
+}
+
+/// An engine in memory has none of these.
+fn expose_storage(engine: &dyn Engine, out: &mut Exposition) {
+    if let (Some(usage), Some(space)) = (engine.disk_usage(), engine.free_space()) {
+        out.gauge("disk_used_bytes", "Size of the data directory", usage.used_bytes);
+        out.gauge("disk_free_bytes", "Free space on the disk of the data directory", space.free_bytes);
+        out.gauge("disk_size_bytes", "Size of that disk", space.total_bytes);
+        let help = "1 while writes are postponed because flushes or compactions lag";
+        out.gauge("rocksdb_write_stall", help, u8::from(engine.is_stalled()));
+    }
+    let sum = |property| Family::ALL.iter().map(|family| engine.property(*family, property)).sum::<Option<u64>>();
+    let summed = OF_FAMILIES.map(|(name, help, property)| (name, help, sum(property)));
+    let shared = OF_DATABASE.map(|(name, help, property)| (name, help, engine.property(Family::Data, property)));
+    for (name, help, value) in summed.into_iter().chain(shared) {
+        if let Some(value) = value {
+            out.gauge(name, help, value);
+        }
+    }
+}
+
+/// Only the leader of the system range knows the whole cluster, so only one node has these.
+fn expose_cluster(Survey { nodes, ranges }: &Survey, out: &mut Exposition) {
+    let live = nodes.iter().filter(|info| info.live).count() as u64;
+    let states = [("live", live), ("dead", nodes.len() as u64 - live)];
+    out.gauges("cluster_nodes", "Nodes of the cluster, by `state`", "state", states);
+    out.gauge("cluster_ranges", "Ranges of the cluster", ranges.len());
+    let unavailable = ranges.iter().filter(|range| !missing(range, nodes).is_empty()).count();
+    out.gauge("cluster_ranges_unavailable", "Ranges that have lost their quorum", unavailable);
+    let has_dead_voter = |range: &&RangeSurvey| {
+        let mut voters = range.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
+        voters.any(|voter| !nodes.iter().any(|info| info.node == voter.node && info.live))
+    };
+    let help = "Ranges with a voting replica on a dead node";
+    out.gauge("cluster_ranges_under_replicated", help, ranges.iter().filter(has_dead_voter).count());
+}

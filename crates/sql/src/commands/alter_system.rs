@@ -1,0 +1,39 @@
+//! ALTER SYSTEM, which changes a setting on every node of the cluster.
+
+use catalog::{Notice, Principal, Privileges, Securable, SqlError, SqlResult};
+use keyspace::cluster_version::V6;
+use syntax::ast::SetVariable;
+
+use crate::settings;
+use crate::statement::{Execution, StatementContext, transaction};
+
+pub async fn run(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Execution> {
+    transaction::forbid_block(cx, "ALTER SYSTEM")?;
+    let name = Some(variable.name.as_str()).filter(|name| *name != "all" || variable.value.is_some());
+    let catalog = cx.latest_catalog().await?;
+    check_privilege(&cx.principal(&catalog), name)?;
+    let definition = name.map(settings::cluster_setting).transpose()?;
+    let assignment = definition.zip(variable.value.as_deref());
+    let text = assignment.map(|(definition, values)| settings::cluster_text(definition, values)).transpose()?;
+    if !cx.server().is_version_active(V6).await {
+        let message = "ALTER SYSTEM is not available until every node has been upgraded";
+        return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+    }
+    cx.guard(cx.server().store_setting(definition.map(|definition| definition.name), text.as_deref())).await?;
+    if let Some((definition, _)) = assignment.filter(|(definition, _)| definition.meaning.is_none()) {
+        let message = format!("parameter \"{}\" has no effect in Cairn", definition.name);
+        cx.notice(Notice::warning(sqlstate::WARNING, message));
+    }
+    Ok(Execution::done("ALTER SYSTEM"))
+}
+
+/// `None` is RESET ALL.
+fn check_privilege(principal: &Principal<'_>, name: Option<&str>) -> SqlResult<()> {
+    let message = match name {
+        _ if principal.is_superuser() => return Ok(()),
+        Some(name) if principal.has(&Securable::Parameter(name.to_owned()), Privileges::ALTER_SYSTEM) => return Ok(()),
+        Some(name) => format!("permission denied to set parameter \"{name}\""),
+        None => "permission denied to perform ALTER SYSTEM RESET ALL".to_owned(),
+    };
+    Err(SqlError::permission_denied(message))
+}

@@ -1,0 +1,314 @@
+//! The statistics of each normalized statement: `pg_stat_statements`, `cairn.statements` and `cairn.statement_plans`.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry as Slot;
+use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering::Relaxed};
+
+use catalog::{Table, TableUse};
+use expr::Oid;
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+
+use super::latency::add_counts;
+use super::proto::{Plan, Report, ResetStatements, Statement};
+use super::{Latency, Shard, plans, truncated};
+
+const SHARDS: usize = 32;
+const TEXT_BYTES_MAX: usize = 4096;
+/// Of one statement. A new plan replaces the one that has been unused for longest.
+const PLANS_MAX: usize = 4;
+const TABLES_MAX: usize = 16;
+/// Each eviction scales the weights in its shard by this, so that statements that were frequent long ago are evicted too.
+const DECAY: f64 = 0.99;
+
+/// The default of `pg_stat_statements.max`.
+const ENTRIES_MAX: usize = 5000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(crate) struct StatementKey {
+    pub user: Oid,
+    pub database: Oid,
+    pub query_id: i64,
+}
+
+/// One execution of a statement.
+pub(crate) struct Run<'a> {
+    pub key: StatementKey,
+    /// With its constants. It is normalized only if the statement is new.
+    pub text: &'a str,
+    pub plan: Option<RunPlan<'a>>,
+    pub outcome: Outcome,
+    pub micros: u64,
+    pub rows: u64,
+    pub retries: u64,
+    pub ended_at: i64,
+}
+
+pub(crate) struct RunPlan<'a> {
+    pub id: u64,
+    pub plan: &'a planner::plan::Plan,
+    pub tables: &'a [(Table, TableUse)],
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Succeeded,
+    Failed,
+    /// A later fetch from a portal. Its time and rows belong to a call that has been counted.
+    Continued,
+}
+
+pub struct StatementStatistics {
+    shards: Box<[Shard<Entries>]>,
+    entries_max: AtomicUsize,
+    evicted: AtomicU64,
+    reset_at: AtomicI64,
+}
+
+type Entries = HashMap<StatementKey, Entry, FixedState>;
+
+struct Entry {
+    /// Grows with each execution. The entry with the least is evicted first.
+    weight: f64,
+    statement: Statement,
+}
+
+impl Default for StatementStatistics {
+    fn default() -> StatementStatistics {
+        StatementStatistics::new(0)
+    }
+}
+
+impl StatementStatistics {
+    pub(crate) fn new(now: i64) -> StatementStatistics {
+        StatementStatistics {
+            shards: (0..SHARDS).map(|_| Shard::default()).collect(),
+            entries_max: AtomicUsize::new(ENTRIES_MAX),
+            evicted: AtomicU64::new(0),
+            reset_at: AtomicI64::new(now),
+        }
+    }
+
+    pub(crate) fn record(&self, run: &Run<'_>) {
+        let shard = &self.shards[run.key.query_id.cast_unsigned() as usize % SHARDS].0;
+        if let Some(entry) = shard.lock().get_mut(&run.key).filter(|entry| entry.knows_plan_of(run)) {
+            return entry.count(run);
+        }
+        // The texts are made without the lock.
+        let text = syntax::normalize(run.text);
+        let plan = run.plan.as_ref().map(|plan| plan.describe(&text, run.ended_at));
+        let entries = &mut *shard.lock();
+        if !entries.contains_key(&run.key) {
+            self.evict(entries, self.shard_entries_max() - 1);
+        }
+        let entry = entries.entry(run.key).or_insert_with(|| Entry::new(run, &text));
+        if let Some(plan) = plan.filter(|_| !entry.knows_plan_of(run)) {
+            entry.add_plan(plan);
+        }
+        entry.count(run);
+    }
+
+    pub(crate) fn set_entries_max(&self, count: usize) {
+        if self.entries_max.swap(count, Relaxed) > count {
+            self.shards.iter().for_each(|shard| self.evict(&mut shard.0.lock(), self.shard_entries_max()));
+        }
+    }
+
+    fn shard_entries_max(&self) -> usize {
+        (self.entries_max.load(Relaxed) / SHARDS).max(1)
+    }
+
+    fn evict(&self, entries: &mut Entries, kept: usize) {
+        while entries.len() > kept {
+            entries.values_mut().for_each(|entry| entry.weight *= DECAY);
+            let lightest = entries.iter().min_by(|(_, a), (_, b)| a.weight.total_cmp(&b.weight)).map(|(key, _)| *key);
+            entries.remove(&lightest.expect("there are entries"));
+            self.evicted.fetch_add(1, Relaxed);
+        }
+    }
+
+    pub(crate) fn reset(&self, which: &ResetStatements) {
+        let matches = |key: &StatementKey| {
+            [0, key.user.0].contains(&which.user)
+                && [0, key.database.0].contains(&which.database)
+                && [0, key.query_id].contains(&which.query_id)
+        };
+        self.shards.iter().for_each(|shard| shard.0.lock().retain(|key, _| !matches(key)));
+        if (which.user, which.database, which.query_id) == (0, 0, 0) {
+            self.evicted.store(0, Relaxed);
+            self.reset_at.store(which.at, Relaxed);
+        }
+    }
+
+    pub(crate) fn report(&self, with_plan_texts: bool) -> Report {
+        let mut statements = Vec::new();
+        for shard in &self.shards {
+            statements.extend(shard.0.lock().values().map(|entry| entry.statement.clone()));
+        }
+        if !with_plan_texts {
+            statements.iter_mut().flat_map(|statement| &mut statement.plans).for_each(|plan| plan.text = String::new());
+        }
+        let (statements_evicted, statements_reset_at) = (self.evicted.load(Relaxed), self.reset_at.load(Relaxed));
+        Report { statements, statements_evicted, statements_reset_at, ..Report::default() }
+    }
+}
+
+impl RunPlan<'_> {
+    /// `statement` is normalized, so an apostrophe in it is a part of a name.
+    fn describe(&self, statement: &str, now: i64) -> Plan {
+        let columns = self.tables.iter().flat_map(|(table, _)| table.columns.iter().map(|column| column.name.as_str()));
+        let mut names = self.tables.iter().map(|(table, _)| table.name.as_str()).chain(columns).chain([statement]);
+        let text = plans::text(self.plan, !names.any(|name| name.contains('\'')));
+        Plan { id: self.id, text, first_seen: now, ..Plan::default() }
+    }
+}
+
+impl Entry {
+    fn new(run: &Run<'_>, text: &str) -> Entry {
+        let statement = Statement {
+            user: run.key.user.0,
+            database: run.key.database.0,
+            query_id: run.key.query_id,
+            text: truncated(text, TEXT_BYTES_MAX).to_owned(),
+            min_micros: u64::MAX,
+            latency_buckets: vec![0; Latency::BUCKETS],
+            first_run: run.ended_at,
+            ..Statement::default()
+        };
+        Entry { weight: 0.0, statement }
+    }
+
+    fn knows_plan_of(&self, run: &Run<'_>) -> bool {
+        run.plan.as_ref().is_none_or(|plan| self.statement.plans.iter().any(|known| known.id == plan.id))
+    }
+
+    fn add_plan(&mut self, plan: Plan) {
+        let plans = &mut self.statement.plans;
+        plans.sort_by_key(|plan| std::cmp::Reverse(plan.last_seen));
+        plans.truncate(PLANS_MAX - 1);
+        plans.push(plan);
+    }
+
+    fn count(&mut self, run: &Run<'_>) {
+        let Run { micros, ended_at, .. } = *run;
+        let statement = &mut self.statement;
+        self.weight += 1.0;
+        statement.retries += run.retries;
+        statement.last_run = ended_at;
+        match run.outcome {
+            Outcome::Failed => {
+                statement.errors += 1;
+                return;
+            }
+            Outcome::Continued => {}
+            Outcome::Succeeded => {
+                statement.calls += 1;
+                statement.min_micros = statement.min_micros.min(micros);
+                statement.latency_buckets[Latency::bucket_of(micros)] += 1;
+            }
+        }
+        statement.rows += run.rows;
+        statement.total_micros += micros;
+        statement.max_micros = statement.max_micros.max(micros);
+        statement.square_micros += (micros as f64).powi(2);
+        let Some(used) = &run.plan else { return };
+        let tables = used.tables.iter().take(TABLES_MAX).map(|(table, _)| table.oid.0);
+        statement.tables.clear();
+        statement.tables.extend(tables);
+        if let Some(plan) = statement.plans.iter_mut().find(|plan| plan.id == used.id) {
+            plan.calls += u64::from(run.outcome == Outcome::Succeeded);
+            plan.total_micros += micros;
+            plan.last_seen = ended_at;
+        }
+    }
+}
+
+/// Adds up the entries that several nodes have for the same statement.
+pub(crate) fn merge(reports: Vec<Report>) -> Vec<Statement> {
+    let mut merged = BTreeMap::new();
+    for statement in reports.into_iter().flat_map(|report| report.statements) {
+        match merged.entry((statement.user, statement.database, statement.query_id)) {
+            Slot::Vacant(slot) => {
+                slot.insert(statement);
+            }
+            Slot::Occupied(slot) => slot.into_mut().add(statement),
+        }
+    }
+    merged.into_values().collect()
+}
+
+impl Statement {
+    fn add(&mut self, other: Statement) {
+        self.calls += other.calls;
+        self.errors += other.errors;
+        self.retries += other.retries;
+        self.rows += other.rows;
+        self.total_micros += other.total_micros;
+        self.square_micros += other.square_micros;
+        self.min_micros = self.min_micros.min(other.min_micros);
+        self.max_micros = self.max_micros.max(other.max_micros);
+        add_counts(&mut self.latency_buckets, &other.latency_buckets);
+        self.first_run = self.first_run.min(other.first_run);
+        if other.last_run > self.last_run {
+            (self.last_run, self.tables) = (other.last_run, other.tables);
+        }
+        for plan in other.plans {
+            let Some(known) = self.plans.iter_mut().find(|known| known.id == plan.id) else {
+                self.plans.push(plan);
+                continue;
+            };
+            known.calls += plan.calls;
+            known.total_micros += plan.total_micros;
+            known.first_seen = known.first_seen.min(plan.first_seen);
+            known.last_seen = known.last_seen.max(plan.last_seen);
+        }
+    }
+
+    pub(crate) fn mean_micros(&self) -> f64 {
+        self.total_micros as f64 / self.calls.max(1) as f64
+    }
+
+    /// The population standard deviation.
+    pub(crate) fn deviation_micros(&self) -> f64 {
+        (self.square_micros / self.calls.max(1) as f64 - self.mean_micros().powi(2)).max(0.0).sqrt()
+    }
+
+    pub(crate) fn p99_micros(&self) -> f64 {
+        Latency::quantile_micros(&self.latency_buckets, 0.99).max(self.min_micros as f64).min(self.max_micros as f64)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn run(query_id: i64, micros: u64) -> Run<'static> {
+        let key = StatementKey { user: Oid(10), database: Oid(5), query_id };
+        Run { key, text: "select 1", plan: None, outcome: Outcome::Succeeded, micros, rows: 1, retries: 0, ended_at: 0 }
+    }
+
+    #[test]
+    fn rare_statements_do_not_evict_a_frequent_one() {
+        let statistics = StatementStatistics::default();
+        statistics.set_entries_max(100);
+        for rare in 2..5000 {
+            statistics.record(&run(1, 10));
+            statistics.record(&run(rare, 10));
+        }
+        let report = statistics.report(false);
+        assert!(report.statements.len() <= 100 && report.statements_evicted > 4000);
+        assert!(report.statements.iter().any(|statement| (statement.query_id, statement.calls) == (1, 4998)));
+    }
+
+    #[test]
+    fn the_entries_of_two_nodes_add_up() {
+        let report = |micros| {
+            let statistics = StatementStatistics::default();
+            statistics.record(&run(1, micros));
+            statistics.report(false)
+        };
+        let [sum] = &merge(vec![report(10), report(30)])[..] else { panic!("one statement") };
+        assert_eq!((sum.calls, sum.min_micros, sum.max_micros), (2, 10, 30));
+        assert_eq!((sum.mean_micros(), sum.deviation_micros()), (20.0, 10.0));
+    }
+}

@@ -1,0 +1,138 @@
+//! Stores the values of ALTER SYSTEM in the system range, and keeps each node's copy of them current.
+//!
+//! The node that commits a change tells all others to read the settings again. Each node also reads them every few
+//! seconds, in case it has missed such a message.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use catalog::SqlResult;
+use catalog::rows::{parse_setting, setting_key, setting_value};
+use env::{Knobs, Reloadable};
+use keyspace::{Span, Timestamp};
+use parking_lot::Mutex;
+use txn::{Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnOptions};
+
+use super::Server;
+use super::proto::SettingsChanged;
+use super::proto::broadcast::Event;
+use crate::settings::{ClusterValues, Settings};
+
+/// The settings that override a flag of `cairn start`.
+const KNOBS: [(&str, fn(&Knobs) -> &Reloadable); 4] = [
+    ("cairn.disk_reserve", |knobs| &knobs.disk_reserve),
+    ("cairn.range_bytes_max", |knobs| &knobs.range_bytes_max),
+    ("cairn.range_load_max", |knobs| &knobs.range_load_max),
+    ("cairn.snapshot_rate", |knobs| &knobs.snapshot_rate),
+];
+
+/// A node's copy.
+#[derive(Default)]
+pub(crate) struct ClusterSettings {
+    /// That of `current`, which every statement compares with its session's.
+    generation: AtomicU64,
+    /// With the timestamp at which they were read.
+    current: Mutex<(Timestamp, Arc<ClusterValues>)>,
+}
+
+impl ClusterSettings {
+    fn values(&self) -> Arc<ClusterValues> {
+        self.current.lock().1.clone()
+    }
+
+    /// Brings a session's defaults up to date, unless it does not follow the cluster.
+    pub fn update(&self, settings: &mut Settings) {
+        let own = settings.cluster_generation();
+        if own != 0 && own != self.generation.load(Ordering::Relaxed) {
+            settings.set_cluster(self.values());
+        }
+    }
+}
+
+impl Server {
+    /// The settings that a new session starts with. The first caller on a node waits until they have been read.
+    pub(crate) async fn cluster_values(&self) -> SqlResult<Arc<ClusterValues>> {
+        if self.settings.generation.load(Ordering::Relaxed) == 0 {
+            self.load_settings().await?;
+        }
+        Ok(self.settings.values())
+    }
+
+    /// `cairn.change_stream_retention`.
+    pub async fn change_stream_retention(&self) -> SqlResult<Duration> {
+        Ok(Duration::from_secs(self.cluster_values().await?.integer_or_default("cairn.change_stream_retention")))
+    }
+
+    /// Reads the stored settings, and applies them to this node.
+    pub async fn load_settings(&self) -> SqlResult<()> {
+        let txn = self.config.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
+        let stored = stored_settings(&txn).await?;
+        self.apply_settings(txn.stamp().at, &stored);
+        Ok(())
+    }
+
+    fn apply_settings(&self, read_at: Timestamp, stored: &[(String, String)]) {
+        let (current_at, current) = &mut *self.settings.current.lock();
+        if read_at < *current_at {
+            return;
+        }
+        *current_at = read_at;
+        let mut values = ClusterValues::parse(current.generation + 1, stored);
+        for (name, knob) in KNOBS {
+            let knob = knob(self.config.env.knobs());
+            knob.set_for_cluster(values.integer(name));
+            values.set_node_default(name, knob.own());
+        }
+        if !values.is_same_as(current) {
+            self.statement_statistics.set_entries_max(values.integer_or_default("pg_stat_statements.max") as usize);
+            *current = Arc::new(values);
+            self.settings.generation.store(current.generation, Ordering::Relaxed);
+        }
+    }
+
+    /// Stores the text of a setting. No text removes its value, and no name removes all values.
+    pub(crate) async fn store_setting(&self, name: Option<&str>, text: Option<&str>) -> SqlResult<()> {
+        let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
+        let txn = self.config.txn.begin(options).await?;
+        txn.begin_statement().await?;
+        let keys = match name {
+            Some(name) => vec![setting_key(name)],
+            None => stored_settings(&txn).await?.iter().map(|(name, _)| setting_key(name)).collect(),
+        };
+        let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
+        txn.get_latest(txn.snapshot(), &keys, Some(lock)).await?;
+        for key in keys {
+            txn.put(key, text.map(setting_value), false)?;
+        }
+        txn.commit().await?;
+        self.reload_settings_everywhere().await
+    }
+
+    /// Returns when this node, and every other that responds promptly, has the stored settings.
+    pub(crate) async fn reload_settings_everywhere(&self) -> SqlResult<()> {
+        futures::join!(self.load_settings(), self.broadcast(Event::SettingsChanged(SettingsChanged {}))).0
+    }
+}
+
+async fn stored_settings(txn: &Transaction) -> SqlResult<Vec<(String, String)>> {
+    // Every name begins with a letter.
+    let span = Span::new(setting_key(""), setting_key("~"));
+    let (mut scan, mut stored) = (txn.scan(ScanSpec::new(txn.snapshot(), span)), Vec::new());
+    while let page @ [_, ..] = &scan.next_page().await?[..] {
+        stored.extend(page.iter().filter_map(|row| parse_setting(&row.key, &row.value)));
+    }
+    Ok(stored)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_listed_defaults_are_those_of_the_flags() {
+        for (name, knob) in KNOBS {
+            assert_eq!(ClusterValues::default().integer_or_default(name), knob(&Knobs::default()).get(), "{name}");
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! Collects the statistics and sessions of all nodes, as the messages of `proto/monitor.proto`.
+//!
+//! Nothing here needs a quorum. A node that does not respond promptly, or runs an older release, is left out.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use catalog::SqlError;
+use keyspace::TxnId;
+use prost::Message;
+
+use super::Server;
+use super::activity::Phase;
+use super::providers::{OwnerRow, Views};
+use crate::monitor::Totals;
+use crate::monitor::proto::request::Kind;
+use crate::monitor::proto::{Nothing, Report, Request, Session};
+
+/// The first byte of these requests and of their responses.
+pub(super) const FORMAT: u8 = 31;
+
+/// The momentary state of a node's SQL layer, for metrics.
+pub struct Load {
+    /// By `pg_stat_activity.state`.
+    pub sessions: Vec<(&'static str, u64)>,
+    pub oldest_transaction: Duration,
+    pub memory_bytes: usize,
+    pub memory_bytes_max: usize,
+    pub spilled_bytes: usize,
+}
+
+/// The reports of all nodes, this node's first.
+pub(crate) async fn gather(views: &Views, kind: Kind) -> Vec<Report> {
+    let mut reports = vec![report(views, &kind)];
+    if let Some(cluster) = &views.cluster {
+        let responses = cluster.ask_all_sessions(framed(&Request { kind: Some(kind) })).await;
+        reports.extend(responses.iter().filter_map(|response| Report::decode(response.strip_prefix(&[FORMAT])?).ok()));
+    }
+    reports
+}
+
+/// The sessions of all nodes, by id.
+pub(crate) async fn sessions(views: &Views) -> Vec<Session> {
+    let reports = gather(views, Kind::Sessions(Nothing {})).await;
+    let mut sessions: Vec<Session> = reports.into_iter().flat_map(|report| report.sessions).collect();
+    sessions.sort_by_key(|session| session.id);
+    sessions
+}
+
+/// Carries out a request on this node.
+fn report(views: &Views, kind: &Kind) -> Report {
+    let (mut report, sessions) = (Report::default(), views.sessions.as_ref());
+    match kind {
+        Kind::Statements(list) => report = views.statements.report(list.with_plan_texts),
+        Kind::Sessions(_) => report.sessions = sessions.map(|sessions| sessions.activity()).unwrap_or_default(),
+        Kind::Usage(_) => report.usage = views.usage.report(),
+        Kind::Databases(_) => report.databases = sessions.map(|sessions| sessions.databases()).unwrap_or_default(),
+        Kind::ResetStatements(which) => views.statements.reset(which),
+        Kind::ResetUsage(which) => {
+            views.usage.reset(&which.relations);
+            if let Some(sessions) = sessions.filter(|_| which.database != 0) {
+                sessions.reset_database(expr::Oid(which.database), which.at);
+            }
+        }
+    }
+    report
+}
+
+fn framed(message: &impl Message) -> Bytes {
+    [vec![FORMAT], message.encode_to_vec()].concat().into()
+}
+
+impl Session {
+    pub(crate) fn owner(&self) -> OwnerRow {
+        OwnerRow { session: self.id, txn: TxnId(self.transaction), advisory: TxnId(self.advisory_owner) }
+    }
+
+    pub(crate) fn is_active(&self) -> bool {
+        self.state == Phase::Active.name()
+    }
+}
+
+impl Server {
+    /// `request` is what follows [`FORMAT`].
+    pub(super) fn answer_monitoring(&self, request: &[u8]) -> Bytes {
+        let kind = Request::decode(request).ok().and_then(|request| request.kind);
+        kind.map(|kind| framed(&report(self.views(), &kind))).unwrap_or_default()
+    }
+
+    /// The counts of all sessions that this node has had since it started.
+    pub fn totals(&self) -> Totals {
+        let mut sum = Totals::default();
+        self.sessions.totals().values().for_each(|totals| sum.add(totals));
+        sum
+    }
+
+    /// The errors that clients have received, by the class of their SQLSTATE.
+    pub fn errors_by_class(&self) -> BTreeMap<String, u64> {
+        self.errors.lock().clone()
+    }
+
+    pub(crate) fn count_error(&self, error: &SqlError) {
+        *self.errors.lock().entry(error.state().chars().take(2).collect()).or_default() += 1;
+    }
+
+    pub fn load_now(&self) -> Load {
+        let (phases, now) = (self.sessions.phases(), self.now_micros());
+        let count = |wanted: Phase| phases.iter().filter(|(phase, _)| *phase == wanted).count() as u64;
+        let oldest = phases.iter().filter_map(|(_, transaction_start)| *transaction_start).min().unwrap_or(now);
+        Load {
+            sessions: Phase::ALL.map(|phase| (phase.name(), count(phase))).into(),
+            oldest_transaction: Duration::from_micros(u64::try_from(now - oldest).unwrap_or(0)),
+            memory_bytes: self.config.memory.used_bytes(),
+            memory_bytes_max: self.config.memory.limit_bytes(),
+            spilled_bytes: self.spill_quota.used_bytes(),
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! Records the end of a client's statement: in the session's activity and totals, in the statement statistics, and in the
+//! slow-statement log.
+
+use std::sync::Arc;
+
+use catalog::SqlResult;
+use syntax::ast::Utility;
+
+use crate::monitor::statements::{Outcome, Run, RunPlan, StatementKey};
+use crate::monitor::{StatementKind, Totals, plans, truncated};
+use crate::services::Phase;
+use crate::statement::{Prepared, Request, ResultShape, StatementContext};
+
+/// Of a statement in the log.
+const LOGGED_BYTES_MAX: usize = 4096;
+
+/// What a statement, or one fetch from its portal, has produced.
+#[derive(Default)]
+pub struct Produced {
+    pub shape: Option<ResultShape>,
+    pub rows: u64,
+}
+
+/// `is_call` is false for the later fetches from a portal.
+pub fn statement_end(cx: &StatementContext, request: Request<'_>, is_call: bool, result: &SqlResult<Produced>) {
+    let now = cx.server().now_micros();
+    let micros = u64::try_from(now - cx.started_at()).unwrap_or(0);
+    let executed = executed_statement(cx, request.prepared);
+    let (prepared, text) = match &executed {
+        Some(prepared) => (&**prepared, prepared.text()),
+        None => (&**request.prepared, request.literals.map_or_else(|| request.prepared.text(), |it| it.text())),
+    };
+    let after = After::of(cx, result);
+    let count = |totals: &mut Totals| {
+        if is_call {
+            totals.count_statement(StatementKind::of(prepared.statement.as_ref()), micros);
+        }
+        if let Some(has_committed) = after.has_committed {
+            totals.count_transaction(has_committed);
+        }
+        totals.retries += after.retries;
+    };
+    let tracking = cx.state().end_statement(after.phase, after.block_start, now, count);
+    let is_tracked =
+        tracking.statements && (prepared.is_planned() || tracking.utility && !manages_statements(prepared));
+    let is_slow = micros >= tracking.slow_micros;
+    if !is_tracked && !is_slow {
+        return;
+    }
+    let (query_id, plan) = identify(prepared, text, result.as_ref().ok());
+    let outcome = match result {
+        Ok(_) if is_call => Outcome::Succeeded,
+        Ok(_) => Outcome::Continued,
+        Err(_) => Outcome::Failed,
+    };
+    let key = StatementKey { user: tracking.role, database: cx.state().database.oid, query_id };
+    let rows = result.as_ref().map_or(0, |produced| produced.rows);
+    let run = Run { key, text, plan, outcome, micros, rows, retries: after.retries, ended_at: now };
+    if is_tracked {
+        cx.server().statement_statistics.record(&run);
+    }
+    if is_slow {
+        log_slow(cx, &run, result.as_ref().err().map(|error| error.state()));
+    }
+}
+
+/// The session's transaction after a statement.
+struct After {
+    phase: Phase,
+    block_start: Option<i64>,
+    /// Set if the transaction ends with the statement.
+    has_committed: Option<bool>,
+    retries: u64,
+}
+
+impl After {
+    fn of(cx: &StatementContext, result: &SqlResult<Produced>) -> After {
+        let transaction = cx.session().transaction();
+        let block = transaction.block.as_ref();
+        let phase = match block {
+            Some(block) if block.failed => Phase::InFailedTransaction,
+            Some(block) if block.explicit => Phase::InTransaction,
+            _ => Phase::Idle,
+        };
+        let has_committed = match result {
+            Ok(Produced { shape: Some(ResultShape::Command { tag, .. }), .. }) if block.is_none() => {
+                Some(tag != "ROLLBACK")
+            }
+            Ok(_) => block.is_none().then_some(true),
+            Err(_) => (phase == Phase::Idle).then_some(false),
+        };
+        let retries = u64::from(transaction.retries.restarts) + transaction.retries.aborted.1;
+        After { phase, block_start: block.map(|block| block.began_at), has_committed, retries }
+    }
+}
+
+/// As in PostgreSQL, an EXECUTE counts as the statement that it names.
+fn executed_statement(cx: &StatementContext, prepared: &Prepared) -> Option<Arc<Prepared>> {
+    let Utility::Execute { name, .. } = prepared.utility()? else { return None };
+    Some(cx.session().statements.get(name.as_str()).ok()?.prepared)
+}
+
+fn manages_statements(prepared: &Prepared) -> bool {
+    matches!(prepared.utility(), Some(Utility::Prepare { .. } | Utility::Execute { .. } | Utility::Deallocate(_)))
+}
+
+/// The query id and the plan. Both ids are computed once, and kept with the plan if there is one: texts that share a
+/// template may differ in constants that are a part of their query id, as in `ORDER BY 1`.
+fn identify<'a>(prepared: &Prepared, text: &str, produced: Option<&'a Produced>) -> (i64, Option<RunPlan<'a>>) {
+    let Some(Produced { shape: Some(ResultShape::Planned(planned)), .. }) = produced else {
+        return (*prepared.query_id.get_or_init(|| syntax::statement_id(text)), None);
+    };
+    let (query_id, id) = *planned.identity.get_or_init(|| (syntax::statement_id(text), plans::id(&planned.plan)));
+    (query_id, Some(RunPlan { id, plan: &planned.plan, tables: &planned.tables }))
+}
+
+#[cold]
+fn log_slow(cx: &StatementContext, run: &Run<'_>, sqlstate: Option<&str>) {
+    let state = cx.state();
+    tracing::warn!(
+        target: "slow_statement",
+        duration_ms = run.micros as f64 / 1000.0,
+        statement = truncated(&syntax::normalize(run.text), LOGGED_BYTES_MAX),
+        queryid = run.key.query_id,
+        rows = run.rows,
+        retries = run.retries,
+        sqlstate,
+        user = &*state.user.name,
+        database = &*state.database.name,
+        application = state.settings(|settings| settings.show("application_name")).unwrap_or_default(),
+        session = state.id,
+        "slow statement"
+    );
+}

@@ -1,0 +1,155 @@
+//! The settings that every statement reads, decoded.
+
+use std::time::Duration;
+
+use expr::encoding::{Converter, Encoding};
+use expr::{ByteaOutput, DateStyle, IntervalStyle, Oid, TimeZone};
+use syntax::ast::IsolationLevel;
+
+use super::{IDS, Settings, Value, split_identifiers};
+
+#[derive(Clone, Debug)]
+pub(crate) struct Active {
+    pub statement_timeout: Option<Duration>,
+    pub lock_timeout: Option<Duration>,
+    /// Bytes that a statement may hold.
+    pub statement_memory: usize,
+    pub idle_in_transaction: Option<Duration>,
+    pub idle_session: Option<Duration>,
+    pub default_isolation: IsolationLevel,
+    pub default_read_only: bool,
+    pub default_deferrable: bool,
+    /// As `SET search_path` gave it, `$user` not yet replaced.
+    pub search_path: Vec<String>,
+    /// The settings that affect the text form of values.
+    pub eval: expr::Settings,
+    pub client_encoding: Converter,
+    pub array_nulls: bool,
+    pub quote_all_identifiers: bool,
+    /// Notices of this rank and above reach the client.
+    pub notice_rank: u8,
+    /// `cairn.optimizer`: when false, plans run as they were bound.
+    pub optimizer: bool,
+    /// `session_replication_role = replica`.
+    pub is_replica: bool,
+    /// When false, a query that policies would restrict fails instead.
+    pub row_security: bool,
+    /// `enable_seqscan = off`.
+    pub avoids_seq_scans: bool,
+    pub tracking: Tracking,
+}
+
+/// How a client's statements are recorded.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Tracking {
+    /// The current role outside routines.
+    pub role: Oid,
+    /// `pg_stat_statements.track`.
+    pub statements: bool,
+    /// `pg_stat_statements.track_utility`.
+    pub utility: bool,
+    /// `log_min_duration_statement`, or the largest number if it is off.
+    pub slow_micros: u64,
+}
+
+impl Active {
+    pub(super) fn defaults() -> Active {
+        Active {
+            statement_timeout: None,
+            lock_timeout: None,
+            statement_memory: usize::MAX,
+            idle_in_transaction: None,
+            idle_session: None,
+            default_isolation: IsolationLevel::Serializable,
+            default_read_only: false,
+            default_deferrable: false,
+            search_path: Vec::new(),
+            eval: expr::Settings::default(),
+            client_encoding: Converter::default(),
+            array_nulls: true,
+            quote_all_identifiers: false,
+            notice_rank: rank("notice"),
+            optimizer: true,
+            is_replica: false,
+            row_security: true,
+            avoids_seq_scans: false,
+            tracking: Tracking { role: Oid(0), statements: false, utility: false, slow_micros: u64::MAX },
+        }
+    }
+
+    pub(super) fn of(settings: &Settings) -> Active {
+        let text = |id| match settings.get(id) {
+            Value::Text(text) => text.clone(),
+            other => unreachable!("a text, not {other:?}"),
+        };
+        let number = |id| match settings.get(id) {
+            Value::Integer(value) => *value,
+            other => unreachable!("an integer, not {other:?}"),
+        };
+        let flag = |id| *settings.get(id) == Value::Bool(true);
+        let limit = |id| Some(number(id)).filter(|ms| *ms > 0).map(|ms| Duration::from_millis(ms as u64));
+        Active {
+            statement_timeout: limit(IDS.statement_timeout),
+            lock_timeout: limit(IDS.lock_timeout),
+            statement_memory: (number(IDS.statement_memory) as usize) << 10,
+            idle_in_transaction: limit(IDS.idle_in_transaction),
+            idle_session: limit(IDS.idle_session),
+            default_isolation: isolation(&text(IDS.default_isolation)),
+            default_read_only: flag(IDS.default_read_only),
+            default_deferrable: flag(IDS.default_deferrable),
+            search_path: split_identifiers(&text(IDS.search_path)).unwrap_or_default(),
+            eval: expr::Settings {
+                time_zone: TimeZone::from_setting(&text(IDS.time_zone)).unwrap_or_else(|_| TimeZone::utc()),
+                date_style: DateStyle::default().parse(&text(IDS.date_style)).unwrap_or_default(),
+                interval_style: IntervalStyle::parse(&text(IDS.interval_style)).unwrap_or_default(),
+                bytea_output: match &*text(IDS.bytea_output) {
+                    "escape" => ByteaOutput::Escape,
+                    _ => ByteaOutput::Hex,
+                },
+                extra_float_digits: number(IDS.extra_float_digits) as i32,
+            },
+            client_encoding: Encoding::named(&text(IDS.client_encoding))
+                .and_then(|encoding| encoding.converter().ok())
+                .unwrap_or_default(),
+            array_nulls: flag(IDS.array_nulls),
+            quote_all_identifiers: flag(IDS.quote_all_identifiers),
+            notice_rank: rank(&text(IDS.client_min_messages)),
+            optimizer: flag(IDS.optimizer),
+            is_replica: &*text(IDS.replication_role) == "replica",
+            row_security: flag(IDS.row_security),
+            avoids_seq_scans: !flag(IDS.enable_seqscan),
+            tracking: Tracking {
+                role: settings.get(IDS.role).identity().or(settings.session_user()).map_or(Oid(0), |role| role.oid),
+                statements: &*text(IDS.track) != "none",
+                utility: flag(IDS.track_utility),
+                slow_micros: u64::try_from(number(IDS.log_min_duration)).map_or(u64::MAX, |ms| ms * 1000),
+            },
+        }
+    }
+}
+
+/// Of a notice's severity, or of `client_min_messages`.
+pub(crate) fn rank(severity: &str) -> u8 {
+    match severity.to_ascii_lowercase().as_str() {
+        "debug5" => 0,
+        "debug4" => 1,
+        "debug3" => 2,
+        "debug2" => 3,
+        "debug1" | "debug" => 4,
+        "log" => 5,
+        "notice" => 6,
+        "warning" => 7,
+        "error" => 8,
+        // INFO always reaches the client.
+        _ => u8::MAX,
+    }
+}
+
+pub(crate) fn isolation(text: &str) -> IsolationLevel {
+    match text {
+        "read uncommitted" => IsolationLevel::ReadUncommitted,
+        "read committed" => IsolationLevel::ReadCommitted,
+        "repeatable read" => IsolationLevel::RepeatableRead,
+        _ => IsolationLevel::Serializable,
+    }
+}
