@@ -21,6 +21,12 @@ impl Batch {
         Batch { values: Vec::with_capacity(rows * width), width, len: 0 }
     }
 
+    /// `len` rows, at least one, from their values in order.
+    pub fn from_values(values: Vec<Datum>, len: usize) -> Batch {
+        assert!(values.len().is_multiple_of(len), "rows differ in width");
+        Batch { width: values.len() / len, values, len }
+    }
+
     pub fn len(&self) -> usize {
         self.len
     }

@@ -10,6 +10,7 @@ use std::ops::Range;
 use catalog::SqlResult;
 use expr::{Datum, Expr, Row, SortKey};
 use planner::plan::{Node, deeper};
+use smallvec::SmallVec;
 
 use self::sorted_lists::with_sorted_lists;
 use crate::batch::Batch;
@@ -78,6 +79,10 @@ impl Evaluator {
         output: &mut Batch,
     ) -> SqlResult<()> {
         *output = Batch::with_capacity(input.len(), exprs.len());
+        if let Some(columns) = plain_columns(exprs) {
+            input.iter().for_each(|row| output.push(columns.iter().map(|column| row[*column].clone())));
+            return Ok(());
+        }
         for mut chunk in chunks(input.len()) {
             if chunk.start > 0 {
                 ctx.yield_if_due().await?;
@@ -94,6 +99,11 @@ impl Evaluator {
         }
         Ok(())
     }
+}
+
+/// The columns that the expressions are, if none computes anything.
+fn plain_columns<E: AsExpr>(exprs: &[E]) -> Option<SmallVec<[usize; 8]>> {
+    exprs.iter().map(|expr| if let Expr::Column { index, .. } = expr.as_expr() { Some(*index) } else { None }).collect()
 }
 
 /// Divides the rows of a batch into the runs between two checks for cancellation.
@@ -169,6 +179,10 @@ pub struct Projection {
 impl Projection {
     pub fn new(exprs: PlanRef<[Expr]>) -> Projection {
         Projection { evaluator: Evaluator::for_exprs(exprs.iter()), exprs, is_specialised: false }
+    }
+
+    pub fn exprs(&self) -> &[Expr] {
+        &self.exprs
     }
 
     /// Fills the empty `output` with the result for each input row, up to the first row that fails.

@@ -50,7 +50,7 @@ pub use operator::{BoxOperator, BufferedInput, NextBatch, Operator, collect};
 pub use operators::{open, open_for};
 pub use pace::Pace;
 pub use plan_ref::PlanRef;
-pub use point::PointRead;
+pub use point::{PointRead, PointUpdate};
 pub use profile::Profile;
 pub use row_format::{Formats, TableFormat};
 pub use row_locks::{OnNewer, rechecks_all};

@@ -1,11 +1,13 @@
 //! The interface of operators.
 
+use std::collections::VecDeque;
 use std::pin::Pin;
 use std::task::{self, Poll};
 
 use catalog::SqlResult;
 use env::BoxFuture;
 use expr::Row;
+use expr::fragment::KeyFilter;
 
 use crate::batch::{Batch, Rows};
 use crate::context::{Context, HeldRows};
@@ -17,6 +19,10 @@ pub trait Operator: Send {
     /// that futures are `Send`, which makes checking this crate four times as slow.
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a>;
 
+    /// Announces that the consumer discards the rows whose value in `column` does not pass `filter`. The operator may
+    /// leave any of them out. Only an operator that has no effects and cannot fail is told.
+    fn restrict(&mut self, _column: usize, _filter: &KeyFilter) {}
+
     /// The number of rows changed so far, if this operator modifies a table.
     fn changed(&self) -> Option<u64> {
         None
@@ -25,13 +31,21 @@ pub trait Operator: Send {
 
 pub type BoxOperator = Box<dyn Operator>;
 
+/// The arguments of calls of [`Operator::restrict`].
+pub type KeyFilters = Vec<(usize, KeyFilter)>;
+
 /// The future of [`Operator::next`]. Polling it polls the operators below, so it grows the stack for deep plans.
 #[must_use = "an operator does nothing until this is awaited"]
-pub struct NextBatch<'a>(BoxFuture<'a, SqlResult<Option<Batch>>>);
+pub struct NextBatch<'a>(Option<BoxFuture<'a, SqlResult<Option<Batch>>>>);
 
 impl<'a> NextBatch<'a> {
     pub fn new(work: impl Future<Output = SqlResult<Option<Batch>>> + Send + 'a) -> NextBatch<'a> {
-        NextBatch(Box::pin(work))
+        NextBatch(Some(Box::pin(work)))
+    }
+
+    /// The end of the rows, without an allocation.
+    pub fn end() -> NextBatch<'a> {
+        NextBatch(None)
     }
 }
 
@@ -39,7 +53,10 @@ impl Future for NextBatch<'_> {
     type Output = SqlResult<Option<Batch>>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
-        planner::plan::deeper(|| self.0.as_mut().poll(cx))
+        match &mut self.0 {
+            Some(work) => planner::plan::deeper(|| work.as_mut().poll(cx)),
+            None => Poll::Ready(Ok(None)),
+        }
     }
 }
 
@@ -52,26 +69,37 @@ pub async fn collect(operator: &mut dyn Operator, ctx: &Context) -> SqlResult<He
     Ok(held)
 }
 
-/// Reads an operator in smaller units than its batches.
+/// Reads an operator in smaller units than its batches, or ahead of the consumer.
 pub struct BufferedInput {
     operator: BoxOperator,
+    /// The rest of the current batch, and the batches after it.
     buffered: Rows,
+    ahead: VecDeque<Batch>,
 }
 
 impl BufferedInput {
     pub fn new(operator: BoxOperator) -> BufferedInput {
-        BufferedInput { operator, buffered: Rows::default() }
+        BufferedInput { operator, buffered: Rows::default(), ahead: VecDeque::new() }
     }
 
-    /// Whether the next read has to ask the operator for another batch.
+    /// Whether the current batch has been consumed.
     pub fn is_drained(&self) -> bool {
         self.buffered.len() == 0
+    }
+
+    /// See [`Operator::restrict`].
+    pub fn restrict(&mut self, column: usize, filter: &KeyFilter) {
+        self.operator.restrict(column, filter);
     }
 
     /// Between one and `rows_max` rows; `None` at the end.
     pub async fn next(&mut self, ctx: &Context, rows_max: usize) -> SqlResult<Option<Batch>> {
         if self.is_drained() {
-            match self.operator.next(ctx).await? {
+            let batch = match self.ahead.pop_front() {
+                None => self.operator.next(ctx).await?,
+                read => read,
+            };
+            match batch {
                 Some(batch) if batch.len() > rows_max => self.buffered = batch.into_iter(),
                 whole => return Ok(whole),
             }
@@ -79,30 +107,31 @@ impl BufferedInput {
         Ok(self.buffered.next_batch(rows_max))
     }
 
-    /// A copy of all remaining rows, if there are at most `rows_max`. They stay buffered either way.
+    /// Buffers one more batch, which later reads return; `None` at the end.
+    pub async fn read_ahead(&mut self, ctx: &Context) -> SqlResult<Option<&Batch>> {
+        let Some(batch) = self.operator.next(ctx).await? else { return Ok(None) };
+        self.ahead.push_back(batch);
+        Ok(self.ahead.back())
+    }
+
+    /// A copy of all rows of an input that has not been read yet, if there are at most `rows_max`.
     pub async fn peek_all(&mut self, ctx: &Context, rows_max: usize) -> SqlResult<Option<Batch>> {
-        let mut rows = self.buffered.next_batch(usize::MAX).unwrap_or_default();
-        while rows.len() <= rows_max
-            && let Some(batch) = self.operator.next(ctx).await?
-        {
-            rows.append(batch);
+        let mut all = Batch::default();
+        while let Some(batch) = self.read_ahead(ctx).await? {
+            if all.len() + batch.len() > rows_max {
+                return Ok(None);
+            }
+            all.append(batch.clone());
         }
-        let all = (rows.len() <= rows_max).then(|| rows.clone());
-        self.buffered = rows.into_iter();
-        Ok(all)
+        Ok(Some(all))
     }
 
     pub async fn next_row(&mut self, ctx: &Context) -> SqlResult<Option<Row>> {
-        Ok(self.rows(ctx).await?.and_then(Iterator::next))
-    }
-
-    /// The buffered rows, at least one; `None` at the end.
-    async fn rows(&mut self, ctx: &Context) -> SqlResult<Option<&mut Rows>> {
         if self.is_drained() {
-            let Some(batch) = self.operator.next(ctx).await? else { return Ok(None) };
+            let Some(batch) = self.next(ctx, usize::MAX).await? else { return Ok(None) };
             ctx.yield_if_due().await?;
             self.buffered = batch.into_iter();
         }
-        Ok(Some(&mut self.buffered))
+        Ok(self.buffered.next())
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use expr::fragment::KeyFilter;
 use parking_lot::Mutex;
 use planner::plan::Plan;
 use planner::plan::explain::Actual;
@@ -76,6 +77,10 @@ struct Instrumented {
 }
 
 impl Operator for Instrumented {
+    fn restrict(&mut self, column: usize, filter: &KeyFilter) {
+        self.operator.restrict(column, filter);
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             let start = ctx.shared.env.now();

@@ -20,9 +20,11 @@ mod tests;
 use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, ColumnId, SearchPath, SqlError, SqlResult, Table};
+use expr::Row;
 use expr::rows::Layout;
-use expr::{Datum, Row};
 use keyspace::{IndexId, Key};
+use parking_lot::RwLock;
+use smallvec::SmallVec;
 
 pub use self::index::IndexFormat;
 
@@ -33,7 +35,21 @@ pub struct TableFormat {
     pub columns: Vec<ColumnId>,
     pub indexes: Vec<IndexFormat>,
     row_layout: OnceLock<Layout>,
+    /// The last results of [`TableFormat::access`].
+    accesses: RwLock<Vec<Arc<ColumnAccess>>>,
 }
+
+/// How some columns are read through an index.
+pub struct ColumnAccess {
+    index: usize,
+    columns: Vec<ColumnId>,
+    pub is_covering: bool,
+    /// Decodes an entry of the index if that is covering, and otherwise the row that the entry points to.
+    pub layout: Layout,
+}
+
+/// A statement reads a table in few ways.
+const ACCESSES_MAX: usize = 16;
 
 impl TableFormat {
     pub fn new(table: &Table, catalog: &Catalog) -> SqlResult<TableFormat> {
@@ -43,7 +59,13 @@ impl TableFormat {
         let columns: Vec<ColumnId> = table.row_columns().map(|column| column.id).collect();
         let indexes = table.indexes.iter().map(|index| IndexFormat::new(table, index, &columns, &definitions));
         let indexes = indexes.collect::<SqlResult<_>>()?;
-        Ok(TableFormat { table: table.clone(), indexes, columns, row_layout: OnceLock::new() })
+        Ok(TableFormat {
+            table: table.clone(),
+            indexes,
+            columns,
+            row_layout: OnceLock::new(),
+            accesses: RwLock::default(),
+        })
     }
 
     /// Whether it has columns of composite types, which ALTER TYPE can change without changing the table.
@@ -74,14 +96,34 @@ impl TableFormat {
         Ok(self.row_layout.get_or_init(|| layout))
     }
 
-    /// Prepares to find rows from their entries in `index`.
+    /// How to read `columns` through the index at this position of `indexes`.
+    pub fn access(&self, index: usize, columns: &[ColumnId]) -> SqlResult<Arc<ColumnAccess>> {
+        if let Some(known) = self.accesses.read().iter().find(|known| known.index == index && known.columns == columns)
+        {
+            return Ok(known.clone());
+        }
+        let positions: Option<Vec<usize>> = columns.iter().map(|id| self.position(*id)).collect();
+        let missing = || SqlError::new(sqlstate::INTERNAL_ERROR, "a scan reads a column that does not exist");
+        let positions = positions.ok_or_else(missing)?;
+        let is_covering = self.indexes[index].covers(&positions);
+        let source = if is_covering { &self.indexes[index] } else { self.primary() };
+        let layout = source.layout(&self.table, columns, &positions)?;
+        let access = Arc::new(ColumnAccess { index, columns: columns.to_vec(), is_covering, layout });
+        let mut accesses = self.accesses.write();
+        accesses.truncate(ACCESSES_MAX - 1);
+        accesses.insert(0, access.clone());
+        Ok(access)
+    }
+
+    /// Prepares to find rows from their entries in `index`, which is one of this table's.
     pub fn locator(&self, index: &IndexFormat) -> SqlResult<RowLocator<'_>> {
         if index.is_primary() {
             return Ok(RowLocator { format: self, key_columns: None });
         }
-        let positions: Vec<usize> = self.primary().key.iter().map(|(_, position)| *position).collect();
-        let ids: Vec<ColumnId> = positions.iter().map(|position| self.columns[*position]).collect();
-        Ok(RowLocator { format: self, key_columns: Some(index.layout(&self.table, &ids, &positions)?) })
+        let ids: SmallVec<[ColumnId; 4]> =
+            self.primary().key.iter().map(|(_, position)| self.columns[*position]).collect();
+        let position = self.indexes.iter().position(|own| own.id == index.id).ok_or_else(missing_index)?;
+        Ok(RowLocator { format: self, key_columns: Some(self.access(position, &ids)?) })
     }
 }
 
@@ -89,19 +131,18 @@ impl TableFormat {
 pub struct RowLocator<'f> {
     format: &'f TableFormat,
     /// Reads the primary key columns from an entry; `None` for the primary index itself.
-    key_columns: Option<Layout>,
+    key_columns: Option<Arc<ColumnAccess>>,
 }
 
 impl RowLocator<'_> {
     pub fn row_key(&self, entry: &Key, value: &[u8]) -> SqlResult<Key> {
-        let Some(layout) = &self.key_columns else { return Ok(entry.clone()) };
-        let primary = self.format.primary();
-        let mut sparse = vec![Datum::Null; self.format.columns.len()];
-        for ((_, position), part) in primary.key.iter().zip(decode_row(layout, entry, value)?) {
-            sparse[*position] = part;
-        }
-        primary.key_of(&sparse)
+        let Some(access) = &self.key_columns else { return Ok(entry.clone()) };
+        self.format.primary().point(&decode_row(&access.layout, entry, value)?)?.ok_or_else(|| malformed(entry))
     }
+}
+
+pub fn missing_index() -> SqlError {
+    SqlError::new(sqlstate::INTERNAL_ERROR, "a scan reads an index that does not exist")
 }
 
 /// Reads the columns of `layout` from an index entry; XX001 if it is malformed.

@@ -3,6 +3,8 @@
 //! Point keys are looked up together. Spans are read page by page, and those of several shards in parallel ([`merge`]).
 //! If the index is not covering, the rows of each page are fetched by their primary keys.
 //!
+//! A large scan whose consumer reads all rows runs as a [`fragment`].
+//!
 //! Ranges evaluate the filter where they can. Only rows that pass it are locked, by their keys in the primary index: in
 //! the same request if the ranges know which rows these are, and otherwise in a second one.
 
@@ -16,6 +18,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use catalog::SqlResult;
+use expr::fragment::{KeyFilter, Reduction};
 use keyspace::{Key, Span};
 use planner::plan::{self, failure::can_fail};
 use txn::{LockMode, LockSpec, LockWait, ScanSpec};
@@ -23,10 +26,11 @@ use txn::{LockMode, LockSpec, LockWait, ScanSpec};
 use self::merge::Merge;
 use crate::deferred_error::DeferredError;
 use crate::expressions::Predicate;
+use crate::operator::KeyFilters;
 use crate::spans::{Targets, scan_targets};
 use crate::{BATCH_ROWS, Batch, Context, Demand, NextBatch, Operator, PlanRef};
 
-pub use self::fragment::FragmentScan;
+pub use self::fragment::{FragmentScan, Wanted};
 pub use self::reader::{KeyedRow, Reader};
 pub use self::skip_locked::SkipLockedScan;
 
@@ -34,6 +38,7 @@ pub struct Scan {
     node: PlanRef<plan::Scan>,
     lock: Option<(LockMode, LockWait)>,
     filter: Option<Predicate>,
+    key_filters: KeyFilters,
     demand: Demand,
     state: State,
     error: DeferredError,
@@ -42,8 +47,17 @@ pub struct Scan {
 #[expect(clippy::large_enum_variant, reason = "there is one for each scan of a plan")]
 enum State {
     NotStarted,
-    Running { reader: Reader, source: Source },
+    Running(Running),
+    Fragment(Box<FragmentScan>),
     Done,
+}
+
+struct Running {
+    reader: Reader,
+    source: Source,
+    /// The entries of a page whose rows have not been fetched yet, and how many were fetched last.
+    unfetched: Vec<(Key, Bytes)>,
+    fetched_last: usize,
 }
 
 #[expect(clippy::large_enum_variant, reason = "there is one for each scan of a plan")]
@@ -72,7 +86,8 @@ struct Page {
 impl Scan {
     pub fn new(node: PlanRef<plan::Scan>) -> Scan {
         let (filter, error) = (node.try_map(|node| node.filter.as_ref()).map(Predicate::new), DeferredError::default());
-        Scan { lock: node.lock, node, filter, demand: Demand::default(), state: State::NotStarted, error }
+        let (key_filters, demand) = (KeyFilters::new(), Demand::default());
+        Scan { lock: node.lock, node, filter, key_filters, demand, state: State::NotStarted, error }
     }
 
     /// A scan whose consumer may stop early.
@@ -81,8 +96,8 @@ impl Scan {
     }
 
     /// A scan whose filter, which no range could evaluate, is evaluated by the operator above.
-    pub fn unfiltered(node: PlanRef<plan::Scan>) -> Scan {
-        Scan { filter: None, ..Scan::new(node) }
+    pub fn unfiltered(node: PlanRef<plan::Scan>, demand: &Demand) -> Scan {
+        Scan { filter: None, ..Scan::for_demand(node, demand) }
     }
 
     /// A scan for a statement that is going to change the rows.
@@ -90,7 +105,36 @@ impl Scan {
         Scan { lock: node.lock.or(Some((mode, LockWait::Block { timeout: None }))), ..Scan::new(node) }
     }
 
-    async fn start(&mut self, ctx: &Context) -> SqlResult<()> {
+    /// The ranges evaluate the filter if they can. Otherwise they send the columns that it needs.
+    async fn open_fragment(&mut self, ctx: &Context) -> SqlResult<Option<FragmentScan>> {
+        let (node, key_filters) = (&self.node, &self.key_filters);
+        let rows = |filter, is_wanted| Wanted {
+            filter,
+            key_filters,
+            reduction: Reduction::Rows { is_wanted },
+            is_small: false,
+        };
+        let is_wanted = node.columns.iter().map(|column| !node.filter_only.contains(column)).collect();
+        match FragmentScan::open(ctx, node, rows(node.filter.as_ref(), is_wanted)).await? {
+            None if node.filter.is_some() => {
+                FragmentScan::open(ctx, node, rows(None, vec![true; node.columns.len()])).await
+            }
+            filtered => {
+                self.filter.take_if(|_| filtered.is_some());
+                Ok(filtered)
+            }
+        }
+    }
+
+    async fn start(&mut self, ctx: &Context) -> SqlResult<State> {
+        if self.node.is_large()
+            && self.lock.is_none()
+            && self.demand.rows() == usize::MAX
+            && let Some(scan) = Box::pin(self.open_fragment(ctx)).await?
+        {
+            return Ok(State::Fragment(Box::new(scan)));
+        }
+        ctx.shared.host.count_reads(&self.node, 1, 0);
         let mut reader = Reader::new(ctx, &self.node)?;
         let targets = scan_targets(ctx, &self.node, reader.index(), &[]).await?;
         // A range that does not know where the consumer stops would raise the errors of rows beyond that.
@@ -108,8 +152,64 @@ impl Scan {
             }
             Targets::Spans(spans) => Source::Spans { left: in_order(spans, self.node.reverse), open: None },
         };
-        self.state = State::Running { reader, source };
-        Ok(())
+        Ok(State::Running(Running { reader, source, unfetched: Vec::new(), fetched_last: 0 }))
+    }
+
+    /// The rows of the next page that pass the filter, perhaps none, and the outcome of filtering. `None` at the end.
+    async fn read(&mut self, ctx: &Context) -> SqlResult<Option<(Batch, SqlResult<()>)>> {
+        let (mut batch, is_filtered) = match &mut self.state {
+            State::NotStarted | State::Done => return Ok(None),
+            State::Fragment(scan) => match Box::pin(scan.next(ctx)).await? {
+                Some(batch) => (batch, false),
+                None => return Ok(None),
+            },
+            State::Running(running) => {
+                let Some(page) = running.next_page(ctx, &self.node, self.lock, &self.demand).await? else {
+                    return Ok(None);
+                };
+                let is_pushed = page.is_pushed;
+                if let Some(wanted) = self.lock.filter(|_| !page.is_locked) {
+                    let filter = self.filter.as_mut().filter(|_| !is_pushed);
+                    return Box::pin(locked_rows(ctx, &running.reader, page, filter, wanted)).await.map(Some);
+                }
+                (running.reader.batch(ctx, page.entries, is_pushed).await?, is_pushed)
+            }
+        };
+        let outcome = match self.filter.as_mut().filter(|_| !is_filtered) {
+            Some(filter) => filter.retain(ctx, &mut batch).await,
+            None => Ok(()),
+        };
+        Ok(Some((batch, outcome)))
+    }
+}
+
+impl Running {
+    /// Where each entry costs a fetch of its row, a page is returned in growing parts, the first as large as the demand.
+    async fn next_page(
+        &mut self,
+        ctx: &Context,
+        node: &plan::Scan,
+        lock: Option<(LockMode, LockWait)>,
+        demand: &Demand,
+    ) -> SqlResult<Option<Page>> {
+        ctx.yield_if_due().await?;
+        let mut page = Page { entries: std::mem::take(&mut self.unfetched), is_pushed: false, is_locked: false };
+        if page.entries.is_empty() {
+            let request = Request { node, reader: &self.reader, lock };
+            let Some(read) = self.source.next(ctx, &request).await? else { return Ok(None) };
+            ctx.shared.host.count_reads(node, 0, read.entries.len() as u64);
+            page = read;
+        }
+        if lock.is_none() && !self.reader.is_covering() {
+            self.fetched_last = demand.rows().max(self.fetched_last * 2).min(page.entries.len());
+            self.unfetched = page.entries.split_off(self.fetched_last);
+        }
+        Ok(Some(page))
+    }
+
+    /// Whether the end is known without a further request.
+    fn has_ended(&self) -> bool {
+        self.unfetched.is_empty() && matches!(&self.source, Source::Points(keys) if keys.is_empty())
     }
 }
 
@@ -232,35 +332,26 @@ async fn locked_rows(
 }
 
 impl Operator for Scan {
+    fn restrict(&mut self, column: usize, filter: &KeyFilter) {
+        self.key_filters.push((column, filter.clone()));
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        if matches!(&self.state, State::Running(running) if running.has_ended()) && self.error.raise().is_ok() {
+            return NextBatch::end();
+        }
         NextBatch::new(async move {
             self.error.raise()?;
             if matches!(self.state, State::NotStarted) {
-                self.start(ctx).await?;
+                self.state = self.start(ctx).await?;
             }
-            let (node, lock_wanted) = (&*self.node, self.lock);
-            loop {
-                let State::Running { reader, source } = &mut self.state else { return Ok(None) };
-                ctx.yield_if_due().await?;
-                let request = Request { node, reader, lock: lock_wanted };
-                let Some(page) = source.next(ctx, &request).await? else {
-                    self.state = State::Done;
-                    return Ok(None);
-                };
-                let filter = self.filter.as_mut().filter(|_| !page.is_pushed);
-                let (batch, outcome) = match lock_wanted.filter(|_| !page.is_locked) {
-                    Some(wanted) => locked_rows(ctx, reader, page, filter, wanted).await?,
-                    None => {
-                        let mut batch = reader.batch(ctx, page.entries, page.is_pushed).await?;
-                        let outcome =
-                            if let Some(filter) = filter { filter.retain(ctx, &mut batch).await } else { Ok(()) };
-                        (batch, outcome)
-                    }
-                };
+            while let Some((batch, outcome)) = self.read(ctx).await? {
                 if let Some(batch) = self.error.batch(batch, outcome)? {
                     return Ok(Some(batch));
                 }
             }
+            self.state = State::Done;
+            Ok(None)
         })
     }
 }

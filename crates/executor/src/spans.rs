@@ -13,9 +13,9 @@ use smallvec::{SmallVec, smallvec};
 use self::convert::Position;
 pub use self::entries::Entries;
 use self::interval::Interval;
-use super::row_format::{IndexFormat, TableFormat};
+use super::row_format::{IndexFormat, TableFormat, missing_index};
 use crate::Context;
-use catalog::{SqlError, SqlResult};
+use catalog::SqlResult;
 use planner::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Scan, like_prefix};
 
 /// The disjoint parts of an index that a scan reads.
@@ -177,10 +177,6 @@ async fn union(ctx: &Context, table: &TableFormat, scans: &[Scan]) -> SqlResult<
         }
     }
     Ok(Targets::of(table.primary(), keys, Vec::new()))
-}
-
-pub fn missing_index() -> SqlError {
-    SqlError::new(sqlstate::INTERNAL_ERROR, "a scan reads an index that does not exist")
 }
 
 /// Whether a range is bounded only by a LIKE pattern that begins with a wildcard.

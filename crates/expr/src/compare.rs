@@ -120,7 +120,15 @@ pub fn same_group(a: &Datum, b: &Datum, ty: SqlType) -> bool {
 
 impl Datum {
     /// An estimate of the heap memory in bytes, for memory accounting.
+    #[inline]
     pub fn heap_bytes(&self) -> usize {
+        match self {
+            Datum::Null | Datum::Int4(_) | Datum::Int8(_) => 0,
+            _ => self.allocated_bytes(),
+        }
+    }
+
+    fn allocated_bytes(&self) -> usize {
         match self {
             Datum::Text(text) => text.len() + 16,
             Datum::Bytea(bytes) => bytes.len() + 16,

@@ -1,31 +1,40 @@
-//! Plan fragments: a scan's filter followed by a partial aggregate or a top-n, which a range runs over a whole page.
+//! Plan fragments: a scan's filters followed by a partial aggregate, a top-n or a projection, which a range runs over the
+//! [blocks](crate::columnar) of a whole page.
 //!
 //! ```text
-//! fragment = FORMAT body(program) reduction
+//! fragment = FORMAT body(program) reduction key_filter…
 //! result   = uint(rows that passed the filter) uint(tuples) tuple…
 //! ```
 //!
 //! A fragment travels in place of a [`Program`], and the range responds with one entry whose value is the result. The
-//! gateway reduces the results of all pages once more. Fragments need cluster version 5.
+//! gateway reduces the results of all pages once more. Fragments need cluster version 5; key filters and
+//! [`Reduction::Rows`] need version 6.
 
+mod best;
+mod groups;
+mod key_filter;
 mod reducer;
 
+pub use self::key_filter::KeyFilter;
 pub use self::reducer::Reducer;
 use crate::program::Program;
 use crate::stored::{self, Malformed, take_count, take_u8};
 use crate::tree::codec;
-use crate::{Aggregate, AggregateKind, Expr, Row, SortKey};
+use crate::{Aggregate, AggregateKind, Datum, Expr, SortKey};
 
 /// The first byte, which no version of a program has.
 const FORMAT: u8 = 0x80;
 
 const AGGREGATE: u8 = 1;
 const TOP_N: u8 = 2;
+const ROWS: u8 = 3;
 
 #[derive(Clone, Debug)]
 pub struct Fragment {
     /// Decodes and filters the rows. Its output columns are not used.
     pub program: Program,
+    /// Each with the position of its column. The program's filter sees only the rows that pass them.
+    pub key_filters: Vec<(usize, KeyFilter)>,
     pub reduction: Reduction,
 }
 
@@ -36,6 +45,8 @@ pub enum Reduction {
     Aggregate { keys: Vec<Expr>, calls: Vec<Aggregate> },
     /// The first `limit` rows by `keys`. Rows with equal keys keep the order of the scan.
     TopN { keys: Vec<SortKey>, limit: usize },
+    /// All rows, with NULL in the columns that are not wanted.
+    Rows { is_wanted: Vec<bool> },
 }
 
 impl Reduction {
@@ -46,6 +57,7 @@ impl Reduction {
                 keys.iter_mut().chain(of_calls).collect()
             }
             Reduction::TopN { keys, .. } => keys.iter_mut().map(|key| &mut key.expr).collect(),
+            Reduction::Rows { .. } => Vec::new(),
         }
     }
 }
@@ -55,7 +67,7 @@ impl Fragment {
     pub fn width(&self) -> usize {
         match &self.reduction {
             Reduction::Aggregate { keys, calls } => keys.len() + calls.len(),
-            Reduction::TopN { .. } => self.program.layout.width,
+            Reduction::TopN { .. } | Reduction::Rows { .. } => self.program.layout.width,
         }
     }
 
@@ -73,6 +85,14 @@ impl Fragment {
                 put_list(&mut out, keys, put_sort_key);
                 stored::put_uint(&mut out, *limit as u64);
             }
+            Reduction::Rows { is_wanted } => {
+                out.push(ROWS);
+                out.extend(is_wanted.iter().map(|is_wanted| u8::from(*is_wanted)));
+            }
+        }
+        for (column, filter) in &self.key_filters {
+            stored::put_uint(&mut out, *column as u64);
+            filter.put(&mut out);
         }
         out
     }
@@ -87,32 +107,56 @@ impl Fragment {
                 Reduction::Aggregate { keys: take_list(input, codec::take)?, calls: take_list(input, take_call)? }
             }
             TOP_N => Reduction::TopN { keys: take_list(input, take_sort_key)?, limit: take_number(input)? },
+            ROWS => {
+                let flags = (0..program.layout.width).map(|_| Ok(take_u8(input)? != 0));
+                Reduction::Rows { is_wanted: flags.collect::<Result<_, Malformed>>()? }
+            }
             _ => return Err(Malformed),
         };
+        let mut key_filters: Vec<(usize, KeyFilter)> = Vec::new();
+        while !input.is_empty() {
+            key_filters.push((take_number(input)?, KeyFilter::take(input)?));
+        }
         let mut is_out_of_range = |node: &Expr| match node {
             Expr::Column { index, .. } => *index >= program.layout.width,
             _ => matches!(node, Expr::Param { .. } | Expr::Let { .. }),
         };
-        if !input.is_empty() || reduction.exprs_mut().iter().any(|expr| expr.any(&mut is_out_of_range)) {
+        if key_filters.iter().any(|(column, _)| *column >= program.layout.width)
+            || reduction.exprs_mut().iter().any(|expr| expr.any(&mut is_out_of_range))
+        {
             return Err(Malformed);
         }
-        Ok(Some(Fragment { program, reduction }))
+        Ok(Some(Fragment { program, key_filters, reduction }))
     }
 }
 
-/// Passes each tuple of a result to `visit`, and returns the number of rows that passed the filter.
-pub fn read_result(mut result: &[u8], width: usize, mut visit: impl FnMut(&mut Row)) -> Result<u64, Malformed> {
-    let input = &mut result;
-    let (passed, tuples) = (stored::take_uint(input)?, stored::take_uint(input)?);
-    let mut tuple = Row::with_capacity(width);
-    for _ in 0..tuples.min(passed) {
-        tuple.clear();
-        for _ in 0..width {
-            tuple.push(stored::take(input)?);
-        }
-        visit(&mut tuple);
+/// The tuples of a result that have not been read yet.
+pub struct Tuples<'r> {
+    /// The number of rows that passed the filter.
+    pub rows_passed: u64,
+    left: usize,
+    input: &'r [u8],
+}
+
+impl<'r> Tuples<'r> {
+    pub fn new(mut input: &'r [u8]) -> Result<Tuples<'r>, Malformed> {
+        let (rows_passed, left) = (stored::take_uint(&mut input)?, take_number(&mut input)?);
+        if left as u64 > rows_passed { Err(Malformed) } else { Ok(Tuples { rows_passed, left, input }) }
     }
-    if input.is_empty() { Ok(passed) } else { Err(Malformed) }
+
+    /// The number of the next tuples, up to `count_max`, and their values. `None` at the end.
+    pub fn take(&mut self, width: usize, count_max: usize) -> Result<Option<(usize, Vec<Datum>)>, Malformed> {
+        if self.left == 0 {
+            return if self.input.is_empty() { Ok(None) } else { Err(Malformed) };
+        }
+        let count = self.left.min(count_max);
+        let mut values = Vec::with_capacity(count * width);
+        for _ in 0..count * width {
+            values.push(stored::take(&mut self.input)?);
+        }
+        self.left -= count;
+        Ok(Some((count, values)))
+    }
 }
 
 fn put_list<T>(out: &mut Vec<u8>, items: &[T], put: fn(&mut Vec<u8>, &T)) {

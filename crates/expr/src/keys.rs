@@ -72,8 +72,13 @@ pub fn put(out: &mut Vec<u8>, value: &Datum, column: &KeyColumn) -> EvalResult<(
 
 /// Appends self-delimiting bytes that are equal exactly if the values group together: the key of a hash table. Integers of
 /// all widths agree, and so do both floating-point types and all deterministic collations.
+#[inline]
 pub fn put_grouping(out: &mut Vec<u8>, value: &Datum, ty: SqlType) {
-    put_ordered(out, value, ty.for_equality());
+    match value {
+        Datum::Int4(value) => encoding::put_int(out, i64::from(*value)),
+        Datum::Int8(value) => encoding::put_int(out, *value),
+        _ => put_ordered(out, value, ty.for_equality()),
+    }
 }
 
 /// As [`put_grouping`], and the bytes also sort as the values do, with NULLs last.
@@ -184,7 +189,10 @@ pub fn take(input: &mut &[u8], column: &KeyColumn) -> Option<Datum> {
 }
 
 fn take_value(input: &mut &[u8], ty: SqlType) -> Option<Datum> {
-    let form = ty.capabilities().key?;
+    let form = match ty.base() {
+        SqlType::INT4 | SqlType::INT8 => KeyForm::Int,
+        _ => ty.capabilities().key?,
+    };
     if matches!(form, KeyForm::Bool | KeyForm::Int) {
         return int_of_type(encoding::take_int(input)?, ty);
     }

@@ -4,6 +4,7 @@
 //! * [`types`], [`functions`], [`operators`], [`casts`] and [`aggregates`] are the built-in objects. [`Definitions`] adds
 //!   those of the catalog, and [`resolve`] chooses among overloads.
 //! * [`Expr`] is a bound expression; [`Expr::eval`] computes it over a row.
+//! * [`columnar`] holds rows in columns, over which a range runs a [`fragment`] of a plan.
 //! * [`keys`], [`stored`], [`rows`] and [`inverted`] encode values for tables and indexes.
 //!
 //! The same code runs on the gateway and, as a push-down [`program`], on the node that holds a range.
@@ -14,6 +15,7 @@ mod binary;
 mod builtin;
 mod cancel;
 mod capabilities;
+pub mod columnar;
 mod compare;
 mod composite_layout;
 mod context;
@@ -35,6 +37,7 @@ mod identifier;
 pub mod inverted;
 mod io;
 mod json;
+pub mod key_index;
 pub mod keys;
 mod letter_case;
 mod modules;

@@ -10,8 +10,8 @@ use crate::rows::{self, Layout};
 use crate::stored::{self, Malformed, take_count, take_u8};
 use crate::tree::codec;
 use crate::{
-    ByteaOutput, CastMethod, Collation, CompositeLayout, DateStyle, Datum, EvalContext, EvalError, EvalResult, Expr,
-    FunctionId, IntervalStyle, NoEnvironment, Row, SqlType, TimeZone, TypeCategory, Volatility, functions, operators,
+    ByteaOutput, CastMethod, Collation, CompositeLayout, DateStyle, Datum, EvalContext, EvalResult, Expr, FunctionId,
+    IntervalStyle, NoEnvironment, Row, SqlType, TimeZone, TypeCategory, Volatility, functions, operators,
 };
 
 /// The format of cluster version 3. A program uses it whenever it can, so that older nodes can run it.
@@ -49,15 +49,12 @@ impl Runner {
     /// Appends the tuple of a row that passes the filter. Returns false if it does not pass.
     pub fn run(&mut self, key: &[u8], value: &[u8], out: &mut Vec<u8>) -> EvalResult<bool> {
         let program = &self.program;
-        program
-            .layout
-            .decode(key, value, &mut self.row)
-            .map_err(|error| EvalError::new(sqlstate::DATA_CORRUPTED, error.to_string()))?;
+        program.layout.decode(key, value, &mut self.row)?;
         if let Some(filter) = &program.filter {
             let context = EvalContext::new(&program.settings, &NoEnvironment)
                 .with_params(&program.params)
                 .with_times(program.statement_time, program.transaction_time);
-            if !matches!(filter.eval(&self.row, &context)?, Datum::Bool(true)) {
+            if filter.eval_bool(&self.row, &context)? != Some(true) {
                 return Ok(false);
             }
         }

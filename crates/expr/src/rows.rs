@@ -49,64 +49,87 @@ pub struct Layout {
     pub width: usize,
 }
 
+/// Receives the columns of an entry, by their position in the output row.
+pub(crate) trait Fields {
+    fn set(&mut self, position: usize, value: Datum);
+
+    /// Consumes the [`stored`] value of a column.
+    fn take(&mut self, position: usize, input: &mut &[u8]) -> Result<(), Malformed>;
+}
+
+impl Fields for [Datum] {
+    #[inline]
+    fn set(&mut self, position: usize, value: Datum) {
+        self[position] = value;
+    }
+
+    #[inline]
+    fn take(&mut self, position: usize, input: &mut &[u8]) -> Result<(), Malformed> {
+        stored::take(input).map(|value| self[position] = value)
+    }
+}
+
 impl Layout {
     /// Fills `row` from an entry: `key` is the whole key, table and index included.
     pub fn decode(&self, key: &[u8], value: &[u8], row: &mut Row) -> Result<(), Malformed> {
         row.clear();
-        row.resize(self.width, Datum::Null);
-        if self.key.iter().any(|(_, position)| position.is_some()) {
-            self.decode_key(key, row)?;
-        }
-        if !self.value.is_empty() {
-            self.decode_value(value, row)?;
-        }
-        Ok(())
+        self.append(key, value, row)
     }
 
-    fn decode_key(&self, key: &[u8], row: &mut Row) -> Result<(), Malformed> {
-        let mut rest = key;
-        encoding::take_uint(&mut rest).ok_or(Malformed)?;
-        encoding::take_uint(&mut rest).ok_or(Malformed)?;
-        let last = self.key.iter().rposition(|(_, position)| position.is_some()).map_or(0, |last| last + 1);
-        for (column, position) in &self.key[..last] {
-            let value = keys::take(&mut rest, column).ok_or(Malformed)?;
-            if let Some(position) = position {
-                row[*position] = value;
-            }
-        }
-        Ok(())
+    /// Like [`Layout::decode`], after the values that `values` has already.
+    pub fn append(&self, key: &[u8], value: &[u8], values: &mut Vec<Datum>) -> Result<(), Malformed> {
+        let start = values.len();
+        values.resize_with(start + self.width, Datum::default);
+        self.read(key, value, &mut values[start..])
     }
 
-    fn decode_value(&self, value: &[u8], row: &mut Row) -> Result<(), Malformed> {
-        let (version, mut rest) = value.split_first().ok_or(Malformed)?;
-        if *version != VERSION {
-            return Err(Malformed);
+    #[inline]
+    pub(crate) fn read(&self, key: &[u8], value: &[u8], row: &mut (impl Fields + ?Sized)) -> Result<(), Malformed> {
+        if let Some(last) = self.key.iter().rposition(|(_, position)| position.is_some()) {
+            read_key(&self.key[..=last], key, row)?;
         }
-        let mut wanted = self.value.iter().peekable();
-        while !rest.is_empty() {
-            let id = stored::take_uint(&mut rest)?;
-            // The row is older than these columns.
-            while let Some((_, position, default)) = wanted.next_if(|(want, ..)| u64::from(*want) < id) {
-                row[*position] = default.clone();
+        if self.value.is_empty() { Ok(()) } else { self.read_value(value, row) }
+    }
+
+    fn read_value(&self, value: &[u8], row: &mut (impl Fields + ?Sized)) -> Result<(), Malformed> {
+        let mut rest = value.strip_prefix(&[VERSION]).ok_or(Malformed)?;
+        let mut wanted = &self.value[..];
+        while let [(wanted_id, position, default), later @ ..] = wanted {
+            let before = rest;
+            let id = if rest.is_empty() { u64::MAX } else { stored::take_uint(&mut rest)? };
+            if id < u64::from(*wanted_id) {
+                stored::skip(&mut rest)?;
+                continue;
             }
-            match wanted.peek() {
-                None => return Ok(()),
-                Some((want, position, _)) if u64::from(*want) == id => {
-                    let value = stored::take(&mut rest)?;
-                    row[*position] = match self.composites.iter().find(|(column, _)| column == want) {
-                        Some((_, layout)) => layout.restore(&value),
-                        None => value,
-                    };
-                    wanted.next();
-                }
-                Some(_) => stored::skip(&mut rest)?,
+            if id > u64::from(*wanted_id) {
+                // The row is older than this column.
+                row.set(*position, default.clone());
+                rest = before;
+            } else if let Some((_, layout)) = self.composites.iter().find(|(column, _)| column == wanted_id) {
+                row.set(*position, layout.restore(&stored::take(&mut rest)?));
+            } else {
+                row.take(*position, &mut rest)?;
             }
-        }
-        for (_, position, default) in wanted {
-            row[*position] = default.clone();
+            wanted = later;
         }
         Ok(())
     }
+}
+
+fn read_key(
+    parts: &[(KeyColumn, Option<usize>)],
+    mut key: &[u8],
+    row: &mut (impl Fields + ?Sized),
+) -> Result<(), Malformed> {
+    encoding::take_uint(&mut key).ok_or(Malformed)?;
+    encoding::take_uint(&mut key).ok_or(Malformed)?;
+    for (column, position) in parts {
+        let value = keys::take(&mut key, column).ok_or(Malformed)?;
+        if let Some(position) = position {
+            row.set(*position, value);
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ mod remap;
 use std::sync::Arc;
 
 pub use self::remap::{OidMap, remap_row};
-use crate::{ArrayValue, Datum, EnumValue, Interval, Jsonb, Numeric, Oid, SqlType, custom};
+use crate::{ArrayValue, Datum, EnumValue, EvalError, Interval, Jsonb, Numeric, Oid, SqlType, custom};
 
 /// The bytes are not a valid encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +21,12 @@ impl std::fmt::Display for Malformed {
 }
 
 impl std::error::Error for Malformed {}
+
+impl From<Malformed> for EvalError {
+    fn from(error: Malformed) -> EvalError {
+        EvalError::new(sqlstate::DATA_CORRUPTED, error.to_string())
+    }
+}
 
 /// The limit on the nesting of arrays, records and documents.
 const DEPTH_MAX: u32 = 512;
@@ -117,11 +123,33 @@ pub fn put(out: &mut Vec<u8>, value: &Datum) {
     }
 }
 
+/// The commonest types are decoded in the caller's loop.
+#[inline]
 pub fn take(input: &mut &[u8]) -> Result<Datum, Malformed> {
-    take_nested(input, 0)
+    let whole = *input;
+    Ok(match take_u8(input)? {
+        tag::NULL => Datum::Null,
+        tag::INT4 => Datum::Int4(narrow(take_int(input)?)?),
+        tag::INT8 => Datum::Int8(take_int(input)?),
+        _ => {
+            *input = whole;
+            return take_nested(input, 0);
+        }
+    })
+}
+
+/// The text that one encoded value is, without a copy; `None` for NULL. Any other value is an error.
+#[inline]
+pub(crate) fn as_text(mut value: &[u8]) -> Result<Option<&str>, Malformed> {
+    match take_u8(&mut value)? {
+        tag::NULL => Ok(None),
+        tag::TEXT => std::str::from_utf8(take_body(&mut value)?).map(Some).map_err(|_| Malformed),
+        _ => Err(Malformed),
+    }
 }
 
 /// Skips one value.
+#[inline]
 pub fn skip(input: &mut &[u8]) -> Result<(), Malformed> {
     match take_u8(input)? {
         tag::NULL | tag::FALSE | tag::TRUE | tag::NUMERIC_NAN | tag::NUMERIC_INFINITY | tag::NUMERIC_NEG_INFINITY => {
@@ -185,6 +213,7 @@ fn take_nested(input: &mut &[u8], depth: u32) -> Result<Datum, Malformed> {
     })
 }
 
+#[inline]
 pub(crate) fn put_uint(out: &mut Vec<u8>, mut value: u64) {
     while value >= 0x80 {
         out.push(value as u8 | 0x80);
@@ -193,6 +222,7 @@ pub(crate) fn put_uint(out: &mut Vec<u8>, mut value: u64) {
     out.push(value as u8);
 }
 
+#[inline]
 pub(crate) fn take_uint(input: &mut &[u8]) -> Result<u64, Malformed> {
     let mut value = 0_u64;
     for shift in (0..64).step_by(7) {
@@ -205,10 +235,12 @@ pub(crate) fn take_uint(input: &mut &[u8]) -> Result<u64, Malformed> {
     Err(Malformed)
 }
 
+#[inline]
 pub(crate) fn put_int(out: &mut Vec<u8>, value: i64) {
     put_uint(out, (value << 1 ^ value >> 63) as u64);
 }
 
+#[inline]
 pub(crate) fn take_int(input: &mut &[u8]) -> Result<i64, Malformed> {
     let zigzag = take_uint(input)?;
     Ok((zigzag >> 1) as i64 ^ -((zigzag & 1) as i64))
@@ -219,11 +251,13 @@ pub(crate) fn put_body(out: &mut Vec<u8>, body: &[u8]) {
     out.extend_from_slice(body);
 }
 
+#[inline]
 pub(crate) fn take_body<'a>(input: &mut &'a [u8]) -> Result<&'a [u8], Malformed> {
     let length = usize::try_from(take_uint(input)?).map_err(|_| Malformed)?;
     take_slice(input, length)
 }
 
+#[inline]
 pub(crate) fn take_u8(input: &mut &[u8]) -> Result<u8, Malformed> {
     let (first, rest) = input.split_first().ok_or(Malformed)?;
     *input = rest;
@@ -240,6 +274,7 @@ pub(crate) fn take_type(input: &mut &[u8]) -> Result<SqlType, Malformed> {
     Ok(SqlType::from(Oid(oid)).with_typmod(narrow(take_int(input)?)?))
 }
 
+#[inline]
 fn take_slice<'a>(input: &mut &'a [u8], length: usize) -> Result<&'a [u8], Malformed> {
     let (taken, rest) = input.split_at_checked(length).ok_or(Malformed)?;
     *input = rest;
@@ -262,6 +297,7 @@ fn whole<T>(mut body: &[u8], read: impl FnOnce(&mut &[u8]) -> Result<T, Malforme
     if body.is_empty() { Ok(value) } else { Err(Malformed) }
 }
 
+#[inline]
 fn put_tagged_int(out: &mut Vec<u8>, tag: u8, value: i64) {
     out.push(tag);
     put_int(out, value);
@@ -300,9 +336,9 @@ fn put_numeric(out: &mut Vec<u8>, value: &Numeric) {
     {
         out.extend_from_slice(&[tag::NUMERIC, scale]);
         let bytes = mantissa.to_be_bytes();
-        let sign = if mantissa < 0 { 0xff } else { 0 };
-        let skip = bytes.windows(2).take_while(|two| two[0] == sign && (two[1] ^ sign) & 0x80 == 0).count();
-        put_body(out, &bytes[skip..]);
+        // Leading bytes that only repeat the sign are left out.
+        let sign_bits = (mantissa ^ mantissa >> 127).leading_zeros() as usize;
+        put_body(out, &bytes[(sign_bits - 1) / 8..]);
         return;
     }
     let parts = value.with_digits(|negative, weight, digits| (negative, weight, digits.to_vec()));

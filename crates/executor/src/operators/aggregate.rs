@@ -12,13 +12,16 @@ mod state;
 mod transition;
 
 use catalog::SqlResult;
+use expr::fragment::KeyFilter;
 use expr::{Datum, Expr, SqlType};
 use planner::plan::Node;
 
 use self::groups::{Finished, Groups};
 pub use self::transition::Transition;
+use super::project::input_column;
 use super::{open, reduction};
 use crate::expressions::Evaluator;
+use crate::operator::KeyFilters;
 use crate::ordering::{RowOrder, Sorter};
 use crate::plan_ref::node_part;
 use crate::spill::{Meter, WorkMemory};
@@ -29,6 +32,8 @@ pub struct Aggregation {
     scope: Scope,
     /// Taken when the operator starts.
     input: Option<BoxOperator>,
+    /// For the columns of the input.
+    key_filters: KeyFilters,
     running: Option<Box<Running>>,
 }
 
@@ -53,12 +58,18 @@ struct Running {
 impl Aggregation {
     pub fn open(plan: &PlanRef, scope: &Scope) -> SqlResult<Aggregation> {
         let input = Some(open(&plan.input(0), scope)?);
-        Ok(Aggregation { plan: plan.clone(), scope: scope.clone(), input, running: None })
+        Ok(Aggregation {
+            plan: plan.clone(),
+            scope: scope.clone(),
+            input,
+            key_filters: KeyFilters::new(),
+            running: None,
+        })
     }
 
     async fn start(&mut self, ctx: &Context, whole: BoxOperator) -> SqlResult<Running> {
         let plan = &self.plan;
-        let partial = reduction::partial_groups(ctx, plan, &self.scope).await?;
+        let partial = reduction::partial_groups(ctx, plan, &self.key_filters, &self.scope).await?;
         let keys = node_part!(plan, Node::Aggregate { keys, .. } => keys);
         let grouping_sets = node_part!(plan, Node::Aggregate { grouping_sets, .. } => grouping_sets);
         let calls = node_part!(plan, Node::Aggregate { aggregates, .. } => aggregates);
@@ -151,6 +162,15 @@ impl Running {
 }
 
 impl Operator for Aggregation {
+    fn restrict(&mut self, column: usize, filter: &KeyFilter) {
+        if let Node::Aggregate { keys, grouping_sets: None, .. } = &self.plan.node
+            && let Some((input, column)) = self.input.as_mut().zip(input_column(keys, column))
+        {
+            input.restrict(column, filter);
+            self.key_filters.push((column, filter.clone()));
+        }
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             if let Some(input) = self.input.take() {

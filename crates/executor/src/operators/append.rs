@@ -5,10 +5,12 @@ mod pruning;
 use std::collections::VecDeque;
 
 use catalog::SqlResult;
+use expr::fragment::KeyFilter;
 use planner::plan::{Node, Partitioning};
 
 use self::pruning::pruned_partitions;
 use super::open_for;
+use crate::operator::KeyFilters;
 use crate::plan_ref::node_part;
 use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
@@ -19,6 +21,7 @@ pub struct Append {
     current: Option<BoxOperator>,
     scope: Scope,
     demand: Demand,
+    key_filters: KeyFilters,
 }
 
 impl Append {
@@ -32,7 +35,14 @@ impl Append {
             Node::Append(append) => append.partitioning.as_deref(),
             _ => None,
         });
-        Append { pending, partitioning, current: None, scope: scope.clone(), demand: demand.clone() }
+        Append {
+            pending,
+            partitioning,
+            current: None,
+            scope: scope.clone(),
+            demand: demand.clone(),
+            key_filters: KeyFilters::new(),
+        }
     }
 
     async fn prune(&mut self, ctx: &Context, partitioning: &Partitioning) -> SqlResult<()> {
@@ -44,6 +54,10 @@ impl Append {
 }
 
 impl Operator for Append {
+    fn restrict(&mut self, column: usize, filter: &KeyFilter) {
+        self.key_filters.push((column, filter.clone()));
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             if let Some(partitioning) = self.partitioning.take() {
@@ -57,7 +71,8 @@ impl Operator for Append {
                 }
                 let Some(input) = self.pending.pop_front() else { return Ok(None) };
                 ctx.step().await?;
-                self.current = Some(open_for(&input, &self.scope, &self.demand)?);
+                let input = self.current.insert(open_for(&input, &self.scope, &self.demand)?);
+                self.key_filters.iter().for_each(|(column, filter)| input.restrict(*column, filter));
             }
         })
     }

@@ -2,6 +2,7 @@
 
 mod lateral;
 mod membership;
+mod memo;
 mod subquery;
 mod value;
 

@@ -4,11 +4,12 @@
 //! back into their order.
 
 use catalog::SqlResult;
+use expr::fragment::KeyFilter;
+use expr::key_index::KeyIndex;
 use expr::{Datum, Expr, SqlType};
 use planner::plan::Plan;
 
 use crate::expressions::Evaluator;
-use crate::hash_key::KeyIndex;
 use crate::ordering::{RowOrder, Sorted, Sorter};
 use crate::spill::{Meter, WorkMemory};
 use crate::{Batch, BoxOperator, Context, NextBatch, Operator, PlanRef};
@@ -87,6 +88,12 @@ impl Distinct {
 }
 
 impl Operator for Distinct {
+    fn restrict(&mut self, column: usize, filter: &KeyFilter) {
+        if self.on.is_none() {
+            self.input.restrict(column, filter);
+        }
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             while let Some(batch) = self.input.next(ctx).await? {

@@ -1,6 +1,7 @@
 //! Keeps the rows for which a condition is true.
 
 use expr::Expr;
+use expr::fragment::KeyFilter;
 
 use crate::deferred_error::DeferredError;
 use crate::expressions::Predicate;
@@ -26,6 +27,10 @@ impl Filter {
 }
 
 impl Operator for Filter {
+    fn restrict(&mut self, column: usize, filter: &KeyFilter) {
+        self.input.restrict(column, filter);
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             self.error.raise()?;

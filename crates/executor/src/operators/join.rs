@@ -3,14 +3,17 @@
 //! All hold right rows in memory and stream the left input. A hash join pairs a left row with the right rows that have
 //! the same key, a nested-loop join with all of them. A merge join is a hash join that holds a [section](merge) at a time.
 
+mod key_filters;
 mod merge;
 mod partitioned;
 mod table;
 
 use catalog::{SqlError, SqlResult};
+use expr::fragment::KeyFilter;
 use expr::{Datum, Expr, Row, SqlType};
 use planner::plan::{self, JoinKind, Node};
 
+use self::key_filters::{KeyCollector, read_left_ahead};
 use self::merge::Sections;
 use self::table::JoinTable;
 use super::key_hint::{HINTED_KEYS_MAX, KeyHint};
@@ -26,6 +29,8 @@ pub struct Join {
     spec: JoinSpec,
     /// Its rows may have further columns after those of the plan. They come last in the output.
     left: BufferedInput,
+    /// Charged for the left rows that were read ahead.
+    left_memory: Option<WorkMemory>,
     right: BoxOperator,
     left_hint: Option<KeyHint>,
     right_hint: Option<KeyHint>,
@@ -107,6 +112,7 @@ impl Join {
             condition: JoinCondition::new(spec.node.try_map(|join| join.condition.as_ref())),
             spec,
             left: BufferedInput::new(left),
+            left_memory: None,
             right,
             left_hint: None,
             right_hint: None,
@@ -117,7 +123,7 @@ impl Join {
         }
     }
 
-    /// Reads the right input. If either input is small, the other one gets its keys as a hint.
+    /// Reads the right input. Where it can, each input gets the keys of the other as a hint or a filter.
     async fn start(&mut self, ctx: &Context) -> SqlResult<State> {
         let spec = &self.spec;
         if let Some(hint) = &self.right_hint
@@ -125,25 +131,38 @@ impl Join {
         {
             hint.set(spec.evaluator.batch(ctx, &spec.left_keys, &left).await?.iter());
         }
+        let is_whole_input = spec.level == 0;
+        if is_whole_input && self.right_hint.is_none() && self.demand.rows() == usize::MAX {
+            let memory = self.left_memory.insert(WorkMemory::new(ctx, &Meter::default()));
+            for (column, filter) in read_left_ahead(ctx, spec, &mut self.left, memory).await? {
+                self.right.restrict(column, &filter);
+            }
+        }
         let mut memory = WorkMemory::new(ctx, &spec.meter);
         if let Some(mut sections) = Sections::of(spec) {
             let table = Box::new(sections.read(ctx, spec, &mut *self.right, &mut memory).await?);
             return Ok(State::InMemory { table, memory, sections: Some(Box::new(sections)) });
         }
         let mut table = JoinTable::new(spec.key_types(), matches!(spec.node.kind, JoinKind::Right | JoinKind::Full));
+        let mut collector = if is_whole_input { KeyCollector::for_left(&spec.node) } else { KeyCollector::default() };
         while let Some(batch) = self.right.next(ctx).await? {
             let can_partition = !spec.right_keys.is_empty() && spec.level < partitioned::LEVELS_MAX;
             // One batch is always accepted, so that a partition of that size needs no further division.
             let is_first = table.rows().is_empty();
             let keys = spec.evaluator.batch(ctx, &spec.right_keys, &batch).await?;
             table.append(batch, &keys);
+            collector.add(&keys);
             if !can_partition {
                 memory.require(table.bytes())?;
             } else if !memory.fits(table.bytes()) && !is_first {
-                drop(memory);
+                drop((memory, collector));
                 let joined = partitioned::join(ctx, spec, &mut self.left, table.into_rows(), &mut *self.right);
                 return Box::pin(joined).await.map(State::Partitioned);
             }
+        }
+        table.finish(ctx).await?;
+        for (column, filter) in collector.into_filters() {
+            self.left.restrict(column, &filter);
         }
         if let Some(hint) = self.left_hint.as_ref().filter(|_| table.rows().len() <= HINTED_KEYS_MAX) {
             hint.set(spec.evaluator.batch(ctx, &spec.right_keys, table.rows()).await?.iter());
@@ -219,10 +238,20 @@ impl Probe {
 }
 
 impl Operator for Join {
+    fn restrict(&mut self, column: usize, filter: &KeyFilter) {
+        // A row that is left out must not leave a row of the other input without its match.
+        match (column.checked_sub(self.spec.node.left.width()), self.spec.node.kind) {
+            (_, JoinKind::Full) | (None, JoinKind::Right) => {}
+            (None, _) => self.left.restrict(column, filter),
+            (Some(column), JoinKind::Inner | JoinKind::Right) => self.right.restrict(column, filter),
+            (Some(_), _) => {}
+        }
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             if matches!(self.state, State::NotStarted) {
-                self.state = self.start(ctx).await?;
+                self.state = Box::pin(self.start(ctx)).await?;
             }
             self.error.raise()?;
             let mut output = Batch::default();
@@ -233,7 +262,7 @@ impl Operator for Join {
                 (batch, _) => batch,
             };
             if batch.is_none() {
-                self.state = State::Done;
+                (self.state, self.left_memory) = (State::Done, None);
             }
             Ok(batch)
         })

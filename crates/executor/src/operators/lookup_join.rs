@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 
 use catalog::SqlResult;
 use expr::Datum;
+use expr::fragment::KeyFilter;
 use futures::future::try_join_all;
 use keyspace::Key;
 use planner::plan::{JoinKind, Node, Scan};
@@ -28,6 +29,7 @@ const SCANS_MAX: usize = 16;
 
 pub struct LookupJoin {
     input: BufferedInput,
+    input_width: usize,
     lookup: Lookup,
     reader: Option<Reader>,
     demand: Demand,
@@ -65,6 +67,7 @@ impl LookupJoin {
             JoinCondition::new(node_part!(plan, Node::LookupJoin { condition, .. } => condition).transpose());
         LookupJoin {
             input: BufferedInput::new(input),
+            input_width: plan.node.input_list()[0].width(),
             lookup: Lookup { kind, scan, filter, condition },
             reader: None,
             demand: demand.clone(),
@@ -124,6 +127,8 @@ impl Lookup {
         if !points.is_empty() {
             self.read_points(ctx, reader, points, &mut found).await?;
         }
+        let rows = found.iter().map(|matches| matches.page.len() as u64).sum();
+        ctx.shared.host.count_reads(&self.scan, outer.len() as u64, rows);
         Ok(found)
     }
 
@@ -212,6 +217,12 @@ impl Lookup {
 }
 
 impl Operator for LookupJoin {
+    fn restrict(&mut self, column: usize, filter: &KeyFilter) {
+        if column < self.input_width {
+            self.input.restrict(column, filter);
+        }
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             self.error.raise()?;

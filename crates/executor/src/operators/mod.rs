@@ -91,7 +91,7 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOpe
 fn open_scan(scan: PlanRef<plan::Scan>, demand: &Demand) -> BoxOperator {
     match scan.try_map(|scan| scan.filter.as_ref()) {
         Some(filter) if scan.lock.is_none() && demand.restricts(&filter) => {
-            Box::new(filter::Filter::new(Box::new(Scan::unfiltered(scan)), filter, demand))
+            Box::new(filter::Filter::new(Box::new(Scan::unfiltered(scan, demand)), filter, demand))
         }
         _ => Box::new(Scan::for_demand(scan, demand)),
     }

@@ -1,5 +1,7 @@
 //! Computes an output row from each input row.
 
+use expr::Expr;
+use expr::fragment::KeyFilter;
 use planner::plan::Node;
 
 use crate::deferred_error::DeferredError;
@@ -27,7 +29,18 @@ impl Project {
     }
 }
 
+/// The input column that the expression at `position` only repeats.
+pub fn input_column(exprs: &[Expr], position: usize) -> Option<usize> {
+    if let Some(Expr::Column { index, .. }) = exprs.get(position) { Some(*index) } else { None }
+}
+
 impl Operator for Project {
+    fn restrict(&mut self, column: usize, filter: &KeyFilter) {
+        if let Some(column) = input_column(self.projection.exprs(), column) {
+            self.input.restrict(column, filter);
+        }
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             self.error.raise()?;

@@ -3,23 +3,31 @@
 use catalog::SqlResult;
 use expr::fragment::Reduction;
 use expr::{Accumulator, Aggregate, Expr, SortKey};
+use planner::plan::Node;
 use planner::plan::expression::{is_volatile, substitute};
 use planner::plan::failure::can_fail;
-use planner::plan::{Node, Plan};
 
-use super::project::Project;
+use super::project::{Project, input_column};
+use crate::operator::KeyFilters;
+use crate::plan_ref::node_part;
 use crate::profile::Recorder;
-use crate::scan::FragmentScan;
+use crate::scan::{FragmentScan, Wanted};
 use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
-/// Fewer rows are cheaper to send than a fragment is to prepare.
-const ROWS_MIN: f64 = 50.0;
+/// A page has some ten thousand rows. With more scattered groups than this it would hardly shrink.
+const GROUPS_MAX: f64 = 20_000.0;
 
-/// A page has some thousand rows. With more groups, or a larger limit, than this it would hardly shrink.
-const TUPLES_MAX: usize = 1000;
+/// The largest limit of a top-n, and the most groups that count as a small result.
+const FEW_TUPLES: usize = 1000;
 
 /// An operator that returns partial groups: their keys, then a state for each call. `None` if that is not possible.
-pub async fn partial_groups(ctx: &Context, plan: &PlanRef, scope: &Scope) -> SqlResult<Option<BoxOperator>> {
+/// `key_filters` are for the columns of the aggregate's input.
+pub async fn partial_groups(
+    ctx: &Context,
+    plan: &PlanRef,
+    key_filters: &KeyFilters,
+    scope: &Scope,
+) -> SqlResult<Option<BoxOperator>> {
     let Node::Aggregate { input, keys, grouping_sets: None, aggregates, ordered } = &plan.node else { return Ok(None) };
     let has_partial_form = |call: &Aggregate| {
         call.user.is_none()
@@ -27,12 +35,12 @@ pub async fn partial_groups(ctx: &Context, plan: &PlanRef, scope: &Scope) -> Sql
             && call.order_by.is_empty()
             && Accumulator::new(call).is_ok_and(|state| state.has_partial_form())
     };
-    let is_small = plan.rows <= (TUPLES_MAX as f64).min(input.rows / 2.0);
-    if !is_small || scan_below(input).is_none() || !aggregates.iter().all(has_partial_form) {
+    let shrinks = keys.is_empty() || plan.rows <= input.rows / 2.0 && (*ordered || plan.rows <= GROUPS_MAX);
+    let Some(source) = Source::of(plan.input(0)).filter(|_| shrinks && aggregates.iter().all(has_partial_form)) else {
         return Ok(None);
-    }
+    };
     let reduction = Reduction::Aggregate { keys: keys.clone(), calls: aggregates.clone() };
-    open(ctx, &plan.input(0), reduction, !ordered, scope).await
+    source.open(ctx, reduction, key_filters, plan.rows <= FEW_TUPLES as f64, scope).await
 }
 
 /// An operator that returns at least the first `limit` rows of `input` by `keys`, unsorted.
@@ -43,44 +51,60 @@ pub async fn first_rows(
     limit: usize,
     scope: &Scope,
 ) -> SqlResult<Option<BoxOperator>> {
-    if limit > TUPLES_MAX.min(input.rows as usize / 10) || scan_below(input).is_none() {
-        return Ok(None);
-    }
-    let scan = open(ctx, input, Reduction::TopN { keys: keys.to_vec(), limit }, true, scope).await?;
+    let shrinks = limit <= FEW_TUPLES.min(input.rows as usize / 10);
+    let Some(source) = Source::of(input.clone()).filter(|_| shrinks) else { return Ok(None) };
+    let reduction = Reduction::TopN { keys: keys.to_vec(), limit };
+    let scan = source.open(ctx, reduction, &KeyFilters::new(), true, scope).await?;
     Ok(match input.node {
         Node::Project { .. } => scan.map(|scan| Box::new(Project::new(scan, input, &Demand::default())) as BoxOperator),
         _ => scan,
     })
 }
 
-/// The scan that `plan` is or projects. The projection is skipped for most rows, so it must have no effect.
-fn scan_below(plan: &Plan) -> Option<&Plan> {
-    let is_harmless = |expr: &Expr| !is_volatile(expr) && !expr.calls_routine();
-    let scan = match &plan.node {
-        Node::Project { input, exprs } if exprs.iter().all(is_harmless) => input,
-        _ => plan,
-    };
-    (matches!(scan.node, Node::Scan(_)) && scan.rows >= ROWS_MIN).then_some(scan)
+/// A large scan, and the projection above it if there is one.
+struct Source {
+    scan: PlanRef,
+    projection: Option<PlanRef<Vec<Expr>>>,
 }
 
-async fn open(
-    ctx: &Context,
-    input: &Plan,
-    mut reduction: Reduction,
-    may_divide: bool,
-    scope: &Scope,
-) -> SqlResult<Option<BoxOperator>> {
-    let Some(plan @ Plan { node: Node::Scan(node), .. }) = scan_below(input) else { return Ok(None) };
-    if let Node::Project { exprs, .. } = &input.node {
-        let mut evaluated = reduction.exprs_mut();
-        evaluated.iter_mut().for_each(|expr| substitute(expr, exprs));
-        // An error in any row must still be raised.
-        if exprs.iter().any(|expr| can_fail(expr) && !evaluated.iter().any(|known| known.same_as(expr))) {
-            return Ok(None);
+impl Source {
+    /// The projection is skipped for most rows, so it must have no effect.
+    fn of(plan: PlanRef) -> Option<Source> {
+        let is_harmless = |expr: &Expr| !is_volatile(expr) && !expr.calls_routine();
+        let is_large_scan = |node: &Node| matches!(node, Node::Scan(scan) if scan.is_large());
+        match &plan.node {
+            Node::Project { input, exprs } if is_large_scan(&input.node) && exprs.iter().all(is_harmless) => {
+                let projection = Some(node_part!(plan, Node::Project { exprs, .. } => exprs));
+                Some(Source { scan: plan.input(0), projection })
+            }
+            node if is_large_scan(node) => Some(Source { scan: plan, projection: None }),
+            _ => None,
         }
     }
-    let scan = FragmentScan::open(ctx, node, reduction, may_divide).await?;
-    Ok(scan.map(|scan| Box::new(Reduced { scan, figures: scope.reduced_scan(plan) }) as BoxOperator))
+
+    async fn open(
+        &self,
+        ctx: &Context,
+        mut reduction: Reduction,
+        key_filters: &KeyFilters,
+        is_small: bool,
+        scope: &Scope,
+    ) -> SqlResult<Option<BoxOperator>> {
+        let mut key_filters = key_filters.clone();
+        if let Some(exprs) = &self.projection {
+            let mut evaluated = reduction.exprs_mut();
+            evaluated.iter_mut().for_each(|expr| substitute(expr, exprs));
+            // An error in any row must still be raised.
+            if exprs.iter().any(|expr| can_fail(expr) && !evaluated.iter().any(|known| known.same_as(expr))) {
+                return Ok(None);
+            }
+            key_filters.retain_mut(|(column, _)| input_column(exprs, *column).map(|below| *column = below).is_some());
+        }
+        let node = node_part!(self.scan, Node::Scan(scan) => scan);
+        let wanted = Wanted { filter: node.filter.as_ref(), key_filters: &key_filters, reduction, is_small };
+        let scan = FragmentScan::open(ctx, &node, wanted).await?;
+        Ok(scan.map(|scan| Box::new(Reduced { scan, figures: scope.reduced_scan(&self.scan) }) as BoxOperator))
+    }
 }
 
 struct Reduced {
@@ -92,9 +116,9 @@ impl Operator for Reduced {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             let start = ctx.shared.env.now();
-            let (batch, rows) = self.scan.next(ctx).await?.unzip();
+            let batch = self.scan.next(ctx).await?;
             if let Some(figures) = &self.figures {
-                figures.record(rows.unwrap_or(0), ctx.shared.env.now().since(start));
+                figures.record(self.scan.take_rows_passed(), ctx.shared.env.now().since(start));
             }
             Ok(batch)
         })

@@ -1,170 +1,159 @@
-//! A scan whose rows the ranges aggregate, or reduce to a top-n, before they send them.
+//! A scan that the ranges run as a fragment: they filter its rows in columns, and may aggregate them or keep a top-n.
 //!
-//! A large scan is divided at bounds of the key column's histogram, and its parts run as tasks of their own, so that they use
-//! several cores and nodes. Their results arrive in any order.
+//! A large scan is divided into parts, which are read by tasks of their own so that they use several cores and nodes. The
+//! results are returned in the order of the scan all the same. The tasks run in rounds, and none is left when `next`
+//! returns: a request that overlapped the transaction's other work could miss a refresh of its reads.
+
+mod division;
+mod part;
 
 use std::collections::VecDeque;
 
-use bytes::Bytes;
 use catalog::SqlResult;
-use catalog::cluster_version::V5;
-use expr::fragment::{Fragment, Reduction, read_result};
-use keyspace::{Key, Span};
+use env::Reservation;
+use expr::Expr;
+use expr::fragment::Reduction;
+use keyspace::Span;
+use keyspace::cluster_version::{V5, V6};
 use planner::plan::{KeyRanges, Scan};
-use tokio::sync::mpsc;
-use txn::{ScanSpec, TxnError, TxnResult};
+use tokio::sync::oneshot;
+use txn::ScanSpec;
 
-use super::{Reader, in_order, push_down};
-use crate::row_format::{IndexFormat, malformed};
+use self::part::Part;
+use super::{Reader, push_down};
+use crate::operator::KeyFilters;
 use crate::spans::{Targets, scan_targets};
-use crate::{Batch, Context};
+use crate::{Batch, Context, PlanRef};
 
-/// The most tasks of one scan, and the fewest rows for each.
-const TASKS_MAX: usize = 4;
-const ROWS_PER_TASK_MIN: f64 = 25_000.0;
+/// A part stops reading ahead at this much, or at this fraction of the statement's memory.
+const AHEAD_BYTES_MAX: usize = 8 << 20;
+const AHEAD_MEMORY_DIVISOR: usize = 32;
 
-/// A scan of more spans than this is not divided.
-const DIVIDED_SPANS_MAX: usize = 256;
-
-/// The results in one response; none at the end of a task.
-type Page = Vec<(Key, Bytes)>;
-
-pub struct FragmentScan {
-    source: Source,
-    width: usize,
+/// What the ranges are to do with the rows of a scan.
+pub struct Wanted<'w> {
+    pub filter: Option<&'w Expr>,
+    pub key_filters: &'w KeyFilters,
+    pub reduction: Reduction,
+    /// The whole result is small, so any part can be read to its end before those ahead of it have been consumed.
+    pub is_small: bool,
 }
 
-enum Source {
-    Sequential { spans: VecDeque<Span>, spec: ScanSpec, open: Option<Box<txn::Scan>> },
-    Parallel { pages: mpsc::Receiver<TxnResult<Page>>, running: usize },
+pub struct FragmentScan {
+    node: PlanRef<Scan>,
+    /// Of every request, without its span.
+    spec: ScanSpec,
+    width: usize,
+    /// In the order of the scan: the parts that have been started, and the spans of the others.
+    started: VecDeque<Part>,
+    waiting: VecDeque<Vec<Span>>,
+    /// The most parts that the next round reads.
+    tasks: usize,
+    held: Reservation,
+    /// The rows that have passed the filter in the last rounds.
+    rows_passed: u64,
 }
 
 impl FragmentScan {
-    /// `None` if the ranges cannot run the fragment. With `may_divide` the caller must read the scan to its end before the
-    /// transaction does anything else.
-    pub async fn open(
-        ctx: &Context,
-        node: &Scan,
-        reduction: Reduction,
-        may_divide: bool,
-    ) -> SqlResult<Option<FragmentScan>> {
-        let is_plain = node.lock.is_none()
-            && node.limit_hint.is_none()
+    /// `None` if the ranges cannot run the fragment, or if the scan is too short to gain from it.
+    pub async fn open(ctx: &Context, node: &PlanRef<Scan>, wanted: Wanted<'_>) -> SqlResult<Option<FragmentScan>> {
+        let is_plain = node.is_large()
             && matches!(node.ranges, KeyRanges::All | KeyRanges::Some(_))
             && !(node.ordered && node.shards_read().is_some());
-        let reader = Reader::new(ctx, node)?;
-        let Some(layout) = reader.entry_layout().filter(|_| is_plain) else { return Ok(None) };
-        let Some(fragment) = push_down::fragment(node.filter.as_ref(), reduction, layout, ctx) else { return Ok(None) };
-        let Targets::Spans(spans) = scan_targets(ctx, node, reader.index(), &[]).await? else { return Ok(None) };
-        if spans.iter().any(|span| ctx.txn().has_own_writes(ctx.snapshot(), span))
-            || !ctx.shared.host.is_version_active(V5).await
-        {
+        if !is_plain {
             return Ok(None);
         }
-        let bounds = if may_divide { task_bounds(node, reader.index(), &spans) } else { Vec::new() };
-        Ok(Some(FragmentScan::start(ctx, &fragment, in_order(spans, node.reverse), node.reverse, bounds)))
+        let (reader, host) = (Reader::new(ctx, node)?, &ctx.shared.host);
+        let fragment = |layout| push_down::fragment(wanted.filter, wanted.reduction, layout, ctx);
+        let Some(mut fragment) = reader.entry_layout().and_then(fragment) else { return Ok(None) };
+        let Targets::Spans(spans) = scan_targets(ctx, node, reader.index(), &[]).await? else { return Ok(None) };
+        if spans.iter().any(|span| ctx.txn().has_own_writes(ctx.snapshot(), span)) {
+            return Ok(None);
+        }
+        if host.is_version_active(V6).await {
+            fragment.key_filters = wanted.key_filters.clone();
+        } else if matches!(fragment.reduction, Reduction::Rows { .. }) || !host.is_version_active(V5).await {
+            return Ok(None);
+        }
+        host.count_reads(node, 1, 0);
+        let (program, tasks) = (Some(fragment.encode().into()), ctx.shared.env.knobs().scan_tasks.max(1));
+        let parts_max = if wanted.is_small { tasks } else { usize::MAX };
+        Ok(Some(FragmentScan {
+            spec: ScanSpec { reverse: node.reverse, program, ..ScanSpec::new(ctx.snapshot(), Span::default()) },
+            width: fragment.width(),
+            started: VecDeque::new(),
+            waiting: division::parts(node, reader.index(), spans, parts_max).into(),
+            // A consumer that needs only the first rows does not wait for the other parts.
+            tasks: if wanted.is_small { tasks } else { 1 },
+            held: ctx.reservation(),
+            rows_passed: 0,
+            node: node.clone(),
+        }))
     }
 
-    fn start(
-        ctx: &Context,
-        fragment: &Fragment,
-        spans: VecDeque<Span>,
-        reverse: bool,
-        bounds: Vec<Key>,
-    ) -> FragmentScan {
-        let program = Some(fragment.encode().into());
-        let spec = ScanSpec { reverse, program, ..ScanSpec::new(ctx.snapshot(), Span::default()) };
-        if bounds.is_empty() {
-            return FragmentScan { source: Source::Sequential { spans, spec, open: None }, width: fragment.width() };
-        }
-        let (sender, pages) = mpsc::channel(TASKS_MAX);
-        for task in bounds.windows(2) {
-            let part = Span::new(task[0].clone(), task[1].clone());
-            let own = spans.iter().filter(|span| span.overlaps(&part)).map(|span| span.intersection(&part));
-            let scans = own.map(|span| ctx.txn().scan(ScanSpec { span, ..spec.clone() })).collect();
-            ctx.shared.env.spawn("scan fragment", run_task(scans, sender.clone()));
-        }
-        FragmentScan { source: Source::Parallel { pages, running: bounds.len() - 1 }, width: fragment.width() }
-    }
-
-    /// The next tuples, and the number of rows from which they were made; `None` at the end.
-    pub async fn next(&mut self, ctx: &Context) -> SqlResult<Option<(Batch, u64)>> {
-        ctx.yield_if_due().await?;
-        let (mut batch, mut rows) = (Batch::default(), 0);
-        for (key, result) in self.source.next(ctx).await? {
-            rows +=
-                read_result(&result, self.width, |tuple| batch.push(tuple.drain(..))).map_err(|_| malformed(&key))?;
-        }
-        Ok(batch.non_empty().map(|batch| (batch, rows)))
-    }
-}
-
-impl Source {
-    /// Empty at the end.
-    async fn next(&mut self, ctx: &Context) -> TxnResult<Page> {
+    /// The next tuples; `None` at the end.
+    pub async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Batch>> {
         loop {
-            let page = match self {
-                Source::Parallel { running: 0, .. } => return Ok(Page::new()),
-                Source::Parallel { pages, running } => {
-                    let stopped = || TxnError::Corrupt { what: "a scan whose task ended without a result".to_owned() };
-                    let page = pages.recv().await.ok_or_else(stopped)??;
-                    *running -= usize::from(page.is_empty());
-                    page
+            ctx.yield_if_due().await?;
+            while let Some(first) = self.started.front_mut() {
+                match first.take_batch()? {
+                    Some(batch) => return Ok(Some(batch)),
+                    None if first.has_ended() => drop(self.started.pop_front()),
+                    None => break,
                 }
-                Source::Sequential { open: Some(scan), .. } => read_page(scan).await?,
-                Source::Sequential { open: None, .. } => Page::new(),
-            };
-            if !page.is_empty() {
-                return Ok(page);
             }
-            if let Source::Sequential { spans, spec, open } = self {
-                let Some(span) = spans.pop_front() else { return Ok(page) };
-                *open = Some(Box::new(ctx.txn().scan(ScanSpec { span, ..spec.clone() })));
+            self.held.clear();
+            if self.started.is_empty() && self.waiting.is_empty() {
+                return Ok(None);
             }
+            self.read_round(ctx).await;
         }
+    }
+
+    /// The number of rows that have passed the filter since the last call.
+    pub fn take_rows_passed(&mut self) -> u64 {
+        std::mem::take(&mut self.rows_passed)
+    }
+
+    /// Reads at least a page of the first part.
+    async fn read_round(&mut self, ctx: &Context) {
+        while self.started.len() < self.tasks
+            && let Some(spans) = self.waiting.pop_front()
+        {
+            let scans = spans.into_iter().map(|span| ctx.txn().scan(ScanSpec { span, ..self.spec.clone() }));
+            self.started.push_back(Part::new(scans.collect(), self.width));
+        }
+        let bytes_max = (ctx.shared.memory.limit_bytes() / AHEAD_MEMORY_DIVISOR).clamp(1, AHEAD_BYTES_MAX);
+        let hungry = self.started.iter_mut().take(self.tasks).filter(|part| part.needs_more(bytes_max));
+        match &mut hungry.collect::<Vec<&mut Part>>()[..] {
+            [only] => only.read_page().await,
+            parts => read_in_parallel(ctx, parts, bytes_max).await,
+        }
+        let rows = self.started.iter_mut().map(Part::take_rows_passed).sum();
+        ctx.shared.host.count_reads(&self.node, 0, rows);
+        self.rows_passed += rows;
+        let has_memory = self.held.grow(self.started.iter().map(Part::bytes).sum()).is_ok();
+        self.tasks = if has_memory { ctx.shared.env.knobs().scan_tasks.max(1) } else { 1 };
     }
 }
 
-async fn read_page(scan: &mut txn::Scan) -> TxnResult<Page> {
-    Ok(scan.next_page().await?.into_iter().map(|entry| (entry.key, entry.value)).collect())
-}
-
-/// Sends the pages of the scans, and then an empty one or an error. It stops as soon as the consumer is dropped.
-async fn run_task(scans: Vec<txn::Scan>, pages: mpsc::Sender<TxnResult<Page>>) {
-    let read = async {
-        for mut scan in scans {
-            while let Some(page) = Some(read_page(&mut scan).await?).filter(|page| !page.is_empty()) {
-                let _consumer_is_gone = pages.send(Ok(page)).await;
-                tokio::task::yield_now().await;
+/// The tasks stop as soon as this future is dropped, which is how a statement is cancelled.
+async fn read_in_parallel(ctx: &Context, parts: &mut [&mut Part], bytes_max: usize) {
+    let spawn = |slot: &mut &mut Part| {
+        let (mut part, (mut sender, receiver)) = (std::mem::replace(*slot, Part::lost()), oneshot::channel());
+        ctx.shared.env.spawn("scan fragment", async move {
+            tokio::select! {
+                biased;
+                () = sender.closed() => return,
+                () = part.read_up_to(bytes_max) => {}
             }
+            let _consumer_is_gone = sender.send(part);
+        });
+        receiver
+    };
+    let receivers: Vec<oneshot::Receiver<Part>> = parts.iter_mut().map(spawn).collect();
+    for (slot, receiver) in parts.iter_mut().zip(receivers) {
+        if let Ok(part) = receiver.await {
+            **slot = part;
         }
-        Ok(Page::new())
-    };
-    tokio::select! {
-        biased;
-        () = pages.closed() => {}
-        last = read => drop(pages.send(last).await),
     }
-}
-
-/// Ascending keys from the start of the spans to their end, with about as many rows between any two. Empty for a scan that
-/// is not worth dividing.
-fn task_bounds(node: &Scan, index: &IndexFormat, spans: &[Span]) -> Vec<Key> {
-    let bounds = || {
-        let statistics = node.statistics.as_ref().filter(|statistics| statistics.rows >= 2.0 * ROWS_PER_TASK_MIN)?;
-        let column = node.table.column(node.table.index(node.index)?.columns.first()?.column)?;
-        let histogram = &statistics.column(column).filter(|_| spans.len() <= DIVIDED_SPANS_MAX)?.histogram;
-        let mut keys: Vec<Key> = histogram
-            .iter()
-            .flat_map(|value| index.split_keys(std::slice::from_ref(value)).unwrap_or_default())
-            .collect();
-        let rows_per_key = statistics.rows / keys.len().max(1) as f64;
-        keys.retain(|key| spans.iter().any(|span| span.contains(key)));
-        keys.sort_unstable();
-        let tasks = ((keys.len() as f64 * rows_per_key / ROWS_PER_TASK_MIN) as usize).min(TASKS_MAX).min(keys.len());
-        let inner = (1..tasks).map(|task| keys[task * keys.len() / tasks].clone());
-        let (start, end) = (spans.first()?.start.clone(), spans.last()?.end.clone());
-        (tasks > 1).then(|| [start].into_iter().chain(inner).chain([end]).collect())
-    };
-    bounds().unwrap_or_default()
 }

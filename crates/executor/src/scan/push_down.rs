@@ -33,7 +33,7 @@ pub(super) fn fragment(
     for expr in reduction.exprs_mut() {
         *expr = self_contained(expr, layout, ctx)?;
     }
-    Some(Fragment { program: unencoded(filter, layout, ctx)?, reduction })
+    Some(Fragment { program: unencoded(filter, layout, ctx)?, key_filters: Vec::new(), reduction })
 }
 
 fn unencoded(filter: Option<&Expr>, layout: &Layout, ctx: &Context) -> Option<Program> {

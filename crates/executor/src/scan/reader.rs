@@ -10,15 +10,13 @@ use keyspace::{Key, Span};
 use planner::plan::Scan;
 
 use super::push_down;
-use crate::row_format::{IndexFormat, TableFormat, decode_row, malformed};
+use crate::row_format::{ColumnAccess, IndexFormat, TableFormat, decode_row, malformed, missing_index};
 use crate::{Batch, Context};
 
 pub struct Reader {
     format: Arc<TableFormat>,
     index: usize,
-    /// Decodes an entry of the index if that is covering, and otherwise the row that the entry points to.
-    layout: Layout,
-    is_covering: bool,
+    access: Arc<ColumnAccess>,
     /// They follow the stored columns.
     system_columns: Vec<SystemColumn>,
     /// The program with which ranges filter the rows.
@@ -39,19 +37,16 @@ impl AsRef<[Datum]> for KeyedRow {
 
 impl Reader {
     pub fn new(ctx: &Context, scan: &Scan) -> SqlResult<Reader> {
-        let missing =
-            |what| SqlError::new(sqlstate::INTERNAL_ERROR, format!("a scan reads {what} that does not exist"));
         let format = ctx.shared.formats.get(&scan.table, &ctx.shared.catalog)?;
-        let index =
-            format.indexes.iter().position(|index| index.id == scan.index).ok_or_else(|| missing("an index"))?;
+        let index = format.indexes.iter().position(|index| index.id == scan.index).ok_or_else(missing_index)?;
         let system_columns: Vec<_> = scan.columns.iter().filter_map(|id| SystemColumn::of(*id)).collect();
         let columns = &scan.columns[..scan.columns.len() - system_columns.len()];
-        let positions: Option<Vec<usize>> = columns.iter().map(|id| format.position(*id)).collect();
-        let positions = positions.ok_or_else(|| missing("a column"))?;
-        let is_covering = format.indexes[index].covers(&positions);
-        let source = if is_covering { &format.indexes[index] } else { format.primary() };
-        let layout = source.layout(&scan.table, columns, &positions)?;
-        Ok(Reader { format, index, layout, is_covering, system_columns, program: None })
+        let access = format.access(index, columns)?;
+        Ok(Reader { format, index, access, system_columns, program: None })
+    }
+
+    pub(super) fn is_covering(&self) -> bool {
+        self.access.is_covering
     }
 
     pub fn index(&self) -> &IndexFormat {
@@ -64,14 +59,14 @@ impl Reader {
 
     /// How to read a whole row of the scan from an entry of the index, if that is possible.
     pub(super) fn entry_layout(&self) -> Option<&Layout> {
-        (self.is_covering && self.system_columns.is_empty()).then_some(&self.layout)
+        (self.is_covering() && self.system_columns.is_empty()).then_some(&self.access.layout)
     }
 
     /// Prepares the program with which ranges evaluate `filter`, if they can.
     pub(super) async fn push_down(&mut self, ctx: &Context, filter: &Expr, is_locking: bool) {
         let has_needed_keys = self.index().is_primary() || !is_locking && !self.needs_primary_key();
-        if self.is_covering && has_needed_keys {
-            self.program = push_down::program(filter, &self.layout, ctx).await;
+        if self.is_covering() && has_needed_keys {
+            self.program = push_down::program(filter, &self.access.layout, ctx).await;
         }
     }
 
@@ -80,23 +75,23 @@ impl Reader {
         self.program.clone().filter(|_| !ctx.txn().has_own_writes(ctx.snapshot(), span))
     }
 
-    /// The rows of index entries, or of what the program has made of them, without their keys.
+    /// The rows of index entries, at least one, or of what the program has made of them, without their keys.
     pub(super) async fn batch(&self, ctx: &Context, entries: Vec<(Key, Bytes)>, is_pushed: bool) -> SqlResult<Batch> {
         let Some(layout) = self.entry_layout() else {
             let rows =
                 if is_pushed { self.pushed_rows(ctx, entries).await? } else { self.rows(ctx, entries, false).await? };
             return Ok(rows.into_iter().map(|keyed| keyed.row).collect());
         };
-        let (mut batch, mut row) = (Batch::with_capacity(entries.len(), layout.width), Row::new());
-        for (key, value) in entries {
+        let mut values = Vec::with_capacity(entries.len() * layout.width);
+        for (key, value) in &entries {
             let mut tuple = &value[..];
             let decoded = match is_pushed {
-                true => batch.try_push((0..layout.width).map(|_| stored::take(&mut tuple))),
-                false => layout.decode(&key, &value, &mut row).map(|()| batch.push(row.drain(..))),
+                true => (0..layout.width).try_for_each(|_| stored::take(&mut tuple).map(|value| values.push(value))),
+                false => layout.append(key, value, &mut values),
             };
-            decoded.map_err(|_| malformed(&key))?;
+            decoded.map_err(|_| malformed(key))?;
         }
-        Ok(batch)
+        Ok(Batch::from_values(values, entries.len()))
     }
 
     /// The rows of index entries, in their order.
@@ -107,15 +102,15 @@ impl Reader {
         with_primary_keys: bool,
     ) -> SqlResult<Vec<KeyedRow>> {
         let mut rows = Vec::with_capacity(entries.len());
-        if !self.is_covering {
+        if !self.is_covering() {
             self.fetch(ctx, self.primary_keys(&entries)?, &mut rows).await?;
         } else if !self.index().is_primary() && (with_primary_keys || self.needs_primary_key()) {
             for (key, (entry, value)) in self.primary_keys(&entries)?.into_iter().zip(entries) {
-                rows.push(KeyedRow { key, row: decode_row(&self.layout, &entry, &value)? });
+                rows.push(KeyedRow { key, row: decode_row(&self.access.layout, &entry, &value)? });
             }
         } else {
             for (key, value) in entries {
-                rows.push(KeyedRow { row: decode_row(&self.layout, &key, &value)?, key });
+                rows.push(KeyedRow { row: decode_row(&self.access.layout, &key, &value)?, key });
             }
         }
         self.add_system_columns(ctx, rows).await
@@ -125,7 +120,10 @@ impl Reader {
     pub(super) async fn pushed_rows(&self, ctx: &Context, entries: Vec<(Key, Bytes)>) -> SqlResult<Vec<KeyedRow>> {
         let mut rows = Vec::with_capacity(entries.len());
         for (key, value) in entries {
-            rows.push(KeyedRow { row: take_tuple(&value, self.layout.width).map_err(|_| malformed(&key))?, key });
+            rows.push(KeyedRow {
+                row: take_tuple(&value, self.access.layout.width).map_err(|_| malformed(&key))?,
+                key,
+            });
         }
         self.add_system_columns(ctx, rows).await
     }
@@ -142,7 +140,7 @@ impl Reader {
                 let message = format!("an index entry points to the row {key}, which does not exist");
                 return Err(SqlError::new(sqlstate::DATA_CORRUPTED, message));
             };
-            rows.push(KeyedRow { row: decode_row(&self.layout, &key, &value)?, key });
+            rows.push(KeyedRow { row: decode_row(&self.access.layout, &key, &value)?, key });
         }
         Ok(())
     }

@@ -49,6 +49,7 @@ impl SkipLockedScan {
         };
         let mut spans = in_order(spans, node.reverse);
         spans.retain(|span| !span.is_empty());
+        ctx.shared.host.count_reads(&node, 1, 0);
         Ok(Some(SkipLockedScan { node, reader, spans, program, mode, demand: demand.clone() }))
     }
 }
@@ -67,6 +68,7 @@ impl Operator for SkipLockedScan {
                 if page.rows.is_empty() {
                     continue;
                 }
+                ctx.shared.host.count_reads(&self.node, 0, page.rows.len() as u64);
                 let entries = page.rows.into_iter().map(|row| (row.key, row.value)).collect();
                 return self.reader.batch(ctx, entries, self.program.is_some()).await.map(Some);
             }

@@ -15,8 +15,8 @@ use txn::ScanSpec;
 
 use super::convert::Position;
 use super::interval::Interval;
-use super::missing_index;
 use crate::Context;
+use crate::row_format::missing_index;
 use crate::row_format::{IndexFormat, TableFormat};
 
 const FIRST_LIMIT: usize = 64;
@@ -92,7 +92,7 @@ impl<'f> Postings<'f> {
             Query::Or(queries) => return each(queries).map(Postings::union),
             Query::Entry(entry) | Query::Prefix(entry) => Key::from([&[term.part as u8], &entry[..]].concat()),
         };
-        let position = |key: &Key| Position::At(Datum::Bytea(key.0[..].into()));
+        let position = |key: &Key| Position::At(Datum::Bytea(key[..].into()));
         let mut interval = Interval::default();
         interval.above(position(&entry), true);
         interval.below(position(&if is_prefix { entry.prefix_end() } else { entry }), !is_prefix);

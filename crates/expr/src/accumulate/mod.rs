@@ -6,6 +6,7 @@
 mod json;
 mod ordered_set;
 mod partial;
+mod words;
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -19,8 +20,8 @@ use crate::moments::{Moments, PairMoments, Relation, Spread, check_overflow};
 use crate::native::{AggregateFn, Call};
 use crate::numeric::NumericMoments;
 use crate::{
-    Aggregate, AggregateKind, ArrayValue, Datum, EvalContext, EvalError, EvalResult, FunctionId, Interval, Numeric,
-    SqlType, compare,
+    Aggregate, AggregateKind, ArrayValue, Datum, EvalContext, EvalError, EvalResult, Expr, FunctionId, Interval,
+    Numeric, SqlType, compare,
 };
 
 /// The state of an aggregate over the rows it has seen.
@@ -117,7 +118,7 @@ enum Bits {
 impl Accumulator {
     /// The error is 0A000 for an aggregate that is not implemented.
     pub fn new(aggregate: &Aggregate) -> EvalResult<Accumulator> {
-        let ty = |at: usize| aggregate.args.get(at).map_or(SqlType::ANY, crate::Expr::ty);
+        let ty = |at: usize| aggregate.args.get(at).map_or(SqlType::ANY, Expr::ty);
         Accumulator::of(aggregate.function, [ty(0), ty(1)], aggregate.ty)
     }
 
@@ -232,6 +233,22 @@ impl Accumulator {
             },
         }
         Ok(())
+    }
+
+    /// Adds a row for a call that has no DISTINCT or ORDER BY.
+    #[inline]
+    pub fn add_row(&mut self, call: &Aggregate, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<()> {
+        if let Some(filter) = &call.filter
+            && filter.eval_bool(row, ctx)? != Some(true)
+        {
+            return Ok(());
+        }
+        match &call.args[..] {
+            [] => self.update(&[], ctx),
+            [Expr::Column { index, .. }] => self.update(&row[*index..=*index], ctx),
+            [arg] => self.update(&[arg.eval(row, ctx)?], ctx),
+            args => self.update(&args.iter().map(|arg| arg.eval(row, ctx)).collect::<EvalResult<Vec<_>>>()?, ctx),
+        }
     }
 
     /// Merges the state of another accumulator of the same aggregate. Order-sensitive aggregates such as array_agg
@@ -353,6 +370,7 @@ impl Accumulator {
     }
 
     /// An estimate of the heap memory, in bytes.
+    #[inline]
     pub fn bytes(&self) -> usize {
         match &self.state {
             State::Text { text } => text.as_ref().map_or(0, String::len),

@@ -41,6 +41,7 @@ impl Operand<'_> {
 
 impl Expr {
     /// The value over one row.
+    #[inline]
     pub fn eval(&self, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
         self.operand(row, ctx).map(Operand::into_datum)
     }
@@ -86,10 +87,19 @@ impl Expr {
         }
     }
 
+    /// Most operands are columns and constants, which need no call.
+    #[inline]
     fn operand<'a>(&'a self, row: &'a [Datum], ctx: &'a EvalContext<'_>) -> EvalResult<Operand<'a>> {
+        match self {
+            Expr::Column { index, .. } => Ok(Operand::Borrowed(&row[*index])),
+            Expr::Const { value, .. } => Ok(Operand::Borrowed(value)),
+            _ => self.compute(row, ctx),
+        }
+    }
+
+    fn compute<'a>(&'a self, row: &'a [Datum], ctx: &'a EvalContext<'_>) -> EvalResult<Operand<'a>> {
         Ok(match self {
-            Expr::Const { value, .. } => Operand::Borrowed(value),
-            Expr::Column { index, .. } => Operand::Borrowed(&row[*index]),
+            Expr::Const { .. } | Expr::Column { .. } => return self.operand(row, ctx),
             Expr::Param { index, .. } => Operand::Borrowed(param(*index, ctx)?),
             Expr::Call { function, args, ty } => Operand::Owned(call(*function, args, *ty, row, ctx)?),
             Expr::Cast { arg, method, ty, explicit } => {
@@ -359,7 +369,7 @@ fn eval_bounds(bounds: &SliceBounds, row: &[Datum], ctx: &EvalContext<'_>) -> Ev
     bounds.iter().map(|(lower, upper)| Ok([bound(lower)?, bound(upper)?])).collect()
 }
 
-/// Separate from [`Expr::operand`], whose stack frame must stay small.
+/// Separate from [`Expr::compute`], whose stack frame must stay small.
 #[inline(never)]
 fn assignment(expr: &Expr, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
     match expr {

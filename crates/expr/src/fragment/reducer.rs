@@ -1,162 +1,129 @@
-//! Runs a fragment over the rows of one page.
+//! Runs a fragment over the blocks of one page.
 
-use std::cmp::Ordering;
-use std::collections::BTreeMap;
-
+use super::best::Best;
+use super::groups::Groups;
 use super::{Fragment, Reduction};
-use crate::{
-    Accumulator, Aggregate, Datum, EvalContext, EvalError, EvalResult, Expr, NoEnvironment, Row, SortKey, compare,
-    keys, rows, stored,
-};
+use crate::columnar::{Block, Evaluator, RowIndex};
+use crate::stored::Malformed;
+use crate::{Accumulator, Aggregate, Datum, EvalContext, EvalResult, Expr, NoEnvironment, SortKey, stored};
 
-/// A top-n sorts its rows once it has this many more than its limit.
-const SURPLUS_ROWS: usize = 64;
+/// A result ends with the block that brings it to this many values, or to this many bytes of rows.
+const RESULT_VALUES_MAX: usize = 1 << 16;
+const RESULT_BYTES_MAX: usize = 1 << 20;
 
-pub struct Reducer {
-    fragment: Fragment,
-    row: Row,
+pub struct Reducer<'f> {
+    fragment: &'f Fragment,
     passed: u64,
-    groups: Groups,
-    best: Best,
+    state: State<'f>,
 }
 
-/// The groups of an aggregate, in order of first appearance.
-#[derive(Default)]
-struct Groups {
-    list: Vec<(Row, Vec<Accumulator>)>,
-    /// From an encoded key to an index into `list`.
-    index: BTreeMap<Vec<u8>, usize>,
-    /// The encoded key and the index of the previous row's group, which is often the next row's too.
-    previous: Option<(Vec<u8>, usize)>,
-    encoded: Vec<u8>,
+enum State<'f> {
+    Aggregate { keys: &'f [Expr], calls: &'f [Aggregate], groups: Box<Groups> },
+    TopN { keys: &'f [SortKey], limit: usize, best: Best },
+    Rows { is_wanted: &'f [bool], tuples: Vec<u8> },
 }
 
-/// The candidates of a top-n, each with its sort key.
-#[derive(Default)]
-struct Best {
-    rows: Vec<(Row, Row)>,
-    /// No row whose key is this or sorts after it is needed.
-    cutoff: Option<Row>,
-    key: Row,
-}
-
-impl Reducer {
-    pub fn new(fragment: Fragment) -> Reducer {
-        Reducer { fragment, row: Row::new(), passed: 0, groups: Groups::default(), best: Best::default() }
-    }
-
-    /// Adds the next entry of the index.
-    pub fn add(&mut self, key: &[u8], value: &[u8]) -> EvalResult<()> {
-        let program = &self.fragment.program;
-        let decoded = program.layout.decode(key, value, &mut self.row);
-        decoded.map_err(|error| EvalError::new(sqlstate::DATA_CORRUPTED, error.to_string()))?;
-        let ctx = EvalContext::new(&program.settings, &NoEnvironment)
-            .with_times(program.statement_time, program.transaction_time);
-        if !holds(program.filter.as_ref(), &self.row, &ctx)? {
-            return Ok(());
-        }
-        self.passed += 1;
-        match &self.fragment.reduction {
-            Reduction::Aggregate { keys, calls } => self.groups.add(keys, calls, &self.row, &ctx),
-            Reduction::TopN { keys, limit } => self.best.add(keys, *limit, &self.row, &ctx),
-        }
-    }
-
-    /// The result for the entries since the last call; `None` if none has passed the filter.
-    pub fn finish(&mut self) -> EvalResult<Option<Vec<u8>>> {
-        let (passed, groups) = (std::mem::take(&mut self.passed), std::mem::take(&mut self.groups));
-        let mut best = std::mem::take(&mut self.best);
-        if let Reduction::TopN { keys, limit } = &self.fragment.reduction {
-            best.trim(keys, *limit);
-        }
-        let mut out = Vec::new();
-        stored::put_uint(&mut out, passed);
-        stored::put_uint(&mut out, (groups.list.len() + best.rows.len()) as u64);
-        for (key, states) in groups.list {
-            rows::put_tuple(&mut out, &key);
-            for state in states {
-                stored::put(&mut out, &state.into_partial()?);
+impl<'f> Reducer<'f> {
+    pub fn new(fragment: &'f Fragment) -> EvalResult<Reducer<'f>> {
+        let state = match &fragment.reduction {
+            Reduction::Aggregate { keys, calls } => {
+                State::Aggregate { keys, calls, groups: Box::new(Groups::new(keys, calls)?) }
             }
-        }
-        best.rows.iter().for_each(|(_, row)| rows::put_tuple(&mut out, row));
-        Ok((passed > 0).then_some(out))
-    }
-}
-
-fn holds(condition: Option<&Expr>, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<bool> {
-    condition.map_or(Ok(true), |condition| Ok(condition.eval_bool(row, ctx)? == Some(true)))
-}
-
-impl Accumulator {
-    /// Adds a row for a call that has no DISTINCT or ORDER BY.
-    #[inline]
-    pub fn add_row(&mut self, call: &Aggregate, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<()> {
-        match &call.args[..] {
-            _ if !holds(call.filter.as_ref(), row, ctx)? => Ok(()),
-            [] => self.update(&[], ctx),
-            [Expr::Column { index, .. }] => self.update(&row[*index..=*index], ctx),
-            [arg] => self.update(&[arg.eval(row, ctx)?], ctx),
-            args => self.update(&args.iter().map(|arg| arg.eval(row, ctx)).collect::<EvalResult<Row>>()?, ctx),
-        }
-    }
-}
-
-impl Groups {
-    fn add(&mut self, keys: &[Expr], calls: &[Aggregate], row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<()> {
-        self.encoded.clear();
-        for key in keys {
-            match key {
-                Expr::Column { index, ty } => keys::put_grouping(&mut self.encoded, &row[*index], *ty),
-                _ => keys::put_grouping(&mut self.encoded, &key.eval(row, ctx)?, key.ty()),
-            }
-        }
-        let group = match &self.previous {
-            Some((encoded, group)) if keys.is_empty() || *encoded == self.encoded => *group,
-            _ => self.find(keys, calls, row, ctx)?,
+            Reduction::TopN { keys, limit } => State::TopN { keys, limit: *limit, best: Best::default() },
+            Reduction::Rows { is_wanted } => State::Rows { is_wanted, tuples: Vec::new() },
         };
-        self.list[group].1.iter_mut().zip(calls).try_for_each(|(state, call)| state.add_row(call, row, ctx))
+        Ok(Reducer { fragment, passed: 0, state })
     }
 
-    fn find(&mut self, keys: &[Expr], calls: &[Aggregate], row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<usize> {
-        let group = self.index.get(&self.encoded).copied().unwrap_or(self.list.len());
-        if group == self.list.len() {
-            let key = keys.iter().map(|key| key.eval(row, ctx)).collect::<EvalResult<_>>()?;
-            self.list.push((key, calls.iter().map(Accumulator::new).collect::<EvalResult<_>>()?));
-            self.index.insert(self.encoded.clone(), group);
+    /// Adds the next rows of the scan, which have the layout of the fragment's program.
+    pub fn add(&mut self, block: &Block) -> EvalResult<()> {
+        let program = &self.fragment.program;
+        let ctx = EvalContext::new(&program.settings, &NoEnvironment)
+            .with_params(&program.params)
+            .with_times(program.statement_time, program.transaction_time);
+        let (eval, mut rows) = (Evaluator::new(block, &ctx), block.all_rows());
+        for (column, filter) in &self.fragment.key_filters {
+            rows = filter.select(block.columns[*column].gather(&rows)?, &rows);
         }
-        let (encoded, previous) = self.previous.get_or_insert_default();
-        std::mem::swap(encoded, &mut self.encoded);
-        *previous = group;
-        Ok(group)
+        self.reduce(eval, &rows).map_err(|error| self.check_each(eval, &rows).err().unwrap_or(error))
     }
-}
 
-impl Best {
-    fn add(&mut self, keys: &[SortKey], limit: usize, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<()> {
-        self.key.clear();
-        for key in keys {
-            self.key.push(key.expr.eval(row, ctx)?);
+    fn reduce(&mut self, eval: Evaluator<'_>, rows: &[RowIndex]) -> EvalResult<()> {
+        let rows = match &self.fragment.program.filter {
+            Some(filter) => eval.filter(filter, rows)?,
+            None => rows.to_vec(),
+        };
+        self.passed += rows.len() as u64;
+        match &mut self.state {
+            _ if rows.is_empty() => Ok(()),
+            State::Aggregate { keys, calls, groups } => groups.add(keys, calls, eval, rows),
+            State::TopN { keys, limit, best } => best.add(keys, *limit, eval, &rows),
+            State::Rows { is_wanted, tuples } => Ok(put_rows(eval.block, &rows, is_wanted, tuples)?),
         }
-        if self.cutoff.as_ref().is_none_or(|cutoff| order(keys, &self.key, cutoff).is_lt()) {
-            self.rows.push((self.key.clone(), row.to_vec()));
-            if self.rows.len() >= limit.saturating_mul(2).saturating_add(SURPLUS_ROWS) {
-                self.trim(keys, limit);
-                self.cutoff = self.rows.last().map(|(key, _)| key.clone());
+    }
+
+    /// Evaluates the expressions row by row, to find the error that comes first in that order.
+    fn check_each(&self, eval: Evaluator<'_>, rows: &[RowIndex]) -> EvalResult<()> {
+        for row in rows {
+            let row = eval.block.row(*row)?;
+            let check = |expr: &Expr| expr.eval(&row, eval.ctx).map(drop);
+            match &self.state {
+                _ if !holds(self.fragment.program.filter.as_ref(), &row, eval.ctx)? => {}
+                State::Aggregate { keys, calls, .. } => {
+                    keys.iter().try_for_each(check)?;
+                    calls.iter().try_for_each(|call| Accumulator::new(call)?.add_row(call, &row, eval.ctx))?;
+                }
+                State::TopN { keys, .. } => keys.iter().try_for_each(|key| check(&key.expr))?,
+                State::Rows { .. } => {}
             }
         }
         Ok(())
     }
 
-    fn trim(&mut self, keys: &[SortKey], limit: usize) {
-        self.rows.sort_by(|(a, _), (b, _)| order(keys, a, b));
-        self.rows.truncate(limit);
+    /// Whether the result should be sent before more rows are added.
+    pub fn is_full(&self) -> bool {
+        let (tuples, bytes) = match &self.state {
+            State::Aggregate { groups, .. } => (groups.len(), 0),
+            State::TopN { .. } => (0, 0),
+            State::Rows { tuples, .. } => (self.passed as usize, tuples.len()),
+        };
+        tuples * self.fragment.width() >= RESULT_VALUES_MAX || bytes >= RESULT_BYTES_MAX
+    }
+
+    /// The result; `None` if no row has passed the filter.
+    pub fn finish(self) -> EvalResult<Option<Vec<u8>>> {
+        let mut out = Vec::new();
+        stored::put_uint(&mut out, self.passed);
+        match self.state {
+            State::Aggregate { groups, .. } => {
+                stored::put_uint(&mut out, groups.len() as u64);
+                groups.put(&mut out)?;
+            }
+            State::TopN { keys, limit, mut best } => {
+                stored::put_uint(&mut out, best.trim(keys, limit) as u64);
+                best.put(&mut out);
+            }
+            State::Rows { tuples, .. } => {
+                stored::put_uint(&mut out, self.passed);
+                out.extend_from_slice(&tuples);
+            }
+        }
+        Ok((self.passed > 0).then_some(out))
     }
 }
 
-fn order(keys: &[SortKey], a: &[Datum], b: &[Datum]) -> Ordering {
-    let of_key = |(key, (a, b)): (&SortKey, (&Datum, &Datum))| {
-        let is_reversed = if a.is_null() || b.is_null() { key.nulls_first } else { key.descending };
-        if is_reversed { compare(b, a, key.expr.ty()) } else { compare(a, b, key.expr.ty()) }
-    };
-    keys.iter().zip(a.iter().zip(b)).map(of_key).find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
+fn put_rows(block: &Block, rows: &[RowIndex], is_wanted: &[bool], out: &mut Vec<u8>) -> Result<(), Malformed> {
+    for row in rows {
+        for (column, is_wanted) in block.columns.iter().zip(is_wanted) {
+            match is_wanted {
+                true => column.put(*row, out)?,
+                false => stored::put(out, &Datum::Null),
+            }
+        }
+    }
+    Ok(())
+}
+
+fn holds(condition: Option<&Expr>, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<bool> {
+    condition.map_or(Ok(true), |condition| Ok(condition.eval_bool(row, ctx)? == Some(true)))
 }

@@ -100,6 +100,8 @@ impl Scan {
             ordered: false,
             limit_hint: None,
             rows_expected: None,
+            rows_read: 0.0,
+            filter_only: Vec::new(),
             lock: None,
             statistics: None,
         }

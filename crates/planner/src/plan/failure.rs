@@ -4,7 +4,7 @@
 //! for the rows of `WHERE kind = 'number'`, and fails for the others.
 
 use expr::functions::{self, Volatility};
-use expr::{Aggregate, CastMethod, Collation, Expr, FunctionId, SqlType, operators};
+use expr::{Aggregate, CastMethod, Collation, Expr, FunctionId, SqlType, TypeCategory, operators};
 
 use super::expression::is_row_free;
 
@@ -35,7 +35,19 @@ pub fn can_fail(expr: &Expr) -> bool {
     };
     let mut fails = !is_total;
     expr.for_each_child(&mut |part| fails = fails || can_fail(part));
-    fails
+    fails && !(matches!(expr, Expr::Call { .. }) && is_constant_time(expr))
+}
+
+/// Whether an expression is arithmetic on constant dates and times, which is not folded because it depends on settings.
+fn is_constant_time(expr: &Expr) -> bool {
+    let is_variable = |node: &Expr| match node {
+        Expr::Const { .. } | Expr::Cast { .. } => false,
+        Expr::Call { function, .. } => {
+            operators::by_function(*function).is_none() || node.ty().category() != TypeCategory::DateTime
+        }
+        _ => true,
+    };
+    !expr.any(&mut |node| is_variable(node))
 }
 
 /// Whether a condition passes the values of a row only to operations that cannot fail or record them. As in PostgreSQL,

@@ -190,6 +190,10 @@ pub struct Scan {
     pub limit_hint: Option<u64>,
     /// The rows that the consumer is expected to read before a LIMIT stops it. For estimates only.
     pub rows_expected: Option<u64>,
+    /// The estimated number of entries in `ranges`; 0 in a plan that has not been optimised.
+    pub rows_read: f64,
+    /// The columns that only the filter reads. They may be NULL in the output.
+    pub filter_only: Vec<ColumnId>,
     pub lock: Option<(LockMode, LockWait)>,
     pub statistics: Option<Arc<TableStatistics>>,
 }

@@ -1,11 +1,13 @@
 //! Filling the response to a read from a snapshot of the engine, once no writer is in the way.
 
+mod fragment;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use env::probe;
 use expr::EvalError;
-use expr::fragment::{Fragment, Reducer};
+use expr::fragment::Fragment;
 use expr::program::{Program, Runner};
 use keyspace::{Key, Span, Timestamp, TxnId};
 use mvcc::{Direction, Limits, Row, Version, Visit};
@@ -85,8 +87,8 @@ impl<'p> Page<'p> {
         }
         let bytes_left = if self.read.bytes_max == 0 { 0 } else { (self.read.bytes_max - self.bytes).max(1) };
         let (narrowed, from_intents) = self.rows_with_intents(scan, narrowed, bytes_left)?;
-        if let Some(Pushed::Fragment(reducer)) = &mut program.pushed {
-            return self.reduce(scan, &narrowed, from_intents, reducer);
+        if let Some(Pushed::Fragment(fragment)) = &program.pushed {
+            return self.reduce(scan, &narrowed, from_intents, fragment);
         }
         let limits = Limits { rows: scan.rows_max, bytes: bytes_left };
         let mut rows: Vec<KeyValue> = Vec::new();
@@ -124,43 +126,6 @@ impl<'p> Page<'p> {
         }
         self.bytes += rows.iter().map(row_bytes).sum::<usize>();
         Ok(ReadResult { rows, resume })
-    }
-
-    /// Runs a fragment over the rows of a page, in the order of the scan. Its result is the only row of the response.
-    fn reduce(
-        &mut self,
-        scan: &ScanOp,
-        span: &Span,
-        from_intents: Vec<KeyValue>,
-        reducer: &mut Reducer,
-    ) -> KvResult<ReadResult> {
-        if self.read.lock.is_some() {
-            return Err(KvError::NotSupported { what: "a plan fragment that locks rows".to_owned() });
-        }
-        let (mut from_intents, mut visited) = (from_intents.into_iter().peekable(), 0);
-        let mut add = |key: &[u8], value: &[u8]| reducer.add(key, value).map_err(evaluation_error);
-        let visit = |row: Row<'_>| {
-            if visited >= VISITED_BYTES_MAX {
-                return Ok(Visit::StopBefore);
-            }
-            visited += row.key.len() + row.value.len() + ROW_OVERHEAD;
-            while let Some(earlier) = from_intents.next_if(|next| (&next.key[..] < row.key) != scan.reverse) {
-                add(&earlier.key, &earlier.value).map_err(Failure)?;
-            }
-            if !self.intents.visible.contains_key(row.key) {
-                add(row.key, row.value).map_err(Failure)?;
-            }
-            Ok(Visit::Drop)
-        };
-        let rest =
-            scan_occupied(&self.empty, self.snapshot, span, self.read.at, direction(scan), Limits::default(), visit)?;
-        let resume = rest_of(scan, span, rest);
-        let mut later = from_intents.filter(|row| resume.as_ref().is_none_or(|rest| !rest.contains(&row.key)));
-        later.try_for_each(|row| add(&row.key, &row.value))?;
-        let result = reducer.finish().map_err(evaluation_error)?;
-        let row = result.map(|value| KeyValue { key: span.start.clone(), value: value.into(), at: self.read.at });
-        self.bytes += row.as_ref().map_or(0, row_bytes);
-        Ok(ReadResult { rows: row.into_iter().collect(), resume })
     }
 
     /// The rows at the keys of `span` that have a visible intent, up to about `bytes_max` (0 means no limit), with the part of
@@ -297,7 +262,7 @@ pub struct RowFilter {
 
 enum Pushed {
     Program(Box<Runner>),
-    Fragment(Box<Reducer>),
+    Fragment(Box<Fragment>),
 }
 
 impl RowFilter {
@@ -334,7 +299,7 @@ impl Pushed {
         let refused = |what: &str| KvError::NotSupported { what: what.to_owned() };
         let malformed = |_| refused("a push-down program that cannot be read");
         if let Some(fragment) = Fragment::decode(bytes).map_err(malformed)? {
-            return Ok(Pushed::Fragment(Box::new(Reducer::new(fragment))));
+            return Ok(Pushed::Fragment(Box::new(fragment)));
         }
         let program = Program::decode(bytes).map_err(malformed)?;
         Ok(Pushed::Program(Box::new(Runner::new(

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, CatalogReads, SqlError, SqlResult, Table, TableUse};
-use executor::{Formats, PointRead};
+use executor::{Formats, PointRead, PointUpdate};
 use expr::{Expr, Oid, SqlType};
 use planner::bind::{Bound, CurrentOf, CursorKey};
 use planner::plan::{Field, Node, Plan};
@@ -42,6 +42,7 @@ pub struct Planned {
     /// The query id and the plan id of `pg_stat_statements`, once they have been needed.
     pub identity: OnceLock<(i64, u64)>,
     point: OnceLock<Option<PointRead>>,
+    point_update: OnceLock<Option<PointUpdate>>,
     /// The descriptors and name lookups from which the plan was made.
     reads: CatalogReads,
     settings: Arc<PlanSettings>,
@@ -91,6 +92,7 @@ impl Planned {
             write_plans: Arc::default(),
             identity: OnceLock::new(),
             point: if is_historic { OnceLock::from(None) } else { OnceLock::new() },
+            point_update: OnceLock::new(),
             reads,
             settings,
             plan,
@@ -120,6 +122,11 @@ impl Planned {
     /// The fast path of a plan that only reads one row by its primary key.
     pub fn point(&self) -> Option<&PointRead> {
         self.point.get_or_init(|| PointRead::of(&self.plan, &self.formats)).as_ref()
+    }
+
+    /// The fast path of a plan that only updates one row by its primary key.
+    pub fn point_update(&self) -> Option<&PointUpdate> {
+        self.point_update.get_or_init(|| PointUpdate::of(&self.plan, &self.formats)).as_ref()
     }
 
     /// The result columns; `None` for a statement that returns no rows.

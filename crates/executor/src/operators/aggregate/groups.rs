@@ -4,12 +4,13 @@ use std::ops::Range;
 
 use catalog::SqlResult;
 use env::Reservation;
+use expr::key_index::KeyIndex;
 use expr::{Aggregate, Datum, SqlType};
 
+use super::Transition;
 use super::state::AggregateState;
 use crate::batch::Rows;
 use crate::expressions::{Evaluator, chunks};
-use crate::hash_key::KeyIndex;
 use crate::{BATCH_ROWS, Batch, Context, PlanRef, datum_bytes};
 
 pub struct Groups {
@@ -21,6 +22,8 @@ pub struct Groups {
     /// The leading columns of a key that are part of the output.
     shown_keys: usize,
     key_bytes: usize,
+    /// The state with which each call begins; empty before the first group.
+    initial: Vec<Transition>,
     /// One for each call, group after group.
     states: Vec<AggregateState>,
     /// What the states have allocated. It cannot be spilled.
@@ -60,7 +63,18 @@ impl Groups {
             _ => Update::General,
         };
         let (index, keys, held) = (KeyIndex::new(key_types), Batch::default(), ctx.reservation());
-        Groups { calls, evaluator, update, index, keys, shown_keys, key_bytes: 0, states: Vec::new(), held }
+        Groups {
+            calls,
+            evaluator,
+            update,
+            index,
+            keys,
+            shown_keys,
+            key_bytes: 0,
+            initial: Vec::new(),
+            states: Vec::new(),
+            held,
+        }
     }
 
     pub fn key_width(&self) -> usize {
@@ -81,9 +95,11 @@ impl Groups {
         if is_new {
             self.keys.push_parts(&[key]);
             self.key_bytes += key.iter().map(datum_bytes).sum::<usize>();
-            for call in self.calls.iter() {
-                self.states.push(AggregateState::new(ctx, call)?);
+            if self.initial.is_empty() {
+                self.initial = self.calls.iter().map(Transition::new).collect::<SqlResult<_>>()?;
             }
+            let calls = self.calls.iter().zip(&self.initial);
+            self.states.extend(calls.map(|(call, initial)| AggregateState::new(ctx, call, initial.clone())));
         }
         Ok(group)
     }

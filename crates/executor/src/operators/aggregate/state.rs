@@ -19,12 +19,9 @@ pub struct AggregateState {
 }
 
 impl AggregateState {
-    pub fn new(ctx: &Context, call: &Aggregate) -> SqlResult<AggregateState> {
-        Ok(AggregateState {
-            transition: Transition::new(call)?,
-            seen: call.distinct.then(|| Box::new(KeySet::new(ctx, call.args.iter().map(Expr::ty)))),
-            unsorted: Vec::new(),
-        })
+    pub fn new(ctx: &Context, call: &Aggregate, transition: Transition) -> AggregateState {
+        let seen = call.distinct.then(|| Box::new(KeySet::new(ctx, call.args.iter().map(Expr::ty))));
+        AggregateState { transition, seen, unsorted: Vec::new() }
     }
 
     /// The state of a built-in aggregate.

@@ -40,10 +40,25 @@ impl Subquery {
 
     /// Opens the inner plan for an outer row. The operator must run under [`Subquery::context`].
     pub async fn open(&mut self, ctx: &Context, outer: &[Datum], demand: &Demand) -> SqlResult<BoxOperator> {
+        self.bind(ctx, outer).await?;
+        self.open_bound(demand)
+    }
+
+    /// Fills the slots for an outer row.
+    pub async fn bind(&mut self, ctx: &Context, outer: &[Datum]) -> SqlResult<()> {
         let inner_ctx = self.ctx.get_or_insert_with(|| ctx.clone());
         for (slot, expr) in &self.node.bindings {
             inner_ctx.bind(*slot, self.evaluator.value(ctx, expr, outer).await?);
         }
+        Ok(())
+    }
+
+    pub fn bound_values(&self) -> impl Iterator<Item = &Datum> {
+        self.node.bindings.iter().map(|(slot, _)| &self.context().params[*slot])
+    }
+
+    /// Like [`Subquery::open`], for the row that has been bound.
+    pub fn open_bound(&self, demand: &Demand) -> SqlResult<BoxOperator> {
         open_for(&self.inner, &self.scope, demand)
     }
 

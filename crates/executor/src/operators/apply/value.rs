@@ -5,11 +5,12 @@ use expr::{Datum, Expr, FunctionId, SqlType};
 use planner::plan::{ApplyKind, Field};
 
 use super::membership::Membership;
+use super::memo::Memo;
 use super::subquery::Subquery;
 use crate::deferred_error::DeferredError;
 use crate::eval::{array_of, is_inequality};
 use crate::operator::BufferedInput;
-use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator};
+use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, collect};
 
 pub struct SubqueryValue {
     outer: BufferedInput,
@@ -17,6 +18,7 @@ pub struct SubqueryValue {
     demand: Demand,
     /// The value of an uncorrelated scalar, EXISTS or ARRAY subquery.
     cached: Option<Datum>,
+    memo: Option<Memo>,
     /// The rows of an uncorrelated IN or NOT IN subquery.
     members: Option<Box<Membership>>,
     error: DeferredError,
@@ -24,8 +26,8 @@ pub struct SubqueryValue {
 
 impl SubqueryValue {
     pub fn new(outer: BoxOperator, subquery: Subquery, demand: &Demand) -> SubqueryValue {
-        let (outer, demand) = (BufferedInput::new(outer), demand.clone());
-        SubqueryValue { outer, subquery, demand, cached: None, members: None, error: DeferredError::default() }
+        let (outer, demand, memo) = (BufferedInput::new(outer), demand.clone(), Memo::of(&subquery.node));
+        SubqueryValue { outer, subquery, demand, cached: None, memo, members: None, error: DeferredError::default() }
     }
 
     /// Produces no more rows than are demanded, since each may cost a query.
@@ -50,39 +52,37 @@ impl SubqueryValue {
             return Ok(value.clone());
         }
         let node = node.clone();
-        let value = match &node.kind {
-            ApplyKind::Scalar => self.scalar(ctx, outer).await?,
-            ApplyKind::Exists => {
-                let mut inner = self.subquery.open(ctx, outer, &Demand::at_most(1)).await?;
-                Datum::Bool(inner.next(self.subquery.context()).await?.is_some())
-            }
-            ApplyKind::Array => {
-                let rows = self.subquery.rows(ctx, outer).await?;
-                array_of(node.inner.fields[0].ty, rows.rows().iter().map(|row| row[0].clone()).collect())?
-            }
-            ApplyKind::Compare { left, operators, all } => {
-                let values = evaluator.row(ctx, left, outer).await?;
-                return Ok(self
-                    .compare(ctx, outer, left, &values, operators, *all)
-                    .await?
-                    .map_or(Datum::Null, Datum::Bool));
-            }
-            ApplyKind::Lateral { .. } => unreachable!("a lateral join has its own operator"),
-        };
+        if let ApplyKind::Compare { left, operators, all } = &node.kind {
+            let values = evaluator.row(ctx, left, outer).await?;
+            return Ok(self
+                .compare(ctx, outer, left, &values, operators, *all)
+                .await?
+                .map_or(Datum::Null, Datum::Bool));
+        }
+        self.subquery.bind(ctx, outer).await?;
+        if let Some(value) = self.memo.as_mut().and_then(|memo| memo.get(self.subquery.bound_values())) {
+            return Ok(value);
+        }
+        let value = self.run().await?;
+        self.memo.iter_mut().for_each(|memo| memo.insert(&value));
         self.cached = (!self.subquery.is_correlated()).then(|| value.clone());
         Ok(value)
     }
 
-    /// NULL for no row, and an error for more than one.
-    async fn scalar(&mut self, ctx: &Context, outer: &[Datum]) -> SqlResult<Datum> {
-        let mut inner = self.subquery.open(ctx, outer, &Demand::at_most(2)).await?;
-        let ctx = self.subquery.context();
-        let Some(batch) = inner.next(ctx).await? else { return Ok(Datum::Null) };
-        if batch.len() > 1 || inner.next(ctx).await?.is_some() {
-            let message = "more than one row returned by a subquery used as an expression";
-            return Err(SqlError::new(sqlstate::CARDINALITY_VIOLATION, message));
+    /// The value of a scalar, EXISTS or ARRAY subquery for the row that has been bound.
+    async fn run(&mut self) -> SqlResult<Datum> {
+        let (node, ctx) = (&self.subquery.node, self.subquery.context());
+        let demand = node.kind.rows_needed().map_or_else(Demand::default, |rows| Demand::at_most(rows as usize));
+        let mut inner = self.subquery.open_bound(&demand)?;
+        match node.kind {
+            ApplyKind::Scalar => only_value(&mut *inner, ctx).await,
+            ApplyKind::Exists => Ok(Datum::Bool(inner.next(ctx).await?.is_some())),
+            ApplyKind::Array => {
+                let rows = collect(&mut *inner, ctx).await?;
+                array_of(node.inner.fields[0].ty, rows.rows().iter().map(|row| row[0].clone()).collect())
+            }
+            ApplyKind::Compare { .. } | ApplyKind::Lateral { .. } => unreachable!("the subquery is not a value"),
         }
-        Ok(batch.row(0)[0].clone())
     }
 
     /// `left op ANY|ALL (subquery)`. The result is unknown if a comparison is and no other one decides.
@@ -118,6 +118,16 @@ impl SubqueryValue {
         }
         Ok((!is_unknown).then_some(all))
     }
+}
+
+/// NULL for no row, and an error for more than one.
+async fn only_value(inner: &mut dyn Operator, ctx: &Context) -> SqlResult<Datum> {
+    let Some(batch) = inner.next(ctx).await? else { return Ok(Datum::Null) };
+    if batch.len() > 1 || inner.next(ctx).await?.is_some() {
+        let message = "more than one row returned by a subquery used as an expression";
+        return Err(SqlError::new(sqlstate::CARDINALITY_VIOLATION, message));
+    }
+    Ok(batch.row(0)[0].clone())
 }
 
 /// `(a, b) op (c, d)` over the row `(a, b, c, d)`: rows differ if any column does, and are equal if all columns are.

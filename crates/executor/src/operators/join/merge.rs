@@ -56,6 +56,7 @@ impl Sections {
             table.append(rows, &keys);
             memory.require(table.bytes())?;
         }
+        table.finish(ctx).await?;
         Ok(table)
     }
 }

@@ -6,12 +6,12 @@
 use std::hash::BuildHasher;
 
 use catalog::SqlResult;
+use expr::key_index::put_key;
 use expr::{Datum, Expr, SqlType};
 use foldhash::quality::FixedState;
 use planner::plan::{JoinKind, Node};
 
 use super::{Join, JoinSpec};
-use crate::hash_key::put_key;
 use crate::operator::BufferedInput;
 use crate::ordering::{RowOrder, Sorter};
 use crate::spill::{Run, RunWriter, SpillFile};

@@ -12,12 +12,18 @@ use crate::plan::{KeyMatch, KeyRange, KeyRanges, Node, Plan, Scan};
 pub const LOOKUP_COST: f64 = 4.0;
 
 /// Reading a span for one outer row of a join, which takes a request of its own.
-const REQUEST_COST: f64 = 20.0;
+pub const REQUEST_COST: f64 = 20.0;
 
 /// For each row of a hash join's right and left input, and for each pair that a nested loop compares.
 pub const BUILD_COST: f64 = 1.0;
 pub const PROBE_COST: f64 = 0.5;
 pub const PAIR_COST: f64 = 0.5;
+
+/// The rows of a whole table between these two numbers are assumed to be in the column cache, where filtering one costs this
+/// much. The first rows stay at full price, because the table may not be cached, and the last do not fit.
+pub const COLUMNAR_ROWS_MIN: f64 = 20_000.0;
+const COLUMNAR_ROWS_MAX: f64 = 30_000_000.0;
+const COLUMNAR_ROW_COST: f64 = 0.01;
 
 /// Reading a whole table costs at least this much. A small table may have grown since it was analysed, and a serializable
 /// transaction that has read all of it conflicts with every write to it.
@@ -41,7 +47,7 @@ pub struct RangeSize {
 }
 
 impl Estimator<'_> {
-    pub(super) fn size_of_scan(self, scan: &Scan) -> RangeSize {
+    pub fn size_of_scan(self, scan: &Scan) -> RangeSize {
         match (&scan.ranges, scan.table.index(scan.index)) {
             (KeyRanges::Some(ranges), Some(index)) => self.size_of(scan, index, ranges).0,
             _ => RangeSize { seeks: 1.0, rows: table_rows(scan), shards: 1.0 },
@@ -130,6 +136,15 @@ impl Estimator<'_> {
             _ => inputs + plan.rows * 0.1,
         }
     }
+}
+
+/// The cost of a scan as the input of a hash join, if it reads a large table in columns. The join's keys filter the rows at the
+/// ranges, and the join is charged for those that are left.
+pub fn columnar_cost(scan: &Scan) -> Option<f64> {
+    let rows = scan.statistics.as_ref()?.rows;
+    let is_whole = matches!(scan.ranges, KeyRanges::All) && scan.rows_expected.is_none() && scan.lock.is_none();
+    let cached = rows.min(COLUMNAR_ROWS_MAX) - COLUMNAR_ROWS_MIN;
+    (is_whole && cached > 0.0 && scan.is_covered()).then_some(rows - cached * (1.0 - COLUMNAR_ROW_COST))
 }
 
 fn whole_table_rows(scan: &Scan) -> f64 {

@@ -12,6 +12,7 @@ use expr::{Expr, SortKey, SqlType};
 
 use self::path::{best_path, choose_path};
 use super::prune::drop_scan_columns;
+use crate::optimise::analysis::cost::{COLUMNAR_ROWS_MIN, columnar_cost};
 use crate::optimise::analysis::estimate::expected_count;
 use crate::optimise::analysis::sargs::{Keys, conditions_of};
 use crate::optimise::logical::{Definitions, PassContext, refers_to};
@@ -24,6 +25,10 @@ const KEY_NODES_MAX: usize = 100;
 
 /// A smaller right input is hashed, since that takes little memory.
 const MERGE_ROWS_MIN: f64 = 2000.0;
+
+/// Up to this many rows are hashed if the other input is so many times larger, because their keys then filter its scan.
+const FILTERING_ROWS_MAX: f64 = 500_000.0;
+const FILTERING_RATIO: f64 = 4.0;
 
 pub fn choose_indexes(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     choose(plan, &Required::default(), cx).map(drop)
@@ -132,7 +137,11 @@ fn merge_key(join: &Join, required: &Required, cx: &PassContext<'_>) -> Option<u
             && is_free(&join.right, &key.right)
     };
     let is_large = cx.estimator().has_statistics() && join.right.rows >= MERGE_ROWS_MIN;
-    if is_large { join.equal.iter().position(serves) } else { None }
+    let (smaller, larger) = (join.left.rows.min(join.right.rows), join.left.rows.max(join.right.rows));
+    let filters = required.order.is_empty()
+        && smaller <= FILTERING_ROWS_MAX
+        && larger > COLUMNAR_ROWS_MIN.max(smaller * FILTERING_RATIO);
+    if is_large && !filters { join.equal.iter().position(serves) } else { None }
 }
 
 fn choose_for_merge(join: &mut Join, key: usize, cx: &mut PassContext<'_>) -> SqlResult<bool> {
@@ -202,11 +211,12 @@ fn lookups(keys: &Keys<'_>, filter: Option<&Expr>) -> Vec<(ColumnId, Expr)> {
     equalities
 }
 
-/// The cost of a scan through its best index.
+/// The cost of a scan through its best index, as the input of a join.
 pub fn best_cost(scan: &Plan, cx: &PassContext<'_>) -> f64 {
-    let mut scan = scan.clone();
-    choose_for_scan(&mut scan, &Required::default(), cx);
-    cx.estimator().cost_from_inputs(&scan)
+    let mut plan = scan.clone();
+    choose_for_scan(&mut plan, &Required::default(), cx);
+    let columnar = plan.node.scan().filter(|_| !cx.hints.avoids_seq_scans).and_then(columnar_cost);
+    columnar.unwrap_or_else(|| cx.estimator().cost_from_inputs(&plan))
 }
 
 /// Whether the first row of a scan in this order would be read from an index, without a sort.

@@ -33,7 +33,17 @@ use crate::plan::{Apply, ApplyKind, JoinKind, Node, Plan};
 const FEW_ROWS: f64 = 100.0;
 
 pub fn decorrelate(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
-    cx.each_input(plan, decorrelate)?;
+    visit(plan, false, cx)
+}
+
+/// With `may_stop_early`, the consumer may need only the first rows of the plan.
+fn visit(plan: &mut Plan, may_stop_early: bool, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    let inputs_may_stop = match &plan.node {
+        Node::Limit { .. } => true,
+        Node::Aggregate { .. } => false,
+        _ => may_stop_early,
+    };
+    cx.each_input(plan, |input, cx| visit(input, inputs_may_stop, cx))?;
     let rewritten = match &mut plan.node {
         Node::Filter { input, condition } => match semi_join(input, condition, cx) {
             // The estimates of the joins above assume that conditions are in their scans.
@@ -42,7 +52,7 @@ pub fn decorrelate(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
         },
         Node::Apply(apply) => match apply.kind {
             ApplyKind::Scalar if !apply.bindings.is_empty() && may_run_once(apply) => {
-                scalar::left_join(apply, plan.ids[0], cx)
+                scalar::left_join(apply, plan.ids[0], may_stop_early, cx)
             }
             ApplyKind::Lateral { .. } => lateral_join(apply, cx),
             _ => None,

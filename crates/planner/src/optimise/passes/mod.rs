@@ -10,6 +10,7 @@ mod inline_ctes;
 mod invariant_subqueries;
 mod join_keys;
 mod join_order;
+mod large_scans;
 mod late_subqueries;
 mod limits;
 mod lookup_join;
@@ -55,6 +56,7 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("order filters", order_filters::order_filters),
     ("limits", limits::push_limits),
     ("invariant subqueries", invariant_subqueries::share_invariant_subqueries),
+    ("large scans", large_scans::mark_large_scans),
     ("estimate", record_estimates),
 ];
 

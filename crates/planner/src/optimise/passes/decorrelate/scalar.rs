@@ -1,20 +1,23 @@
 //! Scalar subqueries as left joins.
 
+use expr::fragment::KeyFilter;
 use expr::{Aggregate, Datum, Expr, FunctionId, SqlType, operators};
 
 use super::finds_by_index;
 use super::pull::{pull_conditions, pull_join_conditions};
+use crate::optimise::analysis::cost::{REQUEST_COST, columnar_cost};
 use crate::optimise::analysis::indexes::TableScan;
 use crate::optimise::analysis::slots::{bound_by, fill_slots, has_slot};
 use crate::optimise::logical::{Column, Definitions, PassContext, column};
+use crate::optimise::passes::access::best_cost;
 use crate::plan::expression::{constant, is_row_free};
 use crate::plan::failure::{aggregate_can_fail, can_fail};
 use crate::plan::{Apply, Field, JoinKind, Node, Plan};
 
 /// A plan that returns the outer columns, and the subquery's value as the column `result`.
-pub fn left_join(apply: &mut Apply, result: usize, cx: &mut PassContext<'_>) -> Option<Plan> {
+pub fn left_join(apply: &mut Apply, result: usize, may_stop_early: bool, cx: &mut PassContext<'_>) -> Option<Plan> {
     let slots = bound_by(apply);
-    let (inner, conditions, value) = grouped(apply, &slots, cx).or_else(|| unique(apply))?;
+    let (inner, conditions, value) = grouped(apply, &slots, may_stop_early, cx).or_else(|| unique(apply))?;
     let outer = apply.outer.output_set();
     let join = apply.outer.take().joined(JoinKind::Left, inner, conditions);
     Some(join.forwarding(|id| outer.contains(id)).with_column(result, value))
@@ -24,7 +27,7 @@ pub fn left_join(apply: &mut Apply, result: usize, cx: &mut PassContext<'_>) -> 
 type Rewrite = (Plan, Vec<Expr>, Expr);
 
 /// An aggregate without GROUP BY is computed for all outer rows at once, grouped by the correlated columns.
-fn grouped(apply: &Apply, slots: &[usize], cx: &mut PassContext<'_>) -> Option<Rewrite> {
+fn grouped(apply: &Apply, slots: &[usize], may_stop_early: bool, cx: &mut PassContext<'_>) -> Option<Rewrite> {
     let (aggregation, mut value) = match &apply.inner.node {
         Node::Project { input, exprs } => (&**input, exprs.first()?.clone()),
         _ => (&*apply.inner, apply.inner.outputs().first()?.expr()),
@@ -35,7 +38,7 @@ fn grouped(apply: &Apply, slots: &[usize], cx: &mut PassContext<'_>) -> Option<R
         || aggregation.node.any_expr(|expr| has_slot(expr, slots))
         || aggregates.iter().any(aggregate_can_fail)
         || aggregation.any_expr(can_fail)
-        || finds_by_index(input, slots)
+        || finds_by_index(input, slots) && (may_stop_early || !is_cheaper_whole(apply, input, cx))
     {
         return None;
     }
@@ -55,6 +58,13 @@ fn grouped(apply: &Apply, slots: &[usize], cx: &mut PassContext<'_>) -> Option<R
     let columns = key_columns.iter().map(|(id, field)| Column { id: *id, field }).chain(aggregation.own_columns());
     let node = Node::Aggregate { input, keys, grouping_sets: None, aggregates: aggregates.clone(), ordered: false };
     Some((Plan::defining(node, columns), conditions, value))
+}
+
+/// Whether one pass over a large table in columns, filtered by the outer rows' keys, costs less than a search for each.
+fn is_cheaper_whole(apply: &Apply, input: &Plan, cx: &PassContext<'_>) -> bool {
+    let Some(whole) = TableScan::of(input).and_then(|table| columnar_cost(table.scan)) else { return false };
+    apply.bindings.iter().all(|(_, value)| KeyFilter::serves(value.ty()))
+        && cx.estimator().rows(&apply.outer) * (REQUEST_COST + best_cost(input, cx)) > 2.0 * whole
 }
 
 /// An outer row without a group gets the aggregate of no rows: 0 for a count, and NULL otherwise.

@@ -8,7 +8,7 @@ use expr::{Expr, operators};
 
 use super::graph::{JoinGraph, Step, Tree};
 use super::{Goal, expect_rows};
-use crate::optimise::analysis::cost::{BUILD_COST, PAIR_COST, PROBE_COST, sort_cost};
+use crate::optimise::analysis::cost::{BUILD_COST, COLUMNAR_ROWS_MIN, PAIR_COST, PROBE_COST, sort_cost};
 use crate::optimise::analysis::indexes::TableScan;
 use crate::optimise::analysis::sides::join_key;
 use crate::optimise::logical::PassContext;
@@ -180,9 +180,12 @@ impl Search {
             |edge: &&Edge| edge.needs & !(left | right) == 0 && edge.needs & left != 0 && edge.needs & right != 0;
         let has_equality = self.edges.iter().filter(connects).map(|edge| edge.has_equality).max();
         let (outer, inner) = (self.rows[left] * fraction, self.rows[right]);
+        // The keys of the right input filter a large scan on the left.
+        let is_filtered = left.is_power_of_two() && outer > COLUMNAR_ROWS_MIN;
+        let probed = if is_filtered { outer.min(self.rows[left | right] * fraction) } else { outer };
         let mut cost = right_cost
             + match has_equality {
-                Some(true) => inner * BUILD_COST + outer * PROBE_COST,
+                Some(true) => inner * BUILD_COST + probed * PROBE_COST,
                 None if !allows_products => return None,
                 _ => inner * BUILD_COST + outer * inner * PAIR_COST,
             };

@@ -1,0 +1,101 @@
+//! The keys of one input of a join, as filters for the scans of the other.
+//!
+//! A range that knows which keys can match does not send the other rows. Usually the right input, which is read first,
+//! filters the left one. A small left input that cannot go to the right is read ahead, and filters the right one.
+
+use catalog::SqlResult;
+use expr::Expr;
+use expr::fragment::KeyFilter;
+use planner::plan::failure::can_fail;
+use planner::plan::{Join, JoinKind, Node, Plan};
+
+use super::JoinSpec;
+use crate::operator::{BufferedInput, KeyFilters};
+use crate::spill::WorkMemory;
+use crate::{Batch, Context};
+
+/// A filter of more keys lets most rows pass.
+const KEYS_MAX: usize = 2_000_000;
+
+/// The left input is read ahead if the right one is expected to be this many times larger.
+const READ_AHEAD_RATIO: f64 = 4.0;
+
+/// Collects the join keys that can filter a column of the other input.
+#[derive(Default)]
+pub struct KeyCollector(Vec<Collected>);
+
+struct Collected {
+    /// The number of the join key, and the other input's column.
+    key: usize,
+    column: usize,
+    words: Vec<i64>,
+}
+
+impl KeyCollector {
+    /// For the right input's keys. It collects nothing if the join needs all left rows.
+    pub fn for_left(join: &Join) -> KeyCollector {
+        match join.kind {
+            JoinKind::Inner | JoinKind::Semi | JoinKind::Right => {
+                KeyCollector::new(&join.left, join.equal.iter().map(|key| (&key.right, &key.left)))
+            }
+            JoinKind::Left | JoinKind::Anti | JoinKind::Full => KeyCollector::default(),
+        }
+    }
+
+    fn for_right(join: &Join) -> KeyCollector {
+        let is_promising = matches!(join.kind, JoinKind::Left | JoinKind::Semi | JoinKind::Anti)
+            && join.left.rows * READ_AHEAD_RATIO < join.right.rows
+            && join.left.rows <= KEYS_MAX as f64
+            && join.left.is_repeatable();
+        match is_promising {
+            true => KeyCollector::new(&join.right, join.equal.iter().map(|key| (&key.left, &key.right))),
+            false => KeyCollector::default(),
+        }
+    }
+
+    /// `keys` are pairs of the collected expression and the one over `target`.
+    fn new<'e>(target: &Plan, keys: impl Iterator<Item = (&'e Expr, &'e Expr)>) -> KeyCollector {
+        let collected = keys.enumerate().filter_map(|(key, (source, other))| match other {
+            Expr::Column { index, ty } if KeyFilter::serves(*ty) && KeyFilter::serves(source.ty()) => {
+                Some(Collected { key, column: *index, words: Vec::new() })
+            }
+            _ => None,
+        });
+        let has_large_scan = || target.nodes().any(|node| matches!(node, Node::Scan(scan) if scan.is_large()));
+        // Dropping a row early must lose neither an effect nor an error.
+        let may_drop = has_large_scan() && target.is_repeatable() && !target.any_expr(can_fail);
+        KeyCollector(if may_drop { collected.collect() } else { Vec::new() })
+    }
+
+    pub fn add(&mut self, keys: &Batch) {
+        for Collected { key, words, .. } in &mut self.0 {
+            words.extend(keys.iter().filter_map(|values| KeyFilter::word(&values[*key])));
+        }
+        self.0.retain(|collected| collected.words.len() <= KEYS_MAX);
+    }
+
+    pub fn into_filters(self) -> KeyFilters {
+        self.0.iter().map(|collected| (collected.column, KeyFilter::of(&collected.words))).collect()
+    }
+}
+
+/// Reads all of `left` ahead if that promises to pay and if it fits into `memory`, and returns the filters for the right input.
+pub async fn read_left_ahead(
+    ctx: &Context,
+    spec: &JoinSpec,
+    left: &mut BufferedInput,
+    memory: &mut WorkMemory,
+) -> SqlResult<KeyFilters> {
+    let (mut collector, mut bytes) = (KeyCollector::for_right(&spec.node), 0);
+    while !collector.0.is_empty()
+        && let Some(batch) = left.read_ahead(ctx).await?
+    {
+        bytes += batch.bytes();
+        match spec.evaluator.batch(ctx, &spec.left_keys, batch).await {
+            Ok(keys) if memory.fits(bytes) => collector.add(&keys),
+            // The join raises the error when it gets to that row.
+            _ => return Ok(KeyFilters::new()),
+        }
+    }
+    Ok(collector.into_filters())
+}
