@@ -1,0 +1,1 @@
+//! Logical replication into Cairn, from PostgreSQL or another Cairn.

@@ -1,0 +1,1 @@
+//! What a background job needs of its session beyond the wire protocol.
