@@ -1,0 +1,50 @@
+//! Inserts, updates and deletes batches of rows that are large enough for sorted runs, beside small transactions on the same
+//! rows and in the gaps between them. Other clients copy, index and split the table. Each batch must be whole and balanced
+//! or absent, and `CHECK TABLE` must pass.
+
+use super::scripted::Script;
+use crate::Random;
+
+pub(super) const SCRIPT: Script =
+    Script { name: "bulk", schema: SCHEMA, audit: AUDIT, next_statement, pause_ms: (1000, 4000) };
+
+/// Above the count of keys that a transaction locks when it inserts them. [`AUDIT`] has it too.
+const ROWS: u64 = 1100;
+
+const SCHEMA: &str = "
+    CREATE TABLE IF NOT EXISTS loaded (id int PRIMARY KEY, batch int, amount int, padding text);
+    CREATE INDEX IF NOT EXISTS loaded_batch ON loaded (batch);
+    CREATE TABLE IF NOT EXISTS copied (LIKE loaded)";
+
+const AUDIT: &str = "
+    DO $$ BEGIN
+        ASSERT NOT EXISTS (SELECT FROM loaded GROUP BY batch HAVING count(*) <> 1100 OR sum(amount) <> 0), 'a batch is torn';
+        ASSERT NOT EXISTS (SELECT FROM copied GROUP BY batch HAVING count(*) <> 1100 OR sum(amount) <> 0), 'the copy is torn';
+    END $$;
+    CHECK TABLE loaded, copied";
+
+/// The rows of the two batches alternate.
+fn next_statement(random: &mut Random) -> String {
+    let (batch, row) = (random.below(2), random.below(ROWS));
+    let [one, other] = [row, (row + ROWS / 2) % ROWS].map(|row| 2 * row + batch);
+    let any_level = if random.chance(0.5) { "READ COMMITTED" } else { "SERIALIZABLE" };
+    match random.below(20) {
+        0..4 => format!(
+            "BEGIN ISOLATION LEVEL {any_level};
+             INSERT INTO loaded SELECT 2 * n + {batch}, {batch}, 0, repeat('x', 700) FROM generate_series(0, {ROWS} - 1) n;
+             COMMIT"
+        ),
+        4..7 => format!("UPDATE loaded SET amount = amount + 1 - id / 2 % 2 * 2 WHERE id % 2 = {batch}"),
+        7 => format!(
+            "BEGIN ISOLATION LEVEL {any_level}; UPDATE loaded SET padding = repeat('y', 600 + {row} % 100); COMMIT"
+        ),
+        8 | 9 => format!("DELETE FROM loaded WHERE id % 2 = {batch}"),
+        10..14 => format!(
+            "UPDATE loaded SET amount = amount + CASE id WHEN {one} THEN 5 ELSE -5 END WHERE id IN ({one}, {other})"
+        ),
+        14 => "DROP TABLE copied; CREATE TABLE copied AS SELECT * FROM loaded".to_owned(),
+        15 => "DROP INDEX IF EXISTS loaded_wide; CREATE INDEX loaded_wide ON loaded (amount) INCLUDE (padding)".to_owned(),
+        16 => format!("ALTER TABLE loaded SPLIT AT VALUES ({one})"),
+        _ => AUDIT.to_owned(),
+    }
+}
