@@ -9,18 +9,11 @@ use std::task::{Context, Poll};
 use axum::extract::connect_info::Connected;
 use axum::serve::{IncomingStream, Listener};
 use env::{Env, Place, Places};
-use security::{Peekable, Security, Stream, TlsSession};
+use security::{Peekable, Security, Stream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::mpsc;
 
-use crate::CONNECTIONS;
-
-/// The other end of a connection.
-#[derive(Clone, Debug)]
-pub(crate) struct Client {
-    pub address: SocketAddr,
-    pub tls: Option<Arc<TlsSession>>,
-}
+use crate::{CONNECTIONS, Client};
 
 type Established<IO> = (Stream<Evictable<IO>>, Client);
 

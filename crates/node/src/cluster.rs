@@ -1,5 +1,5 @@
-//! Several nodes in one process, over an in-process network: for tests, and for programs that want a cluster
-//! as a library.
+//! Several nodes in one process, over an in-process network: for Cairn's own tests, which reach into the nodes.
+//! Other programs use [`LocalCluster`](crate::LocalCluster).
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -42,6 +42,9 @@ pub struct Cluster {
     /// Where nodes are that are started.
     locality: Locality,
 }
+
+/// After this time the wait for replicas logs what it sees.
+const SLOW_REPLICATION: Duration = Duration::from_secs(10);
 
 /// What a disk in memory says that it holds.
 const DISK_BYTES: u64 = 1 << 40;
@@ -155,6 +158,12 @@ impl Cluster {
 
     /// Starts a stopped node on what its disk holds and waits until it can serve clients.
     pub async fn restart(&mut self, index: usize) -> Result<(), NodeError> {
+        self.launch(index).await?.until_ready().await;
+        Ok(())
+    }
+
+    /// Starts a stopped node, without waiting for the quorum that it needs in order to serve clients.
+    pub(crate) async fn launch(&mut self, index: usize) -> Result<&Node, NodeError> {
         assert!(self.seats[index].node.is_none(), "a running node is stopped first");
         let seat = &self.seats[index];
         let (engine, home) = self.open(&seat.disk).await?;
@@ -172,15 +181,19 @@ impl Cluster {
         let env = Env::new(self.host.clone(), self.options.knobs.clone());
         let transport: Arc<dyn Transport> = self.network.endpoint(&seat.address);
         let node = Node::start(config, env, engine, home, transport).await?;
-        node.until_ready().await;
-        self.seats[index].node = Some(node);
-        Ok(())
+        Ok(self.seats[index].node.insert(node))
     }
 
     /// Waits until every range has as many voters as it should have, and a leader.
     pub async fn until_replicated(&self) {
         let voters = if self.seats.len() >= 3 { 3 } else { 1 };
+        let mut log_at = self.env.now() + SLOW_REPLICATION;
         while !self.running().any(|node| is_replicated(node, voters)) {
+            if self.env.now() >= log_at {
+                let survey = self.running().find_map(|node| node.placement().survey());
+                tracing::warn!(?survey, "the ranges are not replicated yet");
+                log_at = self.env.now() + SLOW_REPLICATION;
+            }
             self.env.sleep(Duration::from_millis(20)).await;
         }
     }

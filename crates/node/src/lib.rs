@@ -10,7 +10,7 @@
 //! [`Node::start`] builds everything between an [`Engine`](storage::Engine) below and a
 //! [`Transport`](rpc::Transport) beside, and reads no clock and opens no socket itself: the simulator starts the same
 //! nodes over its own host, disks and network. [`Listeners`] is the part that a process adds: sockets.
-//! [`Cluster`] is several nodes in one process.
+//! [`Cluster`] is several nodes in one process, and [`LocalCluster`] offers one to the tests of other programs.
 //!
 //! [`form`](mod@form) describes how a cluster is formed, and [`recovery`] how it continues after losing its majority.
 
@@ -29,7 +29,9 @@ mod garbage;
 mod heartbeat;
 mod home;
 mod job_runner;
+mod key_labels;
 mod listeners;
+mod local_cluster;
 mod merges;
 mod node;
 mod operate;
@@ -40,6 +42,7 @@ mod splits;
 mod status;
 mod system_range;
 mod table_rules;
+mod traffic;
 mod view;
 
 pub use cluster::{Cluster, ClusterOptions, Disk};
@@ -48,5 +51,6 @@ pub use error::NodeError;
 pub use home::{Home, MemoryHome, RocksHome};
 pub use keyspace::Locality;
 pub use listeners::{Listeners, ListenersConfig, Process, host_name, scheduler};
+pub use local_cluster::LocalCluster;
 pub use node::Node;
 pub use sql::session::MAX_CONNECTIONS_LIMIT;

@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use env::Env;
-use pgfront::{Front, Gateway, Limits};
+use pgfront::{Front, Limits};
 use rpc::{GrpcNetwork, Scheduler, Transport};
 use security::{Security, SecurityConfig};
 use socket2::{SockRef, TcpKeepalive};
@@ -132,7 +132,15 @@ impl Listeners {
     ) -> Result<Process, NodeError> {
         let Listeners { rpc, sql, http, addresses, is_loopback: _, limits } = self;
         let listening = watch::Sender::new(true);
-        let page = Arc::new(Pages { env: env.clone(), security: security.clone(), node: OnceLock::new() });
+        let page = Arc::new(Pages {
+            env: env.clone(),
+            security: security.clone(),
+            address: addresses.http.clone(),
+            limits: limits.clone(),
+            node: OnceLock::new(),
+        });
+        let scheme = if security.has_tls() { "https" } else { "http" };
+        tracing::info!("the console is at {scheme}://{}", addresses.http);
         let pages = console::serve(env.clone(), http, security.clone(), page.clone(), closed(&listening));
         env.spawn("http", async move {
             if let Err(error) = pages.await {
@@ -141,14 +149,11 @@ impl Listeners {
         });
 
         let source = page.clone();
-        let gateway = move || {
-            let node = source.node.get().filter(|node| node.has_started())?;
-            Some(Gateway { server: node.sql().clone(), cluster: node.cluster() })
-        };
+        let gateway = move || source.node.get()?.gateway();
         let front = Front::new(env.clone(), gateway, security.clone(), limits);
         env.spawn("sql", accept_clients(sql, env.clone(), front.clone(), listening.subscribe()));
 
-        let (engine, home) = open_store(disk, config.cache_bytes / 2, &env).await?;
+        let (engine, home) = open_store(disk, config.cache_bytes / 8 * 3, &env).await?;
 
         let network = GrpcNetwork::new(scheduler(&env), security.clone());
         let answering = network.listen(peers::authenticated(rpc, env.clone(), security));
@@ -228,7 +233,12 @@ async fn accept(listener: &TcpListener, env: &Env) -> (TcpStream, SocketAddr) {
 }
 
 /// Runs until the process stops, or fails to start.
-async fn accept_clients(listener: TcpListener, env: Env, front: Arc<Front>, mut listening: watch::Receiver<bool>) {
+pub(crate) async fn accept_clients(
+    listener: TcpListener,
+    env: Env,
+    front: Arc<Front>,
+    mut listening: watch::Receiver<bool>,
+) {
     loop {
         let (stream, client) = tokio::select! {
             biased;
@@ -248,11 +258,11 @@ pub fn scheduler(env: &Env) -> Scheduler {
     Scheduler::new(move |name, task| tasks.spawn(name, task), move |duration| timers.sleep(duration))
 }
 
-async fn bind(address: &str) -> Result<TcpListener, NodeError> {
+pub(crate) async fn bind(address: &str) -> Result<TcpListener, NodeError> {
     TcpListener::bind(address).await.map_err(|error| listen_error(address, &error))
 }
 
-fn listen_error(address: &str, error: &std::io::Error) -> NodeError {
+pub(crate) fn listen_error(address: &str, error: &std::io::Error) -> NodeError {
     NodeError::Listen { address: address.to_owned(), why: error.to_string() }
 }
 

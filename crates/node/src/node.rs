@@ -1,7 +1,11 @@
 //! One node, from its start to its stop.
 
+mod exposition;
 mod health;
+mod metrics;
+mod process;
 mod report;
+mod settings;
 mod start;
 
 use std::sync::Arc;
@@ -11,10 +15,12 @@ use env::{Env, Mono};
 use futures::future::join_all;
 use keyspace::{Key, NodeId};
 use parking_lot::Mutex;
+use pgfront::Gateway;
 use placement::{Peers, Placement};
 use ranges::Store;
 use rpc::cluster::{ClusterRequest, NodeInfo};
 use rpc::{KvResult, Request, Transport, codec};
+use storage::Engine;
 use tokio::sync::watch;
 use txn::TxnClient;
 
@@ -22,6 +28,7 @@ use crate::directory::StoreClusterAccess;
 use crate::form::Place;
 use crate::heartbeat::Contact;
 use crate::merges::Merges;
+use crate::traffic::Traffic;
 
 /// Time a stopping node gives its leaders to move.
 const HAND_OVER: Duration = Duration::from_secs(3);
@@ -38,6 +45,7 @@ struct Inner {
     place: Place,
     info: NodeInfo,
     transport: Arc<dyn Transport>,
+    engine: Arc<dyn Engine>,
     store: Store,
     outside: Arc<StoreClusterAccess>,
     placement: Placement,
@@ -46,6 +54,7 @@ struct Inner {
     sql: Arc<sql::session::Server>,
     contact: Arc<Contact>,
     merges: Merges,
+    traffic: Arc<Traffic>,
     stage: Mutex<Stage>,
     ready: watch::Sender<bool>,
     stopping: watch::Sender<bool>,
@@ -112,9 +121,9 @@ impl Node {
         }
     }
 
-    /// True from when the node first became ready until it is stopped.
-    pub(crate) fn has_started(&self) -> bool {
-        *self.0.ready.borrow()
+    /// What sessions connect to, from when the node first became ready until it is stopped.
+    pub(crate) fn gateway(&self) -> Option<Gateway> {
+        self.0.ready.borrow().then(|| Gateway { server: self.0.sql.clone(), cluster: self.cluster() })
     }
 
     /// Waits until clients can be served. False if the node was stopped before.

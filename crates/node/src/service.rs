@@ -10,6 +10,7 @@ use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse};
 use rpc::{BoxFuture, KvError, LinkHealth, Network, RaftEnvelope, Request, Response, Service, codec};
 
 use crate::detours::{self, Passed};
+use crate::traffic::Traffic;
 
 /// Serves the process's requests: only a few until it has found its cluster.
 #[derive(Default)]
@@ -25,6 +26,7 @@ pub struct Membership {
     pub peers: Peers,
     pub txn: txn::TxnClient,
     pub sql: Arc<sql::session::Server>,
+    pub traffic: Arc<Traffic>,
     /// The direct network, for relayed requests.
     pub network: Arc<dyn Network>,
     /// How long a draining node rejects sessions, unless the order is renewed.
@@ -119,6 +121,9 @@ impl Membership {
             ClusterRequest::RefuseSessions => {
                 let open = self.sql.refuse_sessions(self.refusal) as u64;
                 Ok(ClusterReply::SessionsRefused { open })
+            }
+            ClusterRequest::Traffic { after_ms } => {
+                Ok(ClusterReply::Traffic { samples: self.traffic.own_samples(after_ms) })
             }
             other => self.placement.call(from, other).await,
         }

@@ -8,9 +8,10 @@
 //!   node: both sides would be led there.
 //!
 //! The range's leader decides, and gets the new ids from the system range's leader. A failed split is decided again.
-//! The load is also reported to placement, which balances leaders by it.
+//! The load is also reported to placement, which balances leaders by it, and to the console's heatmap.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use env::{Env, Mono, probe};
@@ -24,11 +25,14 @@ use rpc::range::ReplicaRole;
 use tokio::sync::watch;
 use txn::TxnClient;
 
+use crate::traffic::Traffic;
+
 pub struct Splits {
     pub env: Env,
     pub store: Store,
     pub txn: TxnClient,
     pub placement: Placement,
+    pub traffic: Arc<Traffic>,
 }
 
 /// The state kept for a range that this node leads.
@@ -122,6 +126,7 @@ impl Splits {
         let (window, now) = (self.store.take_load(status.descriptor.id), self.env.now());
         // The first window has an unknown length, and may have been counted as a follower.
         let Some(since) = seen.load_since.replace(now) else { return };
+        self.traffic.record_load(&status.descriptor.span.start, &window);
         seen.untold += window.requests;
         if voters(status) > 1 {
             seen.untold_by_gateway.clone_from(&window.gateways);

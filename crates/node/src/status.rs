@@ -1,5 +1,7 @@
 //! One sentence about the cluster, and the tables behind it, from what this node knows.
 
+mod overview;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -7,6 +9,9 @@ use keyspace::{Locality, NodeId, SYSTEM_RANGE, Span, TableId, encoding};
 use rpc::cluster::{NodeInfo, RangeSurvey, Survey};
 use rpc::range::ReplicaRole;
 use serde_json::{Value, json};
+
+pub use self::overview::placement;
+use crate::key_labels::KeyLabels;
 
 /// The input of the status page. `silence` is the time since the system range's leader last responded; `None` if never.
 pub struct Outlook<'a> {
@@ -39,7 +44,7 @@ pub fn missing(range: &RangeSurvey, nodes: &[NodeInfo]) -> Vec<NodeId> {
 }
 
 impl Outlook<'_> {
-    pub fn to_json(&self) -> Value {
+    pub fn to_json(&self, labels: &KeyLabels<'_>) -> Value {
         // Ranges without a quorum come first.
         let mut ranges: Vec<&RangeSurvey> = self.survey.ranges.iter().collect();
         ranges.sort_by_cached_key(|range| missing(range, &self.survey.nodes).is_empty());
@@ -49,7 +54,7 @@ impl Outlook<'_> {
             "node": self.node.0,
             "cluster_version": Some(self.version).filter(|version| *version > 0),
             "nodes": self.survey.nodes.iter().map(|info| self.node_row(info)).collect::<Vec<_>>(),
-            "ranges": ranges.into_iter().map(|range| self.range_row(range)).collect::<Vec<_>>(),
+            "ranges": ranges.into_iter().map(|range| self.range_row(range, labels)).collect::<Vec<_>>(),
         })
     }
 
@@ -133,7 +138,7 @@ impl Outlook<'_> {
         })
     }
 
-    fn range_row(&self, range: &RangeSurvey) -> Value {
+    fn range_row(&self, range: &RangeSurvey, labels: &KeyLabels<'_>) -> Value {
         let with_role = |role: ReplicaRole| {
             let replicas = range.descriptor.replicas.iter().filter(|replica| replica.role == role);
             replicas.map(|replica| replica.node.0.to_string()).collect::<Vec<_>>().join(",")
@@ -146,6 +151,8 @@ impl Outlook<'_> {
             "kind": if range.descriptor.id == SYSTEM_RANGE { "system" } else { "user" },
             "start": start.to_string(),
             "end": end.to_string(),
+            "start_name": labels.text(start),
+            "end_name": labels.text(end),
             "table": table,
             "leader": range.leader.map(|node| node.0),
             "voters": with_role(ReplicaRole::Voter),
@@ -233,7 +240,7 @@ mod tests {
             version: 1,
             tables: &tables,
         };
-        let json = outlook.to_json();
+        let json = outlook.to_json(&KeyLabels::new(&catalog::Catalog::default(), None));
         assert_eq!(json["has_quorum"], false);
         let ranges = &json["ranges"];
         assert_eq!((&ranges[0]["missing"], &ranges[0]["table"]), (&json!("n2, n3"), &json!("t")), "it comes first");

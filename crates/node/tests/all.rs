@@ -8,4 +8,5 @@ mod fuzz_targets;
 #[path = "../../ranges/tests/cluster/host.rs"]
 #[expect(dead_code, reason = "these tests do not crash nodes")]
 mod host;
+mod local_cluster;
 mod processes;

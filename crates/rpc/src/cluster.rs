@@ -71,6 +71,8 @@ pub enum ClusterRequest {
     Disk { node: NodeId, free_bytes: Option<u64> },
     /// To a node: a request to its SQL layer, encoded by `sql`.
     Sessions { question: Bytes },
+    /// To a node: lists its traffic samples that end after `after_ms`. Requires cluster version 6.
+    Traffic { after_ms: u64 },
     /// To any node: relays the encoded `request` to `to`, which `from` cannot reach. `to` treats it as coming from
     /// `from`.
     PassOn { from: NodeId, to: NodeId, request: Bytes },
@@ -159,6 +161,9 @@ pub enum ClusterReply {
     },
     Protections {
         protections: Vec<Protection>,
+    },
+    Traffic {
+        samples: Vec<TrafficSample>,
     },
 }
 
@@ -319,4 +324,21 @@ pub struct PlacementLine {
     pub action: String,
     pub why: String,
     pub failure: Option<String>,
+}
+
+/// What one node has served in one interval of its wall clock.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TrafficSample {
+    pub start_ms: u64,
+    pub end_ms: u64,
+    pub statements: u64,
+    pub errors: u64,
+    /// The statements in each bucket of the latency histogram. Trailing empty buckets are left out.
+    pub latency: Vec<u64>,
+    /// The sessions that were open at the end.
+    pub sessions: u64,
+    /// The requests to this node's leaders, by the start of the range or index that they fell into, in key order.
+    pub segments: Vec<(Key, u64)>,
+    /// The most requested keys, with their requests.
+    pub hot_keys: Vec<(Key, u64)>,
 }

@@ -1,23 +1,31 @@
-//! The node's side of the HTTP port: the contents of the pages, and the check of a login.
+//! The node's side of the HTTP port: the contents of the pages, and who may see them.
+
+mod charts;
+mod editor;
+mod login;
+mod tables;
+mod views;
 
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
-use console::{Credentials, Denial};
+use console::{Call, Client, Credentials, Denial, User};
 use env::{BoxFuture, Env};
-use security::{Login, Method, Security};
+use pgfront::Limits;
+use security::Security;
+use serde_json::{Value, json};
+use sql::session::Startup;
 
+use self::login::{Gate, Viewer};
 use crate::Node;
 
-/// After this time a login is checked against the cached catalog, so that the pages work without a quorum.
-const CATALOG_TIMEOUT: Duration = Duration::from_secs(1);
-
 const NO_CLUSTER: &str = "the node is looking for its cluster";
-const NO_ROLES: &str = "the node has not reached a quorum since it started, so it accepts only a node's certificate";
 
 pub struct Pages {
     pub env: Env,
     pub security: Arc<Security>,
+    /// The advertised address of the HTTP port.
+    pub address: String,
+    pub limits: Limits,
     /// Empty until the process has found its cluster.
     pub node: OnceLock<Node>,
 }
@@ -27,11 +35,11 @@ impl console::Source for Pages {
         Box::pin(async { self.node.get().ok_or(NO_CLUSTER)?.health().await })
     }
 
-    fn status(&self) -> BoxFuture<'_, serde_json::Value> {
-        Box::pin(async {
+    fn status(&self, user: Option<User>) -> BoxFuture<'_, Value> {
+        Box::pin(async move {
             let mut status = match self.node.get() {
-                Some(node) => node.status().await,
-                None => serde_json::json!({
+                Some(node) => node.status_for(user.map(|user| login::role_oid(node, &user))).await,
+                None => json!({
                     "summary": format!("Not ready: {NO_CLUSTER}."),
                     "has_quorum": false,
                     "nodes": [],
@@ -43,16 +51,25 @@ impl console::Source for Pages {
         })
     }
 
-    fn metrics(&self) -> String {
-        self.env.metrics().render()
+    fn metrics(&self) -> BoxFuture<'_, String> {
+        Box::pin(async {
+            match self.node.get() {
+                Some(node) => node.metrics().await,
+                None => self.env.metrics().render(),
+            }
+        })
     }
 
-    fn log_in(&self, credentials: Credentials) -> BoxFuture<'_, Result<(), Denial>> {
+    fn address(&self) -> &str {
+        &self.address
+    }
+
+    fn log_in(&self, credentials: Credentials) -> BoxFuture<'_, Result<User, Denial>> {
         Box::pin(async move {
-            let outcome = self.check(&credentials).await;
-            let (user, address) = (&credentials.user, tracing::field::display(credentials.address));
+            let outcome = async { self.gate()?.log_in(&credentials).await }.await;
+            let (user, address) = (&credentials.user, tracing::field::display(credentials.client.address));
             match outcome.as_ref().map_err(Denial::reason) {
-                Ok(()) => tracing::info!(target: "audit", event = "login", port = "http", user, address, "logged in"),
+                Ok(_) => tracing::info!(target: "audit", event = "login", port = "http", user, address, "logged in"),
                 Err(reason) => {
                     let event = "login_failed";
                     tracing::warn!(target: "audit", event, port = "http", user, address, reason, "a login failed");
@@ -61,9 +78,68 @@ impl console::Source for Pages {
             outcome
         })
     }
+
+    fn call(&self, client: Client, user: Option<User>, call: Call) -> BoxFuture<'_, Result<Value, Denial>> {
+        Box::pin(async move {
+            let gate = self.gate()?;
+            let database = if let Call::Sql { database, .. } = &call { Some(database.as_str()) } else { None };
+            let viewer = match user {
+                Some(user) => Some(gate.admit(&client, &user, database).await?),
+                None => None,
+            };
+            let mut response = self.respond(gate.node, viewer.as_ref(), &client, call).await?;
+            response["now_ms"] = self.env.wall_ms().into();
+            Ok(response)
+        })
+    }
 }
 
 impl Pages {
+    fn gate(&self) -> Result<Gate<'_>, Denial> {
+        let node = self.node.get().ok_or_else(|| Denial::Unavailable(NO_CLUSTER.into()))?;
+        Ok(Gate { node, security: &self.security })
+    }
+
+    /// A client without a role sees only what `/status.json` and `/metrics` would show it.
+    async fn respond(
+        &self,
+        node: &Node,
+        viewer: Option<&Viewer>,
+        client: &Client,
+        call: Call,
+    ) -> Result<Value, Denial> {
+        let role = || viewer.ok_or_else(|| Denial::Unauthenticated("this page requires a login".into()));
+        let is_for_every_role = matches!(call, Call::User {} | Call::Sql { .. });
+        if viewer.is_some_and(|viewer| !viewer.may_monitor) && !is_for_every_role {
+            return Err(login::may_not_monitor());
+        }
+        Ok(match call {
+            Call::User {} => role()?.to_json(),
+            Call::Cluster {} => {
+                let mut overview = node.overview().await;
+                overview["warnings"] = self.warnings().into();
+                overview
+            }
+            Call::Throughput { seconds } => charts::throughput(node, seconds).await,
+            Call::Heatmap { seconds } => charts::heatmap(node, role()?, seconds).await,
+            Call::Tables {} => tables::list(node, role()?).await,
+            Call::Ranges { table, range, offset } => tables::ranges(node, role()?, table, range, offset).await,
+            Call::View { name, queryid } => views::read(node, role()?, &name, queryid.as_deref()).await?,
+            Call::Sql { database, text } => {
+                let startup = Startup {
+                    user: role()?.name.clone(),
+                    database,
+                    settings: vec![("application_name".into(), "cairn console".into())],
+                    client_address: Some(client.address),
+                    max_connections: Some(self.limits.sessions),
+                    has_tls: self.security.has_tls(),
+                    ..Startup::default()
+                };
+                editor::run(node, startup, text).await?
+            }
+        })
+    }
+
     fn warnings(&self) -> Vec<String> {
         let mut warnings = self.security.warnings();
         let catalog = self.node.get().and_then(|node| node.sql().catalogs().newest());
@@ -72,36 +148,5 @@ impl Pages {
             warnings.push(format!("Objects of an earlier release that are open to every role: {count}; {advice}."));
         }
         warnings
-    }
-
-    async fn check(&self, credentials: &Credentials) -> Result<(), Denial> {
-        let Credentials { user, password, certificate_name, address } = credentials;
-        let no_roles = || Denial::Unavailable(NO_ROLES.into());
-        let server = self.node.get().ok_or_else(no_roles)?.sql();
-        let current = self.env.timeout(CATALOG_TIMEOUT, server.account(user)).await.and_then(Result::ok);
-        let account = current.or_else(|| server.cached_account(user)).ok_or_else(no_roles)?;
-        let login = Login {
-            user,
-            database: None,
-            groups: &account.groups,
-            address: Some(address.ip()),
-            is_tls: true,
-            certificate_name: certificate_name.as_deref(),
-        };
-        let method = self.security.method_for(&login).map_err(|why| Denial::Forbidden(why.to_string()))?;
-        if method != Method::Certificate {
-            let password = password.clone().ok_or_else(|| Denial::Unauthenticated("a password is required".into()))?;
-            let credential = account.credential.filter(|credential| !credential.is_expired);
-            let verifier = credential.and_then(|credential| credential.verifier);
-            let matches = self.env.blocking(move || pgfront::password_matches(verifier, &password)).await;
-            self.security.throttle().delay(login.address, user, matches).await;
-            if !matches {
-                return Err(Denial::Unauthenticated(format!("password authentication failed for user \"{user}\"")));
-            }
-        }
-        if !account.may_monitor {
-            return Err(Denial::Forbidden("this page requires a superuser or a member of pg_monitor".into()));
-        }
-        Ok(())
     }
 }

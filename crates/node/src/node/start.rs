@@ -30,6 +30,7 @@ use crate::service::{Membership, NodeService};
 use crate::splits::Splits;
 use crate::system_range::LocalSystemRange;
 use crate::table_rules::TableRules;
+use crate::traffic::Traffic;
 use crate::view::ClusterSight;
 use crate::{Home, NodeConfig, NodeError};
 
@@ -59,7 +60,7 @@ impl Node {
         home: Arc<dyn Home>,
         transport: Arc<dyn Transport>,
     ) -> Result<Node, NodeError> {
-        let engine: Arc<dyn Engine> = Arc::new(RowCache::new(engine, config.cache_bytes / 2));
+        let engine: Arc<dyn Engine> = Arc::new(RowCache::new(engine, config.cache_bytes / 8 * 3));
         let version = load_version(&*engine)?;
         if version > 0 {
             version::check(config.versions, version).map_err(NodeError::Config)?;
@@ -83,7 +84,7 @@ impl Node {
 
     /// Connects the SQL layer to the cluster, and begins to serve other nodes. `direct` does not relay requests.
     fn register(&self, config: &NodeConfig, service: &NodeService, direct: Arc<dyn Network>) {
-        let Inner { env, place, transport, store, placement, peers, txn, sql, contact, merges, .. } = &*self.0;
+        let Inner { env, place, transport, store, placement, peers, txn, sql, contact, merges, traffic, .. } = &*self.0;
         contact.set_localities(vec![(place.node, config.locality.clone())]);
         sql.register_cluster(Arc::new(ClusterSight {
             env: env.clone(),
@@ -105,6 +106,7 @@ impl Node {
             peers: peers.clone(),
             txn: txn.clone(),
             sql: sql.clone(),
+            traffic: traffic.clone(),
             network: direct,
             refusal: env.knobs().node_expiry,
         });
@@ -133,7 +135,14 @@ impl Node {
         env.spawn("garbage", garbage.run(stopping.subscribe()));
         let clearing = Clearing { env: env.clone(), store: store.clone(), txn: txn.clone(), contact: contact.clone() };
         env.spawn("clearing", clearing.run(stopping.subscribe()));
-        let splits = Splits { env: env.clone(), store: store.clone(), txn: txn.clone(), placement: placement.clone() };
+        let splits = Splits {
+            env: env.clone(),
+            store: store.clone(),
+            txn: txn.clone(),
+            placement: placement.clone(),
+            traffic: self.0.traffic.clone(),
+        };
+        env.spawn("traffic", self.0.traffic.clone().run(sql.clone(), stopping.subscribe()));
         env.spawn("splits", splits.run(stopping.subscribe()));
         env.spawn("merges", merges.clone().run(stopping.subscribe()));
         let rules = TableRules {
@@ -149,6 +158,7 @@ impl Node {
         let external_dir = config.external_dir;
         JobRunner { sql: sql.clone(), placement: placement.clone(), cluster: place.cluster, external_dir }
             .start(stopping.subscribe());
+        env.spawn("cluster settings", self.clone().follow_settings());
         env.spawn("greeting", self.clone().greet_peers());
         env.spawn("node start", self.clone().become_ready());
     }
@@ -226,9 +236,11 @@ impl Parts {
         };
         Inner {
             env: env.clone(),
+            traffic: Arc::new(Traffic::new(env.clone(), place.node)),
             place,
             info,
             transport: transport.clone(),
+            engine: self.engine.clone(),
             store,
             outside,
             placement,

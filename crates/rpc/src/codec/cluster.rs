@@ -35,6 +35,7 @@ wire_enum!(ClusterRequest {
     29 => Unprotect { owner },
     30 => Protections,
     31 => Demand { counted },
+    32 => Traffic { after_ms },
 });
 wire_enum!(ClusterReply {
     1 => Timestamps(reply),
@@ -58,6 +59,7 @@ wire_enum!(ClusterReply {
     19 => PassedOn { response },
     20 => LackingVoters { ranges },
     21 => Protections { protections },
+    22 => Traffic { samples },
 });
 
 wire_struct!(TimestampReply { first, count, catalog, unsettled });
@@ -89,3 +91,4 @@ wire_enum!(Wish {
 });
 wire_struct!(NodeModeStatus { node, mode, sessions, why_it_stays });
 wire_struct!(PlacementLine { wall_ms, node, range, action, why, failure });
+wire_struct!(TrafficSample { start_ms, end_ms, statements, errors, latency, sessions, segments, hot_keys });

@@ -1,0 +1,122 @@
+// The load on the key space over time. Each stripe is the part of an index that one range holds.
+
+/** @import { Heatmap, HotKey, Statement, Stripe } from "../api.js" */
+/** @import { Context, Page } from "../route.js" */
+
+import { read, view } from "../api.js";
+import { firstColumn, period, periodChoice, timeAxis } from "../chart.js";
+import { h } from "../dom.js";
+import { NONE, count, percent } from "../format.js";
+import { href, setParam } from "../route.js";
+import { card, empty, facts, indexName, keyLabel, link, meter, muted, rangeLink } from "../widgets.js";
+import { statementList } from "./statements.js";
+
+/** The colours `--heat-1` and up of the style sheet. */
+const LEVELS = 8;
+
+/** @type {Page} */
+export async function heatmap(context) {
+  const [map, statements] = await Promise.all([read("heatmap", period(context)), view("statements").catch(() => [])]);
+  return () => {
+    const selected = selection(context, map);
+    const hotKeys = card("Hot keys", "Last 20 seconds", hotKeyList(map, map.hot_keys));
+    return {
+      title: "Key heatmap",
+      controls: periodChoice(context),
+      body: h(
+        "div.split",
+        {},
+        grid(context, map, selected),
+        h("div.stack", {}, selected && details(selected, statements), hotKeys),
+      ),
+    };
+  };
+}
+
+/** @param {Heatmap} map @param {HotKey[]} keys */
+export function hotKeyList(map, keys) {
+  const item = (/** @type {HotKey} */ { place, rate }) => {
+    const share = Math.min(rate / map.recent_rate, 1);
+    const detail = h("span.detail", {}, meter(share), muted(`${count(rate)}/s · ${percent(share)} of requests`));
+    return h("li", {}, link(href("heatmap", { key: place.key.text }), keyLabel(place.key), detail));
+  };
+  return keys.length > 0 ? h("ul.list.hot", {}, keys.map(item)) : empty("No single key stands out.");
+}
+
+/** The stripe that the user has clicked, the one with the hot key, or else the busiest. @param {Context} context @param {Heatmap} map */
+function selection(context, { stripes, hot_keys }) {
+  const hot = hot_keys.find((it) => it.place.key.text === context.params.get("key"));
+  const stripe =
+    stripes.find((it) => stripeId(it) === context.params.get("stripe")) ??
+    stripes[hot?.stripe ?? -1] ??
+    stripes.toSorted((a, b) => currentRate(b) - currentRate(a))[0];
+  // A stripe may cover several ranges, but a key has one.
+  return stripe && { stripe, place: hot && stripes[hot.stripe ?? -1] === stripe ? hot.place : stripe.place };
+}
+
+/** @param {Stripe} stripe */
+function stripeId({ place }) {
+  return `${place.range} ${place.key.text}`;
+}
+
+/** @param {Stripe} stripe */
+function currentRate({ rates }) {
+  return rates.at(-1) ?? 0;
+}
+
+/** @param {Context} context @param {Heatmap} map @param {ReturnType<typeof selection>} selected */
+function grid(context, map, selected) {
+  const { stripes } = map;
+  if (!stripes[0]) return card("Requests per second", null, empty("No table has been read or written in this period."));
+  const first = firstColumn(stripes.map(({ rates }) => rates.map((rate) => rate || null)));
+  const top = Math.max(...stripes.map(({ rates }) => Math.max(...rates)));
+  const row = (/** @type {Stripe} */ stripe, /** @type {number} */ at) => {
+    const [{ key }, previous] = [stripe.place, stripes[at - 1]?.place.key];
+    const isNewIndex = !previous || previous.table_id !== key.table_id || previous.index !== key.index;
+    const onclick = () => setParam(context, "stripe", stripeId(stripe));
+    const button = h(
+      "button.stripe",
+      { "aria-pressed": String(stripe === selected?.stripe), title: key.text, onclick },
+      h("code", {}, key.values ? `from ${key.values}` : "from the start"),
+      h("span.heat", { style: `background-image: ${gradient(stripe.rates.slice(first), top)}` }),
+      h("span.rate", {}, count(currentRate(stripe))),
+    );
+    return h("div", {}, isNewIndex && h("h3", {}, indexName(key)), button);
+  };
+  const legend = Array.from({ length: LEVELS }, (_, level) => top * ((level + 0.5) / LEVELS) ** 2);
+  return card(
+    "Requests per second",
+    h("span", {}, "0", h("i.ramp", { style: `background-image: ${gradient(legend, top)}` }), count(top)),
+    h(
+      "div.heatmap",
+      { class: stripes.length > 30 && "dense" },
+      stripes.map(row),
+      timeAxis(map, first, stripes[0].rates.length),
+    ),
+  );
+}
+
+/** The square root keeps light traffic visible beside a hot spot. @param {number[]} rates @param {number} top */
+function gradient(rates, top) {
+  const levels = rates.map((rate) => Math.ceil(LEVELS * Math.sqrt(rate / top)) || 0);
+  const stop = (/** @type {number} */ level, /** @type {number} */ at) =>
+    level === levels[at + 1] ? [] : [`var(--heat-${level}) 0 ${((100 * (at + 1)) / levels.length).toFixed(2)}%`];
+  return `linear-gradient(to right, ${levels.flatMap(stop).join(", ")})`;
+}
+
+/** @param {NonNullable<ReturnType<typeof selection>>} selected @param {Statement[]} statements */
+function details({ stripe, place }, statements) {
+  const { key, range, ranges, leader } = place;
+  const using = statements.filter((it) => key.table_id !== null && it.table_ids.includes(key.table_id));
+  return card(
+    keyLabel(key),
+    `${count(currentRate(stripe))}/s`,
+    facts([
+      ["Table", key.table_id === null ? NONE : link(href("tables", { id: key.table_id }), key.table)],
+      ["Range", [rangeLink(range) || NONE, ranges > 1 && muted(` +${count(ranges - 1)}`)]],
+      ["Leader", leader === null ? NONE : `n${leader}`],
+    ]),
+    h("h3", {}, "Statements on this table"),
+    statementList(using, 5),
+  );
+}

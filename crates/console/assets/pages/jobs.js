@@ -1,0 +1,85 @@
+// Backups, and the other background jobs.
+
+/** @import { Job } from "../api.js" */
+/** @import { Context, Page } from "../route.js" */
+/** @import { Column } from "../table.js" */
+/** @import { Tone } from "../widgets.js" */
+
+import { now, view } from "../api.js";
+import { h } from "../dom.js";
+import { NONE, count, duration, percent, plural, time } from "../format.js";
+import { sortedTable } from "../table.js";
+import { action, badge, card, empty, facts, matches, meter, muted, searchBox } from "../widgets.js";
+
+/** @type {Record<string, Tone>} */
+const TONES = { running: "good", succeeded: "good", paused: "warn", reverting: "warn", failed: "bad" };
+
+/** @type {Page} */
+export async function jobs(context) {
+  const all = await view("jobs");
+  return () => {
+    const rows = all.filter((job) => matches(context, job.job_id, job.kind, job.description, job.state));
+    const list = sortedTable(context, columns(context), rows, "Created", "No job matches.");
+    return {
+      title: "Jobs and backups",
+      controls: searchBox(context, "Filter by kind, state or text"),
+      body: [backups(all), card(plural(rows.length, "job"), null, list)],
+    };
+  };
+}
+
+/** @param {Job[]} all */
+function backups(all) {
+  const runs = all.filter((job) => job.kind === "backup");
+  const schedules = all.filter((job) => job.kind === "backup schedule" && job.finished === null);
+  if (runs.length + schedules.length === 0) {
+    const advice = empty(
+      "No backup has run. ",
+      h("code", {}, "cairn backup --help"),
+      " says how to make or schedule one.",
+    );
+    return card("Backups", badge("warn", "none"), advice);
+  }
+  const last = Math.max(...runs.map((job) => (job.state === "succeeded" && job.finished) || 0));
+  const next = Math.min(...schedules.map((job) => (job.state === "scheduled" && job.next_run) || Infinity));
+  const failed = runs.filter((job) => job.state === "failed" && (job.finished ?? 0) > last).length;
+  return card(
+    "Backups",
+    failed > 0 && badge("bad", `${count(failed)} failed since the last success`),
+    facts([
+      ["Last success", last > 0 ? `${duration(now() - last)} ago` : "never"],
+      ["Next scheduled", next < Infinity ? time(next) : NONE],
+      ["Schedules", schedules.length],
+      ["Running", runs.filter((job) => job.state === "running").length],
+    ]),
+  );
+}
+
+/** @param {Context} context @returns {Column<Job>[]} */
+function columns(context) {
+  const about = (/** @type {Job} */ job) => [
+    h("span.excerpt", {}, job.description),
+    h("span.detail", {}, muted(`job ${job.job_id}`, job.result && ` · ${job.result}`)),
+    job.error && h("span.problem", {}, job.error),
+  ];
+  const progress = (/** @type {Job} */ { state, progress, next_run }) => {
+    if (state === "scheduled") return `next at ${time(next_run)}`;
+    return progress === null ? NONE : [percent(progress), meter(progress)];
+  };
+  return [
+    { name: "Kind", look: "optional", cell: (job) => job.kind, order: (job) => job.kind },
+    { name: "State", cell: (job) => badge(TONES[job.state] ?? "plain", job.state), order: (job) => job.state },
+    { name: "Description", look: "grow", cell: about },
+    { name: "Progress", look: "number optional", cell: progress },
+    { name: "Created", look: "number optional", cell: (job) => time(job.created), order: (job) => job.created },
+    { name: "Finished", look: "number optional", cell: (job) => time(job.finished), order: (job) => job.finished ?? 0 },
+    { name: "", cell: (job) => job.finished === null && actions(context, job) },
+  ];
+}
+
+/** @param {Context} context @param {Job} job */
+function actions(context, { job_id, kind, state }) {
+  const button = (/** @type {string} */ verb) =>
+    action(context, verb, `${verb} this ${kind} job?`, `${verb.toUpperCase()} JOB ${BigInt(job_id)}`);
+  return h("div.buttons", { "data-key": job_id }, button(state === "paused" ? "Resume" : "Pause"), button("Cancel"));
+}

@@ -1,0 +1,189 @@
+// The first page: is the cluster up, how busy is it, and what deserves a look.
+
+/** @import { Cluster, ClusterNode, Heatmap, Move, Placement, Session, Statement, Throughput } from "../api.js" */
+/** @import { Child } from "../dom.js" */
+/** @import { Context, Page } from "../route.js" */
+
+import { now, read, view } from "../api.js";
+import { chart, firstColumn, period, periodChoice } from "../chart.js";
+import { h } from "../dom.js";
+import { NONE, bytes, count, duration, plural, time } from "../format.js";
+import { consoleUrl, healthBanner } from "../health.js";
+import { href } from "../route.js";
+import { table } from "../table.js";
+import { badge, card, empty, facts, link, meter, muted, rangeLink, sqlExcerpt } from "../widgets.js";
+import { hotKeyList } from "./heatmap.js";
+import { statementList } from "./statements.js";
+
+const LIST_LENGTH = 4;
+/** A statement or an idle transaction that takes longer is listed. */
+const LONG_MS = 1000;
+
+/** @type {Page} */
+export async function overview(context) {
+  /** @type {<T>(load: () => Promise<T>) => Promise<T | null> | null} */
+  const optional = (load) => context.user && load().catch(() => null);
+  const [cluster, throughput, statements, sessions, heatmap, moves] = await Promise.all([
+    read("cluster"),
+    read("throughput", period(context)),
+    optional(() => view("statements")),
+    optional(() => view("sessions")),
+    optional(() => read("heatmap", { seconds: 20 })),
+    optional(() => view("placement_log")),
+  ]);
+  return () => ({
+    title: "Overview",
+    controls: periodChoice(context),
+    body: [
+      healthBanner(cluster, figures(cluster)),
+      charts(context, throughput),
+      nodes(cluster, throughput),
+      context.user && [
+        h("div.thirds", {}, topStatements(statements), waits(sessions), hotKeys(heatmap)),
+        changes(moves),
+      ],
+    ],
+  });
+}
+
+/** @param {Cluster} cluster */
+function figures(cluster) {
+  const live = cluster.nodes.filter((node) => node.state !== "dead").length;
+  /** @type {[string, number][]} */
+  const troubled = [
+    ["Without quorum", cluster.unavailable],
+    ["Replica down", cluster.degraded],
+  ];
+  return facts([
+    ["Live nodes", `${live} of ${cluster.nodes.length}`],
+    ["Ranges", count(cluster.ranges)],
+    ...troubled.filter(([, ranges]) => ranges > 0),
+    ["Data", bytes(cluster.size_bytes)],
+  ]);
+}
+
+/** @param {Context} context @param {Throughput} throughput */
+function charts(context, throughput) {
+  const columns = { ...throughput, first: firstColumn([throughput.statements]) };
+  const latencies = [
+    { name: "p50", values: throughput.p50_ms, color: "accent" },
+    { name: "p99", values: throughput.p99_ms, color: "second" },
+  ];
+  return h(
+    "div.thirds",
+    {},
+    chart(
+      context,
+      "Statements",
+      columns,
+      [{ name: "per second", values: throughput.statements, color: "accent" }],
+      count,
+    ),
+    chart(context, "Latency", columns, latencies, duration),
+    chart(context, "Errors", columns, [{ name: "per second", values: throughput.errors, color: "bad" }], count),
+  );
+}
+
+/** @param {Cluster} cluster @param {Throughput} throughput */
+function nodes(cluster, throughput) {
+  const activity = (/** @type {ClusterNode} */ node) => throughput.nodes.find((it) => it.node === node.node);
+  const name = (/** @type {ClusterNode} */ node) => {
+    const id = h("strong", {}, `n${node.node}`);
+    return node.node === cluster.node ? id : link(consoleUrl(node), id);
+  };
+  const state = (/** @type {ClusterNode} */ { state, disk }) => [
+    badge(state === "live" ? "good" : state === "dead" ? "bad" : "warn", state),
+    disk && [" ", badge("warn", `disk ${disk}`)],
+  ];
+  const legend = ["leader", "follower", "learner"].map((role) => h("span", {}, h("i.replica", { class: role }), role));
+  return card(
+    "Nodes",
+    cluster.placement.length > 0 && legend,
+    table(
+      [
+        { name: "Node", cell: name },
+        { name: "State", cell: state },
+        { name: "Address", look: "optional", cell: (node) => [node.sql, " ", muted(node.locality)] },
+        { name: "Replicas", look: "grow optional", cell: (node) => replicas(cluster, node) },
+        { name: "Leaders", look: "number", cell: (node) => `${count(node.leaders)} of ${count(node.replicas)}` },
+        { name: "Statements/s", look: "number", cell: (node) => count(activity(node)?.statements) },
+        { name: "Sessions", look: "number optional", cell: (node) => activity(node)?.sessions ?? NONE },
+        { name: "Data", look: "number optional", cell: (node) => bytes(node.size_bytes) },
+      ],
+      cluster.nodes,
+    ),
+  );
+}
+
+/** One square for each range, at the same position in the row of every node. @param {Cluster} cluster @param {ClusterNode} node */
+function replicas(cluster, node) {
+  if (cluster.placement.length === 0) return meter(node.replicas / cluster.ranges);
+  const square = (/** @type {Placement} */ { range, leader, voters, learners }) => {
+    const follows = voters.includes(node.node) ? "follower" : learners.includes(node.node) && "learner";
+    const role = follows && leader === node.node ? "leader" : follows;
+    if (!role) return h("i.replica");
+    return h("a.replica", {
+      class: role,
+      href: href("ranges", { id: range }),
+      title: `r${range}: ${role}`,
+      tabindex: -1,
+    });
+  };
+  return h(
+    "div.replicas",
+    { class: node.state === "dead" && "down", "aria-hidden": true },
+    cluster.placement.map(square),
+  );
+}
+
+/** @param {string} title @param {string} page @param {Child} body null if it could not be loaded */
+function summary(title, page, body) {
+  return card(title, link(href(page), "View all"), body ?? empty("Not available at the moment."));
+}
+
+/** @param {Statement[] | null} statements */
+function topStatements(statements) {
+  return summary("Statements by total time", "statements", statements && statementList(statements, LIST_LENGTH));
+}
+
+/** @param {Heatmap | null} heatmap */
+function hotKeys(heatmap) {
+  return summary("Hot keys", "heatmap", heatmap && hotKeyList(heatmap, heatmap.hot_keys.slice(0, LIST_LENGTH)));
+}
+
+/** @param {Session[] | null} sessions */
+function waits(sessions) {
+  const isBlocked = (/** @type {Session} */ session) => session.blocked_by.length > 0;
+  const age = (/** @type {Session} */ { state, statement_started, transaction_started }) =>
+    now() - ((state === "active" ? statement_started : transaction_started) ?? Infinity);
+  const item = (/** @type {Session} */ session) => {
+    const state = isBlocked(session) ? badge("bad", "blocked") : badge("warn", session.state);
+    const detail = h("span.detail", {}, state, muted(session.user_name), h("b", {}, duration(age(session))));
+    return h("li", {}, link(href("sessions"), sqlExcerpt(session.statement ?? ""), detail));
+  };
+  const list = (/** @type {Session[]} */ all) => {
+    const long = all.filter((session) => age(session) > LONG_MS);
+    long.sort((a, b) => Number(isBlocked(b)) - Number(isBlocked(a)) || age(b) - age(a));
+    if (long.length === 0) return empty(`None of ${plural(all.length, "session")} has been busy for over a second.`);
+    return h("ul.list", {}, long.slice(0, LIST_LENGTH).map(item));
+  };
+  return summary("Blocked and long-running", "sessions", sessions && list(sessions));
+}
+
+/** @param {Move[] | null} moves */
+function changes(moves) {
+  if (!moves?.length) return null;
+  return card(
+    "Recent changes to ranges",
+    link(href("ranges"), "View ranges"),
+    table(
+      [
+        { name: "Time", cell: (move) => muted(time(move.decided)) },
+        { name: "Range", cell: (move) => rangeLink(Number(move.range_id)) },
+        { name: "Change", cell: (move) => [move.action, move.failure && [" ", badge("warn", "failed")]] },
+        { name: "Reason", look: "grow optional", cell: (move) => muted(move.failure ?? move.reason) },
+      ],
+      moves.slice(-5).reverse(),
+    ),
+  );
+}

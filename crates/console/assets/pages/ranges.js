@@ -1,0 +1,83 @@
+// The ranges in key order, a page at a time.
+
+/** @import { Range, Ranges } from "../api.js" */
+/** @import { Context, Page } from "../route.js" */
+
+import { read } from "../api.js";
+import { h } from "../dom.js";
+import { NONE, bytes, count, plural } from "../format.js";
+import { href, setParam } from "../route.js";
+import { table } from "../table.js";
+import { badge, card, empty, keyLabel, link, muted } from "../widgets.js";
+
+/** @type {Page} */
+export async function ranges(context) {
+  const id = idParam(context, "id");
+  const found = await readRanges(context, { range: id });
+  const titles = id === null ? { title: "Ranges" } : { parent: "Ranges", title: `r${id}` };
+  return () => ({ ...titles, body: rangeList(context, found) });
+}
+
+/** A parameter that must be a whole number. @param {Context} context @param {string} name */
+export function idParam(context, name) {
+  const text = context.params.get(name) ?? "";
+  return /^\d{1,15}$/.test(text) ? Number(text) : null;
+}
+
+/** @param {Context} context @param {{table?: number, range?: number | null}} filter */
+export function readRanges(context, filter) {
+  return read("ranges", { ...filter, offset: idParam(context, "from") ?? 0 });
+}
+
+/** @param {Context} context @param {Ranges} ranges */
+export function rangeList(context, ranges) {
+  const isDead = (/** @type {number} */ id) => context.cluster?.nodes.find((it) => it.node === id)?.state === "dead";
+  const state = (/** @type {Range} */ { has_quorum, voters, learners }) => {
+    if (!has_quorum) return badge("bad", "no quorum");
+    if (voters.some(isDead)) return badge("warn", "replica down");
+    return learners.length > 0 ? badge("plain", "copying") : badge("good", "healthy");
+  };
+  const replicas = (/** @type {Range} */ { voters, learners }) =>
+    [...voters, ...learners]
+      .sort((a, b) => a - b)
+      .map((id) => h("span.node", { class: isDead(id) ? "down" : learners.includes(id) && "learner" }, `n${id}`));
+  const tables = (/** @type {Range} */ { tables, table_count }) => [
+    tables.map(({ id, name }, at) => [at > 0 && ", ", link(href("tables", { id }), name)]),
+    table_count > tables.length && muted(` and ${count(table_count - tables.length)} more`),
+  ];
+  const list = table(
+    [
+      { name: "Range", cell: (range) => h("strong", {}, `r${range.range}`) },
+      { name: "State", cell: state },
+      { name: "Starts at", look: "grow", cell: (range) => keyLabel(range.start) },
+      { name: "Tables", look: "optional", cell: tables },
+      { name: "Leader", cell: (range) => (range.leader === null ? NONE : `n${range.leader}`) },
+      { name: "Replicas", look: "optional", cell: replicas },
+      { name: "Size", look: "number optional", cell: (range) => bytes(range.size_bytes) },
+    ],
+    ranges.rows,
+  );
+  return card(
+    plural(ranges.total, "range"),
+    pager(context, ranges),
+    ranges.rows.length ? list : empty("No range matches."),
+  );
+}
+
+/** @param {Context} context @param {Ranges} ranges */
+function pager(context, { total, page_length, rows }) {
+  const from = idParam(context, "from") ?? 0;
+  const button = (/** @type {string} */ label, /** @type {number} */ target) => {
+    const onclick = () => {
+      setParam(context, "from", String(Math.max(target, 0)));
+      context.reload();
+    };
+    return h(
+      "button.small",
+      { disabled: target <= -page_length || (target > from && target >= total), onclick },
+      label,
+    );
+  };
+  const shown = h("span", {}, `${count(from + 1)} to ${count(from + rows.length)}`);
+  return rows.length < total && [shown, button("Previous", from - page_length), button("Next", from + page_length)];
+}

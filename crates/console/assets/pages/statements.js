@@ -1,0 +1,136 @@
+// Statements by the time that they take, and one statement with its plans.
+
+/** @import { Plan, Statement, Table } from "../api.js" */
+/** @import { Context, Page } from "../route.js" */
+/** @import { Column } from "../table.js" */
+
+import { read, view } from "../api.js";
+import { h } from "../dom.js";
+import { count, duration, plural, time } from "../format.js";
+import { href } from "../route.js";
+import { sortedTable } from "../table.js";
+import { badge, card, empty, facts, link, matches, meter, muted, searchBox, sql, sqlExcerpt } from "../widgets.js";
+
+/** @type {Page} */
+export async function statements(context) {
+  const id = context.params.get("id");
+  if (id !== null) return details(context, id);
+  const all = await view("statements");
+  return () => {
+    const rows = all.filter((it) => matches(context, it.query, it.user_name, it.database_name));
+    const list = sortedTable(context, columns(all), rows, "Total time", "No statement matches.");
+    return {
+      title: "Statements",
+      controls: searchBox(context, "Filter by text, role or database"),
+      body: card(plural(rows.length, "statement"), "On the nodes that respond, since they started", list),
+    };
+  };
+}
+
+/** @param {{queryid: string | null, user_name: string, database_name: string}} statement */
+export function statementHref({ queryid, user_name, database_name }) {
+  return href("statements", { id: queryid, user: user_name, database: database_name });
+}
+
+/** The statements with the most total time. @param {Statement[]} all @param {number} length */
+export function statementList(all, length) {
+  const top = all.toSorted((a, b) => b.total_ms - a.total_ms).slice(0, length);
+  const item = (/** @type {Statement} */ it) => {
+    const share = meter(it.total_ms / (top[0]?.total_ms ?? 1));
+    const detail = h("span.detail", {}, share, muted(`${count(it.calls)} × ${duration(it.mean_ms)}`));
+    return h("li", {}, link(statementHref(it), sqlExcerpt(it.query), detail));
+  };
+  return top.length > 0 ? h("ul.list", {}, top.map(item)) : empty("No statements yet.");
+}
+
+/** @param {Statement[]} all @returns {Column<Statement>[]} */
+function columns(all) {
+  const most = all.reduce((ms, it) => Math.max(ms, it.total_ms), 0);
+  /** @type {(name: string, look: string, order: (row: Statement) => number, format: (value: number) => string) => Column<Statement>} */
+  const number = (name, look, order, format) => ({ name, look, order, cell: (row) => format(order(row)) });
+  const text = (/** @type {Statement} */ it) => [
+    link(statementHref(it), sqlExcerpt(it.query)),
+    h(
+      "span.detail",
+      {},
+      muted(`${it.user_name} on ${it.database_name}`),
+      Number(it.plans) > 1 && badge("warn", `${it.plans} plans`),
+    ),
+  ];
+  return [
+    { name: "Statement", look: "grow", cell: text },
+    {
+      name: "Total time",
+      look: "number",
+      order: (it) => it.total_ms,
+      cell: (it) => [duration(it.total_ms), meter(it.total_ms / most)],
+    },
+    number("Calls", "number optional", (it) => Number(it.calls), count),
+    number("Mean", "number", (it) => it.mean_ms, duration),
+    number("p99", "number optional", (it) => it.p99_ms, duration),
+    number("Rows per call", "number optional", (it) => Number(it.rows) / Number(it.calls) || 0, count),
+    number("Retries", "number optional", (it) => Number(it.retries), count),
+    number("Errors", "number optional", (it) => Number(it.errors), count),
+  ];
+}
+
+/** @param {Context} context @param {string} id */
+async function details(context, id) {
+  const [found, plans, tables] = await Promise.all([
+    view("statements", id),
+    view("statement_plans", id),
+    read("tables", {}, 10_000),
+  ]);
+  const isWanted = (/** @type {Statement | Plan} */ it) =>
+    it.user_name === context.params.get("user") && it.database_name === context.params.get("database");
+  const statement = found.find(isWanted);
+  const body = () =>
+    statement
+      ? [summary(statement, tables.rows), planHistory(plans.filter(isWanted))]
+      : h(
+          "section.card",
+          {},
+          empty("This statement has no statistics: it has not finished yet, or they were dropped."),
+        );
+  return () => ({ parent: "Statements", title: "Statement", body: body() });
+}
+
+/** @param {Statement} statement @param {Table[]} tables */
+function summary(statement, tables) {
+  const used = tables.filter((table) => statement.table_ids.includes(table.id));
+  const links = used.map((table, at) => [at > 0 && ", ", link(href("tables", { id: table.id }), table.name)]);
+  return card(
+    `${statement.user_name} on ${statement.database_name}`,
+    used.length > 0 && h("span", {}, "Tables: ", links),
+    h("pre", {}, sql(statement.query)),
+    facts([
+      ["Total time", duration(statement.total_ms)],
+      ["Calls", count(statement.calls)],
+      ["Mean", duration(statement.mean_ms)],
+      ["p99", duration(statement.p99_ms)],
+      ["Slowest", duration(statement.max_ms)],
+      ["Rows", count(statement.rows)],
+      ["Retries", count(statement.retries)],
+      ["Errors", count(statement.errors)],
+      ["Last run", time(statement.last_run)],
+    ]),
+  );
+}
+
+/** The newest plan comes first, and says how it compares with the one before. @param {Plan[]} plans */
+function planHistory(plans) {
+  return plans
+    .toSorted((a, b) => b.first_seen - a.first_seen)
+    .map((plan, at, sorted) => {
+      const before = sorted[at + 1];
+      const change =
+        before &&
+        badge(
+          plan.mean_ms > 1.5 * before.mean_ms ? "bad" : "plain",
+          `changed at ${time(plan.first_seen)}: ${duration(before.mean_ms)} → ${duration(plan.mean_ms)}`,
+        );
+      const title = sorted.length === 1 ? "Plan" : at === 0 ? "Newest plan" : "Earlier plan";
+      const use = `${plural(Number(plan.calls), "call")}, mean ${duration(plan.mean_ms)}, last at ${time(plan.last_seen)}`;
+      return card([title, " ", change], use, h("pre.plan", {}, plan.plan));
+    });
+}

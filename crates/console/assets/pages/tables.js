@@ -1,0 +1,90 @@
+// The tables of all databases, and one table with its ranges and statements.
+
+/** @import { Table } from "../api.js" */
+/** @import { Context, Page } from "../route.js" */
+/** @import { Column } from "../table.js" */
+
+import { read, view } from "../api.js";
+import { h } from "../dom.js";
+import { NONE, bytes, count, plural } from "../format.js";
+import { href } from "../route.js";
+import { sortedTable } from "../table.js";
+import { card, empty, facts, link, matches, meter, muted, searchBox } from "../widgets.js";
+import { idParam, rangeList, readRanges } from "./ranges.js";
+import { statementList } from "./statements.js";
+
+/** @type {Page} */
+export async function tables(context) {
+  const id = idParam(context, "id");
+  if (id !== null) return details(context, id);
+  const all = (await read("tables")).rows;
+  return () => {
+    const rows = all.filter((table) => matches(context, `${table.database}.${table.schema}.${table.name}`));
+    const list = sortedTable(context, columns(all), rows, "Size", "No table matches.");
+    return {
+      title: "Tables",
+      controls: searchBox(context, "Filter by name"),
+      body: card(plural(rows.length, "table"), "Rows and sizes are estimates, for one replica", list),
+    };
+  };
+}
+
+/** @param {Table} table */
+function size({ size_bytes, is_upper_bound }) {
+  return `${is_upper_bound ? "≤ " : ""}${bytes(size_bytes)}`;
+}
+
+/** @param {Table} table */
+function leaders(table) {
+  return table.leaders.map((node) => `n${node}`).join(", ") || NONE;
+}
+
+/** @param {Table[]} all @returns {Column<Table>[]} */
+function columns(all) {
+  const largest = all.reduce((most, table) => Math.max(most, table.size_bytes), 0);
+  const name = (/** @type {Table} */ it) => [muted(`${it.schema}.`), link(href("tables", { id: it.id }), it.name)];
+  return [
+    { name: "Table", look: "grow", cell: name, order: (it) => it.name },
+    { name: "Database", look: "optional", cell: (it) => it.database, order: (it) => it.database },
+    { name: "Leaders on", look: "optional", cell: leaders },
+    { name: "Indexes", look: "number optional", cell: (it) => it.indexes, order: (it) => it.indexes },
+    { name: "Rows", look: "number optional", cell: (it) => count(it.rows), order: (it) => it.rows ?? 0 },
+    { name: "Ranges", look: "number", cell: (it) => count(it.ranges), order: (it) => it.ranges },
+    {
+      name: "Size",
+      look: "number",
+      cell: (it) => [size(it), meter(it.size_bytes / largest)],
+      order: (it) => it.size_bytes,
+    },
+  ];
+}
+
+/** @param {Context} context @param {number} id */
+async function details(context, id) {
+  const [{ rows }, ranges, statements] = await Promise.all([
+    read("tables"),
+    readRanges(context, { table: id }),
+    view("statements").catch(() => []),
+  ]);
+  const table = rows.find((it) => it.id === id);
+  if (!table) return () => ({ title: "Tables", body: h("section.card", {}, empty("This table does not exist.")) });
+  const figures = () =>
+    facts([
+      ["Database", table.database],
+      ["Schema", table.schema],
+      ["Size", size(table)],
+      ["Rows", count(table.rows)],
+      ["Indexes", table.indexes],
+      ["Leaders on", leaders(table)],
+    ]);
+  const using = statements.filter((statement) => statement.table_ids.includes(id));
+  return () => ({
+    parent: "Tables",
+    title: table.name,
+    body: [
+      h("section.card", {}, figures()),
+      card("Statements by total time", null, statementList(using, 5)),
+      rangeList(context, ranges),
+    ],
+  });
+}

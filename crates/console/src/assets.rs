@@ -1,0 +1,120 @@
+//! Serves the files of `assets/`, which are compiled into the binary as they are.
+
+use std::io::Write;
+use std::sync::LazyLock;
+
+use axum::Router;
+use axum::extract::{ConnectInfo, Path, State};
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Redirect, Response};
+use axum::routing::get;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+
+use crate::access::header_text;
+use crate::{Client, Console};
+
+/// Scripts and styles come from the node alone, and no string can become markup or code.
+const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+    connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
+    require-trusted-types-for 'script'; trusted-types 'none'";
+
+macro_rules! files {
+    ($($name:literal,)+) => { &[$(($name, include_str!(concat!("../assets/", $name)))),+] };
+}
+
+const FILES: &[(&str, &str)] = files![
+    "api.js",
+    "app.js",
+    "chart.js",
+    "console.css",
+    "dom.js",
+    "format.js",
+    "health.js",
+    "icon.svg",
+    "index.html",
+    "login.js",
+    "pages/editor.js",
+    "pages/heatmap.js",
+    "pages/jobs.js",
+    "pages/overview.js",
+    "pages/ranges.js",
+    "pages/sessions.js",
+    "pages/statements.js",
+    "pages/tables.js",
+    "route.js",
+    "table.js",
+    "widgets.js",
+];
+
+/// In the order of [`FILES`].
+static COMPRESSED: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| FILES.iter().map(|(_, text)| gzip(text)).collect());
+
+pub(crate) fn routes() -> Router<Console> {
+    let asset = |Path(name): Path<String>, headers: HeaderMap| async move { file(&name, &headers) };
+    Router::new().route("/", get(index)).route("/assets/{*name}", get(asset))
+}
+
+async fn index(
+    State(console): State<Console>,
+    ConnectInfo(client): ConnectInfo<Client>,
+    headers: HeaderMap,
+) -> Response {
+    if console.security.is_secure() && client.tls.is_none() {
+        return Redirect::temporary(&format!("https://{}/", header_text(&headers, header::HOST))).into_response();
+    }
+    file("index.html", &headers)
+}
+
+fn file(name: &str, request: &HeaderMap) -> Response {
+    let Some(at) = FILES.iter().position(|(known, _)| *known == name) else {
+        return StatusCode::NOT_FOUND.into_response();
+    };
+    let content_type = match name.rsplit('.').next() {
+        Some("html") => "text/html; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        Some("svg") => "image/svg+xml",
+        _ => "text/javascript; charset=utf-8",
+    };
+    let headers = [
+        (header::CONTENT_TYPE, content_type),
+        (header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::REFERRER_POLICY, "no-referrer"),
+        // After an upgrade the browser must not mix files of two versions.
+        (header::CACHE_CONTROL, "no-cache"),
+        (header::VARY, "accept-encoding"),
+    ];
+    if header_text(request, header::ACCEPT_ENCODING).split(',').any(|coding| coding.trim() == "gzip") {
+        (headers, [(header::CONTENT_ENCODING, "gzip")], COMPRESSED[at].as_slice()).into_response()
+    } else {
+        (headers, FILES[at].1).into_response()
+    }
+}
+
+fn gzip(text: &str) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
+    encoder.write_all(text.as_bytes()).and_then(|()| encoder.finish()).expect("writing to memory does not fail")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_console_is_under_100_kb_compressed() {
+        let bytes: usize = COMPRESSED.iter().map(Vec::len).sum();
+        assert!(bytes < 100_000, "{bytes}");
+    }
+
+    #[test]
+    fn every_file_is_served() {
+        for folder in ["", "pages/"] {
+            let entries = std::fs::read_dir(format!("assets/{folder}")).unwrap().map(Result::unwrap);
+            for entry in entries.filter(|entry| entry.path().is_file()) {
+                let name = format!("{folder}{}", entry.file_name().display());
+                assert!(FILES.iter().any(|(known, _)| *known == name), "add {name} to FILES");
+            }
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! The console's charts and its key heatmap as JSON.
+
+use keyspace::Span;
+use serde_json::{Value, json};
+
+use super::login::Viewer;
+use super::tables::overlapping;
+use crate::Node;
+use crate::key_labels::KeyLabels;
+use crate::traffic::Totals;
+
+pub async fn throughput(node: &Node, seconds: u64) -> Value {
+    let traffic = node.cluster_traffic().await;
+    let columns = traffic.columns(seconds);
+    let throughput = traffic.throughput(columns);
+    let series = |value: fn(&Totals) -> Option<f64>| -> Vec<Option<f64>> {
+        throughput.totals.iter().map(|totals| value(totals.as_ref()?).map(rounded)).collect()
+    };
+    let nodes = throughput.nodes.iter().map(|(node, activity)| {
+        json!({ "node": node.0, "statements": rounded(activity.statements), "sessions": activity.sessions })
+    });
+    json!({
+        "start_ms": columns.start_ms,
+        "step_ms": columns.step_ms,
+        "statements": series(|totals| Some(totals.statements)),
+        "errors": series(|totals| Some(totals.errors)),
+        "p50_ms": series(|totals| totals.latency_ms(50.0)),
+        "p99_ms": series(|totals| totals.latency_ms(99.0)),
+        "nodes": nodes.collect::<Vec<_>>(),
+    })
+}
+
+pub async fn heatmap(node: &Node, viewer: &Viewer, seconds: u64) -> Value {
+    let (traffic, survey) = tokio::join!(node.cluster_traffic(), node.best_survey());
+    let columns = traffic.columns(seconds);
+    let heatmap = traffic.heatmap(columns);
+    let labels = KeyLabels::new(&viewer.catalog, Some(viewer.role));
+    let locate = |span: &Span| {
+        let ranges = overlapping(&survey.ranges, span);
+        json!({
+            "key": labels.json(&span.start),
+            "ranges": ranges.len(),
+            "range": ranges.first().map(|range| range.descriptor.id.0),
+            "leader": ranges.first().and_then(|range| range.leader).map(|node| node.0),
+        })
+    };
+    let stripes = heatmap.stripes.iter().map(|stripe| {
+        let rates: Vec<f64> = stripe.rates.iter().copied().map(rounded).collect();
+        json!({ "place": locate(&stripe.span), "rates": rates })
+    });
+    let hot_keys = heatmap.hot_keys.iter().map(|(key, rate)| {
+        let stripe = heatmap.stripes.iter().position(|stripe| stripe.span.contains(key));
+        json!({ "stripe": stripe, "place": locate(&Span::point(key.clone())), "rate": rounded(*rate) })
+    });
+    json!({
+        "start_ms": columns.start_ms,
+        "step_ms": columns.step_ms,
+        "stripes": stripes.collect::<Vec<_>>(),
+        "hot_keys": hot_keys.collect::<Vec<_>>(),
+        "recent_rate": rounded(heatmap.recent_rate),
+    })
+}
+
+fn rounded(number: f64) -> f64 {
+    (number * 1000.0).round() / 1000.0
+}

@@ -1,0 +1,202 @@
+//! Runs the text of the console's SQL editor, as one Query message in a session of its own.
+
+use std::pin::pin;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use console::Denial;
+use env::BoxFuture;
+use expr::{Datum, EvalContext, Row, TypeCategory};
+use planner::plan::Field;
+use serde_json::{Value, json};
+use sql::session::{CopyFormat, Mark, Notice, Output, Server, Startup, TransactionStatus};
+use sql::{SqlError, SqlResult};
+use tokio::sync::oneshot;
+
+use crate::Node;
+
+/// Further rows of a result are counted, but not kept.
+const ROWS_MAX: usize = 1_000;
+/// The same once all results together have this much text.
+const BYTES_MAX: usize = 8 << 20;
+/// Further notices and results are dropped.
+const ITEMS_MAX: usize = 1_000;
+
+/// The session runs in a task of its own, so that it ends in order when the browser disconnects.
+pub async fn run(node: &Node, startup: Startup, text: String) -> Result<Value, Denial> {
+    let gateway = node.gateway().ok_or_else(|| Denial::Unavailable(node.ready().err().unwrap_or_default()))?;
+    let (mut sender, receiver) = oneshot::channel();
+    let (env, server) = (node.env().clone(), gateway.server);
+    node.env().spawn("console statement", async move {
+        let (start, mut results) = (env.now(), Results::default());
+        let running: BoxFuture<'_, _> = Box::pin(execute(&server, startup, &text, &mut results, &mut sender));
+        let error = running.await.err();
+        let response = json!({
+            "items": results.items,
+            "error": error.map(|error| report("ERROR", &error)),
+            "elapsed_ms": env.now().since(start).as_secs_f64() * 1000.0,
+        });
+        let _browser_has_gone = sender.send(response);
+    });
+    receiver.await.map_err(|_| Denial::Unavailable("the session has failed".into()))
+}
+
+async fn execute(
+    server: &Arc<Server>,
+    startup: Startup,
+    text: &str,
+    results: &mut Results,
+    browser: &mut oneshot::Sender<Value>,
+) -> SqlResult<()> {
+    if text.contains('\0') {
+        let message = "invalid byte sequence for encoding \"UTF8\": 0x00";
+        return Err(SqlError::new(sqlstate::CHARACTER_NOT_IN_REPERTOIRE, message));
+    }
+    if startup.max_connections.is_some_and(|limit| server.session_count() >= limit) {
+        return Err(SqlError::new(sqlstate::TOO_MANY_CONNECTIONS, "sorry, too many clients already"));
+    }
+    let mut session = server.connect(startup).await?;
+    let (id, key) = (session.id(), session.cancel_key());
+    let outcome = match browser.is_closed() {
+        true => Ok(()),
+        false => {
+            let mut running = pin!(session.simple(text, results));
+            tokio::select! {
+                biased;
+                outcome = &mut running => outcome,
+                () = browser.closed() => {
+                    server.cancel_query(id, key).await;
+                    running.await
+                }
+            }
+        }
+    };
+    if session.status() == TransactionStatus::InTransaction {
+        let message = "the transaction was rolled back, because the text ends without COMMIT";
+        results.notice(&Notice::warning(sqlstate::WARNING, message))?;
+    }
+    session.close().await;
+    outcome
+}
+
+fn report(severity: &str, error: &SqlError) -> Value {
+    json!({
+        "severity": severity,
+        "sqlstate": error.state(),
+        "message": error.0.message,
+        "detail": error.0.detail,
+        "hint": error.0.hint,
+        "position": error.0.position,
+    })
+}
+
+/// The results and notices, in their order.
+#[derive(Default)]
+struct Results {
+    items: Vec<Value>,
+    /// The columns of the running statement, if it returns rows.
+    columns: Option<Vec<Value>>,
+    rows: Vec<Vec<Option<String>>>,
+    row_count: usize,
+    bytes: usize,
+}
+
+impl Results {
+    fn push(&mut self, item: Value) {
+        if self.items.len() < ITEMS_MAX {
+            self.items.push(item);
+        }
+    }
+}
+
+fn no_copy<T>() -> SqlResult<T> {
+    Err(SqlError::not_supported("COPY in the console").with_hint("Use \\copy in `cairn sql` or psql."))
+}
+
+impl Output for Results {
+    fn fields(&mut self, fields: &[Field]) -> SqlResult<()> {
+        let column =
+            |field: &Field| json!({ "name": field.name, "is_number": field.ty.category() == TypeCategory::Numeric });
+        self.columns = Some(fields.iter().map(column).collect());
+        Ok(())
+    }
+
+    fn rows<'a>(
+        &'a mut self,
+        fields: &'a [Field],
+        rows: &'a [Row],
+        ctx: &'a EvalContext<'a>,
+    ) -> BoxFuture<'a, SqlResult<()>> {
+        self.row_count += rows.len();
+        for row in rows {
+            if self.rows.len() == ROWS_MAX || self.bytes >= BYTES_MAX {
+                break;
+            }
+            let text = |(field, value): (&Field, &Datum)| (!value.is_null()).then(|| value.text_form(field.ty, ctx));
+            let row: Vec<Option<String>> = fields.iter().zip(row).map(text).collect();
+            self.bytes +=
+                row.iter().map(|text| size_of_val(text) + text.as_ref().map_or(0, String::len)).sum::<usize>();
+            self.rows.push(row);
+        }
+        self.flush()
+    }
+
+    fn complete(&mut self, tag: &str) -> SqlResult<()> {
+        let (columns, rows) = (self.columns.take(), std::mem::take(&mut self.rows));
+        let row_count = std::mem::take(&mut self.row_count);
+        self.push(json!({ "tag": tag, "columns": columns, "rows": rows, "row_count": row_count }));
+        Ok(())
+    }
+
+    fn notice(&mut self, notice: &Notice) -> SqlResult<()> {
+        self.push(report(notice.severity, &notice.error));
+        Ok(())
+    }
+
+    /// Marks are taken between statements, and nothing is sent before the end.
+    fn mark(&self) -> Mark {
+        Mark { sent: 0, waiting: self.items.len() }
+    }
+
+    fn rewind(&mut self, mark: Mark) -> bool {
+        self.items.truncate(mark.waiting);
+        (self.columns, self.rows, self.row_count) = (None, Vec::new(), 0);
+        true
+    }
+
+    fn empty_query(&mut self) -> SqlResult<()> {
+        Ok(())
+    }
+
+    fn suspended(&mut self) -> SqlResult<()> {
+        Ok(())
+    }
+
+    fn parameter(&mut self, _: &str, _: &str) -> SqlResult<()> {
+        Ok(())
+    }
+
+    fn flush(&mut self) -> BoxFuture<'_, SqlResult<()>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    fn copy_in(&mut self, _: CopyFormat, _: usize) -> BoxFuture<'_, SqlResult<()>> {
+        Box::pin(async { no_copy() })
+    }
+
+    fn copy_data(&mut self) -> BoxFuture<'_, SqlResult<Option<Bytes>>> {
+        Box::pin(async { no_copy() })
+    }
+
+    fn copy_out(&mut self, _: CopyFormat, _: usize) -> SqlResult<()> {
+        no_copy()
+    }
+
+    fn copy_out_data<'a>(&'a mut self, _: &'a [u8]) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async { no_copy() })
+    }
+
+    fn copy_out_done(&mut self) -> SqlResult<()> {
+        no_copy()
+    }
+}

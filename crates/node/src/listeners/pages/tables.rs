@@ -1,0 +1,102 @@
+//! The console's lists of tables and of ranges as JSON.
+
+use catalog::{Catalog, Table};
+use expr::Oid;
+use keyspace::{Span, table_span};
+use rpc::cluster::RangeSurvey;
+use serde_json::{Value, json};
+
+use super::login::Viewer;
+use crate::Node;
+use crate::key_labels::KeyLabels;
+use crate::status::placement;
+
+const PAGE_LENGTH: usize = 100;
+/// The tables that are named for a range that holds several.
+const NAMED_TABLES_MAX: usize = 3;
+
+/// The tables of the databases to which the role may connect.
+pub async fn list(node: &Node, viewer: &Viewer) -> Value {
+    let (survey, catalog) = (node.best_survey().await, &viewer.catalog);
+    let (stored, databases) = (StoredTables::of(catalog), viewer.databases().collect::<Vec<_>>());
+    let row = |(span, table): &(Span, &Table)| {
+        let database = databases.iter().find(|database| database.oid == table.database)?;
+        let ranges = overlapping(&survey.ranges, span);
+        let is_own = |range: &&RangeSurvey| stored.within(&range.descriptor.span).len() == 1;
+        let own_bytes: u64 = ranges.iter().filter(is_own).map(|range| range.size_bytes).sum();
+        let all_bytes: u64 = ranges.iter().map(|range| range.size_bytes).sum();
+        // A range does not know how its bytes divide among its tables.
+        let estimate = node.sql().estimated_size(table);
+        let size_bytes = estimate.as_ref().map_or(all_bytes, |it| own_bytes.max(it.bytes as u64).min(all_bytes));
+        let mut leaders: Vec<u64> = ranges.iter().filter_map(|range| Some(range.leader?.0)).collect();
+        leaders.sort_unstable();
+        leaders.dedup();
+        Some(json!({
+            "id": table.oid.0,
+            "database": database.name,
+            "schema": catalog.schema_name(table.schema),
+            "name": table.name,
+            "indexes": table.named_indexes().count(),
+            "rows": estimate.as_ref().map(|it| it.rows),
+            "size_bytes": size_bytes,
+            "is_upper_bound": estimate.is_none() && own_bytes < all_bytes,
+            "ranges": ranges.len(),
+            "leaders": leaders,
+        }))
+    };
+    json!({ "rows": stored.0.iter().filter_map(row).collect::<Vec<_>>() })
+}
+
+/// The ranges from `offset` on, of all, of one table, or with one id.
+pub async fn ranges(node: &Node, viewer: &Viewer, table: Option<u32>, id: Option<u64>, offset: usize) -> Value {
+    let (survey, catalog) = (node.best_survey().await, &viewer.catalog);
+    let span = match table {
+        Some(oid) => catalog.table(Oid(oid)).and_then(|table| table.storage()).map(table_span),
+        None => Some(Span::all()),
+    };
+    let ranges = span.map_or(&[][..], |span| overlapping(&survey.ranges, &span));
+    let ranges = ranges.iter().filter(|range| id.is_none_or(|id| range.descriptor.id.0 == id));
+    let (stored, labels) = (StoredTables::of(catalog), KeyLabels::new(catalog, Some(viewer.role)));
+    let row = |range: &RangeSurvey| {
+        let tables = stored.within(&range.descriptor.span);
+        let named = tables.iter().take(NAMED_TABLES_MAX).map(|(_, it)| json!({ "id": it.oid.0, "name": it.name }));
+        let mut row = placement(range, &survey.nodes);
+        row["start"] = labels.json(&range.descriptor.span.start);
+        row["tables"] = named.collect();
+        row["table_count"] = tables.len().into();
+        row
+    };
+    json!({
+        "total": ranges.clone().count(),
+        "page_length": PAGE_LENGTH,
+        "rows": ranges.skip(offset).take(PAGE_LENGTH).map(row).collect::<Vec<_>>(),
+    })
+}
+
+/// `ranges` are in key order.
+pub fn overlapping<'r>(ranges: &'r [RangeSurvey], span: &Span) -> &'r [RangeSurvey] {
+    overlap(ranges, |range| &range.descriptor.span, span)
+}
+
+/// The tables that have rows, in key order.
+struct StoredTables<'c>(Vec<(Span, &'c Table)>);
+
+impl<'c> StoredTables<'c> {
+    fn of(catalog: &'c Catalog) -> StoredTables<'c> {
+        let relations = catalog.databases().into_iter().flat_map(|database| catalog.relations(database.oid));
+        let stored = relations.filter(|table| table.stores_rows());
+        let mut tables: Vec<_> = stored.filter_map(|table| Some((table_span(table.storage()?), table))).collect();
+        tables.sort_by(|(a, _), (b, _)| a.cmp(b));
+        StoredTables(tables)
+    }
+
+    fn within(&self, span: &Span) -> &[(Span, &'c Table)] {
+        overlap(&self.0, |(span, _)| span, span)
+    }
+}
+
+/// The items that overlap `span`, of items whose spans are in key order.
+fn overlap<'i, T>(items: &'i [T], span_of: fn(&T) -> &Span, span: &Span) -> &'i [T] {
+    let rest = &items[items.partition_point(|item| span_of(item).end <= span.start)..];
+    &rest[..rest.partition_point(|item| span_of(item).start < span.end)]
+}

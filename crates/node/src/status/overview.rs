@@ -1,0 +1,53 @@
+//! The status for the console's first page. Its size does not grow with the number of ranges.
+
+use rpc::cluster::{NodeInfo, RangeSurvey};
+use rpc::range::ReplicaRole;
+use serde_json::{Value, json};
+
+use super::{Outlook, missing};
+
+/// With more ranges the page shows counts instead of each replica.
+const MAPPED_RANGES_MAX: usize = 120;
+
+impl Outlook<'_> {
+    pub fn overview(&self) -> Value {
+        let (nodes, ranges) = (&self.survey.nodes, &self.survey.ranges);
+        let is_dead = |node| !nodes.iter().any(|info| info.node == node && info.live);
+        let has_dead_replica = |range: &&RangeSurvey| range.descriptor.replicas.iter().any(|it| is_dead(it.node));
+        let unavailable = ranges.iter().filter(|range| !missing(range, nodes).is_empty()).count();
+        let mapped = if ranges.len() <= MAPPED_RANGES_MAX { &ranges[..] } else { &[] };
+        json!({
+            "summary": self.summary(),
+            "has_quorum": self.has_quorum(),
+            "node": self.node.0,
+            "nodes": nodes.iter().map(|info| self.node_overview(info)).collect::<Vec<_>>(),
+            "ranges": ranges.len(),
+            "unavailable": unavailable,
+            "degraded": ranges.iter().filter(has_dead_replica).count().saturating_sub(unavailable),
+            "size_bytes": ranges.iter().map(|range| range.size_bytes).sum::<u64>(),
+            "placement": mapped.iter().map(|range| placement(range, nodes)).collect::<Vec<_>>(),
+        })
+    }
+
+    fn node_overview(&self, info: &NodeInfo) -> Value {
+        let is_held = |range: &&RangeSurvey| range.descriptor.replicas.iter().any(|it| it.node == info.node);
+        let mut row = self.node_row(info);
+        row["size_bytes"] = self.survey.ranges.iter().filter(is_held).map(|range| range.size_bytes).sum::<u64>().into();
+        row
+    }
+}
+
+/// Where the replicas of a range are.
+pub fn placement(range: &RangeSurvey, nodes: &[NodeInfo]) -> Value {
+    let with_role = |role: ReplicaRole| -> Vec<u64> {
+        range.descriptor.replicas.iter().filter(|it| it.role == role).map(|it| it.node.0).collect()
+    };
+    json!({
+        "range": range.descriptor.id.0,
+        "leader": range.leader.map(|node| node.0),
+        "voters": with_role(ReplicaRole::Voter),
+        "learners": with_role(ReplicaRole::Learner),
+        "has_quorum": missing(range, nodes).is_empty(),
+        "size_bytes": range.size_bytes,
+    })
+}
