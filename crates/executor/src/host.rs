@@ -65,7 +65,10 @@ pub trait Host: Send + Sync {
     fn virtual_rows<'a>(&'a self, table: Oid, equal: &'a [(ColumnId, Datum)]) -> BoxFuture<'a, SqlResult<Vec<Row>>>;
 
     /// Counts rows that the statement has inserted, updated or deleted, so that statistics are refreshed in time.
-    fn count_changes(&self, ctx: &Context, table: &TableDescriptor, rows: u64);
+    fn count_changes(&self, _ctx: &Context, _table: &TableDescriptor, _rows: u64) {}
+
+    /// A build has added the entries of this many rows to an index.
+    fn count_indexed(&self, _table: &TableDescriptor, _index: &catalog::IndexDescriptor, _rows: u64) {}
 
     /// Counts started scans of an index and the entries that they have read, for `pg_stat_user_indexes`.
     fn count_reads(&self, _scan: &planner::plan::Scan, _scans: u64, _rows: u64) {}

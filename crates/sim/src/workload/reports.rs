@@ -1,0 +1,56 @@
+//! Aggregates, joins and top-n queries that the ranges run as fragments, over a ledger of several ranges that transfers and
+//! bulk statements change. The amounts must add up to zero, and each result must equal that of a scan that reads row by row.
+
+use super::recorder::Recorded;
+use super::scripted::{Script, Scripted};
+use crate::{Random, World};
+
+pub(super) struct Reports;
+
+impl Reports {
+    pub fn boxed(world: &World) -> Box<dyn Recorded> {
+        Scripted::boxed(world, &Script { name: "reports", schema: SCHEMA, next_statement, audit: AUDIT })
+    }
+}
+
+/// Enough for a scan to count as large even after an automatic ANALYZE.
+const ENTRIES: u64 = 520;
+
+const SCHEMA: &str = "
+    CREATE TABLE IF NOT EXISTS ledger (id int PRIMARY KEY, account int, amount numeric(12, 2));
+    CREATE TABLE IF NOT EXISTS accounts (id int PRIMARY KEY, name text);
+    INSERT INTO accounts SELECT id, 'a' || id % 2 FROM generate_series(0, 9, 3) id ON CONFLICT DO NOTHING;
+    INSERT INTO ledger SELECT id, id % 10, 0 FROM generate_series(0, 519) id ON CONFLICT DO NOTHING";
+
+/// A LIMIT keeps a scan from running as a fragment.
+const AUDIT: &str = "
+    DO $$ DECLARE differences int; BEGIN
+        ASSERT (SELECT sum(amount) FROM ledger) = 0, 'the amounts do not add up';
+        WITH plain AS MATERIALIZED (SELECT * FROM ledger LIMIT 1000000),
+        results AS (
+            SELECT 1 AS way, account, sum(amount * id) AS value FROM ledger GROUP BY account
+            UNION ALL SELECT -1, account, sum(amount * id) FROM plain GROUP BY account
+            UNION ALL SELECT 1, l.id, amount FROM ledger l JOIN accounts a ON a.id = account WHERE amount <> 0
+            UNION ALL SELECT -1, l.id, amount FROM plain l JOIN accounts a ON a.id = account WHERE amount <> 0
+            UNION ALL (SELECT 1, id, amount FROM ledger ORDER BY amount, id LIMIT 3)
+            UNION ALL (SELECT -1, id, amount FROM plain ORDER BY amount, id LIMIT 3))
+        SELECT count(*) INTO differences FROM (SELECT FROM results GROUP BY account, value HAVING sum(way) <> 0) unequal;
+        ASSERT differences = 0, 'fragments and plain scans differ';
+    END $$";
+
+fn next_statement(random: &mut Random) -> String {
+    let (from, to, amount) = (random.below(ENTRIES), random.below(ENTRIES), random.between(1, 999));
+    let first = 1000 * random.between(1, 3);
+    match random.below(20) {
+        0 => format!("ALTER TABLE ledger SPLIT AT VALUES ({})", from / 130 * 130),
+        1 => "CHECK TABLE ledger".to_owned(),
+        2 => format!(
+            "INSERT INTO ledger SELECT id, id % 10, {amount} * (id % 2 * 2 - 1) FROM generate_series({first}, {first} + 99) id"
+        ),
+        3 => format!("DELETE FROM ledger WHERE id BETWEEN {first} AND {first} + 99"),
+        4..12 => AUDIT.to_owned(),
+        _ => format!(
+            "UPDATE ledger SET amount = amount + {amount} * ((id = {to})::int - (id = {from})::int) WHERE id IN ({from}, {to})"
+        ),
+    }
+}
