@@ -14,6 +14,8 @@ use crate::probe::place_of;
 
 pub const BUGGIFIED: &[&str] = &[
     "locks_are_lost",
+    "fast_path_declined",
+    "reads_from_disk",
     "a_flush_is_due",
     "a_merge_is_ended_early",
     "few_keys_are_many",

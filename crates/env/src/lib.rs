@@ -67,6 +67,10 @@ pub trait Host: Send + Sync + 'static {
     }
     fn random_u64(&self) -> u64;
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()>;
+    /// Sleeps for at most [`POLL_INTERVAL`]. It is cheaper than [`Host::sleep`] if it is usually cancelled.
+    fn next_poll(&self) -> BoxFuture<'static, ()> {
+        self.sleep(POLL_INTERVAL)
+    }
     /// Runs `task` to its end, or until the host stops (a simulated node crashes).
     fn spawn(&self, name: &'static str, task: BoxFuture<'static, ()>);
     /// Runs `task` on a dedicated thread, for loops that make blocking disk calls. The simulator runs it like any other
@@ -89,9 +93,10 @@ pub trait Host: Send + Sync + 'static {
     }
 }
 
-/// See [`Env::timeout_unless`].
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
-const LOOKS: u32 = 2;
+/// The interval at which [`Env::timeout_unless`] polls its condition.
+pub const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The consecutive polls at which that condition must hold.
+const POLLS: u32 = 2;
 
 /// A handle to the [`Host`]. Cheap to clone.
 #[derive(Clone)]
@@ -175,15 +180,18 @@ impl Env {
         let mut future = std::pin::pin!(future);
         let (mut left, mut found) = (duration, 0);
         loop {
-            let pause = left.min(LOOK_AGAIN);
-            if let Some(output) = self.timeout(pause, &mut future).await {
-                return Ok(output);
+            let pause = left.min(POLL_INTERVAL);
+            let is_first = left == duration && pause == POLL_INTERVAL;
+            tokio::select! {
+                biased;
+                output = &mut future => return Ok(output),
+                () = if is_first { self.host.next_poll() } else { self.sleep(pause) } => {}
             }
             left -= pause;
             let seen = look();
             found = if seen.is_some() { found + 1 } else { 0 };
-            if found == LOOKS || left.is_zero() {
-                return Err(seen.filter(|_| found == LOOKS));
+            if found == POLLS || left.is_zero() {
+                return Err(seen.filter(|_| found == POLLS));
             }
         }
     }

@@ -5,19 +5,26 @@
     reason = "this is where the operating system's clock, threads and randomness enter"
 )]
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::{BoxFuture, Host, Mono};
+use tokio::sync::Notify;
+
+use crate::{BoxFuture, Host, Mono, POLL_INTERVAL};
 
 /// Needs a tokio runtime around whatever calls it.
 #[derive(Debug)]
 pub struct Os {
     runtime: tokio::runtime::Handle,
+    /// One timer serves all callers of [`Host::next_poll`]. A timer for each would wake the runtime's parked thread each time.
+    poll: Arc<Notify>,
+    is_poll_armed: Arc<AtomicBool>,
 }
 
 impl Os {
     pub fn new() -> Os {
-        Os { runtime: tokio::runtime::Handle::current() }
+        Os { runtime: tokio::runtime::Handle::current(), poll: Arc::default(), is_poll_armed: Arc::default() }
     }
 }
 
@@ -51,6 +58,19 @@ impl Host for Os {
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
         Box::pin(tokio::time::sleep(duration))
+    }
+
+    fn next_poll(&self) -> BoxFuture<'static, ()> {
+        let polled = self.poll.clone().notified_owned();
+        if !self.is_poll_armed.swap(true, Ordering::SeqCst) {
+            let (poll, is_armed) = (self.poll.clone(), self.is_poll_armed.clone());
+            self.runtime.spawn(async move {
+                tokio::time::sleep(POLL_INTERVAL).await;
+                is_armed.store(false, Ordering::SeqCst);
+                poll.notify_waiters();
+            });
+        }
+        Box::pin(polled)
     }
 
     fn spawn(&self, _name: &'static str, task: BoxFuture<'static, ()>) {

@@ -59,6 +59,7 @@ pub const PROBES: &[&str] = &[
     "follower_read_served",
     "follower_read_redirected",
     "read_reevaluated",
+    "read_at_leaders_timestamp",
     "a_reader_waited_for_a_writer",
     "a_reader_waited_for_an_intent",
     "a_refresh_found_a_change",
@@ -69,6 +70,10 @@ pub const PROBES: &[&str] = &[
     "refreshed_from_recent_writes",
     // locks
     "a_lock_was_lost_before_commit",
+    "queued_before_reading",
+    "reread_after_lock_wait",
+    "refresh_replaced_by_locks",
+    "silent_gateway_lost_its_locks",
     "waiter_resolved_holders_intent",
     "a_writer_waited_for_a_lock",
     "deadlock_within_a_node",

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::{Catalog, ColumnId, SqlResult, TableDescriptor};
+use catalog::{Catalog, ColumnId, SqlResult, Table, TableDescriptor};
 use expr::keys::KeyColumn;
 use expr::rows::Layout;
 use expr::{Datum, EvalContext, Expr, Row};
@@ -126,7 +126,7 @@ impl PointUpdate {
         Ok(Some(true))
     }
 
-    pub fn table(&self) -> &TableDescriptor {
+    pub fn table(&self) -> &Table {
         &self.read.format.table
     }
 }

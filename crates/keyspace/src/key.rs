@@ -202,6 +202,13 @@ pub fn index_span(table: TableId, index: IndexId) -> Span {
     Span::prefix(prefix.into())
 }
 
+/// The `/table/index` with which a key begins.
+pub fn index_prefix(key: &[u8]) -> Option<&[u8]> {
+    let mut rest = key;
+    encoding::take_uint(&mut rest).and_then(|_table| encoding::take_uint(&mut rest))?;
+    Some(&key[..key.len() - rest.len()])
+}
+
 /// The split key between two adjacent rows: the start of a table or index that begins between them, or else the second
 /// row's key.
 pub fn row_boundary(before: &[u8], at: &[u8]) -> Key {

@@ -14,16 +14,20 @@
 //!   index have the same count of parts. So `mvcc` can append a timestamp to a key and keep its versions adjacent.
 //! * **Not empty**: the empty key is only ever a bound, the start of everything.
 
+mod block;
 pub mod cluster_version;
 pub mod encoding;
 mod ids;
 mod key;
 mod locality;
+mod packed_write;
 mod timestamp;
 
+pub use block::{Block, BlockBuilder, Entries};
 pub use ids::{Epoch, IndexId, NodeId, RangeId, ReplicaId, TableId};
-pub use key::{Key, Span, index_span, row_boundary, table_span};
+pub use key::{Key, Span, index_prefix, index_span, row_boundary, table_span};
 pub use locality::{Constraint, Constraints, Locality, PlacementRules};
+pub use packed_write::PackedWrite;
 pub use timestamp::{Timestamp, TxnId};
 
 /// Storage ids below this belong to the catalog and live in the system range, which is never split.

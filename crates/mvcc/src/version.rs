@@ -44,12 +44,17 @@ pub fn put_version(
 ) {
     assert!(!key.is_empty(), "the empty key is only a bound");
     let mut stored = Vec::with_capacity(HEADER_LEN + value.map_or(0, <[u8]>::len));
+    append_version(&mut stored, writer, value, changes_key);
+    batch.put(Family::Data, data_key(key, at), stored);
+}
+
+/// Appends a version in its stored form.
+pub fn append_version(stored: &mut Vec<u8>, writer: TxnId, value: Option<&[u8]>, changes_key: bool) {
     let deleted = if value.is_none() { DELETED } else { 0 };
     stored.push(FORMAT);
     stored.push(deleted | if changes_key { CHANGES_KEY } else { 0 });
     stored.extend_from_slice(&writer.0.to_be_bytes());
     stored.extend_from_slice(value.unwrap_or_default());
-    batch.put(Family::Data, data_key(key, at), stored);
 }
 
 /// Removes one version, as if it had never been.

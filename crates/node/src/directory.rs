@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use env::Env;
-use keyspace::{Key, NodeId, RangeId, Timestamp, TxnId};
+use keyspace::{Key, NodeId, RangeId, TxnId};
 use parking_lot::RwLock;
 use placement::Placement;
 use ranges::{ClusterAccess, Store};
-use rpc::cluster::{ClusterReply, ClusterRequest};
+use rpc::cluster::{ClusterReply, ClusterRequest, TimestampReply};
 use rpc::range::{RangeBody, RangeDescriptor, RangeResponse};
 use rpc::{BoxFuture, KvError, KvResult, Network, Request, Response};
 use txn::{TxnClient, TxnResult};
@@ -73,8 +73,8 @@ impl StoreClusterAccess {
 }
 
 impl ClusterAccess for StoreClusterAccess {
-    fn fresh_timestamp(&self) -> BoxFuture<'_, KvResult<Timestamp>> {
-        Box::pin(async move { Ok(self.clients()?.placement.timestamps().fresh().await?.first) })
+    fn fresh_timestamp(&self) -> BoxFuture<'_, KvResult<TimestampReply>> {
+        Box::pin(async move { self.clients()?.placement.timestamps().fresh().await })
     }
 
     fn ask(&self, key: Key, body: RangeBody) -> BoxFuture<'_, RangeResponse> {

@@ -11,10 +11,11 @@ pub struct ClusterOracle(pub Placement);
 
 impl Oracle for ClusterOracle {
     fn fresh(&self) -> BoxFuture<'_, TxnResult<Stamp>> {
-        Box::pin(async move {
-            let reply = self.0.timestamps().fresh().await.map_err(unavailable)?;
-            Ok(Stamp { at: reply.first, catalog: reply.catalog, unsettled: reply.unsettled })
-        })
+        Box::pin(async move { self.0.timestamps().fresh().await.map(Stamp::from).map_err(unavailable) })
+    }
+
+    fn try_fresh(&self) -> Option<Stamp> {
+        self.0.timestamps().try_fresh().map(Stamp::from)
     }
 
     fn announce_catalog_change(&self, txn: TxnId) -> BoxFuture<'_, TxnResult<()>> {

@@ -85,12 +85,35 @@ async fn until_three_voters(process: &[Process]) {
     }
 }
 
+/// A node without the oracle plans a point read before it knows the catalog's version.
+async fn point_reads_follow_schema_changes(addresses: &[String]) {
+    let mut clients = Vec::new();
+    for address in addresses {
+        let url = format!("postgresql://root@{address}/cairn");
+        let (client, connection) = tokio_postgres::connect(&url, tokio_postgres::NoTls).await.unwrap();
+        tokio::spawn(connection);
+        clients.push(client);
+    }
+    clients[0].batch_execute("CREATE TABLE t (k int PRIMARY KEY, v int)").await.unwrap();
+    let mut reads = Vec::new();
+    for client in &clients {
+        reads.push(client.prepare("SELECT v FROM t WHERE k = $1").await.unwrap());
+    }
+    for (round, writer) in (0_i32..).zip(&clients) {
+        writer.batch_execute(&format!("TRUNCATE t; INSERT INTO t VALUES (1, {round})")).await.unwrap();
+        for (client, read) in clients.iter().zip(&reads).cycle().take(2 * clients.len()) {
+            assert_eq!(client.query_one(read, &[&1_i32]).await.unwrap().get::<_, i32>(0), round);
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_started_at_once_form_one_cluster_and_come_back() {
     let folder = tempfile::tempdir().unwrap();
     let data: Vec<_> = (1..=3).map(|node| folder.path().join(format!("n{node}"))).collect();
     let sockets = [listeners().await, listeners().await, listeners().await];
     let together: Vec<String> = sockets.iter().map(|sockets| sockets.addresses().rpc.clone()).collect();
+    let sql: Vec<String> = sockets.iter().map(|sockets| sockets.addresses().sql.clone()).collect();
     let http = sockets[0].addresses().http.clone();
     let formation = Formation::from_flags(together.clone(), Some(3)).unwrap();
     let starting = sockets.into_iter().zip(&data).map(|(sockets, data)| start(sockets, data, formation.clone()));
@@ -111,6 +134,7 @@ async fn three_started_at_once_form_one_cluster_and_come_back() {
     for process in &processes {
         assert_eq!(read(process).await.as_deref(), Some(&b"one"[..]));
     }
+    limited("reading points", point_reads_follow_schema_changes(&sql)).await;
     assert!(fetch(&http, "/health/ready").await.starts_with("HTTP/1.0 200"));
     assert!(fetch(&http, "/status.json").await.contains("Healthy. Can lose 1 more node"));
 

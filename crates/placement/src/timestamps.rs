@@ -2,7 +2,8 @@
 //!
 //! [`LocalOracle`] wraps this node's oracle: it persists bounds and proves leadership. Transactions use
 //! [`TimestampClient`]. If the oracle is local and is a sole voter or has a lease, a timestamp costs a few
-//! instructions. Otherwise one request is in flight at a time, and all callers that arrive meanwhile share the next.
+//! instructions. Otherwise one caller at a time sends its own request. The others share requests, of which one is in flight
+//! at a time.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use keyspace::{SYSTEM_RANGE, Timestamp, TxnId};
 use parking_lot::Mutex;
 use rpc::cluster::{ClusterReply, ClusterRequest, TimestampReply};
 use rpc::{KvError, KvResult};
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 
 use crate::oracle::{Oracle, Taken};
 use crate::{LeaderClient, SystemRange};
@@ -134,6 +135,8 @@ struct Shared {
     env: Env,
     local: Arc<LocalOracle>,
     leader: LeaderClient,
+    /// Held by the caller that sends its own request, which saves it two task switches.
+    unbatched: Semaphore,
     queue: Mutex<Queue>,
 }
 
@@ -148,13 +151,21 @@ const BATCH_MAX: usize = 10_000;
 
 impl TimestampClient {
     pub fn new(env: Env, local: Arc<LocalOracle>, leader: LeaderClient) -> TimestampClient {
-        TimestampClient(Arc::new(Shared { env, local, leader, queue: Mutex::default() }))
+        TimestampClient(Arc::new(Shared { env, local, leader, unbatched: Semaphore::new(1), queue: Mutex::default() }))
+    }
+
+    /// A fresh timestamp, if this node's oracle can issue one without waiting.
+    pub fn try_fresh(&self) -> Option<TimestampReply> {
+        self.0.local.try_take(1)?.ok()
     }
 
     /// A timestamp that is issued after this call began.
     pub async fn fresh(&self) -> KvResult<TimestampReply> {
-        if let Some(Ok(reply)) = self.0.local.try_take(1) {
+        if let Some(reply) = self.try_fresh() {
             return Ok(reply);
+        }
+        if let Ok(_permit) = self.0.unbatched.try_acquire() {
+            return Box::pin(self.0.fetch(1)).await;
         }
         let (send, receive) = oneshot::channel();
         let starts = {

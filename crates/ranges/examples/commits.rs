@@ -11,6 +11,7 @@ use bytes::Bytes;
 use env::Env;
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
 use ranges::{ClusterAccess, Store, StoreConfig};
+use rpc::cluster::TimestampReply;
 use rpc::range::*;
 use rpc::{BoxFuture, KvResult, Network, NetworkError, RaftEnvelope, Request, Response};
 
@@ -34,8 +35,10 @@ impl Clock {
 struct Around(Arc<Clock>);
 
 impl ClusterAccess for Around {
-    fn fresh_timestamp(&self) -> BoxFuture<'_, KvResult<Timestamp>> {
-        Box::pin(async move { Ok(self.0.now()) })
+    fn fresh_timestamp(&self) -> BoxFuture<'_, KvResult<TimestampReply>> {
+        Box::pin(async move {
+            Ok(TimestampReply { first: self.0.now(), count: 1, catalog: Timestamp::ZERO, unsettled: false })
+        })
     }
     fn ask(&self, _: Key, _: RangeBody) -> BoxFuture<'_, RangeResponse> {
         Box::pin(async move { unreachable!("one range and no intents") })

@@ -8,8 +8,10 @@ use std::time::Duration;
 use env::{Env, Mono};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
-use keyspace::{Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, Timestamp, TxnId};
+use keyspace::cluster_version::V5;
+use keyspace::{Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, TxnId};
 use parking_lot::{Mutex, RwLock};
+use rpc::cluster::TimestampReply;
 use rpc::range::{RangeBody, RangeDescriptor, RangeResponse};
 use rpc::{BoxFuture, KvError, KvResult, Network};
 use storage::Engine;
@@ -31,14 +33,14 @@ use crate::status_index::StatusIndex;
 pub const HOUSEKEEPING_TICKS: u64 = 10;
 
 /// The cluster version from which on every leader's lease is short enough for the followers' short promise (rule 24).
-const FAST_FAILOVER: u32 = 5;
+const FAST_FAILOVER: u32 = V5;
 /// The cluster version from which on a command may delete a span.
-pub const SPAN_DELETIONS: u32 = 5;
+pub const SPAN_DELETIONS: u32 = V5;
 
 /// A store's access to the rest of the cluster. The node implements it with its router and its oracle client.
 pub trait ClusterAccess: Send + Sync + 'static {
     /// A timestamp that the oracle issues after this call began.
-    fn fresh_timestamp(&self) -> BoxFuture<'_, KvResult<Timestamp>>;
+    fn fresh_timestamp(&self) -> BoxFuture<'_, KvResult<TimestampReply>>;
 
     /// Sends a request to the leader of the range that holds `key`. All its keys must be in that range.
     fn ask(&self, key: Key, body: RangeBody) -> BoxFuture<'_, RangeResponse>;

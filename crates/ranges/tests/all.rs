@@ -4,6 +4,7 @@
 
 mod clearing;
 mod cluster;
+mod contention;
 mod damage;
 mod export;
 mod follower_reads;

@@ -38,6 +38,9 @@ pub const OUTBOX_BYTES_MAX: usize = 64 << 20;
 
 pub const FRAME_BYTES_MAX: usize = FRAME_BYTES + MESSAGE_BYTES_MAX + 1024;
 
+/// Most messages are smaller, so they are encoded without growing the frame.
+const SMALL_MESSAGE_BYTES: usize = 512;
+
 const HEADER_BYTES: usize = 4 + 1 + 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -148,6 +151,7 @@ impl Outbox {
         }
         let frame = &mut state.open_frame;
         let start = frame.len();
+        frame.reserve(SMALL_MESSAGE_BYTES);
         frame.extend_from_slice(&[0; 4]);
         frame.push(kind as u8);
         frame.extend_from_slice(&id.to_le_bytes());

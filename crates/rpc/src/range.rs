@@ -1,6 +1,8 @@
 //! Requests to the leader of one range.
 
+mod changes;
 mod export;
+mod run;
 mod sequence;
 
 use std::time::Duration;
@@ -8,9 +10,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
 
+pub use self::changes::{ChangesReply, ChangesRequest, KeyChange};
 pub use self::export::{ExportReply, ExportRequest, ExportedVersion};
+pub use self::run::{IngestRequest, PrewriteRunRequest, RunOutcome};
 pub use self::sequence::{Allocation, SequenceOptions, SequenceRequest, SequenceState};
 use crate::KvResult;
+use crate::cluster::TimestampReply;
 
 /// The span and the replicas of a range. The range itself is the authority on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,6 +67,16 @@ pub enum RangeBody {
     SkipLocked(SkipLockedRequest),
     Sequence(SequenceRequest),
     Export(ExportRequest),
+    Ingest(IngestRequest),
+    PrewriteRun(PrewriteRunRequest),
+    /// A read of one key with a blocking lock, for a statement that can restart (protocol.md, rule 46). The leader waits for
+    /// the lock before it reads, and may respond with [`RangeReply::Reread`]. Requires cluster version 6.
+    LockRow(ReadRequest),
+    /// Reads one key at a fresh timestamp, which the leader fetches. Requires cluster version 6.
+    FreshGet {
+        key: Key,
+    },
+    Changes(ChangesRequest),
 }
 
 #[derive(Clone, Debug)]
@@ -85,6 +100,15 @@ pub enum RangeReply {
     },
     Allocated(Allocation),
     Exported(ExportReply),
+    Ingested,
+    RunPrewritten(RunOutcome),
+    /// The locked row has a newer version.
+    Reread(Box<Reread>),
+    FreshValue {
+        timestamp: TimestampReply,
+        value: Option<Bytes>,
+    },
+    Changed(ChangesReply),
 }
 
 // ---- reading and locking ----
@@ -232,6 +256,16 @@ pub struct ReadReply {
     pub waits: Waits,
     /// The table that holds the locks; see [`LockTableId`].
     pub lock_table: LockTableId,
+}
+
+/// The response to a [`RangeBody::LockRow`] whose statement must restart, with what the restart needs.
+#[derive(Clone, Debug)]
+pub struct Reread {
+    pub first: ReadReply,
+    /// Issued to the transaction after the lock was granted.
+    pub timestamp: TimestampReply,
+    /// The response to the same request at that timestamp.
+    pub second: ReadReply,
 }
 
 /// Identifies a lock table, which exists only in a leader's memory. A leader that starts with an empty table uses a new

@@ -425,7 +425,7 @@ fn name_of(request: &Request) -> &'static str {
         Request::Cluster(ClusterRequest::Heartbeat(_)) => "Heartbeat",
         Request::Cluster(_) => "Cluster",
         Request::Range(request) => match &request.body {
-            RangeBody::Read(_) => "Read",
+            RangeBody::Read(_) | RangeBody::LockRow(_) | RangeBody::FreshGet { .. } => "Read",
             RangeBody::Refresh(_) => "Refresh",
             RangeBody::ReleaseLocks(_) => "ReleaseLocks",
             RangeBody::KeepLocks(_) => "KeepLocks",
@@ -439,6 +439,7 @@ fn name_of(request: &Request) -> &'static str {
             RangeBody::SkipLocked(_) => "SkipLocked",
             RangeBody::Sequence(_) => "Sequence",
             RangeBody::Export(_) => "Export",
+            RangeBody::Changes(_) => "Changes",
             _ => "Admin",
         },
     }

@@ -58,6 +58,12 @@ pub trait Engine: Send + Sync + 'static {
     /// writes to a column family may wait for a sync.
     fn write(&self, batch: &Batch, durability: Durability) -> Result<()>;
 
+    /// Like an unlogged [`Engine::write`] of puts to [`Family::Data`] in key order. A large batch may become a file at once.
+    /// It then waits for syncs, and survives a crash that loses earlier writes.
+    fn ingest(&self, batch: &Batch) -> Result<()> {
+        self.write(batch, Durability::Unlogged)
+    }
+
     /// Makes all logged batches written before this call durable. One fsync.
     fn sync(&self) -> Result<()>;
 

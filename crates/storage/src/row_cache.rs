@@ -7,7 +7,6 @@
 //! an older version goes to the engine. A write updates the rows that are cached and adds no others, so a row that is read,
 //! locked, validated and written again costs one seek in all.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
@@ -41,8 +40,8 @@ pub struct RowCache {
 }
 
 /// A write can make a lookup's result stale before it is cached. So a result is cached only if no write was in progress
-/// when the lookup began and none has begun since. A row is taken out while it is written, so that a reader that has seen
-/// another part of the batch cannot find the old row.
+/// when the lookup began and none has begun since. A cached row is updated before the engine is, so that a reader that has seen
+/// another part of the batch cannot find the old row. Finding a version early is harmless, since it is committed.
 struct Shard {
     rows: Cache<u64, Row, ByBytes, FixedState>,
     writes_open: u32,
@@ -55,6 +54,22 @@ struct Shard {
 impl Shard {
     fn is_deleted(&self, prefix: &[u8]) -> bool {
         self.deleted.iter().any(|(start, end)| overlaps(prefix, start, end))
+    }
+
+    /// Applies a put, or a delete if `value` is `None`, of one version.
+    fn write(&mut self, hash: u64, prefix: &[u8], suffix: [u8; SUFFIX_LEN], value: Option<&[u8]>) {
+        let Some(mut row) = self.rows.peek_mut(&hash) else { return };
+        if row.prefix() != prefix || row.suffix().is_some_and(|newest| newest < suffix) {
+            return;
+        }
+        if value.is_some_and(|value| row.overwrite(suffix, value)) {
+            return;
+        }
+        drop(row);
+        match value.and_then(|value| Row::new(prefix, Some((suffix, value)))) {
+            Some(row) => self.rows.insert(hash, row),
+            None => drop(self.rows.remove(&hash)),
+        }
     }
 
     /// Returns the count of rows visited.
@@ -106,12 +121,15 @@ impl Row {
         &self.0[PREFIX_AT + self.prefix().len()..]
     }
 
-    /// The row after a put, or a delete if `value` is `None`, of one version. `None` if it is no longer known.
-    fn after_write(self, prefix: &[u8], suffix: [u8; SUFFIX_LEN], value: Option<&[u8]>) -> Option<Row> {
-        if self.prefix() != prefix || self.suffix().is_some_and(|newest| newest < suffix) {
-            return Some(self);
+    /// Replaces the version in place. Returns false if the value has another length.
+    fn overwrite(&mut self, suffix: [u8; SUFFIX_LEN], value: &[u8]) -> bool {
+        let fits = self.suffix().is_some() && self.value().len() == value.len();
+        if fits {
+            let value_at = self.0.len() - value.len();
+            self.0[..SUFFIX_LEN].copy_from_slice(&suffix);
+            self.0[value_at..].copy_from_slice(value);
         }
-        Row::new(prefix, Some((suffix, value?)))
+        fits
     }
 }
 
@@ -127,24 +145,14 @@ impl Weighter<u64, Row> for ByBytes {
 /// A batch that is being written. Its shards cache nothing until this is dropped.
 struct Open<'a> {
     cache: &'a RowCache,
-    /// Each shard of the batch, with its count of begun writes if no other write was open there.
-    shards: BTreeMap<usize, Option<u64>>,
-    /// The rows that were taken out of the cache, as the batch leaves them.
-    rows: BTreeMap<u64, Row>,
+    /// One bit for each shard of the batch.
+    shards: u64,
 }
 
 impl Drop for Open<'_> {
     fn drop(&mut self) {
-        let mut rows = std::mem::take(&mut self.rows).into_iter().peekable();
-        for (at, writes_begun) in &self.shards {
-            let mut shard = self.cache.shards[*at].lock();
-            shard.writes_open -= 1;
-            // Shards are in the order of their hashes.
-            while let Some((hash, row)) = rows.next_if(|(hash, _)| RowCache::shard_of(*hash) == *at) {
-                if *writes_begun == Some(shard.writes_begun) {
-                    shard.rows.insert(hash, row);
-                }
-            }
+        for at in (0..SHARDS).filter(|at| self.shards & (1 << at) != 0) {
+            self.cache.shards[at].lock().writes_open -= 1;
         }
     }
 }
@@ -175,9 +183,9 @@ impl RowCache {
         (hash >> 58) as usize // the table within a shard goes by other bits
     }
 
-    /// Takes out the rows that `batch` writes, and blocks insertions until the result is dropped.
+    /// Updates the rows that `batch` writes, and blocks insertions until the result is dropped.
     fn open(&self, batch: &Batch) -> Open<'_> {
-        let mut open = Open { cache: self, shards: BTreeMap::new(), rows: BTreeMap::new() };
+        let mut open = Open { cache: self, shards: 0 };
         for operation in batch.operations() {
             match operation {
                 Operation::Put { family: Family::Data, key, value } => open.write(key, Some(value)),
@@ -212,28 +220,21 @@ impl RowCache {
 impl<'a> Open<'a> {
     fn shard(&mut self, at: usize) -> MutexGuard<'a, Shard> {
         let mut shard = self.cache.shards[at].lock();
-        self.shards.entry(at).or_insert_with(|| {
+        if self.shards & (1 << at) == 0 {
+            self.shards |= 1 << at;
             shard.writes_open += 1;
             shard.writes_begun += 1;
-            (shard.writes_open == 1).then_some(shard.writes_begun)
-        });
+        }
         shard
     }
 
     fn write(&mut self, key: &[u8], value: Option<&[u8]>) {
         let Some((prefix, suffix)) = key.split_last_chunk::<SUFFIX_LEN>() else { return };
         let hash = RowCache::hash(prefix);
-        let mut shard = self.shard(RowCache::shard_of(hash));
-        let cached = shard.rows.remove(&hash).map(|(_, row)| row).filter(|row| !shard.is_deleted(row.prefix()));
-        drop(shard);
-        let before = self.rows.remove(&hash).or(cached);
-        if let Some(row) = before.and_then(|row| row.after_write(prefix, *suffix, value)) {
-            self.rows.insert(hash, row);
-        }
+        self.shard(RowCache::shard_of(hash)).write(hash, prefix, *suffix, value);
     }
 
     fn delete_range(&mut self, start: &[u8], end: &[u8]) {
-        self.rows.retain(|_, row| !overlaps(row.prefix(), start, end));
         let span = (Bytes::copy_from_slice(start), Bytes::copy_from_slice(end));
         for at in 0..SHARDS {
             let deleted = &mut self.shard(at).deleted;
@@ -296,8 +297,23 @@ impl Engine for RowCache {
     }
 
     fn write(&self, batch: &Batch, durability: Durability) -> Result<()> {
-        let mut open = self.open(batch);
-        self.watch(self.engine.write(batch, durability)).inspect_err(|_| open.rows.clear())
+        let _open = self.open(batch);
+        self.engine.write(batch, durability).inspect_err(|_| self.failed.store(true, Ordering::Release))
+    }
+
+    fn ingest(&self, batch: &Batch) -> Result<()> {
+        let _open = match batch.operations() {
+            // One check of the span is cheaper than one of each key.
+            [Operation::Put { key: first, .. }, between @ .., Operation::Put { key: last, .. }]
+                if between.len() > 4096 =>
+            {
+                let mut open = self.open(&Batch::new());
+                open.delete_range(first, last);
+                open
+            }
+            _ => self.open(batch),
+        };
+        self.engine.ingest(batch).inspect_err(|_| self.failed.store(true, Ordering::Release))
     }
 
     fn sync(&self) -> Result<()> {
@@ -322,6 +338,15 @@ impl Engine for RowCache {
 
     fn is_stalled(&self) -> bool {
         self.engine.is_stalled()
+    }
+
+    fn reads_from_disk(&self) -> bool {
+        self.engine.reads_from_disk()
+    }
+
+    fn has_cached(&self, prefix: &[u8]) -> bool {
+        let hash = RowCache::hash(prefix);
+        self.shards[RowCache::shard_of(hash)].lock().rows.contains_key(&hash)
     }
 
     fn property(&self, family: Family, name: &str) -> Option<u64> {
@@ -410,10 +435,11 @@ mod tests {
         let mut batch = put("row", 50, "inserted");
         batch.append(put("row", 40, "updated"));
         batch.append(put("row", 45, "older"));
+        batch.append(put("row", 30, "as long"));
         batch.delete(Family::Data, key("row", 50));
         batch.delete_range(Family::Data, "a", "b");
         write(&batch);
-        assert_eq!(seek(&cache, "row", 0), Some((40, "updated".into())));
+        assert_eq!(seek(&cache, "row", 0), Some((30, "as long".into())));
         assert_eq!(disk.reads(), 1);
     }
 

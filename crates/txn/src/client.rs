@@ -57,7 +57,7 @@ impl Default for TxnOptions {
 /// One per node; cheap to clone.
 #[derive(Clone)]
 pub struct TxnClient {
-    shared: Arc<Client>,
+    pub(crate) shared: Arc<Client>,
 }
 
 /// The state that all transactions of a node share.
@@ -129,6 +129,11 @@ impl TxnClient {
         Ok(txn)
     }
 
+    /// The open transaction blocks that load control has admitted.
+    pub fn admitted_blocks(&self) -> usize {
+        self.shared.load_control.running()
+    }
+
     /// Begins a transaction at a timestamp from [`TxnClient::stamp`], which becomes its id. The timestamp must have been
     /// fetched after the client asked for the transaction, and must not be used for another one.
     pub fn begin_at(&self, fresh: Stamp, options: TxnOptions) -> TxnResult<Transaction> {
@@ -157,6 +162,26 @@ impl TxnClient {
     /// Fetches a fresh timestamp, for [`TxnClient::read_one`] or [`TxnClient::begin_at`].
     pub async fn stamp(&self) -> TxnResult<Stamp> {
         self.shared.fresh().await
+    }
+
+    /// A fresh timestamp, if the oracle is on this node.
+    pub fn local_timestamp(&self) -> Option<Stamp> {
+        let fresh = self.shared.oracle.try_fresh()?;
+        self.shared.metrics.timestamps.inc();
+        Some(fresh)
+    }
+
+    /// Reads one key at a fresh timestamp that its leader fetches, in one round trip if that is also the oracle. It requires
+    /// cluster version 6.
+    pub async fn read_fresh(&self, key: &Key) -> TxnResult<(Stamp, Option<Bytes>)> {
+        match self.ask(key, RangeBody::FreshGet { key: key.clone() }).await? {
+            RangeReply::FreshValue { timestamp, value } => {
+                self.shared.metrics.timestamps.inc();
+                self.shared.metrics.commits_read_only.inc();
+                Ok((timestamp.into(), value))
+            }
+            other => Err(unexpected(&other)),
+        }
     }
 
     /// Reads one key at `at`, without creating any transaction state.
@@ -279,7 +304,10 @@ impl Client {
     /// Fetches a fresh timestamp.
     pub async fn fresh(&self) -> TxnResult<Stamp> {
         self.metrics.timestamps.inc();
-        self.oracle.fresh().await
+        match self.oracle.try_fresh() {
+            Some(fresh) => Ok(fresh),
+            None => self.oracle.fresh().await,
+        }
     }
 
     /// The newest timestamp that is old enough for follower reads: few transactions still commit at or below it.

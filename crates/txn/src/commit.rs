@@ -37,6 +37,7 @@ use crate::{Isolation, Stamp, TxnError, TxnResult, release};
 
 mod ahead;
 mod one_range;
+mod runs;
 mod several;
 
 pub(crate) use several::{Written, record};

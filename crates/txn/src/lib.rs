@@ -26,9 +26,10 @@
 //! | `load_control.rs` | how many transactions run at once under contention |
 //! | `route/` | the range cache, and sending requests to leaders |
 //! | `buffer/`, `scratch.rs` | the write buffer, in memory and spilled |
+//! | `bulk.rs` | writes in batches, and inserts without locks |
 //! | `read.rs`, `scan.rs`, `read_ahead.rs` | point reads and scans |
 //! | `skip_locked.rs`, `sequence.rs` | job queues and sequences |
-//! | `export.rs` | all versions of a span, for backups |
+//! | `export.rs`, `changes.rs` | all versions of a span, for backups and change streams |
 //! | `hold.rs` | locks on objects other than rows |
 //! | `read_set.rs`, `lock_set.rs`, `moving.rs` | what must stay valid when the timestamp advances |
 //! | `commit.rs`, `commit/`, `resolve.rs`, `release.rs` | commit, intent resolution and lock release |
@@ -43,9 +44,12 @@ mod oracle;
 mod route;
 
 mod buffer;
+mod bulk;
 mod scratch;
 
+mod changes;
 mod export;
+mod lock_row;
 mod read;
 mod read_ahead;
 mod scan;
@@ -72,8 +76,8 @@ pub mod fake;
 // Re-exported so that `sql` need not depend on `rpc`.
 pub use rpc::cluster::IdKind;
 pub use rpc::range::{
-    Allocation, ExportReply, ExportRequest, ExportedVersion, KeyValue, LockMode, LockSpec, LockWait, ScanOp,
-    SequenceOptions, SequenceRequest, SequenceState, Waits,
+    Allocation, ChangesReply, ChangesRequest, ExportReply, ExportRequest, ExportedVersion, KeyChange, KeyValue,
+    LockMode, LockSpec, LockWait, ScanOp, SequenceOptions, SequenceRequest, SequenceState, Waits,
 };
 
 pub use client::{Isolation, TxnClient, TxnOptions};

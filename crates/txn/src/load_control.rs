@@ -8,6 +8,7 @@
 //! that wait for each other cannot deadlock here (docs/internals/decisions/0049-load-control.md).
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use env::{Counter, Env, Mono};
@@ -25,26 +26,27 @@ const LIMIT_MIN: usize = 2;
 
 const UNLIMITED: usize = usize::MAX;
 
+/// Without a limit, a transaction only counts itself in and out.
 pub(crate) struct LoadControl {
     env: Env,
-    state: Mutex<State>,
+    limit: AtomicUsize,
+    running: AtomicUsize,
+    /// The figures of the current [`Window`].
+    most_running: AtomicUsize,
+    ended: AtomicUsize,
+    aborted: AtomicUsize,
+    /// When the current window began, as a [`Mono`].
+    window_began: AtomicU64,
+    /// [`Env::busy_time`] at that time. It is locked while the limit is adjusted.
+    busy_before: Mutex<Duration>,
     /// Held by the first transaction in the queue. Tokio's mutex is fair, so it is the queue.
     queue: tokio::sync::Mutex<()>,
-    ended: Notify,
+    slot_freed: Notify,
     delayed: Counter,
 }
 
-struct State {
-    limit: usize,
-    running: usize,
-    window: Window,
-}
-
-/// What has happened since the limit was last adjusted.
+/// What has happened between two adjustments of the limit.
 struct Window {
-    began: Mono,
-    /// [`Env::busy_time`] at the beginning.
-    busy_before: Duration,
     most_running: usize,
     ended: usize,
     aborted: usize,
@@ -59,14 +61,27 @@ pub(crate) struct Slot {
 
 impl LoadControl {
     pub fn new(env: Env, delayed: Counter) -> LoadControl {
-        let window = Window::new(env.now(), env.busy_time(), 0);
-        let state = Mutex::new(State { limit: UNLIMITED, running: 0, window });
-        LoadControl { env, state, queue: tokio::sync::Mutex::new(()), ended: Notify::new(), delayed }
+        let (running, most_running, ended, aborted, queue, slot_freed) = Default::default();
+        let (window_began, busy_before) = (AtomicU64::new(env.now().0), Mutex::new(env.busy_time()));
+        let limit = AtomicUsize::new(UNLIMITED);
+        LoadControl {
+            env,
+            limit,
+            running,
+            most_running,
+            ended,
+            aborted,
+            window_began,
+            busy_before,
+            queue,
+            slot_freed,
+            delayed,
+        }
     }
 
     /// Waits until the transaction may begin. It is cancel-safe.
     pub async fn admit(self: &Arc<Self>) -> Slot {
-        if self.state.lock().limit != UNLIMITED {
+        if self.limit.load(Relaxed) != UNLIMITED {
             let _first = self.queue.lock().await;
             if !self.has_capacity() {
                 self.delayed.inc();
@@ -77,42 +92,44 @@ impl LoadControl {
         self.take_slot()
     }
 
+    /// The transactions that count against the limit.
+    pub fn running(&self) -> usize {
+        self.running.load(Relaxed)
+    }
+
     async fn wait_for_capacity(&self) {
-        while !self.has_capacity() && self.env.timeout(STALL, self.ended.notified()).await.is_some() {}
+        while !self.has_capacity() && self.env.timeout(STALL, self.slot_freed.notified()).await.is_some() {}
     }
 
     fn has_capacity(&self) -> bool {
-        let mut state = self.state.lock();
-        self.adjust(&mut state);
-        state.running < state.limit
+        self.adjust();
+        self.running() < self.limit.load(Relaxed)
     }
 
     fn take_slot(self: &Arc<Self>) -> Slot {
-        let state = &mut *self.state.lock();
-        state.running += 1;
-        state.window.most_running = state.window.most_running.max(state.running);
+        self.most_running.fetch_max(self.running.fetch_add(1, Relaxed) + 1, Relaxed);
         Slot { control: self.clone(), aborted: false }
     }
 
     /// Ends the window if it is due.
-    fn adjust(&self, state: &mut State) {
-        let now = self.env.now();
-        let elapsed = now.since(state.window.began);
-        if elapsed < WINDOW {
+    fn adjust(&self) {
+        let (now, began) = (self.env.now(), self.window_began.load(Relaxed));
+        let elapsed = now.since(Mono(began));
+        if elapsed < WINDOW || self.window_began.compare_exchange(began, now.0, Relaxed, Relaxed).is_err() {
             return;
         }
-        let busy = self.env.busy_time();
-        let utilization = busy.saturating_sub(state.window.busy_before).div_duration_f64(elapsed);
-        state.limit = state.window.next_limit(state.limit, utilization);
-        state.window = Window::new(now, busy, state.running);
+        let (mut busy_before, busy) = (self.busy_before.lock(), self.env.busy_time());
+        let utilization = busy.saturating_sub(std::mem::replace(&mut busy_before, busy)).div_duration_f64(elapsed);
+        let window = Window {
+            most_running: self.most_running.swap(self.running(), Relaxed),
+            ended: self.ended.swap(0, Relaxed),
+            aborted: self.aborted.swap(0, Relaxed),
+        };
+        self.limit.store(window.next_limit(self.limit.load(Relaxed), utilization), Relaxed);
     }
 }
 
 impl Window {
-    fn new(began: Mono, busy_before: Duration, running: usize) -> Window {
-        Window { began, busy_before, most_running: running, ended: 0, aborted: 0 }
-    }
-
     /// Seeks the lowest limit that keeps the processors busy. `utilization` is between 0 and 1.
     fn next_limit(&self, limit: usize, utilization: f64) -> usize {
         let abort_rate = self.aborted as f64 / self.ended.max(1) as f64;
@@ -130,15 +147,14 @@ impl Window {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        let mut state = self.control.state.lock();
-        state.running -= 1;
-        state.window.ended += 1;
-        state.window.aborted += usize::from(self.aborted);
-        let was_limited = state.limit != UNLIMITED;
-        self.control.adjust(&mut state);
-        drop(state);
+        let control = &self.control;
+        control.running.fetch_sub(1, Relaxed);
+        control.ended.fetch_add(1, Relaxed);
+        control.aborted.fetch_add(usize::from(self.aborted), Relaxed);
+        let was_limited = control.limit.load(Relaxed) != UNLIMITED;
+        control.adjust();
         if was_limited {
-            self.control.ended.notify_one();
+            control.slot_freed.notify_one();
         }
     }
 }
@@ -150,12 +166,12 @@ mod tests {
     use super::*;
 
     fn window(most_running: usize, ended: usize, aborted: usize) -> Window {
-        Window { most_running, ended, aborted, ..Window::new(Mono(0), Duration::ZERO, 0) }
+        Window { most_running, ended, aborted }
     }
 
     fn limited_to(limit: usize) -> Arc<LoadControl> {
         let control = LoadControl::new(crate::fake::env(), Counter::default());
-        control.state.lock().limit = limit;
+        control.limit.store(limit, Relaxed);
         Arc::new(control)
     }
 

@@ -7,17 +7,40 @@
 //! * Under SERIALIZABLE, the read set. Each range raises its timestamp cache to the new timestamp and reports any
 //!   commit in between (rule 14).
 
+use env::probe;
 use keyspace::{Span, Timestamp};
 use rpc::KvError;
 use rpc::range::{RangeBody, RefreshRequest};
 
-use crate::transaction::Core;
+use crate::transaction::{Core, State};
 use crate::{Isolation, Stamp, TxnError, TxnResult};
+
+/// The most reads whose refresh is left to their locks.
+const UNREFRESHED_MAX: usize = 32;
+
+impl State {
+    /// Returns true if every read is of a row that the transaction has kept locked since. The commit validates those locks, so
+    /// the reads need no refresh unless a rollback releases them.
+    fn rely_on_locks(&mut self) -> bool {
+        let (spans, from) = (self.reads.spans(), self.stamp.at);
+        let is_locked = |key| self.locks.table_of(key).is_some_and(|(_, seen)| seen <= from);
+        let may = self.unrefreshed.len() + spans.len() <= UNREFRESHED_MAX
+            && spans.iter().all(|span| span.as_point().is_some_and(is_locked));
+        if may && !spans.is_empty() {
+            probe!("refresh_replaced_by_locks");
+            self.unrefreshed.extend(spans.into_iter().map(|span| (span, from)));
+        }
+        may
+    }
+}
 
 impl Core {
     /// Fetches a fresh timestamp and checks that the schema in use is unchanged there.
     pub async fn fresh_stamp(&self) -> TxnResult<Stamp> {
-        let stamp = self.client.fresh().await?;
+        self.check_schema(self.client.fresh().await?).await
+    }
+
+    async fn check_schema(&self, stamp: Stamp) -> TxnResult<Stamp> {
         let (old, guard) = {
             let state = self.state.lock();
             (state.stamp, state.guard.clone())
@@ -41,11 +64,38 @@ impl Core {
         Ok(())
     }
 
-    /// Moves to a fresh timestamp and refreshes the read set, as SERIALIZABLE does.
-    pub async fn move_all(&self) -> TxnResult<()> {
-        let stamp = self.fresh_stamp().await?;
-        self.refresh(stamp.at).await?;
+    /// Moves a restarted statement to a fresh timestamp. SERIALIZABLE also refreshes the reads of earlier statements.
+    pub async fn move_for_restart(&self) -> TxnResult<()> {
+        let (issued, has_writes) = {
+            let state = self.state.lock();
+            let issued = state.reread.as_ref().map(|reread| reread.stamp);
+            (issued.filter(|issued| issued.at > state.stamp.at.max(state.commit_floor)), !state.buffer.is_empty())
+        };
+        let stamp = match issued {
+            Some(issued) => issued,
+            None => self.client.fresh().await?,
+        };
+        let is_serializable = self.isolation == Isolation::Serializable;
+        if is_serializable || has_writes {
+            self.check_schema(stamp).await?;
+        }
+        if is_serializable && !self.state.lock().rely_on_locks() {
+            self.refresh(stamp.at).await?;
+        }
         self.state.lock().move_to(stamp);
+        Ok(())
+    }
+
+    /// Makes up for the refreshes that were left to locks, before any of them may be released.
+    pub async fn refresh_locked_reads(&self) -> TxnResult<()> {
+        let (reads, to) = {
+            let state = self.state.lock();
+            (state.unrefreshed.clone(), state.stamp.at)
+        };
+        for (span, from) in reads {
+            self.refresh_spans(vec![span], from, to).await?;
+        }
+        self.state.lock().unrefreshed.clear();
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 
 use env::BoxFuture;
 use keyspace::{Timestamp, TxnId};
-use rpc::cluster::IdKind;
+use rpc::cluster::{IdKind, TimestampReply};
 
 use crate::TxnResult;
 
@@ -15,10 +15,20 @@ pub struct Stamp {
     pub unsettled: bool,
 }
 
+impl From<TimestampReply> for Stamp {
+    fn from(reply: TimestampReply) -> Stamp {
+        Stamp { at: reply.first, catalog: reply.catalog, unsettled: reply.unsettled }
+    }
+}
+
 /// The source of timestamps. `node` supplies `placement`'s client.
 pub trait Oracle: Send + Sync + 'static {
     /// A timestamp that is issued after this call began.
     fn fresh(&self) -> BoxFuture<'_, TxnResult<Stamp>>;
+    /// The same, if it needs no message and no wait.
+    fn try_fresh(&self) -> Option<Stamp> {
+        None
+    }
     /// Tells the oracle that `txn` is about to fetch the commit timestamp of a catalog change. All timestamps are then
     /// marked unsettled until the change is staged or half a second passes (rule 31).
     fn announce_catalog_change(&self, txn: TxnId) -> BoxFuture<'_, TxnResult<()>>;

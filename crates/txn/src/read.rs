@@ -50,7 +50,17 @@ impl Core {
             at = self.fresh_timestamp_for_check().await?;
         }
         for tries in 1.. {
-            let found = self.read_positions(keys, ask.clone(), at, lock).await?;
+            let found = match (&ask[..], lock) {
+                ([position], Some(lock)) if !untracked && self.may_queue_for(lock) => {
+                    let (value, newer) = self.lock_row(&keys[*position], at, lock).await?;
+                    Found {
+                        rows: value.map(|value| (*position, value)).into_iter().collect(),
+                        newer,
+                        ..Found::default()
+                    }
+                }
+                _ => self.read_positions(keys, ask.clone(), at, lock).await?,
+            };
             let all_known = found.rows.len() == ask.len() || lock.is_some_and(|lock| lock.absent_too);
             let is_certain = found.newer.is_none() && (is_fresh || all_known);
             if is_check && !is_certain && tries < CHECK_TRIES_MAX {
@@ -267,10 +277,22 @@ impl Core {
         {
             let read = FollowerReadRequest { read: request(), further: settled };
             if let Some(reply) = Box::pin(router.read_here(route, read)).await {
+                self.count_read(&reply);
                 return Ok(Sent::Reply(RangeReply::Read(reply)));
             }
         }
-        router.send(route, backoff, move || RangeBody::Read(request())).await
+        let sent = router.send(route, backoff, move || RangeBody::Read(request())).await?;
+        if let Sent::Reply(RangeReply::Read(reply)) = &sent {
+            self.count_read(reply);
+        }
+        Ok(sent)
+    }
+
+    pub(crate) fn count_read(&self, reply: &ReadReply) {
+        let rows = reply.results.iter().flat_map(|result| &result.rows);
+        let bytes: usize = rows.map(|row| row.key.len() + row.value.len()).sum();
+        let (requests, total) = &mut self.state.lock().reads_sent;
+        (*requests, *total) = (*requests + 1, *total + bytes as u64);
     }
 
     fn reader(&self) -> Option<TxnId> {

@@ -11,6 +11,7 @@ use rpc::range::{LockMode, LockSpec, Waits};
 use crate::buffer::{Buffer, Write};
 use crate::client::Client;
 use crate::load_control::Slot;
+use crate::lock_row::Reread;
 use crate::lock_set::LockSet;
 use crate::owned::{AheadRows, Owned};
 use crate::read_set::ReadSet;
@@ -63,10 +64,16 @@ pub(crate) struct State {
     /// Spans that no other transaction reads or writes; see [`Transaction::own`].
     pub owned: Owned,
     pub locks: LockSet,
+    /// The result of the last lock request at a later timestamp, for the restart that it has caused.
+    pub reread: Option<Box<Reread>>,
+    /// Reads of locked rows that a restart has not refreshed, each with the timestamp at which it was last known to be valid.
+    pub unrefreshed: Vec<(Span, Timestamp)>,
     /// True if the transaction is registered in the client's [`Lockers`](crate::lockers::Lockers).
     is_locker: bool,
     /// The time that statements have spent waiting.
     pub waits: Waits,
+    /// See [`Transaction::reads_sent`].
+    pub reads_sent: (u64, u64),
     /// The count of statement restarts.
     pub restarts: u64,
     pub lock_timeout: Option<Duration>,
@@ -112,8 +119,11 @@ impl State {
             pins: Vec::new(),
             owned: Owned::default(),
             locks: LockSet::default(),
+            reread: None,
+            unrefreshed: Vec::new(),
             is_locker: false,
             waits: Waits::default(),
+            reads_sent: (0, 0),
             restarts: 0,
             lock_timeout,
             guard: None,
@@ -173,6 +183,7 @@ impl Core {
     pub fn ask_for_locks_in(&self, span: Span) {
         let mut state = self.state.lock();
         state.locks.ask_for_rows(span);
+        state.reread = None;
         self.may_lock(&mut state);
     }
 
@@ -271,6 +282,7 @@ impl Transaction {
             state.boundaries.statement = state.next_command();
             state.statements_begun += 1;
             state.reads.begin_statement();
+            state.reread = None;
             self.core.isolation == Isolation::ReadCommitted && state.statements_begun > 1 && !self.core.historic
         };
         if moves { self.core.move_statement().await } else { Ok(()) }
@@ -295,11 +307,7 @@ impl Transaction {
         if self.core.keeps_snapshot() {
             return Err(TxnError::serialization(Conflict::Overwritten, None, None));
         }
-        if self.core.isolation == Isolation::Serializable {
-            self.core.move_all().await
-        } else {
-            self.core.move_statement().await
-        }
+        self.core.move_for_restart().await
     }
 
     /// Lets a schema change under REPEATABLE READ read, lock and overwrite the latest data, until the guard is dropped.
@@ -443,8 +451,10 @@ impl Transaction {
     /// Discards the writes and releases the locks since the savepoint, in time proportional to their count. The savepoint
     /// stays valid, and reads stay in the read set (rule 23).
     pub async fn rollback_to(&self, savepoint: Savepoint) -> TxnResult<()> {
+        self.core.refresh_locked_reads().await?;
         let (undone, unanswered, round) = {
             let mut state = self.core.state.lock();
+            state.reread = None;
             state.boundaries.savepoints.split_off(&savepoint.0);
             state.boundaries.savepoints.insert(savepoint.0);
             let to = state.command;
@@ -463,6 +473,11 @@ impl Transaction {
     pub fn waits(&self) -> (Waits, u64) {
         let state = self.core.state.lock();
         (state.waits, state.restarts)
+    }
+
+    /// The count of read requests so far, and the bytes of the keys and values in their responses.
+    pub fn reads_sent(&self) -> (u64, u64) {
+        self.core.state.lock().reads_sent
     }
 
     /// Under SERIALIZABLE, fails with `Serialization` if the read set has changed by now. Call it before reporting a

@@ -135,3 +135,20 @@ async fn a_loop_of_subtransactions_on_one_row_takes_constant_memory() {
     assert_eq!(get(&txn, cursor.get(), "a").await, "first");
     assert_eq!(get(&txn, txn.snapshot(), "a").await, "kept");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_that_relies_on_a_lost_lock_cannot_commit_or_release_it() {
+    for rolls_back in [false, true] {
+        let fake = cluster();
+        let client = fake.client(NodeId(1));
+        commit(&client, "a", "old").await;
+        let txn = begin(&client, Isolation::Serializable).await;
+        txn.get(txn.snapshot(), &[Key::from("a")], Some(FOR_UPDATE)).await.unwrap();
+        fake.move_leader(&Key::from("a"), NodeId(1), false);
+        commit(&client, "a", "new").await;
+        txn.begin_statement().await.unwrap();
+        txn.restart_statement().await.unwrap();
+        let outcome = if rolls_back { txn.rollback_to(txn.beginning()).await } else { txn.commit().await.map(drop) };
+        assert!(matches!(outcome, Err(TxnError::Serialization { .. })), "{outcome:?}");
+    }
+}

@@ -3,6 +3,7 @@
 //! A request to a remote leader costs its gateway about as much as evaluating it, and a round trip besides. So a leader moves
 //! to the gateway that sends most of its requests, and stays while that sends more than half. The oracle follows all requests
 //! together. In a small cluster no leader is moved for the count, which would only take the data away from the oracle.
+//! If an election has separated the two, the oracle returns to the data.
 //!
 //! A node is *busy* if the load of its leaders exceeds the mean by a margin. It transfers the leader that best evens
 //! out its load with another node, without making that one the problem. A transfer by count takes the idlest range, and
@@ -26,6 +27,9 @@ const LOAD_MARGIN_PERCENT: u64 = 20;
 /// The share of a range's requests from which a gateway attracts its leader.
 pub const FOLLOWED_PERCENT: u64 = 75;
 
+/// The keys per second from which the oracle follows the data.
+const FOLLOWED_LOAD_MIN: u64 = 100;
+
 /// The most ranges of a small cluster.
 const FEW_RANGES: usize = 4;
 
@@ -42,6 +46,7 @@ struct Move<'a> {
 impl<'a> Survey<'a> {
     pub(super) fn spread_leaders(&mut self, busy: &BTreeSet<RangeId>, decisions: &mut Vec<Decision>) {
         let mut led = Led::new();
+        let is_small = self.situation.directory.entries().nth(FEW_RANGES).is_none();
         for entry in self.situation.directory.entries() {
             let id = entry.descriptor.id;
             // During a replica move, the leadership may just have been transferred for that.
@@ -50,7 +55,9 @@ impl<'a> Survey<'a> {
             let stays = busy.contains(&id) || moves || self.situation.pinned.contains(&id);
             let Some(leader) = self.live_leader(entry).filter(|_| !stays) else { continue };
             let is_at_gateway = self.situation.gateways.get(&id).is_some_and(|gateway| gateway.node == leader);
+            let follows_data = id == SYSTEM_RANGE && is_small && !is_at_gateway;
             let next = self.move_by_preference(entry, leader).or_else(|| self.move_to_gateway(entry, leader));
+            let next = next.or_else(|| follows_data.then(|| self.move_to_data(entry, leader))?);
             match next.filter(|_| self.leader_moves_left > 0) {
                 Some(next) => decisions.push(self.decide(next)),
                 None if id == SYSTEM_RANGE || is_at_gateway => {}
@@ -58,7 +65,6 @@ impl<'a> Survey<'a> {
             }
         }
         led.values_mut().for_each(|entries| entries.sort_by_cached_key(|entry| self.load(entry)));
-        let is_small = self.situation.directory.entries().nth(FEW_RANGES).is_none();
         while self.leader_moves_left > 0 {
             let by_count = || if is_small { None } else { self.move_by_count(&led) };
             let Some(next) = self.move_by_load(&led).or_else(by_count) else { return };
@@ -87,6 +93,17 @@ impl<'a> Survey<'a> {
         let gateway = self.situation.gateways.get(&entry.descriptor.id).filter(|it| it.percent >= FOLLOWED_PERCENT)?;
         let to = self.takers(entry, from).find(|to| *to == gateway.node)?;
         Some(Move { entry, from, to, why: format!("{} % of its requests come from {to}", gateway.percent) })
+    }
+
+    /// Moves the oracle to the node whose leaders serve most of the load.
+    fn move_to_data(&self, system: &'a Entry, from: NodeId) -> Option<Move<'a>> {
+        let data = || self.situation.directory.entries().filter(|entry| entry.descriptor.id != SYSTEM_RANGE);
+        let total: u64 = data().map(|entry| self.load(entry)).sum();
+        let led_by = |node| data().filter(move |entry| self.live_leader(entry) == Some(node));
+        let serves_most =
+            |node: &NodeId| 100 * led_by(*node).map(|entry| self.load(entry)).sum::<u64>() >= FOLLOWED_PERCENT * total;
+        let to = self.takers(system, from).find(serves_most).filter(|_| total >= FOLLOWED_LOAD_MIN)?;
+        Some(Move { entry: system, from, to, why: format!("{to} leads the data that is in use") })
     }
 
     fn move_by_load(&self, led: &Led<'a>) -> Option<Move<'a>> {

@@ -915,6 +915,13 @@ fn the_data_of_a_small_cluster_stays_beside_the_oracle() {
     let mut cluster = Cluster::new(3, 4);
     cluster.settle();
     assert!(cluster.ranges.iter().all(|range| range.leader == NodeId(1) && range.voters() == 3));
+    cluster.ranges[1].leader = NodeId(2);
+    cluster.report(RangeId(2));
+    for (load, oracle) in [(50, 1), (5_000, 2)] {
+        cluster.heat(2, &[load]);
+        cluster.settle();
+        assert_eq!((cluster.ranges[0].leader, cluster.ranges[1].leader), (NodeId(oracle), NodeId(2)));
+    }
 }
 
 #[test]

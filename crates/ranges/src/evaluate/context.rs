@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use env::{buggify, hesitate, moment, probe};
 use keyspace::{Epoch, Key, NodeId, RangeId, Span, Timestamp, TxnId};
+use rpc::cluster::TimestampReply;
 use rpc::range::{Mutation, RangeDescriptor};
 use rpc::{KvError, KvResult};
 use storage::{Batch, Latest};
@@ -63,6 +64,15 @@ impl<'a> Evaluation<'a> {
     /// waited for writers, so the GC threshold must be checked after reading.
     pub fn latest(&self) -> Latest<'a> {
         Latest::new(&*self.shared.engine)
+    }
+
+    /// A timestamp that the oracle issues after this call began.
+    pub async fn fresh_timestamp(&self) -> KvResult<TimestampReply> {
+        let fresh = match self.shared.cluster.get() {
+            Some(cluster) => cluster.fresh_timestamp().await,
+            None => Err(KvError::OracleUnavailable),
+        };
+        fresh.map_err(|error| KvError::Unavailable { range: self.replica.range, why: error.to_string() })
     }
 
     // ---- admission ----

@@ -24,6 +24,8 @@ mod lock;
 mod locking_read;
 mod merge;
 mod page;
+mod point;
+mod prefetch;
 mod prewrite;
 mod read;
 mod record;
@@ -31,6 +33,9 @@ mod recovery;
 mod refresh;
 mod release;
 mod resolve;
+mod run;
+mod run_intent;
+mod run_locks;
 pub mod sequence;
 pub mod size;
 mod skip_locked;
@@ -53,23 +58,21 @@ pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -
     let RangeRequest { range, epoch, body } = request;
     let Some(replica) = shared.replica(range) else { return Err(KvError::RangeNotFound { range }) };
     let request = Evaluation { shared, replica, from, epoch };
-    // An uncontended point read avoids the boxed future below.
-    let body = match body {
-        RangeBody::Read(read) => match read::at_once(&request, &read) {
-            Some(Err(KvError::Corrupt { what })) => return Err(Box::pin(damage(shared, range, what)).await),
-            Some(response) => return response.map(RangeReply::Read),
-            None => RangeBody::Read(read),
-        },
-        other => other,
-    };
     note_load(&request, &body);
     // A failed consistency check is about the range. This replica may be the only correct one.
     let is_comparison = matches!(body, RangeBody::Admin(AdminRequest::Compare { .. }));
-    let what = match Box::pin(dispatch(request, body)).await {
-        Err(KvError::Corrupt { what }) if !is_comparison => what,
-        response => return response,
+    let at_once = match &body {
+        RangeBody::Read(read) | RangeBody::LockRow(read) => point::at_once(&request, read).transpose(),
+        _ => None,
     };
-    Err(Box::pin(damage(shared, range, what)).await)
+    let response = match at_once {
+        Some(response) => response.map(RangeReply::Read),
+        None => Box::pin(dispatch(request, body)).await,
+    };
+    match response {
+        Err(KvError::Corrupt { what }) if !is_comparison => Err(Box::pin(damage(shared, range, what)).await),
+        response => response,
+    }
 }
 
 /// Handles unreadable data: if other replicas can take over, this one is quarantined and the sender is redirected.
@@ -91,7 +94,7 @@ async fn damage(shared: &Arc<Shared>, range: RangeId, what: String) -> KvError {
 fn note_load(request: &Evaluation<'_>, body: &RangeBody) {
     let (env, from, load) = (&request.shared.env, request.from, &request.replica.load);
     match body {
-        RangeBody::Read(read) => {
+        RangeBody::Read(read) | RangeBody::LockRow(read) => {
             for op in &read.reads {
                 match op {
                     ReadOp::Get { key, .. } | ReadOp::Writer { key } => load.note_key(env, from, key),
@@ -103,6 +106,7 @@ fn note_load(request: &Evaluation<'_>, body: &RangeBody) {
             Candidates::Scan(scan) => load.note_span(env, from, &scan.span),
             Candidates::Keys { keys, .. } => keys.iter().take(1).for_each(|key| load.note_key(env, from, key)),
         },
+        RangeBody::FreshGet { key } => load.note_key(env, from, key),
         RangeBody::Sequence(sequence) => load.note_key(env, from, &sequence.key),
         RangeBody::CommitOneRange(CommitRequest { writes }) | RangeBody::Prewrite(PrewriteRequest { writes, .. }) => {
             writes.mutations.iter().for_each(|mutation| load.note_key(env, from, &mutation.key));
@@ -114,6 +118,8 @@ fn note_load(request: &Evaluation<'_>, body: &RangeBody) {
 async fn dispatch(request: Evaluation<'_>, body: RangeBody) -> RangeResponse {
     match body {
         RangeBody::Read(read) => read::read(&request, read).await.map(RangeReply::Read),
+        RangeBody::LockRow(read) => point::lock_row(&request, read).await,
+        RangeBody::FreshGet { key } => point::fresh_get(&request, key).await,
         RangeBody::Refresh(refresh) => refresh::refresh(&request, refresh).await.map(|()| RangeReply::Refreshed),
         RangeBody::ReleaseLocks(release) => release::release(&request, release).await.map(|()| RangeReply::Released),
         RangeBody::KeepLocks(keep) => release::keep(&request, keep).await.map(|()| RangeReply::Released),
@@ -129,6 +135,8 @@ async fn dispatch(request: Evaluation<'_>, body: RangeBody) -> RangeResponse {
         RangeBody::Close(close) => close::close(&request, close).await,
         RangeBody::SkipLocked(wanted) => skip_locked::lock_available(&request, wanted).await.map(RangeReply::Read),
         RangeBody::Sequence(wanted) => sequence::allocate(&request, wanted).await.map(RangeReply::Allocated),
+        RangeBody::Ingest(_) | RangeBody::PrewriteRun(_) => Err(KvError::NotSupported { what: "runs".to_owned() }),
         RangeBody::Export(export) => export::export(&request, export).await.map(RangeReply::Exported),
+        RangeBody::Changes(_) => Err(KvError::NotSupported { what: "change streams".to_owned() }),
     }
 }

@@ -9,17 +9,16 @@
 use env::{Mono, probe};
 use keyspace::{Span, Timestamp, TxnId};
 use mvcc::{Limits, Row, Visit};
-use rpc::range::{
-    KeyValue, LockSpec, LockTableId, LockWait, ReadOp, ReadReply, ReadRequest, ReadResult, ScanOp, Waits,
-};
+use rpc::range::{LockSpec, LockTableId, LockWait, ReadOp, ReadReply, ReadRequest, ReadResult, ScanOp, Waits};
 use rpc::{KvError, KvResult};
 use storage::Snapshot;
 
 use super::lock::BRIEF_WAIT;
 use super::locking_read::Locking;
 use super::page::{KnownIntents, Narrowed, Page, ROW_OVERHEAD, RowFilter, direction, scan_occupied};
+use super::prefetch::prefetch;
 use super::resolve::resolve_in_background;
-use super::{Evaluation, Obstacle, engine_error};
+use super::{Evaluation, Obstacle};
 use crate::replica::empty_spans::View;
 use crate::replica::leadership::Ticket;
 use crate::replica::timestamp_cache::Read;
@@ -30,49 +29,6 @@ const NARROWED_ROWS_MAX: u64 = 256;
 const PAGE_INTENTS_MAX: usize = 4000;
 /// The most bytes that narrowing visits, since they are then read again.
 const AHEAD_BYTES_MAX: usize = 64 << 10;
-
-/// The fast path: one uncontended get at a sole voter or under a lease, with one seek and no wait. `None` means that
-/// the general path is needed.
-pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> Option<KvResult<ReadReply>> {
-    let [ReadOp::Get { key, program: None }] = &read.reads[..] else { return None };
-    if read.lock.is_some() {
-        return None;
-    }
-    let replica = &request.replica;
-    let leadership = &replica.leadership;
-    let ticket = leadership.ticket().filter(|ticket| ticket.epoch == request.epoch)?;
-    if !(ticket.sole_voter || leadership.may_be_leased()) || !replica.contains(key) {
-        return None;
-    }
-    let now = || request.shared.env.now();
-    let may_have_to_wait =
-        || replica.in_flight.below(key, read.at, read.txn, now).is_some() || replica.intents.get(key).is_some();
-    if !env::sabotage("raise_before_waiting") && may_have_to_wait() {
-        return None;
-    }
-    replica.cache.raise_point(key, Read { at: read.at, reader: read.txn });
-    if may_have_to_wait() {
-        return None;
-    }
-    // Read after the check for in-flight writes and intents, so it includes their results.
-    let version = match mvcc::get(&request.latest(), key, read.at) {
-        Ok(version) => version,
-        Err(error) => return Some(Err(engine_error(error))),
-    };
-    if let Err(error) = replica.check_gc_threshold(read.at) {
-        return Some(Err(error));
-    }
-    let is_certain = ticket.sole_voter || leadership.is_leased(now);
-    if !is_certain || !leadership.holds(&ticket) {
-        return None;
-    }
-    replica.load.note_key(&request.shared.env, request.from, key);
-    let rows = version
-        .map(|version| KeyValue { key: key.clone(), value: version.value, at: version.at })
-        .into_iter()
-        .collect();
-    Some(Ok(ReadReply { results: vec![ReadResult { rows, resume: None }], ..ReadReply::default() }))
-}
 
 pub async fn read(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadReply> {
     if read.lock.is_some() && read.txn.is_none() {
@@ -85,6 +41,7 @@ pub async fn read(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadR
     let at_once = env.now() + BRIEF_WAIT;
     loop {
         let ticket = request.admit().await?;
+        prefetch(request, &read).await;
         let reads = within_range(request, &ticket, &read, &mut programs)?;
         // Taken before the first lock, so that the commit notices if the table is lost meanwhile.
         let lock_table = read.lock.map_or(LockTableId::NONE, |_| request.replica.locks.table());

@@ -140,7 +140,7 @@ async fn store(
         lock_table: LockTableId::NONE,
         seen: None,
     };
-    let mut at = fresh_timestamp(&request).await?;
+    let mut at = request.fresh_timestamp().await?.first;
     let (txn, mut attempt) = (TxnId::from(at), 0);
     loop {
         attempt += 1;
@@ -149,16 +149,8 @@ async fn store(
         match commit_one_range::commit(&request, CommitRequest { writes }).await {
             Ok(version) => return Ok(Some(version)),
             Err(KvError::WriteTooOld { .. }) => return Ok(None),
-            Err(KvError::Pushed { .. }) => at = fresh_timestamp(&request).await?,
+            Err(KvError::Pushed { .. }) => at = request.fresh_timestamp().await?.first,
             Err(error) => return Err(error),
         }
     }
-}
-
-async fn fresh_timestamp(request: &Evaluation<'_>) -> KvResult<Timestamp> {
-    let fresh = match request.shared.cluster.get() {
-        Some(cluster) => cluster.fresh_timestamp().await,
-        None => Err(KvError::OracleUnavailable),
-    };
-    fresh.map_err(|error| KvError::Unavailable { range: request.replica.range, why: error.to_string() })
 }

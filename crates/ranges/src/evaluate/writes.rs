@@ -15,6 +15,7 @@ use env::{buggify, probe};
 use keyspace::{Key, Timestamp, TxnId};
 use rpc::range::{LockMode, LockTableId, LockedKey, Mutation, Writes};
 use rpc::{KvError, KvResult};
+use smallvec::{SmallVec, smallvec};
 use storage::Snapshot;
 
 use super::lock::BRIEF_WAIT;
@@ -27,6 +28,7 @@ use crate::replica::timestamp_cache::Read;
 const REFUSED_HOLD: Duration = Duration::from_millis(100);
 
 /// What a writer finds as the newest version of a key.
+#[derive(Clone, Copy)]
 enum Known {
     /// Its own version, so it has committed.
     Own(Timestamp),
@@ -294,14 +296,19 @@ impl Evaluation<'_> {
         };
         let is_vacant = self.is_vacant(snapshot, writes)?;
         let is_new = is_vacant && self.replica.cache.is_below(writes.at);
-        for mutation in writes.mutations.iter().filter(|_| !is_new) {
+        let recent = if is_vacant { None } else { self.known_from_recent_writes(writes) };
+        for (position, mutation) in writes.mutations.iter().enumerate().filter(|_| !is_new) {
             let key = &mutation.key;
-            let newest = match is_vacant {
-                true => None,
-                false => match known(snapshot, key, writes.txn)? {
-                    Known::Own(at) => return Err(KvError::TxnCommitted { at }),
-                    Known::Newest(newest) => newest,
-                },
+            let found = match recent.as_ref().map(|recent| recent[position]) {
+                _ if is_vacant => Known::Newest(None),
+                // An older version matters only if the key must be absent.
+                Some(Known::Newest(None)) if mutation.must_be_absent => known(snapshot, key, writes.txn)?,
+                Some(found) => found,
+                None => known(snapshot, key, writes.txn)?,
+            };
+            let newest = match found {
+                Known::Own(at) => return Err(KvError::TxnCommitted { at }),
+                Known::Newest(newest) => newest,
             };
             if skip(key) {
                 continue;
@@ -324,6 +331,27 @@ impl Evaluation<'_> {
             None => Ok(()),
             Some((key, above)) => Err(KvError::Pushed { key, above }),
         }
+    }
+
+    /// What the leader's recent writes say of each written key, without a seek. They omit only versions that are older than
+    /// everything that the transaction has seen. `None` if they do not reach back that far.
+    fn known_from_recent_writes(&self, writes: &Writes) -> Option<SmallVec<[Known; 8]>> {
+        let mutations = &writes.mutations;
+        if !mutations.is_sorted_by(|a, b| a.key < b.key) {
+            return None;
+        }
+        let seen = mutations.iter().filter_map(|mutation| mutation.seen);
+        let oldest = seen.fold(writes.txn.start().min(writes.snapshot).min(writes.at), Timestamp::min);
+        let mut found: SmallVec<[Known; 8]> = smallvec![Known::Newest(None); mutations.len()];
+        let is_complete = self.replica.recent_writes.visit_above(oldest.before(), |key, head| {
+            let Ok(position) = mutations.binary_search_by(|mutation| mutation.key[..].cmp(key)) else { return };
+            found[position] = match found[position] {
+                _ if head.writer == writes.txn && !env::sabotage("forget_own_versions") => Known::Own(head.at),
+                Known::Newest(newest) if newest.is_none_or(|newest| newest.at < head.at) => Known::Newest(Some(head)),
+                known => known,
+            };
+        });
+        is_complete.then_some(found)
     }
 
     /// True if there are many keys to write and their span has no versions.

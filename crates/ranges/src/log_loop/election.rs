@@ -55,7 +55,7 @@ pub fn own_entry_applied(shared: &Arc<Shared>, peer: &mut Peer, term: u64, index
                 return;
             }
             if let Some(cluster) = shared.cluster.get()
-                && let Ok(fresh) = cluster.fresh_timestamp().await
+                && let Ok(fresh) = cluster.fresh_timestamp().await.map(|fresh| fresh.first)
             {
                 if !env::sabotage("forget_reads_of_earlier_leaders") {
                     replica.cache.raise_low_water(fresh);

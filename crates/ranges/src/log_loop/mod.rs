@@ -14,6 +14,8 @@
 //!   meanwhile shares the next sync.
 //! * **A sole voter's commit** costs one hop to this loop and one wake-up, because the loop syncs a few entries on its
 //!   own thread. It applies first, so that no committed entry waits for the sync of later ones.
+//! * **A node that only follows** syncs on the loop's thread too, and applies entries in groups. A leader with followers
+//!   syncs on another thread, so that a slow disk does not stop its heartbeats.
 //! * **A write stall never stops heartbeats.** While the engine is stalled the loop applies nothing, and followers take no
 //!   entries. Elections, leases and reads go on.
 //! * **Missed ticks are dropped**, never delivered in a burst.

@@ -25,6 +25,8 @@ pub struct Peer {
     pub replica: Arc<Replica>,
     pub identity: Identity,
     pub applied: Applied,
+    /// The last index of the log when the replica was opened. Entries up to it may have been applied before a crash.
+    pub opened_at: u64,
     /// The tick of this replica at which it last applied an entry.
     pub applied_at_tick: u64,
     /// Entries that are committed and not applied yet.
@@ -100,6 +102,7 @@ impl Peer {
         lease: Option<Duration>,
     ) -> Peer {
         let mut peer = Peer {
+            opened_at: consensus.last_index(),
             log_size: LogSize::new(consensus.first_index()),
             replica,
             durable: 0,
@@ -227,6 +230,11 @@ impl Peer {
 
     pub fn ticks(&self) -> u64 {
         self.ticks
+    }
+
+    /// True if other voters expect this replica's heartbeats.
+    pub fn has_followers(&self) -> bool {
+        self.consensus.is_leader() && !self.consensus.is_sole_voter()
     }
 
     /// True if no proposal of this replica is pending.

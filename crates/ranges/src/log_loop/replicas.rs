@@ -33,6 +33,8 @@ pub struct Replicas {
     pub awake: BTreeSet<RangeId>,
     /// The ticks since the loop started.
     pub ticks: u64,
+    /// True if this node leads a range with other voters. It is reset only by a tick.
+    pub has_followers: bool,
     pub outbox: Outbox,
     pub syncs: SyncPipeline,
     pub flushes: Flushes,
@@ -47,6 +49,7 @@ impl Replicas {
             dirty: BTreeSet::new(),
             awake: BTreeSet::new(),
             ticks: 0,
+            has_followers: false,
             outbox: Outbox::new(shared.node),
             syncs: SyncPipeline::default(),
             flushes: Flushes::default(),

@@ -5,6 +5,7 @@ use std::time::Duration;
 use env::{Mono, buggify, probe};
 use keyspace::RangeId;
 
+use super::peer::Peer;
 use super::replicas::Replicas;
 use super::sleep;
 use crate::consensus::Timing;
@@ -26,6 +27,7 @@ impl Ticker {
 
     pub fn tick(&mut self, replicas: &mut Replicas, now: Mono) {
         replicas.ticks += 1;
+        replicas.has_followers = replicas.peers.values().any(Peer::has_followers);
         let oldest_work = replicas.syncs.running_since().unwrap_or(now);
         *replicas.shared.moved_at.lock() = Some(oldest_work);
         if now.since(std::mem::replace(&mut self.ticked_at, now)) > replicas.shared.env.knobs().election_timeout() / 2 {

@@ -14,6 +14,9 @@ use super::{election, snapshot, truncate};
 use crate::consensus::{Outgoing, Output, RaftMessage, vote_in, withhold_commit};
 use crate::peer_message::PeerMessage;
 
+/// The committed entries that a follower collects before it applies them.
+const FOLLOWER_APPLY_ENTRIES: usize = 32;
+
 pub struct Turn<'l> {
     pub replicas: &'l mut Replicas,
     pub lifecycle: &'l mut Lifecycle,
@@ -39,8 +42,8 @@ impl Turn<'_> {
             truncate::reclaim_space(self.replicas);
         }
         self.replicas.send();
-        // A sync on another thread runs beside the apply; one on this thread follows it.
-        if !self.syncs_inline() {
+        // A sync on another thread runs beside the apply. One on this thread follows it only if a proposer may be waiting.
+        if !self.syncs_inline() || !self.applier.serves_a_leader(self.replicas) {
             self.begin_sync()?;
         }
         for range in self.applier.apply(self.replicas, self.lifecycle)? {
@@ -86,6 +89,7 @@ impl Turn<'_> {
         } = output;
         if let (Some(standing), Some(peer)) = (standing, self.replicas.peers.get_mut(&range)) {
             election::new_standing(&self.replicas.shared, peer, standing);
+            self.replicas.has_followers |= peer.has_followers();
         }
         if let (Some(term), Some(peer)) = (transfers_in, self.replicas.peers.get_mut(&range)) {
             peer.forfeit_lease(term);
@@ -96,8 +100,10 @@ impl Turn<'_> {
         for context in reads {
             peer.confirmed(context, now);
         }
-        if !entries.is_empty() {
-            peer.unapplied.extend(entries);
+        peer.unapplied.extend(entries);
+        // While appends keep arriving, a follower applies several with one write. A heartbeat ends the wait.
+        let is_streaming = entries_to_sync > 0 && !peer.consensus.is_leader();
+        if peer.unapplied.len() >= if is_streaming { FOLLOWER_APPLY_ENTRIES } else { 1 } {
             self.applier.schedule(range);
         }
         let installing = snapshot.map(|at| snapshot::accept_snapshot(self.replicas, range, at, log));
@@ -111,11 +117,14 @@ impl Turn<'_> {
         self.replicas.syncs.add(range, unsynced, entries_to_sync);
     }
 
-    /// True if the loop's own thread does the next sync. A replay polls no futures, so it always does.
+    /// True if the loop's own thread does the next sync, which saves two thread switches. A slow disk then blocks the loop, so
+    /// no other node may depend on its heartbeats. A replay polls no futures, so it always syncs inline.
     fn syncs_inline(&self) -> bool {
-        let few = self.replicas.syncs.waiting_entries() <= self.replicas.shared.env.knobs().inline_sync_entries;
-        let alone = |range| self.replicas.peers.get(&range).is_none_or(|peer| peer.consensus.is_sole_voter());
-        self.lifecycle.is_replaying() || few && self.replicas.syncs.waiting_ranges().all(alone)
+        let Replicas { syncs, peers, shared, has_followers, .. } = &*self.replicas;
+        let few = syncs.waiting_entries() <= shared.env.knobs().inline_sync_entries;
+        let alone = |range| peers.get(&range).is_none_or(|peer| peer.consensus.is_sole_voter());
+        let only_follows = !has_followers && syncs.waiting_entries() > 0;
+        self.lifecycle.is_replaying() || few && (only_follows || syncs.waiting_ranges().all(alone))
     }
 
     /// Starts a sync of everything written since the last one began, unless a sync is running.

@@ -9,8 +9,8 @@
 //!   highest timestamp becomes the low-water mark for all keys. Eviction never lowers a result.
 //! * **A new leader** does not know earlier reads, and starts with a fresh timestamp as its low-water mark (rule 15).
 //!
-//! Points are the hot path: a hash map per shard, one short lock. Keys that are kept are copied, because the
-//! caller's may be slices of a large receive buffer.
+//! Points are the hot path: one short lock, and no allocation. They are kept by the hash of their key, since a collision
+//! only pushes a writer needlessly. The keys of spans are copied, because the caller's may be slices of a large receive buffer.
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
@@ -18,7 +18,7 @@ use std::ops::Bound;
 use std::sync::atomic::{Ordering, fence};
 
 use foldhash::fast::FixedState;
-use hashbrown::HashMap;
+use hashbrown::HashTable;
 use keyspace::{Key, Span, Timestamp, TxnId};
 use parking_lot::Mutex;
 
@@ -68,7 +68,8 @@ impl TimestampCache {
 
     /// Records a read of `key`. It ends with the fence that orders it before the check for in-flight writes.
     pub fn raise_point(&self, key: &Key, read: Read) {
-        self.shard(key).lock().raise(|points| points.raise(key, read), read);
+        let hash = self.hasher.hash_one(key);
+        self.shard(hash).lock().raise(|points| points.raise(hash, read), read);
         fence(Ordering::SeqCst);
     }
 
@@ -92,10 +93,9 @@ impl TimestampCache {
             return None;
         }
         fence(Ordering::SeqCst);
-        let point = self.shard(key).lock().highest(|points| points.get(key));
-        let span = self.spans.lock().highest(|segments| segments.get(key));
-        let obstacle = |read: Read| read.forbids(at, writer).then_some(read.at);
-        obstacle(point).max(obstacle(span))
+        let hash = self.hasher.hash_one(key);
+        let point = self.shard(hash).lock().obstacle(at, writer, |points| points.get(hash));
+        point.max(self.spans.lock().obstacle(at, writer, |segments| segments.get(key)))
     }
 
     /// True if all reads were below `at`. Like [`TimestampCache::obstacle`], it is for a registered writer and begins with a
@@ -123,14 +123,15 @@ impl TimestampCache {
         self.spans.lock().collapse();
     }
 
-    fn shard(&self, key: &Key) -> &Mutex<Generations<Points>> {
-        &self.points[self.hasher.hash_one(key) as usize % SHARDS]
+    fn shard(&self, hash: u64) -> &Mutex<Generations<Points>> {
+        &self.points[(hash >> 32) as usize % SHARDS] // the table within a shard goes by other bits
     }
 }
 
 /// One generation of exact entries.
 trait Entries: Default {
     fn len(&self) -> usize;
+    fn clear(&mut self);
 }
 
 /// A young and an old set of entries over a low-water mark that holds for all keys.
@@ -166,7 +167,8 @@ impl<E: Entries> Generations<E> {
             if !env::sabotage("forget_evicted_reads") {
                 self.low_water = self.low_water.merge(self.old_max);
             }
-            self.old = std::mem::take(&mut self.young);
+            std::mem::swap(&mut self.old, &mut self.young);
+            self.young.clear();
             self.old_max = std::mem::take(&mut self.young_max);
         }
     }
@@ -184,32 +186,36 @@ impl<E: Entries> Generations<E> {
         [self.young_max, self.old_max, self.low_water].iter().all(|read| read.at < at)
     }
 
-    fn highest(&self, get: impl Fn(&E) -> Read) -> Read {
-        get(&self.young).merge(get(&self.old)).merge(self.low_water)
+    /// The timestamp of the read that forbids `writer` to commit at `at`. A generation of older reads is not searched.
+    fn obstacle(&self, at: Timestamp, writer: TxnId, get: impl Fn(&E) -> Read) -> Option<Timestamp> {
+        let generations = [(&self.young, self.young_max), (&self.old, self.old_max)].into_iter();
+        let reads = generations.filter(|(_, highest)| highest.forbids(at, writer)).map(|(entries, _)| get(entries));
+        let highest = reads.fold(self.low_water, Read::merge);
+        highest.forbids(at, writer).then_some(highest.at)
     }
 }
 
 #[derive(Debug, Default)]
-struct Points(HashMap<Key, Read, FixedState>);
+struct Points(HashTable<(u64, Read)>);
 
 impl Points {
-    fn raise(&mut self, key: &Key, read: Read) {
-        match self.0.get_mut(key) {
-            Some(known) => *known = known.merge(read),
-            None => {
-                self.0.insert(Key::from(&key[..]), read);
-            }
-        }
+    fn raise(&mut self, hash: u64, read: Read) {
+        let entry = self.0.entry(hash, |(known, _)| *known == hash, |(known, _)| *known);
+        entry.and_modify(|(_, known)| *known = known.merge(read)).or_insert((hash, read));
     }
 
-    fn get(&self, key: &Key) -> Read {
-        self.0.get(key).copied().unwrap_or_default()
+    fn get(&self, hash: u64) -> Read {
+        self.0.find(hash, |(known, _)| *known == hash).map_or(Read::default(), |(_, read)| *read)
     }
 }
 
 impl Entries for Points {
     fn len(&self) -> usize {
         self.0.len()
+    }
+
+    fn clear(&mut self) {
+        self.0.clear();
     }
 }
 
@@ -287,6 +293,10 @@ impl Entries for Segments {
     fn len(&self) -> usize {
         self.0.len()
     }
+
+    fn clear(&mut self) {
+        self.0.clear();
+    }
 }
 
 #[cfg(test)]
@@ -362,10 +372,10 @@ mod tests {
 
     #[test]
     fn the_cache_does_not_keep_a_receive_buffer_alive() {
-        let buffer = bytes::Bytes::from(b"abcxyz".to_vec());
+        let buffer = bytes::Bytes::from((0..100).collect::<Vec<u8>>());
         let (cache, read) = (TimestampCache::new(1024), Read { at: Timestamp(1), reader: None });
-        cache.raise_point(&Key(buffer.slice(..3)), read);
-        cache.raise(&Span::new(Key(buffer.slice(..3)), Key(buffer.slice(3..))), read);
+        cache.raise_point(&Key::new(buffer.slice(..50)), read);
+        cache.raise(&Span::new(Key::new(buffer.slice(..50)), Key::new(buffer.slice(50..))), read);
         assert!(buffer.is_unique());
     }
 

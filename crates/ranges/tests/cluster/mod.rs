@@ -20,6 +20,7 @@ use rand::{Rng, SeedableRng};
 use ranges::format::state;
 use ranges::peer_message::PeerMessage;
 use ranges::{ClusterAccess, Store, StoreConfig};
+use rpc::cluster::TimestampReply;
 use rpc::range::*;
 use rpc::{BoxFuture, KvError, KvResult, Lane, Network, NetworkError, RaftEnvelope, Request, Response};
 use storage::memory::Faults;
@@ -181,11 +182,13 @@ impl Network for Wires {
 struct Around(Arc<World>);
 
 impl ClusterAccess for Around {
-    fn fresh_timestamp(&self) -> BoxFuture<'_, KvResult<Timestamp>> {
+    fn fresh_timestamp(&self) -> BoxFuture<'_, KvResult<TimestampReply>> {
         Box::pin(async move {
             match self.0.oracle_down.load(Ordering::SeqCst) {
                 true => Err(KvError::OracleUnavailable),
-                false => Ok(self.0.now()),
+                false => {
+                    Ok(TimestampReply { first: self.0.now(), count: 1, catalog: Timestamp::ZERO, unsettled: false })
+                }
             }
         })
     }

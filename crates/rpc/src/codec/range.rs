@@ -27,6 +27,11 @@ wire_enum!(RangeBody {
     13 => SkipLocked(request),
     14 => Sequence(request),
     15 => Export(request),
+    20 => Ingest(request),
+    21 => PrewriteRun(request),
+    16 => LockRow(request),
+    17 => FreshGet { key },
+    24 => Changes(request),
 });
 wire_enum!(RangeReply {
     1 => Read(reply),
@@ -41,6 +46,11 @@ wire_enum!(RangeReply {
     10 => Closed { at, index },
     11 => Allocated(allocation),
     12 => Exported(reply),
+    17 => Ingested,
+    18 => RunPrewritten(outcome),
+    13 => Reread(reread),
+    14 => FreshValue { timestamp, value },
+    21 => Changed(reply),
 });
 
 wire_struct!(ReadRequest { at, txn, reads, lock, bytes_max });
@@ -71,6 +81,7 @@ wire_enum!(LockWait {
     3 => SkipLocked,
 });
 wire_struct!(ReadReply { results, newer, waited, waits, lock_table });
+wire_struct!(Reread { first, timestamp, second });
 wire_struct!(Newer { at, key, by });
 wire_struct!(Waits { locks, writers });
 wire_struct!(ReadResult { rows, resume });
@@ -87,9 +98,20 @@ wire_struct!(SequenceOptions { start, increment, min, max, cycle });
 wire_struct!(SequenceState { last_value, is_called });
 wire_struct!(Allocation { state, count });
 
+wire_struct!(IngestRequest { at, run });
+wire_struct!(PrewriteRunRequest { txn, at, attempt, anchor, unchanged_since, lock_table, run });
+wire_enum!(RunOutcome {
+    1 => Accepted,
+    2 => Pushed,
+    3 => Declined,
+});
+
 wire_struct!(ExportRequest { span, after, at, first_key_at });
 wire_struct!(ExportReply { versions, resume });
 wire_struct!(ExportedVersion { key, at, value });
+wire_struct!(ChangesRequest { spans, after, at, first_key_at, stream });
+wire_struct!(ChangesReply { changes, resume });
+wire_struct!(KeyChange { key, at, old, new });
 
 wire_struct!(FollowerReadRequest { read, further });
 wire_struct!(CloseRequest { at, further });

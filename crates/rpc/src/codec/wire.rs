@@ -343,6 +343,16 @@ impl<T: Wire> Wire for Option<T> {
     }
 }
 
+impl<T: Wire> Wire for Box<T> {
+    fn put(&self, out: &mut Output<'_>) {
+        T::put(self, out);
+    }
+
+    fn take(input: &mut Input) -> Result<Self, DecodeError> {
+        T::take(input).map(Box::new)
+    }
+}
+
 impl<T: Wire> Wire for Vec<T> {
     fn put(&self, out: &mut Output<'_>) {
         out.put_varint(self.len() as u64);
@@ -487,6 +497,12 @@ mod sample {
     impl Sample for String {
         fn sample(choices: &mut Choices<'_>) -> Self {
             (0..choices.below(6)).map(|_| char::from(choices.byte())).collect()
+        }
+    }
+
+    impl<T: Sample> Sample for Box<T> {
+        fn sample(choices: &mut Choices<'_>) -> Self {
+            Box::new(T::sample(choices))
         }
     }
 

@@ -19,13 +19,17 @@ use crate::batch::{self, Frames, Kind, Outbox};
 use crate::cluster::ClusterRequest;
 use crate::codec::DecodeError;
 use crate::network::is_open_to_strangers;
-use crate::{Request, Response, codec};
+use crate::range::{RangeBody, RangeRequest, ReadOp};
+use crate::{BoxFuture, Request, Response, codec};
 
 /// The size limit of a request from an unknown sender.
 const ANONYMOUS_REQUEST_BYTES_MAX: usize = 64 << 10;
 
 /// The time within which a connecting peer must send its greeting.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// See [`is_brief`].
+const BRIEF_KEYS_MAX: usize = 32;
 
 pub struct Acceptor {
     shared: Arc<Shared>,
@@ -60,7 +64,8 @@ impl Peer for Acceptor {
         let (outbox, responses) = self.responses(peer);
         let shared = self.shared.clone();
         self.shared.scheduler.spawn("rpc requests", async move {
-            while let Some(batch) = next_batch(&shared, &mut incoming).await {
+            let mut closed = shared.closed();
+            while let Some(batch) = next_batch(&mut closed, &mut incoming).await {
                 if let Err(error) = serve_batch(&shared, peer, &outbox, batch) {
                     tracing::warn!(peer = %peer.peer, %error, "received a malformed batch");
                     break;
@@ -78,7 +83,8 @@ impl Peer for Acceptor {
         let (outbox, responses) = self.responses(peer);
         let shared = self.shared.clone();
         self.shared.scheduler.spawn("rpc raft", async move {
-            while let Some(batch) = next_batch(&shared, &mut incoming).await {
+            let mut closed = shared.closed();
+            while let Some(batch) = next_batch(&mut closed, &mut incoming).await {
                 if let Err(error) = deliver_raft(&shared, peer.peer, batch) {
                     tracing::warn!(peer = %peer.peer, %error, "received a malformed batch");
                     break;
@@ -136,10 +142,10 @@ impl Acceptor {
 }
 
 /// `None` if the connection or the network has closed, or the frame is not a batch.
-async fn next_batch(shared: &Shared, incoming: &mut Streaming<Frame>) -> Option<Bytes> {
+async fn next_batch(closed: &mut BoxFuture<'static, ()>, incoming: &mut Streaming<Frame>) -> Option<Bytes> {
     let frame = tokio::select! {
         biased;
-        () = shared.closed() => return None,
+        () = closed => return None,
         frame = incoming.message() => frame.ok()??,
     };
     match frame.content {
@@ -163,25 +169,45 @@ fn serve_batch(shared: &Shared, peer: Handshake, outbox: &Arc<Outbox>, mut batch
     Ok(())
 }
 
-/// Serves in-memory requests of the oracle and the registry inline. Every other request gets a task, so that a slow one
-/// does not block the connection.
+/// Starts a brief request on the connection's task, which saves a task switch. A request that may take long, or has to wait,
+/// gets its own task, so that it does not block the connection.
 fn serve_request(shared: &Shared, peer: Handshake, outbox: &Arc<Outbox>, id: u64, request: Request) {
     let Some(service) = shared.service() else {
         let _peer_is_gone = outbox.push_refusal(id, "the node is not ready");
         return;
     };
-    let is_passed_on = matches!(request, Request::Cluster(ClusterRequest::PassOn { .. }));
-    let is_cluster = matches!(request, Request::Cluster(_)) && !is_passed_on;
+    let is_brief = is_brief(&request);
     let mut work = async move { service.call(peer.peer, request).await }.boxed();
-    if is_cluster && let Some(response) = work.as_mut().now_or_never() {
-        let _peer_is_gone = outbox.push(Kind::Response, id, &response, peer.version);
-        return;
+    if is_brief && let Some(response) = work.as_mut().now_or_never() {
+        if outbox.push(Kind::Response, id, &response, peer.version).is_ok() {
+            return;
+        }
+        work = std::future::ready(response).boxed();
     }
     let outbox = outbox.clone();
     shared.scheduler.spawn("rpc request", async move {
         let response = work.await;
         send_response(&outbox, id, &response, peer.version).await;
     });
+}
+
+/// True if the request computes for some microseconds at most, before it ends or waits.
+fn is_brief(request: &Request) -> bool {
+    let body = match request {
+        Request::Cluster(request) => return !matches!(request, ClusterRequest::PassOn { .. }),
+        Request::Range(RangeRequest { body, .. }) => body,
+    };
+    match body {
+        RangeBody::Read(read) => {
+            read.reads.len() <= BRIEF_KEYS_MAX
+                && read.reads.iter().all(|op| matches!(op, ReadOp::Get { program: None, .. }))
+        }
+        RangeBody::CommitOneRange(commit) => {
+            commit.writes.mutations.len() + commit.writes.locked.len() <= BRIEF_KEYS_MAX
+        }
+        RangeBody::LockRow(_) | RangeBody::FreshGet { .. } | RangeBody::Sequence(_) => true,
+        _ => false,
+    }
 }
 
 async fn send_response(outbox: &Outbox, id: u64, response: &Response, version: u8) {

@@ -182,6 +182,9 @@ impl Link {
     }
 
     async fn connection(self: &Arc<Self>) -> Result<Arc<Connection>, NetworkError> {
+        if let State::Up(connection) = &*self.state.borrow() {
+            return Ok(connection.clone());
+        }
         let mut states = self.state.subscribe();
         loop {
             match self.start() {

@@ -1,9 +1,17 @@
 //! The fast path for a query that is alone in its transaction and reads one row by its primary key.
 //!
-//! It needs only a read timestamp and one lookup, so no transaction state is created.
+//! It needs only a read timestamp and one lookup, so no transaction state is created. If the oracle is on another node,
+//! the row's leader fetches the timestamp, which makes it one round trip.
 
-use catalog::{Retry, SqlResult};
+use std::sync::Arc;
 
+use bytes::Bytes;
+use catalog::{Catalog, Retry, SqlResult};
+use keyspace::Key;
+use keyspace::cluster_version::V6;
+use txn::Stamp;
+
+use crate::prepared::Planned;
 use crate::statement::{Execution, Request, StatementContext, snapshot};
 
 /// `None` if the general path has to run the statement.
@@ -25,15 +33,55 @@ pub async fn read_without_transaction(cx: &StatementContext, request: Request<'_
 async fn read(cx: &StatementContext, request: Request<'_>) -> SqlResult<Option<Execution>> {
     let client = &cx.server().config.txn;
     let prefetched = cx.session().transaction().prefetched.take();
-    let stamp = match prefetched {
-        Some(prefetched) => prefetched.stamp,
-        None => client.stamp().await?,
+    let stamp = match prefetched.map(|prefetched| prefetched.stamp).or_else(|| client.local_timestamp()) {
+        Some(stamp) => stamp,
+        None => match Box::pin(read_ahead_of_the_timestamp(cx, request)).await? {
+            Optimistic::Done(execution) => return Ok(Some(execution)),
+            Optimistic::ReadAt(stamp) => stamp,
+        },
     };
-    let invocation = request.plan(cx, &snapshot::catalog_at(cx, stamp).await?)?;
-    invocation.planned.check_privileges()?;
-    request.check_result_type(&invocation.planned)?;
-    let Some(point) = invocation.planned.point() else { return Ok(None) };
-    let Some(key) = point.key(&invocation.slots)? else { return Ok(None) };
-    let row = client.read_one(stamp.at, &key).await?.map(|value| point.row(&key, &value)).transpose()?;
-    Ok(Some(Execution::of_point_read(invocation.planned, row)))
+    let Some(lookup) = Lookup::plan(cx, request, &snapshot::catalog_at(cx, stamp).await?)? else { return Ok(None) };
+    let value = client.read_one(stamp.at, &lookup.key).await?;
+    lookup.finish(value).map(Some)
+}
+
+enum Optimistic {
+    Done(Execution),
+    /// The statement must be planned under the catalog at this timestamp.
+    ReadAt(Stamp),
+}
+
+/// Plans under the session's last catalog. The result is used only if that is still the catalog at the read timestamp.
+async fn read_ahead_of_the_timestamp(cx: &StatementContext, request: Request<'_>) -> SqlResult<Optimistic> {
+    let client = &cx.server().config.txn;
+    let assumed = cx.session().catalog().filter(|_| client.cluster_version() >= V6);
+    let lookup = assumed.as_ref().and_then(|catalog| Lookup::plan(cx, request, catalog).ok()?);
+    let Some((assumed, lookup)) = assumed.zip(lookup) else { return Ok(Optimistic::ReadAt(client.stamp().await?)) };
+    let (stamp, value) = client.read_fresh(&lookup.key).await?;
+    match Arc::ptr_eq(&snapshot::catalog_at(cx, stamp).await?, &assumed) {
+        true => lookup.finish(value).map(Optimistic::Done),
+        false => Ok(Optimistic::ReadAt(stamp)),
+    }
+}
+
+/// A plan that is a point read, with its key.
+struct Lookup {
+    planned: Arc<Planned>,
+    key: Key,
+}
+
+impl Lookup {
+    fn plan(cx: &StatementContext, request: Request<'_>, catalog: &Arc<Catalog>) -> SqlResult<Option<Lookup>> {
+        let invocation = request.plan(cx, catalog)?;
+        invocation.planned.check_privileges()?;
+        request.check_result_type(&invocation.planned)?;
+        let Some(point) = invocation.planned.point() else { return Ok(None) };
+        Ok(point.key(&invocation.slots)?.map(|key| Lookup { planned: invocation.planned, key }))
+    }
+
+    fn finish(self, value: Option<Bytes>) -> SqlResult<Execution> {
+        let point = self.planned.point().expect("the key was made by it");
+        let row = value.map(|value| point.row(&self.key, &value)).transpose()?;
+        Ok(Execution::of_point_read(self.planned, row))
+    }
 }

@@ -17,6 +17,7 @@ use super::poison::{Poison, disk_error};
 use super::snapshot::RocksSnapshot;
 use crate::error::WHAT_TO_DO;
 use crate::log::{Position, SegmentedLog};
+use crate::machine::DiskReads;
 use crate::{
     Batch, DiskUsage, Durability, Engine, Error, Family, FreeSpace, LogEntry, LogState, LogStore, Operation, Result,
     SUFFIX_LEN, Snapshot,
@@ -35,6 +36,9 @@ pub(super) struct Inner {
     pub(super) log: Log,
     pub(super) poison: Poison,
     deleted_spans: Mutex<DeletedSpans>,
+    /// Held while a file is written for ingestion.
+    pub(super) ingesting: Mutex<()>,
+    disk_reads: DiskReads,
     // Last, so that it is dropped last: the directory is ours until the database is closed.
     pub(super) directory: Mutex<StoreDirectory>,
 }
@@ -82,6 +86,7 @@ impl Engine for RocksEngine {
 
     fn let_go(&self) {
         self.inner.cursors.clear();
+        self.inner.disk_reads.sample();
         match &self.inner.log {
             Log::Segments(log) => log.write_mark_back_soon(),
             Log::Legacy(log) => log.synced.write_the_file_back_soon(),
@@ -111,6 +116,12 @@ impl Engine for RocksEngine {
                 log.write(&inner.log_family(), batch.log_changes(), translate(&inner.db, batch))
             }
         }
+    }
+
+    fn ingest(&self, batch: &Batch) -> Result<()> {
+        self.inner.poison.check()?;
+        // A file that overlaps others adds to the backlog of level 0.
+        if !self.is_behind() && self.inner.ingest(batch)? { Ok(()) } else { self.write(batch, Durability::Unlogged) }
     }
 
     fn sync(&self) -> Result<()> {
@@ -171,6 +182,10 @@ impl Engine for RocksEngine {
         self.inner.has_backlog(&STALLED)
     }
 
+    fn reads_from_disk(&self) -> bool {
+        self.inner.disk_reads.are_frequent()
+    }
+
     fn property(&self, family: Family, name: &str) -> Option<u64> {
         self.inner.db.property_int_value_cf(self.inner.family(family), name).ok().flatten()
     }
@@ -226,8 +241,17 @@ impl LogStore for Inner {
 
 impl Inner {
     pub(super) fn new(db: DB, log: Log, directory: StoreDirectory) -> Inner {
-        let (cursors, poison, deleted_spans) = Default::default();
-        Inner { cursors, db, log, poison, deleted_spans, directory: Mutex::new(directory) }
+        let (cursors, poison, deleted_spans, disk_reads) = Default::default();
+        Inner {
+            cursors,
+            db,
+            log,
+            poison,
+            deleted_spans,
+            disk_reads,
+            ingesting: Mutex::new(()),
+            directory: Mutex::new(directory),
+        }
     }
 
     /// Closes the database, and keeps the directory locked.

@@ -20,6 +20,7 @@
 mod cursors;
 mod directory;
 mod engine;
+mod ingest;
 mod legacy;
 mod log_directory;
 mod open;

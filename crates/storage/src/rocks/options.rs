@@ -114,6 +114,11 @@ pub fn family_descriptors(options: &RocksOptions, format: Format) -> Vec<ColumnF
     families
 }
 
+/// The options with which a file of [`Family::Data`] is written outside the database.
+pub fn data_file_options() -> Options {
+    family_options(Family::Data, &RocksOptions::default(), &Cache::new_lru_cache(0))
+}
+
 /// All families are flushed together, so none may be full earlier than the others.
 fn common_options(options: &RocksOptions) -> Options {
     const NEVER: i32 = 1 << 20;

@@ -66,26 +66,32 @@ impl Snapshot for RocksSnapshot {
         options.set_iterate_upper_bound(end);
         let is_empty = start >= end;
         let cursor = self.inner.db.raw_iterator_cf_opt(self.inner.family(family), options);
-        Box::new(RocksIter { snapshot: self, cursor, is_empty })
+        Box::new(RocksIter { snapshot: self, cursor, entry: None, is_empty })
     }
 }
 
 struct RocksIter<'s> {
     snapshot: &'s RocksSnapshot,
     cursor: Cursor<'s>,
+    /// The cursor's key and value, which are asked for several times at each position. They are valid until it moves.
+    entry: Option<(&'s [u8], &'s [u8])>,
     /// True if the bounds are empty or inverted. RocksDB is not called then.
     is_empty: bool,
 }
 
 impl RocksIter<'_> {
     fn position(&mut self, step: impl FnOnce(&mut Cursor<'_>)) -> Result<()> {
+        self.entry = None;
         let inner = &self.snapshot.inner;
         inner.poison.check()?;
         if self.is_empty {
             return Ok(());
         }
         step(&mut self.cursor);
-        if self.cursor.valid() {
+        if let Some((key, value)) = self.cursor.item() {
+            // SAFETY: RocksDB keeps both until the cursor moves or is dropped. It moves only here, after `entry` is reset,
+            // and they are lent out only for borrows of `self`.
+            self.entry = Some(unsafe { (&*std::ptr::from_ref(key), &*std::ptr::from_ref(value)) });
             return Ok(());
         }
         self.cursor.status().map_err(|error| inner.poison.read_failed(&error))
@@ -110,14 +116,14 @@ impl Iter for RocksIter<'_> {
     }
 
     fn valid(&self) -> bool {
-        self.cursor.valid()
+        self.entry.is_some()
     }
 
     fn key(&self) -> &[u8] {
-        self.cursor.key().expect("a cursor is asked only while it is valid")
+        self.entry.expect("a cursor is asked only while it is valid").0
     }
 
     fn value(&self) -> &[u8] {
-        self.cursor.value().expect("a cursor is asked only while it is valid")
+        self.entry.expect("a cursor is asked only while it is valid").1
     }
 }

@@ -385,6 +385,7 @@ impl Fake {
                 Err(Stop::from(KvError::NotSupported { what }))
             }
             RangeBody::Admin(_) => unreachable!("answered above"),
+            _ => Err(Stop::from(KvError::NotSupported { what: "requests of cluster version 6".to_owned() })),
         }
     }
 
@@ -530,7 +531,7 @@ fn step_of(body: &RangeBody) -> Option<Step> {
             RecordOp::Forget => Step::Forget,
             RecordOp::Query { .. } | RecordOp::Recover { .. } => return None,
         },
-        RangeBody::Admin(_) | RangeBody::Close(_) | RangeBody::Export(_) => return None,
+        _ => return None,
     })
 }
 
@@ -560,7 +561,7 @@ fn keys_of(body: &RangeBody) -> Vec<Key> {
         RangeBody::CheckKeys(check) => check.keys.clone(),
         RangeBody::ReleaseLocks(release) => release.keys.clone().unwrap_or_default(),
         RangeBody::KeepLocks(keep) => keep.within.iter().map(|span| span.start.clone()).collect(),
-        RangeBody::Resolve(_) | RangeBody::Admin(_) | RangeBody::Close(_) | RangeBody::Export(_) => Vec::new(),
+        _ => Vec::new(),
     }
 }
 

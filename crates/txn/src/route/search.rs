@@ -85,7 +85,8 @@ impl<F: Fn() -> RangeBody> LeaderSearch for RangeSearch<'_, F> {
 
     fn request(&mut self) -> Request {
         let body = (self.make)();
-        self.waits_for_locks = matches!(body, RangeBody::Read(ReadRequest { lock: Some(_), .. }));
+        self.waits_for_locks =
+            matches!(body, RangeBody::Read(ReadRequest { lock: Some(_), .. }) | RangeBody::LockRow(_));
         Request::Range(RangeRequest { range: self.range(), epoch: self.route.descriptor.epoch, body })
     }
 

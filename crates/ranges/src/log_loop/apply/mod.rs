@@ -8,6 +8,7 @@
 
 mod checksum;
 mod merge;
+mod run;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -82,6 +83,8 @@ pub enum Effect {
 #[derive(Default)]
 struct Changes {
     batch: Batch,
+    /// Sorted versions, which are ingested before the batch is written.
+    runs: Vec<Batch>,
     /// The initial log state of ranges that splits create.
     logs: Batch,
     effects: Vec<Effect>,
@@ -118,6 +121,11 @@ pub struct Applier {
 impl Applier {
     pub fn schedule(&mut self, range: RangeId) {
         self.to_apply.insert(range);
+    }
+
+    /// True if a replica with entries to apply is a leader.
+    pub fn serves_a_leader(&self, replicas: &Replicas) -> bool {
+        self.to_apply.iter().filter_map(|range| replicas.peers.get(range)).any(|peer| peer.consensus.is_leader())
     }
 
     pub fn is_stalled(&self) -> bool {
@@ -162,7 +170,7 @@ impl Applier {
         for (range, defect) in defects {
             replicas.quarantine(range, &defect);
         }
-        let Changes { mut batch, logs, effects, subsumed, freed_bytes } = changes;
+        let Changes { mut batch, runs, logs, effects, subsumed, freed_bytes } = changes;
         // Last, so that it also removes what those replicas wrote in this turn.
         subsumed.iter().for_each(|(replica, gone)| state::subsume(&mut batch, *replica, gone));
         if !logs.is_empty() {
@@ -171,6 +179,10 @@ impl Applier {
             if !env::sabotage("split_before_the_log_is_synced") {
                 replicas.shared.engine.sync()?;
             }
+        }
+        for run in &runs {
+            replicas.flushes.note_applied(run.bytes() as u64);
+            replicas.shared.engine.ingest(run)?;
         }
         if !batch.is_empty() {
             replicas.flushes.note_applied(batch.bytes() as u64 + freed_bytes.saturating_mul(FREED_WEIGHT));
@@ -453,7 +465,9 @@ fn apply_metadata(
         counted.add_to(&mut peer.applied);
         changes.freed_bytes += counted.bytes.min(0).unsigned_abs();
     }
+    // While entries are applied again, the engine may already have the runs of later ones.
     if name == COMPARED
+        && peer.applied.index > peer.opened_at
         && let MetadataChange::Put(value) = &change
         && let Ok(id) = value[..].try_into()
     {

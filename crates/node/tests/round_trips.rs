@@ -1,0 +1,105 @@
+//! What statements cost at a gateway that leads nothing, and that saving round trips changes no result.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use env::Knobs;
+use keyspace::{Key, TableId, table_span};
+use node::{Cluster, ClusterOptions, Disk};
+use rpc::range::{LockMode, LockSpec, LockWait};
+use tokio::time::{Instant, sleep};
+use txn::{Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
+
+use crate::host::TestHost;
+
+async fn three_nodes() -> Cluster {
+    let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs: Knobs::default() };
+    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
+    cluster.until_replicated().await;
+    let txn = begin(cluster.node(0).txn()).await;
+    for name in ["a", "b"] {
+        put(&txn, name, "old");
+    }
+    txn.commit().await.unwrap();
+    cluster
+}
+
+fn key(name: &str) -> Key {
+    Key::from([&table_span(TableId(1000)).start[..], &[1, 1], name.as_bytes()].concat())
+}
+
+async fn begin(client: &TxnClient) -> Transaction {
+    let txn = client.begin(TxnOptions::default()).await.unwrap();
+    txn.begin_statement().await.unwrap();
+    txn
+}
+
+fn put(txn: &Transaction, name: &str, value: &'static str) {
+    txn.put(key(name), Some(Bytes::from(value)), false).unwrap();
+}
+
+async fn lock(txn: &Transaction, name: &str) -> TxnResult<Bytes> {
+    let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: false };
+    Ok(txn.get(txn.snapshot(), &[key(name)], Some(lock)).await?.remove(0).expect("the row exists"))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_after_a_lock_wait_sends_no_request() {
+    let mut cluster = three_nodes().await;
+    let waiter = begin(cluster.node(2).txn()).await;
+    lock(&waiter, "a").await.unwrap();
+    waiter.begin_statement().await.unwrap();
+    let holder = begin(cluster.node(1).txn()).await;
+    lock(&holder, "b").await.unwrap();
+    put(&holder, "b", "new");
+    let commit = async {
+        sleep(Duration::from_millis(50)).await;
+        holder.commit().await.unwrap()
+    };
+    let (waited, committed) = tokio::join!(lock(&waiter, "b"), commit);
+    assert!(matches!(waited, Err(TxnError::StatementRestart { .. })), "{waited:?}");
+
+    cluster.stop(0).await;
+    cluster.stop(1).await;
+    waiter.restart_statement().await.unwrap();
+    assert!(waiter.stamp().at > committed);
+    assert_eq!(lock(&waiter, "b").await.unwrap(), "new");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_at_the_leaders_timestamp_sees_every_acknowledged_commit() {
+    let cluster = three_nodes().await;
+    for (round, value) in ["one", "two", "three"].into_iter().enumerate() {
+        let txn = begin(cluster.node(round).txn()).await;
+        put(&txn, "a", value);
+        let committed = txn.commit().await.unwrap();
+        for node in cluster.running() {
+            let (fresh, found) = node.txn().read_fresh(&key("a")).await.unwrap();
+            assert_eq!((fresh.at > committed, found), (true, Some(Bytes::from(value))));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_locks_of_an_unreachable_gateway_go_within_a_second() {
+    let cluster = three_nodes().await;
+    let holder = begin(cluster.node(2).txn()).await;
+    lock(&holder, "a").await.unwrap();
+    put(&holder, "a", "lost");
+    let waiter = begin(cluster.node(0).txn()).await;
+    let cut_off = async {
+        sleep(Duration::from_secs(3)).await;
+        cluster.network().isolate(&[cluster.address(2)]);
+        Instant::now()
+    };
+    let (locked, cut_at) = tokio::join!(lock(&waiter, "a"), cut_off);
+    assert_eq!(locked.unwrap(), "old");
+    assert!(
+        (Duration::from_millis(500)..=Duration::from_secs(1)).contains(&cut_at.elapsed()),
+        "{:?}",
+        cut_at.elapsed()
+    );
+    cluster.network().heal();
+    assert!(matches!(holder.commit().await, Err(TxnError::Serialization { .. })));
+}

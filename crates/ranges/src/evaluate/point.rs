@@ -1,0 +1,180 @@
+//! Reads of single keys: the path without waits, and the requests that save their sender a round trip (rules 45 and 46).
+
+use std::time::Duration;
+
+use env::{buggify, probe};
+use keyspace::{Key, TxnId};
+use rpc::range::{
+    KeyValue, LockMode, LockSpec, LockWait, RangeReply, ReadOp, ReadReply, ReadRequest, ReadResult, Reread,
+};
+use rpc::{KvError, KvResult};
+
+use super::lock::BRIEF_WAIT;
+use super::page::ROW_OVERHEAD;
+use super::{Evaluation, engine_error, read};
+use crate::replica::timestamp_cache::Read;
+
+/// Serves uncontended gets at a sole voter or under a lease, in the order of [`read::read`]. `None` means that the general
+/// path is needed.
+pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> KvResult<Option<ReadReply>> {
+    let (replica, now) = (&request.replica, || request.shared.env.now());
+    let leadership = &replica.leadership;
+    let Some(ticket) = leadership.ticket().filter(|ticket| ticket.epoch == request.epoch) else { return Ok(None) };
+    if !(ticket.sole_voter || leadership.may_be_leased()) || !needs_no_wait(request, read) {
+        return Ok(None);
+    }
+    let mut reply = ReadReply { results: Vec::with_capacity(read.reads.len()), ..ReadReply::default() };
+    let mut bytes = 0;
+    for key in read.reads.iter().filter_map(plain_key) {
+        replica.cache.raise_point(key, Read { at: read.at, reader: read.txn });
+        if has_writer(request, read, key) {
+            return Ok(None);
+        }
+        // Read after the check for in-flight writes and intents, so it includes their results.
+        let version = mvcc::get(&request.latest(), key, read.at).map_err(engine_error)?;
+        let row = version.map(|version| KeyValue { key: key.clone(), value: version.value, at: version.at });
+        if let (Some(lock), Some(txn)) = (read.lock, read.txn) {
+            reply.lock_table = replica.locks.table();
+            if (row.is_some() || lock.absent_too) && !lock_unchanged(request, read, key, txn, lock.mode)? {
+                return Ok(None);
+            }
+        }
+        bytes += row.as_ref().map_or(0, |row| key.len() + row.value.len() + ROW_OVERHEAD);
+        reply.results.push(ReadResult { rows: row.into_iter().collect(), resume: None });
+        if read.bytes_max > 0 && bytes >= read.bytes_max {
+            break;
+        }
+    }
+    replica.check_gc_threshold(read.at)?;
+    let is_certain = ticket.sole_voter || leadership.is_leased(now);
+    Ok((is_certain && leadership.holds(&ticket)).then_some(reply))
+}
+
+fn plain_key(op: &ReadOp) -> Option<&Key> {
+    match op {
+        ReadOp::Get { key, program: None } => Some(key),
+        _ => None,
+    }
+}
+
+/// The key, the transaction and the lock of a request that locks one key and waits for it.
+fn blocking_lock(read: &ReadRequest) -> Option<(&Key, TxnId, LockSpec)> {
+    let [op] = &read.reads[..] else { return None };
+    Some((plain_key(op)?, read.txn?, read.lock.filter(|lock| matches!(lock.wait, LockWait::Block { .. }))?))
+}
+
+/// True if the request has only gets within the range, and neither the disk nor another transaction is in their way.
+fn needs_no_wait(request: &Evaluation<'_>, read: &ReadRequest) -> bool {
+    let (replica, engine) = (&request.replica, &request.shared.engine);
+    let is_lockable = |(key, txn, lock): (&Key, TxnId, LockSpec)| {
+        replica.locks.conflicting_holders(txn, key, lock.mode).is_empty()
+            && !buggify!(&request.shared.env, "fast_path_declined", 0.3)
+    };
+    let reads_from_disk = engine.reads_from_disk();
+    let is_ready = |key: &Key| {
+        replica.contains(key)
+            && (!reads_from_disk || engine.has_cached(key))
+            && (env::sabotage("raise_before_waiting") || !has_writer(request, read, key))
+    };
+    read.reads.iter().all(|op| plain_key(op).is_some_and(is_ready))
+        && (read.lock.is_none() || blocking_lock(read).is_some_and(is_lockable))
+}
+
+fn has_writer(request: &Evaluation<'_>, read: &ReadRequest, key: &Key) -> bool {
+    let replica = &request.replica;
+    replica.in_flight.below(key, read.at, read.txn, || request.shared.env.now()).is_some()
+        || replica.intents.get(key).is_some()
+}
+
+/// Returns true if the key is locked now, is not being written, and has no version above the read timestamp.
+fn lock_unchanged(
+    request: &Evaluation<'_>,
+    read: &ReadRequest,
+    key: &Key,
+    txn: TxnId,
+    mode: LockMode,
+) -> KvResult<bool> {
+    let replica = &request.replica;
+    Ok(replica.locks.acquire_now(txn, request.from, key, mode)?.is_ok()
+        && replica.in_flight.active_of_others(key, txn, false).is_none()
+        && replica.intents.get(key).is_none()
+        && mvcc::newest(&request.latest(), key).map_err(engine_error)?.is_none_or(|newest| newest.at <= read.at))
+}
+
+async fn serve(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadReply> {
+    match at_once(request, &read)? {
+        Some(reply) => Ok(reply),
+        None => Box::pin(read::read(request, read)).await,
+    }
+}
+
+/// Reads a key at a timestamp that is fetched here, which costs no message if this node is also the oracle.
+pub async fn fresh_get(request: &Evaluation<'_>, key: Key) -> KvResult<RangeReply> {
+    request.admit().await?;
+    // The sender's deadline starts at its first failure.
+    let env = &request.shared.env;
+    let timestamp = env.timeout(env.knobs().rpc_timeout / 2, request.fresh_timestamp()).await.unwrap_or_else(|| {
+        Err(KvError::Unavailable { range: request.replica.range, why: KvError::OracleUnavailable.to_string() })
+    })?;
+    probe!("read_at_leaders_timestamp");
+    let reads = vec![ReadOp::Get { key, program: None }];
+    let reply = serve(request, ReadRequest { at: timestamp.first, txn: None, reads, lock: None, bytes_max: 0 }).await?;
+    let value = reply.results.into_iter().flat_map(|result| result.rows).next().map(|row| row.value);
+    Ok(RangeReply::FreshValue { timestamp, value })
+}
+
+/// Locks and reads a contended row. If it has a newer version, it is read again at a fresh timestamp, so that the restarted
+/// statement needs no request while it holds the lock.
+pub async fn lock_row(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<RangeReply> {
+    let Some((key, txn, lock)) = blocking_lock(&read) else {
+        return Err(KvError::NotSupported { what: "a row lock without one key and a transaction".to_owned() });
+    };
+    let queued = queue(request, &read, key, txn, lock).await?;
+    let mut first = serve(request, read.clone()).await?;
+    if let Some(waited) = queued {
+        first.waited = true;
+        first.waits.locks += waited;
+        if !lock.absent_too && first.results.iter().all(|result| result.rows.is_empty()) {
+            // The previous holder has deleted the row below the read timestamp.
+            request.replica.locks.release(txn, std::slice::from_ref(key));
+        }
+    }
+    if first.newer.is_none() {
+        return Ok(RangeReply::Read(first));
+    }
+    let reread = async {
+        let timestamp = request.fresh_timestamp().await.ok()?;
+        Some((timestamp, serve(request, ReadRequest { at: timestamp.first, ..read }).await.ok()?))
+    };
+    Ok(match request.shared.env.timeout(BRIEF_WAIT, reread).await.flatten() {
+        Some((timestamp, second)) => {
+            probe!("reread_after_lock_wait");
+            RangeReply::Reread(Box::new(Reread { first, timestamp, second }))
+        }
+        None => RangeReply::Read(first),
+    })
+}
+
+/// Waits for the lock on a visible row before the timestamp cache is raised, which would push the holder's commit. Returns
+/// the time waited, or `None` if the lock is left to the read.
+async fn queue(
+    request: &Evaluation<'_>,
+    read: &ReadRequest,
+    key: &Key,
+    txn: TxnId,
+    lock: LockSpec,
+) -> KvResult<Option<Duration>> {
+    request.admit().await?;
+    request.check_keys_inside([key])?;
+    let locks = &request.replica.locks;
+    if locks.conflicting_holders(txn, key, lock.mode).is_empty()
+        || locks.holds(txn, key, LockMode::KeyShare)
+        || mvcc::get(&request.latest(), key, read.at).map_err(engine_error)?.is_none()
+    {
+        return Ok(None);
+    }
+    probe!("queued_before_reading");
+    let began = request.shared.env.now();
+    request.lock(txn, key, lock.mode, lock.wait).await?;
+    Ok(Some(request.shared.env.now().since(began)))
+}

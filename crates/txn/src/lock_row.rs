@@ -1,0 +1,89 @@
+//! Locking one row for a statement that can restart (protocol.md, rule 46).
+//!
+//! Transactions that update the same row run one after the other, so each round trip under its lock limits their throughput.
+//! If the row has a newer version, its leader therefore also returns a fresh timestamp and the row at that timestamp. The
+//! restart takes both from here.
+
+use bytes::Bytes;
+use keyspace::cluster_version::V6;
+use keyspace::{Key, Span, Timestamp};
+use rpc::leader::Backoff;
+use rpc::range::{LockMode, LockSpec, LockWait, Newer, RangeBody, RangeReply, ReadOp, ReadReply};
+
+use crate::read::unexpected;
+use crate::route::Sent;
+use crate::transaction::Core;
+use crate::{Conflict, Stamp, TxnError, TxnResult};
+
+/// A response that has arrived ahead of its request. It is valid until the statement ends or releases a lock.
+pub(crate) struct Reread {
+    pub stamp: Stamp,
+    key: Key,
+    mode: LockMode,
+    reply: ReadReply,
+}
+
+impl Core {
+    /// True if [`Core::lock_row`] may be used. A transaction with a fixed snapshot must fail after it has waited for a writer,
+    /// so its read has to push that writer.
+    pub fn may_queue_for(&self, lock: LockSpec) -> bool {
+        matches!(lock.wait, LockWait::Block { .. })
+            && self.client.router.cluster_version() >= V6
+            && !self.keeps_snapshot()
+    }
+
+    /// Returns the row's value at `at`, and its newest version if that is above `at`.
+    pub async fn lock_row(
+        &self,
+        key: &Key,
+        at: Timestamp,
+        lock: LockSpec,
+    ) -> TxnResult<(Option<Bytes>, Option<Newer>)> {
+        let reread = self.state.lock().reread.take();
+        let span = Span::point(key.clone());
+        self.ask_for_locks_in(span.clone());
+        let (reply, reread) = match reread.filter(|it| (&it.key, it.stamp.at, it.mode) == (key, at, lock.mode)) {
+            Some(reread) => (reread.reply, None),
+            None => self.request_row_lock(key, at, lock).await?,
+        };
+        self.count_read(&reply);
+        let ReadReply { results, newer, waits, lock_table, .. } = reply;
+        let value = results.into_iter().flat_map(|result| result.rows).next().map(|row| row.value);
+        let seen = newer.as_ref().map_or(at, |newer| newer.at.max(at));
+        let state = &mut *self.state.lock();
+        state.waits += waits;
+        if (value.is_some() || lock.absent_too) && !state.locks.grant(key, lock.mode, seen, state.command, lock_table) {
+            return Err(TxnError::serialization(Conflict::LockLost, Some(key.clone()), None));
+        }
+        state.locks.answered(&span);
+        state.reread = reread;
+        Ok((value, newer))
+    }
+
+    async fn request_row_lock(
+        &self,
+        key: &Key,
+        at: Timestamp,
+        lock: LockSpec,
+    ) -> TxnResult<(ReadReply, Option<Box<Reread>>)> {
+        let (router, lock_now) = (&self.client.router, self.within_time_limit(Some(lock)));
+        let get = || vec![ReadOp::Get { key: key.clone(), program: None }];
+        let request = || RangeBody::LockRow(self.read_request(at, lock_now(), get()));
+        let mut backoff = Backoff::new();
+        loop {
+            let route = router.route(key, &mut backoff).await?;
+            match router.send(&route, &mut backoff, request).await? {
+                Sent::Reply(RangeReply::Read(reply)) => return Ok((reply, None)),
+                Sent::Reply(RangeReply::Reread(both)) => {
+                    let (stamp, key) = (both.timestamp.into(), key.clone());
+                    return Ok((
+                        both.first,
+                        Some(Box::new(Reread { stamp, key, mode: lock.mode, reply: both.second })),
+                    ));
+                }
+                Sent::Reply(other) => return Err(unexpected(&other)),
+                Sent::Rerouted => {}
+            }
+        }
+    }
+}
