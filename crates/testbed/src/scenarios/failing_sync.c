@@ -1,6 +1,6 @@
-// For LD_PRELOAD: the FAILING_SYNC-th call of fdatasync or fsync in this process fails with EIO, and says so on standard error.
-// Those after it succeed, as they do on Linux: whoever tries again is told that all is well.
-// (strace can inject errors, too, but counts for each thread by itself.)
+// For LD_PRELOAD: the FAILING_SYNC-th call of fdatasync or fsync in this process fails with EIO, and is reported on standard
+// error. Later calls succeed, as they do on Linux, so a retry would wrongly find the data durable.
+// strace can inject errors too, but it counts the calls of each thread separately.
 #include <errno.h>
 #include <stdatomic.h>
 #include <stdio.h>

@@ -1,0 +1,100 @@
+//! Asks a running cluster about its state, and runs the operator's commands on it.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::process::Command;
+use std::time::Duration;
+
+use super::session::parse;
+use super::{Cluster, Node, Port, Session};
+use crate::error::{Error, Result};
+use crate::system::daemon::State;
+use crate::system::{job, wait};
+
+/// The time in which a healthy node responds.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+
+const RECOVERY_TIMEOUT_SECONDS: u64 = 60;
+
+impl Cluster {
+    pub fn session(&self, node: Node) -> Result<Session> {
+        Session::connect(&self.shape.url(node))
+    }
+
+    /// Runs statements at the first node where they succeed promptly. `None` if there is no such node.
+    pub fn try_anywhere(&self, sql: &str) -> Option<Vec<Vec<String>>> {
+        let mut running = self.shape.nodes().filter(|node| self.process(*node).state() == State::Running);
+        running.find_map(|node| Session::with_timeout(&self.shape.url(node), PROBE_TIMEOUT).ok()?.rows(sql).ok())
+    }
+
+    /// The binary under test with arguments, none of which contains a space.
+    pub fn cairn(&self, arguments: &str) -> Command {
+        let mut command = Command::new(&self.shape.binary);
+        command.args(arguments.split(' ')).env_clear();
+        command
+    }
+
+    /// Waits until every range has as many voters as it can have, up to three.
+    pub fn until_replicated(&self) -> Result<()> {
+        let query = format!("SELECT 1 FROM cairn.ranges WHERE cardinality(voters) < {}", self.shape.count.min(3));
+        wait::until("every range to have its replicas", RECOVERY_TIMEOUT_SECONDS, || {
+            Ok(self.try_anywhere(&query).is_some_and(|short| short.is_empty()))
+        })
+    }
+
+    /// Waits until a node has a quorum and has caught up, so that another one may be stopped.
+    pub fn until_healthy(&self, node: Node) -> Result<()> {
+        wait::until(format_args!("/health/ready of node {node}"), RECOVERY_TIMEOUT_SECONDS, || {
+            Ok(self.http_get(node, "/health/ready").is_ok_and(|response| response.split(' ').nth(1) == Some("200")))
+        })
+    }
+
+    /// The whole response, with its header.
+    fn http_get(&self, node: Node, path: &str) -> std::io::Result<String> {
+        let mut stream = TcpStream::connect_timeout(&self.shape.address(node, Port::Http), PROBE_TIMEOUT)?;
+        stream.set_read_timeout(Some(PROBE_TIMEOUT))?;
+        stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
+        let mut response = String::new();
+        stream.read_to_string(&mut response)?;
+        Ok(response)
+    }
+
+    /// The sum of a counter over all nodes.
+    pub fn counter(&self, name: &str) -> Result<f64> {
+        let prefix = format!("cairn_{name}_total ");
+        let at = |node| match self.http_get(node, "/metrics")?.lines().find_map(|line| line.strip_prefix(&prefix)) {
+            Some(value) => parse::<f64>(value),
+            None => Err(Error::Failed(format!("node {node} has no metric {prefix}"))),
+        };
+        self.shape.nodes().map(at).sum()
+    }
+
+    /// The id of a node's latest incarnation.
+    pub fn id_of(&self, node: Node) -> Result<u64> {
+        let address = self.shape.address(node, Port::Sql);
+        self.session(1)?.value(&format!("SELECT max(node_id) FROM cairn.nodes WHERE sql_address = '{address}'"))
+    }
+
+    /// Returns when the node has no replica left.
+    pub fn decommission(&self, id: u64) -> Result<()> {
+        job::run(&mut self.cairn(&format!("node decommission {id} {}", self.shape.url(1)))).map(drop)
+    }
+
+    /// Makes the node with `id` lead the ranges that match a condition. Placement leaves them there for ten minutes.
+    pub fn pin_leaders(&self, condition: &str, id: u64) -> Result<()> {
+        for range in self.session(1)?.column::<u64>(&format!("SELECT range_id FROM cairn.ranges WHERE {condition}"))? {
+            wait::until(format_args!("node {id} to lead range {range}"), RECOVERY_TIMEOUT_SECONDS, || {
+                Ok(self.try_anywhere(&format!("CALL cairn.move_leader({range}, {id})")).is_some())
+            })?;
+        }
+        Ok(())
+    }
+
+    /// True if every range has three replicas that can be read and hold the same data.
+    pub fn replicas_agree(&self) -> Result<bool> {
+        let check = job::Job::start(&mut self.cairn(&format!("range check {}", self.shape.url(1))))?;
+        let (has_succeeded, report) = check.outcome()?;
+        let agrees = |line: &str| line.split_once(" is the same on ").is_some_and(|(_, on)| on.split(' ').count() == 3);
+        Ok(has_succeeded && !report.is_empty() && report.lines().all(agrees))
+    }
+}

@@ -1,0 +1,73 @@
+//! What a cluster consists of, and the addresses of its nodes.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+
+use serde_json::{Value, json};
+
+/// Nodes are numbered from 1. A node that was wiped keeps its number, and gets a new id in the cluster.
+pub type Node = u8;
+
+pub const NODES_MAX: Node = 99;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Shape {
+    pub count: Node,
+    pub binary: PathBuf,
+    /// Further flags of `cairn start`.
+    pub flags: Vec<String>,
+    pub base_port: u16,
+    /// With `Some(net)` each node has a network namespace, and the address 10.212.net.node. Otherwise all are on loopback.
+    pub subnet: Option<u8>,
+    /// With `Some` each node has a file system of that size.
+    pub disk_mib: Option<u64>,
+}
+
+#[derive(Clone, Copy)]
+pub enum Port {
+    Sql = 0,
+    Rpc = 1,
+    Http = 2,
+}
+
+impl Shape {
+    pub fn nodes(&self) -> RangeInclusive<Node> {
+        1..=self.count
+    }
+
+    pub fn others(&self, node: Node) -> Vec<Node> {
+        self.nodes().filter(|other| *other != node).collect()
+    }
+
+    pub fn host(&self, node: Node) -> Ipv4Addr {
+        self.subnet.map_or(Ipv4Addr::LOCALHOST, |subnet| Ipv4Addr::new(10, 212, subnet, node))
+    }
+
+    pub fn address(&self, node: Node, port: Port) -> SocketAddr {
+        let on_loopback = self.base_port + 100 * port as u16 + u16::from(node);
+        (self.host(node), if self.subnet.is_some() { 15432 + port as u16 } else { on_loopback }).into()
+    }
+
+    pub fn url(&self, node: Node) -> String {
+        format!("postgresql://root@{}/cairn", self.address(node, Port::Sql))
+    }
+
+    pub fn to_json(&self) -> Value {
+        let Shape { count, binary, flags, base_port, subnet, disk_mib } = self;
+        let binary = binary.to_string_lossy();
+        json!({"count": count, "binary": binary, "flags": flags, "base_port": base_port, "subnet": subnet, "disk_mib": disk_mib})
+    }
+
+    pub fn from_json(value: &Value) -> Option<Shape> {
+        let flags = value["flags"].as_array()?.iter().map(|flag| flag.as_str().map(str::to_owned));
+        Some(Shape {
+            count: value["count"].as_u64()?.try_into().ok()?,
+            binary: value["binary"].as_str()?.into(),
+            flags: flags.collect::<Option<_>>()?,
+            base_port: value["base_port"].as_u64()?.try_into().ok()?,
+            subnet: value["subnet"].as_u64().and_then(|subnet| subnet.try_into().ok()),
+            disk_mib: value["disk_mib"].as_u64(),
+        })
+    }
+}

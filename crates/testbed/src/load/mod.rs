@@ -1,0 +1,12 @@
+//! Clients that work beside a scenario: Cairn's workloads and pgbench.
+
+mod bank;
+mod pgbench;
+mod workload;
+
+pub use self::bank::Bank;
+pub use self::pgbench::{Pgbench, Running};
+pub use self::workload::{Load, checked, init, servers};
+
+/// The SQLSTATEs of conflicts between transactions, which a client is expected to retry.
+pub const CONFLICTS: &[&str] = &["40001", "40P01"];

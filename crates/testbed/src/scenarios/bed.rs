@@ -1,0 +1,192 @@
+//! What all scenarios share: a scratch directory, clusters, randomness and the verdict.
+
+use std::cell::{Cell, RefCell};
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use rand::distr::uniform::{SampleRange, SampleUniform};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+use tempfile::TempDir;
+
+use crate::cluster::{Cluster, Node, Shape, capabilities};
+use crate::error::{Context, Error, Result};
+use crate::system::daemon::Lifetime;
+use crate::system::{namespace, wait};
+
+/// Nodes in network namespaces have the addresses 10.212.10.NODE.
+const SUBNET: u8 = 10;
+
+#[derive(clap::Args)]
+#[group(skip)]
+pub struct Options {
+    /// Keep a scenario's logs and data below this directory [default: keep them only after a failure]
+    #[arg(long, global = true, env = "OUT", value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// Seed of the choice and the timing of faults
+    #[arg(long, global = true, env = "SEED", default_value_t = 1)]
+    seed: u64,
+}
+
+pub struct Bed {
+    pub seed: u64,
+    binary: PathBuf,
+    base_port: u16,
+    dir: TempDir,
+    keeps_dir: bool,
+    began: Instant,
+    rng: RefCell<StdRng>,
+    clusters: Cell<u32>,
+    failures: Cell<u32>,
+    /// A part that this machine could not do.
+    skipped: RefCell<Option<String>>,
+}
+
+impl Bed {
+    pub fn new(Options { out, seed }: Options, binary: PathBuf, base_port: u16) -> Result<Bed> {
+        wait::catch_signals();
+        namespace::isolate_self()?;
+        let keeps_dir = out.is_some();
+        let parent = std::path::absolute(out.unwrap_or_else(std::env::temp_dir))?;
+        let dir = std::fs::create_dir_all(&parent).and_then(|()| TempDir::with_prefix_in("testbed-", &parent));
+        Ok(Bed {
+            seed,
+            binary,
+            base_port,
+            dir: dir.context(parent.display())?,
+            keeps_dir,
+            began: Instant::now(),
+            rng: RefCell::new(StdRng::seed_from_u64(seed)),
+            clusters: Cell::new(0),
+            failures: Cell::new(0),
+            skipped: RefCell::new(None),
+        })
+    }
+
+    pub fn dir(&self) -> &Path {
+        self.dir.path()
+    }
+
+    /// Nodes on loopback that share this machine's file system.
+    pub fn shape(&self, count: Node) -> Shape {
+        Shape {
+            count,
+            binary: self.binary.clone(),
+            flags: Vec::new(),
+            base_port: self.base_port,
+            subnet: None,
+            disk_mib: None,
+        }
+    }
+
+    /// Nodes in network namespaces, if this machine has them.
+    pub fn networked_shape(&self, count: Node) -> Shape {
+        Shape { subnet: capabilities::network_namespaces().ok().map(|()| SUBNET), ..self.shape(count) }
+    }
+
+    /// Returns when every range has its replicas.
+    pub fn start(&self, shape: Shape) -> Result<Cluster> {
+        self.clusters.update(|count| count + 1);
+        let cluster =
+            Cluster::create(self.dir().join(format!("cluster{}", self.clusters.get())), shape, Lifetime::Attached)?;
+        cluster.up()?;
+        Ok(cluster)
+    }
+
+    pub fn start_nodes(&self, count: Node) -> Result<Cluster> {
+        self.start(self.shape(count))
+    }
+
+    pub fn random<T: SampleUniform>(&self, range: impl SampleRange<T>) -> T {
+        self.rng.borrow_mut().random_range(range)
+    }
+
+    /// Removes a random item, if there is any.
+    pub fn pick<T>(&self, items: &mut Vec<T>) -> Option<T> {
+        (!items.is_empty()).then(|| items.swap_remove(self.random(0..items.len())))
+    }
+
+    /// Waits for a random number of seconds.
+    pub fn linger(&self, shortest: f64, longest: f64) -> Result<()> {
+        wait::seconds(self.random(shortest..=longest))
+    }
+
+    /// Prints a line of progress.
+    pub fn say(&self, text: impl Display) {
+        println!("{:7.1} s  {text}", self.began.elapsed().as_secs_f64());
+    }
+
+    /// Fails the scenario, which still runs to its end.
+    pub fn fail(&self, why: impl Display) {
+        self.failures.update(|count| count + 1);
+        self.say(format_args!("FAILED: {why}"));
+    }
+
+    /// Prints a result, and fails the scenario unless it is good.
+    pub fn expect(&self, is_good: bool, result: impl Display) {
+        if is_good { self.say(result) } else { self.fail(result) }
+    }
+
+    /// Prints a figure, and fails the scenario if it is above its bar.
+    pub fn bar(&self, what: impl Display, figure: f64, bar: f64, unit: &str) {
+        let rounded = (figure * 100.0).round() / 100.0;
+        self.expect(figure <= bar, format_args!("{what}: {rounded}{unit} (bar: {bar}{unit})"));
+    }
+
+    pub fn time_bar(&self, what: impl Display, time: Duration, bar_seconds: f64) {
+        self.bar(what, time.as_secs_f64(), bar_seconds, " s");
+    }
+
+    /// Fails the scenario unless `count` is zero.
+    pub fn none(&self, what: impl Display, count: u64) {
+        self.expect(count == 0, format_args!("{what}: {count}"));
+    }
+
+    /// Notes a part that this machine cannot do. Unless something fails, the exit code is then 3.
+    pub fn skip(&self, why: String) {
+        self.say(format_args!("NOT DONE: {why}"));
+        self.skipped.replace(Some(why));
+    }
+
+    pub fn conclude(mut self, outcome: Result<()>) -> Result<()> {
+        self.check_for_panics();
+        let outcome = outcome.and_then(|()| match (self.failures.get(), self.skipped.take()) {
+            (0, None) => Ok(()),
+            (0, Some(why)) => Err(Error::Unsupported(why)),
+            (count, _) => Err(Error::Failed(format!("failed checks: {count}"))),
+        });
+        if outcome.is_ok() {
+            self.say("passed");
+        }
+        let has_failed = self.failures.get() > 0 || outcome.as_ref().is_err_and(|error| error.exit_code() == 1);
+        if self.keeps_dir || has_failed && self.clusters.get() > 0 {
+            self.dir.disable_cleanup(true);
+            eprintln!("testbed: the logs are in {}", self.dir().display());
+        }
+        outcome
+    }
+
+    fn check_for_panics(&self) {
+        let entries = |dir: &Path| dir.read_dir().into_iter().flatten().flatten().collect::<Vec<_>>();
+        let files = entries(self.dir()).into_iter().flat_map(|cluster| entries(&cluster.path()));
+        for log in files.filter(|file| file.file_name().to_string_lossy().starts_with("log")).map(|file| file.path()) {
+            if String::from_utf8_lossy(&std::fs::read(&log).unwrap_or_default()).contains("panicked at") {
+                self.fail(format_args!("a node panicked: {}", log.display()));
+            }
+        }
+    }
+}
+
+/// The node of a round, for taking three nodes in turn.
+pub fn in_turn(round: u32) -> Node {
+    (round % 3) as Node + 1
+}
+
+/// The median, the 99th percentile and the worst of some latencies.
+pub fn describe_latencies(latencies: &mut [Duration]) -> String {
+    latencies.sort_unstable();
+    let [p50, p99, worst] =
+        [50, 99, 100].map(|percent| workloads::percentile(latencies, percent).as_secs_f64() * 1000.0);
+    format!("p50 {p50:.1} ms, p99 {p99:.1} ms, worst {worst:.1} ms")
+}

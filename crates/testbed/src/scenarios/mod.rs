@@ -1,0 +1,107 @@
+//! Each scenario starts a cluster, does something to it under load, and compares its figures with their bars.
+
+mod bed;
+mod contention;
+mod damage;
+mod footprint;
+mod nemesis;
+mod outage;
+mod postgres;
+mod restarts;
+mod scaling;
+mod soak;
+mod tls;
+mod transactions;
+mod upgrade;
+
+use std::path::PathBuf;
+
+use clap::value_parser;
+
+use self::bed::Bed;
+pub use self::bed::Options;
+use crate::error::Result;
+
+#[derive(clap::Subcommand)]
+pub enum Scenario {
+    Nemesis(nemesis::Arguments),
+    Soak(soak::Arguments),
+    Outage(outage::Arguments),
+    Syncs(damage::SyncsArguments),
+    /// Flip a bit in a stopped node's files, or truncate one: no query may return a wrong result
+    Flips {
+        #[arg(long, default_value_t = 100)]
+        rounds: u32,
+    },
+    /// Restart each of three nodes in turn, with clients at the others
+    Rolling {
+        #[arg(long, default_value_t = 30)]
+        rounds: u32,
+    },
+    Upgrade(upgrade::Arguments),
+    /// Move an insecure cluster to TLS node by node, and then replace its CA, under pgbench
+    Tls,
+    /// Grow from 1 to 3 to 5 nodes and shrink to 3, under 200 transfers a second
+    Grow,
+    /// Load data by COPY, 64 MiB at a time, beside a client that writes
+    Load {
+        #[arg(long, default_value_t = 2048, value_parser = value_parser!(u64).range(64..))]
+        mib: u64,
+    },
+    Ranges(footprint::RangesArguments),
+    Idle(footprint::IdleArguments),
+    /// Measure the memory of an idle connection
+    Connections {
+        #[arg(long, default_value_t = 5000, value_parser = value_parser!(u32).range(1..))]
+        count: u32,
+    },
+    Pgbench(transactions::PgbenchArguments),
+    Contention(contention::Arguments),
+    /// Update one row while all three nodes read it
+    Hotkey {
+        #[arg(long, default_value_t = 30)]
+        seconds: u64,
+        /// Reads per second
+        #[arg(long, default_value_t = 5000, value_parser = value_parser!(u32).range(3..))]
+        reads: u32,
+    },
+    /// Run long statements, index builds, splits and leader transfers beside pgbench at READ COMMITTED: nothing may fail
+    ReadCommitted {
+        #[arg(long, default_value_t = 5, value_parser = value_parser!(u32).range(1..=1000))]
+        scale: u32,
+    },
+    /// Count the message rounds, intents and timestamps of each kind of commit
+    Rounds,
+    /// Time CREATE TABLE, and change schemas from two nodes while pgbench runs on the third
+    Ddl,
+}
+
+pub fn run(scenario: Scenario, options: Options, binary: PathBuf, base_port: u16) -> Result<()> {
+    // A build needs the network, so it must precede the scenario, which finds the result in the cache.
+    if let Scenario::Upgrade(arguments) = &scenario {
+        arguments.old_binary()?;
+    }
+    let bed = Bed::new(options, binary, base_port)?;
+    let outcome = match scenario {
+        Scenario::Nemesis(arguments) => nemesis::run(&bed, &arguments),
+        Scenario::Soak(arguments) => soak::run(&bed, &arguments),
+        Scenario::Outage(arguments) => outage::run(&bed, &arguments),
+        Scenario::Syncs(arguments) => damage::syncs(&bed, &arguments),
+        Scenario::Flips { rounds } => damage::flips(&bed, rounds),
+        Scenario::Rolling { rounds } => restarts::rolling(&bed, rounds),
+        Scenario::Upgrade(arguments) => upgrade::run(&bed, &arguments),
+        Scenario::Tls => tls::run(&bed),
+        Scenario::Grow => scaling::grow(&bed),
+        Scenario::Load { mib } => scaling::load(&bed, mib),
+        Scenario::Ranges(arguments) => footprint::ranges(&bed, &arguments),
+        Scenario::Idle(arguments) => footprint::idle(&bed, &arguments),
+        Scenario::Connections { count } => footprint::connections(&bed, count),
+        Scenario::Pgbench(arguments) => transactions::pgbench(&bed, &arguments),
+        Scenario::Contention(arguments) => contention::compare(&bed, &arguments),
+        Scenario::Hotkey { seconds, reads } => contention::hotkey(&bed, seconds, reads),
+        Scenario::ReadCommitted { scale } => transactions::read_committed(&bed, scale),
+        Scenario::Rounds => transactions::rounds(&bed),
+        Scenario::Ddl => transactions::ddl(&bed),
+    };
+    bed.conclude(outcome)
+}

@@ -1,0 +1,158 @@
+//! A long-running process, known by a file so that a later invocation finds it too.
+//!
+//! The file holds the process id and the start time. So a process that has reused the id is never signalled.
+
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use super::{checked, job};
+use crate::error::{Context, Error, Result, ensure};
+
+const KILL_TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lifetime {
+    /// It ends with this process, however that ends.
+    Attached,
+    Detached,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    Running,
+    Paused,
+    Dead,
+}
+
+pub struct Daemon {
+    file: PathBuf,
+}
+
+/// Fields of /proc/PID/stat.
+struct Stat {
+    pid: libc::pid_t,
+    state: char,
+    cpu_ticks: u64,
+    threads: u64,
+    start_time: u64,
+}
+
+impl Stat {
+    fn read(pid: libc::pid_t) -> Option<Stat> {
+        let text = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+        // The second field is the program's name in parentheses, and may contain anything.
+        let fields: Vec<&str> = text.rsplit_once(") ")?.1.split(' ').collect();
+        let number = |field: usize| fields.get(field - 3)?.parse::<u64>().ok();
+        let (state, cpu_ticks) = (fields.first()?.chars().next()?, number(14)? + number(15)?);
+        Some(Stat { pid, state, cpu_ticks, threads: number(20)?, start_time: number(22)? })
+    }
+}
+
+impl Daemon {
+    pub fn at(file: PathBuf) -> Daemon {
+        Daemon { file }
+    }
+
+    pub fn spawn(&self, command: &mut Command, lifetime: Lifetime) -> Result<()> {
+        if lifetime == Lifetime::Attached {
+            job::end_with_parent(command);
+        }
+        // SAFETY: between fork and exec it makes one system call and allocates nothing.
+        unsafe { command.stdin(Stdio::null()).pre_exec(|| checked(libc::setsid()).map(drop)) };
+        let program = command.get_program().display().to_string();
+        let pid = command.spawn().context(format_args!("cannot run {program}"))?.id().cast_signed();
+        let stat = Stat::read(pid).ok_or_else(|| Error::Failed(format!("/proc does not list {program}")))?;
+        Ok(std::fs::write(&self.file, format!("{pid} {}\n", stat.start_time))?)
+    }
+
+    /// `None` once it has ended. Until its last thread has, its ports and files are still in use.
+    fn stat(&self) -> Option<Stat> {
+        let text = std::fs::read_to_string(&self.file).ok()?;
+        let (pid, start_time) = text.trim().split_once(' ')?;
+        let stat = Stat::read(pid.parse().ok()?).filter(|stat| start_time.parse() == Ok(stat.start_time))?;
+        if stat.state != 'Z' || stat.threads > 1 {
+            return Some(stat);
+        }
+        // SAFETY: it reaps the process if it is our child, and otherwise fails.
+        unsafe { libc::waitpid(stat.pid, std::ptr::null_mut(), libc::WNOHANG) };
+        None
+    }
+
+    pub fn pid(&self) -> Option<libc::pid_t> {
+        self.stat().map(|stat| stat.pid)
+    }
+
+    pub fn is_alive(&self) -> bool {
+        self.stat().is_some()
+    }
+
+    pub fn state(&self) -> State {
+        self.stat().map_or(State::Dead, |stat| if stat.state == 'T' { State::Paused } else { State::Running })
+    }
+
+    /// Does nothing if it has ended.
+    pub fn signal(&self, signal: libc::c_int) {
+        if let Some(pid) = self.pid() {
+            // SAFETY: it takes two numbers.
+            unsafe { libc::kill(pid, signal) };
+        }
+    }
+
+    /// Cannot be interrupted, because cleaning up relies on it.
+    pub fn ends_within(&self, timeout: Duration) -> bool {
+        let began = Instant::now();
+        while self.is_alive() && began.elapsed() < timeout {
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        !self.is_alive()
+    }
+
+    pub fn kill(&self) -> Result<()> {
+        self.signal(libc::SIGKILL);
+        ensure(self.ends_within(KILL_TIMEOUT), format_args!("the process of {} survives SIGKILL", self.file.display()))
+    }
+
+    /// The processor time that it has used, in seconds.
+    pub fn cpu_seconds(&self) -> Result<f64> {
+        // SAFETY: it takes a number.
+        let ticks_per_second = unsafe { libc::sysconf(libc::_SC_CLK_TCK) };
+        Ok(self.stat().ok_or_else(|| self.has_ended())?.cpu_ticks as f64 / ticks_per_second as f64)
+    }
+
+    pub fn resident_mib(&self) -> Result<f64> {
+        Ok(self.status("VmRSS:").ok_or_else(|| self.has_ended())? as f64 / 1024.0)
+    }
+
+    pub fn is_traced(&self) -> bool {
+        self.status("TracerPid:").is_some_and(|tracer| tracer != 0)
+    }
+
+    /// A number in /proc/PID/status.
+    fn status(&self, name: &str) -> Option<u64> {
+        let text = std::fs::read_to_string(format!("/proc/{}/status", self.pid()?)).ok()?;
+        text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
+    }
+
+    fn has_ended(&self) -> Error {
+        Error::Failed(format!("the process of {} has ended", self.file.display()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_process_with_the_same_id_and_another_start_time_is_left_alone() {
+        let folder = tempfile::tempdir().unwrap();
+        let [own, stale] = ["own", "stale"].map(|name| Daemon::at(folder.path().join(name)));
+        own.spawn(&mut job::command("sleep 600"), Lifetime::Attached).unwrap();
+        std::fs::write(&stale.file, format!("{} 1", own.pid().unwrap())).unwrap();
+        stale.kill().unwrap();
+        assert_eq!((own.state(), stale.state()), (State::Running, State::Dead));
+        own.kill().unwrap();
+        assert_eq!(own.state(), State::Dead);
+    }
+}

@@ -1,0 +1,22 @@
+//! The operating system: processes, namespaces, signals and waiting.
+
+pub mod daemon;
+pub mod job;
+pub mod namespace;
+pub mod wait;
+
+/// Turns the result of a system call into an error if it is negative.
+pub fn checked(code: libc::c_int) -> std::io::Result<libc::c_int> {
+    if code < 0 { Err(std::io::Error::last_os_error()) } else { Ok(code) }
+}
+
+pub fn is_root() -> bool {
+    // SAFETY: it takes nothing and cannot fail.
+    unsafe { libc::geteuid() == 0 }
+}
+
+/// Removes a file that may not exist.
+pub fn remove_file(path: &std::path::Path) -> std::io::Result<()> {
+    std::fs::remove_file(path)
+        .or_else(|error| if error.kind() == std::io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
