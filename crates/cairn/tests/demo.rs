@@ -67,7 +67,7 @@ fn signals_take_everything_away() {
             let mut line = String::new();
             let stdout = child.stdout.as_mut().expect("its output is piped");
             std::io::BufRead::read_line(&mut std::io::BufReader::new(stdout), &mut line).expect("it speaks");
-            assert!(line.starts_with("Cairn: 1 nodes"), "{line}");
+            assert!(line.starts_with("Cairn: 1 node"), "{line}");
         } else {
             until("the first node starts", || nodes(folder.path()) == 1);
         }
@@ -112,12 +112,39 @@ fn the_shell_survives_a_lost_node_and_ctrl_c() {
     std::thread::sleep(Duration::from_millis(200));
     terminal.type_in("select 'count ' || count(*) from customers;\r");
     terminal.wait_for("The connection was lost; connected again");
-    terminal.wait_for("count 20");
+    terminal.wait_for("count 1000");
     // Before the line editor reads, the terminal keeps it for itself.
     terminal.wait_for("cairn=> ");
     terminal.type_in("\x04");
     terminal.wait_for("removing their data");
     assert_eq!(terminal.child.wait().expect("it can be waited for").code(), Some(0));
+    leaves_nothing(folder.path());
+}
+
+/// A statement that waits until `condition` holds.
+fn wait_until(condition: &str) -> String {
+    format!("DO $$ BEGIN WHILE NOT ({condition}) LOOP PERFORM pg_sleep(0.1); COMMIT; END LOOP; END $$")
+}
+
+#[test]
+fn the_shop_keeps_selling_while_the_shell_breaks_the_cluster() {
+    let _others_wait = alone();
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let commands = [
+        r"\demo kill 2",
+        "CREATE TABLE before AS SELECT count(*) AS orders FROM orders",
+        &wait_until("(SELECT count(*) FROM orders) > (TABLE before)"),
+        r"\demo restart",
+        r"\demo add",
+        r"\demo partition 3",
+        &wait_until("SELECT NOT live FROM cairn.nodes WHERE node_id = 3"),
+        r"\demo heal",
+        &wait_until("SELECT bool_and(live AND replicas > 0) FROM cairn.nodes"),
+    ];
+    let mut command = demo(folder.path(), &commands.map(|command| ["-c", command]).concat());
+    let output = command.stderr(Stdio::inherit()).output().expect("it starts");
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && text.contains("Node 2 is back") && text.contains("cut off"), "{text}");
     leaves_nothing(folder.path());
 }
 

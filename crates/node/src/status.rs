@@ -81,7 +81,7 @@ impl Outlook<'_> {
                 self.survey.ranges.iter().flat_map(|range| missing(range, &self.survey.nodes)).collect();
             let missing = missing.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
             return format!(
-                "Unavailable{part}: no answer from {missing}, and {lost} of {all} ranges have lost their quorum. Start {} of these nodes to go on. If they are permanently lost, read \"Recovering from the loss of a majority\" in docs/operations/operating.md.",
+                "Unavailable{part}: no answer from {missing}, and {lost} of {all} ranges have lost their quorum. Start {} of these nodes to go on. If they are permanently lost, read \"Loss of a majority\" in docs/operations/recovery.md.",
                 -fewest
             );
         }
@@ -279,7 +279,7 @@ mod tests {
         );
         assert_eq!(
             summary(&[true, false, false], &[1, 2, 3], 0),
-            "Unavailable: no answer from n2, n3, and 1 of 1 ranges have lost their quorum. Start 1 of these nodes to go on. If they are permanently lost, read \"Recovering from the loss of a majority\" in docs/operations/operating.md."
+            "Unavailable: no answer from n2, n3, and 1 of 1 ranges have lost their quorum. Start 1 of these nodes to go on. If they are permanently lost, read \"Loss of a majority\" in docs/operations/recovery.md."
         );
         assert_eq!(
             summary(&[true; 3], &[1, 2, 3], 7000),
