@@ -110,7 +110,12 @@ pub trait Environment: Send + Sync {
         Ok(())
     }
 
-    /// A uniformly random number, for `random()` and `gen_random_uuid()`.
+    /// The bits of the next value of `random()`, which follow `setseed`.
+    fn seedable_random_u64(&self) -> EvalResult<u64> {
+        self.random_u64()
+    }
+
+    /// A uniformly random number that no seed predicts.
     fn random_u64(&self) -> EvalResult<u64> {
         Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, "random numbers are not available here"))
     }

@@ -17,6 +17,7 @@ pub const ALL: &[Extension] = &[
     extension("btree_gist", "1.7", "support for indexing common datatypes in GiST"),
     extension("citext", "1.6", "data type for case-insensitive character strings"),
     extension("hstore", "1.8", "data type for storing sets of (key, value) pairs"),
+    extension("pg_stat_statements", "1.10", "track planning and execution statistics of all SQL statements executed"),
     extension("pg_trgm", "1.6", "text similarity measurement and index searching based on trigrams"),
     extension("pgcrypto", "1.3", "cryptographic functions"),
     extension("unaccent", "1.1", "text search dictionary that removes accents"),

@@ -9,7 +9,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("statement_timestamp", |call; | TimestampTz(call.ctx.statement_time)),
     scalar!("follower_read_timestamp", |call; | TimestampTz(call.ctx.statement_time - FOLLOWER_READ_MICROS)),
     scalar!("clock_timestamp", |call; | TimestampTz(call.ctx.environment.clock_time(call.ctx))),
-    scalar!("drandom", |call; | (call.ctx.environment.random_u64()? >> 11) as f64 / (1_u64 << 53) as f64),
+    scalar!("drandom", |call; | (call.ctx.environment.seedable_random_u64()? >> 12) as f64 / (1_u64 << 52) as f64),
     ("pg_typeof", |call, _| Ok(Datum::Oid(call.arg_type(0).oid.0))),
     scalar!("oidvectortypes", |call; oids: &crate::ArrayValue| {
         let name = |oid: &Datum| format_type(call, &[oid]).text_form(SqlType::TEXT, call.ctx);
