@@ -13,6 +13,11 @@ pub fn quote_literal(text: &str) -> String {
 
 /// The parts of a possibly qualified name (`a."B".c`), as the `reg*` types read it. Fails with 42602 if it is malformed.
 pub fn split_name(text: &str) -> SqlResult<Vec<String>> {
+    split_identifiers(text, '.')
+}
+
+/// A list of identifiers, each of which may be quoted.
+pub fn split_identifiers(text: &str, separator: char) -> SqlResult<Vec<String>> {
     let invalid = || SqlError::new(sqlstate::INVALID_NAME, "invalid name syntax");
     let mut parts = Vec::new();
     let mut rest = text.trim();
@@ -34,7 +39,7 @@ pub fn split_name(text: &str) -> SqlResult<Vec<String>> {
             rest = quoted[end..].trim_start();
             part = name;
         } else {
-            let end = rest.find(|c: char| c == '.' || c.is_whitespace()).unwrap_or(rest.len());
+            let end = rest.find(|c: char| c == separator || c.is_whitespace()).unwrap_or(rest.len());
             part = rest[..end].to_ascii_lowercase();
             rest = rest[end..].trim_start();
         }
@@ -42,7 +47,7 @@ pub fn split_name(text: &str) -> SqlResult<Vec<String>> {
             return Err(invalid());
         }
         parts.push(part);
-        match rest.strip_prefix('.') {
+        match rest.strip_prefix(separator) {
             Some(more) => rest = more.trim_start(),
             None if rest.is_empty() => return Ok(parts),
             None => return Err(invalid()),

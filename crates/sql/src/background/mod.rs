@@ -1,6 +1,7 @@
 //! The kinds of jobs, and the start of their runner.
 
 mod session;
+mod subscription;
 mod ttl;
 
 use std::sync::Arc;
@@ -19,6 +20,7 @@ impl Server {
         let ttl = Arc::new(TtlJobs { server: self.clone(), jobs: service.jobs.clone() });
         let kinds =
             backup::job_kinds(&service.backup).into_iter().chain([(ttl::KIND, ttl.clone() as Arc<dyn JobKind>)]);
+        let kinds = kinds.chain(subscription::start(self, service, stopping.clone()));
         let runner = Runner::new(service.jobs.clone(), self.config.node, kinds);
         self.config.env.spawn("jobs", runner.run(stopping.clone()));
         self.config.env.spawn("row ttl", async move {

@@ -32,6 +32,7 @@ mod role;
 mod routine;
 mod schema;
 mod sequence;
+pub(crate) mod subscription;
 mod table;
 mod trigger;
 mod user_type;
@@ -141,7 +142,8 @@ async fn dispatch(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
         Ddl::RefreshCollationVersion(name) => collation::refresh_version(editor, name),
         Ddl::CreatePublication(create) => publication::create(editor, create).await,
         Ddl::AlterPublication { name, change } => publication::alter(editor, name, change).await,
-        Ddl::CreateSubscription(_) | Ddl::AlterSubscription(_) => Err(SqlError::not_supported(command_tag(statement))),
+        Ddl::CreateSubscription(create) => subscription::create(editor, create).await,
+        Ddl::AlterSubscription(alter) => subscription::alter(editor, alter).await,
     }
 }
 

@@ -237,6 +237,8 @@ pub struct Explain {
     pub summary: Option<bool>,
     pub settings: bool,
     pub wal: bool,
+    /// Shows the nodes that run each scan.
+    pub distributed: bool,
     pub format: ExplainFormat,
     /// An unrecognised option, which fails when the statement runs.
     pub unknown: Option<Setting>,

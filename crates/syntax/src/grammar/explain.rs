@@ -19,6 +19,7 @@ impl Parser<'_> {
             summary: None,
             settings: false,
             wal: false,
+            distributed: false,
             format: ExplainFormat::Text,
             unknown: None,
             statement: Statement::NotSupported { what: String::new() },
@@ -67,6 +68,7 @@ impl Explain {
             "summary" => self.summary = Some(on),
             "settings" => self.settings = on,
             "wal" => self.wal = on,
+            "distributed" => self.distributed = on,
             "format" => {
                 let format = option.value.as_ref().map(|value| value.to_text().to_ascii_lowercase());
                 match format.as_deref() {
