@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,7 +35,7 @@ struct Connection<'a, S> {
     wire: &'a Wire<S>,
     session: Session,
     out: SocketOutput<S>,
-    /// Result formats of open portals, by name.
+    /// Result formats of open portals by name, unless they are all text.
     formats: BTreeMap<String, Formats>,
     /// An extended-protocol message failed: skip until Sync.
     skipping: bool,
@@ -139,11 +140,11 @@ where
 
     /// Writes the buffered responses. A client that does not read cannot keep a terminated session alive.
     async fn flush(&mut self) -> Result<(), WireError> {
-        let terminated = self.session.terminated();
+        let session = &self.session;
         tokio::select! {
             biased;
             written = self.out.write() => written,
-            _ = terminated => Err(WireError::Gone),
+            _ = async { session.terminated().await } => Err(WireError::Gone),
         }
     }
 
@@ -176,7 +177,7 @@ where
                 if self.wire.execute_is_next() {
                     self.session.execute_follows();
                 }
-                let result = watch(&self.front.env, self.wire, self.session.parse(&name, &text, &types)).await;
+                let result = watch(&self.front.env, self.wire, pin!(self.session.parse(&name, &text, &types))).await;
                 self.acknowledge(result, ParseComplete::new()).await
             }
             Message::Bind(bind) => {
@@ -200,7 +201,7 @@ where
 
     async fn query(&mut self, text: String) -> Next {
         self.out.formats = Formats::default();
-        let result = watch(&self.front.env, self.wire, self.session.simple(&text, &mut self.out)).await;
+        let result = watch(&self.front.env, self.wire, pin!(self.session.simple(&text, &mut self.out))).await;
         if let Err(error) = result {
             backend::error(self.out.buffer(), &error);
             if error.0.severity == Severity::Fatal {
@@ -222,7 +223,11 @@ where
                 return Err(SqlError::new(sqlstate::PROTOCOL_VIOLATION, message));
             }
         }
-        self.formats.insert(portal, Formats(result_formats));
+        if result_formats.iter().all(|format| *format == 0) {
+            self.formats.remove(&portal);
+        } else {
+            self.formats.insert(portal, Formats(result_formats));
+        }
         Ok(())
     }
 
@@ -261,7 +266,9 @@ where
         if self.wire.sync_is_next() {
             self.session.sync_follows();
         }
-        match watch(&self.front.env, self.wire, self.session.execute(portal, rows_max, &mut self.out)).await {
+        let result =
+            watch(&self.front.env, self.wire, pin!(self.session.execute(portal, rows_max, &mut self.out))).await;
+        match result {
             Ok(()) => Next::Go,
             Err(error) => self.fail(error).await,
         }
@@ -269,7 +276,8 @@ where
 
     async fn sync(&mut self) -> Next {
         self.skipping = false;
-        if let Err(error) = watch(&self.front.env, self.wire, self.session.sync(&mut self.out)).await {
+        let result = watch(&self.front.env, self.wire, pin!(self.session.sync(&mut self.out))).await;
+        if let Err(error) = result {
             backend::error(self.out.buffer(), &error);
         }
         self.ready().await
@@ -332,8 +340,8 @@ where
 }
 
 /// Runs a statement while watching for the client to disconnect. The statement is polled first, so that one that finishes
-/// at once never touches the socket here.
-async fn watch<S, T>(env: &Env, wire: &Wire<S>, statement: impl Future<Output = SqlResult<T>>) -> SqlResult<T>
+/// at once never touches the socket here. It is pinned by the caller, because moving it would copy kilobytes.
+async fn watch<S, T>(env: &Env, wire: &Wire<S>, statement: Pin<&mut impl Future<Output = SqlResult<T>>>) -> SqlResult<T>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
