@@ -7,6 +7,7 @@ use checker::load::{Comments, Forks, Numbers, Parts, Registers, Sets, Skews, Ups
 
 use super::append::Append;
 use super::backups::Backups;
+use super::bulk;
 use super::causal::Causal;
 use super::families::Families;
 use super::g2::G2;
@@ -17,6 +18,8 @@ use super::notices::Notices;
 use super::queue::Queue;
 use super::recorder::{Recorded, Recorder};
 use super::register::Register;
+use super::reports::Reports;
+use super::scripted::Scripted;
 use super::sequence::Sequence;
 use super::sequential::Sequential;
 use super::set::Set;
@@ -42,12 +45,17 @@ pub enum Kind {
     Listen,
     Triggers,
     Backups,
+    Reports,
+    Bulk,
 }
 
 impl Kind {
     /// Workloads that check their invariants as they run, and record no history. They are listed in pairs.
     pub const WATCHED: [Kind; 6] =
         [Kind::Families, Kind::Notices, Kind::Queue, Kind::Sequence, Kind::Listen, Kind::Triggers];
+
+    /// Workloads that only some seeds have, each with its share of them.
+    const OCCASIONAL: &[(Kind, f64)] = &[(Kind::Backups, 0.25), (Kind::Reports, 0.2), (Kind::Bulk, 0.15)];
 
     /// Workloads that record a history.
     pub const ALL: [Kind; 9] = [
@@ -80,15 +88,17 @@ impl Kind {
             Kind::Listen => "listen",
             Kind::Triggers => "triggers",
             Kind::Backups => "backups",
+            Kind::Reports => "reports",
+            Kind::Bulk => "bulk",
         }
     }
 
     /// Chooses one or two workloads with a history, and one of each pair of the others. Append finds the most anomalies,
-    /// so half of all seeds have it. A quarter also make backups.
+    /// so half of all seeds have it.
     pub(crate) fn draw(random: &mut Random) -> Vec<Kind> {
         let mut drawn = Kind::draw_recorded(random);
         drawn.extend(Kind::WATCHED.chunks(2).filter_map(|pair| random.pick(pair)));
-        drawn.extend(random.chance(0.25).then_some(Kind::Backups));
+        drawn.extend(Kind::OCCASIONAL.iter().filter(|(_, share)| random.chance(*share)).map(|(kind, _)| *kind));
         drawn
     }
 
@@ -128,6 +138,8 @@ impl Kind {
             Kind::Listen => Listen::boxed(world),
             Kind::Triggers => Triggers::boxed(world),
             Kind::Backups => Backups::boxed(world),
+            Kind::Reports => Reports::boxed(world),
+            Kind::Bulk => Scripted::boxed(world, &bulk::BULK),
         }
     }
 }
@@ -142,7 +154,7 @@ impl FromStr for Kind {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Kind, String> {
-        let all = || Kind::ALL.into_iter().chain(Kind::WATCHED).chain([Kind::Backups]);
+        let all = || Kind::ALL.into_iter().chain(Kind::WATCHED).chain(Kind::OCCASIONAL.iter().map(|(kind, _)| *kind));
         all().find(|kind| kind.name() == name).ok_or_else(|| {
             let names: Vec<&str> = all().map(Kind::name).collect();
             format!("there are {}", names.join(", "))

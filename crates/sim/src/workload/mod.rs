@@ -17,6 +17,7 @@ mod sql_client;
 
 mod append;
 mod backups;
+mod bulk;
 mod causal;
 mod families;
 mod g2;
@@ -26,6 +27,8 @@ mod monotonic;
 mod notices;
 mod queue;
 mod register;
+mod reports;
+mod scripted;
 mod sequence;
 mod sequential;
 mod set;
