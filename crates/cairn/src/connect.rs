@@ -22,7 +22,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 pub use self::http::HttpTarget;
 pub use self::parameters::split_host;
 pub use self::password::Passwords;
-pub use self::target::{CONNECTION_HEADING, Target};
+pub use self::target::{CONNECTION_HEADING, ConnectionOptions, Target};
 pub use self::tls::TlsSettings;
 use crate::Failure;
 

@@ -6,6 +6,7 @@
 mod backups;
 mod cert;
 mod connect;
+mod debug;
 mod demo;
 mod enrol;
 mod generate;
@@ -63,6 +64,7 @@ enum Verb {
     Import(transfer::ImportArguments),
     Export(transfer::ExportArguments),
     Recover(recover::Arguments),
+    Debug(debug::Arguments),
     Workload(workload::Arguments),
     Sim(sim::Arguments),
     Generate(generate::Arguments),
@@ -159,6 +161,7 @@ fn main() {
         Verb::Import(arguments) => transfer::import(arguments),
         Verb::Export(arguments) => transfer::export(arguments),
         Verb::Recover(arguments) => recover::run(arguments),
+        Verb::Debug(arguments) => debug::run(arguments),
         Verb::Workload(arguments) => workload::run(arguments),
         Verb::Sim(arguments) => sim::run(arguments),
         Verb::Generate(arguments) => generate::run(arguments, Arguments::command()),

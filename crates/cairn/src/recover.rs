@@ -1,5 +1,5 @@
 //! `cairn recover`: the last resort after the permanent loss of a majority of the nodes, or of part of a node's log.
-//! See docs/operations/operating.md, "Recovering from the loss of a majority" and "Disks".
+//! See docs/operations/recovery.md.
 
 use std::io::{IsTerminal, Write};
 use std::path::{Path, PathBuf};

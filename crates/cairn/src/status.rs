@@ -2,9 +2,9 @@
 
 use serde_json::Value;
 
+use crate::Failure;
 use crate::connect::HttpTarget;
-use crate::listing::Format;
-use crate::{Failure, table};
+use crate::listing::{self, Format};
 
 /// Report whether the cluster is healthy, and how many nodes it can lose
 ///
@@ -59,5 +59,5 @@ fn render(rows: &[Value]) -> String {
                 .collect()
         })
         .collect();
-    table::render(&header, &cells)
+    listing::render(&header, &cells)
 }

@@ -11,7 +11,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use workloads::recorded::{self, Append, Name};
 use workloads::{Connector, Control, Report, Servers, bank, shop, tpcc};
 
-use crate::connect::{self, Config, Target};
+use crate::connect::{self, Config, ConnectionOptions, Target};
 use crate::{Failure, SECONDS_MAX};
 
 const RECORDED_HELP: &str = "\
@@ -180,6 +180,8 @@ struct RunArguments {
     /// End sooner, when so many operations have been acknowledged
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     operations: Option<u64>,
+    #[command(flatten)]
+    connection: ConnectionOptions,
 }
 
 #[derive(clap::Args)]
@@ -324,7 +326,7 @@ fn server(target: &Target) -> Result<Servers, Failure> {
 
 impl RunArguments {
     fn servers(&self) -> Result<Servers, Failure> {
-        let config = |url: Option<&String>| Target { url: url.cloned(), ..Target::of("") }.config();
+        let config = |url: Option<&String>| Target { url: url.cloned(), options: self.connection.clone() }.config();
         let configs = (0..self.urls.len().max(1)).map(|index| config(self.urls.get(index)));
         Ok(Servers::new(configs.collect::<Result<Vec<_>, _>>()?))
     }

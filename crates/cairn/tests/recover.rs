@@ -59,7 +59,7 @@ fn a_cluster_is_recovered_from_one_node_of_three() {
 
     drop((first, third));
     std::fs::remove_dir_all(&three).expect("its disk is lost");
-    let status = comes_to_say(&["status", "--http-addr", &second.http], "Recovering from the loss of a majority");
+    let status = comes_to_say(&["status", "--http-addr", &second.http], "Loss of a majority");
     assert!(status.contains("no answer from n1, n3") && status.contains("| n1, n3 "), "{status}");
     drop(second);
 

@@ -63,7 +63,7 @@ impl HttpTarget {
             Some(_) => None,
             None => self.sql.url.clone(),
         };
-        let mut config = Target { url, ..self.sql.clone() }.config()?;
+        let mut config = Target { url, options: self.sql.options.clone() }.config()?;
         if let Some(dir) = self.sql.certs().filter(|dir| dir.node_key().exists()) {
             config.tls.identity = Some((dir.node_certificate(), dir.node_key()));
         }

@@ -55,7 +55,7 @@ fn reload(arguments: &Arguments, at_start: &File, running: &Knobs) -> Result<(),
     let wanted = Settings::resolve(arguments.clone(), file)?.knobs;
     for (setting, knob) in RELOADABLE {
         let value = knob(&wanted).get();
-        if knob(running).get() != value {
+        if knob(running).own() != value {
             knob(running).set(value);
             tracing::info!(setting, value, "a setting was changed");
         }

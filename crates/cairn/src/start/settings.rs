@@ -18,6 +18,9 @@ use crate::Failure;
 /// The node is ready when it prints one line `ready: postgresql://…`. SIGTERM or Ctrl-C stops it after it has
 /// transferred leadership. A second signal, or SIGKILL at any moment, loses nothing that was acknowledged. SIGHUP
 /// reloads the file of --config, the certificates and the host rules, and reopens the audit log.
+///
+/// `ALTER SYSTEM SET cairn.NAME` overrides --disk-reserve, --range-bytes-max, --range-load-max and --snapshot-rate on
+/// all nodes.
 #[derive(Clone, clap::Args)]
 pub struct Arguments {
     /// Directory of this node's data; created if it does not exist
@@ -227,7 +230,11 @@ impl Settings {
             external_dir: arguments.external_dir.or(file.external_dir).map(ExternalDir::Folder),
             ..defaults
         };
-        let mut knobs = Knobs::default();
+        let mut knobs = Knobs {
+            column_cache_bytes: config.cache_bytes / 4,
+            scan_tasks: std::thread::available_parallelism().map_or(1, usize::from).clamp(4, 32),
+            ..Knobs::default()
+        };
         let in_file = file.disk_reserve.as_deref().map(parse_reserve).transpose().map_err(Failure::new)?;
         knobs.disk_reserve.set(arguments.disk_reserve.or(in_file).unwrap_or(knobs.disk_reserve.get()));
         let in_file = file.range_bytes_max.as_deref().map(parse_size).transpose().map_err(Failure::new)?;
