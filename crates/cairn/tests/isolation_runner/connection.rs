@@ -138,9 +138,14 @@ async fn collect(client: &Client, sql: &str) -> (String, bool) {
     (out, false)
 }
 
+const CONNECTION_CLOSED: &str = "server closed the connection unexpectedly\n\
+    \tThis probably means the server terminated abnormally\n\tbefore or while processing the request.\n";
+
 /// Severity and primary message, as isolationtester shows an error: the rest may hold what differs from run to run.
 fn failure(error: tokio_postgres::Error) -> String {
     match error.as_db_error() {
+        // isolationtester reads on after a fatal error, and prints what libpq says about the closed connection.
+        Some(error) if error.severity() == "FATAL" => format!("FATAL:  {}\n{CONNECTION_CLOSED}", error.message()),
         Some(error) => format!("{}:  {}", error.severity(), error.message()),
         None => format!("{error}"),
     }
