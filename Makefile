@@ -26,13 +26,13 @@ build: ## the release binary, ~/.cache/cairn/target/release/cairn
 demo: ## three nodes on this machine, sample data, a SQL shell
 	@$(PREPARE) cargo build --release --bin cairn && "$(CARGO_TARGET_DIR)/release/cairn" demo
 
-test: ## all tests that CI runs
-	@$(PREPARE) scripts/test
+test: ## all tests that CI runs, or some: TESTS="-p txn"
+	@$(PREPARE) scripts/test $(TESTS)
 
 lint: lint-scripts ## formatting, clippy and lint-scripts
 	@cargo fmt --all --check; $(PREPARE) cargo clippy --workspace --all-targets -- -D warnings
 
-lint-scripts: ## shellcheck, ruff and mypy
+lint-scripts: ## shellcheck, ruff, mypy, eslint and tsc
 	@scripts/lint
 
 fuzz-sql: ## random SQL compared with PostgreSQL 15 and with the optimiser off: STATEMENTS=100000 SEED=1

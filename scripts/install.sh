@@ -1,5 +1,7 @@
 # shellcheck shell=bash
-# Sourced: functions that install the tools of the benchmarks, the fuzzer and the linters on Debian and Ubuntu.
+# Sourced: functions that install the tools of the tests, benchmarks and linters on Debian and Ubuntu.
+
+cache=${CAIRN_BUILD_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/cairn}
 
 apt_install() {
     if ! command -v apt-get >/dev/null; then
@@ -33,7 +35,7 @@ need_postgres() {
 # need_python PACKAGE...: installs packages, in the versions of requirements.txt, into a virtual environment in the build
 # cache, and puts it on the PATH.
 need_python() {
-    local venv=${CAIRN_BUILD_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/cairn}/venv
+    local venv=$cache/venv
     if ! "$venv/bin/python" -m pip --version >/dev/null 2>&1; then
         python3 -c 'import ensurepip' 2>/dev/null || apt_install python3-venv
         python3 -m venv --clear "$venv"
@@ -41,4 +43,18 @@ need_python() {
     "$venv/bin/python" -m pip install --quiet --disable-pip-version-check \
         --constraint "$(dirname "${BASH_SOURCE[0]}")/requirements.txt" "$@" >&2
     PATH=$venv/bin:$PATH
+}
+
+# Installs the programs that tests run beside Cairn: PostgreSQL, a browser, a Kafka broker and, if possible, an S3 server.
+need_test_programs() {
+    need_postgres
+    export CAIRN_POSTGRES_BIN=$PG_BIN
+    need_program chromedriver chromium-driver
+    need_program kcat
+    # Debian has no SeaweedFS. Without it the S3 test says that it is skipped.
+    local seaweedfs=$cache/seaweedfs
+    PATH=$PATH:$seaweedfs/bin
+    if ! command -v weed >/dev/null && command -v micromamba >/dev/null; then
+        micromamba create --yes --quiet --prefix "$seaweedfs" --channel conda-forge seaweedfs >&2 || true
+    fi
 }
