@@ -42,8 +42,8 @@ impl ClusterSight {
         }
         match self.placement.leader().ask(|| ClusterRequest::Survey).await {
             Ok(ClusterReply::Survey(survey)) => Ok(survey),
-            Ok(_) => Err(SqlError::new("XX000", "the system range gave an answer of another kind")),
-            Err(error) => Err(SqlError::new("57P03", error.to_string()).with_hint(sql::NO_QUORUM)),
+            Ok(_) => Err(SqlError::new(sqlstate::INTERNAL_ERROR, "unexpected kind of response from the system range")),
+            Err(error) => Err(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, error.to_string()).with_hint(sql::NO_QUORUM)),
         }
     }
 
@@ -198,7 +198,7 @@ impl ClusterView for ClusterSight {
             let call = self.network.call(node, Request::Cluster(ClusterRequest::Sessions { question }));
             match self.env.timeout(self.env.knobs().range_unavailable, call).await {
                 Some(Ok(Response::Cluster(Ok(ClusterReply::Sessions { answer })))) => Ok(answer),
-                _ => Err(SqlError::new("57P03", format!("{node} does not answer"))),
+                _ => Err(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, format!("{node} did not respond"))),
             }
         })
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::monitor::proto::Progress;
 use crate::monitor::truncated;
 
 /// A text up to this size is copied into a buffer that the session reuses. A longer one is shared.
@@ -39,6 +40,7 @@ pub(crate) struct Activity {
     pub phase: Phase,
     pub query_start: Option<i64>,
     pub state_change: i64,
+    pub progress: Option<Progress>,
     block_start: Option<i64>,
     copied: String,
     shared: Option<Arc<str>>,
@@ -63,6 +65,7 @@ impl Activity {
 
     pub fn end(&mut self, phase: Phase, block_start: Option<i64>, now: i64) {
         (self.phase, self.block_start, self.state_change) = (phase, block_start, now);
+        self.progress = None;
     }
 
     /// The running statement, or else the last one.

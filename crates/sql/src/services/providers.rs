@@ -71,7 +71,7 @@ pub trait ClusterView: Send + Sync {
         let _ = question;
         Box::pin(std::future::ready(Err(SqlError::new(
             sqlstate::CANNOT_CONNECT_NOW,
-            format!("{node} does not answer"),
+            format!("{node} did not respond"),
         ))))
     }
 

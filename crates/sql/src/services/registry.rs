@@ -223,6 +223,7 @@ impl SessionView for Registry {
                 query_id: activity.query_start.map(|_| syntax::statement_id(activity.query())),
                 transaction: owner.txn.0,
                 advisory_owner: owner.advisory.0,
+                progress: activity.progress,
             }
         };
         self.all().iter().map(row).collect()

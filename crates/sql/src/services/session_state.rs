@@ -14,6 +14,7 @@ use super::advisory::AdvisoryLocks;
 use super::sequence::SessionSequences;
 use super::shared_snapshot::SharedSnapshot;
 use crate::monitor::Totals;
+use crate::monitor::proto::Progress;
 use crate::services::providers::{CursorRow, PreparedRow};
 use crate::settings::{Active, Identity, Settings, Tracking};
 use catalog::Notice;
@@ -211,6 +212,11 @@ impl SessionState {
     /// The running statement, or else the last one.
     pub fn query(&self) -> String {
         self.activity(|activity| activity.query().to_owned())
+    }
+
+    /// Updates what the `pg_stat_progress_*` views show, until the statement ends.
+    pub fn progress(&self, change: impl FnOnce(&mut Option<Progress>)) {
+        change(&mut self.inner.lock().activity.progress);
     }
 
     pub fn totals<T>(&self, action: impl FnOnce(&mut Totals) -> T) -> T {

@@ -8,11 +8,13 @@
 
 mod extended;
 mod inspect;
+mod job;
 mod login;
 mod parameters;
 mod point;
 mod record;
 mod redact;
+pub mod replication;
 mod run;
 mod simple;
 

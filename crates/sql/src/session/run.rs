@@ -38,8 +38,9 @@ impl Session {
         results: &mut ResultWriter<'_>,
         stored: &mut Option<Box<StoredResult>>,
     ) -> SqlResult<Produced> {
-        let (execution, scope) = retry(cx, Unit::Statement, &mut Drain { request, results }).await?;
-        if let (Some(fields), Some(scope)) = (execution.fields(), scope) {
+        let mut scope = None;
+        let execution = retry(cx, Unit::Statement, &mut Drain { request, results, scope: &mut scope }).await?;
+        if let (Some(fields), Some(scope)) = (execution.fields(), &scope) {
             *stored = results.take_stored(execution.shape()).map(Box::new);
             if stored.is_none() {
                 results.flush(fields, &scope.eval()).await?;
@@ -86,11 +87,12 @@ pub(super) async fn end_statement(
 struct Drain<'a, 'o> {
     request: Request<'a>,
     results: &'a mut ResultWriter<'o>,
+    /// The settings under which buffered rows are formatted. Those of the transaction end with its commit.
+    scope: &'a mut Option<EvalScope>,
 }
 
 impl Attempt for Drain<'_, '_> {
-    /// With the settings under which buffered rows are formatted. Those of the transaction end with its commit.
-    type Output = (Execution, Option<EvalScope>);
+    type Output = Execution;
 
     async fn run(&mut self, cx: &StatementContext) -> SqlResult<Self::Output> {
         let mut execution = match point::read_without_transaction(cx, self.request).await? {
@@ -110,13 +112,13 @@ impl Attempt for Drain<'_, '_> {
                 self.results.begin_query(planned);
             }
         }
-        let scope = execution.fields().map(|_| cx.eval_scope());
-        cx.guard(self.drain(&mut execution, scope.as_ref())).await?;
+        *self.scope = execution.fields().map(|_| cx.eval_scope());
+        cx.guard(self.drain(&mut execution)).await?;
         transaction::queue_notifications(cx.session())?;
         if cx.placement().commits && cx.session().block_is(|block| !block.explicit) {
             transaction::commit(cx).await?;
         }
-        Ok((execution, scope))
+        Ok(execution)
     }
 
     fn rewind(&mut self, _error: &SqlError) -> bool {
@@ -125,9 +127,9 @@ impl Attempt for Drain<'_, '_> {
 }
 
 impl Drain<'_, '_> {
-    async fn drain(&mut self, execution: &mut Execution, scope: Option<&EvalScope>) -> SqlResult<()> {
+    async fn drain(&mut self, execution: &mut Execution) -> SqlResult<()> {
         while let Some(rows) = execution.next(usize::MAX).await? {
-            if let (Some(fields), Some(scope)) = (execution.fields(), scope) {
+            if let (Some(fields), Some(scope)) = (execution.fields(), &*self.scope) {
                 self.results.rows(fields, rows, &scope.eval()).await?;
             }
         }

@@ -142,23 +142,6 @@ impl StatementContext {
         self.session.eval_scope_at(self.started_at)
     }
 
-    /// Abandons `work` when the statement is cancelled, times out, or is the victim of an advisory lock deadlock.
-    pub async fn guard<T, E: Into<SqlError>>(&self, work: impl Future<Output = Result<T, E>>) -> SqlResult<T> {
-        let timeout = async {
-            match self.deadline {
-                Some(deadline) => self.env().sleep(deadline.since(self.env().now())).await,
-                None => std::future::pending().await,
-            }
-        };
-        tokio::select! {
-            biased;
-            done = work => done.map_err(Into::into),
-            error = self.state().cancel.cancelled() => Err(error),
-            error = self.state().advisory.deadlock() => Err(error),
-            () = timeout => Err(executor::timed_out()),
-        }
-    }
-
     /// Resolves a relation that a statement names outside the planner.
     pub fn find_table(&self, catalog: &Catalog, name: &ObjectName) -> SqlResult<Table> {
         self.check_database(name)?;

@@ -1,5 +1,6 @@
 //! A statement that has started, and the steps that start it.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::fmt::Write;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use txn::Isolation;
 use super::planning::Invocation;
 use super::snapshot::StatementSnapshot;
 use super::{Command, Planned, Request, ResultWriter, StatementContext};
-use super::{cursor, history, host, locks, newer_relations, restricted, transaction};
+use super::{cursor, history, host, locks, newer_relations, restricted, single_row, transaction};
 
 /// How the rows of a statement are going to be consumed.
 #[derive(Clone, Copy)]
@@ -31,10 +32,10 @@ pub enum Consumer<'a> {
 /// A started statement. It produces rows on demand, so rows that are never requested are not locked.
 pub struct Execution {
     shape: ResultShape,
-    running: Option<Running>,
+    running: Option<Box<Running>>,
     ready: VecDeque<Row>,
     /// Charges materialized rows to the statement's memory budget.
-    charge: Option<HeldRows>,
+    charge: Option<Box<HeldRows>>,
     count: u64,
     /// A call has failed or was cancelled, so rows may be lost.
     has_failed: bool,
@@ -44,7 +45,7 @@ pub struct Execution {
 #[derive(Clone)]
 pub enum ResultShape {
     Planned(Arc<Planned>),
-    Command { tag: String, fields: Option<Vec<Field>> },
+    Command { tag: Cow<'static, str>, fields: Option<Vec<Field>> },
 }
 
 struct Running {
@@ -109,23 +110,14 @@ pub async fn open(
     invocation: Invocation,
     consumer: Consumer<'_>,
 ) -> SqlResult<Execution> {
-    let planned = invocation.planned.clone();
-    if planned.writes || planned.calls_volatile_routine {
+    if invocation.planned.writes || invocation.planned.calls_volatile_routine {
         transaction::materialize_portals(cx).await?;
     }
-    let mut execution = Execution::new(ResultShape::Planned(planned.clone()));
-    if !matches!(consumer, Consumer::Profiling(_))
-        && let Some(point) = planned.point()
-        && let Some(key) = point.key(&invocation.slots)?
-    {
-        let read = snapshot.open.txn.get(snapshot.reads, std::slice::from_ref(&key), None);
-        let found = cx.guard(read).await?.pop().flatten();
-        cx.server().usage.count_point_read(cx.state().id, &planned.plan, found.is_some());
-        if let Some(value) = found {
-            execution.ready.push_back(point.row(&key, &value)?);
-        }
+    if let Some(execution) = single_row::run(cx, snapshot, &invocation, consumer).await? {
         return Ok(execution);
     }
+    let planned = invocation.planned.clone();
+    let mut execution = Execution::new(ResultShape::Planned(planned.clone()));
     let isolation = snapshot.open.txn.isolation();
     // Under READ COMMITTED a newer row version must not be an error. A portal cannot restart for one, so it rechecks such
     // rows one by one. If its plan does not allow that, it locks all rows before the first is sent.
@@ -152,7 +144,7 @@ pub async fn open(
     let demand = matches!(consumer, Consumer::Portal { .. } | Consumer::Routine).then(Demand::adjustable);
     let plan = PlanRef::within(planned, |planned| &planned.plan);
     let root = executor::open_for(&plan, &scope.with_on_newer(on_newer), &demand.clone().unwrap_or_default())?;
-    execution.running = Some(Running { root, ctx: executor_context(cx, snapshot, invocation), demand });
+    execution.running = Some(Box::new(Running { root, ctx: executor_context(cx, snapshot, invocation), demand }));
     if prefetch > 0 {
         cx.guard(execution.prefetch(prefetch)).await?;
     }
@@ -192,7 +184,7 @@ impl ResultShape {
     pub fn tag_in<'a>(&'a self, rows: u64, buffer: &'a mut String) -> &'a str {
         let verb = match self {
             ResultShape::Planned(planned) => planned.tag,
-            ResultShape::Command { tag, fields: Some(_) } if tag == "FETCH" => tag.as_str(),
+            ResultShape::Command { tag, fields: Some(_) } if tag == "FETCH" => &**tag,
             ResultShape::Command { tag, .. } => return tag,
         };
         buffer.clear();
@@ -207,7 +199,7 @@ impl Execution {
     }
 
     /// The result of a command that returns no rows.
-    pub fn done(tag: impl Into<String>) -> Execution {
+    pub fn done(tag: impl Into<Cow<'static, str>>) -> Execution {
         let tag = tag.into();
         let count = tag.rsplit(' ').next().and_then(|count| count.parse().ok()).unwrap_or(0);
         Execution { count, ..Execution::new(ResultShape::Command { tag, fields: None }) }
@@ -215,11 +207,14 @@ impl Execution {
 
     /// The result of a command that has computed its rows.
     pub fn with_rows(tag: &str, fields: Vec<Field>, rows: Vec<Row>) -> Execution {
-        let shape = ResultShape::Command { tag: tag.to_owned(), fields: Some(fields) };
+        let shape = ResultShape::Command { tag: tag.to_owned().into(), fields: Some(fields) };
         Execution { ready: rows.into(), ..Execution::new(shape) }
     }
 
-    /// The result of a point read that needed no transaction.
+    pub(super) fn of_point_update(planned: Arc<Planned>, is_found: bool) -> Execution {
+        Execution { count: is_found.into(), ..Execution::new(ResultShape::Planned(planned)) }
+    }
+
     pub fn of_point_read(planned: Arc<Planned>, row: Option<Row>) -> Execution {
         Execution { ready: row.into_iter().collect(), ..Execution::new(ResultShape::Planned(planned)) }
     }
@@ -308,7 +303,7 @@ impl Execution {
     async fn prefetch(&mut self, rows: usize) -> SqlResult<()> {
         self.check_not_failed()?;
         let Some(running) = &self.running else { return Ok(()) };
-        let mut charge = self.charge.take().unwrap_or_else(|| HeldRows::new(&running.ctx));
+        let mut charge = self.charge.take().unwrap_or_else(|| Box::new(HeldRows::new(&running.ctx)));
         while self.ready.len() < rows {
             let wanted = if rows == usize::MAX { rows } else { rows - self.ready.len() };
             let Some(batch) = self.pull(wanted).await? else { break };
@@ -330,7 +325,7 @@ impl Execution {
 
     async fn pull(&mut self, wanted: usize) -> SqlResult<Option<Vec<Row>>> {
         let changes_rows = self.changes_rows();
-        let Some(Running { root, ctx, demand }) = &mut self.running else { return Ok(None) };
+        let Some(Running { root, ctx, demand }) = self.running.as_deref_mut() else { return Ok(None) };
         if let Some(demand) = demand {
             demand.set(wanted);
         }

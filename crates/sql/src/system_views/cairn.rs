@@ -91,11 +91,15 @@ async fn placement_log(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<
     Ok(lines.collect())
 }
 
-/// Descriptions name tables and destinations, so only superusers see jobs.
+/// Descriptions name tables and destinations, so only superusers see all jobs. Other roles see their own change feeds.
 async fn jobs(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
-    let Some(service) = cx.views.jobs.get().filter(|_| cx.catalog.is_superuser(cx.user)) else { return Ok(Vec::new()) };
+    let Some(service) = cx.views.jobs.get() else { return Ok(Vec::new()) };
+    let mut listed = service.list().await?;
+    if !cx.catalog.is_superuser(cx.user) {
+        listed.retain(|(job, _)| job.kind == "changefeed" && job.user == cx.role_name(cx.user));
+    }
     let time = |unix_ms: u64| Datum::TimestampTz((unix_ms as i64 - EPOCH_MS as i64) * 1000);
-    let jobs = service.list().await?.into_iter().map(|(job, protected_until)| {
+    let jobs = listed.into_iter().map(|(job, protected_until)| {
         let error = job.error.as_ref().map(jobs::JobError::to_text);
         row! { equal.relation;
             job_id: job.id as i64,

@@ -22,6 +22,7 @@ mod node_tree;
 mod operator;
 mod partition;
 mod plpgsql;
+pub(crate) mod replication;
 mod rewrite;
 mod role;
 mod routine;
@@ -31,6 +32,7 @@ mod sessions;
 mod stat;
 mod statements;
 mod statistics;
+mod subscription;
 mod text_search;
 mod trigger;
 mod types;
@@ -273,6 +275,15 @@ async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>>
         "pg_stat_statements_info" => statements::info(cx, equal).await,
         "pg_settings" => stat::all_settings(cx.views, cx.session),
         "pg_locks" => return locks::pg_locks(cx, equal).await,
+        "pg_subscription" | "pg_subscription_rel" | "pg_stat_subscription" | "pg_stat_subscription_stats" => {
+            return subscription::rows(cx, equal).await;
+        }
+        "pg_publication"
+        | "pg_publication_rel"
+        | "pg_publication_namespace"
+        | "pg_publication_tables"
+        | "pg_replication_slots"
+        | "pg_stat_replication" => return replication::rows(cx, equal).await,
         "pg_prepared_statements" => stat::prepared(cx, equal),
         "pg_cursors" => stat::cursors(cx, equal),
         name => return usage::relations(cx, equal).await.map_or_else(|| fixed::rows(name, equal), Ok),

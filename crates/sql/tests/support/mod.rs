@@ -32,10 +32,16 @@ struct Programs;
 impl fake::Evaluator for Programs {
     fn evaluate(&self, program: &Bytes, rows: Vec<KeyValue>) -> Result<Vec<KeyValue>, Bytes> {
         if let Some(fragment) = expr::fragment::Fragment::decode(program).expect("a whole fragment") {
-            let mut reducer = expr::fragment::Reducer::new(fragment);
-            let result =
-                rows.iter().try_for_each(|row| reducer.add(&row.key, &row.value)).and_then(|()| reducer.finish());
-            let value = result.map_err(|error| Bytes::from(error.encode()))?;
+            let reduce = || {
+                let mut reducer = expr::fragment::Reducer::new(&fragment)?;
+                for rows in rows.chunks(expr::columnar::BLOCK_ROWS_MAX) {
+                    let mut block = expr::columnar::BlockBuilder::new(&fragment.program.layout);
+                    rows.iter().try_for_each(|row| block.push(&row.key, &row.value))?;
+                    reducer.add(&block.finish()?)?;
+                }
+                reducer.finish()
+            };
+            let value = reduce().map_err(|error| Bytes::from(error.encode()))?;
             return Ok(rows
                 .into_iter()
                 .zip(value)

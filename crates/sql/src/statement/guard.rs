@@ -1,0 +1,58 @@
+//! Abandons a statement's work when the statement is cancelled, times out, or is the victim of an advisory lock deadlock.
+
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use catalog::{SqlError, SqlResult};
+use env::BoxFuture;
+
+use super::StatementContext;
+
+/// The future of [`StatementContext::guard`]. An `async fn` would hold `work` twice, which doubles the size of a
+/// statement's future at each level of nesting.
+#[must_use]
+pub struct Guarded<'a, F> {
+    cx: &'a StatementContext,
+    work: F,
+    /// Made only once `work` has to wait.
+    interruption: Option<BoxFuture<'a, SqlError>>,
+}
+
+impl StatementContext {
+    pub fn guard<T, E: Into<SqlError>, F: Future<Output = Result<T, E>>>(&self, work: F) -> Guarded<'_, F> {
+        Guarded { cx: self, work, interruption: None }
+    }
+
+    async fn interruption(&self) -> SqlError {
+        let timeout = async {
+            match self.deadline {
+                Some(deadline) => self.env().sleep(deadline.since(self.env().now())).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            biased;
+            error = self.state().cancel.cancelled() => error,
+            error = self.state().advisory.deadlock() => error,
+            () = timeout => executor::timed_out(),
+        }
+    }
+}
+
+impl<T, E: Into<SqlError>, F: Future<Output = Result<T, E>>> Future for Guarded<'_, F> {
+    type Output = SqlResult<T>;
+
+    fn poll(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<SqlResult<T>> {
+        // SAFETY: `work` is never moved out of a pinned `Guarded`, which implements neither `Drop` nor `Unpin` by hand.
+        let (work, cx, interruption) = unsafe {
+            let Guarded { cx, work, interruption } = self.get_unchecked_mut();
+            (Pin::new_unchecked(work), *cx, interruption)
+        };
+        match work.poll(task) {
+            Poll::Ready(done) => Poll::Ready(done.map_err(Into::into)),
+            Poll::Pending => {
+                interruption.get_or_insert_with(|| Box::pin(cx.interruption())).as_mut().poll(task).map(Err)
+            }
+        }
+    }
+}
