@@ -235,6 +235,12 @@ impl Environment for Functions {
                 Datum::text("")
             }
             "pg_notification_queue_usage" => Datum::Float8(self.server.channels.usage()),
+            "setseed" => {
+                if let Datum::Float8(seed) = args[0] {
+                    self.state.random.set_seed(*seed)?;
+                }
+                Datum::text("")
+            }
             "pg_trigger_depth" => Datum::Int4(self.trigger_depth.into()),
             "pg_is_in_recovery" => Datum::Bool(false),
             "inet_server_addr" | "inet_server_port" => Datum::Null,
@@ -294,6 +300,10 @@ impl Environment for Functions {
 
     fn random_u64(&self) -> EvalResult<u64> {
         Ok(self.server.config.env.random_u64())
+    }
+
+    fn seedable_random_u64(&self) -> EvalResult<u64> {
+        self.state.random.next().map_or_else(|| self.random_u64(), Ok)
     }
 
     fn clock_time(&self, _ctx: &EvalContext<'_>) -> i64 {

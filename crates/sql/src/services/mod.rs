@@ -13,6 +13,7 @@ pub(crate) mod password;
 pub(crate) mod peers;
 mod proto;
 pub mod providers;
+mod random;
 pub(crate) mod registry;
 pub(crate) mod sequence;
 mod server;

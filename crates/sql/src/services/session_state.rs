@@ -11,6 +11,7 @@ use txn::{LockHandle, Transaction};
 use super::Modes;
 use super::activity::{Activity, Phase};
 use super::advisory::AdvisoryLocks;
+use super::random::SeededRandom;
 use super::sequence::SessionSequences;
 use super::shared_snapshot::SharedSnapshot;
 use crate::monitor::Totals;
@@ -31,6 +32,7 @@ pub(crate) struct SessionState {
     txn: AtomicU64,
     pub advisory: Arc<AdvisoryLocks>,
     pub cancel: Arc<CancelToken>,
+    pub random: SeededRandom,
     inner: Mutex<Inner>,
     open: Mutex<Option<OpenTransaction>>,
 }
@@ -107,6 +109,7 @@ impl SessionState {
             txn: AtomicU64::new(0),
             advisory: Arc::default(),
             cancel: CancelToken::new(),
+            random: SeededRandom::default(),
             inner: Mutex::new(inner),
             open: Mutex::new(None),
         }
