@@ -5,8 +5,7 @@
 use super::scripted::Script;
 use crate::Random;
 
-pub(super) const SCRIPT: Script =
-    Script { name: "bulk", schema: SCHEMA, audit: AUDIT, next_statement, pause_ms: (1000, 4000) };
+pub(super) const BULK: Script = Script { name: "bulk", schema: SCHEMA, next_statement, audit: AUDIT };
 
 /// Above the count of keys that a transaction locks when it inserts them. [`AUDIT`] has it too.
 const ROWS: u64 = 1100;
@@ -28,7 +27,7 @@ fn next_statement(random: &mut Random) -> String {
     let (batch, row) = (random.below(2), random.below(ROWS));
     let [one, other] = [row, (row + ROWS / 2) % ROWS].map(|row| 2 * row + batch);
     let any_level = if random.chance(0.5) { "READ COMMITTED" } else { "SERIALIZABLE" };
-    match random.below(20) {
+    match random.below(50) {
         0..4 => format!(
             "BEGIN ISOLATION LEVEL {any_level};
              INSERT INTO loaded SELECT 2 * n + {batch}, {batch}, 0, repeat('x', 700) FROM generate_series(0, {ROWS} - 1) n;
@@ -45,6 +44,7 @@ fn next_statement(random: &mut Random) -> String {
         14 => "DROP TABLE copied; CREATE TABLE copied AS SELECT * FROM loaded".to_owned(),
         15 => "DROP INDEX IF EXISTS loaded_wide; CREATE INDEX loaded_wide ON loaded (amount) INCLUDE (padding)".to_owned(),
         16 => format!("ALTER TABLE loaded SPLIT AT VALUES ({one})"),
-        _ => AUDIT.to_owned(),
+        17..20 => AUDIT.to_owned(),
+        _ => "SELECT pg_sleep(1)".to_owned(),
     }
 }
