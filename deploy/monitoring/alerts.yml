@@ -1,0 +1,78 @@
+# Prometheus alert rules for a Cairn cluster whose nodes are scraped by the job "cairn".
+# docs/operations/monitoring.md says what to do about each.
+groups:
+  - name: cairn-availability
+    rules:
+      - alert: CairnNodeDown
+        expr: up{job="cairn"} == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} does not respond." }
+      - alert: CairnNoQuorum
+        expr: cairn_node_has_quorum == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.instance }} cannot reach a quorum." }
+      - alert: CairnRangesUnavailable
+        expr: cairn_cluster_ranges_unavailable > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations: { summary: "{{ $value }} ranges have lost their quorum." }
+      - alert: CairnRangesUnderReplicated
+        expr: cairn_cluster_ranges_under_replicated > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $value }} ranges still have a replica on a dead node." }
+      - alert: CairnReplicaDamaged
+        expr: cairn_replicas_damaged > 0
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.instance }} has a damaged replica." }
+      - alert: CairnCertificateExpires
+        expr: >-
+          cairn_node_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+          or cairn_ca_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations: { summary: "A certificate of {{ $labels.instance }} expires within 14 days." }
+
+  - name: cairn-resources
+    rules:
+      - alert: CairnDiskLow
+        expr: cairn_disk_free_bytes / cairn_disk_size_bytes < 0.15
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk free." }
+      - alert: CairnDiskSlow
+        expr: histogram_quantile(0.99, rate(cairn_log_sync_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: "One in a hundred log syncs on {{ $labels.instance }} takes over 100 ms." }
+      - alert: CairnWriteStall
+        expr: avg_over_time(cairn_rocksdb_write_stall[5m]) > 0.2
+        labels: { severity: warning }
+        annotations: { summary: "Compactions on {{ $labels.instance }} do not keep up with writes." }
+      - alert: CairnMemoryHigh
+        expr: cairn_process_resident_memory_bytes / cairn_process_memory_limit_bytes > 0.9
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory." }
+      - alert: CairnOpenFilesHigh
+        expr: cairn_process_open_fds / cairn_process_max_fds > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} is near its limit on open files." }
+
+  - name: cairn-sql
+    rules:
+      - alert: CairnErrorRateHigh
+        expr: sum(rate(cairn_sql_errors_total[5m])) > 0.05 * sum(rate(cairn_sql_statements_total[5m])) + 1
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: "More than 5 % of the statements fail." }
+      - alert: CairnInternalErrors
+        expr: increase(cairn_sql_errors_total{class="XX"}[10m]) > 0
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} has sent internal errors to clients." }
+      - alert: CairnLongTransaction
+        expr: cairn_sql_oldest_transaction_seconds > 3600
+        labels: { severity: warning }
+        annotations: { summary: "A transaction on {{ $labels.instance }} has been open for over an hour." }
