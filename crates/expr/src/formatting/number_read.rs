@@ -4,7 +4,7 @@
 //! character, and a sign is recognized before the first digit and after the last.
 
 use super::number_template::{Node, Pattern, Template, parse};
-use crate::{EvalError, EvalResult, Numeric};
+use crate::{EvalContext, EvalError, EvalResult, Numeric};
 
 /// NULL for an empty template.
 pub(super) fn read(text: &str, template: &str) -> EvalResult<Option<Numeric>> {
@@ -174,6 +174,6 @@ impl Reader<'_> {
             return Ok(value);
         }
         let places = self.template.shift as i32;
-        value.mul(&Numeric::from(10_i32).power(&Numeric::from(-places))?)
+        value.mul(&Numeric::from(10_i32).power(&Numeric::from(-places), &EvalContext::detached())?)
     }
 }

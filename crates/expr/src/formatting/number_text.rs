@@ -2,7 +2,7 @@
 
 use super::number_template::Template;
 use super::roman;
-use crate::{EvalError, EvalResult, Numeric};
+use crate::{EvalContext, EvalError, EvalResult, Numeric};
 
 /// A number ready to be laid out.
 #[derive(Debug, Default)]
@@ -93,13 +93,13 @@ pub(super) fn numeric(value: &Numeric, template: &mut Template<'_>) -> EvalResul
         }
         let exponent = value.decimal_weight().unwrap_or(0);
         let unit: Numeric = format!("1e{exponent}").parse()?;
-        let significand = value.div_to_scale(&unit, template.fraction as i32)?;
+        let significand = value.div_to_scale(&unit, template.fraction as i32, &EvalContext::detached())?;
         let space = if value.signum() < 0 { "" } else { " " };
         return Ok(NumberText::whole(format!("{space}{significand}e{}", exponent_text(exponent))));
     }
     let value = match shift(template) {
         0 => value.clone(),
-        places => value.mul(&Numeric::from(10_i32).power(&Numeric::from(places))?)?,
+        places => value.mul(&Numeric::from(10_i32).power(&Numeric::from(places), &EvalContext::detached())?)?,
     };
     Ok(NumberText::fit(&value.round(template.fraction as i32)?.to_string(), template))
 }

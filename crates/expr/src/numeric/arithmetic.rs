@@ -1,6 +1,6 @@
 //! Addition, subtraction, multiplication, division and remainder.
 
-use super::digits::{self, Digits};
+use super::digits::Digits;
 use super::{DISPLAY_SCALE_MAX, Numeric, Repr, SCALE_MAX, SIGNIFICANT_DIGITS_MIN};
 use crate::cancel::Progress;
 use crate::{EvalContext, EvalError, EvalResult};
@@ -81,6 +81,11 @@ impl Numeric {
     }
 
     pub fn mul(&self, other: &Numeric) -> EvalResult<Numeric> {
+        self.mul_in(other, &EvalContext::detached())
+    }
+
+    /// [`Numeric::mul`] in a statement that can be cancelled.
+    pub fn mul_in(&self, other: &Numeric, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
         if let (Some((a, a_scale)), Some((b, b_scale))) = (self.as_scaled(), other.as_scaled())
             && i32::from(a_scale) + i32::from(b_scale) <= SCALE_MAX
             && let Some(product) = a.checked_mul(b)
@@ -89,7 +94,7 @@ impl Numeric {
         }
         match (self.to_digits(), other.to_digits()) {
             (Some(a), Some(b)) => {
-                let mut product = a.mul(&b);
+                let mut product = a.mul(&b, ctx)?;
                 if product.scale > SCALE_MAX {
                     product.round(SCALE_MAX);
                 }
@@ -107,11 +112,16 @@ impl Numeric {
     /// The quotient with PostgreSQL's scale: at least 16 significant digits, and no less than either
     /// operand shows. 22012 on a zero divisor.
     pub fn div(&self, other: &Numeric) -> EvalResult<Numeric> {
+        self.div_in(other, &EvalContext::detached())
+    }
+
+    /// [`Numeric::div`] in a statement that can be cancelled.
+    pub fn div_in(&self, other: &Numeric, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
         if self.is_finite() && other.is_finite() {
             if other.is_zero() {
                 return Err(division_by_zero());
             }
-            return self.div_to_scale(other, self.quotient_scale(other));
+            return self.div_to_scale(other, self.quotient_scale(other), ctx);
         }
         if self.is_nan() || other.is_nan() || !self.is_finite() && !other.is_finite() {
             return Ok(Numeric::NAN);
@@ -127,12 +137,12 @@ impl Numeric {
     }
 
     /// The quotient of finite numbers, rounded to `scale` digits after the point.
-    pub(crate) fn div_to_scale(&self, other: &Numeric, scale: i32) -> EvalResult<Numeric> {
+    pub(crate) fn div_to_scale(&self, other: &Numeric, scale: i32, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
         if let Some(quotient) = self.div_scaled(other, scale) {
             return Ok(quotient);
         }
         match (self.to_digits(), other.to_digits()) {
-            (Some(a), Some(b)) if !b.is_zero() => Numeric::from_digits(a.div(&b, scale, true)),
+            (Some(a), Some(b)) if !b.is_zero() => Numeric::from_digits(a.div(&b, scale, true, ctx)?),
             _ => Err(division_by_zero()),
         }
     }
@@ -160,15 +170,25 @@ impl Numeric {
 
     /// The quotient truncated to an integer: `div(a, b)`.
     pub fn div_trunc(&self, other: &Numeric) -> EvalResult<Numeric> {
+        self.div_trunc_in(other, &EvalContext::detached())
+    }
+
+    /// [`Numeric::div_trunc`] in a statement that can be cancelled.
+    pub fn div_trunc_in(&self, other: &Numeric, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
         match (self.to_digits(), other.to_digits()) {
             (Some(_), Some(b)) if b.is_zero() => Err(division_by_zero()),
-            (Some(a), Some(b)) => Numeric::from_digits(a.div(&b, 0, false)),
+            (Some(a), Some(b)) => Numeric::from_digits(a.div(&b, 0, false, ctx)?),
             _ => self.div(other),
         }
     }
 
     /// The remainder, with the sign of the dividend.
     pub fn rem(&self, other: &Numeric) -> EvalResult<Numeric> {
+        self.rem_in(other, &EvalContext::detached())
+    }
+
+    /// [`Numeric::rem`] in a statement that can be cancelled.
+    pub fn rem_in(&self, other: &Numeric, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
         if self.is_nan() || other.is_nan() {
             return Ok(Numeric::NAN);
         }
@@ -179,7 +199,7 @@ impl Numeric {
             return Ok(rest);
         }
         match (self.to_digits(), other.to_digits()) {
-            (Some(a), Some(b)) => Numeric::from_digits(remainder(&a, &b)),
+            (Some(a), Some(b)) => Numeric::from_digits(remainder(&a, &b, ctx)?),
             (Some(_), None) => Ok(self.clone()),
             _ => Ok(Numeric::NAN),
         }
@@ -192,7 +212,7 @@ impl Numeric {
         let mut progress = Progress::new(ctx);
         while !b.is_zero() {
             progress.advance(b.digits.len())?;
-            (a, b) = (b.clone(), remainder(&a, &b));
+            (a, b) = (b.clone(), remainder(&a, &b, ctx)?);
         }
         Numeric::from_digits(a.abs().with_scale(scale))
     }
@@ -205,7 +225,7 @@ impl Numeric {
             return Numeric::from_digits(Digits::zero(scale));
         }
         let gcd = self.gcd(other, ctx)?;
-        self.div_trunc(&gcd)?.mul(other)?.abs().with_display_scale(scale)
+        self.div_trunc_in(&gcd, ctx)?.mul_in(other, ctx)?.abs().with_display_scale(scale)
     }
 
     /// `n!`. The error is 22003 if the result overflows numeric.
@@ -229,10 +249,9 @@ impl Numeric {
     }
 }
 
-fn remainder(a: &Digits, b: &Digits) -> Digits {
-    let scale = a.scale.max(b.scale);
-    let whole = a.div(b, 0, false);
-    a.sub(&digits::Digits::mul(&whole, b)).with_scale(scale)
+fn remainder(a: &Digits, b: &Digits, ctx: &EvalContext<'_>) -> EvalResult<Digits> {
+    let whole = a.div(b, 0, false, ctx)?;
+    Ok(a.sub(&whole.mul(b, ctx)?).with_scale(a.scale.max(b.scale)))
 }
 
 #[cfg(test)]
@@ -287,6 +306,21 @@ mod tests {
         assert_eq!(n("1").div(&n("0")).unwrap_err().0.state.as_str(), "22012");
     }
 
+    #[test]
+    fn long_operations_notice_a_cancellation() {
+        struct Cancelled;
+        impl crate::Environment for Cancelled {
+            fn check_cancelled(&self) -> EvalResult<()> {
+                Err(EvalError::new(sqlstate::QUERY_CANCELED, "cancelled"))
+            }
+        }
+        let settings = crate::Settings::default();
+        let (ctx, a, b) = (&EvalContext::new(&settings, &Cancelled), n(&"7".repeat(8000)), n(&"3".repeat(4000)));
+        for result in [a.mul_in(&b, ctx), a.div_in(&b, ctx), a.div_trunc_in(&b, ctx), a.rem_in(&b, ctx), a.sqrt(ctx)] {
+            assert_eq!(result.unwrap_err().0.state.as_str(), "57014");
+        }
+    }
+
     fn any_numeric() -> impl Strategy<Value = Numeric> {
         prop_oneof![
             (any::<i64>(), 0_u16..20).prop_map(|(m, s)| Numeric::from_scaled(i128::from(m), s)),
@@ -305,11 +339,11 @@ mod tests {
             };
             same(a.add(&b).unwrap(), da.add(&db));
             same(a.sub(&b).unwrap(), da.sub(&db));
-            same(a.mul(&b).unwrap(), da.mul(&db));
+            same(a.mul(&b).unwrap(), da.mul(&db, &EvalContext::detached()).unwrap());
             prop_assert_eq!(a.cmp(&b), da.cmp_value(&db));
             if !b.is_zero() {
                 let scale = a.quotient_scale(&b);
-                same(a.div(&b).unwrap(), da.div(&db, scale, true));
+                same(a.div(&b).unwrap(), da.div(&db, scale, true, &EvalContext::detached()).unwrap());
                 // (a / b) * b + a % b = a
                 let back = a.div_trunc(&b).unwrap().mul(&b).unwrap().add(&a.rem(&b).unwrap()).unwrap();
                 prop_assert_eq!(back, a.clone());

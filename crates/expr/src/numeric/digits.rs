@@ -2,6 +2,9 @@
 
 use std::cmp::Ordering;
 
+use crate::cancel::Progress;
+use crate::{EvalContext, EvalResult};
+
 pub(super) const BASE: u32 = 10_000;
 
 /// Every number with at most this many decimal digits fits an i128.
@@ -199,13 +202,15 @@ impl Digits {
     }
 
     /// The exact product, with the sum of the scales.
-    pub fn mul(&self, other: &Digits) -> Digits {
+    pub fn mul(&self, other: &Digits, ctx: &EvalContext<'_>) -> EvalResult<Digits> {
         if self.is_zero() || other.is_zero() {
-            return Digits::zero(self.scale + other.scale);
+            return Ok(Digits::zero(self.scale + other.scale));
         }
         let mut sums = vec![0_u64; self.digits.len() + other.digits.len()];
+        let mut progress = Progress::new(ctx);
         // Each product is below 10^8, so the sums cannot overflow before the carries are spread.
         for (i, a) in self.digits.iter().enumerate().filter(|(_, a)| **a != 0) {
+            progress.advance(other.digits.len())?;
             for (sum, b) in sums[i + 1..].iter_mut().zip(&other.digits) {
                 *sum += u64::from(u32::from(*a) * u32::from(*b));
             }
@@ -224,22 +229,22 @@ impl Digits {
             digits,
         };
         product.normalize();
-        product
+        Ok(product)
     }
 
     /// The quotient to `scale` decimal digits, rounded half away from zero or truncated. The divisor is not zero.
-    pub fn div(&self, other: &Digits, scale: i32, round: bool) -> Digits {
+    pub fn div(&self, other: &Digits, scale: i32, round: bool, ctx: &EvalContext<'_>) -> EvalResult<Digits> {
         assert!(!other.is_zero(), "the caller has reported a division by zero");
         if self.is_zero() {
-            return Digits::zero(scale);
+            return Ok(Digits::zero(scale));
         }
         // As many base-10000 digits after the point as `scale` needs, and one to round by.
         let weight = self.weight - other.weight;
         let wanted = weight + 1 + (scale + 3).div_euclid(4) + 1;
         if wanted <= 0 {
-            return Digits::zero(scale);
+            return Ok(Digits::zero(scale));
         }
-        let quotient = long_division(&self.digits, &other.digits, wanted as usize);
+        let quotient = long_division(&self.digits, &other.digits, wanted as usize, ctx)?;
         let mut result = Digits { negative: self.negative != other.negative, weight, scale, digits: quotient };
         result.normalize();
         if round {
@@ -247,7 +252,7 @@ impl Digits {
         } else {
             result.truncate(scale)
         }
-        result
+        Ok(result)
     }
 
     /// Rounds half away from zero to `scale` decimal digits (which may be negative: tens, hundreds).
@@ -329,9 +334,9 @@ impl Digits {
 
 /// `count` base-10000 digits of `a / b`, both read as `0.d₀d₁…`; the first has the weight of the difference
 /// of the weights. Knuth's algorithm D, with the divisor scaled so that its first digit is large.
-fn long_division(a: &[u16], b: &[u16], count: usize) -> Vec<u16> {
+fn long_division(a: &[u16], b: &[u16], count: usize, ctx: &EvalContext<'_>) -> EvalResult<Vec<u16>> {
     if let [divisor] = b {
-        return short_division(a, u32::from(*divisor), count);
+        return Ok(short_division(a, u32::from(*divisor), count));
     }
     let factor = BASE / (u32::from(b[0]) + 1);
     let scale = |digits: &[u16], len: usize| {
@@ -350,7 +355,9 @@ fn long_division(a: &[u16], b: &[u16], count: usize) -> Vec<u16> {
     let divisor = scale(b, b.len()).split_off(1);
     let base = i64::from(BASE);
     let mut quotient = Vec::with_capacity(count);
+    let mut progress = Progress::new(ctx);
     for at in 0..count {
+        progress.advance(divisor.len())?;
         let head = rest[at] * base + rest[at + 1];
         let mut guess = (head / divisor[0]).min(base - 1);
         while guess * divisor[1] > (head - guess * divisor[0]) * base + rest[at + 2] {
@@ -376,7 +383,7 @@ fn long_division(a: &[u16], b: &[u16], count: usize) -> Vec<u16> {
         debug_assert_eq!(rest[at], 0, "the remainder is smaller than the divisor");
         quotient.push(guess as u16);
     }
-    quotient
+    Ok(quotient)
 }
 
 fn short_division(a: &[u16], divisor: u32, count: usize) -> Vec<u16> {

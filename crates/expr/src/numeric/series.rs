@@ -9,7 +9,7 @@ use std::cmp::Ordering;
 use super::arithmetic::division_by_zero;
 use super::digits::Digits;
 use super::{DISPLAY_SCALE_MAX, Numeric, SIGNIFICANT_DIGITS_MIN, WEIGHT_MAX, overflow};
-use crate::{EvalError, EvalResult};
+use crate::{EvalContext, EvalError, EvalResult};
 
 const LN_10: f64 = std::f64::consts::LN_10;
 const LOG10_E: f64 = std::f64::consts::LOG10_E;
@@ -32,12 +32,12 @@ fn rounded(mut value: Digits, scale: i32) -> Digits {
     value
 }
 
-fn mul(a: &Digits, b: &Digits, scale: i32) -> Digits {
-    rounded(a.mul(b), scale)
+fn mul(a: &Digits, b: &Digits, scale: i32, ctx: &EvalContext<'_>) -> EvalResult<Digits> {
+    Ok(rounded(a.mul(b, ctx)?, scale))
 }
 
 impl Numeric {
-    pub fn sqrt(&self) -> EvalResult<Numeric> {
+    pub fn sqrt(&self, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
         if self.is_nan() {
             return Ok(Numeric::NAN);
         }
@@ -49,10 +49,10 @@ impl Numeric {
         }
         let Some(value) = self.to_digits() else { return Ok(Numeric::INFINITY) };
         let weight = (value.weight + 1) * 4 / 2 - 1;
-        Numeric::from_digits(sqrt(&value, result_scale(weight, value.scale)))
+        Numeric::from_digits(sqrt(&value, result_scale(weight, value.scale), ctx)?)
     }
 
-    pub fn exp(&self) -> EvalResult<Numeric> {
+    pub fn exp(&self, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
         let Some(value) = self.to_digits() else {
             return Ok(if self.is_nan() {
                 Numeric::NAN
@@ -63,13 +63,13 @@ impl Numeric {
             });
         };
         let weight = (value.to_f64() * LOG10_E).clamp(-RESULT_SCALE_MAX, RESULT_SCALE_MAX);
-        Numeric::from_digits(exp(&value, result_scale(weight as i32, value.scale))?)
+        Numeric::from_digits(exp(&value, result_scale(weight as i32, value.scale), ctx)?)
     }
 
-    pub fn ln(&self) -> EvalResult<Numeric> {
+    pub fn ln(&self, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
         let Some(value) = self.logarithm_operand()? else { return Ok(self.clone()) };
         let scale = result_scale(ln_decimal_weight(&value), value.scale);
-        Numeric::from_digits(ln(&value, scale))
+        Numeric::from_digits(ln(&value, scale, ctx)?)
     }
 
     /// The finite value whose logarithm is wanted; `None` for NaN and Infinity.
@@ -86,7 +86,7 @@ impl Numeric {
     }
 
     /// The logarithm of `value` to this base.
-    pub fn log(&self, value: &Numeric) -> EvalResult<Numeric> {
+    pub fn log(&self, value: &Numeric, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
         if self.is_nan() || value.is_nan() {
             return Ok(Numeric::NAN);
         }
@@ -108,15 +108,15 @@ impl Numeric {
         let (base_weight, number_weight) = (ln_decimal_weight(&base), ln_decimal_weight(&number));
         let weight = number_weight - base_weight;
         let scale = result_scale(weight, base.scale.max(number.scale));
-        let ln_base = ln(&base, (scale + weight - base_weight + GUARD).max(0));
-        let ln_number = ln(&number, (scale + weight - number_weight + GUARD).max(0));
+        let ln_base = ln(&base, (scale + weight - base_weight + GUARD).max(0), ctx)?;
+        let ln_number = ln(&number, (scale + weight - number_weight + GUARD).max(0), ctx)?;
         if ln_base.is_zero() {
             return Err(division_by_zero());
         }
-        Numeric::from_digits(ln_number.div(&ln_base, scale, true))
+        Numeric::from_digits(ln_number.div(&ln_base, scale, true, ctx)?)
     }
 
-    pub fn power(&self, exponent: &Numeric) -> EvalResult<Numeric> {
+    pub fn power(&self, exponent: &Numeric, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
         match (self.to_digits(), exponent.to_digits()) {
             (Some(base), Some(exponent)) => {
                 if base.is_zero() && exponent.negative {
@@ -125,7 +125,7 @@ impl Numeric {
                         "zero raised to a negative power is undefined",
                     ));
                 }
-                Numeric::from_digits(power(&base, &exponent)?)
+                Numeric::from_digits(power(&base, &exponent, ctx)?)
             }
             _ => self.power_special(exponent),
         }
@@ -171,11 +171,11 @@ fn complex_result() -> EvalError {
 }
 
 /// Newton's iteration from a double's approximation. Each step doubles the number of correct digits.
-pub(super) fn sqrt(value: &Digits, scale: i32) -> Digits {
+pub(super) fn sqrt(value: &Digits, scale: i32, ctx: &EvalContext<'_>) -> EvalResult<Digits> {
     if value.is_zero() {
-        return Digits::zero(scale);
+        return Ok(Digits::zero(scale));
     }
-    // sqrt(v · 10000^2k) = sqrt(v) · 10000^k: bring the value near one, where a double holds it.
+    // sqrt(v · 10000^2k, ctx)? = sqrt(v, ctx)? · 10000^k: bring the value near one, where a double holds it.
     let shift = value.weight.div_euclid(2);
     let near = Digits { weight: value.weight - 2 * shift, ..value.clone() };
     let working = (scale + 4 * shift).max(0) + GUARD;
@@ -185,7 +185,7 @@ pub(super) fn sqrt(value: &Digits, scale: i32) -> Digits {
     let mut right = 14;
     loop {
         let digits = (right * 2).min(working);
-        root = mul(&root.add(&near.div(&root, digits + 2, true)), &half, digits + 2);
+        root = mul(&root.add(&near.div(&root, digits + 2, true, ctx)?), &half, digits + 2, ctx)?;
         if digits >= working && right >= working {
             break;
         }
@@ -194,17 +194,17 @@ pub(super) fn sqrt(value: &Digits, scale: i32) -> Digits {
     root.weight += shift;
     let root = rounded(root, scale);
     // The iteration has rounded its last digit already, which rounds a value just below a half too high.
-    let Ok(digits) = u16::try_from(scale + 1) else { return root };
+    let Ok(digits) = u16::try_from(scale + 1) else { return Ok(root) };
     let middle = root.sub(&Digits::from_scaled(5, digits));
-    if middle.mul(&middle).cmp_value(value).is_gt() {
+    Ok(if middle.mul(&middle, ctx)?.cmp_value(value).is_gt() {
         rounded(root.sub(&Digits::from_scaled(10, digits)), scale)
     } else {
         root
-    }
+    })
 }
 
 /// Taylor's series of a reduced argument, squared back.
-fn exp(value: &Digits, scale: i32) -> EvalResult<Digits> {
+fn exp(value: &Digits, scale: i32, ctx: &EvalContext<'_>) -> EvalResult<Digits> {
     let approximate = value.to_f64();
     if approximate.abs() >= RESULT_SCALE_MAX * 3.0 {
         return if approximate > 0.0 { Err(overflow()) } else { Ok(Digits::zero(scale)) };
@@ -218,10 +218,10 @@ fn exp(value: &Digits, scale: i32) -> EvalResult<Digits> {
     let significant = (1 + weight + scale).max(0) + GUARD;
     let working = significant + halvings / 2 + GUARD;
     let divisor = Digits::from_int(1_i128 << halvings.min(100));
-    let x = value.div(&divisor, working, true);
+    let x = value.div(&divisor, working, true, ctx)?;
     let (mut sum, mut term, mut n) = (one().add(&x), x.clone(), 2);
     loop {
-        term = mul(&term, &x, working).div(&Digits::from_int(n), working, true);
+        term = mul(&term, &x, working, ctx)?.div(&Digits::from_int(n), working, true, ctx)?;
         if term.is_zero() {
             break;
         }
@@ -230,13 +230,13 @@ fn exp(value: &Digits, scale: i32) -> EvalResult<Digits> {
     }
     for _ in 0..halvings {
         let digits = (working - sum.weight * 8).max(0);
-        sum = mul(&sum, &sum, digits);
+        sum = mul(&sum, &sum, digits, ctx)?;
     }
     Ok(rounded(sum, scale))
 }
 
 /// `2 artanh((x - 1) / (x + 1))` of an argument that roots have brought near one.
-fn ln(value: &Digits, scale: i32) -> Digits {
+fn ln(value: &Digits, scale: i32, ctx: &EvalContext<'_>) -> EvalResult<Digits> {
     let mut x = value.clone();
     let mut doublings = 0_u32;
     let (low, high) = (Digits::from_scaled(9, 1), Digits::from_scaled(11, 1));
@@ -244,30 +244,30 @@ fn ln(value: &Digits, scale: i32) -> Digits {
     let working = scale + (magnitude.log10() as i32).max(0) + 2 * GUARD;
     while x.cmp_value(&low) == Ordering::Less || x.cmp_value(&high) == Ordering::Greater {
         // The root of a tiny number needs a scale beyond its significant digits.
-        x = sqrt(&x, working + (-x.weight).max(0) * 2 + doublings as i32 / 2);
+        x = sqrt(&x, working + (-x.weight).max(0) * 2 + doublings as i32 / 2, ctx)?;
         doublings += 1;
     }
     let working = working + doublings as i32 / 3;
-    let z = x.sub(&one()).div(&x.add(&one()), working, true);
-    let square = mul(&z, &z, working);
+    let z = x.sub(&one()).div(&x.add(&one()), working, true, ctx)?;
+    let square = mul(&z, &z, working, ctx)?;
     let (mut sum, mut power, mut n) = (z.clone(), z, 3);
     loop {
-        power = mul(&power, &square, working);
-        let term = power.div(&Digits::from_int(n), working, true);
+        power = mul(&power, &square, working, ctx)?;
+        let term = power.div(&Digits::from_int(n), working, true, ctx)?;
         if term.is_zero() {
             break;
         }
         sum = sum.add(&term);
         n += 2;
     }
-    rounded(sum.mul(&Digits::from_int(2_i128 << doublings)), scale)
+    mul(&sum, &Digits::from_int(2_i128 << doublings), scale, ctx)
 }
 
 /// An estimate of the power of ten of the logarithm's first digit.
 fn ln_decimal_weight(value: &Digits) -> i32 {
     let (low, high) = (Digits::from_scaled(9, 1), Digits::from_scaled(11, 1));
     if value.cmp_value(&low) != Ordering::Less && value.cmp_value(&high) != Ordering::Greater {
-        // ln(1 + x) is about x.
+        // ln(1 + x, ctx)? is about x.
         let x = value.sub(&one());
         return x.digits.first().map_or(0, |first| x.weight * 4 + f64::from(*first).log10() as i32);
     }
@@ -279,10 +279,10 @@ fn ln_decimal_weight(value: &Digits) -> i32 {
     (head.ln() + f64::from(weight) * LN_10).abs().log10() as i32
 }
 
-fn power(base: &Digits, exponent: &Digits) -> EvalResult<Digits> {
+fn power(base: &Digits, exponent: &Digits, ctx: &EvalContext<'_>) -> EvalResult<Digits> {
     let whole = exponent.is_integer().then(|| exponent.clone().with_scale(0).to_scaled()).flatten();
     if let Some(n) = whole.and_then(|(n, _)| i32::try_from(n).ok()) {
-        return power_of_integer(base, n);
+        return power_of_integer(base, n, ctx);
     }
     if base.is_zero() {
         return Ok(Digits::zero(SIGNIFICANT_DIGITS_MIN));
@@ -296,7 +296,7 @@ fn power(base: &Digits, exponent: &Digits) -> EvalResult<Digits> {
     let negative = base.negative && odd;
     let base = base.clone().abs();
     let ln_weight = ln_decimal_weight(&base);
-    let estimate = mul(&ln(&base, (8 - ln_weight).max(0)), exponent, (8 - ln_weight).max(0)).to_f64();
+    let estimate = mul(&ln(&base, (8 - ln_weight).max(0), ctx)?, exponent, (8 - ln_weight).max(0), ctx)?.to_f64();
     if estimate.abs() > RESULT_SCALE_MAX * 3.01 {
         return if estimate > 0.0 { Err(overflow()) } else { Ok(Digits::zero(DISPLAY_SCALE_MAX)) };
     }
@@ -305,20 +305,20 @@ fn power(base: &Digits, exponent: &Digits) -> EvalResult<Digits> {
     let working = ((scale + weight).max(0) - ln_weight + GUARD).max(0);
     // The logarithm is multiplied by the exponent: it needs as many digits more.
     let exponent_digits = (exponent.weight + 1).max(0) * 4;
-    let logarithm = mul(&ln(&base, working + exponent_digits), exponent, working);
-    let result = exp(&logarithm, scale)?;
+    let logarithm = mul(&ln(&base, working + exponent_digits, ctx)?, exponent, working, ctx)?;
+    let result = exp(&logarithm, scale, ctx)?;
     Ok(if negative { result.negated() } else { result })
 }
 
 /// Exponentiation by squaring. The result has a scale of 16, or that of the base if it is larger.
-fn power_of_integer(base: &Digits, exponent: i32) -> EvalResult<Digits> {
+fn power_of_integer(base: &Digits, exponent: i32, ctx: &EvalContext<'_>) -> EvalResult<Digits> {
     let scale = SIGNIFICANT_DIGITS_MIN.max(base.scale).clamp(0, DISPLAY_SCALE_MAX);
     match exponent {
         0 => return Ok(rounded(one(), scale)),
         1 => return Ok(rounded(base.clone(), scale)),
         -1 if base.is_zero() => return Err(division_by_zero()),
-        -1 => return Ok(one().div(base, scale, true)),
-        2 => return Ok(mul(base, base, scale)),
+        -1 => return one().div(base, scale, true, ctx),
+        2 => return mul(base, base, scale, ctx),
         _ => {}
     }
     if base.is_zero() {
@@ -347,15 +347,15 @@ fn power_of_integer(base: &Digits, exponent: i32) -> EvalResult<Digits> {
         if rest == 0 {
             break;
         }
-        square = keep(square.mul(&square));
+        square = keep(square.mul(&square, ctx)?);
         if rest & 1 == 1 {
-            result = keep(result.mul(&square));
+            result = keep(result.mul(&square, ctx)?);
         }
         if square.weight > WEIGHT_MAX || result.weight > WEIGHT_MAX {
             return if exponent > 0 { Err(overflow()) } else { Ok(Digits::zero(scale)) };
         }
     }
-    if exponent > 0 { Ok(rounded(result, scale)) } else { Ok(one().div(&result, scale, true)) }
+    if exponent > 0 { Ok(rounded(result, scale)) } else { one().div(&result, scale, true, ctx) }
 }
 
 #[cfg(test)]
@@ -368,16 +368,17 @@ mod tests {
 
     #[test]
     fn results_are_those_of_postgres() {
-        assert_eq!(n("2").sqrt().unwrap().to_string(), "1.414213562373095");
-        assert_eq!(n("2.25").sqrt().unwrap().to_string(), "1.500000000000000");
-        assert_eq!(n("1").exp().unwrap().to_string(), "2.7182818284590452");
-        assert_eq!(n("10").exp().unwrap().to_string(), "22026.465794806717");
-        assert_eq!(n("2").ln().unwrap().to_string(), "0.6931471805599453");
-        assert_eq!(n("2").power(&n("10")).unwrap().to_string(), "1024.0000000000000000");
-        assert_eq!(n("2").power(&n("0.5")).unwrap().to_string(), "1.4142135623730950");
-        assert_eq!(n("10").log(&n("1000")).unwrap().to_string(), "3.0000000000000000");
+        let ctx = &EvalContext::detached();
+        assert_eq!(n("2").sqrt(ctx).unwrap().to_string(), "1.414213562373095");
+        assert_eq!(n("2.25").sqrt(ctx).unwrap().to_string(), "1.500000000000000");
+        assert_eq!(n("1").exp(ctx).unwrap().to_string(), "2.7182818284590452");
+        assert_eq!(n("10").exp(ctx).unwrap().to_string(), "22026.465794806717");
+        assert_eq!(n("2").ln(ctx).unwrap().to_string(), "0.6931471805599453");
+        assert_eq!(n("2").power(&n("10"), ctx).unwrap().to_string(), "1024.0000000000000000");
+        assert_eq!(n("2").power(&n("0.5"), ctx).unwrap().to_string(), "1.4142135623730950");
+        assert_eq!(n("10").log(&n("1000"), ctx).unwrap().to_string(), "3.0000000000000000");
         assert_eq!(
-            n("-8").power(&n("0.5")).unwrap_err().0.message,
+            n("-8").power(&n("0.5"), ctx).unwrap_err().0.message,
             "a negative number raised to a non-integer power yields a complex result"
         );
     }

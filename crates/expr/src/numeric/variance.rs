@@ -2,7 +2,7 @@
 
 use super::digits::Digits;
 use super::{DISPLAY_SCALE_MAX, Numeric, Repr, series};
-use crate::EvalResult;
+use crate::{EvalContext, EvalResult};
 
 /// The sums from which a variance is computed.
 #[derive(Clone, Debug, Default)]
@@ -41,7 +41,7 @@ impl NumericMoments {
         if value.as_scaled().is_none_or(|(_, scale)| i32::from(scale) > DISPLAY_SCALE_MAX)
             && let Some(digits) = value.to_digits()
         {
-            self.squares.add(&Numeric::ZERO, Some(digits.mul(&digits)))?;
+            self.squares.add(&Numeric::ZERO, Some(digits.mul(&digits, &EvalContext::detached())?))?;
             return self.sum.add(&Numeric::ZERO, Some(digits));
         }
         self.squares.add(&value.mul(value)?, None)?;
@@ -63,13 +63,14 @@ impl NumericMoments {
         let (Some(sum), Some(squares)) = (self.sum.total(), self.squares.total()) else {
             return Ok(Some(Numeric::NAN));
         };
-        let spread = Digits::from_int(self.count.into()).mul(&squares).sub(&sum.mul(&sum));
+        let ctx = &EvalContext::detached();
+        let spread = Digits::from_int(self.count.into()).mul(&squares, ctx)?.sub(&sum.mul(&sum, ctx)?);
         if spread.is_zero() {
             return Ok(Some(Numeric::ZERO));
         }
         let divisor = i128::from(self.count) * i128::from(degrees);
         let scale = Numeric(Repr::Big(Box::new(spread.clone()))).quotient_scale(&Numeric::from(divisor));
-        let variance = spread.div(&Digits::from_int(divisor), scale, true);
-        Numeric::from_digits(if root { series::sqrt(&variance, scale) } else { variance }).map(Some)
+        let variance = spread.div(&Digits::from_int(divisor), scale, true, ctx)?;
+        Numeric::from_digits(if root { series::sqrt(&variance, scale, ctx)? } else { variance }).map(Some)
     }
 }
