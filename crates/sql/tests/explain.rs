@@ -1,4 +1,4 @@
-//! EXPLAIN (FORMAT JSON).
+//! EXPLAIN (FORMAT JSON), and EXPLAIN (DISTRIBUTED).
 
 use crate::support::{block_on, connect, run, server};
 use serde_json::Value;
@@ -65,6 +65,29 @@ fn plans_as_json() {
         assert_eq!((aggregate["Actual Rows"].as_u64(), aggregate["Actual Loops"].as_u64()), (Some(2), Some(1)));
         assert!(find("Seq Scan")["Filter"].as_str().is_some_and(|filter| filter.contains("'a\"b'")));
         assert!(nodes.iter().any(|node| node["Subplan Name"] == "CTE w" && node["Parent Relationship"] == "InitPlan"));
+    });
+}
+
+#[test]
+fn distributed_shows_what_the_ranges_do_for_each_scan() {
+    block_on(async {
+        let mut session = connect(&server(Vec::new()).await).await;
+        run(&mut session, "CREATE TABLE t (id int PRIMARY KEY, v int)").await.unwrap();
+        for (query, steps) in [
+            ("SELECT sum(v) FROM t WHERE v > 1", &["scan, filter, partial aggregate"][..]),
+            ("SELECT id FROM t ORDER BY v LIMIT 3", &["scan, top-n"]),
+            ("SELECT array_agg(v) FROM t WHERE md5(v::text) > 'a'", &["scan"]),
+            ("SELECT * FROM t a JOIN t b ON b.id = a.v WHERE a.id = 1", &["lookup", "lookup"]),
+        ] {
+            let rows = run(&mut session, &format!("EXPLAIN (DISTRIBUTED) {query}")).await.unwrap().rows;
+            let lines = rows.iter().flatten().flatten();
+            let shown: Vec<&str> = lines.filter_map(|line| line.strip_prefix("Fragment on t using t_pkey: ")).collect();
+            assert_eq!(shown, steps, "{query}");
+        }
+        let text = explain(&mut session, "EXPLAIN (ANALYZE, DISTRIBUTED, FORMAT JSON) SELECT count(*) FROM t").await;
+        let all: Value = serde_json::from_str(&text).unwrap();
+        assert_eq!(all[0]["Fragments"][0]["Steps"], serde_json::json!(["scan", "partial aggregate"]));
+        assert!(all[0]["Range Requests"].as_u64() >= Some(1), "{text}");
     });
 }
 

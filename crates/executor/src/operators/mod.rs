@@ -6,6 +6,7 @@ mod apply;
 mod cte;
 mod distinct;
 mod filter;
+mod fragments;
 mod function_scan;
 mod init_plan;
 mod join;
@@ -28,6 +29,7 @@ mod window;
 use catalog::SqlResult;
 use planner::plan::{self, Node, deeper};
 
+pub use self::fragments::{ScanFragment, fragments};
 use crate::plan_ref::node_part;
 use crate::scan::Scan;
 use crate::{BoxOperator, Demand, PlanRef, Scope, write};

@@ -5,6 +5,7 @@ use keyspace::Span;
 
 use super::*;
 use catalog::{IndexColumn, IndexDescriptor, testing};
+use expr::Datum;
 
 fn table(unique: bool, shards: Option<u32>) -> Table {
     let columns = [("a", SqlType::INT4), ("b", SqlType::NUMERIC), ("c", SqlType::TEXT)];

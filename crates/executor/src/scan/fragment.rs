@@ -49,6 +49,8 @@ pub struct FragmentScan {
     /// The most parts that the next round reads.
     tasks: usize,
     held: Reservation,
+    /// No round has been read yet.
+    is_new: bool,
     /// The rows that have passed the filter in the last rounds.
     rows_passed: u64,
 }
@@ -74,7 +76,6 @@ impl FragmentScan {
         } else if matches!(fragment.reduction, Reduction::Rows { .. }) || !host.is_version_active(V5).await {
             return Ok(None);
         }
-        host.count_reads(node, 1, 0);
         let (program, tasks) = (Some(fragment.encode().into()), ctx.shared.env.knobs().scan_tasks.max(1));
         let parts_max = if wanted.is_small { tasks } else { usize::MAX };
         Ok(Some(FragmentScan {
@@ -85,6 +86,7 @@ impl FragmentScan {
             // A consumer that needs only the first rows does not wait for the other parts.
             tasks: if wanted.is_small { tasks } else { 1 },
             held: ctx.reservation(),
+            is_new: true,
             rows_passed: 0,
             node: node.clone(),
         }))
@@ -129,7 +131,7 @@ impl FragmentScan {
             parts => read_in_parallel(ctx, parts, bytes_max).await,
         }
         let rows = self.started.iter_mut().map(Part::take_rows_passed).sum();
-        ctx.shared.host.count_reads(&self.node, 0, rows);
+        ctx.shared.host.count_reads(&self.node, u64::from(std::mem::take(&mut self.is_new)), rows);
         self.rows_passed += rows;
         let has_memory = self.held.grow(self.started.iter().map(Part::bytes).sum()).is_ok();
         self.tasks = if has_memory { ctx.shared.env.knobs().scan_tasks.max(1) } else { 1 };

@@ -63,7 +63,7 @@ impl Reader {
     }
 
     /// Prepares the program with which ranges evaluate `filter`, if they can.
-    pub(super) async fn push_down(&mut self, ctx: &Context, filter: &Expr, is_locking: bool) {
+    pub async fn push_down(&mut self, ctx: &Context, filter: &Expr, is_locking: bool) {
         let has_needed_keys = self.index().is_primary() || !is_locking && !self.needs_primary_key();
         if self.is_covering() && has_needed_keys {
             self.program = push_down::program(filter, &self.access.layout, ctx).await;
@@ -71,7 +71,7 @@ impl Reader {
     }
 
     /// The program for `span`. Ranges cannot see buffered writes.
-    pub(super) fn program(&self, ctx: &Context, span: &Span) -> Option<Bytes> {
+    pub fn program(&self, ctx: &Context, span: &Span) -> Option<Bytes> {
         self.program.clone().filter(|_| !ctx.txn().has_own_writes(ctx.snapshot(), span))
     }
 

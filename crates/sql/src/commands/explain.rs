@@ -1,5 +1,7 @@
 //! EXPLAIN, and EXPLAIN ANALYZE, which runs the statement and discards its rows.
 
+mod fragments;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +13,7 @@ use planner::plan::explain::json::{Object, Value, document};
 use planner::plan::{ExplainStyle, Field, Plan, explain};
 use syntax::ast::{Explain, ExplainFormat, Statement, Utility};
 
+use self::fragments::Fragment;
 use super::schema_change::{self, Analysis, Change};
 use super::{prepare, text_field};
 use crate::prepared::planned_part;
@@ -30,13 +33,19 @@ pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_
     let waits = snapshot.open.txn.waits();
     cx.session().transaction().retries.baseline.get_or_insert(waits);
     let (request, began) = (Request::new(&prepared, &params), cx.env().now());
-    let planned = newer_relations::plan(cx, request, &mut snapshot).await?.planned;
+    let invocation = newer_relations::plan(cx, request, &mut snapshot).await?;
+    let planned = invocation.planned.clone();
     planned.check_privileges()?;
     let elapsed = |since| statement.summary.unwrap_or(statement.analyze).then(|| ms(cx.env().now().since(since)));
     let mut summary = Summary { planning: elapsed(began), ..Summary::default() };
     let (mut plan, mut profile) = (PlanRef::within(planned, |planned| &planned.plan), Profile::default());
+    if statement.distributed {
+        let params = invocation.planned.params.len();
+        let ctx = execution::executor_context(cx, &snapshot, invocation);
+        summary.fragments = Fragment::all(cx, &ctx, &plan, params).await?;
+    }
     if statement.analyze {
-        let began = cx.env().now();
+        let (began, reads_before) = (cx.env().now(), snapshot.open.txn.reads_sent());
         if let Statement::Ddl(create) = &statement.statement {
             let analysis = Analysis::default();
             schema_change::run(cx, Change::Statement(create), Some(command), Some(&analysis)).await?;
@@ -51,6 +60,9 @@ pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_
             while cx.guard(execution.next(usize::MAX)).await?.is_some() {}
         }
         summary.execution = elapsed(began);
+        let (requests, bytes) = snapshot.open.txn.reads_sent();
+        let reads = (requests.saturating_sub(reads_before.0), bytes.saturating_sub(reads_before.1));
+        summary.reads = Some(reads).filter(|(requests, _)| statement.timing && *requests > 0);
         summary.add_waits(cx, &snapshot, statement.timing);
     }
     Ok(result(statement, describe(&plan, statement, &profile, &summary)))
@@ -79,6 +91,9 @@ async fn explained(
 /// The lines below the plan. Times are in milliseconds.
 #[derive(Default)]
 struct Summary {
+    fragments: Vec<Fragment>,
+    /// The requests that ranges have answered, and the bytes of their rows.
+    reads: Option<(u64, u64)>,
     /// For locks, and for in-flight writes.
     waits: Option<(f64, f64)>,
     restarts: u64,
@@ -127,6 +142,10 @@ impl Summary {
     }
 
     fn write(&self, lines: &mut Vec<String>) {
+        self.fragments.iter().for_each(|fragment| fragment.write(lines));
+        lines.extend(
+            self.reads.iter().map(|(requests, bytes)| format!("Range Reads: requests={requests} bytes={bytes}")),
+        );
         let waits = self.waits.iter();
         lines.extend(waits.map(|(locks, writers)| format!("Waits: locks={locks:.3} ms writers={writers:.3} ms")));
         if self.restarts > 0 {
@@ -138,6 +157,12 @@ impl Summary {
 
     fn add_to(&self, object: &mut Object, analyze: bool) {
         let time = |ms: f64| Value::Real(ms, 3);
+        if !self.fragments.is_empty() {
+            object.push(("Fragments", Value::Objects(self.fragments.iter().map(Fragment::to_json).collect())));
+        }
+        if let Some((requests, bytes)) = self.reads {
+            object.extend([("Range Requests", Value::Count(requests)), ("Range Bytes", Value::Count(bytes))]);
+        }
         if let Some((locks, writers)) = self.waits {
             object.extend([("Lock Wait Time", time(locks)), ("Writer Wait Time", time(writers))]);
         }

@@ -53,12 +53,6 @@ pub async fn run(cx: &StatementContext, utility: &Utility) -> SqlResult<&'static
             transaction::notify(cx.session(), channel.as_str(), payload.as_deref().unwrap_or(""))?;
             Ok("NOTIFY")
         }
-        Utility::AlterSystem(variable) => {
-            transaction::forbid_block(cx, "ALTER SYSTEM")?;
-            cx.require_superuser("ALTER SYSTEM").await?;
-            Err(SqlError::not_supported(format!("ALTER SYSTEM SET {}", variable.name))
-                .with_hint("Give settings of a node on its command line or in its configuration file."))
-        }
         Utility::MoveLeader { range, node } => {
             transaction::forbid_block(cx, "ALTER RANGE")?;
             cluster::move_leader(cx, *range, *node).await?;

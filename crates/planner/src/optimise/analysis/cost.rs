@@ -12,7 +12,10 @@ use crate::plan::{KeyMatch, KeyRange, KeyRanges, Node, Plan, Scan};
 pub const LOOKUP_COST: f64 = 4.0;
 
 /// Reading a span for one outer row of a join, which takes a request of its own.
-pub const REQUEST_COST: f64 = 20.0;
+const REQUEST_COST: f64 = 20.0;
+
+/// Running a subquery for one outer row: opening its operators, and a request.
+pub const SUBQUERY_COST: f64 = 2.0 * REQUEST_COST;
 
 /// For each row of a hash join's right and left input, and for each pair that a nested loop compares.
 pub const BUILD_COST: f64 = 1.0;
@@ -23,7 +26,7 @@ pub const PAIR_COST: f64 = 0.5;
 /// much. The first rows stay at full price, because the table may not be cached, and the last do not fit.
 pub const COLUMNAR_ROWS_MIN: f64 = 20_000.0;
 const COLUMNAR_ROWS_MAX: f64 = 30_000_000.0;
-const COLUMNAR_ROW_COST: f64 = 0.01;
+const COLUMNAR_ROW_COST: f64 = 0.008;
 
 /// Reading a whole table costs at least this much. A small table may have grown since it was analysed, and a serializable
 /// transaction that has read all of it conflicts with every write to it.

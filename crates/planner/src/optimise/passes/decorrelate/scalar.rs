@@ -5,7 +5,7 @@ use expr::{Aggregate, Datum, Expr, FunctionId, SqlType, operators};
 
 use super::finds_by_index;
 use super::pull::{pull_conditions, pull_join_conditions};
-use crate::optimise::analysis::cost::{REQUEST_COST, columnar_cost};
+use crate::optimise::analysis::cost::{SUBQUERY_COST, columnar_cost};
 use crate::optimise::analysis::indexes::TableScan;
 use crate::optimise::analysis::slots::{bound_by, fill_slots, has_slot};
 use crate::optimise::logical::{Column, Definitions, PassContext, column};
@@ -64,7 +64,7 @@ fn grouped(apply: &Apply, slots: &[usize], may_stop_early: bool, cx: &mut PassCo
 fn is_cheaper_whole(apply: &Apply, input: &Plan, cx: &PassContext<'_>) -> bool {
     let Some(whole) = TableScan::of(input).and_then(|table| columnar_cost(table.scan)) else { return false };
     apply.bindings.iter().all(|(_, value)| KeyFilter::serves(value.ty()))
-        && cx.estimator().rows(&apply.outer) * (REQUEST_COST + best_cost(input, cx)) > 2.0 * whole
+        && cx.estimator().rows(&apply.outer) * (SUBQUERY_COST + best_cost(input, cx)) > 2.0 * whole
 }
 
 /// An outer row without a group gets the aggregate of no rows: 0 for a count, and NULL otherwise.

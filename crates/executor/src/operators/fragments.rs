@@ -1,0 +1,86 @@
+//! What the ranges do for each scan of a plan, for EXPLAIN (DISTRIBUTED).
+
+use catalog::SqlResult;
+use expr::Expr;
+use keyspace::Span;
+use planner::plan::{Node, Scan};
+
+use super::limit::limit_count;
+use super::reduction;
+use crate::operator::KeyFilters;
+use crate::scan::Reader;
+use crate::spans::{Targets, targets};
+use crate::{Context, PlanRef, Scope};
+
+pub struct ScanFragment {
+    pub scan: PlanRef<Scan>,
+    /// What the ranges do with the entries before they send them.
+    pub steps: Vec<&'static str>,
+    /// The whole index, if the keys depend on other rows.
+    pub spans: Vec<Span>,
+}
+
+/// The scans of `plan`, in the order in which EXPLAIN shows them. The statement has `params` parameters. Nothing is read.
+pub async fn fragments(ctx: &Context, plan: &PlanRef, params: usize) -> SqlResult<Vec<ScanFragment>> {
+    let (mut found, mut pending) = (Vec::new(), vec![(plan.clone(), None)]);
+    while let Some((plan, reduction)) = pending.pop() {
+        if let Some(scan) = plan.try_map(|plan| plan.node.scan()) {
+            let has_slot =
+                |expr: &Expr| expr.any(&mut |part| matches!(part, Expr::Param { index, .. } if *index >= params));
+            found.push(match &plan.node {
+                Node::Scan(_) => of_scan(ctx, scan, !plan.node.any_expr(has_slot), reduction).await?,
+                _ => ScanFragment { spans: vec![Reader::new(ctx, &scan)?.index().span()], steps: vec!["lookup"], scan },
+            });
+        }
+        let reduction = match plan.node {
+            Node::Project { .. } => reduction,
+            _ => reduction_below(ctx, &plan).await?,
+        };
+        pending.extend((0..plan.node.input_list().len()).rev().map(|input| (plan.input(input), reduction)));
+    }
+    Ok(found)
+}
+
+/// The first step of `plan` that the ranges of its input would do.
+async fn reduction_below(ctx: &Context, plan: &PlanRef) -> SqlResult<Option<&'static str>> {
+    let scope = &Scope::default();
+    Ok(match &plan.node {
+        Node::Aggregate { .. } => {
+            reduction::partial_groups(ctx, plan, &KeyFilters::new(), scope).await?.map(|_| "partial aggregate")
+        }
+        Node::Sort { keys, limit, .. } => {
+            let limit = limit_count(ctx, limit).await?;
+            reduction::first_rows(ctx, &plan.input(0), keys, limit, scope).await?.map(|_| "top-n")
+        }
+        _ => None,
+    })
+}
+
+async fn of_scan(
+    ctx: &Context,
+    scan: PlanRef<Scan>,
+    has_known_keys: bool,
+    reduction: Option<&'static str>,
+) -> SqlResult<ScanFragment> {
+    let mut reader = Reader::new(ctx, &scan)?;
+    let targets = match has_known_keys {
+        true => targets(ctx, reader.index(), &scan.ranges, &[]).await?,
+        false => Targets::of_index(reader.index()),
+    };
+    let spans = match targets {
+        Targets::Spans(spans) => spans,
+        Targets::Points(keys) => {
+            return Ok(ScanFragment {
+                scan,
+                steps: vec!["lookup"],
+                spans: keys.into_iter().map(Span::point).collect(),
+            });
+        }
+    };
+    if let Some(filter) = &scan.filter {
+        reader.push_down(ctx, filter, scan.lock.is_some()).await;
+    }
+    let filters = spans.iter().any(|span| reader.program(ctx, span).is_some());
+    let steps = ["scan"].into_iter().chain(filters.then_some("filter")).chain(reduction).collect();
+    Ok(ScanFragment { scan, steps, spans })
+}
