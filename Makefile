@@ -12,7 +12,11 @@ export CARGO_TARGET_DIR ?= $(CACHE)/target
 # Sets ROCKSDB_LIB_DIR if the shared library can be had; otherwise cargo builds RocksDB itself.
 PREPARE := scripts/setup; lib=$$(scripts/rocksdb || true); if [ -n "$$lib" ]; then export ROCKSDB_LIB_DIR="$$lib" ROCKSDB_STATIC=1; fi;
 
-.PHONY: help setup build demo test lint lint-scripts fuzz-sql bench pgbench sim soak nemesis
+TESTBED = $(PREPARE) cargo build --release --bin cairn --bin testbed; . scripts/install.sh; \
+	{ need_program ip iproute2 && need_program nft nftables && need_program strace; } || true; \
+	"$(CARGO_TARGET_DIR)/release/testbed"
+
+.PHONY: help setup build package demo test lint lint-scripts fuzz-sql bench pgbench sim soak nemesis testbed
 
 help: ## this list
 	@sed -n 's/^\([a-z-]*\):.*## /make \1\t/p' $(MAKEFILE_LIST) | expand -t 19
@@ -21,10 +25,14 @@ setup: ## install what is missing
 	@scripts/setup
 
 build: ## the release binary, ~/.cache/cairn/target/release/cairn
-	@$(PREPARE) cargo build --release --bin cairn
+	@$(PREPARE) cargo build --release --bin cairn --bin testbed
 
-demo: ## three nodes on this machine, sample data, a SQL shell
-	@$(PREPARE) cargo build --release --bin cairn && "$(CARGO_TARGET_DIR)/release/cairn" demo
+package: ## a stripped archive and a .deb, in ~/.cache/cairn/target/package
+	@$(PREPARE) cargo build --release --bin cairn && scripts/package
+
+# The development profile builds in less than half the time of the release profile.
+demo: ## three nodes with a shop under traffic, the web console and a SQL shell
+	@$(PREPARE) cargo build --bin cairn && "$(CARGO_TARGET_DIR)/debug/cairn" demo
 
 test: ## all tests that CI runs, or some: TESTS="-p txn"
 	@$(PREPARE) scripts/test $(TESTS)
@@ -36,19 +44,22 @@ lint-scripts: ## shellcheck, ruff, mypy, eslint and tsc
 	@scripts/lint
 
 fuzz-sql: ## random SQL compared with PostgreSQL 15 and with the optimiser off: STATEMENTS=100000 SEED=1
-	@$(PREPARE) cargo build --release --bin cairn --bin sqlfuzz && scripts/fuzz-sql
+	@$(PREPARE) cargo build --release --bin cairn --bin sqlfuzz --bin testbed && scripts/fuzz-sql
 
 bench: ## Cairn and PostgreSQL 15 in one run, a table of ratios: BENCH="--nodes 3 orm queue"
 	@$(PREPARE) cargo build --release --bin cairn && scripts/bench $(BENCH)
 
 pgbench: ## pgbench's scripts on one node and on three, checked: SECONDS_EACH=60 SCALE=10
-	@$(PREPARE) cargo build --release --bin cairn && scripts/pgbench
+	@$(TESTBED) pgbench
 
 sim: ## the whole cluster simulated: SEEDS=1000 seeds
 	@$(PREPARE) cargo build --release --bin cairn && "$(CARGO_TARGET_DIR)/release/cairn" sim --seeds $${SEEDS:-1000}
 
 soak: ## kill -9 loops on real processes: ROUNDS=20
-	@$(PREPARE) cargo build --release --bin cairn && scripts/soak
+	@$(TESTBED) soak
 
 nemesis: ## self-checking workloads on three nodes in network namespaces, under all faults: SECONDS_EACH=120 TOGETHER=1 (root)
-	@$(PREPARE) cargo build --release --bin cairn && scripts/nemesis
+	@$(TESTBED) nemesis
+
+testbed: ## any other scenario on real processes: ARGS="outage --tries 5", ARGS=--help
+	@$(TESTBED) $(ARGS)
