@@ -22,6 +22,7 @@ mod node_tree;
 mod operator;
 mod partition;
 mod plpgsql;
+mod progress;
 pub(crate) mod replication;
 mod rewrite;
 mod role;
@@ -284,6 +285,8 @@ async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>>
         | "pg_publication_tables"
         | "pg_replication_slots"
         | "pg_stat_replication" => return replication::rows(cx, equal).await,
+        "pg_stat_progress_copy" => progress::copy(cx, equal).await,
+        "pg_stat_progress_create_index" => progress::create_index(cx, equal).await,
         "pg_prepared_statements" => stat::prepared(cx, equal),
         "pg_cursors" => stat::cursors(cx, equal),
         name => return usage::relations(cx, equal).await.map_or_else(|| fixed::rows(name, equal), Ok),
