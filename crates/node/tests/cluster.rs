@@ -30,7 +30,7 @@ fn quick() -> Knobs {
 }
 
 /// `RUST_LOG=info` shows what the nodes say.
-fn options(nodes: usize) -> ClusterOptions {
+pub fn options(nodes: usize) -> ClusterOptions {
     let filter = tracing_subscriber::EnvFilter::from_default_env();
     let _already = tracing_subscriber::fmt().with_env_filter(filter).with_test_writer().try_init();
     ClusterOptions { nodes, disk: Disk::Memory, knobs: quick() }
@@ -522,8 +522,8 @@ async fn replicas_and_leaders_are_moved_manually() {
     let mut log: Vec<_> = cluster.running().flat_map(|node| node.placement().log()).collect();
     log.retain(|line| line.range == id && line.why == "an operator moves it");
     let actions: Vec<&str> = log.iter().map(|line| line.action.as_str()).collect();
-    assert_eq!(actions.first(), Some(&format!("a learner on {to}").as_str()), "{actions:?}");
-    assert!(actions.contains(&format!("{to} in place of {from}").as_str()), "{actions:?}");
+    assert_eq!(actions.first(), Some(&format!("add a learner on {to}").as_str()), "{actions:?}");
+    assert!(actions.contains(&format!("replace {from} with {to}").as_str()), "{actions:?}");
     cluster.shut_down().await;
 }
 

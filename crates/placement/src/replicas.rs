@@ -82,11 +82,13 @@ impl fmt::Display for Action {
             replicas.iter().map(|replica| replica.node.to_string()).collect::<Vec<_>>().join(" and ")
         };
         match self {
-            Action::AddLearner { node } => write!(f, "a learner on {node}"),
-            Action::Change { promote, remove } if remove.is_empty() => write!(f, "votes for {}", nodes(promote)),
-            Action::Change { promote, remove } if promote.is_empty() => write!(f, "gone from {}", nodes(remove)),
-            Action::Change { promote, remove } => write!(f, "{} in place of {}", nodes(promote), nodes(remove)),
-            Action::TransferLeader { to } => write!(f, "led from {to}"),
+            Action::AddLearner { node } => write!(f, "add a learner on {node}"),
+            Action::Change { promote, remove } if remove.is_empty() => write!(f, "promote {}", nodes(promote)),
+            Action::Change { promote, remove } if promote.is_empty() => {
+                write!(f, "remove the replica on {}", nodes(remove))
+            }
+            Action::Change { promote, remove } => write!(f, "replace {} with {}", nodes(remove), nodes(promote)),
+            Action::TransferLeader { to } => write!(f, "move the leader to {to}"),
         }
     }
 }
@@ -268,7 +270,7 @@ impl Survey<'_> {
         // An even count of voters is only transitional. Promote any learner that is ready.
         let joining = if voters.len() % 2 == 0 { missing.min(1) } else { missing / 2 * 2 };
         if joining > 0 && ready.len() >= joining {
-            let why = format!("{} of {wanted} vote and its log has caught up", voters.len());
+            let why = format!("it has {} of {wanted} voters, and a learner has caught up", voters.len());
             return Some((Action::Change { promote: ready[..joining].to_vec(), remove: vec![] }, why));
         }
         let kept = voters.len() + learners.len() - lost.len();
