@@ -86,7 +86,7 @@ fn find_and_cancel_the_blocked_session(browser: &Browser) {
     browser.sees(".tree > li > .participant", "UPDATE");
     browser.sees(".tree ul .participant", "42");
     browser.click(".tree ul button", "Cancel");
-    browser.click("dialog button", "Cancel");
+    browser.click("dialog button", "Yes, cancel");
     browser.sees(".empty", "No session is waiting for a lock");
 }
 

@@ -7,7 +7,7 @@
  *   locality: string | null, disk: string | null, size_bytes: number}} ClusterNode
  */
 /**
- * @typedef {{range: number, leader: number | null, voters: number[], learners: number[], has_quorum: boolean,
+ * @typedef {{range: number, leader: number | null, voters: number[], learners: number[],
  *   size_bytes: number}} Placement
  */
 /**

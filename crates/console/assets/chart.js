@@ -55,7 +55,7 @@ export function chart(context, title, columns, lines, format) {
   const last = (lines[0]?.values.length ?? 1) - 1;
   const clamp = (/** @type {number} */ column) => Math.min(Math.max(Math.round(column), first), last);
   const shown = pointedMs === null ? last : clamp((pointedMs - start_ms) / step_ms);
-  const top = roundUp(Math.max(...lines.flatMap((line) => line.values.slice(first).map(Number))));
+  const top = topOfScale(lines.flatMap((line) => line.values.slice(first).map(Number)));
   const point = (/** @type {number | null} */ column) => {
     pointedMs = column === null ? null : start_ms + clamp(column) * step_ms;
     context.redraw();
@@ -98,7 +98,7 @@ function paths({ values, color }, first, top) {
   let [stroke, area] = ["", ""];
   values.slice(first).forEach((value, x, all) => {
     if (value === null) return;
-    const point = `${x} ${(100 - (100 * value) / top).toFixed(1)}`;
+    const point = `${x} ${(100 - 100 * Math.min(value / top, 1)).toFixed(1)}`;
     const [begins, ends] = [(all[x - 1] ?? null) === null, (all[x + 1] ?? null) === null];
     stroke += begins ? `M${point}h0` : `L${point}`;
     area += `${begins ? `M${x} 100` : ""}L${point}${ends ? "V100Z" : ""}`;
@@ -107,9 +107,12 @@ function paths({ values, color }, first, top) {
   return [h("path.area", { d: area, style }), h("path.line", { d: stroke, style })];
 }
 
-/** A round number somewhat above `value`. @param {number} value */
-function roundUp(value) {
-  if (!(value > 0)) return 1;
+/** A round number above the values, except for rare spikes that would flatten the rest. @param {number[]} values */
+function topOfScale(values) {
+  const sorted = values.filter(Boolean).sort((a, b) => b - a);
+  const [highest = 0, usual = 0] = [sorted[0], sorted[Math.floor(sorted.length / 20)]];
+  const value = Math.min(highest, 4 * usual);
+  if (value === 0) return 1;
   const power = 10 ** Math.floor(Math.log10(value));
   return power * ([1.5, 2, 3, 4, 5, 6, 8, 10].find((step) => step * power >= value * 1.1) ?? 15);
 }

@@ -2,10 +2,9 @@
 
 export const NONE = "–";
 
-/** @param {number} value */
-function threeDigits(value) {
-  return Number(value.toPrecision(3)).toLocaleString("en-US");
-}
+const threeDigits = new Intl.NumberFormat("en-US", { maximumSignificantDigits: 3 }).format;
+const twoDigits = new Intl.NumberFormat("en-US", { maximumSignificantDigits: 2 }).format;
+const whole = new Intl.NumberFormat("en-US", { maximumFractionDigits: 0 }).format;
 
 /** A count or a rate. @param {number | string | null | undefined} given */
 export function count(given) {
@@ -14,7 +13,7 @@ export function count(given) {
   if (value >= 1e9) return `${threeDigits(value / 1e9)}B`;
   if (value >= 1e6) return `${threeDigits(value / 1e6)}M`;
   if (value >= 1e5) return `${threeDigits(value / 1e3)}k`;
-  return value.toLocaleString("en-US", { maximumFractionDigits: value < 1 ? 2 : value < 10 ? 1 : 0 });
+  return value < 10 ? twoDigits(value) : whole(value);
 }
 
 /** `1 range`, `2 ranges`. @param {number} value @param {string} noun */

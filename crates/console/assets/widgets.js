@@ -159,7 +159,7 @@ function confirm(context, label, question, statement) {
   };
   const buttons = [
     h("button", { autofocus: true, onclick: () => dialog.close() }, "Back"),
-    h("button.primary", { onclick: run }, label),
+    h("button.primary", { onclick: run }, `Yes, ${label.toLowerCase()}`),
   ];
   const content = [h("h2", {}, question), h("pre", {}, sql(statement)), problem, h("div.buttons", {}, buttons)];
   const dialog = /** @type {HTMLDialogElement} */ (h("dialog", { onclose: () => dialog.remove() }, content));

@@ -37,16 +37,16 @@ pub struct Cluster {
     env: Env,
     network: InProcessNetwork,
     seats: Vec<Seat>,
-    /// What the build knows of which nodes are started.
+    /// The cluster versions that nodes started from now on support.
     versions: Versions,
-    /// Where nodes are that are started.
+    /// The locality of nodes started from now on.
     locality: Locality,
 }
 
 /// After this time the wait for replicas logs what it sees.
 const SLOW_REPLICATION: Duration = Duration::from_secs(10);
 
-/// What a disk in memory says that it holds.
+/// The capacity that a disk in memory reports.
 const DISK_BYTES: u64 = 1 << 40;
 
 struct Seat {
@@ -91,12 +91,12 @@ impl Cluster {
         &self.network
     }
 
-    /// Nodes that are started from now on are of another build.
+    /// Nodes that are started from now on act as a build that supports these versions.
     pub fn set_versions(&mut self, versions: Versions) {
         self.versions = versions;
     }
 
-    /// Nodes that are started from now on are there.
+    /// Sets the locality of the nodes that are started from now on.
     pub fn set_locality(&mut self, locality: Locality) {
         self.locality = locality;
     }
@@ -125,12 +125,14 @@ impl Cluster {
         &self.seats[index].address
     }
 
-    /// From now on so many bytes seem to be free on a node's disk in memory.
+    /// Sets the free space that a node's disk in memory reports.
     ///
     /// # Panics
     /// If its data are in a folder.
     pub fn set_free_bytes(&self, index: usize, free_bytes: u64) {
-        let SeatDisk::Memory(disk, _) = &self.seats[index].disk else { panic!("a folder has the room that it has") };
+        let SeatDisk::Memory(disk, _) = &self.seats[index].disk else {
+            panic!("the free space of a folder cannot be set")
+        };
         disk.set_free_space(FreeSpace { free_bytes, total_bytes: DISK_BYTES });
     }
 
@@ -149,7 +151,7 @@ impl Cluster {
         self.restart(index).await
     }
 
-    /// Stops a node in order.
+    /// Stops a node gracefully.
     pub async fn stop(&mut self, index: usize) {
         if let Some(node) = self.seats[index].node.take() {
             node.stop().await;
@@ -214,7 +216,7 @@ impl Cluster {
                     let opened = StoreDirectory::open(folder)
                         .and_then(|directory| RocksEngine::open(directory, &RocksOptions::default()));
                     match opened {
-                        // Tasks of the node that was here may still be letting go.
+                        // Tasks of the node that was here may still hold the directory.
                         Err(storage::Error::Unusable(_)) if tries < 100 => {
                             tries += 1;
                             self.env.sleep(Duration::from_millis(20)).await;

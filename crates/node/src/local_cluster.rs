@@ -60,7 +60,7 @@ impl LocalCluster {
         format!("postgresql://root@{}/cairn", self.ports[node].address)
     }
 
-    /// Starts one more node, and returns its number when it accepts clients. This needs a quorum.
+    /// Starts one more node, and returns which node it is when it accepts clients. This needs a quorum.
     pub async fn add(&mut self) -> Result<usize, NodeError> {
         let node = self.ports.len();
         self.cluster.grow().await?;

@@ -35,7 +35,7 @@ pub fn nearly_full(free_bytes: u64) -> String {
     format!("nearly full: {} MiB free", free_bytes >> 20)
 }
 
-/// The nodes of a range's voters that do not answer, if without them it has no quorum.
+/// The nodes of a range's voters that do not respond, if without them it has no quorum.
 pub fn missing(range: &RangeSurvey, nodes: &[NodeInfo]) -> Vec<NodeId> {
     let is_live = |node: &NodeId| nodes.iter().any(|info| info.node == *node && info.live);
     let voters = range.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
@@ -164,7 +164,7 @@ impl Outlook<'_> {
     }
 }
 
-/// Voters that a range could do without, of those that can do their work; negative without a quorum of them.
+/// How many of the usable voters a range could lose; negative if they are no quorum.
 fn spare(range: &RangeSurvey, can: impl Fn(NodeId) -> bool) -> i64 {
     let voters = || range.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
     let there = voters().filter(|voter| can(voter.node)).count() as i64;

@@ -4,9 +4,11 @@
 
 mod clearing;
 mod cluster;
+mod formation;
 mod fuzz_targets;
 #[path = "../../ranges/tests/cluster/host.rs"]
 #[expect(dead_code, reason = "these tests do not crash nodes")]
 mod host;
 mod local_cluster;
 mod processes;
+mod round_trips;

@@ -83,7 +83,7 @@ impl Cluster {
         self.nodes.iter_mut().map(line).collect::<Vec<_>>().join("\n")
     }
 
-    /// Starts one more node, and returns its number when it is ready.
+    /// Starts one more node, and returns which node it is when it is ready.
     pub async fn add(&mut self) -> Result<u32, Failure> {
         let number = self.nodes.len() as u32 + 1;
         if number > NODES_MAX {
@@ -120,11 +120,7 @@ impl Cluster {
                 started.push(node);
             }
         }
-        let wait = async |node: &mut Node| match timeout(RESTART_TIMEOUT, node.until_ready()).await {
-            Ok(outcome) => outcome.map(|()| format!("Node {} is back.", node.number)),
-            Err(_) => Ok(format!("Node {} runs, and waits for a quorum.", node.number)),
-        };
-        let lines = try_join_all(started.into_iter().map(|node| wait(node))).await?;
+        let lines = try_join_all(started.into_iter().map(until_back)).await?;
         Ok(if lines.is_empty() { "All nodes are running.".to_owned() } else { lines.join("\n") })
     }
 
@@ -142,5 +138,13 @@ impl Cluster {
     /// When it returns no process is left that writes to the folder.
     pub async fn kill(&mut self) {
         join_all(self.nodes.iter_mut().map(Node::kill)).await;
+    }
+}
+
+/// Returns what to tell the user about a node that has been started again.
+async fn until_back(node: &mut Node) -> Result<String, Failure> {
+    match timeout(RESTART_TIMEOUT, node.until_ready()).await {
+        Ok(outcome) => outcome.map(|()| format!("Node {} is back.", node.number)),
+        Err(_) => Ok(format!("Node {} runs, and waits for a quorum.", node.number)),
     }
 }

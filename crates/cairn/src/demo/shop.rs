@@ -70,7 +70,9 @@ async fn shopper(number: usize, addresses: watch::Receiver<Vec<String>>) {
 
 /// `None` if the node has failed.
 async fn visit(address: &str, rng: &mut SmallRng) -> Option<()> {
-    let config = Config::of_url(&format!("postgresql://root@{address}/cairn?application_name=shop")).ok()?;
+    // The timeout ends a statement that the shopper has abandoned, such as one behind a lock of the user's.
+    let url = format!("postgresql://root@{address}/cairn?application_name=shop&options=-cstatement_timeout%3D4s");
+    let config = Config::of_url(&url).ok()?;
     let client = timeout(RESPONSE_TIMEOUT, connect::connect(&config)).await.ok()?.ok()?;
     let end = Instant::now() + VISIT.mul_f64(rng.random_range(0.5..1.5));
     while Instant::now() < end {

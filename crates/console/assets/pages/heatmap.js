@@ -13,6 +13,7 @@ import { statementList } from "./statements.js";
 
 /** The colours `--heat-1` and up of the style sheet. */
 const LEVELS = 8;
+const BURST_COLUMNS = 3;
 
 /** @type {Page} */
 export async function heatmap(context) {
@@ -49,9 +50,8 @@ function selection(context, { stripes, hot_keys }) {
   const stripe =
     stripes.find((it) => stripeId(it) === context.params.get("stripe")) ??
     stripes[hot?.stripe ?? -1] ??
-    stripes.toSorted((a, b) => currentRate(b) - currentRate(a))[0];
-  // A stripe may cover several ranges, but a key has one.
-  return stripe && { stripe, place: hot && stripes[hot.stripe ?? -1] === stripe ? hot.place : stripe.place };
+    stripes.toSorted((a, b) => recentLoad(b) - recentLoad(a))[0];
+  return stripe && { stripe, hot: stripes[hot?.stripe ?? -1] === stripe ? hot : undefined };
 }
 
 /** @param {Stripe} stripe */
@@ -64,12 +64,17 @@ function currentRate({ rates }) {
   return rates.at(-1) ?? 0;
 }
 
+/** Over several columns, so that the busiest stripe does not change with each. @param {Stripe} stripe */
+function recentLoad({ rates }) {
+  return rates.slice(-10).reduce((sum, rate) => sum + rate, 0);
+}
+
 /** @param {Context} context @param {Heatmap} map @param {ReturnType<typeof selection>} selected */
 function grid(context, map, selected) {
   const { stripes } = map;
   if (!stripes[0]) return card("Requests per second", null, empty("No table has been read or written in this period."));
   const first = firstColumn(stripes.map(({ rates }) => rates.map((rate) => rate || null)));
-  const top = Math.max(...stripes.map(({ rates }) => Math.max(...rates)));
+  const top = topOfScale(stripes);
   const row = (/** @type {Stripe} */ stripe, /** @type {number} */ at) => {
     const [{ key }, previous] = [stripe.place, stripes[at - 1]?.place.key];
     const isNewIndex = !previous || previous.table_id !== key.table_id || previous.index !== key.index;
@@ -86,7 +91,7 @@ function grid(context, map, selected) {
   const legend = Array.from({ length: LEVELS }, (_, level) => top * ((level + 0.5) / LEVELS) ** 2);
   return card(
     "Requests per second",
-    h("span", {}, "0", h("i.ramp", { style: `background-image: ${gradient(legend, top)}` }), count(top)),
+    h("span", {}, "0", h("i.ramp", { style: `background-image: ${gradient(legend, top)}` }), `${count(top)}+`),
     h(
       "div.heatmap",
       { class: stripes.length > 30 && "dense" },
@@ -96,21 +101,30 @@ function grid(context, map, selected) {
   );
 }
 
+/** A brief burst is above the scale, so that it does not wash out the rest. @param {Stripe[]} stripes */
+function topOfScale(stripes) {
+  const peaks = (stripes[0]?.rates ?? []).map((_, column) =>
+    Math.max(...stripes.map(({ rates }) => rates[column] ?? 0)),
+  );
+  const busy = peaks.filter(Boolean).sort((a, b) => b - a);
+  return busy[Math.min(BURST_COLUMNS, Math.floor(busy.length / 2))] ?? 1;
+}
+
 /** The square root keeps light traffic visible beside a hot spot. @param {number[]} rates @param {number} top */
 function gradient(rates, top) {
-  const levels = rates.map((rate) => Math.ceil(LEVELS * Math.sqrt(rate / top)) || 0);
+  const levels = rates.map((rate) => Math.ceil(LEVELS * Math.sqrt(Math.min(rate / top, 1))));
   const stop = (/** @type {number} */ level, /** @type {number} */ at) =>
     level === levels[at + 1] ? [] : [`var(--heat-${level}) 0 ${((100 * (at + 1)) / levels.length).toFixed(2)}%`];
   return `linear-gradient(to right, ${levels.flatMap(stop).join(", ")})`;
 }
 
 /** @param {NonNullable<ReturnType<typeof selection>>} selected @param {Statement[]} statements */
-function details({ stripe, place }, statements) {
-  const { key, range, ranges, leader } = place;
+function details({ stripe, hot }, statements) {
+  const { key, range, ranges, leader } = (hot ?? stripe).place;
   const using = statements.filter((it) => key.table_id !== null && it.table_ids.includes(key.table_id));
   return card(
-    keyLabel(key),
-    `${count(currentRate(stripe))}/s`,
+    keyLabel(hot ? key : { ...key, values: key.values && `from ${key.values}` }),
+    `${count(hot?.rate ?? currentRate(stripe))}/s`,
     facts([
       ["Table", key.table_id === null ? NONE : link(href("tables", { id: key.table_id }), key.table)],
       ["Range", [rangeLink(range) || NONE, ranges > 1 && muted(` +${count(ranges - 1)}`)]],

@@ -19,7 +19,7 @@ export async function jobs(context) {
   const all = await view("jobs");
   return () => {
     const rows = all.filter((job) => matches(context, job.job_id, job.kind, job.description, job.state));
-    const list = sortedTable(context, columns(context), rows, "Created", "No job matches.");
+    const list = sortedTable(context, columns(context), rows, "Created", "No jobs.");
     return {
       title: "Jobs and backups",
       controls: searchBox(context, "Filter by kind, state or text"),
@@ -58,7 +58,7 @@ function backups(all) {
 /** @param {Context} context @returns {Column<Job>[]} */
 function columns(context) {
   const about = (/** @type {Job} */ job) => [
-    h("span.excerpt", {}, job.description),
+    h("span.excerpt", {}, `${job.kind} ${job.description}`),
     h("span.detail", {}, muted(`job ${job.job_id}`, job.result && ` · ${job.result}`)),
     job.error && h("span.problem", {}, job.error),
   ];
@@ -67,9 +67,8 @@ function columns(context) {
     return progress === null ? NONE : [percent(progress), meter(progress)];
   };
   return [
-    { name: "Kind", look: "optional", cell: (job) => job.kind, order: (job) => job.kind },
     { name: "State", cell: (job) => badge(TONES[job.state] ?? "plain", job.state), order: (job) => job.state },
-    { name: "Description", look: "grow", cell: about },
+    { name: "Job", look: "grow", cell: about, order: (job) => job.kind },
     { name: "Progress", look: "number optional", cell: progress },
     { name: "Created", look: "number optional", cell: (job) => time(job.created), order: (job) => job.created },
     { name: "Finished", look: "number optional", cell: (job) => time(job.finished), order: (job) => job.finished ?? 0 },

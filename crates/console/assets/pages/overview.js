@@ -7,7 +7,7 @@
 import { now, read, view } from "../api.js";
 import { chart, firstColumn, period, periodChoice } from "../chart.js";
 import { h } from "../dom.js";
-import { NONE, bytes, count, duration, plural, time } from "../format.js";
+import { NONE, bytes, count, duration, time } from "../format.js";
 import { consoleUrl, healthBanner } from "../health.js";
 import { href } from "../route.js";
 import { table } from "../table.js";
@@ -164,7 +164,7 @@ function waits(sessions) {
   const list = (/** @type {Session[]} */ all) => {
     const long = all.filter((session) => age(session) > LONG_MS);
     long.sort((a, b) => Number(isBlocked(b)) - Number(isBlocked(a)) || age(b) - age(a));
-    if (long.length === 0) return empty(`None of ${plural(all.length, "session")} has been busy for over a second.`);
+    if (long.length === 0) return empty("No session has been busy for over a second.");
     return h("ul.list", {}, long.slice(0, LIST_LENGTH).map(item));
   };
   return summary("Blocked and long-running", "sessions", sessions && list(sessions));

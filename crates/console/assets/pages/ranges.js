@@ -32,8 +32,8 @@ export function readRanges(context, filter) {
 /** @param {Context} context @param {Ranges} ranges */
 export function rangeList(context, ranges) {
   const isDead = (/** @type {number} */ id) => context.cluster?.nodes.find((it) => it.node === id)?.state === "dead";
-  const state = (/** @type {Range} */ { has_quorum, voters, learners }) => {
-    if (!has_quorum) return badge("bad", "no quorum");
+  const state = (/** @type {Range} */ { voters, learners }) => {
+    if (2 * voters.filter(isDead).length >= voters.length) return badge("bad", "no quorum");
     if (voters.some(isDead)) return badge("warn", "replica down");
     return learners.length > 0 ? badge("plain", "copying") : badge("good", "healthy");
   };

@@ -1,5 +1,7 @@
 //! The state of the cluster as this node knows it.
 
+use std::time::Duration;
+
 use expr::Oid;
 use futures::future::{join, join_all};
 use keyspace::cluster_version::V6;
@@ -69,8 +71,17 @@ impl Node {
 
     /// True if the system range's leader has responded to one of the last heartbeats.
     pub(crate) fn hears_leader(&self) -> bool {
-        let limit = self.0.env.knobs().node_heartbeat * MISSED_HEARTBEATS_MAX;
-        self.0.contact.last().is_some_and(|last| self.0.env.now().since(last) < limit)
+        self.silence().is_some_and(|silence| silence < self.0.env.knobs().node_heartbeat * MISSED_HEARTBEATS_MAX)
+    }
+
+    /// True if the system range's leader has been silent for longer than any election takes.
+    pub(crate) fn has_lost_quorum(&self) -> bool {
+        self.silence().is_none_or(|silence| silence >= self.0.env.knobs().node_expiry)
+    }
+
+    /// The time since the system range's leader last responded; `None` if it never has.
+    fn silence(&self) -> Option<Duration> {
+        self.0.contact.last().map(|last| self.0.env.now().since(last))
     }
 
     async fn ask_leader(&self, request: fn() -> ClusterRequest) -> Option<ClusterReply> {
@@ -85,11 +96,9 @@ impl Node {
     async fn checked_survey(&self) -> Survey {
         let mut survey = self.best_survey().await;
         let responses = join_all(survey.nodes.iter().map(|info| self.greet(info.node))).await;
-        let silence = self.0.contact.last().map(|last| self.0.env.now().since(last));
-        let has_leader = silence.is_some_and(|silence| silence < self.0.env.knobs().node_expiry);
         for (info, response) in survey.nodes.iter_mut().zip(responses) {
             // The view of a leader that has fallen silent is stale.
-            info.live = response == Some(true) && (info.live || !has_leader);
+            info.live = response == Some(true) && (info.live || self.has_lost_quorum());
         }
         survey
     }
@@ -99,7 +108,7 @@ impl Node {
             survey,
             localities: &self.0.contact.localities(),
             low_disks: &self.0.contact.low_disks(),
-            silence: self.0.contact.last().map(|last| self.0.env.now().since(last)),
+            silence: self.silence(),
             expiry: self.0.env.knobs().node_expiry,
             not_ready: self.ready().err(),
             node: self.id(),

@@ -25,7 +25,7 @@ impl Outlook<'_> {
             "unavailable": unavailable,
             "degraded": ranges.iter().filter(has_dead_replica).count().saturating_sub(unavailable),
             "size_bytes": ranges.iter().map(|range| range.size_bytes).sum::<u64>(),
-            "placement": mapped.iter().map(|range| placement(range, nodes)).collect::<Vec<_>>(),
+            "placement": mapped.iter().map(placement).collect::<Vec<_>>(),
         })
     }
 
@@ -38,7 +38,7 @@ impl Outlook<'_> {
 }
 
 /// Where the replicas of a range are.
-pub fn placement(range: &RangeSurvey, nodes: &[NodeInfo]) -> Value {
+pub fn placement(range: &RangeSurvey) -> Value {
     let with_role = |role: ReplicaRole| -> Vec<u64> {
         range.descriptor.replicas.iter().filter(|it| it.role == role).map(|it| it.node.0).collect()
     };
@@ -47,7 +47,6 @@ pub fn placement(range: &RangeSurvey, nodes: &[NodeInfo]) -> Value {
         "leader": range.leader.map(|node| node.0),
         "voters": with_role(ReplicaRole::Voter),
         "learners": with_role(ReplicaRole::Learner),
-        "has_quorum": missing(range, nodes).is_empty(),
         "size_bytes": range.size_bytes,
     })
 }

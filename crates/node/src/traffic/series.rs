@@ -10,6 +10,8 @@ use super::keys::{KeyCounts, index_prefix};
 
 /// The time over which the current rates of keys are averaged.
 const RECENT_MS: u64 = 20_000;
+/// A key with fewer requests per second is not hot, however idle the others are.
+const HOT_RATE_MIN: f64 = 2.0;
 
 /// The time axis. The last column may be shorter than the others.
 #[derive(Clone, Copy, Debug)]
@@ -132,7 +134,8 @@ impl Heatmap {
         let mut stripes = stripes(all.finish().0.into_iter().map(|(start, _)| start).collect(), columns.len());
         samples.iter().for_each(|(_, sample)| paint(&mut stripes, columns, sample));
         let rate = |requests: u64| requests as f64 * 1000.0 / (columns.end_ms - recent_start_ms).max(1) as f64;
-        let hot_keys = recent.finish().1.into_iter().map(|(key, requests)| (key, rate(requests))).collect();
+        let hot_keys = recent.finish().1.into_iter().map(|(key, requests)| (key, rate(requests)));
+        let hot_keys = hot_keys.filter(|(_, rate)| *rate >= HOT_RATE_MIN).collect();
         Heatmap { stripes, hot_keys, recent_rate: rate(recent_requests) }
     }
 }

@@ -25,6 +25,9 @@ const ITEMS_MAX: usize = 1_000;
 /// The session runs in a task of its own, so that it ends in order when the browser disconnects.
 pub async fn run(node: &Node, startup: Startup, text: String) -> Result<Value, Denial> {
     let gateway = node.gateway().ok_or_else(|| Denial::Unavailable(node.ready().err().unwrap_or_default()))?;
+    if node.has_lost_quorum() {
+        return Err(Denial::Unavailable("statements cannot run without a quorum".into()));
+    }
     let (mut sender, receiver) = oneshot::channel();
     let (env, server) = (node.env().clone(), gateway.server);
     node.env().spawn("console statement", async move {

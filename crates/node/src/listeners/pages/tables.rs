@@ -60,7 +60,7 @@ pub async fn ranges(node: &Node, viewer: &Viewer, table: Option<u32>, id: Option
     let row = |range: &RangeSurvey| {
         let tables = stored.within(&range.descriptor.span);
         let named = tables.iter().take(NAMED_TABLES_MAX).map(|(_, it)| json!({ "id": it.oid.0, "name": it.name }));
-        let mut row = placement(range, &survey.nodes);
+        let mut row = placement(range);
         row["start"] = labels.json(&range.descriptor.span.start);
         row["tables"] = named.collect();
         row["table_count"] = tables.len().into();

@@ -21,8 +21,8 @@ pub async fn read(node: &Node, viewer: &Viewer, name: &str, queryid: Option<&str
     let view = &view.ok_or_else(|| Denial::Invalid(format!("the view cairn.{name} does not exist")))?.table;
     let database = viewer.databases().next().map(|database| database.oid);
     let database = database.ok_or_else(|| Denial::Forbidden("the role may not connect to any database".into()))?;
-    let no_quorum = || Denial::Unavailable(format!("cairn.{name} cannot be read without a quorum"));
-    if NEED_QUORUM.contains(&name) && !node.hears_leader() {
+    let no_quorum = || Denial::Unavailable(format!("the view cairn.{name} cannot be read without a quorum"));
+    if NEED_QUORUM.contains(&name) && node.has_lost_quorum() {
         return Err(no_quorum());
     }
     let reading = node.sql().read_view(&viewer.catalog, database, viewer.role, view.oid);
