@@ -19,6 +19,14 @@ impl ExternalDir {
     pub fn in_memory() -> ExternalDir {
         ExternalDir::Memory(Arc::default())
     }
+
+    /// A file that the node may read for a client, such as a certificate.
+    pub fn file(&self, path: &str) -> SqlResult<PathBuf> {
+        match self {
+            ExternalDir::Folder(root) => resolve_below(root, path),
+            ExternalDir::Memory(_) => Err(SqlError::not_supported("a local file in a simulation")),
+        }
+    }
 }
 
 /// The folder that `path` names, which is relative to `root` unless it is absolute. It need not exist yet.

@@ -11,6 +11,7 @@ pub(crate) mod scope;
 mod table;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use catalog::{Catalog, DatabaseDescriptor, Descriptor, DescriptorId, SqlError, SqlResult};
 
@@ -37,10 +38,24 @@ pub(crate) struct Restored {
 /// New OIDs are consecutive from `first_oid` on.
 pub(crate) fn select(source: &Catalog, target: &Catalog, scope: &Scope, first_oid: u32) -> SqlResult<Restored> {
     let oids = Renumbering::new(source, target, first_oid);
-    match (&scope.database, &scope.table) {
+    let mut restored = match (&scope.database, &scope.table) {
         (Some(database), _) => database::select(oids, database),
         (_, Some(table)) => table::select(oids, table),
         (None, None) => cluster::select(source, target),
+    }?;
+    disconnect_subscriptions(&mut restored);
+    Ok(restored)
+}
+
+/// The slot of a subscription has moved on since the backup, and may still belong to the original.
+fn disconnect_subscriptions(restored: &mut Restored) {
+    for descriptor in &mut restored.descriptors {
+        if let Descriptor::Subscription(subscription) = descriptor {
+            let subscription = Arc::make_mut(subscription);
+            (subscription.enabled, subscription.slot, subscription.skip_lsn) = (false, None, None);
+            subscription.tables.clear();
+            restored.omissions.push(format!("the slot and the tables of subscription \"{}\"", subscription.name));
+        }
     }
 }
 

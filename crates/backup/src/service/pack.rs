@@ -33,7 +33,7 @@ pub(crate) async fn pack(env: &Env, txn: &TxnClient, pack: &Pack) -> SqlResult<P
     let Pack { task, since, at } = pack;
     let is_history = matches!(task.layer(), Layer::CatalogHistory | Layer::History);
     let (after, at) = if is_history { (Some(Timestamp(*since)), Timestamp(*at)) } else { (None, Timestamp(*since)) };
-    let span = |span: &KeySpan| Span::new(Key(span.start.clone()), Key(span.end.clone()));
+    let span = |span: &KeySpan| Span::new(Key::new(span.start.clone()), Key::new(span.end.clone()));
     let mut requests: VecDeque<_> = task.spans.iter().map(|it| ExportRequest::new(span(it), after, at)).collect();
     // The key whose newer versions are in an earlier block.
     let continued = requests.front().map(|first| first.span.start.clone()).zip(task.superseded_at.map(Timestamp));
@@ -59,7 +59,8 @@ pub(crate) async fn pack(env: &Env, txn: &TxnClient, pack: &Pack) -> SqlResult<P
 fn rest(task: &Task, requests: VecDeque<ExportRequest>, last: Option<(Key, Timestamp)>, packed: usize) -> Option<Task> {
     let next_key = &requests.front()?.span.start;
     let superseded_at = last.filter(|(key, _)| key == next_key).map(|(_, at)| at.0);
-    let spans = requests.into_iter().map(|it| KeySpan { start: it.span.start.0, end: it.span.end.0 }).collect();
+    let spans =
+        requests.into_iter().map(|it| KeySpan { start: it.span.start.into(), end: it.span.end.into() }).collect();
     let bytes = task.bytes.saturating_sub(packed as u64).max(1);
     Some(Task { layer: task.layer, spans, superseded_at, node: task.node, bytes })
 }
@@ -70,8 +71,11 @@ impl Filling {
         let first_key = self.first_key.get_or_insert_with(|| first.key.clone());
         let superseded_at = continued.filter(|(key, _)| key == first_key).map(|(_, at)| at.0);
         self.last = Some((last.key.clone(), last.at));
-        let version =
-            |it: ExportedVersion| Version { key: it.key.0, at: if is_history { it.at.0 } else { 0 }, value: it.value };
+        let version = |it: ExportedVersion| Version {
+            key: it.key.into(),
+            at: if is_history { it.at.0 } else { 0 },
+            value: it.value,
+        };
         self.encoded.extend(Block { versions: page.into_iter().map(version).collect(), superseded_at }.encode_to_vec());
     }
 
@@ -105,11 +109,11 @@ mod tests {
             let (key, value) = (key(step % 4), (step % 7 != 0).then(|| Bytes::from(vec![step])));
             let txn = client.begin(TxnOptions::default()).await.unwrap();
             txn.put(key.clone(), value.clone(), false).unwrap();
-            rows.insert(key.0, value);
+            rows.insert(Bytes::from(key), value);
             moments.push((txn.commit().await.unwrap(), rows.clone()));
         }
         let at = client.stamp().await.unwrap().at;
-        let spans = vec![KeySpan { start: span.start.0.clone(), end: span.end.0.clone() }];
+        let spans = vec![KeySpan { start: span.start.to_bytes(), end: span.end.to_bytes() }];
         let (mut next, mut blocks) =
             (Some(Task { layer: Layer::History.into(), spans, ..Task::default() }), Vec::new());
         while let Some(task) = next {

@@ -72,7 +72,7 @@ fn divide(layer: Layer, spans: Vec<Span>, ranges: &[RangeInfo]) -> Vec<Task> {
                 bytes: range.map_or(0, |range| range.bytes).max(1),
                 ..Task::default()
             });
-            task.spans.push(KeySpan { start: span.start.0, end: end.0.clone() });
+            task.spans.push(KeySpan { start: span.start.into(), end: end.to_bytes() });
             span.start = end;
         }
     }
