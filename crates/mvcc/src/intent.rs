@@ -1,4 +1,6 @@
 //! Intents: writes of transactions that are not decided yet. At most one per key.
+//!
+//! An intent may also hold a whole sorted run of writes. It is then stored at the first key of the run.
 
 use bytes::Bytes;
 use keyspace::{Key, Span, Timestamp, TxnId};
@@ -10,6 +12,8 @@ use crate::{Result, put_version};
 const FORMAT: u8 = 1;
 const DELETES: u8 = 1;
 const CHANGES_KEY: u8 = 2;
+/// Since cluster version 6.
+const IS_RUN: u8 = 4;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Intent {
@@ -25,6 +29,8 @@ pub struct Intent {
     /// `None` deletes.
     pub value: Option<Bytes>,
     pub changes_key: bool,
+    /// The last key, if `value` is a run. `changes_key` then tells whether any of its writes does.
+    pub run_last: Option<Key>,
 }
 
 pub fn get_intent(snapshot: &dyn Snapshot, key: &[u8]) -> Result<Option<Intent>> {
@@ -33,11 +39,11 @@ pub fn get_intent(snapshot: &dyn Snapshot, key: &[u8]) -> Result<Option<Intent>>
 
 pub fn put_intent(batch: &mut Batch, key: &Key, intent: &Intent) {
     assert!(!key.is_empty(), "the empty key is only a bound");
-    batch.put(Family::Intents, key.0.clone(), intent.encode());
+    batch.put(Family::Intents, key.to_bytes(), intent.encode());
 }
 
 pub fn remove_intent(batch: &mut Batch, key: &Key) {
-    batch.delete(Family::Intents, key.0.clone());
+    batch.delete(Family::Intents, key.to_bytes());
 }
 
 /// Turns the intent of `txn` on `key` into a version, or removes it if `commit_at` is `None`. Returns false if there is
@@ -49,7 +55,10 @@ pub fn resolve_intent(
     txn: TxnId,
     commit_at: Option<Timestamp>,
 ) -> Result<bool> {
-    let Some(intent) = get_intent(snapshot, key)?.filter(|intent| intent.txn == txn) else { return Ok(false) };
+    let Some(intent) = get_intent(snapshot, key)?.filter(|intent| intent.txn == txn && intent.run_last.is_none())
+    else {
+        return Ok(false);
+    };
     if let Some(at) = commit_at {
         put_version(batch, key, at, txn, intent.value.as_deref(), intent.changes_key);
     }
@@ -105,12 +114,20 @@ impl Intent {
         let value = self.value.as_deref();
         let mut stored = Vec::with_capacity(32 + self.anchor.len() + value.map_or(0, <[u8]>::len));
         stored.push(FORMAT);
-        stored.push(if value.is_none() { DELETES } else { 0 } | if self.changes_key { CHANGES_KEY } else { 0 });
+        let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
+        stored.push(
+            flag(value.is_none(), DELETES)
+                | flag(self.changes_key, CHANGES_KEY)
+                | flag(self.run_last.is_some(), IS_RUN),
+        );
         stored.extend_from_slice(&self.txn.0.to_be_bytes());
         stored.extend_from_slice(&self.at.0.to_be_bytes());
         stored.extend_from_slice(&self.attempt.to_be_bytes());
         stored.extend_from_slice(&self.sequence.to_be_bytes());
         put_bytes(&mut stored, &self.anchor);
+        if let Some(last) = &self.run_last {
+            put_bytes(&mut stored, last);
+        }
         stored.extend_from_slice(value.unwrap_or_default());
         stored
     }
@@ -118,17 +135,18 @@ impl Intent {
     pub fn decode(stored: &[u8]) -> Result<Intent> {
         let mut reader = Reader::new("an intent", stored);
         reader.expect_version(FORMAT)?;
-        let flags = reader.flags(DELETES | CHANGES_KEY)?;
+        let flags = reader.flags(DELETES | CHANGES_KEY | IS_RUN)?;
         let txn = TxnId(reader.u64()?);
         let at = Timestamp(reader.u64()?);
         let attempt = reader.u32()?;
         let sequence = reader.u32()?;
         let anchor = Key::from(reader.bytes()?);
+        let run_last = if flags & IS_RUN != 0 { Some(Key::from(reader.bytes()?)) } else { None };
         let deletes = flags & DELETES != 0;
         if deletes {
             reader.expect_end()?;
         }
         let value = (!deletes).then(|| Bytes::copy_from_slice(reader.rest()));
-        Ok(Intent { txn, at, anchor, attempt, sequence, value, changes_key: flags & CHANGES_KEY != 0 })
+        Ok(Intent { txn, at, anchor, attempt, sequence, value, changes_key: flags & CHANGES_KEY != 0, run_last })
     }
 }

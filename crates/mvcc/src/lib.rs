@@ -34,6 +34,7 @@
 //! [`Batch`]: storage::Batch
 
 mod bounds;
+mod changes;
 mod checksum;
 mod codec;
 mod deleted;
@@ -42,11 +43,13 @@ mod garbage;
 mod intent;
 mod read;
 mod record;
+mod run;
 mod scan;
 mod size;
 mod transfer;
 mod version;
 
+pub use changes::{ChangePage, Interval, read_changes};
 pub use checksum::checksum;
 pub use deleted::DeletedRun;
 pub use export::{History, HistoryPage, read_history};
@@ -56,6 +59,7 @@ pub use garbage::{
 pub use intent::{Intent, Intents, get_intent, intents_of, put_intent, remove_intent, resolve_intent};
 pub use read::{changed_in, get, is_vacant, key_changed_since, newest, version_by_writer};
 pub use record::{Record, get_record, put_record, records, remove_record};
+pub use run::{admits_run, expand_run, run_versions};
 pub use scan::{Direction, Limits, Row, Scan, Visit, scan, scan_parts};
 pub use size::{Measured, approximate_bytes, highest_timestamp, measure, row_at};
 pub use storage::{Error, Result};

@@ -1,1 +1,145 @@
-//! Writing rows in batches, and inserting many keys without locking them (protocol.md, rule 47).
+//! Writing rows in batches, and inserting many keys without locking them (protocol.md, rule 50).
+
+use keyspace::{Key, PackedWrite, Span, Timestamp, index_prefix};
+use rpc::leader::Backoff;
+use rpc::range::{RangeBody, RangeReply, ReadOp, ReadResult, ScanOp};
+
+use crate::read::unexpected;
+use crate::route::Sent;
+use crate::transaction::Core;
+use crate::{Snapshot, Transaction, TxnError, TxnResult};
+
+/// A transaction locks the keys that it inserts until it holds this many locks.
+const LOCKS_MAX: usize = 1000;
+
+/// The limit while a savepoint exists. A duplicate that only the commit finds cannot be undone by a rollback to it.
+const LOCKS_MAX_IN_SAVEPOINT: usize = 250_000;
+
+/// The most vacant spans that are remembered.
+const VACANCIES_MAX: usize = 32;
+
+/// Spans that had no committed row at the transaction's read timestamp.
+#[derive(Debug, Default)]
+pub(crate) struct Vacancies {
+    at: Timestamp,
+    /// The newest is last.
+    spans: Vec<Span>,
+}
+
+impl Vacancies {
+    fn contains(&self, key: &[u8], at: Timestamp) -> bool {
+        self.at == at && self.spans.iter().rev().any(|span| span.contains(key))
+    }
+
+    fn add(&mut self, span: Span, at: Timestamp) {
+        if self.at != at {
+            *self = Vacancies { at, spans: Vec::new() };
+        }
+        if self.spans.len() == VACANCIES_MAX {
+            self.spans.remove(0);
+        }
+        self.spans.push(span);
+    }
+}
+
+impl Transaction {
+    /// Buffers writes of the statement that has `snapshot`. A key that must be absent must not have a buffered row.
+    pub fn put_batch<'w>(
+        &self,
+        snapshot: Snapshot,
+        writes: impl Iterator<Item = (&'w [u8], PackedWrite<'w>)>,
+    ) -> TxnResult<()> {
+        let core = self.core();
+        if core.read_only {
+            return Err(TxnError::ReadOnly);
+        }
+        let state = &mut *core.state.lock();
+        assert!(snapshot.command <= state.command, "a write belongs to a command that has begun");
+        let runs = state.buffer.runs();
+        for (key, write) in writes {
+            state.buffer.put_packed(key, write, state.command, snapshot.command, &state.boundaries)?;
+        }
+        if state.buffer.runs() > runs {
+            core.client.metrics.buffer_spills.inc();
+        }
+        Ok(())
+    }
+
+    /// True if `keys`, which ascend, have no row and need no lock, provided that they are written with
+    /// [`PackedWrite::must_be_absent`]. The commit then finds a row that was inserted meanwhile. Otherwise the caller must
+    /// lock and read them.
+    pub async fn may_insert_unlocked(&self, keys: &[&[u8]]) -> TxnResult<bool> {
+        let core = self.core();
+        let mut unknown = Vec::new();
+        let at = {
+            let state = core.state.lock();
+            let limit = if state.boundaries.savepoints.is_empty() { LOCKS_MAX } else { LOCKS_MAX_IN_SAVEPOINT };
+            let is_large = state.locks.len() + keys.len() > limit;
+            for key in keys {
+                let is_owned = state.owned.contains(key);
+                if !is_owned && !is_large || state.buffer.writes(key)? {
+                    return Ok(false);
+                }
+                if !is_owned && !state.locks.vacancies.contains(key, state.stamp.at) {
+                    unknown.push(*key);
+                }
+            }
+            state.stamp.at
+        };
+        if unknown.is_empty() {
+            return Ok(true);
+        }
+        // Boxed, to keep the futures of ordinary writes small.
+        Box::pin(core.are_absent(&unknown, at)).await
+    }
+}
+
+impl Core {
+    /// Looks for the next row after the first key of each index, and reads only the keys beyond that row.
+    async fn are_absent(&self, keys: &[&[u8]], at: Timestamp) -> TxnResult<bool> {
+        let mut scattered = Vec::new();
+        for of_index in keys.chunk_by(|a, b| index_prefix(a) == index_prefix(b)) {
+            let vacant = self.vacancy_from(of_index[0].into(), at).await?;
+            if vacant.is_empty() {
+                return Ok(false);
+            }
+            scattered.extend(of_index.iter().filter(|key| !vacant.contains(key)).map(|key| Key::from(*key)));
+            self.state.lock().locks.vacancies.add(vacant, at);
+        }
+        let request = |keys: &[Key]| {
+            let reads = keys.iter().map(|key| ReadOp::Writer { key: key.clone() }).collect();
+            RangeBody::Read(self.read_request(at, None, reads))
+        };
+        for (_, response) in self.client.router.scatter(scattered, request).await {
+            if results_of(response?)?.iter().any(|result| !result.rows.is_empty()) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// A span without rows that begins at `start`, within its index. It is empty if `start` has a row.
+    async fn vacancy_from(&self, start: Key, at: Timestamp) -> TxnResult<Span> {
+        let end = index_prefix(&start).map_or_else(|| start.successor(), |prefix| Key::from(prefix).prefix_end());
+        let (wanted, router, mut backoff) = (Span::new(start, end), &self.client.router, Backoff::new());
+        loop {
+            let route = router.route(&wanted.start, &mut backoff).await?;
+            let span = wanted.intersection(route.span());
+            let scan = || ReadOp::Scan(ScanOp { span: span.clone(), reverse: false, rows_max: 1, program: None });
+            let request = || RangeBody::Read(self.read_request(at, None, vec![scan()]));
+            let Sent::Reply(reply) = router.send(&route, &mut backoff, request).await? else { continue };
+            let result = results_of(reply)?.pop();
+            let ReadResult { mut rows, resume } =
+                result.ok_or_else(|| TxnError::Corrupt { what: "a response to a scan has no result".to_owned() })?;
+            let end = rows.pop().map(|row| row.key).or(resume.map(|rest| rest.start));
+            return Ok(Span::new(span.start, end.unwrap_or(span.end)));
+        }
+    }
+}
+
+fn results_of(reply: RangeReply) -> TxnResult<Vec<ReadResult>> {
+    match reply {
+        RangeReply::Read(reply) => Ok(reply.results),
+        other => Err(unexpected(&other)),
+    }
+}

@@ -5,14 +5,18 @@
 //! records the lock table that granted it, because a decision made under a lock is valid only if the lock was held
 //! continuously. Finally it records where it *requested* locks, so that queued requests and grants with lost responses
 //! are released at the end.
+//!
+//! The locks of a large page of a scan are kept together as a *run*, until one of them changes.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
-use keyspace::{Key, Span, Timestamp};
+use keyspace::{Block, Key, Span, Timestamp};
 use rpc::range::{LockMode, LockTableId, LockedKey};
 use smallvec::SmallVec;
 
 use crate::CommandId;
+use crate::bulk::Vacancies;
 
 #[derive(Clone, Copy, Debug)]
 struct Grant {
@@ -38,9 +42,23 @@ impl Grant {
 /// Oldest first. A later grant has a stronger mode or a higher `seen`.
 type Grants = SmallVec<[Grant; 1]>;
 
+/// Keys with the same, single grant.
+#[derive(Debug)]
+struct Run {
+    keys: Block,
+    grant: Grant,
+}
+
+/// Fewer locks do not make a run.
+const RUN_KEYS_MIN: usize = 64;
+
 #[derive(Debug, Default)]
 pub(crate) struct LockSet {
     keys: BTreeMap<Key, Grants>,
+    /// By their last keys. Their spans are disjoint, and none of their keys is in `keys`.
+    runs: BTreeMap<Key, Run>,
+    /// The count of keys in `runs`.
+    run_keys: usize,
     /// The command and key of each grant in order, so that a rollback visits only the locks that it affects.
     journal: Vec<(CommandId, Key)>,
     /// The spans in which locks were requested. Beyond [`ASKED_MAX`], adjacent spans are merged.
@@ -49,6 +67,8 @@ pub(crate) struct LockSet {
     unanswered: SmallVec<[Span; 1]>,
     /// True while a statement reads the latest data ([`crate::Transaction::read_now`]).
     pub reads_latest: bool,
+    /// Where keys can be inserted without a lock and without a request.
+    pub vacancies: Vacancies,
 }
 
 const ASKED_MAX: usize = 64;
@@ -65,13 +85,18 @@ pub(crate) struct Undone {
     pub weakened: Vec<(Key, LockMode)>,
 }
 
-fn strongest(grants: &Grants) -> Option<LockMode> {
+fn strongest(grants: &[Grant]) -> Option<LockMode> {
     grants.iter().map(|grant| grant.mode).reduce(LockMode::with)
 }
 
 impl LockSet {
     pub fn is_empty(&self) -> bool {
-        self.keys.is_empty() && self.asked.is_empty()
+        self.len() == 0 && self.asked.is_empty()
+    }
+
+    /// The count of locked keys.
+    pub fn len(&self) -> usize {
+        self.keys.len() + self.run_keys
     }
 
     /// Records that a request for locks in `span` is about to be sent.
@@ -103,16 +128,90 @@ impl LockSet {
     /// too many locks to list: the unknown locks are then released when the transaction ends.
     pub fn take_unanswered(&mut self) -> Option<(Vec<Span>, Vec<(Key, LockMode)>)> {
         let spans = without_overlaps(std::mem::take(&mut self.unanswered).into_vec());
-        let within = spans.iter().flat_map(|span| self.keys.range(span.start.clone()..span.end.clone()));
-        let known = within.filter_map(|(key, grants)| Some((key.clone(), strongest(grants)?)));
+        let within = spans.iter().flat_map(|span| self.within(span));
+        let known = within.filter_map(|(key, grants)| Some((key, strongest(grants)?)));
         let known: Vec<(Key, LockMode)> = known.take(KEPT_MAX + 1).collect();
         (!spans.is_empty() && known.len() <= KEPT_MAX).then_some((spans, known))
+    }
+
+    /// Records the locks of a scan's page, whose keys are in either order. Returns a key whose earlier grant was lost.
+    pub fn grant_page<'k>(
+        &mut self,
+        mut keys: impl DoubleEndedIterator<Item = &'k Key> + ExactSizeIterator + Clone,
+        mode: LockMode,
+        seen: Timestamp,
+        since: CommandId,
+        table: LockTableId,
+    ) -> Option<&'k Key> {
+        let run = match keys.len() {
+            ..RUN_KEYS_MIN => None,
+            _ if keys.clone().next() < keys.clone().next_back() => Block::of_keys(keys.clone()),
+            _ => Block::of_keys(keys.clone().rev()),
+        };
+        let Some(run) = run.filter(|run| self.is_unlocked(&run.span())) else {
+            return keys.find(|key| !self.grant(key, mode, seen, since, table));
+        };
+        let grant = Grant { since, mode, seen, table, counts: true, reads_latest: self.reads_latest };
+        self.run_keys += run.entries().len();
+        self.runs.insert(run.last_key(), Run { keys: run, grant });
+        None
+    }
+
+    /// True if the span has no locked key and overlaps no run.
+    fn is_unlocked(&self, span: &Span) -> bool {
+        self.runs_in(span).next().is_none() && self.keys.range::<Key, _>(&span.start..&span.end).next().is_none()
+    }
+
+    fn runs_in<'s>(&'s self, span: &Span) -> impl Iterator<Item = &'s Run> + use<'s> {
+        let (runs, end) = (self.runs.range::<Key, _>(&span.start..), span.end.clone());
+        runs.map(|(_, run)| run).take_while(move |run| *run.keys.entries().key(0) < *end)
+    }
+
+    fn run_of(&self, key: &[u8]) -> Option<&Run> {
+        let (_, run) = self.runs.range::<[u8], _>((Bound::Included(key), Bound::Unbounded)).next()?;
+        run.keys.entries().find(key).map(|_| run)
+    }
+
+    /// Gives each key of the run that has `key` an entry of its own.
+    fn expand_run_of(&mut self, key: &[u8]) {
+        let last = self.run_of(key).map(|run| run.keys.last_key());
+        let Some(Run { keys, grant }) = last.and_then(|last| self.runs.remove(&last)) else { return };
+        self.run_keys -= keys.entries().len();
+        self.keys.extend(keys.keys().map(|key| (key, SmallVec::from_buf([grant]))));
+        let position = self.journal.partition_point(|(since, _)| *since <= grant.since);
+        self.journal.splice(position..position, keys.keys().map(|key| (grant.since, key)));
+    }
+
+    fn grants(&self, key: &[u8]) -> Option<&[Grant]> {
+        let in_run = self.run_of(key).map(|run| std::slice::from_ref(&run.grant));
+        in_run.or_else(|| self.keys.get(key).map(|grants| &grants[..]))
+    }
+
+    /// The locked keys of `span` with their grants, in key order.
+    fn within<'s>(&'s self, span: &Span) -> impl Iterator<Item = (Key, &'s [Grant])> + use<'s> {
+        let single = self.keys.range::<Key, _>(&span.start..&span.end);
+        let mut single = single.map(|(key, grants)| (key.clone(), &grants[..])).peekable();
+        let (runs, span) = (self.runs_in(span), span.clone());
+        let keys_of = move |run: &'s Run| {
+            run.keys.keys_at(run.keys.entries().within(&span)).map(|key| (key, std::slice::from_ref(&run.grant)))
+        };
+        let mut in_runs = runs.flat_map(keys_of).peekable();
+        std::iter::from_fn(move || match single.peek() {
+            Some((next, _)) => in_runs.next_if(|(key, _)| key < next).or_else(|| single.next()),
+            None => in_runs.next(),
+        })
     }
 
     /// Records a granted lock. Returns false if an earlier grant of the key was lost in between.
     #[must_use]
     pub fn grant(&mut self, key: &Key, mode: LockMode, seen: Timestamp, since: CommandId, table: LockTableId) -> bool {
         let new = Grant { since, mode, seen, table, counts: true, reads_latest: self.reads_latest };
+        if let Some(Run { grant, .. }) = self.run_of(key) {
+            if grant.counts && grant.table == table && grant.mode.includes(mode) {
+                return true;
+            }
+            self.expand_run_of(key);
+        }
         let Some(grants) = self.keys.get_mut(key) else {
             self.keys.insert(key.clone(), SmallVec::from_buf([new]));
             self.journal.push((since, key.clone()));
@@ -143,8 +242,8 @@ impl LockSet {
 
     /// The lock table that must still have a write-blocking lock on `key`, and the timestamp up to which the key's
     /// versions are known. `None` if no such lock needs validation.
-    pub fn table_of(&self, key: &Key) -> Option<(LockTableId, Timestamp)> {
-        let grant = self.keys.get(key)?.iter().rev().find(|grant| grant.counts)?;
+    pub fn table_of(&self, key: impl AsRef<[u8]>) -> Option<(LockTableId, Timestamp)> {
+        let grant = self.grants(key.as_ref())?.iter().rev().find(|grant| grant.counts)?;
         let table = grant.table_to_be_found();
         (table != LockTableId::NONE).then_some((table, grant.seen))
     }
@@ -152,12 +251,13 @@ impl LockSet {
     /// The timestamp up to which the key's versions are known, if it was locked by a statement that read the latest
     /// data.
     pub fn seen_latest(&self, key: &Key) -> Option<Timestamp> {
-        let grant = self.keys.get(key)?.iter().rev().find(|grant| grant.counts)?;
+        let grant = self.grants(key.as_ref())?.iter().rev().find(|grant| grant.counts)?;
         grant.reads_latest.then_some(grant.seen)
     }
 
     /// Exempts the locks taken at or after `from` from validation. They are still held.
     pub fn restart(&mut self, from: CommandId) {
+        self.runs.values_mut().filter(|run| run.grant.since >= from).for_each(|run| run.grant.counts = false);
         for (_, key) in self.journal.iter().rev().take_while(|(since, _)| *since >= from) {
             let Some(grants) = self.keys.get_mut(key) else { continue };
             for grant in grants.iter_mut().filter(|grant| grant.since >= from) {
@@ -182,12 +282,17 @@ impl LockSet {
                 Some(left) => undone.weakened.push((key, left)),
             }
         }
+        for (_, run) in self.runs.extract_if(.., |_, run| run.grant.since >= from) {
+            self.run_keys -= run.keys.entries().len();
+            undone.released.extend(run.keys.keys());
+        }
         undone.released.sort_unstable();
         undone.weakened.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         undone
     }
 
     pub fn forget(&mut self, key: &Key) {
+        self.expand_run_of(key);
         self.keys.remove(key);
         if self.journal.len() > 2 * self.keys.len() {
             let keys = &self.keys;
@@ -197,23 +302,18 @@ impl LockSet {
 
     /// The locks to validate, in key order.
     pub fn counting(&self) -> impl Iterator<Item = LockedKey> {
-        self.keys.iter().filter_map(|(key, grants)| {
+        self.within(&Span::all()).filter_map(|(key, grants)| {
             let grant = grants.iter().rev().find(|grant| grant.counts)?;
-            Some(LockedKey {
-                key: key.clone(),
-                mode: grant.mode,
-                seen: grant.seen,
-                lock_table: grant.table_to_be_found(),
-            })
+            Some(LockedKey { key, mode: grant.mode, seen: grant.seen, lock_table: grant.table_to_be_found() })
         })
     }
 
     pub fn holds(&self, key: &Key) -> bool {
-        self.keys.contains_key(key)
+        self.grants(key).is_some()
     }
 
     pub fn list(&self) -> Vec<(Key, LockMode)> {
-        self.keys.iter().filter_map(|(key, grants)| Some((key.clone(), strongest(grants)?))).collect()
+        self.within(&Span::all()).filter_map(|(key, grants)| Some((key, strongest(grants)?))).collect()
     }
 
     pub fn touches_only(&self, range: &Span) -> bool {

@@ -5,6 +5,7 @@
 //! exactly what the transaction has buffered. Intents of a failed earlier writer are handled by the prewrites as usual.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 use bytes::Bytes;
 use keyspace::{Key, Span};
@@ -39,8 +40,9 @@ impl Owned {
         }
     }
 
-    pub fn contains(&self, key: &Key) -> bool {
-        self.spans.range::<Key, _>(..=key).next_back().is_some_and(|(_, (end, _))| key < end)
+    pub fn contains(&self, key: &[u8]) -> bool {
+        let mut before = self.spans.range::<[u8], _>((Bound::Unbounded, Bound::Included(key)));
+        before.next_back().is_some_and(|(_, (end, _))| *key < **end)
     }
 
     pub fn contains_span(&self, span: &Span) -> bool {

@@ -226,9 +226,10 @@ impl Scan {
         let seen = self.core.note_newer(&mut newer, reply, at);
         let mut state = self.core.state.lock();
         let since = state.command;
-        for row in reply.results.iter().flat_map(|result| &result.rows) {
-            if !state.locks.grant(&row.key, lock.mode, seen, since, reply.lock_table) {
-                return Err(TxnError::serialization(Conflict::LockLost, Some(row.key.clone()), None));
+        for result in &reply.results {
+            let keys = result.rows.iter().map(|row| &row.key);
+            if let Some(lost) = state.locks.grant_page(keys, lock.mode, seen, since, reply.lock_table) {
+                return Err(TxnError::serialization(Conflict::LockLost, Some(lost.clone()), None));
             }
         }
         state.locks.answered(piece);

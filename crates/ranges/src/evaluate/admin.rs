@@ -4,7 +4,7 @@ use keyspace::{Key, RangeId, ReplicaId, SYSTEM_RANGE};
 use rpc::range::{AdminReply, AdminRequest, RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use rpc::{KvError, KvResult};
 
-use super::{Evaluation, clear, consistency, engine_error, merge, sequence, size};
+use super::{Evaluation, clear, consistency, engine_error, merge, run_intent, sequence, size};
 use crate::consensus::MemberStep;
 use crate::format::command::Body;
 use crate::format::state;
@@ -87,8 +87,9 @@ async fn split(
         return Err(refused(request, "a split names one new replica for each of the range's"));
     }
     sequence::write_back_all(request.shared, &request.replica).await;
+    let held = run_intent::keep_clear(request, &at).await?;
     let encoded = Body::Split { at, right, right_replicas }.encode(ticket.term, ticket.epoch);
-    request.send_proposal(&ticket, encoded, Held::default(), Input::ProposeSplit).await?;
+    request.send_proposal(&ticket, encoded, held, Input::ProposeSplit).await?;
     let descriptors = request.shared.descriptors_in(&descriptor.span);
     Ok(AdminReply::Descriptors(descriptors))
 }

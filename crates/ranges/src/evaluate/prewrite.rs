@@ -143,7 +143,8 @@ impl Piece<'_> {
 
     fn before(&self, key: &Key) -> Before {
         match self.own_intent(key) {
-            Some(own) if own.at == self.writes.at => Before::Done,
+            // A run was checked when it was accepted, and its coordinator commits above all reads (rule 49).
+            Some(own) if own.at == self.writes.at || own.run_last.is_some() => Before::Done,
             Some(own) if own.attempt > self.writes.attempt && !env::sabotage("stage_an_older_attempt") => {
                 Before::Overtaken(own.at)
             }
@@ -181,6 +182,7 @@ impl Piece<'_> {
                 sequence: 0,
                 value: mutation.value.clone(),
                 changes_key: mutation.changes_key || mutation.value.is_none(),
+                run_last: None,
             };
             mvcc::put_intent(&mut batch, &mutation.key, &intent);
         }

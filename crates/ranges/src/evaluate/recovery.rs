@@ -19,7 +19,7 @@ use rpc::range::{
 };
 use rpc::{BoxFuture, KvError, KvResult};
 
-use super::{Evaluation, Obstacle, WaitPolicy};
+use super::{Evaluation, Obstacle, WaitPolicy, run_intent};
 use crate::replica::intents::IntentHead;
 use crate::replica::locks::Wait;
 
@@ -46,6 +46,7 @@ impl Evaluation<'_> {
 }
 
 /// Returns when `key` no longer has an intent of that transaction. Its other intents below `until` are resolved too.
+/// An undecided run is expanded, since it may not have the key.
 ///
 /// # Errors
 /// `GaveWay` if the wait policy forbids waiting, `Deadlock` if the wait is chosen as a victim, or an error from
@@ -80,6 +81,14 @@ pub fn settle<'r>(
                     deadlock = edge.broken() => return Err(deadlock),
                 },
             };
+            if let Some(run) = request.replica.intents.run_at(key).filter(|run| run.txn == intent.txn) {
+                match outcome {
+                    Fate::Committed(at) => run_intent::resolve(request, &run, Some(at)).await?,
+                    Fate::Aborted => run_intent::resolve(request, &run, None).await?,
+                    Fate::Undecided => run_intent::expand(request, &run).await?,
+                }
+                continue;
+            }
             match outcome {
                 Fate::Committed(at) => return clean(request, key, until, intent.txn, Some(at)).await,
                 Fate::Aborted => return clean(request, key, until, intent.txn, None).await,

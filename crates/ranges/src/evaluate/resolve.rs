@@ -9,12 +9,13 @@ use rpc::KvResult;
 use rpc::range::{ResolveKeys, ResolveRequest};
 use storage::{Batch, Snapshot};
 
-use super::{Evaluation, engine_error};
+use super::{Evaluation, engine_error, run_intent};
 use crate::proposal::Held;
+use crate::replica::intents::IntentHead;
 use crate::replica::leadership::Ticket;
 
 /// The time within which the intent index catches up with the engine.
-const INDEX_FOLLOWS: Duration = Duration::from_millis(1);
+pub(super) const INDEX_FOLLOWS: Duration = Duration::from_millis(1);
 
 /// How long the coordinator of a committed transaction may make no progress before a leader resolves its intents.
 const COORDINATOR_GRACE: Duration = Duration::from_secs(2);
@@ -37,10 +38,16 @@ pub async fn resolve(request: &Evaluation<'_>, resolve: ResolveRequest) -> KvRes
             }
         }
         ResolveKeys::Within(span) => loop {
-            request.admit().await?;
+            let ticket = request.admit().await?;
             let span = span.intersection(&request.replica.descriptor().span);
+            // Runs first, because one may be expanded meanwhile.
+            if let Some(run) = request.replica.intents.run_of_txn(&span, txn) {
+                run_intent::resolve(request, &run, commit_at).await?;
+                continue;
+            }
             let keys = request.replica.intents.of_txn(&span, txn, KEYS_MAX);
-            if keys.is_empty() {
+            // A newer leader may have written intents that this one does not know.
+            if keys.is_empty() && request.confirm(&ticket).await {
                 break;
             }
             resolve_keys(request, txn, commit_at, &keys).await?;
@@ -91,7 +98,8 @@ async fn resolve_keys(
     loop {
         let ticket = request.admit().await?;
         request.check_keys_inside(keys)?;
-        let left = keys.iter().filter(|key| request.replica.intents.get(key).is_some_and(|intent| intent.txn == txn));
+        let is_own = |intent: IntentHead| intent.txn == txn && intent.run_last.is_none();
+        let left = keys.iter().filter(|key| request.replica.intents.get(key).is_some_and(is_own));
         let left: Vec<Key> = left.cloned().collect();
         if left.is_empty() {
             // A newer leader may have written intents that this one does not know.

@@ -1,1 +1,138 @@
-//! The writes of large commits, which arrive as sorted runs (rules 45 and 46).
+//! The writes of large commits, which arrive as sorted runs (rules 48 and 49).
+//!
+//! A run is in flight over its whole span, from its first key to its last. So it needs no work for each key in the lock
+//! table, the intent index or the list of in-flight writes.
+
+use bytes::Bytes;
+use env::{hesitate, probe};
+use keyspace::{Block, PackedWrite, Timestamp, TxnId};
+use mvcc::Intent;
+use rpc::range::{IngestRequest, PrewriteRunRequest, RunOutcome};
+use rpc::{KvError, KvResult};
+use storage::Batch;
+
+use super::{Evaluation, engine_error};
+use crate::format::command::{Body, Run};
+use crate::input::Input;
+use crate::proposal::Held;
+use crate::replica::in_flight::InFlightWrite;
+use crate::replica::leadership::Ticket;
+
+/// How often a prewrite waits for other writers in its span before it is declined.
+const WAITS_MAX: u32 = 3;
+
+/// Writes the versions of a run. Their span is unreachable, so they conflict with no lock and no read.
+pub async fn ingest(request: &Evaluation<'_>, IngestRequest { at, run }: IngestRequest) -> KvResult<()> {
+    let (rows, writer) = (decode(run)?, TxnId::from(at));
+    let (first, last) = (rows.first_key(), rows.last_key());
+    loop {
+        let ticket = request.admit().await?;
+        request.check_keys_inside([&first, &last])?;
+        let in_flight_write = match request.replica.in_flight.register_span(writer, at, &first, &last) {
+            Ok(in_flight_write) => in_flight_write,
+            Err(waiting) => {
+                request.await_writer(waiting).await;
+                continue;
+            }
+        };
+        let is_repeated = mvcc::version_by_writer(&request.latest(), &first, writer).map_err(engine_error)?.is_some();
+        request.replica.check_gc_threshold(at)?;
+        if is_repeated {
+            return Ok(());
+        }
+        check_disk_space(request, &rows)?;
+        probe!("a_run_was_ingested");
+        let run = Run { at, writer, rows, resolves_intent: false };
+        return propose_run(request, &ticket, run, holding(in_flight_write)).await;
+    }
+}
+
+/// Stores a run as one intent, unless there is any sign of a conflict.
+pub async fn prewrite(request: &Evaluation<'_>, prewrite: PrewriteRunRequest) -> KvResult<RunOutcome> {
+    let PrewriteRunRequest { txn, at, attempt, .. } = prewrite;
+    let rows = decode(prewrite.run.clone())?;
+    let (first, last, replica) = (rows.first_key(), rows.last_key(), &request.replica);
+    for _ in 0..=WAITS_MAX {
+        let ticket = request.admit().await?;
+        request.check_keys_inside([&first, &last])?;
+        hesitate!(&request.shared.env, "hesitated_before_registering", 0.01);
+        let in_flight_write = match replica.in_flight.register_span(txn, at, &first, &last) {
+            Ok(in_flight_write) => in_flight_write,
+            Err(waiting) => {
+                request.await_writer(waiting).await;
+                continue;
+            }
+        };
+        if replica.intents.run_at(&first).is_some_and(|run| run.txn == txn && run.last == last) {
+            // The outcome of the earlier copy of this request is not known.
+            return Ok(RunOutcome::Pushed);
+        }
+        if !is_uncontended(request, &prewrite, &rows).await? {
+            break;
+        }
+        check_disk_space(request, &rows)?;
+        let cache = &replica.cache;
+        let is_pushed = !cache.is_below(at) && rows.keys().any(|key| cache.obstacle(&key, at, txn).is_some());
+        let changes_key = writes(&rows).any(|write| write.changes_key || write.value.is_none());
+        let (anchor, value, run_last) = (prewrite.anchor, Some(prewrite.run), Some(last));
+        let mut batch = Batch::new();
+        mvcc::put_intent(
+            &mut batch,
+            &first,
+            &Intent { txn, at, anchor, attempt, sequence: 0, value, changes_key, run_last },
+        );
+        request.propose(&ticket, batch, holding(in_flight_write)).await?;
+        probe!("a_run_was_prewritten");
+        return Ok(if is_pushed { RunOutcome::Pushed } else { RunOutcome::Accepted });
+    }
+    probe!("a_run_was_declined");
+    Ok(RunOutcome::Declined)
+}
+
+/// True if the run, which is in flight, meets no intent, no foreign lock and no new version, and has kept its locks.
+async fn is_uncontended(request: &Evaluation<'_>, prewrite: &PrewriteRunRequest, rows: &Block) -> KvResult<bool> {
+    let (replica, span) = (&request.replica, rows.span());
+    if replica.intents.foreign_in(&span, Timestamp::MAX, None, &[]).is_some()
+        || !replica.locks.may_write_run(prewrite.txn, request.from, prewrite.lock_table, rows)
+    {
+        return Ok(false);
+    }
+    // A version at `at` itself is the transaction's own, and this a delayed copy of the request.
+    let since = prewrite.unchanged_since.min(prewrite.at.before());
+    let is_unchanged = matches!(replica.recent_writes.changed_in(&[span], since, Timestamp::MAX), Some(None));
+    let is_admitted = is_unchanged && !writes(rows).any(|write| write.must_be_absent) || {
+        let (snapshot, rows) = (request.shared.engine.snapshot(), rows.clone());
+        request.shared.env.blocking(move || mvcc::admits_run(&*snapshot, &rows, since)).await.map_err(engine_error)?
+    };
+    Ok(is_admitted && replica.check_gc_threshold(prewrite.txn.start()).is_ok())
+}
+
+/// Sends the versions of a run through the log, and waits until they are applied.
+pub(super) async fn propose_run(request: &Evaluation<'_>, ticket: &Ticket, run: Run, held: Held) -> KvResult<()> {
+    let shared = request.shared;
+    hesitate!(&shared.env, "hesitated_before_proposing", 0.002);
+    let pending = Some(request.replica.empty_spans.begin_write(run.rows.keys().collect()));
+    let encoded = Body::Run(run).encode(ticket.term, ticket.epoch);
+    let _turn = shared.admission.admit(&shared.env, encoded.len(), || shared.engine.is_behind()).await;
+    request.send_proposal(ticket, encoded, Held { pending, ..held }, Input::Propose).await
+}
+
+pub(super) fn holding(in_flight_write: InFlightWrite) -> Held {
+    Held { in_flight_write: Some(in_flight_write), ..Held::default() }
+}
+
+fn decode(run: Bytes) -> KvResult<Block> {
+    Block::decode(run).ok_or_else(|| KvError::NotSupported { what: "a run that cannot be read".to_owned() })
+}
+
+fn writes(rows: &Block) -> impl Iterator<Item = PackedWrite<'_>> {
+    rows.entries().iter().map(|(_, write)| PackedWrite::decode(write))
+}
+
+/// Deletions are accepted on a full disk.
+fn check_disk_space(request: &Evaluation<'_>, rows: &Block) -> KvResult<()> {
+    match request.shared.disk_space.refusal(&request.replica.descriptor()) {
+        Some(why) if writes(rows).any(|write| write.value.is_some()) => Err(KvError::DiskFull { why }),
+        _ => Ok(()),
+    }
+}

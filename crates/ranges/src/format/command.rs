@@ -3,6 +3,7 @@
 //! ```text
 //!   version 1 │ term 8 │ epoch 8+8 │ sequence 8 │ kind 1 │ body
 //!   writes:  (family and kind 1, key, value or end of a span)*
+//!   run:     timestamp 8 │ writer 8 │ resolves an intent 1 │ block
 //! ```
 //!
 //! The leader evaluates a request and replicates only its effects. A command also carries the term and epoch of its
@@ -10,7 +11,7 @@
 //! increases with each command of a term, so that a duplicate is a no-op too.
 
 use bytes::Bytes;
-use keyspace::{Epoch, Key, RangeId, ReplicaId, Timestamp};
+use keyspace::{Block, Epoch, Key, RangeId, ReplicaId, Timestamp, TxnId};
 use rpc::range::RangeDescriptor;
 use storage::{Batch, Family, Operation};
 
@@ -58,6 +59,18 @@ pub enum Body {
         descriptor: RangeDescriptor,
     },
     Merge(Step),
+    /// Since cluster version 6.
+    Run(Run),
+}
+
+/// A sorted run of writes, which become versions at one timestamp.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Run {
+    pub at: Timestamp,
+    pub writer: TxnId,
+    pub rows: Block,
+    /// The intent at the first key, which holds the run, is removed.
+    pub resolves_intent: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,6 +87,7 @@ const MEMBERS: u8 = 4;
 const GC_THRESHOLD: u8 = 5;
 const LOCKS: u8 = 6;
 const MERGE: u8 = 7;
+const RUN: u8 = 8;
 
 impl Body {
     /// The bytes of a command whose sequence is set later ([`set_sequence`]).
@@ -125,6 +139,13 @@ impl Body {
                 out.push(MERGE);
                 step.put(&mut out);
             }
+            Body::Run(run) => {
+                out.push(RUN);
+                put_u64(&mut out, run.at.0);
+                put_u64(&mut out, run.writer.0);
+                out.push(u8::from(run.resolves_intent));
+                put_bytes(&mut out, run.rows.bytes());
+            }
         }
         out
     }
@@ -132,6 +153,7 @@ impl Body {
     fn size_hint(&self) -> usize {
         match self {
             Body::Writes(batch) => batch.bytes() + batch.operations().len() * 7,
+            Body::Run(run) => run.rows.bytes().len() + 128,
             _ => 128,
         }
     }
@@ -177,6 +199,7 @@ impl Command {
             LOCKS => Body::Locks(reader.bytes()?),
             MEMBERS => Body::Members { descriptor: reader.descriptor()? },
             MERGE => Body::Merge(Step::read(&mut reader)?),
+            RUN => Body::Run(read_run(&mut reader)?),
             _ => return Err(reader.malformed("has an unknown kind")),
         };
         reader.end()?;
@@ -222,6 +245,13 @@ fn read_writes(reader: &mut Reader) -> Result<Batch> {
     Ok(batch)
 }
 
+fn read_run(reader: &mut Reader) -> Result<Run> {
+    let (at, writer, resolves_intent) = (Timestamp(reader.u64()?), TxnId(reader.u64()?), reader.bool()?);
+    let rows =
+        Block::decode(reader.bytes()?).ok_or_else(|| reader.malformed("has a run that is not a sorted block"))?;
+    Ok(Run { at, writer, rows, resolves_intent })
+}
+
 fn replicated_family(number: u8) -> Option<Family> {
     Family::from_u8(number).filter(|family| matches!(family, Family::Data | Family::Intents | Family::Txns))
 }
@@ -254,6 +284,12 @@ mod tests {
             Body::GcThreshold(Timestamp(12)),
             Body::Members { descriptor },
             Body::Merge(Step::Cancel { attempt: 5 }),
+            Body::Run(Run {
+                at: Timestamp(8),
+                writer: TxnId(7),
+                rows: Block::of_keys(["a".into(), "b".into()].iter()).unwrap(),
+                resolves_intent: true,
+            }),
         ]
     }
 

@@ -22,7 +22,7 @@
 use bytes::Bytes;
 use env::{Mono, hesitate, moment, probe};
 use keyspace::{RangeId, ReplicaId, SYSTEM_RANGE};
-use storage::{Batch, Durability, Engine};
+use storage::{Batch, Durability, Engine, Family};
 
 use super::peer::{Halt, Incoming, Peer};
 use super::replicas::Replicas;
@@ -35,6 +35,9 @@ use crate::peer_message::PeerMessage;
 
 /// After this many RPC timeouts without a message, the sender has certainly given up.
 const ABANDONED_AFTER: u32 = 2 * TRIES_MAX;
+
+/// The size of the runs in which a snapshot's versions are ingested.
+const RUN_BYTES: usize = 16 << 20;
 
 /// Handles the messages of incoming transfers. The state of each is in its replica.
 pub struct Receiver<'l> {
@@ -266,17 +269,7 @@ pub fn install_chunks(
     let span = &installing.identity.descriptor.span;
     clear(engine, old_span)?;
     clear(engine, Some(span))?;
-    for number in 0..installing.chunks {
-        let missing = || storage::Error::Corrupt(format!("part {number} of a snapshot of {range} is missing"));
-        let chunk = state::chunk(engine, range, number)?.ok_or_else(missing)?;
-        let mut batch = Batch::new();
-        mvcc::import_chunk(&chunk, span, &mut batch)?;
-        engine.write(&batch, Durability::Unlogged)?;
-        if engine.is_stalled() {
-            // Writes do not wait by themselves, so the memtables would grow without a limit.
-            engine.flush()?;
-        }
-    }
+    copy_chunks(engine, installing)?;
     let mut batch = Batch::new();
     state::put_identity(&mut batch, &installing.identity);
     state::put_applied(&mut batch, range, &installing.applied);
@@ -286,4 +279,33 @@ pub fn install_chunks(
     state::clear_installing(&mut batch, range);
     engine.write(&batch, Durability::Unlogged)?;
     engine.flush()
+}
+
+/// Chunks have the versions first and in order, so these are ingested as runs.
+fn copy_chunks(engine: &dyn Engine, installing: &Installing) -> storage::Result<()> {
+    let (range, span) = (installing.identity.descriptor.id, &installing.identity.descriptor.span);
+    let (mut run, mut is_flushed) = (Batch::new(), false);
+    for number in 0..installing.chunks {
+        let missing = || storage::Error::Corrupt(format!("part {number} of a snapshot of {range} is missing"));
+        let chunk = state::chunk(engine, range, number)?.ok_or_else(missing)?;
+        let mut batch = Batch::new();
+        mvcc::import_chunk(&chunk, span, &mut batch)?;
+        if batch.operations().iter().all(|operation| operation.family() == Family::Data) {
+            run.append(batch);
+        } else {
+            engine.write(&batch, Durability::Unlogged)?;
+        }
+        if run.bytes() >= RUN_BYTES {
+            // A file cannot be ingested beside the unflushed deletion that has cleared the span.
+            if !std::mem::replace(&mut is_flushed, true) {
+                engine.flush()?;
+            }
+            engine.ingest(&std::mem::take(&mut run))?;
+        }
+        if engine.is_stalled() {
+            // Writes do not wait by themselves, so the memtables would grow without a limit.
+            engine.flush()?;
+        }
+    }
+    engine.ingest(&run)
 }

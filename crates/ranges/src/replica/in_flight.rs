@@ -12,10 +12,11 @@
 //! above its lower bound wait. Otherwise a key that is read constantly could never be written (rule 11). A reservation
 //! does not exclude other writers.
 //!
-//! A write of many ordered keys is registered as one *run*, because map insertions would dominate a bulk load.
+//! A write of many ordered keys is registered as one *run*, because map insertions would dominate a bulk load. A run
+//! may also stand for every key of its span.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering, fence};
 
@@ -60,6 +61,8 @@ struct Run {
     lowest: Timestamp,
     /// In ascending order.
     keys: Keys,
+    /// True if it also counts for all keys between its first and its last, as one that changes them.
+    is_span: bool,
     waiters: Waiters,
 }
 
@@ -100,7 +103,7 @@ impl InFlightWrites {
         let waiters = Waiters::default();
         let mut state = self.in_flight_write.lock();
         let keys: Keys = if is_run {
-            let run = Run { txn, lowest, keys: keys.into(), waiters: waiters.clone() };
+            let run = Run { txn, lowest, keys: keys.into(), is_span: false, waiters: waiters.clone() };
             if let Some(waiting) = state.active_within(&run) {
                 return Err(waiting);
             }
@@ -126,6 +129,27 @@ impl InFlightWrites {
         drop(state);
         fence(Ordering::SeqCst);
         Ok(InFlightWrite { home: self.clone(), keys, is_run, waiters })
+    }
+
+    /// Like [`InFlightWrites::register_write`], for all keys from `first` to `last`. It cannot become a reservation.
+    pub fn register_span(
+        self: &Arc<Self>,
+        txn: TxnId,
+        lowest: Timestamp,
+        first: &Key,
+        last: &Key,
+    ) -> Result<InFlightWrite, Waiting> {
+        let (keys, waiters) = (Keys::from([(first.clone(), true), (last.clone(), true)]), Waiters::default());
+        let run = Run { txn, lowest, keys: keys.clone(), is_span: true, waiters: waiters.clone() };
+        let mut state = self.in_flight_write.lock();
+        if let Some(waiting) = state.active_within(&run) {
+            return Err(waiting);
+        }
+        state.runs.push(run);
+        self.count.store(state.len(), Ordering::SeqCst);
+        drop(state);
+        fence(Ordering::SeqCst);
+        Ok(InFlightWrite { home: self.clone(), keys, is_run: true, waiters })
     }
 
     pub fn is_empty(&self) -> bool {
@@ -337,11 +361,17 @@ impl Run {
 
     /// The `changes_key` flag for `key`, if the run contains it.
     fn find(&self, key: &Key) -> Option<bool> {
+        if self.is_span {
+            return self.bounds().contains(key).then_some(true);
+        }
         let place = self.keys.binary_search_by(|(in_flight_write, _)| in_flight_write.cmp(key)).ok()?;
         Some(self.keys[place].1)
     }
 
     fn has_keys_in(&self, span: &Span) -> bool {
+        if self.is_span && self.find(&span.start).is_some() {
+            return true;
+        }
         let place = self.keys.partition_point(|(key, _)| *key < span.start);
         self.keys.get(place).is_some_and(|(key, _)| *key < span.end)
     }
@@ -353,6 +383,9 @@ impl Run {
     }
 
     fn shares_a_key_with(&self, other: &Run) -> bool {
+        if self.is_span && other.keys.iter().any(|(key, _)| self.find(key).is_some()) {
+            return true;
+        }
         // Usually the two runs do not overlap at all.
         let from = self.keys.partition_point(|(key, _)| *key < other.keys[0].0);
         let last = &other.keys[other.keys.len() - 1].0;

@@ -3,8 +3,10 @@
 //! Every replica maintains it during apply. A new intent reaches the engine, then this index, and only then is its
 //! in-flight write removed. A resolved intent leaves the engine first. So a reader that checks in-flight writes, the
 //! index and the engine, in that order, misses none.
+//!
+//! The intent of a run counts for every key from its first to its last, until it is expanded (protocol.md, rule 49).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
@@ -20,13 +22,66 @@ pub struct IntentHead {
     pub attempt: u32,
     /// It deletes the row or changes one of its keys (rule 20).
     pub changes_key: bool,
+    /// The last key, if the intent holds a run.
+    pub run_last: Option<Key>,
+}
+
+/// Identifies the intent of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RunIntent {
+    pub txn: TxnId,
+    pub first: Key,
+    pub last: Key,
 }
 
 #[derive(Debug, Default)]
 pub struct IntentIndex {
     count: AtomicUsize,
     is_cleaning: AtomicBool,
-    intents: RwLock<BTreeMap<Key, IntentHead>>,
+    intents: RwLock<Intents>,
+}
+
+#[derive(Debug, Default)]
+struct Intents {
+    single: BTreeMap<Key, IntentHead>,
+    /// By their first keys. Their spans are disjoint.
+    runs: BTreeMap<Key, IntentHead>,
+}
+
+/// The most runs in the span of one page of a scan, which may have to resolve them first.
+const PAGE_RUNS_MAX: usize = 2;
+
+impl Intents {
+    fn len(&self) -> usize {
+        self.single.len() + self.runs.len()
+    }
+
+    fn insert(&mut self, key: Key, intent: IntentHead) {
+        let (own, other) = if intent.run_last.is_some() {
+            (&mut self.runs, &mut self.single)
+        } else {
+            (&mut self.single, &mut self.runs)
+        };
+        other.remove(&key);
+        own.insert(key, intent);
+    }
+
+    fn run_at(&self, key: &[u8]) -> Option<(&Key, &IntentHead)> {
+        let before = self.runs.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back();
+        before.filter(|(_, run)| run.run_last.as_ref().is_some_and(|last| *key <= **last))
+    }
+
+    /// The runs that overlap `span`, which is not empty.
+    fn runs_in(&self, span: &Span) -> btree_map::Range<'_, Key, IntentHead> {
+        let start = self.run_at(&span.start).map_or(&span.start, |(first, _)| first);
+        self.runs.range::<Key, _>(start..&span.end)
+    }
+}
+
+impl RunIntent {
+    fn of((first, intent): (&Key, &IntentHead)) -> Option<RunIntent> {
+        Some(RunIntent { txn: intent.txn, first: first.clone(), last: intent.run_last.clone()? })
+    }
 }
 
 impl IntentIndex {
@@ -34,14 +89,17 @@ impl IntentIndex {
         self.count.load(Ordering::SeqCst) == 0
     }
 
+    /// The intent of `key`, or of a run that may have the key.
     pub fn get(&self, key: &[u8]) -> Option<IntentHead> {
         if self.is_empty() {
             return None;
         }
-        self.intents.read().get(key).cloned()
+        let intents = self.intents.read();
+        intents.single.get(key).or_else(|| Some(intents.run_at(key)?.1)).cloned()
     }
 
-    /// The first intent in `span` at or below `at` that belongs neither to `reader` nor to one of `besides`.
+    /// An intent in `span` at or below `at` that belongs neither to `reader` nor to one of `besides`, with a key of `span`
+    /// for which it counts.
     pub fn foreign_in(
         &self,
         span: &Span,
@@ -53,33 +111,56 @@ impl IntentIndex {
             return None;
         }
         let intents = self.intents.read();
-        let mut within = intents.range::<Key, _>((Bound::Included(&span.start), Bound::Excluded(&span.end)));
+        let mut within = intents.single.range::<Key, _>(&span.start..&span.end).chain(intents.runs_in(span));
         within
             .find(|(_, intent)| intent.at <= at && Some(intent.txn) != reader && !besides.contains(&intent.txn))
-            .map(|(key, intent)| (key.clone(), intent.clone()))
+            .map(|(key, intent)| (key.max(&span.start).clone(), intent.clone()))
     }
 
-    /// Keys of `span` with an intent of `txn`, at most `keys_max`.
+    /// Keys of `span` with an intent of `txn` other than a run, at most `keys_max`.
     pub fn of_txn(&self, span: &Span, txn: TxnId, keys_max: usize) -> Vec<Key> {
         if self.is_empty() || span.is_empty() {
             return Vec::new();
         }
         let intents = self.intents.read();
-        let within = intents.range::<Key, _>((Bound::Included(&span.start), Bound::Excluded(&span.end)));
+        let within = intents.single.range::<Key, _>(&span.start..&span.end);
         within.filter(|(_, intent)| intent.txn == txn).map(|(key, _)| key.clone()).take(keys_max).collect()
     }
 
-    /// Shortens a scan's span, from the end that the scan reaches last, until it holds at most `intents_max` intents.
+    /// The run whose span contains `key`.
+    pub fn run_at(&self, key: &[u8]) -> Option<RunIntent> {
+        self.intents.read().run_at(key).and_then(RunIntent::of)
+    }
+
+    /// The first run of `txn` that overlaps `span`.
+    pub fn run_of_txn(&self, span: &Span, txn: TxnId) -> Option<RunIntent> {
+        if self.is_empty() || span.is_empty() {
+            return None;
+        }
+        self.intents.read().runs_in(span).find(|(_, run)| run.txn == txn).and_then(RunIntent::of)
+    }
+
+    pub fn has_runs_of(&self, txn: TxnId) -> bool {
+        self.intents.read().runs.values().any(|run| run.txn == txn)
+    }
+
+    /// Shortens a scan's span, from the end that the scan reaches last, until it holds at most `intents_max` intents and
+    /// few runs.
     pub fn limit_span(&self, span: Span, reverse: bool, intents_max: usize) -> Span {
-        if self.count.load(Ordering::SeqCst) <= intents_max || span.is_empty() {
+        if self.count.load(Ordering::SeqCst) <= intents_max.min(PAGE_RUNS_MAX) || span.is_empty() {
             return span;
         }
         let intents = self.intents.read();
-        let mut keys = intents.range::<Key, _>(&span.start..&span.end).map(|(key, _)| key);
-        match if reverse { keys.nth_back(intents_max) } else { keys.nth(intents_max) } {
-            None => span,
-            Some(key) if reverse => Span::new(key.successor(), span.end),
-            Some(key) => Span::new(span.start, key.clone()),
+        let (mut single, mut runs) = (intents.single.range::<Key, _>(&span.start..&span.end), intents.runs_in(&span));
+        let are_many = intents.single.len() > intents_max;
+        if reverse {
+            let single = are_many.then(|| single.nth_back(intents_max)).flatten().map(|(key, _)| key);
+            let run = runs.nth_back(PAGE_RUNS_MAX).and_then(|(_, run)| run.run_last.as_ref());
+            Span::new(single.max(run).map_or(span.start, Key::successor), span.end)
+        } else {
+            let single = are_many.then(|| single.nth(intents_max)).flatten();
+            let end = single.into_iter().chain(runs.nth(PAGE_RUNS_MAX)).map(|(key, _)| key).min();
+            Span::new(span.start, end.cloned().unwrap_or(span.end))
         }
     }
 
@@ -94,37 +175,37 @@ impl IntentIndex {
 
     /// Copies the key: the caller's is a slice of a log entry, which would stay in memory with all its values.
     pub fn insert(&self, key: &[u8], intent: IntentHead) {
-        let key = Key::from(key);
-        let mut intents = self.intents.write();
-        intents.insert(key, intent);
-        self.count.store(intents.len(), Ordering::SeqCst);
+        self.change(|intents| intents.insert(key.into(), intent));
     }
 
     pub fn remove(&self, key: &[u8]) {
-        let mut intents = self.intents.write();
-        intents.remove(key);
-        self.count.store(intents.len(), Ordering::SeqCst);
+        self.change(|intents| intents.single.remove(key).or_else(|| intents.runs.remove(key)));
     }
 
     pub fn replace(&self, all: BTreeMap<Key, IntentHead>) {
-        let mut intents = self.intents.write();
-        *intents = all;
-        self.count.store(intents.len(), Ordering::SeqCst);
+        let (runs, single) = all.into_iter().partition(|(_, intent)| intent.run_last.is_some());
+        self.change(|intents| *intents = Intents { single, runs });
     }
 
     /// Adds the intents of a subsumed range.
     pub fn extend(&self, more: BTreeMap<Key, IntentHead>) {
-        let mut intents = self.intents.write();
-        intents.extend(more);
-        self.count.store(intents.len(), Ordering::SeqCst);
+        self.change(|intents| more.into_iter().for_each(|(key, intent)| intents.insert(key, intent)));
     }
 
-    /// The intents at and above `at`, for the right-hand side of a split.
+    /// The intents at and above `at`, for the right-hand side of a split. No run extends over `at`.
     pub fn split_off(&self, at: &Key) -> BTreeMap<Key, IntentHead> {
+        self.change(|intents| {
+            let mut right = intents.single.split_off(at);
+            right.extend(intents.runs.split_off(at));
+            right
+        })
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut Intents) -> T) -> T {
         let mut intents = self.intents.write();
-        let right = intents.split_off(at);
+        let result = change(&mut intents);
         self.count.store(intents.len(), Ordering::SeqCst);
-        right
+        result
     }
 }
 
@@ -136,6 +217,7 @@ impl From<&mvcc::Intent> for IntentHead {
             anchor: intent.anchor.clone(),
             attempt: intent.attempt,
             changes_key: intent.changes_key,
+            run_last: intent.run_last.clone(),
         }
     }
 }
@@ -159,9 +241,16 @@ mod tests {
     #[test]
     fn the_index_does_not_keep_the_log_entry_alive() {
         let entry = Bytes::from(vec![7; 4096]);
-        let head = IntentHead { txn: TxnId(1), at: Timestamp(1), anchor: "a".into(), attempt: 1, changes_key: false };
+        let head = IntentHead {
+            txn: TxnId(1),
+            at: Timestamp(1),
+            anchor: "a".into(),
+            attempt: 1,
+            changes_key: false,
+            run_last: None,
+        };
         let index = IntentIndex::default();
-        index.insert(&Key(entry.slice(..8)), head.clone());
+        index.insert(&Key::new(entry.slice(..8)), head.clone());
         assert!(entry.is_unique());
         assert_eq!(index.get(&entry[..8]), Some(head));
     }

@@ -1,4 +1,4 @@
-//! The requests of large commits, which carry their writes as sorted runs (protocol.md, rules 45 and 46). They require
+//! The requests of large commits, which carry their writes as sorted runs (protocol.md, rules 48 and 49). They require
 //! cluster version 6.
 //!
 //! A run is a [`keyspace::Block`] whose values are [`keyspace::PackedWrite`]s. All its keys are in one range.

@@ -1,76 +1,182 @@
-//! The map in memory and the runs on disk as one ordered sequence of keys with all their versions.
+//! The runs and the map as one ordered sequence of keys, each with the combination of its versions.
 
 use std::collections::btree_map;
-use std::iter::Peekable;
+use std::ops::ControlFlow;
 
-use keyspace::{Key, Span};
+use bytes::Bytes;
+use keyspace::{Key, PackedWrite, Span};
 use smallvec::SmallVec;
 
-use super::run::{Entry, RunCursor};
-use super::{Buffer, Versions};
-use crate::TxnResult;
+use super::run::RunCursor;
+use super::{Buffer, Versions, Write};
+use crate::{CommandId, TxnResult};
 
-pub(super) struct Merge<'a> {
+/// What a transaction has written to one key.
+pub(crate) struct Written<'a> {
+    pub key: &'a [u8],
+    pub write: PackedWrite<'a>,
+    /// The same key and value, if they can be shared instead of copied.
+    shared: Option<(&'a Key, &'a Write)>,
+}
+
+impl Written<'_> {
+    pub fn to_key(&self) -> Key {
+        self.shared.map_or_else(|| self.key.into(), |(key, _)| key.clone())
+    }
+
+    pub fn to_value(&self) -> Option<Bytes> {
+        self.shared.map_or_else(|| self.write.value.map(Bytes::copy_from_slice), |(_, write)| write.value.clone())
+    }
+}
+
+/// A part of the buffer, positioned at a key.
+enum Source<'a> {
+    Run(RunCursor<'a>),
+    Map { key: &'a Key, versions: &'a Versions, rest: btree_map::Range<'a, Key, Versions> },
+}
+
+impl Source<'_> {
+    #[inline]
+    fn key(&self) -> &[u8] {
+        match self {
+            Source::Run(cursor) => cursor.key(),
+            Source::Map { key, .. } => key,
+        }
+    }
+
+    /// Returns false at the end of the source.
+    #[inline]
+    fn advance(&mut self, reverse: bool) -> TxnResult<bool> {
+        match self {
+            Source::Run(cursor) if reverse => cursor.previous(),
+            Source::Run(cursor) => Ok(cursor.next()),
+            Source::Map { key, versions, rest } => {
+                let next = if reverse { rest.next_back() } else { rest.next() };
+                Ok(next.map(|next| (*key, *versions) = next).is_some())
+            }
+        }
+    }
+}
+
+struct Merge<'a> {
     buffer: &'a Buffer,
-    span: Span,
     reverse: bool,
     /// Oldest first.
-    runs: SmallVec<[RunCursor<'a>; 2]>,
-    memory: Peekable<Memory<'a>>,
+    sources: SmallVec<[Source<'a>; 1]>,
+    /// The sources that have a key left. The one whose key is next comes last; among equal keys, the oldest does.
+    queue: SmallVec<[usize; 8]>,
 }
 
-struct Memory<'a> {
-    range: btree_map::Range<'a, Key, Versions>,
-    reverse: bool,
-}
-
-impl<'a> Iterator for Memory<'a> {
-    type Item = (&'a Key, &'a Versions);
-
-    fn next(&mut self) -> Option<Self::Item> {
-        if self.reverse { self.range.next_back() } else { self.range.next() }
+impl Buffer {
+    /// Visits the keys of `span` that were written below the command `below`, in order, until the visitor breaks.
+    pub fn visit(
+        &self,
+        span: &Span,
+        reverse: bool,
+        below: CommandId,
+        mut visitor: impl FnMut(Written<'_>) -> ControlFlow<()>,
+    ) -> TxnResult<()> {
+        if span.is_empty() {
+            return Ok(());
+        }
+        let mut merge = Merge::new(self, span, reverse)?;
+        let is_within = |key: &[u8]| if reverse { *key >= *span.start } else { *key < *span.end };
+        while merge.queue.last().is_some_and(|next| is_within(merge.sources[*next].key())) {
+            let count = merge.load_next()?;
+            if merge.combine(count, below).is_some_and(|written| visitor(written).is_break()) {
+                break;
+            }
+            merge.advance(count)?;
+        }
+        Ok(())
     }
 }
 
 impl<'a> Merge<'a> {
-    pub fn over(buffer: &'a Buffer, span: &Span, reverse: bool) -> TxnResult<Merge<'a>> {
-        let cursor = |run| {
-            if reverse { RunCursor::backward(run, &span.end) } else { RunCursor::forward(run, &span.start) }
-        };
-        let runs = buffer.runs.iter().map(cursor).collect::<TxnResult<_>>()?;
-        let memory = Memory { range: buffer.memory(span), reverse }.peekable();
-        Ok(Merge { buffer, span: span.clone(), reverse, runs, memory })
+    fn new(buffer: &'a Buffer, span: &Span, reverse: bool) -> TxnResult<Merge<'a>> {
+        let mut merge = Merge { buffer, reverse, sources: SmallVec::new(), queue: SmallVec::new() };
+        for run in buffer.all_runs().filter(|run| run.overlaps(span)) {
+            let cursor =
+                if reverse { RunCursor::backward(run, &span.end) } else { RunCursor::forward(run, &span.start) };
+            merge.sources.push(Source::Run(cursor?));
+        }
+        let mut rest = buffer.keys.range::<Key, _>(&span.start..&span.end);
+        if let Some((key, versions)) = if reverse { rest.next_back() } else { rest.next() } {
+            merge.sources.push(Source::Map { key, versions, rest });
+        }
+        (0..merge.sources.len()).for_each(|source| merge.enqueue(source));
+        Ok(merge)
     }
 
-    /// The next key that has a version that was not rolled back.
-    pub fn next(&mut self) -> TxnResult<Option<Entry>> {
-        loop {
-            let Some(key) = self.next_key()? else { return Ok(None) };
-            let mut versions = Versions::new();
-            for run in &mut self.runs {
-                if run.peek()? == Some(&key) {
-                    let (_, of_run) = run.next().expect("it was just looked at");
-                    versions.extend(of_run.into_iter().filter(|version| self.buffer.counts(version)));
+    #[inline]
+    fn enqueue(&mut self, source: usize) {
+        let (sources, reverse) = (&self.sources, self.reverse);
+        let comes_later = |other: &usize| {
+            let order = sources[*other].key().cmp(sources[source].key());
+            (if reverse { order.reverse() } else { order }).then(other.cmp(&source)).is_gt()
+        };
+        // In a sorted load one source keeps the lead.
+        if self.queue.last().is_none_or(comes_later) {
+            self.queue.push(source);
+        } else {
+            self.queue.insert(self.queue.partition_point(comes_later), source);
+        }
+    }
+
+    /// Prepares the sources that have the next key, and returns their count.
+    #[inline]
+    fn load_next(&mut self) -> TxnResult<usize> {
+        let (next, others) = self.queue.split_last().expect("a source has a key left");
+        let is_equal = |other: &&usize| self.sources[**other].key() == self.sources[*next].key();
+        let count = 1 + others.iter().rev().take_while(is_equal).count();
+        for source in self.queue.iter().rev().take(count) {
+            if let Source::Run(cursor) = &mut self.sources[*source] {
+                cursor.load()?;
+            }
+        }
+        Ok(count)
+    }
+
+    /// Combines the versions of the next key. `None` if none of them is visible.
+    #[inline]
+    fn combine(&self, count: usize, below: CommandId) -> Option<Written<'_>> {
+        let mut combined = None;
+        for source in self.queue.iter().rev().take(count).map(|source| &self.sources[*source]) {
+            match source {
+                Source::Run(cursor) => {
+                    for version in cursor.versions().filter(|it| it.command < below && self.buffer.counts(it.command)) {
+                        add(&mut combined, Written { key: cursor.key(), write: version.write, shared: None });
+                    }
+                }
+                Source::Map { key, versions, .. } => {
+                    for write in versions.iter().filter(|it| it.command < below).map(|version| &version.write) {
+                        add(&mut combined, Written { key, write: write.packed(), shared: Some((*key, write)) });
+                    }
                 }
             }
-            if let Some((_, of_memory)) = self.memory.next_if(|(other, _)| **other == key) {
-                versions.extend(of_memory.iter().cloned());
-            }
-            if !versions.is_empty() {
-                return Ok(Some((key, versions)));
-            }
         }
+        combined
     }
 
-    fn next_key(&mut self) -> TxnResult<Option<Key>> {
-        let mut next = self.memory.peek().map(|(key, _)| (*key).clone());
-        for run in &mut self.runs {
-            let Some(key) = run.peek()?.filter(|key| self.span.contains(key)) else { continue };
-            let comes_first = next.as_ref().is_none_or(|next| if self.reverse { key > next } else { key < next });
-            if comes_first {
-                next = Some(key.clone());
+    #[inline]
+    fn advance(&mut self, count: usize) -> TxnResult<()> {
+        // An advanced source is behind those that are still at the key.
+        for _ in 0..count {
+            let source = self.queue.pop().expect("it was counted");
+            if self.sources[source].advance(self.reverse)? {
+                self.enqueue(source);
             }
         }
-        Ok(next)
+        Ok(())
     }
+}
+
+/// Combines a write with the earlier ones, as [`Write::over`] does.
+#[inline]
+fn add<'a>(combined: &mut Option<Written<'a>>, mut later: Written<'a>) {
+    if let Some(earlier) = combined {
+        later.write.changes_key |= earlier.write.changes_key;
+        later.write.must_be_absent = earlier.write.must_be_absent;
+    }
+    *combined = Some(later);
 }

@@ -3,23 +3,26 @@
 //! It is an ordered map from keys to versions. A key has one version for each command that wrote it, as long as a snapshot
 //! or a savepoint can tell that version from the next. The commit sends the newest version of each key.
 //!
-//! At a size limit the map is spilled as a sorted [`run`] and starts empty, so a transaction can write more than fits in
-//! memory. Reads merge the map and the runs. Runs are immutable: a rollback records an interval of commands to ignore.
+//! Keys that a large transaction writes in ascending order go to a [`tail`] instead. At a size limit the tails and the map are
+//! spilled as sorted [`run`]s and start empty, so a transaction can write more than fits in memory. Reads merge the runs, the
+//! tails and the map, which is newest. Entries of runs never change: a rollback records an interval of commands to ignore.
 
+mod filter;
 mod merge;
 mod run;
+mod tail;
 
-use std::collections::{BTreeMap, btree_map};
-use std::ops::Bound;
+use std::collections::BTreeMap;
+use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use env::{Budget, Reservation};
-use keyspace::{Key, Span};
+use keyspace::{Key, PackedWrite, Span};
 use smallvec::SmallVec;
 
-use self::merge::Merge;
-use self::run::Run;
+use self::run::{PackedVersion, Run};
+use self::tail::Tail;
 use crate::scratch::Scratch;
 use crate::snapshot::Boundaries;
 use crate::{CommandId, TxnError, TxnResult};
@@ -40,6 +43,11 @@ impl Write {
         self.must_be_absent = earlier.must_be_absent;
         self
     }
+
+    fn packed(&self) -> PackedWrite<'_> {
+        let Write { ref value, changes_key, must_be_absent } = *self;
+        PackedWrite { value: value.as_deref(), changes_key, must_be_absent, is_locked: false }
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -50,6 +58,12 @@ struct Version {
     /// version that replaces others keeps the first author.
     author: CommandId,
     write: Write,
+}
+
+impl Version {
+    fn packed(&self) -> PackedVersion<'_> {
+        PackedVersion { command: self.command, author: self.author, write: self.write.packed() }
+    }
 }
 
 /// Oldest first; command ids ascend.
@@ -81,7 +95,12 @@ pub(crate) struct Buffer {
     scratch: Option<Arc<dyn Scratch>>,
     /// Oldest first.
     runs: Vec<Run>,
-    /// The commands in `runs` that were rolled back, as ordered, disjoint, inclusive intervals.
+    tails: Vec<Tail>,
+    /// Memory that `tails` take.
+    tail_bytes: usize,
+    /// The size of `keys` from which tails begin.
+    tail_keys_min: usize,
+    /// The commands in `runs` and `tails` that were rolled back, as ordered, disjoint, inclusive intervals.
     undone: Vec<(CommandId, CommandId)>,
 }
 
@@ -104,17 +123,20 @@ impl Buffer {
             reserved: budget.map(Budget::reservation),
             scratch,
             runs: Vec::new(),
+            tails: Vec::new(),
+            tail_bytes: 0,
+            tail_keys_min: tail::KEYS_MIN,
             undone: Vec::new(),
         }
     }
 
     pub fn is_empty(&self) -> bool {
-        self.keys.is_empty() && self.runs.is_empty()
+        self.keys.is_empty() && self.runs.is_empty() && self.tails.is_empty()
     }
 
     /// The memory in use, in bytes.
     pub fn bytes(&self) -> usize {
-        self.bytes + self.runs.iter().map(Run::index_bytes).sum::<usize>()
+        self.bytes + self.tail_bytes + self.runs.iter().map(Run::bytes).sum::<usize>()
     }
 
     pub fn runs(&self) -> usize {
@@ -136,6 +158,32 @@ impl Buffer {
             return Err(TxnError::KeyExists { key });
         }
         self.spill_if_full(version_bytes(&key, &write))?;
+        if !self.append(&key, write.packed(), command, author) {
+            self.insert(key, Version { command, author, write }, boundaries);
+        }
+        Ok(())
+    }
+
+    /// Like [`Buffer::put`], but it copies the write, and does not look for an earlier one that a new key would collide with.
+    #[inline]
+    pub fn put_packed(
+        &mut self,
+        key: &[u8],
+        write: PackedWrite<'_>,
+        command: CommandId,
+        author: CommandId,
+        boundaries: &Boundaries,
+    ) -> TxnResult<()> {
+        self.spill_if_full(key.len() + write.bytes() + VERSION_BYTES)?;
+        if !self.append(key, write, command, author) {
+            let PackedWrite { value, changes_key, must_be_absent, .. } = write;
+            let write = Write { value: value.map(Bytes::copy_from_slice), changes_key, must_be_absent };
+            self.insert(key.into(), Version { command, author, write }, boundaries);
+        }
+        Ok(())
+    }
+
+    fn insert(&mut self, key: Key, Version { command, author, write }: Version, boundaries: &Boundaries) {
         let versions = self.keys.entry(key.clone()).or_default();
         let write = match versions.last() {
             Some(last) => write.over(&last.write),
@@ -164,7 +212,6 @@ impl Buffer {
         if self.stale_entries > STALE_ENTRIES_MIN.max(self.journal.len() / 2) {
             self.compact_journal();
         }
-        Ok(())
     }
 
     fn compact_journal(&mut self) {
@@ -190,10 +237,10 @@ impl Buffer {
 
     /// Spills the buffer if `bytes` more would exceed its limit.
     fn spill_if_full(&mut self, bytes: usize) -> TxnResult<()> {
-        let wanted = self.bytes + bytes;
+        let wanted = self.bytes + self.tail_bytes + bytes;
         let fits = wanted <= self.limit_bytes && self.reserve(wanted).is_ok();
         // A single write is in memory already, whatever its size; the next one spills it.
-        if fits || self.keys.is_empty() {
+        if fits || self.keys.is_empty() && self.tails.is_empty() {
             return Ok(());
         }
         let Some(scratch) = self.scratch.clone() else {
@@ -216,9 +263,16 @@ impl Buffer {
     }
 
     fn spill(&mut self, scratch: &dyn Scratch) -> TxnResult<()> {
-        let run = Run::write(scratch, self.keys.len(), self.keys.iter())?;
-        tracing::debug!(keys = run.keys, bytes = run.bytes, "spilled a write buffer");
-        self.runs.push(run);
+        tracing::debug!(bytes = self.bytes + self.tail_bytes, "spilling a write buffer");
+        for Tail { mut run, .. } in self.tails.drain(..) {
+            run.seal();
+            self.runs.push(run);
+        }
+        self.tail_bytes = 0;
+        self.runs.iter_mut().try_for_each(|run| run.spill(scratch))?;
+        if !self.keys.is_empty() {
+            self.runs.push(self.spill_map(scratch)?);
+        }
         self.keys.clear();
         self.journal.clear();
         self.stale_entries = 0;
@@ -227,6 +281,16 @@ impl Buffer {
             reserved.clear();
         }
         Ok(())
+    }
+
+    fn spill_map(&self, scratch: &dyn Scratch) -> TxnResult<Run> {
+        let mut run = Run::with_filter(self.keys.len());
+        for (key, versions) in &self.keys {
+            run.push(key, versions.iter().map(Version::packed));
+            run.spill(scratch)?;
+        }
+        run.seal();
+        run.spill(scratch).map(|()| run)
     }
 
     /// Forgets every write at or above `from`, the running command being `to`.
@@ -242,9 +306,11 @@ impl Buffer {
             }
         }
         self.runs.retain(|run| run.first_command < from);
-        if self.runs.is_empty() {
+        self.tails.retain(|tail| tail.run.first_command < from);
+        self.tail_bytes = self.tails.iter().map(|tail| tail.run.bytes()).sum();
+        if self.all_runs().next().is_none() {
             self.undone.clear();
-        } else if self.runs.iter().any(|run| run.last_command >= from) {
+        } else if self.all_runs().any(|run| run.last_command >= from) {
             self.undone.truncate(self.undone.partition_point(|(first, _)| *first < from));
             self.undone.push((from, to));
         }
@@ -257,7 +323,7 @@ impl Buffer {
         if span.is_empty() || !self.shows_anything(below) {
             return false;
         }
-        let in_runs = self.runs.iter().any(|run| span.start <= *run.last_key() && *run.first_key() < span.end);
+        let in_runs = self.all_runs().any(|run| run.overlaps(span));
         in_runs || self.keys.range::<Key, _>(&span.start..&span.end).next().is_some()
     }
 
@@ -265,27 +331,34 @@ impl Buffer {
     /// scans.
     pub fn shows_anything(&self, below: CommandId) -> bool {
         self.journal.first().is_some_and(|(command, _)| *command < below)
-            || self.runs.iter().any(|run| run.first_command < below)
+            || self.all_runs().any(|run| run.first_command < below)
     }
 
-    pub fn writes(&self, key: &Key) -> TxnResult<bool> {
-        Ok(self.get(key, CommandId::MAX)?.is_some())
+    pub fn writes(&self, key: &[u8]) -> TxnResult<bool> {
+        Ok(self.in_map(key, CommandId::MAX).is_some() || self.in_runs(key, CommandId::MAX, |_| ())?.is_some())
     }
 
     /// The newest own write of `key` below `below`: `Some(None)` is a delete.
     pub fn get(&self, key: &[u8], below: CommandId) -> TxnResult<Option<Option<Bytes>>> {
-        // Bulk loads mostly write in key order, and a comparison with the last key is cheaper than a search.
-        let is_after_all = self.keys.last_key_value().is_none_or(|(last, _)| *key > **last);
-        let versions = if is_after_all { None } else { self.keys.get(key) };
-        let in_memory = versions.and_then(|versions| visible(versions, below));
-        if let Some(write) = in_memory {
-            return Ok(Some(write.value.clone()));
+        match self.in_map(key, below) {
+            Some(write) => Ok(Some(write.value.clone())),
+            None => self.in_runs(key, below, |write| write.value.map(Bytes::copy_from_slice)),
         }
-        for run in self.runs.iter().rev() {
-            let Some(mut versions) = run.get(key)? else { continue };
-            versions.retain(|version| self.counts(version));
-            if let Some(write) = visible(&versions, below) {
-                return Ok(Some(write.value.clone()));
+    }
+
+    fn in_map(&self, key: &[u8], below: CommandId) -> Option<&Write> {
+        let versions = if self.is_beyond_tail(key) { None } else { self.keys.get(key) };
+        versions?.iter().rev().find(|version| version.command < below).map(|version| &version.write)
+    }
+
+    fn in_runs<T>(&self, key: &[u8], below: CommandId, read: impl Fn(PackedWrite<'_>) -> T) -> TxnResult<Option<T>> {
+        for run in self.all_runs().rev() {
+            let newest = run.get(key, |versions| {
+                let visible = versions.filter(|version| version.command < below && self.counts(version.command));
+                visible.last().map(|version| read(version.write))
+            })?;
+            if newest.is_some() {
+                return Ok(newest);
             }
         }
         Ok(None)
@@ -293,10 +366,12 @@ impl Buffer {
 
     /// The author of the first write of `key` at or above `since`.
     pub fn first_author_since(&self, key: &[u8], since: CommandId) -> TxnResult<Option<CommandId>> {
-        for run in self.runs.iter().filter(|run| run.last_command >= since) {
-            let versions = run.get(key)?.unwrap_or_default();
-            if let Some(first) = versions.iter().find(|version| version.command >= since && self.counts(version)) {
-                return Ok(Some(first.author));
+        for run in self.all_runs().filter(|run| run.last_command >= since) {
+            let author = run.get(key, |mut versions| {
+                versions.find(|it| it.command >= since && self.counts(it.command)).map(|first| first.author)
+            })?;
+            if author.is_some() {
+                return Ok(author);
             }
         }
         let first = self.keys.get(key).and_then(|versions| versions.iter().find(|version| version.command >= since));
@@ -309,20 +384,19 @@ impl Buffer {
         if !self.may_show(span, below) {
             return Ok(page);
         }
-        let mut merge = Merge::over(self, span, reverse)?;
-        while let Some((key, versions)) = merge.next()? {
-            let Some(write) = visible(&versions, below) else { continue };
-            if page.entries.len() == rows_max {
-                let last = &page.entries[rows_max - 1].0;
-                page.rest = Some(if reverse {
-                    Span::new(span.start.clone(), last.clone())
-                } else {
-                    Span::new(last.successor(), span.end.clone())
-                });
-                break;
+        self.visit(span, reverse, below, |written| {
+            if page.entries.len() < rows_max {
+                page.entries.push((written.to_key(), written.to_value()));
+                return Continue(());
             }
-            page.entries.push((key, write.value.clone()));
-        }
+            let last = &page.entries[rows_max - 1].0;
+            page.rest = Some(if reverse {
+                Span::new(span.start.clone(), last.clone())
+            } else {
+                Span::new(last.successor(), span.end.clone())
+            });
+            Break(())
+        })?;
         Ok(page)
     }
 
@@ -334,26 +408,31 @@ impl Buffer {
         batch: &mut Batch<T>,
         mut form: impl FnMut(Key, Write) -> T,
     ) -> TxnResult<Option<Key>> {
-        let mut merge = Merge::over(self, span, false)?;
-        while let Some((key, versions)) = merge.next()? {
-            let Some(write) = combined(versions) else { continue };
-            let size = key.len() + write.value.as_ref().map_or(0, Bytes::len) + MUTATION_BYTES;
+        let mut rest = None;
+        self.visit(span, false, CommandId::MAX, |written| {
+            let PackedWrite { value, changes_key, must_be_absent, .. } = written.write;
+            let size = written.key.len() + value.map_or(0, <[u8]>::len) + MUTATION_BYTES;
             if size > batch.bytes_left && !batch.writes.is_empty() {
-                return Ok(Some(key));
+                rest = Some(written.to_key());
+                return Break(());
             }
             batch.bytes_left = batch.bytes_left.saturating_sub(size);
-            batch.writes.push(form(key, write));
-        }
-        Ok(None)
+            batch.writes.push(form(written.to_key(), Write { value: written.to_value(), changes_key, must_be_absent }));
+            Continue(())
+        })?;
+        Ok(rest)
     }
 
-    fn counts(&self, version: &Version) -> bool {
-        let after = self.undone.partition_point(|(first, _)| *first <= version.command);
-        self.undone[..after].last().is_none_or(|(_, last)| *last < version.command)
+    /// The spilled runs and the tails, oldest first.
+    fn all_runs(&self) -> impl DoubleEndedIterator<Item = &Run> {
+        self.runs.iter().chain(self.tails.iter().map(|tail| &tail.run))
     }
 
-    fn memory(&self, span: &Span) -> btree_map::Range<'_, Key, Versions> {
-        self.keys.range::<Key, _>((Bound::Included(&span.start), Bound::Excluded(&span.end)))
+    /// False for a command in a run that was rolled back.
+    #[inline]
+    fn counts(&self, command: CommandId) -> bool {
+        let after = self.undone.partition_point(|(first, _)| *first <= command);
+        self.undone[..after].last().is_none_or(|(_, last)| *last < command)
     }
 }
 
@@ -374,15 +453,6 @@ const MUTATION_BYTES: usize = 64;
 
 fn version_bytes(key: &Key, write: &Write) -> usize {
     key.len() + write.value.as_ref().map_or(0, Bytes::len) + VERSION_BYTES
-}
-
-fn visible(versions: &Versions, below: CommandId) -> Option<&Write> {
-    versions.iter().rev().find(|version| version.command < below).map(|version| &version.write)
-}
-
-/// Combines all versions of a key into one write.
-fn combined(versions: Versions) -> Option<Write> {
-    versions.into_iter().map(|version| version.write).reduce(|earlier, later| later.over(&earlier))
 }
 
 #[cfg(test)]

@@ -1,255 +1,297 @@
-//! A sorted run: a spilled part of the write buffer.
+//! A sorted run: a part of the write buffer that is packed into blocks, in memory or spilled.
 //!
-//! Keys are stored in order, each with all its versions, in blocks of about [`BLOCK_BYTES`]. Only the first key of each
-//! block and a Bloom filter stay in memory, about two bytes per key.
+//! Of a spilled run only the first key of each block and a Bloom filter stay in memory, about two bytes per key.
 //!
 //! ```text
-//! block:    entry* checksum 4
-//! entry:    key length 4 │ key │ versions 4 │ version*
-//! version:  command 8 │ author 8 │ flags 1 │ value length 4 │ value
+//! value of an entry:  version*
+//! version:            command 8 │ author 8 │ length 4 │ packed write
 //! ```
 
 use std::cell::RefCell;
 
-use bytes::{Buf, Bytes};
-use keyspace::Key;
+use keyspace::{Block, BlockBuilder, Entries, Key, PackedWrite, Span};
 
-use super::{Version, Versions, Write};
+use super::filter::Filter;
 use crate::scratch::{Scratch, ScratchFile};
 use crate::{CommandId, TxnError, TxnResult};
 
 const BLOCK_BYTES: usize = 32 << 10;
 
-const HAS_VALUE: u8 = 1;
-const CHANGES_KEY: u8 = 2;
-const MUST_BE_ABSENT: u8 = 4;
+/// A version as a run holds it.
+#[derive(Clone, Copy)]
+pub(super) struct PackedVersion<'a> {
+    pub command: CommandId,
+    pub author: CommandId,
+    pub write: PackedWrite<'a>,
+}
 
 pub(super) struct Run {
-    file: Box<dyn ScratchFile>,
-    blocks: Vec<Block>,
-    last_key: Key,
-    filter: Filter,
+    blocks: Vec<Closed>,
+    /// The block after the others, which still grows.
+    open: BlockBuilder,
+    last_key: Vec<u8>,
+    keys: usize,
+    file: Option<Box<dyn ScratchFile>>,
+    /// How many blocks, from the first, are in the file.
+    spilled: usize,
+    filter: Option<Filter>,
     /// The block that [`Run::get`] read last. Lookups mostly come in key order, and a block holds hundreds of keys.
-    last_read: RefCell<Option<(usize, Vec<Entry>)>>,
+    last_read: RefCell<Option<(usize, Block)>>,
+    /// The memory that `blocks` take.
+    block_bytes: usize,
     pub first_command: CommandId,
     pub last_command: CommandId,
-    /// Bytes of keys and values in the file.
-    pub bytes: usize,
-    pub keys: usize,
 }
 
-struct Block {
+struct Closed {
     first_key: Key,
-    offset: u64,
-    len: usize,
+    location: Location,
 }
 
-/// A key with its versions, as read back.
-pub(super) type Entry = (Key, Versions);
+enum Location {
+    Memory(Block),
+    File { offset: u64, len: usize, checksum: u32 },
+}
 
 impl Run {
-    /// Writes `entries`, which are in key order and not empty.
-    pub fn write<'a>(
-        scratch: &dyn Scratch,
-        keys: usize,
-        entries: impl Iterator<Item = (&'a Key, &'a Versions)>,
-    ) -> TxnResult<Run> {
-        let file = scratch.create().map_err(cannot_write)?;
-        let mut run = Run {
-            file,
+    /// A run must get an entry before it is read.
+    pub fn new() -> Run {
+        Run {
             blocks: Vec::new(),
-            last_key: Key::MIN,
-            filter: Filter::for_keys(keys),
+            open: BlockBuilder::default(),
+            last_key: Vec::new(),
+            keys: 0,
+            file: None,
+            spilled: 0,
+            filter: None,
             last_read: RefCell::new(None),
+            block_bytes: 0,
             first_command: CommandId::MAX,
             last_command: CommandId::default(),
-            bytes: 0,
-            keys,
-        };
-        let mut block = Vec::with_capacity(BLOCK_BYTES + (BLOCK_BYTES >> 2));
-        let mut first_key = None;
-        for (key, versions) in entries {
-            assert!(run.last_key < *key, "a run is written in key order");
-            first_key.get_or_insert_with(|| detached(key));
-            put_entry(&mut block, key, versions);
-            run.filter.add(key);
-            run.last_key = key.clone();
-            run.first_command = run.first_command.min(versions[0].command);
-            run.last_command = run.last_command.max(versions[versions.len() - 1].command);
-            if block.len() >= BLOCK_BYTES {
-                run.end_block(&mut block, first_key.take())?;
-            }
         }
-        run.end_block(&mut block, first_key.take())?;
-        run.last_key = detached(&run.last_key);
-        Ok(run)
     }
 
-    fn end_block(&mut self, block: &mut Vec<u8>, first_key: Option<Key>) -> TxnResult<()> {
-        let Some(first_key) = first_key else { return Ok(()) };
-        self.bytes += block.len();
-        let checksum = crc32fast::hash(block);
-        block.extend_from_slice(&checksum.to_be_bytes());
-        let offset = self.file.append(block).map_err(cannot_write)?;
-        self.blocks.push(Block { first_key, offset, len: block.len() });
-        block.clear();
+    /// A run for this many keys, which is spilled while it is written.
+    pub fn with_filter(keys: usize) -> Run {
+        Run { filter: Some(Filter::for_keys(keys)), ..Run::new() }
+    }
+
+    /// Adds a key above all others, with its versions from the oldest on.
+    #[inline]
+    pub fn push<'v>(&mut self, key: &[u8], versions: impl IntoIterator<Item = PackedVersion<'v>>) {
+        self.open.push(key, |out| {
+            for PackedVersion { command, author, write } in versions {
+                out.extend_from_slice(&command.0.to_le_bytes());
+                out.extend_from_slice(&author.0.to_le_bytes());
+                out.extend_from_slice(&(write.bytes() as u32).to_le_bytes());
+                write.encode(out);
+                (self.first_command, self.last_command) =
+                    (self.first_command.min(command), self.last_command.max(command));
+            }
+        });
+        key.clone_into(&mut self.last_key);
+        self.keys += 1;
+        if let Some(filter) = &mut self.filter {
+            filter.add(key);
+        }
+        if self.open.bytes() >= BLOCK_BYTES {
+            self.close_block(BlockBuilder::with_capacity(BLOCK_BYTES + BLOCK_BYTES / 8));
+        }
+    }
+
+    fn close_block(&mut self, next: BlockBuilder) {
+        let Some(block) = std::mem::replace(&mut self.open, next).finish() else { return };
+        let first_key = block.first_key();
+        self.block_bytes += size_of::<Closed>() + first_key.len() + block.bytes().len();
+        self.blocks.push(Closed { first_key, location: Location::Memory(block) });
+    }
+
+    /// Ends the run, so that all of it can be spilled.
+    pub fn seal(&mut self) {
+        self.close_block(BlockBuilder::default());
+        self.filter.get_or_insert_with(|| {
+            let mut filter = Filter::for_keys(self.keys);
+            for closed in &self.blocks {
+                if let Location::Memory(block) = &closed.location {
+                    block.entries().iter().for_each(|(key, _)| filter.add(key));
+                }
+            }
+            filter
+        });
+    }
+
+    /// Moves the closed blocks to the file. The run must have its filter.
+    pub fn spill(&mut self, scratch: &dyn Scratch) -> TxnResult<()> {
+        while let Some(Closed { location, .. }) = self.blocks.get_mut(self.spilled) {
+            let Location::Memory(block) = location else { unreachable!("blocks are spilled in order") };
+            let file = match &mut self.file {
+                Some(file) => file,
+                none => none.insert(scratch.create().map_err(cannot_write)?),
+            };
+            let (len, checksum) = (block.bytes().len(), crc32fast::hash(block.bytes()));
+            *location = Location::File { offset: file.append(block.bytes()).map_err(cannot_write)?, len, checksum };
+            self.block_bytes -= len;
+            self.spilled += 1;
+        }
         Ok(())
     }
 
-    pub fn first_key(&self) -> &Key {
-        &self.blocks[0].first_key
-    }
-
-    pub fn last_key(&self) -> &Key {
+    pub fn last_key(&self) -> &[u8] {
         &self.last_key
     }
 
-    /// Memory that the index and the filter take.
-    pub fn index_bytes(&self) -> usize {
-        let block = |block: &Block| block.first_key.len() + size_of::<Block>();
-        self.filter.bits.len() * 8 + self.blocks.iter().map(block).sum::<usize>()
+    pub fn overlaps(&self, span: &Span) -> bool {
+        *span.start <= *self.last_key() && *self.first_key(0) < *span.end
     }
 
-    pub fn get(&self, key: &[u8]) -> TxnResult<Option<Versions>> {
-        if *key < **self.first_key() || *key > *self.last_key || !self.filter.may_hold(key) {
+    /// The memory in use.
+    #[inline]
+    pub fn bytes(&self) -> usize {
+        self.block_bytes + self.open.bytes() + self.filter.as_ref().map_or(0, Filter::bytes)
+    }
+
+    /// What `read` makes of the versions of `key`, if the run has it.
+    pub fn get<T>(&self, key: &[u8], read: impl FnOnce(Versions<'_>) -> Option<T>) -> TxnResult<Option<T>> {
+        let is_outside = key > self.last_key() || key < self.first_key(0);
+        if is_outside || self.filter.as_ref().is_some_and(|filter| !filter.may_hold(key)) {
             return Ok(None);
         }
         let number = self.block_of(key);
         let mut last_read = self.last_read.borrow_mut();
         let entries = match &mut *last_read {
-            Some((kept, entries)) if *kept == number => entries,
-            other => &mut other.insert((number, self.read_block(number)?)).1,
+            _ if number == self.blocks.len() => self.open.entries(),
+            Some((kept, block)) if *kept == number => block.entries(),
+            other => other.insert((number, self.read_block(number)?)).1.entries(),
         };
-        let at = entries.binary_search_by(|(other, _)| (**other).cmp(key)).ok();
-        Ok(at.map(|at| entries[at].1.clone()))
+        Ok(entries.find(key).map(Versions).and_then(read))
+    }
+
+    /// The count of blocks, including the open one unless it is empty.
+    fn len(&self) -> usize {
+        self.blocks.len() + usize::from(!self.open.entries().is_empty())
+    }
+
+    fn first_key(&self, block: usize) -> &[u8] {
+        self.blocks.get(block).map_or_else(|| self.open.entries().key(0), |closed| &closed.first_key[..])
     }
 
     /// The only block that can contain `key`.
     fn block_of(&self, key: &[u8]) -> usize {
+        let last = self.len() - 1;
+        if self.first_key(last) <= key {
+            return last;
+        }
         self.blocks.partition_point(|block| *block.first_key <= *key).saturating_sub(1)
     }
 
-    fn read_block(&self, number: usize) -> TxnResult<Vec<Entry>> {
-        let block = &self.blocks[number];
-        let bytes = self.file.read(block.offset, block.len).map_err(|error| corrupt(&error.to_string()))?;
-        read_entries(bytes).ok_or_else(|| corrupt("a block does not have its checksum or its form"))
+    fn read_block(&self, number: usize) -> TxnResult<Block> {
+        match (&self.blocks[number].location, &self.file) {
+            (Location::Memory(block), _) => Ok(block.clone()),
+            (&Location::File { offset, len, checksum }, Some(file)) => {
+                let bytes = file.read(offset, len).map_err(|error| corrupt(&error.to_string()))?;
+                let block = (crc32fast::hash(&bytes) == checksum).then_some(bytes).and_then(Block::decode);
+                block.ok_or_else(|| corrupt("a block does not match its checksum"))
+            }
+            (Location::File { .. }, None) => unreachable!("a spilled block has a file"),
+        }
     }
 }
 
-/// Iterates over a run in either direction.
+/// The versions of one key, oldest first.
+pub(super) struct Versions<'a>(&'a [u8]);
+
+impl<'a> Iterator for Versions<'a> {
+    type Item = PackedVersion<'a>;
+
+    #[inline]
+    fn next(&mut self) -> Option<PackedVersion<'a>> {
+        let (command, rest) = self.0.split_first_chunk()?;
+        let (author, rest) = rest.split_first_chunk()?;
+        let (len, rest) = rest.split_first_chunk()?;
+        let (write, rest) = rest.split_at_checked(u32::from_le_bytes(*len) as usize)?;
+        self.0 = rest;
+        let [command, author] = [command, author].map(|id| CommandId(u64::from_le_bytes(*id)));
+        Some(PackedVersion { command, author, write: PackedWrite::decode(write) })
+    }
+}
+
+/// Iterates over a run in either direction. Going forward, it reads a block only when an entry of it is needed.
 pub(super) struct RunCursor<'a> {
     run: &'a Run,
-    reverse: bool,
-    /// The index of the next block to read, plus one if `reverse`.
-    next_block: usize,
-    /// The remaining entries of the current block. The next one is last.
-    entries: Vec<Entry>,
+    block: usize,
+    position: usize,
+    loaded: Option<Block>,
 }
 
 impl<'a> RunCursor<'a> {
-    /// Begins at the first key at or above `start`.
+    /// Begins at the first key at or above `start`, which must exist.
     pub fn forward(run: &'a Run, start: &[u8]) -> TxnResult<RunCursor<'a>> {
-        let mut cursor = RunCursor { run, reverse: false, next_block: run.block_of(start), entries: Vec::new() };
-        while cursor.peek()?.is_some_and(|key| **key < *start) {
-            let keep = cursor.entries.partition_point(|(key, _)| **key >= *start);
-            cursor.entries.truncate(keep);
+        let mut cursor = RunCursor { run, block: run.block_of(start), position: 0, loaded: None };
+        if cursor.key() < start {
+            cursor.load()?;
+            cursor.position = cursor.entries().count_below(start) - 1;
+            cursor.next();
         }
         Ok(cursor)
     }
 
-    /// Begins at the last key below `end`.
+    /// Begins at the last key below `end`, which must exist.
     pub fn backward(run: &'a Run, end: &[u8]) -> TxnResult<RunCursor<'a>> {
-        let mut cursor = RunCursor { run, reverse: true, next_block: run.block_of(end) + 1, entries: Vec::new() };
-        while cursor.peek()?.is_some_and(|key| **key >= *end) {
-            let keep = cursor.entries.partition_point(|(key, _)| **key < *end);
-            cursor.entries.truncate(keep);
-        }
+        let mut cursor = RunCursor { run, block: run.block_of(end), position: 0, loaded: None };
+        cursor.load()?;
+        cursor.position = cursor.entries().count_below(end);
+        cursor.previous()?;
         Ok(cursor)
     }
 
-    pub fn peek(&mut self) -> TxnResult<Option<&Key>> {
-        while self.entries.is_empty() {
-            let Some(number) = self.step() else { return Ok(None) };
-            self.entries = self.run.read_block(number)?;
-            if !self.reverse {
-                self.entries.reverse();
-            }
+    #[inline]
+    pub fn key(&self) -> &[u8] {
+        match &self.loaded {
+            None if self.position == 0 => self.run.first_key(self.block),
+            _ => self.entries().key(self.position),
         }
-        Ok(self.entries.last().map(|(key, _)| key))
     }
 
-    fn step(&mut self) -> Option<usize> {
-        if self.reverse {
-            self.next_block = self.next_block.checked_sub(1)?;
-            return Some(self.next_block);
+    /// Must precede [`RunCursor::versions`] and a move.
+    #[inline]
+    pub fn load(&mut self) -> TxnResult<()> {
+        if self.loaded.is_none() && self.block < self.run.blocks.len() {
+            self.loaded = Some(self.run.read_block(self.block)?);
         }
-        let number = self.next_block;
-        self.next_block += 1;
-        (number < self.run.blocks.len()).then_some(number)
+        Ok(())
     }
 
-    pub fn next(&mut self) -> Option<Entry> {
-        self.entries.pop()
+    #[inline]
+    pub fn versions(&self) -> Versions<'_> {
+        Versions(self.entries().get(self.position).1)
     }
-}
 
-// ---- the form of blocks ----
-
-fn put_entry(out: &mut Vec<u8>, key: &Key, versions: &Versions) {
-    out.extend_from_slice(&(key.len() as u32).to_be_bytes());
-    out.extend_from_slice(key);
-    out.extend_from_slice(&(versions.len() as u32).to_be_bytes());
-    for version in versions {
-        let write = &version.write;
-        let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
-        let flags = flag(write.value.is_some(), HAS_VALUE)
-            | flag(write.changes_key, CHANGES_KEY)
-            | flag(write.must_be_absent, MUST_BE_ABSENT);
-        let value = write.value.as_deref().unwrap_or_default();
-        out.extend_from_slice(&version.command.0.to_be_bytes());
-        out.extend_from_slice(&version.author.0.to_be_bytes());
-        out.push(flags);
-        out.extend_from_slice(&(value.len() as u32).to_be_bytes());
-        out.extend_from_slice(value);
-    }
-}
-
-fn read_entries(mut block: Bytes) -> Option<Vec<Entry>> {
-    let checksum = block.split_off(block.len().checked_sub(4)?);
-    if crc32fast::hash(&block) != u32::from_be_bytes(checksum[..].try_into().ok()?) {
-        return None;
-    }
-    let mut entries = Vec::with_capacity(block.len() / 128 + 1);
-    while block.has_remaining() {
-        let key_len = block.try_get_u32().ok()? as usize;
-        let key = take(&mut block, key_len)?;
-        let count = block.try_get_u32().ok()?;
-        let mut versions = Versions::new();
-        for _ in 0..count {
-            let command = CommandId(block.try_get_u64().ok()?);
-            let author = CommandId(block.try_get_u64().ok()?);
-            let flags = block.try_get_u8().ok()?;
-            let value_len = block.try_get_u32().ok()? as usize;
-            let value = take(&mut block, value_len)?;
-            let write = Write {
-                value: (flags & HAS_VALUE != 0).then_some(value),
-                changes_key: flags & CHANGES_KEY != 0,
-                must_be_absent: flags & MUST_BE_ABSENT != 0,
-            };
-            versions.push(Version { command, author, write });
+    /// Returns false at the end of the run.
+    #[inline]
+    pub fn next(&mut self) -> bool {
+        self.position += 1;
+        if self.position == self.entries().len() {
+            (self.block, self.position, self.loaded) = (self.block + 1, 0, None);
         }
-        entries.push((Key(key), versions));
+        self.block < self.run.len()
     }
-    Some(entries)
-}
 
-fn take(block: &mut Bytes, len: usize) -> Option<Bytes> {
-    (block.len() >= len).then(|| block.split_to(len))
-}
+    /// Returns false at the start of the run.
+    pub fn previous(&mut self) -> TxnResult<bool> {
+        if self.position == 0 {
+            let Some(block) = self.block.checked_sub(1) else { return Ok(false) };
+            (self.block, self.loaded) = (block, None);
+            self.load()?;
+            self.position = self.entries().len();
+        }
+        self.position -= 1;
+        Ok(true)
+    }
 
-/// Copies the key, so that it does not keep a larger buffer alive.
-fn detached(key: &Key) -> Key {
-    Key(Bytes::copy_from_slice(key))
+    #[inline]
+    fn entries(&self) -> Entries<'_> {
+        self.loaded.as_ref().map_or_else(|| self.run.open.entries(), Block::entries)
+    }
 }
 
 fn cannot_write(error: std::io::Error) -> TxnError {
@@ -258,41 +300,4 @@ fn cannot_write(error: std::io::Error) -> TxnError {
 
 fn corrupt(why: &str) -> TxnError {
     TxnError::Corrupt { what: format!("a write buffer that was written out: {why}") }
-}
-
-// ---- the filter ----
-
-/// A Bloom filter with ten bits and four probes per key, for about 1% false positives.
-struct Filter {
-    bits: Vec<u64>,
-}
-
-const BITS_PER_KEY: usize = 10;
-const PROBES: u64 = 4;
-
-impl Filter {
-    fn for_keys(keys: usize) -> Filter {
-        Filter { bits: vec![0; (keys * BITS_PER_KEY).div_ceil(64).max(1)] }
-    }
-
-    fn add(&mut self, key: &[u8]) {
-        for (word, bit) in self.places(key) {
-            self.bits[word] |= bit;
-        }
-    }
-
-    fn may_hold(&self, key: &[u8]) -> bool {
-        self.places(key).all(|(word, bit)| self.bits[word] & bit != 0)
-    }
-
-    fn places(&self, key: &[u8]) -> impl Iterator<Item = (usize, u64)> + use<> {
-        use std::hash::BuildHasher;
-        let hash = foldhash::fast::FixedState::default().hash_one(key);
-        let (first, step) = (hash, hash.rotate_left(32) | 1);
-        let count = self.bits.len() as u64 * 64;
-        (0..PROBES).map(move |probe| {
-            let place = first.wrapping_add(step.wrapping_mul(probe)) % count;
-            ((place / 64) as usize, 1 << (place % 64))
-        })
-    }
 }

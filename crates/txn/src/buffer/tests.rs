@@ -35,11 +35,12 @@ fn put(buffer: &mut Buffer, key: Key, write: Write, command: CommandId) -> TxnRe
 }
 
 fn key(number: u8) -> Key {
-    Key::from(vec![b'k', number])
+    // Two indexes, so that there can be two tails.
+    Key::from(vec![1, 9, 1, 1 + number / 12, number])
 }
 
 fn value(number: u8) -> Bytes {
-    Bytes::from(vec![number; 3 + usize::from(number)])
+    Bytes::from(vec![number; 3 + usize::from(number) * if number % 8 == 0 { 100 } else { 1 }])
 }
 
 /// Every write in order: command, key, value.
@@ -81,8 +82,9 @@ fn check(buffer: &Buffer, model: &Model, below: CommandId, span: &Span) -> Resul
 
 proptest! {
     #[test]
-    fn reads_as_a_list_of_writes_would(filled in proptest::collection::btree_set(0..24_u8, 0..4), acts in acts(), limit in prop_oneof![Just(1 << 20), 250..3000_usize], from in 0..24_u8, to in 0..26_u8) {
+    fn reads_as_a_list_of_writes_would(filled in proptest::collection::btree_set(0..24_u8, 0..4), acts in acts(), limit in prop_oneof![Just(1 << 20), 250..3000_usize], from in 0..24_u8, to in 0..26_u8, tail_keys_min in prop_oneof![0..3_usize, Just(usize::MAX)]) {
         let mut buffer = Buffer::new(limit, Some(Arc::new(MemoryScratch::default())), None);
+        buffer.tail_keys_min = tail_keys_min;
         let mut now = CommandId(1);
         let first = |number: &u8| (key(*number), Write { value: Some(value(7)), changes_key: false, must_be_absent: false });
         buffer.fill(filled.iter().map(first).collect(), now).unwrap();
@@ -156,7 +158,7 @@ fn unreachable_versions_and_their_journal_entries_are_discarded() {
 fn a_full_buffer_without_scratch_space_fails() {
     let budget = Budget::new(1 << 20);
     let fill = |buffer: &mut Buffer| -> TxnResult<u32> {
-        for number in 0..20_000_u32 {
+        for number in (0..20_000_u32).rev() {
             let key = Key::from(number.to_be_bytes().to_vec());
             put(buffer, key, write(Some("some value"), false, false), CommandId(1))?;
         }

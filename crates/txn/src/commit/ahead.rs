@@ -2,7 +2,7 @@
 //!
 //! A large commit writes each row three times: to the log, as an intent and as a version. A span that the transaction
 //! [owns](crate::Transaction::own) needs no intents, because it becomes reachable only through the catalog row that the
-//! transaction commits afterwards. Its rows are therefore written first, as separate one-range transactions.
+//! transaction commits afterwards. Its rows are therefore written first, as sorted runs that replicas ingest (rule 48).
 //!
 //! ```text
 //!   commit the notes     they list the spans that are about to be written
@@ -14,23 +14,67 @@
 
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
-use keyspace::{Key, Span};
+use keyspace::cluster_version::V6;
+use keyspace::{Block, Key, Span, Timestamp};
+use rpc::leader::Backoff;
+use rpc::range::{IngestRequest, RangeBody, RangeReply};
 
+use super::runs::{Packing, pack};
 use super::{Commit, REQUEST_BYTES_MAX};
 use crate::buffer::{Batch, Write};
 use crate::owned::AheadRows;
+use crate::read::unexpected;
+use crate::route::Sent;
 use crate::{Isolation, TxnClient, TxnError, TxnOptions, TxnResult};
 
 /// The most concurrent requests. A range evaluates the next request while the previous one is synced.
-const PARALLEL_MAX: usize = 4;
+const PARALLEL_MAX: usize = 3;
+
+/// The size of a run, as a multiple of [`env::Knobs::entry_bytes_max`]. Each becomes a file on every replica.
+const RUN_ENTRIES: usize = 4;
 
 type Row = (Key, Write);
+
+/// The rows of one request.
+enum Piece {
+    Run(Block),
+    /// Before cluster version 6, and for a row that is larger than a run.
+    Rows(Vec<Row>),
+}
 
 fn put(value: Option<Bytes>) -> Write {
     Write { value, changes_key: false, must_be_absent: false }
 }
 
+impl TxnClient {
+    /// The size limit of a run for [`TxnClient::ingest`]. `None` before cluster version 6, which has no runs.
+    pub fn run_bytes_max(&self) -> Option<usize> {
+        (self.shared.router.cluster_version() >= V6).then(|| RUN_ENTRIES * self.shared.env.knobs().entry_bytes_max)
+    }
+
+    /// Writes rows that no reader can reach yet, as versions at `at`. That timestamp must serve no other write to these
+    /// rows. The call may be repeated.
+    pub async fn ingest(&self, at: Timestamp, rows: Block) -> TxnResult<()> {
+        let (router, mut backoff, mut left) = (&self.shared.router, Backoff::new(), vec![rows]);
+        while let Some(rows) = left.pop() {
+            for (route, rows) in self.shared.route_run(rows, &mut backoff).await? {
+                let request = || RangeBody::Ingest(IngestRequest { at, run: rows.bytes().clone() });
+                match router.send(&route, &mut backoff, request).await? {
+                    Sent::Reply(RangeReply::Ingested) => {}
+                    Sent::Reply(other) => return Err(unexpected(&other)),
+                    Sent::Rerouted => left.push(rows),
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
 impl Commit<'_> {
+    fn client(&self) -> TxnClient {
+        TxnClient::of(self.core.client.clone())
+    }
+
     /// Writes the owned spans that exceed one request.
     pub(super) async fn write_ahead(&mut self) -> TxnResult<()> {
         let spans = self.choose()?;
@@ -79,20 +123,43 @@ impl Commit<'_> {
         loop {
             while open.len() < PARALLEL_MAX {
                 let Some(start) = from.take() else { break };
-                let mut batch = Batch::new(REQUEST_BYTES_MAX);
-                let left = Span::new(start, span.end.clone());
-                from = self.core.state.lock().buffer.fill_batch(&left, &mut batch, |key, write| (key, write))?;
-                open.push(self.commit_separately(batch.writes));
+                let piece;
+                (piece, from) = self.next_piece(&Span::new(start, span.end.clone()))?;
+                open.push(async move {
+                    match piece {
+                        Piece::Run(rows) => self.client().ingest(self.core.client.fresh().await?.at, rows).await,
+                        Piece::Rows(rows) => self.commit_separately(rows).await,
+                    }
+                });
             }
             let Some(written) = open.next().await else { return Ok(()) };
             written?;
         }
     }
 
+    /// The first rows of `span`, and the key to resume at.
+    fn next_piece(&self, span: &Span) -> TxnResult<(Piece, Option<Key>)> {
+        let buffer = &self.core.state.lock().buffer;
+        if let Some(bytes_max) = self.client().run_bytes_max() {
+            let (run, rest) = pack(buffer, span, bytes_max, |_, write| match write.value {
+                Some(_) => Packing::Take { is_locked: false },
+                None => Packing::Skip,
+            })?;
+            match run {
+                Some(run) => return Ok((Piece::Run(run), rest)),
+                None if rest.as_ref() != Some(&span.start) => return Ok((Piece::Rows(Vec::new()), rest)),
+                None => {}
+            }
+        }
+        let mut batch = Batch::new(REQUEST_BYTES_MAX);
+        let rest = buffer.fill_batch(span, &mut batch, |key, write| (key, write))?;
+        Ok((Piece::Rows(batch.writes), rest))
+    }
+
     /// Commits rows in a separate transaction.
     async fn commit_separately(&self, rows: Vec<Row>) -> TxnResult<()> {
-        let client = TxnClient::of(self.core.client.clone());
-        let txn = client.begin(TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() }).await?;
+        let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
+        let txn = self.client().begin(options).await?;
         // A delete can only concern a row that this transaction wrote, so it is skipped.
         let rows = rows.into_iter().filter(|(_, write)| write.value.is_some());
         txn.put_all(rows.map(|(key, write)| (key, put(write.value))).collect())?;

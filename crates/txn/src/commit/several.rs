@@ -16,6 +16,9 @@
 //! at the final timestamp. A slow commit therefore still makes progress. A one-round commit that is rejected repeatedly
 //! continues in this way too.
 //!
+//! **Runs.** After its first request, a large commit prewrites sorted runs (runs.rs). A range never rejects the timestamp of
+//! a run. If it reports a push or declines the run, the commit moves to a fresh timestamp once all intents exist.
+//!
 //! Between the first prewrite and the decision, the coordinator heartbeats the record. A reader that meets an intent
 //! and finds the record expired aborts or recovers the transaction there, and a later attempt to commit sees that.
 
@@ -27,11 +30,13 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::leader::Backoff;
 use rpc::range::{
-    LockedKey, Mutation, PrewriteRequest, RangeBody, RangeReply, RecordOp, RecordRequest, StageRecord, TxnState,
+    LockedKey, Mutation, PrewriteRequest, RangeBody, RangeReply, RecordOp, RecordRequest, RunOutcome, StageRecord,
+    TxnState,
 };
 use rpc::{KvError, KvResult};
 
 use super::Commit;
+use super::runs::RunShare;
 use crate::client::Client;
 use crate::read::unexpected;
 use crate::resolve;
@@ -41,6 +46,9 @@ use crate::{Conflict, Isolation, TxnError, TxnResult};
 
 /// The most concurrent prewrites of one commit. With [`super::REQUEST_BYTES_MAX`] this bounds its memory.
 const PARALLEL_MAX: usize = 16;
+
+/// The same limit for runs, which are four times as large.
+const PARALLEL_RUNS_MAX: usize = 4;
 
 /// Keys that a Staging record lists at most.
 const STAGED_KEYS_MAX: usize = 128;
@@ -79,6 +87,8 @@ struct Share {
     mutations: Vec<Mutation>,
     locked: Vec<LockedKey>,
     stage: Option<StageRecord>,
+    /// A share with a run has nothing else.
+    run: Option<RunShare>,
 }
 
 type Routed = (Arc<Route>, Share, Backoff);
@@ -95,6 +105,9 @@ struct Work {
     is_staged: bool,
     /// True if a range accepted intents in the last round.
     made_progress: bool,
+    has_runs: bool,
+    /// True if an intent may be below a read. The commit needs a timestamp that is fetched after all prewrites.
+    is_pushed: bool,
 }
 
 /// The result of the prewrites at one timestamp.
@@ -131,6 +144,10 @@ impl Commit<'_> {
                         Ok(()) => return Ok(self.is_staged()),
                         Err(error) => Err(error),
                     }
+                }
+                Round::Done if work.is_pushed && !env::sabotage("write_under_reads") => {
+                    let pushed = KvError::Pushed { key: anchor.clone(), above: self.stamp.at };
+                    self.remaining_work(Work { is_pushed: false, ..work }, pushed).await.map(Some)
                 }
                 Round::Done if self.is_behind && !env::sabotage("decide_without_catching_up") => {
                     Heartbeats::new(self.core, &anchor, &mut heartbeat_due)
@@ -169,11 +186,11 @@ impl Commit<'_> {
         let mut open = FuturesUnordered::new();
         let mut refused = None;
         loop {
-            while refused.is_none() && open.len() < PARALLEL_MAX {
+            while refused.is_none() && open.len() < if work.has_runs { PARALLEL_RUNS_MAX } else { PARALLEL_MAX } {
                 if let Some(share) = work.shares.pop() {
                     open.push(self.prewrite(anchor, share));
                 } else if let Some(from) = work.rest.take() {
-                    if let Err(error) = self.add_batch(work, &from, Vec::new()).await {
+                    if let Err(error) = self.add_run_or_batch(work, &from, anchor).await {
                         return Round::Failed(error);
                     }
                 } else {
@@ -200,6 +217,11 @@ impl Commit<'_> {
                     work.made_progress |= share.1.mutations.iter().any(|mutation| !self.is_version(mutation));
                     if !open.is_empty() {
                         moment!(env, "some_prewrites_done");
+                    }
+                }
+                Ok(Sent::Reply(RangeReply::RunPrewritten(outcome))) => {
+                    if let Err(error) = self.note_run(share.1, outcome, work).await {
+                        return Round::Failed(error);
                     }
                 }
                 Ok(Sent::Reply(RangeReply::Committed { at })) | Err(KvError::TxnCommitted { at }) => {
@@ -245,6 +267,34 @@ impl Commit<'_> {
         Ok(())
     }
 
+    async fn add_run_or_batch(&self, work: &mut Work, from: &Key, anchor: &Key) -> TxnResult<()> {
+        let Some((run, rest)) = self.next_run(from, anchor)? else {
+            return self.add_batch(work, from, Vec::new()).await;
+        };
+        self.note_sent(work.batches, Written::Within(run.rows.span()));
+        work.shares.extend(self.divide_run(&run, Backoff::new()).await?);
+        (work.rest, work.batches, work.has_runs) = (rest, work.batches + 1, true);
+        Ok(())
+    }
+
+    /// A declined run counts as pushed, because another copy of its request may be accepted.
+    async fn note_run(&self, share: Share, outcome: RunOutcome, work: &mut Work) -> TxnResult<()> {
+        work.is_pushed |= outcome != RunOutcome::Accepted;
+        work.made_progress |= outcome != RunOutcome::Declined;
+        if let Some(run) = share.run.filter(|_| outcome == RunOutcome::Declined) {
+            for mutations in self.mutations_of(&run)? {
+                work.shares.extend(self.divide(mutations, Vec::new(), Backoff::new()).await?);
+            }
+        }
+        Ok(())
+    }
+
+    async fn divide_run(&self, run: &RunShare, mut backoff: Backoff) -> TxnResult<Vec<Routed>> {
+        let pieces = self.core.client.route_run(run.rows.clone(), &mut backoff).await?;
+        let share = |rows| Share { run: Some(run.part(rows)), ..Share::default() };
+        Ok(pieces.into_iter().map(|(route, rows)| (route, share(rows), backoff.clone())).collect())
+    }
+
     /// After a rejection: fetches the next timestamp and returns the writes that have no intent yet, without
     /// validations or staging.
     async fn remaining_work(&mut self, mut work: Work, refused: KvError) -> TxnResult<Work> {
@@ -258,7 +308,7 @@ impl Commit<'_> {
             share.mutations.retain(|mutation| !self.is_version(mutation));
             (share.locked, share.stage, *backoff) = (Vec::new(), None, Backoff::new());
         }
-        work.shares.retain(|(_, share, _)| !share.mutations.is_empty());
+        work.shares.retain(|(_, share, _)| !share.mutations.is_empty() || share.run.is_some());
         // The version key's value is the timestamp, so each attempt writes it again.
         if let Some(key) = self.version_key.as_ref().filter(|key| work.rest.as_ref().is_none_or(|rest| *key < rest)) {
             let mut version = self.batch(key)?.0;
@@ -291,6 +341,9 @@ impl Commit<'_> {
         let client = &self.core.client;
         client.metrics.intents.inc_by(share.mutations.len() as u64);
         let request = || {
+            if let Some(run) = &share.run {
+                return self.run_request(run, anchor);
+            }
             let writes = self.writes(share.mutations.clone(), share.locked.clone());
             let own = share.mutations.first().filter(|_| env::sabotage("an_anchor_in_each_range"));
             let anchor = own.map_or(anchor, |first| &first.key).clone();
@@ -335,7 +388,10 @@ impl Commit<'_> {
     async fn divide_again(&self, anchor: &Key, share: Routed, work: &mut Work) -> TxnResult<()> {
         probe!("a_share_was_divided_again");
         let (_, share, backoff) = share;
-        let mut shares = self.divide(share.mutations, share.locked, backoff).await?;
+        let mut shares = match &share.run {
+            Some(run) => self.divide_run(run, backoff).await?,
+            None => self.divide(share.mutations, share.locked, backoff).await?,
+        };
         if let Some(record) = share.stage
             && !stage(&mut shares, anchor, record)
         {

@@ -1,1 +1,25 @@
 //! Applying a sorted run of versions, which the engine may ingest as a file.
+
+use super::{Changes, Effect};
+use crate::consensus::Defect;
+use crate::format::command::Run;
+use crate::log_loop::peer::Peer;
+
+pub(super) fn apply_run(peer: &mut Peer, run: &Run, changes: &mut Changes) -> Result<(), Defect> {
+    let (first, span) = (run.rows.first_key(), &peer.identity.descriptor.span);
+    if !span.contains(&first) || !span.contains(&run.rows.last_key()) {
+        return Err(Defect::Unreadable("a command writes outside of its range".to_owned()));
+    }
+    let versions = mvcc::run_versions(&run.rows, run.at, run.writer);
+    peer.applied.bytes += versions.bytes() as u64;
+    peer.applied.versions += versions.operations().len() as u64;
+    if peer.consensus.is_leader() {
+        peer.replica.recent_writes.raise_horizon(run.at);
+    }
+    changes.runs.push(versions);
+    if run.resolves_intent {
+        mvcc::remove_intent(&mut changes.batch, &first);
+        changes.effects.push(Effect::Intent { range: peer.replica.range, key: first, head: None });
+    }
+    Ok(())
+}

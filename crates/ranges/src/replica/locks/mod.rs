@@ -6,6 +6,7 @@
 //! Requests of an ended transaction or session are rejected. Otherwise a delayed request would leave an orphaned lock.
 
 mod leader_transfer;
+mod runs;
 mod table;
 mod waits_for;
 
@@ -17,7 +18,7 @@ use std::time::Duration;
 use env::{Env, Mono, probe};
 use foldhash::fast::FixedState;
 use hashbrown::{HashMap, HashSet};
-use keyspace::{Key, NodeId, RangeId, Span, Timestamp, TxnId};
+use keyspace::{Block, Key, NodeId, RangeId, Span, Timestamp, TxnId};
 use parking_lot::Mutex;
 use rpc::KvError;
 use rpc::cluster::WaitEdge;
@@ -297,6 +298,23 @@ impl Locks {
         }
     }
 
+    /// Locks all of `keys`. Returns false, and locks none, if there is any lock from the first of them to the last.
+    pub fn acquire_run(&self, txn: TxnId, node: NodeId, keys: Block, mode: LockMode) -> Result<bool, KvError> {
+        let mut state = self.state.lock();
+        if state.is_over(txn, node) {
+            return Err(KvError::TxnAborted);
+        }
+        Ok(state.table.acquire_run(txn, node, keys, mode))
+    }
+
+    /// True if `txn` still has the locks that its writes rely on, from `table`, and no other transaction has one of their
+    /// keys.
+    pub fn may_write_run(&self, txn: TxnId, node: NodeId, table: LockTableId, writes: &Block) -> bool {
+        let state = self.state.lock();
+        let is_same_table = table == LockTableId::NONE || table == state.id;
+        is_same_table && !state.is_over(txn, node) && state.table.may_write_run(txn, writes)
+    }
+
     /// Starts tracking the locks that a commit request of `txn` takes.
     pub fn own(&self, txn: TxnId) -> OwnLocks<'_> {
         OwnLocks { locks: self, txn, keys: Vec::new() }
@@ -380,12 +398,21 @@ impl Locks {
         raise(&mut self.deadlocks.sessions_over.lock(), node, before);
         let mut state = self.state.lock();
         raise(&mut state.sessions_over, node, before);
+        self.end_transactions(&mut state, node, before);
+    }
+
+    /// Ends the transactions of a silent node that hold or await locks here.
+    pub fn end_transactions_of(&self, node: NodeId) {
+        self.end_transactions(&mut self.state.lock(), node, Timestamp::MAX);
+    }
+
+    fn end_transactions(&self, state: &mut State, node: NodeId, before: Timestamp) {
         for txn in state.table.owned_by_session(node, before) {
             probe!("locks_of_a_dead_session_released");
             state.ended.insert(txn);
             state.rounds.remove(&txn);
             let changes = state.table.release(txn, None);
-            self.publish(&mut state, changes);
+            self.publish(state, changes);
         }
     }
 
@@ -469,6 +496,9 @@ impl Locks {
 
     /// Wakes the waiters that were granted, and updates the graph for the others.
     fn publish(&self, state: &mut State, changes: Changes) {
+        if changes.granted.is_empty() && changes.withdrawn.is_empty() && changes.blocked.is_empty() {
+            return;
+        }
         let mut todo = vec![changes];
         while let Some(changes) = todo.pop() {
             for id in changes.granted {

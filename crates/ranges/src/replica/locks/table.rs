@@ -15,6 +15,7 @@
 //!   others, which have to wait for it anyway.
 //! * A wait is blocked by incompatible holders and by incompatible waiters ahead of it. These are its edges in the
 //!   waits-for graph, except for edges that others imply. Every change is reported, so that the graph stays exact.
+//! * The locks of a page of a scan are kept together as a [run](super::runs), until another request needs one of them.
 //! * Locks are only in memory and are lost when the leader crashes. Each locked key is therefore validated at commit
 //!   (protocol.md, rule 19).
 
@@ -22,9 +23,11 @@ use std::collections::{BTreeMap, VecDeque};
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
-use keyspace::{Key, NodeId, Span, Timestamp, TxnId};
+use keyspace::{Block, Key, NodeId, PackedWrite, Span, Timestamp, TxnId};
 use rpc::range::LockMode;
 use smallvec::SmallVec;
+
+use super::runs::{Run, Runs};
 
 /// One wait of one transaction; unique within the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -58,6 +61,8 @@ pub struct Changes {
 #[derive(Debug, Default)]
 pub struct LockTable {
     keys: BTreeMap<Key, KeyLocks>,
+    /// None of their keys is in `keys`.
+    runs: Runs,
     owners: HashMap<TxnId, Owner, FixedState>,
     /// The key each wait is for.
     waits: HashMap<WaitId, Key, FixedState>,
@@ -101,6 +106,12 @@ impl Owner {
 impl LockTable {
     /// Requests `key`. If it is unavailable, the request queues under the id `wait`, or fails without one.
     pub fn acquire(&mut self, txn: TxnId, node: NodeId, key: &Key, mode: LockMode, wait: Option<WaitId>) -> Acquired {
+        if let Some(run) = self.runs.holding(key) {
+            if run.txn == txn && run.mode.includes(mode) {
+                return Acquired::Granted;
+            }
+            self.expand_run_of(key);
+        }
         // The table keeps a copy: the key may be a slice of a large network buffer.
         let key = &Key::from(&key[..]);
         let locks = self.keys.entry(key.clone()).or_default();
@@ -128,6 +139,48 @@ impl LockTable {
         Acquired::Waiting { blockers }
     }
 
+    /// Locks all keys of a run. Returns false, and locks none, if there is any lock in its span.
+    pub fn acquire_run(&mut self, txn: TxnId, node: NodeId, keys: Block, mode: LockMode) -> bool {
+        let is_free = self.is_empty_within(&keys.first_key(), &keys.last_key());
+        if is_free {
+            self.runs.insert(Run { txn, node, mode, keys });
+        }
+        is_free
+    }
+
+    /// Gives each key of the run that has `key` an entry of its own.
+    fn expand_run_of(&mut self, key: &[u8]) {
+        if let Some(run) = self.runs.take_holding(key) {
+            self.expand(run);
+        }
+    }
+
+    fn expand(&mut self, Run { txn, node, mode, keys }: Run) {
+        for key in keys.keys() {
+            self.note_owner(txn, node, &key);
+            self.keys.entry(key).or_default().hold(txn, mode);
+        }
+    }
+
+    /// True if `txn` holds the keys that the writes name as locked, and no other transaction holds any of their keys.
+    pub fn may_write_run(&self, txn: TxnId, writes: &Block) -> bool {
+        let (span, writes) = (writes.span(), writes.entries());
+        let mut foreign = self.keys.range::<Key, _>(&span.start..&span.end);
+        let is_in_the_way = |(key, locks): (&Key, &KeyLocks)| {
+            locks.holders.iter().any(|holder| holder.txn != txn) && writes.find(key).is_some()
+        };
+        if foreign.any(is_in_the_way) || self.runs.overlapping(&span).any(|run| run.txn != txn) {
+            return false;
+        }
+        // Both are in key order, so one pass over the runs is enough.
+        let in_runs = self.runs.overlapping(&span).flat_map(|run| run.keys.entries().iter());
+        let mut in_runs = in_runs.map(|(key, _)| key).peekable();
+        writes.iter().filter(|(_, write)| PackedWrite::decode(write).is_locked).all(|(key, _)| {
+            while in_runs.next_if(|held| *held < key).is_some() {}
+            in_runs.next_if_eq(&key).is_some() || self.held(txn, key).is_some()
+        })
+    }
+
     /// The new blockers of the waiters that a grant has overtaken.
     pub fn overtaken(&mut self, key: &Key) -> Changes {
         let mut changes = Changes::default();
@@ -145,6 +198,7 @@ impl LockTable {
                 }
             }
             None => {
+                self.runs.take_if(|run| run.txn == txn);
                 let Some(owner) = self.owners.remove(&txn) else { return changes };
                 for key in owner.keys {
                     self.release_key(txn, &key, &mut changes);
@@ -162,6 +216,9 @@ impl LockTable {
     pub fn weaken(&mut self, txn: TxnId, keys: &[(Key, LockMode)]) -> Changes {
         let mut changes = Changes::default();
         for (key, mode) in keys {
+            if self.runs.holding(key).is_some_and(|run| run.txn == txn && run.mode != *mode) {
+                self.expand_run_of(key);
+            }
             let Some(locks) = self.keys.get_mut(key) else { continue };
             let held = locks.holders.iter_mut().find(|holder| holder.txn == txn && holder.mode.includes(*mode));
             if let Some(holder) = held.filter(|holder| holder.mode != *mode) {
@@ -175,6 +232,8 @@ impl LockTable {
     /// Releases all locks and waits of `txn` in `within`, except for `kept` (in key order), which are downgraded to the
     /// given modes.
     pub fn keep_only(&mut self, txn: TxnId, within: &[Span], kept: &[(Key, LockMode)]) -> Changes {
+        let is_affected = |run: &Run| run.txn == txn && within.iter().any(|span| span.overlaps(&run.keys.span()));
+        self.runs.take_if(is_affected).into_iter().for_each(|run| self.expand(run));
         let mut changes = self.weaken(txn, kept);
         let Some(owner) = self.owners.get(&txn) else { return changes };
         let is_within = |key: &Key| within.iter().any(|span| span.contains(key));
@@ -201,11 +260,17 @@ impl LockTable {
 
     /// The mode in which `txn` holds `key`.
     pub fn held(&self, txn: TxnId, key: &[u8]) -> Option<LockMode> {
-        self.keys.get(key)?.mode_of(txn)
+        match self.runs.holding(key) {
+            Some(run) => (run.txn == txn).then_some(run.mode),
+            None => self.keys.get(key)?.mode_of(txn),
+        }
     }
 
     /// The transaction that would block a request of `txn` for `key`.
     pub fn blocker(&self, txn: TxnId, key: &[u8], mode: LockMode) -> Option<TxnId> {
+        if let Some(run) = self.runs.holding(key) {
+            return run.blocks(txn, mode).then_some(run.txn);
+        }
         let locks = self.keys.get(key)?;
         let held = locks.mode_of(txn);
         if held.is_some_and(|held| held.includes(mode)) {
@@ -216,6 +281,9 @@ impl LockTable {
 
     /// The holders of `key` that conflict with `txn`, each with its node.
     pub fn conflicting_holders(&self, txn: TxnId, key: &[u8], mode: LockMode) -> Vec<(TxnId, NodeId)> {
+        if let Some(run) = self.runs.holding(key).filter(|run| run.blocks(txn, mode)) {
+            return vec![(run.txn, run.node)];
+        }
         let Some(locks) = self.keys.get(key) else { return Vec::new() };
         let holders = locks.blockers(txn, mode, 0).into_iter();
         holders.filter_map(|holder| Some((holder, self.owners.get(&holder)?.node))).collect()
@@ -223,24 +291,25 @@ impl LockTable {
 
     /// The transactions of `node` that began before `before`.
     pub fn owned_by_session(&self, node: NodeId, before: Timestamp) -> Vec<TxnId> {
-        let mut txns: Vec<TxnId> = self
-            .owners
-            .iter()
-            .filter(|(txn, owner)| owner.node == node && txn.start() < before)
-            .map(|(txn, _)| *txn)
-            .collect();
+        let owners = self.owners.iter().map(|(txn, owner)| (*txn, owner.node));
+        let owners = owners.chain(self.runs.iter().map(|run| (run.txn, run.node)));
+        let mut txns: Vec<TxnId> =
+            owners.filter(|(txn, of)| *of == node && txn.start() < before).map(|(txn, _)| txn).collect();
         txns.sort_unstable();
+        txns.dedup();
         txns
     }
 
-    /// All holders, in key order.
+    /// All keys with their holders.
     pub fn holders(&self) -> Vec<(Key, Vec<super::leader_transfer::Held>)> {
         let with_node = |holder: &Holder| {
             let node = self.owners.get(&holder.txn).map_or(NodeId(0), |owner| owner.node);
             (holder.txn, (node, holder.mode))
         };
         let held = self.keys.iter().filter(|(_, locks)| !locks.holders.is_empty());
-        held.map(|(key, locks)| (key.clone(), locks.holders.iter().map(with_node).collect())).collect()
+        let single = held.map(|(key, locks)| (key.clone(), locks.holders.iter().map(with_node).collect()));
+        let in_runs = self.runs.iter().flat_map(|run| run.keys.keys().map(move |key| (key, run)));
+        single.chain(in_runs.map(|(key, run)| (key, vec![(run.txn, (run.node, run.mode))]))).collect()
     }
 
     /// Drops all locks and returns all waits, because this replica is no longer the leader.
@@ -253,7 +322,7 @@ impl LockTable {
 
     /// Splits off the locks at and above `at`. The waits for those keys are returned, and retry at the new range.
     pub fn split_off(&mut self, at: &Key) -> (LockTable, Vec<WaitId>) {
-        let mut right = LockTable::default();
+        let mut right = LockTable { runs: self.runs.split_off(at), ..LockTable::default() };
         let mut waits = Vec::new();
         for (key, locks) in self.keys.split_off(at) {
             waits.extend(locks.queue.iter().map(|waiter| waiter.id));
@@ -277,16 +346,16 @@ impl LockTable {
     }
 
     pub fn is_empty_within(&self, first: &Key, last: &Key) -> bool {
-        self.keys.range::<Key, _>(first..=last).next().is_none()
+        self.keys.range::<Key, _>(first..=last).next().is_none() && !self.runs.reach_into(first, last)
     }
 
     /// Keys with a lock or a wait.
     pub fn len(&self) -> usize {
-        self.keys.len()
+        self.keys.len() + self.runs.iter().map(|run| run.keys.entries().len()).sum::<usize>()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.keys.is_empty()
+        self.len() == 0
     }
 
     fn note_owner(&mut self, txn: TxnId, node: NodeId, key: &Key) {
@@ -305,6 +374,9 @@ impl LockTable {
     }
 
     fn release_key(&mut self, txn: TxnId, key: &Key, changes: &mut Changes) {
+        if self.runs.holding(key).is_some_and(|run| run.txn == txn) {
+            self.expand_run_of(key);
+        }
         let Some(locks) = self.keys.get_mut(key) else { return };
         let before = locks.holders.len();
         locks.holders.retain(|holder| holder.txn != txn);

@@ -1,0 +1,56 @@
+//! Tails: the runs to which a large transaction appends the keys that it writes in ascending order, one for each index.
+//!
+//! Loads and scanning updates write nearly all their rows that way. Appending needs no search and no allocation.
+
+use keyspace::{Key, PackedWrite, Span, index_prefix};
+
+use super::Buffer;
+use super::run::{PackedVersion, Run};
+use crate::CommandId;
+
+/// A transaction with fewer keys has no tails.
+pub(super) const KEYS_MIN: usize = 256;
+
+const TAILS_MAX: usize = 32;
+
+/// The map has no key of this index above the run's last key.
+pub(super) struct Tail {
+    prefix: Vec<u8>,
+    pub run: Run,
+}
+
+impl Buffer {
+    /// Returns false unless the key is above all of its index in memory, and was appended to a tail.
+    #[inline]
+    pub(super) fn append(&mut self, key: &[u8], write: PackedWrite<'_>, command: CommandId, author: CommandId) -> bool {
+        let tail = match self.tails.iter().position(|tail| key.starts_with(&tail.prefix)) {
+            Some(tail) if self.tails[tail].run.last_key() < key => tail,
+            None if self.begin_tail(key) => self.tails.len() - 1,
+            _ => return false,
+        };
+        let run = &mut self.tails[tail].run;
+        self.tail_bytes -= run.bytes();
+        run.push(key, [PackedVersion { command, author, write }]);
+        self.tail_bytes += run.bytes();
+        true
+    }
+
+    fn begin_tail(&mut self, key: &[u8]) -> bool {
+        let is_large = self.keys.len() >= self.tail_keys_min || !self.runs.is_empty();
+        let Some(prefix) = index_prefix(key).filter(|_| is_large && self.tails.len() < TAILS_MAX) else { return false };
+        let above = Span::new(key.into(), Key::from(prefix).prefix_end());
+        if self.keys.range::<Key, _>(&above.start..&above.end).next().is_some() {
+            return false;
+        }
+        let run = Run::new();
+        self.tail_bytes += run.bytes();
+        self.tails.push(Tail { prefix: prefix.to_vec(), run });
+        true
+    }
+
+    /// True if the map cannot have the key, because it would be appended.
+    #[inline]
+    pub(super) fn is_beyond_tail(&self, key: &[u8]) -> bool {
+        self.tails.iter().any(|tail| key.starts_with(&tail.prefix) && tail.run.last_key() < key)
+    }
+}
