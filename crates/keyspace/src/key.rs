@@ -1,7 +1,9 @@
 //! Keys and half-open spans of keys.
 
 use std::borrow::Borrow;
+use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::ops::Deref;
 
 use bytes::Bytes;
@@ -9,85 +11,150 @@ use bytes::Bytes;
 use crate::{IndexId, TableId, encoding};
 
 /// An order-preserving byte string; cheap to clone.
-#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Key(pub Bytes);
+///
+/// Most keys are short and are stored inline. Creating, cloning and comparing them then needs neither an allocation nor a
+/// reference count.
+#[derive(Clone)]
+pub struct Key(Repr);
+
+#[derive(Clone)]
+enum Repr {
+    Inline { len: u8, bytes: [u8; INLINE_MAX] },
+    Shared(Bytes),
+}
+
+/// The most that keeps a key as small as a [`Bytes`].
+const INLINE_MAX: usize = 23;
 
 impl Key {
     /// Not above any key.
-    pub const MIN: Key = Key(Bytes::new());
+    pub const MIN: Key = Key(Repr::Inline { len: 0, bytes: [0; INLINE_MAX] });
     /// Above every key (keys begin with a length byte of at most 8).
-    pub const MAX: Key = Key(Bytes::from_static(&[0xff]));
+    pub const MAX: Key = Key(Repr::Inline { len: 1, bytes: [0xff; INLINE_MAX] });
 
     pub fn new(bytes: impl Into<Bytes>) -> Key {
-        Key(bytes.into())
+        let bytes = bytes.into();
+        Key::inline(&bytes, 0).unwrap_or(Key(Repr::Shared(bytes)))
+    }
+
+    /// `start` followed by zeros, if that is short enough.
+    #[inline]
+    fn inline(start: &[u8], zeros: usize) -> Option<Key> {
+        let len = Some(start.len() + zeros).filter(|len| *len <= INLINE_MAX)?;
+        let mut bytes = [0; INLINE_MAX];
+        bytes[..start.len()].copy_from_slice(start);
+        Some(Key(Repr::Inline { len: len as u8, bytes }))
     }
 
     pub fn to_bytes(&self) -> Bytes {
-        self.0.clone()
+        self.clone().into()
     }
 
     /// The first byte string after this one.
     pub fn successor(&self) -> Key {
-        let mut bytes = Vec::with_capacity(self.0.len() + 1);
-        bytes.extend_from_slice(&self.0);
-        bytes.push(0);
-        Key(bytes.into())
+        Key::inline(self, 1).unwrap_or_else(|| Key::new([&self[..], &[0]].concat()))
     }
 
     /// The first byte string after everything that starts with this one; `MAX` if there is none.
     pub fn prefix_end(&self) -> Key {
-        let mut bytes = self.0.to_vec();
+        let mut bytes = self.to_vec();
         while let Some(last) = bytes.pop() {
             if last < 0xff {
                 bytes.push(last + 1);
-                return Key(bytes.into());
+                return Key::from(bytes);
             }
         }
         Key::MAX
     }
 }
 
+impl Default for Key {
+    fn default() -> Key {
+        Key::MIN
+    }
+}
+
 impl Deref for Key {
     type Target = [u8];
+
+    #[inline]
     fn deref(&self) -> &[u8] {
-        &self.0
+        match &self.0 {
+            Repr::Inline { len, bytes } => &bytes[..usize::from(*len)],
+            Repr::Shared(bytes) => bytes,
+        }
     }
 }
 
 impl AsRef<[u8]> for Key {
+    #[inline]
     fn as_ref(&self) -> &[u8] {
-        &self.0
+        self
     }
 }
 
-// Bytes, Vec<u8> and [u8] order, compare and hash alike, as Borrow demands.
+// A key orders, compares and hashes like its bytes, as Borrow demands.
 impl Borrow<[u8]> for Key {
+    #[inline]
     fn borrow(&self) -> &[u8] {
-        &self.0
+        self
+    }
+}
+
+impl PartialEq for Key {
+    #[inline]
+    fn eq(&self, other: &Key) -> bool {
+        **self == **other
+    }
+}
+
+impl Eq for Key {}
+
+impl PartialOrd for Key {
+    #[inline]
+    fn partial_cmp(&self, other: &Key) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Key {
+    #[inline]
+    fn cmp(&self, other: &Key) -> Ordering {
+        (**self).cmp(&**other)
+    }
+}
+
+impl Hash for Key {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (**self).hash(state);
     }
 }
 
 impl From<Vec<u8>> for Key {
     fn from(bytes: Vec<u8>) -> Key {
-        Key(bytes.into())
+        Key::inline(&bytes, 0).unwrap_or_else(|| Key(Repr::Shared(bytes.into())))
     }
 }
 
 impl From<Key> for Bytes {
     fn from(key: Key) -> Bytes {
-        key.0
+        match key.0 {
+            Repr::Inline { .. } => Bytes::copy_from_slice(&key),
+            Repr::Shared(bytes) => bytes,
+        }
     }
 }
 
 impl From<&[u8]> for Key {
+    #[inline]
     fn from(bytes: &[u8]) -> Key {
-        Key(Bytes::copy_from_slice(bytes))
+        Key::inline(bytes, 0).unwrap_or_else(|| Key(Repr::Shared(Bytes::copy_from_slice(bytes))))
     }
 }
 
 impl From<&str> for Key {
     fn from(text: &str) -> Key {
-        Key(Bytes::copy_from_slice(text.as_bytes()))
+        Key::from(text.as_bytes())
     }
 }
 
@@ -100,7 +167,7 @@ impl fmt::Display for Key {
         if *self == Key::MAX {
             return f.write_str("Max");
         }
-        let mut rest = &self.0[..];
+        let mut rest = &self[..];
         if let Some(table) = encoding::take_uint(&mut rest) {
             write!(f, "/{table}")?;
             if let Some(index) = encoding::take_uint(&mut rest) {
@@ -228,6 +295,19 @@ pub fn row_boundary(before: &[u8], at: &[u8]) -> Key {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn inline_and_shared_keys_behave_like_their_bytes() {
+        assert_eq!(size_of::<Key>(), size_of::<Bytes>());
+        let mut key = Key::from("k");
+        for len in 2..2 * INLINE_MAX {
+            let next = key.successor();
+            let bytes = [&b"k"[..], &vec![0; len - 1]].concat();
+            assert!(key < next && next < Key::MAX && next[..] == bytes && next.to_bytes() == bytes);
+            assert_eq!([Key::new(bytes.clone()), Key::from(&bytes[..])], [Key::from(bytes), next.clone()]);
+            key = next;
+        }
+    }
 
     #[test]
     fn points_and_prefixes() {

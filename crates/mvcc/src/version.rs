@@ -66,7 +66,7 @@ pub fn remove_version(batch: &mut Batch, key: &[u8], at: Timestamp) {
 pub fn written_rows(batch: &Batch) -> Vec<Key> {
     let row = |operation: &Operation| match operation {
         Operation::Put { family: Family::Data, key, value } if value[1] & DELETED == 0 => {
-            Some(Key::new(key.slice(..key.len() - SUFFIX_LEN)))
+            Some(Key::from(&key[..key.len() - SUFFIX_LEN]))
         }
         _ => None,
     };

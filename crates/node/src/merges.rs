@@ -282,7 +282,7 @@ impl Merges {
         seen.retain(|key, _| attempts.iter().any(|(range, attempt)| (*range, attempt.number) == *key));
         let is_old = |(range, attempt): &(RangeId, Attempt)| {
             let since = seen.entry((*range, attempt.number)).or_insert(now);
-            let is_old = now.since(*since) >= TIMEOUT || buggify!(&self.env, "a_merge_is_ended_early", 0.5);
+            let is_old = now.since(*since) >= TIMEOUT || buggify!(&self.env, "merge_ends_early", 0.5);
             *since = if is_old { now } else { *since };
             is_old
         };

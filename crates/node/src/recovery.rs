@@ -1,6 +1,6 @@
 //! Offline recovery of a cluster that has permanently lost a majority.
 //!
-//! The steps of `cairn recover`, on stopped nodes (docs/operations/operating.md, "Recovering from the loss of a majority"):
+//! The steps of `cairn recover`, on stopped nodes (docs/operations/recovery.md, "Loss of a majority"):
 //!
 //! ```text
 //!   look     on every node that is left       what it has                 ──► Report

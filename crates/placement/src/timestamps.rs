@@ -43,7 +43,7 @@ impl LocalOracle {
         self.follow();
         let persisted = if env::sabotage("forget_the_bound") { 0 } else { self.range.number(BOUND)? };
         if persisted > 0 {
-            probe!("the_oracle_moved");
+            probe!("oracle_moved");
         }
         let bound = self.oracle.lock().lead(term, persisted, self.env.wall_ms(), self.env.now());
         self.persist(term, bound).await

@@ -530,5 +530,6 @@ fn draw_knobs(random: &mut Random) -> Knobs {
     knobs.lock_part_bytes = random.between(0, 200) as usize;
     knobs.column_cache_bytes = [0, 4 << 10, 64 << 20][random.below(3) as usize];
     knobs.scan_tasks = random.between(1, 4) as usize;
+    knobs.inline_sync_entries = [0, 16][random.below(2) as usize];
     knobs
 }

@@ -29,4 +29,4 @@ impl Error {
 }
 
 /// Where an operator learns what to do about a damaged store.
-pub(crate) const WHAT_TO_DO: &str = "See docs/operations/operating.md, under \"Disks\"";
+pub(crate) const WHAT_TO_DO: &str = "See docs/operations/recovery.md, under \"Disks\"";

@@ -306,16 +306,16 @@ fn one_node_needs_nothing() {
 
 #[test]
 fn two_nodes_keep_one_voter_and_a_copy() {
-    assert_eq!(Cluster::new(2, 1).settle(), ["r1: a learner on n2, because it has 1 of 3 replicas"]);
+    assert_eq!(Cluster::new(2, 1).settle(), ["r1: add a learner on n2, because it has 1 of 3 replicas"]);
 }
 
 #[test]
 fn three_nodes_get_three_voters_in_one_step() {
     let mut cluster = Cluster::new(3, 1);
     let expected = [
-        "r1: a learner on n2, because it has 1 of 3 replicas",
-        "r1: a learner on n3, because it has 2 of 3 replicas",
-        "r1: votes for n2 and n3, because 1 of 3 vote and its log has caught up",
+        "r1: add a learner on n2, because it has 1 of 3 replicas",
+        "r1: add a learner on n3, because it has 2 of 3 replicas",
+        "r1: promote n2 and n3, because it has 1 of 3 voters, and a learner has caught up",
     ];
     assert_eq!(cluster.settle(), expected);
     cluster.silence(3, Duration::from_secs(60));
@@ -333,7 +333,7 @@ fn a_lost_node_is_replaced_in_one_change() {
     cluster.silence(2, REPAIR);
     assert_eq!(
         cluster.settle(),
-        ["r1: a learner on n4, because n2 is gone", "r1: n4 in place of n2, because n2 is gone"]
+        ["r1: add a learner on n4, because n2 is gone", "r1: replace n2 with n4, because n2 is gone"]
     );
 }
 
@@ -350,9 +350,9 @@ fn a_damaged_replica_is_rebuilt_on_its_node() {
     assert_eq!(
         cluster.settle(),
         [
-            "r1: gone from n3, because its replica on n3 is damaged",
-            "r1: a learner on n3, because it has 2 of 3 replicas",
-            "r1: votes for n3, because 2 of 3 vote and its log has caught up",
+            "r1: remove the replica on n3, because its replica on n3 is damaged",
+            "r1: add a learner on n3, because it has 2 of 3 replicas",
+            "r1: promote n3, because it has 2 of 3 voters, and a learner has caught up",
         ]
     );
     assert!(cluster.ranges[0].descriptor.replicas.iter().all(|replica| replica.replica != damaged));
@@ -428,7 +428,7 @@ fn a_node_that_joins_gets_its_share_and_one_that_leaves_gives_it_back() {
     let [leaders, replicas, _] = cluster.unevenness(0..5);
     assert!(leaders <= 15 && replicas <= 10, "{:?}", cluster.loads());
     // Each of the 40 · 3 replicas moves at most once: 48 moves, and two more for the system range.
-    let learners = moves.iter().filter(|done| done.contains("a learner on")).count();
+    let learners = moves.iter().filter(|done| done.contains("add a learner on")).count();
     assert!(learners <= 52, "{learners}");
 
     cluster.modes.insert(NodeId(4), NodeMode::Decommissioning);
@@ -460,7 +460,7 @@ fn a_drained_node_leads_nothing_and_keeps_its_replicas() {
     cluster.settle();
     cluster.modes.insert(NodeId(1), NodeMode::Draining { life: Default::default() });
     let done = cluster.settle();
-    assert!(done.iter().all(|done| done.contains("led from")), "{done:?}");
+    assert!(done.iter().all(|done| done.contains("move the leader to")), "{done:?}");
     assert!(done[0].ends_with("because n1 is being drained"), "{done:?}");
     let loads = cluster.loads();
     assert_eq!(loads.iter().map(|[leaders, ..]| *leaders).collect::<Vec<_>>(), [0, 6, 6]);
@@ -480,7 +480,10 @@ fn a_node_with_a_full_disk_sheds_its_leaders_once() {
     cluster.low_disks.insert(NodeId(2));
     let done = cluster.settle();
     assert!(done[0].ends_with("because the disk of n2 is nearly full"), "{done:?}");
-    assert!(done.iter().all(|done| done.contains("led from") && !done.contains("led from n2")), "{done:?}");
+    assert!(
+        done.iter().all(|done| done.contains("move the leader to") && !done.contains("move the leader to n2")),
+        "{done:?}"
+    );
     assert_eq!(leaders(&cluster)[1], 0);
 
     cluster.low_disks = (1..=4).map(NodeId).collect();
@@ -512,7 +515,8 @@ fn a_node_with_a_full_disk_gets_no_replicas() {
     assert!(cluster.plan().is_empty(), "it may have room again");
     cluster.grow(1);
     let done = cluster.settle();
-    let moves = ["gone from n4, because the disk of n4 is nearly full", "a learner on n5, because n3 is gone"];
+    let moves =
+        ["remove the replica on n4, because the disk of n4 is nearly full", "add a learner on n5, because n3 is gone"];
     assert!(moves.iter().all(|step| done.contains(&format!("r2: {step}"))), "{done:?}");
 }
 
@@ -671,12 +675,12 @@ fn two_replicas_are_in_one_zone_only_where_there_is_no_other_choice() {
     assert_eq!(
         cluster.settle(),
         [
-            "r1: a learner on n5, because n2 and n1 are both in zone=a",
-            "r1: n5 in place of n2, because n2 and n1 are both in zone=a",
+            "r1: add a learner on n5, because n2 and n1 are both in zone=a",
+            "r1: replace n2 with n5, because n2 and n1 are both in zone=a",
         ]
     );
     cluster.silence(5, REPAIR);
-    assert_eq!(cluster.settle()[1], "r1: n2 in place of n5, because n5 is gone", "there is no other choice");
+    assert_eq!(cluster.settle()[1], "r1: replace n5 with n2, because n5 is gone", "there is no other choice");
 }
 
 #[test]
@@ -689,7 +693,7 @@ fn zones_that_join_get_a_replica_of_each_range_and_nothing_moves_twice() {
     cluster.settle();
     cluster.grow_at("region=eu,zone=b", 1);
     cluster.grow_at("region=eu,zone=c", 1);
-    let learners = cluster.settle().iter().filter(|done| done.contains("a learner on")).count();
+    let learners = cluster.settle().iter().filter(|done| done.contains("add a learner on")).count();
     assert_eq!(learners, 24, "two of each range, and two more of the system range");
     assert!((2..=12).all(|range| cluster.tier(range, "zone") == ["a", "b", "c"]));
     let loads = cluster.loads();
@@ -706,7 +710,7 @@ fn a_move_waits_for_a_better_node_that_is_busy() {
     cluster.add_range(&[1], 0);
     cluster.limits.arrivals = 1;
     let decided: Vec<String> = cluster.plan().iter().map(ToString::to_string).collect();
-    assert_eq!(decided, ["r1: a learner on n4, because it has 1 of 3 replicas"]);
+    assert_eq!(decided, ["r1: add a learner on n4, because it has 1 of 3 replicas"]);
     cluster.unheard.insert(NodeId(4));
     let decided: Vec<Action> = cluster.plan().into_iter().map(|decision| decision.action).collect();
     let learner_on = |node| Action::AddLearner { node: NodeId(node) };

@@ -56,7 +56,7 @@ async fn check_key(request: &Evaluation<'_>, check: &CheckKeysRequest, key: &Key
     if let Some(found) = look(request, check, key)? {
         return Ok(found);
     }
-    env::probe!("a_fenced_key_was_absent");
+    env::probe!("fenced_key_absent");
     Ok(CheckKeysReply::Absent { key: key.clone() })
 }
 
@@ -69,7 +69,7 @@ fn look(request: &Evaluation<'_>, check: &CheckKeysRequest, key: &Key) -> KvResu
             return Ok(Some(CheckKeysReply::AllPresent));
         }
         if is_older {
-            env::probe!("an_intent_of_an_older_attempt_did_not_count");
+            env::probe!("intent_of_older_attempt_ignored");
         }
     }
     if env::sabotage("resolve_before_committed") {

@@ -38,7 +38,7 @@ pub async fn clear(request: &Evaluation<'_>, span: &Span, threshold: Timestamp) 
     };
     let found = remove(request, &ticket, search).await?;
     if found.versions > 0 {
-        env::probe!("an_unreachable_span_was_cleared");
+        env::probe!("unreachable_span_cleared");
     } else if !request.confirm(&ticket).await {
         // Another leader may have resolved intents since.
         return Err(request.replica.not_leader());
@@ -55,7 +55,7 @@ async fn wait_for_writers(request: &Evaluation<'_>, span: &Span) -> KvResult<()>
         match obstacle {
             Obstacle::InFlightWrite(waiting) => request.await_writer(waiting).await,
             Obstacle::Intent { key, intent, until } => {
-                env::probe!("an_unreachable_span_had_intents");
+                env::probe!("unreachable_span_had_intents");
                 recovery::settle(request, &key, &until, intent, None, WaitPolicy::None).await?;
             }
         }

@@ -87,7 +87,7 @@ impl Checker<'_> {
         };
         let why = "its data differs from that of the other replicas";
         for (replica, _) in responses.iter().filter(|(replica, _)| comparison.differ.contains(&replica.replica)) {
-            probe!("a_replica_differed");
+            probe!("replica_checksum_differed");
             tracing::error!(%range, replica = %replica.replica, node = %replica.node, why, "a replica is damaged");
             if comparison.differ.len() == 1 {
                 let condemn = AdminRequest::Condemn { replica: replica.replica, why: why.to_owned() };

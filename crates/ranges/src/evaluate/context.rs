@@ -88,7 +88,7 @@ impl<'a> Evaluation<'a> {
             let unavailable = || KvError::Unavailable { range: self.replica.range, why: defect };
             return Err(if is_alone { unavailable() } else { self.replica.not_leader() });
         }
-        probe!("waited_for_a_new_leader_to_be_ready");
+        probe!("waited_for_new_leader");
         let mut view = self.replica.leadership.subscribe();
         let ready = async {
             while view.borrow_and_update().elected {

@@ -7,12 +7,12 @@
 //! A delayed lock request, or a prewrite that reacquires a lock to validate it, can leave a lock without an intent. The
 //! waiter then asks the holder's node whether the transaction is open and has requested locks. If not, releasing the
 //! lock is safe: requested locks are validated at commit, and the keys of a commit in progress are registered as
-//! in-flight writes.
+//! in-flight writes. For the same reason, the transactions of a node that does not respond may be ended (rule 47).
 
 use std::time::Duration;
 
 use env::probe;
-use keyspace::{Key, NodeId, TxnId};
+use keyspace::{Key, NodeId, SYSTEM_RANGE, TxnId};
 use rpc::range::{LockMode, LockWait};
 use rpc::{KvError, KvResult};
 use tokio::sync::oneshot;
@@ -21,7 +21,11 @@ use super::{Evaluation, WaitPolicy, recovery};
 use crate::replica::locks::Taken;
 
 /// The interval between two checks of the holder.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// How long a holder's node may be silent, as long as a leader before it is replaced.
+const SILENCE_MAX: Duration = Duration::from_millis(600);
+/// The pause before a node that could not be reached is asked again.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// How long a non-blocking request (NOWAIT, SKIP LOCKED) waits for something that is normally quick: a commit decision,
 /// or another node's response.
 pub(super) const BRIEF_WAIT: Duration = Duration::from_millis(200);
@@ -44,6 +48,7 @@ impl Evaluation<'_> {
     /// Keeps resolving the intents of decided holders and releasing the locks of holders that are gone. It returns only
     /// if the wait is chosen as a deadlock victim.
     async fn settle_holders(&self, txn: TxnId, key: &Key, mode: LockMode) -> KvError {
+        let mut pause = CHECK_INTERVAL / 2;
         loop {
             if let Some(intent) = self.foreign_intent(key, txn, mode) {
                 match recovery::settle(self, key, &key.successor(), intent, Some(txn), WaitPolicy::Wait).await {
@@ -53,7 +58,7 @@ impl Evaluation<'_> {
                     Err(_) => {}
                 }
             }
-            self.shared.env.sleep(CHECK_INTERVAL).await;
+            self.shared.env.sleep(std::mem::replace(&mut pause, CHECK_INTERVAL)).await;
             self.release_locks_of_the_gone(key, self.holders_to_look_at(txn, key, mode)).await;
         }
     }
@@ -127,13 +132,35 @@ impl Evaluation<'_> {
     }
 
     async fn release_locks_of_the_gone(&self, key: &Key, holders: Vec<(TxnId, NodeId)>) {
-        let Some(cluster) = self.shared.cluster.get() else { return };
         for (holder, node) in holders {
-            if matches!(cluster.may_hold_locks(node, holder).await, Ok(false)) {
-                probe!("orphaned_lock_released");
-                self.replica.locks.release(holder, std::slice::from_ref(key));
+            match self.may_hold_locks(node, holder).await {
+                Some(true) => {}
+                Some(false) => {
+                    probe!("orphaned_lock_released");
+                    self.replica.locks.release(holder, std::slice::from_ref(key));
+                }
+                // Advisory locks are not validated by a commit, so they last until their node is declared dead.
+                None if self.replica.range == SYSTEM_RANGE || node == self.shared.node => {}
+                None => {
+                    probe!("silent_gateway_lost_its_locks");
+                    self.replica.locks.end_transactions_of(node);
+                }
             }
         }
+    }
+
+    /// Asks the holder's node. `None` if that stays silent.
+    async fn may_hold_locks(&self, node: NodeId, holder: TxnId) -> Option<bool> {
+        let (env, Some(cluster)) = (&self.shared.env, self.shared.cluster.get()) else { return Some(true) };
+        let ask = async {
+            loop {
+                match cluster.may_hold_locks(node, holder).await {
+                    Ok(may) => return may,
+                    Err(_) => env.sleep(RETRY_PAUSE).await,
+                }
+            }
+        };
+        env.timeout(SILENCE_MAX, ask).await
     }
 
     /// Most holders finish quickly, so a holder is not checked when it is first seen, and then only rarely.

@@ -37,6 +37,9 @@ impl<'l> Locking<'l> {
     }
 
     async fn lock_rows(&mut self, rows: &mut Vec<KeyValue>) -> KvResult<()> {
+        if self.request.lock_together(self.txn, self.lock, rows, self.read.at)? {
+            return Ok(());
+        }
         let mut kept = Vec::with_capacity(rows.len());
         for row in rows.drain(..) {
             if self.lock_key(&row.key).await? {
@@ -134,7 +137,7 @@ impl<'l> Locking<'l> {
             _ => mvcc::newest(&latest, key),
         };
         if let Some(newest) = newest.map_err(engine_error)?.filter(|newest| newest.at > self.read.at) {
-            probe!("a_statement_met_a_newer_version");
+            probe!("locked_row_had_newer_version");
             let newest = Newer { at: newest.at, key: key.clone(), by: newest.writer };
             self.newer = self.newer.take().max(Some(newest));
         }

@@ -148,7 +148,7 @@ async fn cancel(request: &Evaluation<'_>, attempt: u64) -> KvResult<AdminReply> 
                 match propose(request, &ticket, Step::Cancel { attempt }, Input::Propose).await {
                     // The merge has just succeeded, or another node has ended it.
                     Err(KvError::Refused { .. }) => {}
-                    Ok(()) => probe!("a_merge_was_canceled"),
+                    Ok(()) => probe!("merge_canceled"),
                     Err(error) => return Err(error),
                 }
             }

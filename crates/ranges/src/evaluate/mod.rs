@@ -11,6 +11,7 @@
 //! ```
 
 mod admin;
+mod changes;
 mod check_keys;
 mod clear;
 mod close;
@@ -135,8 +136,9 @@ async fn dispatch(request: Evaluation<'_>, body: RangeBody) -> RangeResponse {
         RangeBody::Close(close) => close::close(&request, close).await,
         RangeBody::SkipLocked(wanted) => skip_locked::lock_available(&request, wanted).await.map(RangeReply::Read),
         RangeBody::Sequence(wanted) => sequence::allocate(&request, wanted).await.map(RangeReply::Allocated),
-        RangeBody::Ingest(_) | RangeBody::PrewriteRun(_) => Err(KvError::NotSupported { what: "runs".to_owned() }),
+        RangeBody::Ingest(ingest) => run::ingest(&request, ingest).await.map(|()| RangeReply::Ingested),
+        RangeBody::PrewriteRun(prewrite) => run::prewrite(&request, prewrite).await.map(RangeReply::RunPrewritten),
         RangeBody::Export(export) => export::export(&request, export).await.map(RangeReply::Exported),
-        RangeBody::Changes(_) => Err(KvError::NotSupported { what: "change streams".to_owned() }),
+        RangeBody::Changes(wanted) => changes::changes(&request, wanted).await.map(RangeReply::Changed),
     }
 }

@@ -223,7 +223,9 @@ fn look(
     for Narrowed { span, .. } in reads {
         while let Some(mut obstacle) = request.obstacle_besides(span, read.at, read.txn, &ignored) {
             let Obstacle::Intent { intent, until, .. } = &mut obstacle else { return Err(obstacle) };
-            let Some(at) = request.shared.committed.at(intent.txn).filter(|_| read.lock.is_none()) else {
+            // The intents of a run cannot be read before they are resolved.
+            let is_readable = read.lock.is_none() && !index.has_runs_of(intent.txn);
+            let Some(at) = request.shared.committed.at(intent.txn).filter(|_| is_readable) else {
                 // One log entry then resolves the transaction's intents for all keys of the request.
                 *until = reads.iter().map(|read| &read.span.end).max().unwrap_or(until).clone();
                 return Err(obstacle);

@@ -35,7 +35,7 @@ pub async fn record(request: &Evaluation<'_>, record: RecordRequest) -> KvResult
                 }
                 // The coordinator has switched to two rounds, so the staged timestamp is abandoned (rule 4).
                 Some(Record::Staging { attempt: staged, .. }) if *staged < attempt => {
-                    probe!("a_record_was_committed_above_its_staging");
+                    probe!("record_committed_above_staging");
                     Verdict::Write(Record::Committed { at, resolved: false })
                 }
                 Some(_) => Verdict::Keep,
@@ -101,7 +101,7 @@ async fn change(
                 if record.is_none() {
                     request.replica.check_gc_threshold(txn.start())?;
                     if let (Record::Aborted, Some(at)) = (&changed, committed_without_a_record(request, txn, anchor)?) {
-                        probe!("a_one_range_commit_was_not_aborted");
+                        probe!("one_range_commit_not_aborted");
                         return Ok(TxnRecord { state: TxnState::Committed { at } });
                     }
                 }

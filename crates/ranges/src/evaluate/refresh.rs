@@ -45,7 +45,7 @@ pub async fn refresh(request: &Evaluation<'_>, refresh: RefreshRequest) -> KvRes
         return match changed {
             None => Ok(()),
             Some((key, head)) => {
-                probe!("a_refresh_found_a_change");
+                probe!("refresh_found_change");
                 Err(KvError::ReadChanged { key, at: head.at, by: head.writer })
             }
         };

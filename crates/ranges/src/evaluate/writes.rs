@@ -124,7 +124,7 @@ impl Evaluation<'_> {
                 Taken::Busy { holder } => return Err(KvError::GaveWay { key: key.clone(), holder }),
             }
         }
-        probe!("a_writer_waited_for_a_lock");
+        probe!("writer_waited_for_lock");
         let was_held = self.replica.locks.holds(txn, key, LockMode::KeyShare);
         // A commit cannot be cancelled. An insert that has not locked its key fails early, and is retried with a locking read.
         let is_blind_insert = mutation.must_be_absent && mutation.seen.is_none();
@@ -176,7 +176,7 @@ impl Evaluation<'_> {
         if let Some(at) = self.committed_before(&*self.shared.engine.snapshot(), writes)? {
             return Err(KvError::TxnCommitted { at });
         }
-        probe!("a_lock_was_lost_before_commit");
+        probe!("lock_lost_before_commit");
         let by = if let Taken::Busy { holder } = taken { holder } else { writes.txn };
         Err(KvError::LockLost { key: key.clone(), by })
     }
@@ -368,7 +368,7 @@ impl Evaluation<'_> {
         let key = &mutation.key;
         // A delayed release may have let another writer in, although the lock is held again in the same table.
         if mutation.seen.is_some_and(|seen| newest.at > seen) && !env::sabotage("write_over_newer_versions") {
-            probe!("a_lock_was_lost_before_commit");
+            probe!("lock_lost_before_commit");
             return Err(KvError::LockLost { key: key.clone(), by: newest.writer });
         }
         if newest.at > writes.snapshot && mutation.seen.is_none() && !env::sabotage("write_over_newer_versions") {
@@ -406,7 +406,7 @@ impl Evaluation<'_> {
             _ => mvcc::newest(snapshot, key).map(|head| head.filter(|newest| newest.at > *seen)),
         };
         if let Some(newer) = since.map_err(engine_error)? {
-            probe!("a_lock_was_lost_before_commit");
+            probe!("lock_lost_before_commit");
             return Err(lost(newer.writer));
         }
         self.replica.cache.raise_point(key, Read { at: writes.at, reader: Some(writes.txn) });

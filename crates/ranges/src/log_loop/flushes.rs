@@ -48,7 +48,7 @@ impl Flushes {
     pub fn begin_if_due(&mut self, env: &Env) -> bool {
         let is_due = self.applied_bytes >= env.knobs().flush_bytes
             || !self.awaiting_flush.is_empty()
-            || self.applied_bytes > 0 && buggify!(env, "a_flush_is_due", 0.001);
+            || self.applied_bytes > 0 && buggify!(env, "flush_is_due", 0.001);
         if self.running.is_some() || !is_due {
             return false;
         }

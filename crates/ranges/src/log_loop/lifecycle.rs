@@ -91,7 +91,7 @@ impl Lifecycle {
         let why = error.to_string();
         self.fatal = Some(match error {
             storage::Error::Corrupt(what) => storage::Error::Corrupt(format!(
-                "no replica of {range} can be made in these files (see docs/operations/operating.md, \"Disks\"): {what}"
+                "no replica of {range} can be made in these files (see docs/operations/recovery.md, \"Disks\"): {what}"
             )),
             other => other,
         });
@@ -302,7 +302,7 @@ pub fn merge(
         peer.replica.cache.raise_low_water(low_water);
     }
     peer.replica.recent_writes.raise_horizon(low_water);
-    probe!("ranges_were_merged");
+    probe!("ranges_merged");
     tracing::info!(%left, right = %right.id, "merged a range");
     Ok(())
 }

@@ -100,7 +100,7 @@ impl Sleeper {
         };
         sleeping.insert(follower);
         if live.is_subset(sleeping) && peer.may_sleep(&replicas.shared) {
-            probe!("a_range_fell_asleep");
+            probe!("range_fell_asleep");
             peer.sleep.round = None;
             peer.sleep.is_asleep = true;
             peer.replica.cache.collapse();
@@ -209,7 +209,7 @@ fn wake_followers_of(replicas: &mut Replicas, node: NodeId) {
         }
         let leader = peer.consensus.standing().leader.and_then(|leader| peer.node_of(leader));
         if leader == Some(node) {
-            probe!("an_election_after_sleep");
+            probe!("election_after_sleep");
             peer.sleep.is_asleep = false;
             peer.consensus.miss_leader(&mut |bound| env.random_below(bound));
             replicas.awake.insert(*range);

@@ -73,7 +73,7 @@ impl Catalog {
         });
         match outcome.await {
             Outcome::Committed(()) => {
-                env::probe!("a_catalog_change_was_committed");
+                env::probe!("catalog_change_committed");
                 self.changes.fetch_add(1, Ordering::SeqCst);
                 true
             }

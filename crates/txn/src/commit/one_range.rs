@@ -55,7 +55,7 @@ impl Commit<'_> {
                 }
                 // An earlier copy of the request may have committed before the GC threshold passed it (rule 7).
                 Err(error @ KvError::BelowGcThreshold { .. }) if backoff.failures() > 0 => {
-                    env::probe!("an_outcome_below_the_garbage_floor");
+                    env::probe!("outcome_below_gc_threshold");
                     return Err(TxnError::OutcomeUnknown { why: error.to_string() });
                 }
                 Err(error) => return self.after_failure(&first, error).await.map(Some),

@@ -342,6 +342,7 @@ fn apply_entry(
     }
     match command.body {
         Body::Writes(writes) => apply_writes(peer, writes, changes)?,
+        Body::Run(run) => run::apply_run(peer, &run, changes)?,
         Body::Locks(part) => peer.note_left_locks(entry.index, part),
         Body::Metadata { name, change } => apply_metadata(engine, peer, &name, change, changes)?,
         Body::Split { at, right, right_replicas } => {
@@ -621,7 +622,7 @@ fn has_left(engine: &std::sync::Arc<dyn storage::Engine>, range: RangeId, replic
     let here = state::identity(&*engine.snapshot(), range).map_err(unreadable)?;
     let is_replaced = here.is_some_and(|identity| identity.replica > replica);
     if is_replaced {
-        probe!("a_later_replica_waited_for_the_split");
+        probe!("later_replica_waited_for_split");
     }
     Ok(is_replaced || gone.is_some_and(|gone| gone >= replica))
 }
