@@ -51,7 +51,7 @@ impl Store {
     }
 
     /// `None` if the file does not exist.
-    pub(crate) async fn get(&self, file: &str) -> SqlResult<Option<Bytes>> {
+    pub async fn get(&self, file: &str) -> SqlResult<Option<Bytes>> {
         match async { self.objects.get(&self.path(file)).await?.bytes().await }.await {
             Ok(bytes) => Ok(Some(bytes)),
             Err(Error::NotFound { .. }) => Ok(None),
@@ -64,7 +64,7 @@ impl Store {
     }
 
     /// The file appears atomically.
-    pub(crate) async fn put(&self, file: &str, bytes: Bytes) -> SqlResult<()> {
+    pub async fn put(&self, file: &str, bytes: Bytes) -> SqlResult<()> {
         let written = self.objects.put(&self.path(file), bytes.into()).await;
         written.map(drop).map_err(|error| self.failed("write", file, &error))
     }
@@ -94,7 +94,7 @@ impl Store {
     }
 
     /// The names and sizes of the files in a folder.
-    pub(crate) async fn files(&self, folder: &str) -> SqlResult<BTreeMap<String, u64>> {
+    pub async fn files(&self, folder: &str) -> SqlResult<BTreeMap<String, u64>> {
         let listed = self.objects.list(Some(&self.path(folder)));
         let named = listed.map_ok(|file| (file.location.filename().unwrap_or_default().to_owned(), file.size));
         named.try_collect().await.map_err(|error| self.failed("list", folder, &error))
