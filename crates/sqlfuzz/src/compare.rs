@@ -8,6 +8,7 @@ use crate::statement::{Kind, Statement};
 
 const INTERNAL_ERROR: &str = "XX000";
 const FEATURE_NOT_SUPPORTED: &str = "0A000";
+const OUT_OF_MEMORY: &str = "53200";
 const ROWS_SHOWN: usize = 12;
 
 type Row = Vec<Option<String>>;
@@ -79,7 +80,8 @@ impl Outcome {
         if code == FEATURE_NOT_SUPPORTED {
             return Some(Verdict::Unsupported(message.clone()));
         }
-        statement.latitude.plan_dependent_errors.contains(code.as_str()).then_some(Verdict::Inconclusive)
+        (code == OUT_OF_MEMORY || statement.latitude.plan_dependent_errors.contains(code.as_str()))
+            .then_some(Verdict::Inconclusive)
     }
 }
 

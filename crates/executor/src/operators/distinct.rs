@@ -22,7 +22,7 @@ pub struct Distinct {
     seen: KeyIndex,
     memory: Option<WorkMemory>,
     meter: Meter,
-    /// Rows followed by their number and their encoded key.
+    /// Rows followed by their ordinal and their encoded key.
     overflow: Option<Box<Sorter>>,
     overflow_rows: i64,
     rest: Option<Sorted>,

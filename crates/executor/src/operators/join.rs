@@ -157,7 +157,9 @@ impl Join {
             } else if !memory.fits(table.bytes()) && !is_first {
                 drop((memory, collector));
                 let joined = partitioned::join(ctx, spec, &mut self.left, table.into_rows(), &mut *self.right);
-                return Box::pin(joined).await.map(State::Partitioned);
+                let joined = Box::pin(joined).await?;
+                self.left_memory = None;
+                return Ok(State::Partitioned(joined));
             }
         }
         table.finish(ctx).await?;

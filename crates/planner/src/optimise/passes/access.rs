@@ -211,11 +211,11 @@ fn lookups(keys: &Keys<'_>, filter: Option<&Expr>) -> Vec<(ColumnId, Expr)> {
     equalities
 }
 
-/// The cost of a scan through its best index, as the input of a join.
-pub fn best_cost(scan: &Plan, cx: &PassContext<'_>) -> f64 {
+/// The cost of a scan through its best index, as the input of a join. Columns do not help a consumer that `may_stop_early`.
+pub fn best_cost(scan: &Plan, may_stop_early: bool, cx: &PassContext<'_>) -> f64 {
     let mut plan = scan.clone();
     choose_for_scan(&mut plan, &Required::default(), cx);
-    let columnar = plan.node.scan().filter(|_| !cx.hints.avoids_seq_scans).and_then(columnar_cost);
+    let columnar = plan.node.scan().filter(|_| !may_stop_early && !cx.hints.avoids_seq_scans).and_then(columnar_cost);
     columnar.unwrap_or_else(|| cx.estimator().cost_from_inputs(&plan))
 }
 

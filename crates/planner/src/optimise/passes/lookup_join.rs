@@ -28,16 +28,21 @@ const SMALL_BUILD_ROWS: f64 = 10_000.0;
 const PARTITION_LOOKUPS_MAX: f64 = 100.0;
 
 pub fn choose_join_methods(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
-    if plan.nodes().any(|node| matches!(node, Node::Join(_))) { choose(plan, cx) } else { Ok(()) }
+    if plan.nodes().any(|node| matches!(node, Node::Join(_))) { choose(plan, false, cx) } else { Ok(()) }
 }
 
 /// Also records the estimated rows of each node, for the joins above it.
-fn choose(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
-    cx.each_input(plan, choose)?;
+fn choose(plan: &mut Plan, may_stop_early: bool, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    let inputs_may_stop = match plan.node {
+        Node::Limit { .. } => true,
+        Node::Aggregate { .. } | Node::Sort { .. } => false,
+        _ => may_stop_early,
+    };
+    cx.each_input(plan, |input, cx| choose(input, inputs_may_stop, cx))?;
     if let Node::Join(join) = &mut plan.node
         && !join.equal.is_empty()
     {
-        match better_lookup(join, cx) {
+        match better_lookup(join, may_stop_early, cx) {
             Some(lookup) => *plan = lookup.into_plan(join),
             None => match partition_lookup(join, cx)? {
                 Some(lookup) => *plan = lookup,
@@ -62,7 +67,7 @@ pub(super) struct Lookup {
 }
 
 /// `None` if no lookup is cheaper than a hash join.
-fn better_lookup(join: &Join, cx: &PassContext<'_>) -> Option<Lookup> {
+fn better_lookup(join: &Join, may_stop_early: bool, cx: &PassContext<'_>) -> Option<Lookup> {
     let Node::Scan(scan) = &join.right.node else { return None };
     if matches!(join.kind, JoinKind::Right | JoinKind::Full) {
         return None;
@@ -70,7 +75,7 @@ fn better_lookup(join: &Join, cx: &PassContext<'_>) -> Option<Lookup> {
     let lookup = cheapest_lookup(TableScan::of(&join.right)?, &join.equal, cx)?;
     let outer = if is_list(&join.left) { join.left.rows.min(VALUES_COSTED_MAX) } else { join.left.rows };
     let build = if scan.statistics.is_some() { join.right.rows.min(outer) * BUILD_COST } else { 0.0 };
-    (outer * lookup.cost < best_cost(&join.right, cx) + build + outer * PROBE_COST).then_some(lookup)
+    (outer * lookup.cost < best_cost(&join.right, may_stop_early, cx) + build + outer * PROBE_COST).then_some(lookup)
 }
 
 /// The cheapest way to find the rows of a table for given values of the join keys.

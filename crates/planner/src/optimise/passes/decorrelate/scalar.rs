@@ -64,7 +64,7 @@ fn grouped(apply: &Apply, slots: &[usize], may_stop_early: bool, cx: &mut PassCo
 fn is_cheaper_whole(apply: &Apply, input: &Plan, cx: &PassContext<'_>) -> bool {
     let Some(whole) = TableScan::of(input).and_then(|table| columnar_cost(table.scan)) else { return false };
     apply.bindings.iter().all(|(_, value)| KeyFilter::serves(value.ty()))
-        && cx.estimator().rows(&apply.outer) * (SUBQUERY_COST + best_cost(input, cx)) > 2.0 * whole
+        && cx.estimator().rows(&apply.outer) * (SUBQUERY_COST + best_cost(input, false, cx)) > 2.0 * whole
 }
 
 /// An outer row without a group gets the aggregate of no rows: 0 for a count, and NULL otherwise.

@@ -62,7 +62,7 @@ struct Search {
 }
 
 pub fn cheapest(graph: &mut JoinGraph, goal: Option<&Goal>, cx: &mut PassContext<'_>) -> SqlResult<Tree> {
-    let search = Search::new(graph, cx);
+    let search = Search::new(graph, goal.is_some_and(|goal| goal.order.is_empty()), cx);
     let all = search.rows.len() - 1;
     let mut whole = search.solve(None, false, cx)?;
     let allows_products = whole[all].is_none();
@@ -112,7 +112,7 @@ fn is_equality(condition: &Expr) -> bool {
 }
 
 impl Search {
-    fn new(graph: &JoinGraph, cx: &PassContext<'_>) -> Search {
+    fn new(graph: &JoinGraph, may_stop_early: bool, cx: &PassContext<'_>) -> Search {
         let count = graph.relations.len();
         let product =
             |set: Set| (0..count).filter(|at| set >> at & 1 == 1).map(|at| graph.relations[at].rows).product();
@@ -128,7 +128,8 @@ impl Search {
             edges.push(Edge { needs, has_equality: terms().any(is_equality) });
         }
         rows.iter_mut().for_each(|rows| *rows = rows.max(1.0).min(f64::from(f32::MAX)));
-        let scan_cost = |plan| if TableScan::of(plan).is_some() { best_cost(plan, cx) } else { plan.rows };
+        let scan_cost =
+            |plan| if TableScan::of(plan).is_some() { best_cost(plan, may_stop_early, cx) } else { plan.rows };
         let scan_costs = graph.relations.iter().map(scan_cost).collect();
         Search { edges, rows, scan_costs, lookups: (0..count).map(|relation| lookups(graph, relation, cx)).collect() }
     }
