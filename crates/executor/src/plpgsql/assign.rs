@@ -50,6 +50,12 @@ impl<R: Runtime> Interpreter<'_, R> {
         } else {
             Value { datum: self.evaluator.convert(value, declared).await?, ty: self.frame.base(id) }
         };
+        self.store(id, value)
+    }
+
+    /// Stores a value that has been converted to the variable's type.
+    #[inline]
+    pub(super) fn store(&mut self, id: VariableId, value: Value) -> SqlResult<()> {
         let variable = &self.program.function().variables[id];
         if variable.not_null && value.datum.is_null() {
             let message = format!("null value cannot be assigned to variable \"{}\" declared NOT NULL", variable.name);

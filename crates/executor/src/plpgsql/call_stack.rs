@@ -27,6 +27,7 @@ impl Position {
         Position { line, is_statement: false, activity }
     }
 
+    #[inline]
     pub fn at(statement: &Statement) -> Position {
         Position { line: statement.line, is_statement: true, activity: statement.kind.name() }
     }

@@ -15,7 +15,11 @@ use syntax::plpgsql::ast::{
 };
 
 use super::call_stack::Position;
+use super::direct::Progress;
 use super::{GrowStack, Interpreter, Runtime, Value};
+
+/// A loop that never waits checks this often whether it is cancelled or has to yield.
+const ITERATIONS_PER_CHECK: u32 = 64;
 
 /// How a statement ended.
 pub(super) enum Flow {
@@ -23,6 +27,19 @@ pub(super) enum Flow {
     Exit(ScopeId),
     Continue(ScopeId),
     Return(Option<Value>),
+}
+
+impl Flow {
+    /// What it means for a loop whose body has ended this way.
+    #[inline]
+    fn in_loop(self, the_loop: &Loop) -> ControlFlow<Flow> {
+        match self {
+            Flow::Next => Continue(()),
+            Flow::Continue(label) if label == the_loop.label => Continue(()),
+            Flow::Exit(label) if label == the_loop.label => Break(Flow::Next),
+            flow => Break(flow),
+        }
+    }
 }
 
 impl<'a, R: Runtime> Interpreter<'a, R> {
@@ -142,21 +159,46 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
 
     /// Runs a loop's body once. Breaks with the outcome of the whole loop if it ends.
     pub(super) async fn iterate(&mut self, the_loop: &'a Loop) -> SqlResult<ControlFlow<Flow>> {
-        self.evaluator.context()?.step().await?;
-        Ok(match self.statements(&the_loop.body).await? {
-            Flow::Next => Continue(()),
-            Flow::Continue(label) if label == the_loop.label => Continue(()),
-            Flow::Exit(label) if label == the_loop.label => Break(Flow::Next),
-            flow => Break(flow),
-        })
+        match self.begin_iteration(the_loop)? {
+            Progress::Ended(flow) => Ok(flow.in_loop(the_loop)),
+            Progress::Suspended(rest) => self.finish_iteration(the_loop, rest).await,
+        }
+    }
+
+    /// Runs a loop's body as far as that needs no future. Now and then it runs nothing, so that the statement can yield.
+    #[inline]
+    fn begin_iteration(&mut self, the_loop: &'a Loop) -> SqlResult<Progress<'a>> {
+        self.iterations = self.iterations.wrapping_add(1);
+        if self.iterations.is_multiple_of(ITERATIONS_PER_CHECK) {
+            return Ok(Progress::Suspended(vec![&the_loop.body[..]]));
+        }
+        let position = self.position;
+        let progress = self.run_directly(&the_loop.body)?;
+        self.position = position;
+        Ok(progress)
+    }
+
+    async fn finish_iteration(
+        &mut self,
+        the_loop: &'a Loop,
+        rest: Vec<&'a [Statement]>,
+    ) -> SqlResult<ControlFlow<Flow>> {
+        self.evaluator.context()?.yield_if_due().await?;
+        Ok(self.resume(rest).await?.in_loop(the_loop))
     }
 
     async fn while_loop(&mut self, the_loop: &'a Loop, condition: Option<FragmentId>) -> SqlResult<Flow> {
+        // From here on, expressions are within a loop.
+        self.iterations = self.iterations.max(1);
         loop {
-            if let Some(condition) = condition
-                && !self.holds(condition).await?
-            {
-                return Ok(Flow::Next);
+            if let Some(condition) = condition {
+                let holds = match self.holds_directly(condition)? {
+                    Some(holds) => holds,
+                    None => self.holds(condition).await?,
+                };
+                if !holds {
+                    return Ok(Flow::Next);
+                }
             }
             if let Break(flow) = self.iterate(the_loop).await? {
                 return Ok(flow);
@@ -182,7 +224,11 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         let (mut next, mut outcome) = (Some(first), Continue(()));
         while let (Some(value), Continue(())) = (next.filter(is_in_range), &outcome) {
             *self.frame.datum_mut(range.variable) = Datum::Int4(value);
-            outcome = self.iterate(the_loop).await?;
+            // `iterate`, without its future.
+            outcome = match self.begin_iteration(the_loop)? {
+                Progress::Ended(flow) => flow.in_loop(the_loop),
+                Progress::Suspended(rest) => self.finish_iteration(the_loop, rest).await?,
+            };
             next = value.checked_add(step);
         }
         Ok(self.end_loop(outcome, is_in_range(&first)))

@@ -5,6 +5,7 @@ use expr::{Datum, Expr, SqlType};
 use syntax::plpgsql::ast::FragmentId;
 
 use super::call_stack::SqlText;
+use super::integer::IntegerExpression;
 use super::{Interpreter, Rows, Runtime, Value};
 use crate::PlanRef;
 
@@ -13,7 +14,15 @@ use crate::PlanRef;
 pub(super) struct CheckedExpression {
     /// The epoch of the frame in which `simple` is valid.
     epoch: u64,
-    simple: Option<(PlanRef<Expr>, SqlType)>,
+    simple: Option<SimpleExpression>,
+}
+
+#[derive(Clone)]
+struct SimpleExpression {
+    expr: PlanRef<Expr>,
+    ty: SqlType,
+    /// Only made within a loop.
+    integer: Option<IntegerExpression>,
 }
 
 impl<R: Runtime> Interpreter<'_, R> {
@@ -49,20 +58,53 @@ impl<R: Runtime> Interpreter<'_, R> {
 
     /// Returns `None` if the expression is not simple.
     fn evaluate_simple(&mut self, id: FragmentId) -> SqlResult<Option<Value>> {
-        let fragment = &self.program.function().fragments[id];
-        if self.expressions[id].epoch != self.frame.epoch() {
-            let prepared = self.program.prepared(id, &self.frame, self.runtime);
-            let simple = prepared.and_then(|prepared| self.runtime.simple_expression(&prepared.statement));
-            let simple = simple.map_err(|error| SqlText::of(fragment).attribute(error))?;
-            let simple = simple.map(|expr| (expr.clone(), expr.ty()));
-            self.expressions[id] = CheckedExpression { epoch: self.frame.epoch(), simple };
+        let Some(ty) = self.simple_type(id)? else { return Ok(None) };
+        Ok(Some(Value { datum: self.compute(id)?, ty }))
+    }
+
+    /// Returns `None` if the expression is not simple, or if its value would have to be converted to `wanted`.
+    #[inline]
+    pub(super) fn evaluate_simple_as(&mut self, id: FragmentId, wanted: SqlType) -> SqlResult<Option<Datum>> {
+        match self.simple_type(id)? {
+            Some(ty) if ty == wanted || ty.base() == wanted => self.compute(id).map(Some),
+            _ => Ok(None),
         }
-        let Some((expr, ty)) = &self.expressions[id].simple else { return Ok(None) };
+    }
+
+    /// The type of the expression, if it is simple.
+    #[inline]
+    fn simple_type(&mut self, id: FragmentId) -> SqlResult<Option<SqlType>> {
+        if self.expressions[id].epoch != self.frame.epoch() {
+            self.check_expression(id)?;
+        }
+        Ok(self.expressions[id].simple.as_ref().map(|simple| simple.ty))
+    }
+
+    #[cold]
+    fn check_expression(&mut self, id: FragmentId) -> SqlResult<()> {
+        let fragment = &self.program.function().fragments[id];
+        let prepared = self.program.prepared(id, &self.frame, self.runtime);
+        let simple = prepared.and_then(|prepared| self.runtime.simple_expression(&prepared.statement));
+        let simple = simple.map_err(|error| SqlText::of(fragment).attribute(error))?.map(|expr| {
+            let integer = (self.iterations > 0).then(|| IntegerExpression::compile(&expr, &fragment.variables));
+            SimpleExpression { ty: expr.ty(), integer: integer.flatten(), expr }
+        });
+        self.expressions[id] = CheckedExpression { epoch: self.frame.epoch(), simple };
+        Ok(())
+    }
+
+    /// The value of an expression that was just found to be simple.
+    #[inline]
+    fn compute(&mut self, id: FragmentId) -> SqlResult<Datum> {
+        let simple = self.expressions[id].simple.as_ref().expect("the expression is simple");
+        if let Some(datum) = simple.integer.as_ref().and_then(|integer| integer.evaluate(&self.frame)) {
+            return Ok(datum);
+        }
         let ctx = self.evaluator.context()?.eval();
-        self.params.extend(self.frame.values(&fragment.variables));
-        let datum = expr.eval(&[], &ctx.with_params(&self.params));
+        self.params.extend(self.frame.values(&self.program.function().fragments[id].variables));
+        let datum = simple.expr.eval(&[], &ctx.with_params(&self.params));
         self.params.clear();
-        Ok(Some(Value { datum: datum?, ty: *ty }))
+        Ok(datum?)
     }
 
     async fn evaluate_query(&mut self, id: FragmentId) -> SqlResult<Value> {

@@ -1,12 +1,12 @@
 //! The variables of one call.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use catalog::{Catalog, SqlResult};
 use expr::{Datum, SqlType};
 use syntax::plpgsql::ast::{VariableId, VariableType};
 
-use super::convert::field_of;
+use super::convert::{Evaluator, field_of};
 use super::{Program, Runtime, Value};
 use crate::Context;
 
@@ -14,29 +14,29 @@ pub(super) struct Frame {
     values: Vec<Datum>,
     /// The type of each value. It differs from the declared type for a domain and for a `record`.
     types: Vec<SqlType>,
-    declared: Vec<SqlType>,
-    /// The declared types with domains erased.
-    base: Vec<SqlType>,
+    layout: Arc<Layout>,
     /// The catalog that defines the fields of the composite values.
     catalog: Arc<Catalog>,
     /// Changes whenever bound expressions may have become invalid.
     epoch: u64,
 }
 
-impl Frame {
-    pub fn new<R: Runtime>(
-        program: &Program<R>,
-        arguments: Vec<Value>,
-        runtime: &R,
-        ctx: &Context,
-    ) -> SqlResult<Frame> {
+/// The types of a function's variables, for certain types of its arguments.
+pub(super) struct Layout {
+    /// The catalog in which they were resolved.
+    catalog: Weak<Catalog>,
+    declared: Vec<SqlType>,
+    /// The declared types with domains erased.
+    base: Vec<SqlType>,
+}
+
+impl Layout {
+    fn new<R: Runtime>(program: &Program<R>, arguments: &[Value], runtime: &R, ctx: &Context) -> SqlResult<Layout> {
         let variables = &program.function().variables;
         let definitions = ctx.shared.host.environment().definitions();
         let mut declared = program.declared_types(runtime, &ctx.shared.catalog)?.to_vec();
-        let mut values = vec![Datum::Null; variables.len()];
-        let found = Value { datum: Datum::Bool(false), ty: SqlType::BOOL };
-        for (id, argument) in arguments.into_iter().chain([found]).enumerate() {
-            (values[id], declared[id]) = (argument.datum, argument.ty);
+        for (id, ty) in arguments.iter().map(|argument| argument.ty).chain([SqlType::BOOL]).enumerate() {
+            declared[id] = ty;
         }
         for (id, variable) in variables.iter().enumerate() {
             match &variable.ty {
@@ -47,8 +47,43 @@ impl Frame {
                 _ => {}
             }
         }
-        let base: Vec<_> = declared.iter().map(|&ty| definitions.erase_domain(ty)).collect();
-        Ok(Frame { values, types: base.clone(), declared, base, catalog: ctx.shared.catalog.clone(), epoch: 1 })
+        let base = declared.iter().map(|&ty| definitions.erase_domain(ty)).collect();
+        Ok(Layout { catalog: Arc::downgrade(&ctx.shared.catalog), declared, base })
+    }
+
+    fn serves(&self, catalog: &Arc<Catalog>, arguments: &[Value]) -> bool {
+        self.catalog.as_ptr() == Arc::as_ptr(catalog)
+            && arguments.iter().zip(&self.declared).all(|(argument, ty)| argument.ty == *ty)
+    }
+}
+
+impl Frame {
+    pub fn new<R: Runtime>(
+        program: &Program<R>,
+        arguments: Vec<Value>,
+        runtime: &R,
+        evaluator: &mut Evaluator<'_, R>,
+    ) -> SqlResult<Frame> {
+        let catalog = runtime.catalog();
+        let last = program.last_layout.lock().clone();
+        let layout = match last.filter(|last| last.serves(&catalog, &arguments)) {
+            Some(layout) => layout,
+            None => {
+                let layout = Arc::new(Layout::new(program, &arguments, runtime, evaluator.context()?)?);
+                program.last_layout.lock().insert(layout).clone()
+            }
+        };
+        let mut values = Vec::with_capacity(layout.declared.len());
+        values.extend(arguments.into_iter().map(|argument| argument.datum));
+        // FOUND follows the arguments.
+        values.push(Datum::Bool(false));
+        values.resize(layout.declared.len(), Datum::Null);
+        Ok(Frame { values, types: layout.base.clone(), layout, catalog, epoch: 1 })
+    }
+
+    #[inline]
+    pub fn datum(&self, id: VariableId) -> &Datum {
+        &self.values[id]
     }
 
     pub fn get(&self, id: VariableId) -> Value {
@@ -56,6 +91,7 @@ impl Frame {
     }
 
     /// Stores a value that has already been converted.
+    #[inline]
     pub fn set(&mut self, id: VariableId, value: Value) {
         if self.types[id] != value.ty {
             self.types[id] = value.ty;
@@ -64,6 +100,7 @@ impl Frame {
         self.values[id] = value.datum;
     }
 
+    #[inline]
     pub fn datum_mut(&mut self, id: VariableId) -> &mut Datum {
         &mut self.values[id]
     }
@@ -74,15 +111,17 @@ impl Frame {
 
     /// The type that SQL sees. A scalar keeps its domain, which matters to overloads and to `pg_typeof`.
     pub fn type_in_sql(&self, id: VariableId) -> SqlType {
-        if self.declared[id] == self.base[id] || self.types[id].is_row() { self.types[id] } else { self.declared[id] }
+        if self.declared(id) == self.base(id) || self.types[id].is_row() { self.types[id] } else { self.declared(id) }
     }
 
+    #[inline]
     pub fn declared(&self, id: VariableId) -> SqlType {
-        self.declared[id]
+        self.layout.declared[id]
     }
 
+    #[inline]
     pub fn base(&self, id: VariableId) -> SqlType {
-        self.base[id]
+        self.layout.base[id]
     }
 
     /// Moves to the catalog that a statement has left. A row whose type was altered becomes a `record` of its former
@@ -107,6 +146,7 @@ impl Frame {
         ids.iter().map(|&id| self.values[id].clone())
     }
 
+    #[inline]
     pub fn epoch(&self) -> u64 {
         self.epoch
     }

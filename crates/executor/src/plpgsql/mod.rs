@@ -9,10 +9,12 @@ mod call_stack;
 mod control;
 mod convert;
 mod cursor;
+mod direct;
 mod exception;
 mod expression;
 mod extra_checks;
 mod frame;
+mod integer;
 mod program;
 mod query;
 mod raise;
@@ -60,6 +62,8 @@ struct Interpreter<'a, R: Runtime> {
     /// The parameters of the simple expression being evaluated. A field only to reuse the allocation.
     params: Vec<Datum>,
     position: Position,
+    /// Counts the iterations of all loops.
+    iterations: u32,
     /// The queries of the enclosing FOR loops, innermost last.
     loop_queries: Vec<RunningQuery<R>>,
     /// The cursors of the enclosing FOR loops, innermost last.
@@ -81,7 +85,7 @@ pub async fn run<R: Runtime>(
     result: &ResultSpec,
 ) -> SqlResult<Vec<Datum>> {
     let mut evaluator = Evaluator::new(runtime);
-    let frame = Frame::new(program, arguments, runtime, evaluator.context()?)?;
+    let frame = Frame::new(program, arguments, runtime, &mut evaluator)?;
     let mut interpreter = Interpreter {
         runtime,
         program,
@@ -91,6 +95,7 @@ pub async fn run<R: Runtime>(
         expressions: vec![CheckedExpression::default(); program.function().fragments.len()],
         params: Vec::new(),
         position: Position::ENTRY,
+        iterations: 0,
         loop_queries: Vec::new(),
         loop_cursors: Vec::new(),
         handled_error: None,

@@ -10,7 +10,7 @@ use syntax::ast;
 use syntax::plpgsql::ast::{self as pl, FragmentId, Function, VariableType};
 use syntax::plpgsql::{self, Header};
 
-use super::frame::Frame;
+use super::frame::{Frame, Layout};
 use super::runtime::{Parameters, Runtime};
 
 /// How many combinations of variable types one fragment keeps a prepared statement for.
@@ -20,7 +20,11 @@ pub struct Program<R: Runtime> {
     source: Arc<Source>,
     /// By fragment, most recent last.
     variants: Vec<Mutex<Vec<Arc<PreparedFragment<R>>>>>,
+    /// By variable: whether a fragment names it.
+    is_named: Vec<bool>,
     declared_types: Mutex<Option<DeclaredTypes>>,
+    /// The layout of the last call, which the next one probably has too.
+    pub(super) last_layout: Mutex<Option<Arc<Layout>>>,
 }
 
 pub(super) struct Source {
@@ -62,12 +66,19 @@ impl<R: Runtime> Program<R> {
             Some(pl::VariableConflict::UseColumn) => VariableConflict::UseColumn,
         };
         let variants = function.fragments.iter().map(|_| Mutex::default()).collect();
+        let mut is_named = vec![false; function.variables.len()];
+        function.fragments.iter().flat_map(|fragment| &fragment.variables).for_each(|id| is_named[*id] = true);
         let source = Arc::new(Source { function, signature, conflict });
-        Ok(Program { source, variants, declared_types: Mutex::default() })
+        Ok(Program { source, variants, is_named, declared_types: Mutex::default(), last_layout: Mutex::default() })
     }
 
     pub fn function(&self) -> &Function {
         &self.source.function
+    }
+
+    /// False if no expression or statement can read the variable.
+    pub fn may_read(&self, variable: pl::VariableId) -> bool {
+        self.is_named[variable]
     }
 
     pub(super) fn source(&self) -> &Arc<Source> {

@@ -40,11 +40,23 @@ pub(super) struct ResultRows {
 impl<R: Runtime> Interpreter<'_, R> {
     pub(super) async fn return_value(&mut self, value: Option<FragmentId>) -> SqlResult<Flow> {
         let Some(value) = value else { return Ok(Flow::Return(None)) };
-        let value = self.evaluate(value).await?;
-        if self.returns_rows()? && !value.ty.is_row() && !value.datum.is_null() {
+        let value = match self.row_variable(value) {
+            Some(variable) => self.frame.get(variable),
+            None => self.evaluate(value).await?,
+        };
+        if !value.ty.is_row() && !value.datum.is_null() && self.returns_rows()? {
             return Err(not_composite());
         }
         Ok(Flow::Return(Some(value)))
+    }
+
+    /// The variable, if the expression is just the name of one that holds a row, as in `RETURN NEW`. It needs no plan.
+    fn row_variable(&self, expression: FragmentId) -> Option<VariableId> {
+        let function = self.program.function();
+        let fragment = &function.fragments[expression];
+        let [id] = fragment.variables[..] else { return None };
+        let is_name = fragment.text().trim().eq_ignore_ascii_case(&function.variables[id].name);
+        (is_name && self.frame.types()[id].is_composite()).then_some(id)
     }
 
     /// The result of the call, given the value of its RETURN statement.

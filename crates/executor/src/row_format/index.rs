@@ -109,13 +109,20 @@ impl IndexFormat {
     /// The key of an index row's entry.
     pub fn key_of(&self, row: &[Datum]) -> SqlResult<Key> {
         let mut out = Vec::with_capacity(self.prefix.len() + 16 * (self.key.len() + self.suffix.len()));
-        out.extend_from_slice(&self.prefix);
-        self.key.iter().try_for_each(|(column, position)| keys::put(&mut out, &row[*position], column))?;
-        self.put_shard(&mut out, self.prefix.len());
-        if !self.identifies(row) {
-            self.suffix.iter().try_for_each(|(column, position)| keys::put(&mut out, &row[*position], column))?;
-        }
+        self.put_key(&mut out, row)?;
         Ok(Key::from(out))
+    }
+
+    /// Appends [`IndexFormat::key_of`].
+    pub fn put_key(&self, out: &mut Vec<u8>, row: &[Datum]) -> SqlResult<()> {
+        out.extend_from_slice(&self.prefix);
+        let after_prefix = out.len();
+        self.key.iter().try_for_each(|(column, position)| keys::put(out, &row[*position], column))?;
+        self.put_shard(out, after_prefix);
+        if !self.identifies(row) {
+            self.suffix.iter().try_for_each(|(column, position)| keys::put(out, &row[*position], column))?;
+        }
+        Ok(())
     }
 
     /// Inserts the shard number at `at`. The rest of `out` must be the whole index key.
@@ -199,14 +206,19 @@ impl IndexFormat {
     /// The value of a row's entry.
     pub fn value_of(&self, row: &[Datum]) -> bytes::Bytes {
         let mut out = Vec::with_capacity(1 + 12 * self.value.len());
-        rows::start(&mut out);
+        self.put_value(&mut out, row);
+        out.into()
+    }
+
+    /// Appends [`IndexFormat::value_of`].
+    pub fn put_value(&self, out: &mut Vec<u8>, row: &[Datum]) {
+        rows::start(out);
         for (id, position) in &self.value {
             match self.composites.iter().find(|(column, _)| *column == id.0) {
-                Some((_, layout)) => rows::put_column(&mut out, id.0, &layout.to_stored(&row[*position])),
-                None => rows::put_column(&mut out, id.0, &row[*position]),
+                Some((_, layout)) => rows::put_column(out, id.0, &layout.to_stored(&row[*position])),
+                None => rows::put_column(out, id.0, &row[*position]),
             }
         }
-        out.into()
     }
 
     /// Whether an entry has all these columns of the table row.

@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 
 use catalog::{SqlResult, Table};
 use expr::Row;
-use keyspace::{IndexId, Key, Span};
+use keyspace::{IndexId, Key, PackedWrite, Span};
 use txn::{LockMode, ScanSpec};
 
+use super::encoded::{Encoded, EncodedEntry};
 use super::exclusion::{ExclusionRead, check_exclusion};
+use super::index::IndexPlan;
 use super::latest::{self, CLAIM, row_lock};
 use super::plan::{WritePlan, missing};
 use crate::Context;
@@ -41,38 +43,74 @@ pub async fn backfill(ctx: &Context, table: &Table, index: IndexId, batch: &Back
         ctx.yield_if_due().await?;
         let rows = page.iter().map(|entry| decode_row(layout, &entry.key, &entry.value));
         let rows = rows.collect::<SqlResult<Vec<_>>>()?;
-        add_to_index(ctx, &plan, index, &rows).await?;
+        add_to_index(ctx, &plan, index, &rows, Build::Concurrent).await?;
         count += page.len() as u64;
         last = page.into_iter().next_back().map(|entry| entry.key);
     }
 }
 
-/// Writes the entries of existing rows. A concurrent writer may have added some of them already.
-pub(super) async fn add_to_index(ctx: &Context, plan: &WritePlan, id: IndexId, rows: &[Row]) -> SqlResult<()> {
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Build {
+    /// No other transaction knows of the index yet.
+    Private,
+    /// Other writers may have added some of the entries already.
+    Concurrent,
+}
+
+/// Writes the entries of existing rows.
+pub(super) async fn add_to_index(
+    ctx: &Context,
+    plan: &WritePlan,
+    id: IndexId,
+    rows: &[Row],
+    build: Build,
+) -> SqlResult<()> {
     let index = plan.indexes.iter().find(|index| index.format().id == id).ok_or_else(|| missing("index"))?;
-    let mut entries = Vec::with_capacity(rows.len());
+    let (mut bytes, mut entries) = (Encoded::for_rows(rows.len()), Vec::with_capacity(rows.len()));
     for row in rows {
-        ctx.step().await?;
-        entries.extend(index.entries(ctx, row).await?.into_iter().map(|entry| (entry, row)));
-    }
-    let claims: Vec<_> = entries.iter().filter(|(entry, _)| entry.is_unique).collect();
-    if !claims.is_empty() {
-        let keys: Vec<Key> = claims.iter().map(|(entry, _)| entry.key.clone()).collect();
-        let mut claimed = BTreeSet::new();
-        for ((entry, row), found) in claims.into_iter().zip(latest::get(ctx, &keys, Some(CLAIM)).await?) {
-            // The value of a unique entry identifies its row.
-            if !claimed.insert(&entry.key) || found.is_some_and(|found| found != entry.value) {
-                return Err(index.duplicate(ctx, row).await);
-            }
+        if index.is_plain() {
+            entries.push((bytes.add_row(index.format(), row)?, row));
+        } else {
+            ctx.step().await?;
+            entries.extend(index.entries(ctx, row).await?.iter().map(|entry| (bytes.add_entry(entry), row)));
         }
     }
-    for (entry, _) in entries {
-        ctx.step().await?;
-        ctx.txn().put(entry.key, Some(entry.value), false)?;
+    let claims: Vec<_> = entries.iter().filter(|(entry, _)| entry.is_unique).collect();
+    let mut keys: Vec<&[u8]> = claims.iter().map(|(entry, _)| bytes.get(&entry.key)).collect();
+    keys.sort_unstable();
+    let are_free = keys.is_empty()
+        || build == Build::Private && keys.is_sorted_by(|a, b| a < b) && ctx.txn().may_insert_unlocked(&keys).await?;
+    if !are_free {
+        check_unique(ctx, index, &bytes, &claims).await?;
     }
+    let writes = entries.iter().map(|(entry, _)| {
+        (bytes.get(&entry.key), PackedWrite { value: Some(bytes.get(&entry.value)), ..PackedWrite::default() })
+    });
+    ctx.txn().put_batch(ctx.snapshot(), writes)?;
     if index.exclusion.is_some() {
         for row in rows {
             check_exclusion(ctx, index, row, ExclusionRead::Snapshot).await?;
+        }
+    }
+    if let Some(descriptor) = plan.table.index(id) {
+        ctx.shared.host.count_indexed(&plan.table, descriptor, rows.len() as u64);
+    }
+    Ok(())
+}
+
+/// Locks the keys of unique entries. Fails with 23505 if another row has one of them.
+async fn check_unique(
+    ctx: &Context,
+    index: &IndexPlan,
+    bytes: &Encoded,
+    claims: &[&(EncodedEntry, &Row)],
+) -> SqlResult<()> {
+    let keys: Vec<Key> = claims.iter().map(|(entry, _)| bytes.get(&entry.key).into()).collect();
+    let mut claimed = BTreeSet::new();
+    for ((entry, row), found) in claims.iter().copied().zip(latest::get(ctx, &keys, Some(CLAIM)).await?) {
+        // The value of a unique entry identifies its row.
+        if !claimed.insert(bytes.get(&entry.key)) || found.is_some_and(|found| found != bytes.get(&entry.value)) {
+            return Err(index.duplicate(ctx, row).await);
         }
     }
     Ok(())

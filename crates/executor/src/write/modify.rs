@@ -9,7 +9,7 @@ use planner::plan::{self, Node};
 use txn::WrittenBy;
 
 use super::after::SharedQueue;
-use super::backfill::add_to_index;
+use super::backfill::{Build, add_to_index};
 use super::change::Change;
 use super::conflict::Upsert;
 use super::constraints::is_constraint_violation;
@@ -91,6 +91,7 @@ impl Modification {
     /// Fires the BEFORE STATEMENT triggers.
     pub async fn begin(ctx: &Context, node: PlanRef<plan::Modify>, subplans: Subplans) -> SqlResult<Modification> {
         let root = WritePlan::of(ctx, &node.table)?;
+        node.operation.events().into_iter().try_for_each(|event| root.check_replica_identity(event))?;
         let mut is_row_at_a_time = root.is_row_at_a_time;
         node.exprs(&mut |expr| is_row_at_a_time |= may_run_statements(expr));
         let is_load = matches!(node.operation, Operation::Load | Operation::BuildIndex(_));
@@ -153,7 +154,7 @@ impl Modification {
             Operation::BuildIndex(index) => {
                 let rows: Vec<Row> = rows.into_iter().map(|row| row.values).collect();
                 self.count += rows.len() as u64;
-                return Box::pin(add_to_index(ctx, &self.writer.root, *index, &rows)).await;
+                return Box::pin(add_to_index(ctx, &self.writer.root, *index, &rows, Build::Private)).await;
             }
             Operation::Insert(Some(_)) => Box::pin(self.upsert(ctx, rows)).await?,
             _ => self.change(ctx, rows).await?,
@@ -224,8 +225,15 @@ impl Modification {
                 }
                 continue;
             }
-            let change = self.derive(ctx, row).await?;
-            self.writer.prepare(ctx, change, changes).await?;
+            let mut change = match self.node.operation {
+                Operation::Insert(_) | Operation::Load => self.insertion(row.values),
+                _ => self.derive(ctx, row).await?,
+            };
+            if self.writer.prepare_plain(ctx, &mut change) {
+                changes.push(change);
+            } else {
+                self.writer.prepare(ctx, change, changes).await?;
+            }
         }
         Ok(())
     }
@@ -257,19 +265,22 @@ impl Modification {
         policies.check(ctx, CheckedRow::MergeDeletes, deleted).await
     }
 
+    #[inline]
+    fn insertion(&self, mut row: Row) -> Change {
+        row.reserve_exact(self.writer.root.width.saturating_sub(row.len()));
+        row.resize(self.writer.root.width, Datum::Null);
+        Change::new(&self.writer.root, None, Some(row))
+    }
+
     /// The change that the operation makes of an input row.
     async fn derive(&self, ctx: &Context, InputRow { mut values, key }: InputRow) -> SqlResult<Change> {
         let root = &self.writer.root;
-        let insertion = |mut row: Row| {
-            row.resize(root.width, Datum::Null);
-            Ok(Change::new(root, None, Some(row)))
-        };
         let assignments: Option<&[Assignment]> = match &self.node.operation {
-            Operation::Insert(_) | Operation::Load | Operation::BuildIndex(_) => return insertion(values),
+            Operation::Insert(_) | Operation::Load | Operation::BuildIndex(_) => return Ok(self.insertion(values)),
             Operation::Update(assignments) => Some(assignments),
             Operation::Delete => None,
             Operation::Merge(actions) => match chosen(actions, &values) {
-                MergeAction::Insert(exprs) => return insertion(ctx.compute(exprs, &values).await?),
+                MergeAction::Insert(exprs) => return Ok(self.insertion(ctx.compute(exprs, &values).await?)),
                 MergeAction::Update(assignments) => Some(assignments),
                 MergeAction::Delete => None,
             },

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 
-use catalog::{Catalog, ColumnDescriptor, ColumnId, SearchPath, SqlError, SqlResult, StoredExpr, Table, TriggerTiming};
+use catalog::{
+    Catalog, ColumnDescriptor, ColumnId, PublishedAction, SearchPath, SqlError, SqlResult, StoredExpr, Table,
+    TriggerEvent, TriggerTiming,
+};
 use expr::{Datum, Expr, Oid, Volatility};
 use keyspace::Key;
 use parking_lot::Mutex;
@@ -34,6 +37,8 @@ pub(crate) struct WritePlan {
     pub(super) parent: Option<ParentLink>,
     /// A trigger or function may run statements before a row is stored, and they must see the rows stored before it.
     pub(super) is_row_at_a_time: bool,
+    /// Whether publications allow updates, and deletes.
+    replica_identity: [SqlResult<()>; 2],
     /// Resolved on first use, because that needs the formats of other tables.
     foreign_keys: OnceLock<Vec<Arc<ForeignKey>>>,
     referencing_keys: OnceLock<Vec<Arc<ForeignKey>>>,
@@ -107,9 +112,21 @@ impl WritePlan {
             partitioning: table.partition_scheme().map(|scheme| Partitioning::of(ctx, table, scheme)).transpose()?,
             parent: table.partition_of.map(|parent| ParentLink::of(ctx, table, parent)).transpose()?,
             is_row_at_a_time,
+            replica_identity: [PublishedAction::Update, PublishedAction::Delete]
+                .map(|action| ctx.shared.catalog.check_replica_identity(table, action)),
             foreign_keys: OnceLock::new(),
             referencing_keys: OnceLock::new(),
         })
+    }
+
+    /// Fails if such a change is published, and a subscriber could not tell which row it concerns.
+    #[inline]
+    pub(super) fn check_replica_identity(&self, event: TriggerEvent) -> SqlResult<()> {
+        match event {
+            TriggerEvent::Update => self.replica_identity[0].clone(),
+            TriggerEvent::Delete => self.replica_identity[1].clone(),
+            TriggerEvent::Insert | TriggerEvent::Truncate => Ok(()),
+        }
     }
 
     pub(super) fn stores_rows(&self) -> bool {

@@ -1,17 +1,18 @@
 //! Turns a batch of changes into writes of index entries, checks uniqueness, and buffers the writes in the transaction.
 //!
 //! The unique keys that the batch claims or frees are locked and read with one request per range. A concurrent writer of
-//! one of them is waited for, and the check then sees its outcome at every isolation level (protocol rule 21).
+//! one of them is waited for, and the check then sees its outcome at every isolation level (protocol rule 21). A large
+//! transaction checks the keys of new rows without locks, and leaves concurrent writers to its commit (rule 50).
 
-use bytes::Bytes;
 use catalog::SqlResult;
-use expr::keys;
-use keyspace::Key;
+use expr::{Row, keys};
+use keyspace::{Key, PackedWrite};
 use smallvec::SmallVec;
 use txn::Snapshot;
 
 use super::change::{Change, differ};
-use super::index::{Entries, Entry};
+use super::encoded::{Encoded, EncodedEntry, Extent};
+use super::index::{Entries, IndexPlan};
 use super::latest::{self, CLAIM};
 use crate::Context;
 
@@ -27,9 +28,9 @@ pub(super) struct StoreOptions<'a> {
 
 /// A write of one index entry.
 struct Write {
-    key: Key,
+    key: Extent,
     /// `None` deletes the entry.
-    value: Option<Bytes>,
+    value: Option<Extent>,
     /// It conflicts with the KEY SHARE locks of foreign key checks (protocol rule 20).
     changes_key: bool,
     /// The key must be locked first. If the write adds an entry, the key must also be free.
@@ -39,8 +40,14 @@ struct Write {
     index: usize,
 }
 
-#[derive(Default)]
+impl Write {
+    fn of_entry(EncodedEntry { key, value, is_unique }: EncodedEntry, change: usize, index: usize) -> Write {
+        Write { key, value: Some(value), changes_key: false, is_unique, change, index }
+    }
+}
+
 struct Writes {
+    bytes: Encoded,
     /// Buffered first, because another row may claim a freed key.
     removed: SmallVec<[Write; 2]>,
     written: SmallVec<[Write; 2]>,
@@ -55,29 +62,54 @@ pub(super) async fn store(
     changes: &[Change],
     options: StoreOptions<'_>,
 ) -> SqlResult<()> {
-    let mut writes = Writes::default();
+    let mut writes = Writes::for_changes(changes.len());
     for (number, change) in changes.iter().enumerate().filter(|(_, change)| change.plan.stores_rows()) {
-        ctx.step().await?;
-        writes.add_change(ctx, number, change).await?;
+        match (&change.old, &change.new) {
+            (None, Some(row)) if change.plan.indexes.iter().all(IndexPlan::is_plain) => {
+                writes.add_insertion(number, change, row)?;
+            }
+            _ => writes.add_change(ctx, number, change).await?,
+        }
     }
-    let is_blind = options.is_last_write && writes.can_check_at_commit(changes);
-    if !is_blind && let Some(write) = writes.first_duplicate(ctx, options).await? {
+    let claims = writes.unique_by_key(&writes.written);
+    let is_checked_at_commit = options.is_last_write && writes.can_check_at_commit(changes)
+        || writes.may_claim_unlocked(ctx, &claims, options).await?;
+    if !is_checked_at_commit && let Some(write) = writes.first_duplicate(ctx, &claims, options).await? {
         let change = &changes[write.change];
         let row = change.new.as_ref().expect("a new row claims the key");
         return Err(Box::pin(change.plan.indexes[write.index].duplicate(ctx, row)).await);
     }
-    for write in writes.removed.into_iter().chain(writes.written) {
-        ctx.step().await?;
-        match write.value {
-            Some(value) if is_blind && write.is_unique => ctx.txn().put_new(write.key, value)?,
-            value => ctx.txn().put_as(snapshot, write.key, value, write.changes_key)?,
-        }
-    }
-    Ok(())
+    let packed = writes.removed.iter().chain(&writes.written).map(|write| {
+        let value = write.value.as_ref().map(|value| writes.bytes.get(value));
+        let must_be_absent = is_checked_at_commit && write.is_unique;
+        (writes.key(write), PackedWrite { value, changes_key: write.changes_key, must_be_absent, is_locked: false })
+    });
+    Ok(ctx.txn().put_batch(snapshot, packed)?)
 }
 
 impl Writes {
+    fn for_changes(count: usize) -> Writes {
+        let written = SmallVec::with_capacity(count);
+        Writes { bytes: Encoded::for_rows(count), removed: SmallVec::new(), written, upgrades: Vec::new() }
+    }
+
+    #[inline]
+    fn key(&self, write: &Write) -> &[u8] {
+        self.bytes.get(&write.key)
+    }
+
+    /// [`Writes::add_change`] for a new row whose indexes evaluate no expressions.
+    fn add_insertion(&mut self, number: usize, change: &Change, row: &Row) -> SqlResult<()> {
+        self.add_row(number, change)?;
+        for (position, index) in change.plan.indexes.iter().enumerate().skip(1) {
+            let entry = self.bytes.add_row(index.format(), row)?;
+            self.written.push(Write::of_entry(entry, number, position));
+        }
+        Ok(())
+    }
+
     async fn add_change(&mut self, ctx: &Context, number: usize, change: &Change) -> SqlResult<()> {
+        ctx.step().await?;
         let first_written = self.written.len();
         let mut moves_key = self.add_row(number, change)?;
         for (position, index) in change.plan.indexes.iter().enumerate().skip(1) {
@@ -99,7 +131,7 @@ impl Writes {
                 write.changes_key = change.plan.indexes[write.index].format().unique;
             }
             if change.plan.is_row_at_a_time || !change.plan.generated.is_empty() {
-                self.upgrades.push(self.written[first_written].key.clone());
+                self.upgrades.push(self.key(&self.written[first_written]).into());
             }
         }
         Ok(())
@@ -109,15 +141,15 @@ impl Writes {
     fn add_row(&mut self, number: usize, change: &Change) -> SqlResult<bool> {
         let (plan, primary) = (&change.plan, change.plan.format().primary());
         let old_key = match (&change.old_key, &change.old) {
-            (None, Some(old)) => Some(primary.key_of(old)?),
-            (known, _) => known.clone(),
+            (None, Some(old)) => Some(self.bytes.add_key(primary, old)?),
+            (known, _) => known.as_ref().map(|key| self.bytes.add(key)),
         };
         let new_key = match (&change.old, &change.new) {
             (Some(old), Some(new)) if !differ(old, new, &plan.indexes[0].columns) => old_key.clone(),
-            (_, Some(new)) => Some(primary.key_of(new)?),
+            (_, Some(new)) => Some(self.bytes.add_key(primary, new)?),
             (_, None) => None,
         };
-        let moves = old_key != new_key;
+        let moves = old_key.as_ref().map(|key| self.bytes.get(key)) != new_key.as_ref().map(|key| self.bytes.get(key));
         // A hidden row id is unique by construction.
         let is_unique = moves && plan.width == plan.visible;
         let write = |key, value| Write { key, value, changes_key: false, is_unique, change: number, index: 0 };
@@ -125,7 +157,7 @@ impl Writes {
             self.removed.push(Write { changes_key: true, ..write(key, None) });
         }
         if let Some((key, new)) = new_key.zip(change.new.as_ref()) {
-            self.written.push(write(key, Some(primary.value_of(new))));
+            self.written.push(write(key, Some(self.bytes.add_value(primary, new))));
         }
         Ok(moves)
     }
@@ -135,14 +167,14 @@ impl Writes {
         let find = |entries: &Entries, key: &Key| entries.binary_search_by(|entry| entry.key.cmp(key)).ok();
         let removed_before = self.removed.len();
         for entry in old.iter().filter(|entry| find(&new, &entry.key).is_none()) {
-            let (key, is_unique) = (entry.key.clone(), entry.is_unique);
+            let (key, is_unique) = (self.bytes.add(&entry.key), entry.is_unique);
             self.removed.push(Write { key, value: None, changes_key: true, is_unique, change, index });
         }
-        for Entry { key, value, is_unique } in new {
-            let before = find(&old, &key).map(|at| &old[at].value);
-            if before != Some(&value) {
-                let is_unique = is_unique && before.is_none();
-                self.written.push(Write { key, value: Some(value), changes_key: false, is_unique, change, index });
+        for entry in &new {
+            let before = find(&old, &entry.key).map(|at| &old[at].value);
+            if before != Some(&entry.value) {
+                let is_unique = entry.is_unique && before.is_none();
+                self.written.push(Write { is_unique, ..Write::of_entry(self.bytes.add_entry(entry), change, index) });
             }
         }
         self.removed.len() > removed_before
@@ -159,24 +191,44 @@ impl Writes {
         index.is_plain() && is_decodable && index.descriptor().is_plain()
     }
 
-    /// Locks the unique keys of the batch, and finds the first write, in row order, whose key is taken.
-    async fn first_duplicate(&self, ctx: &Context, options: StoreOptions<'_>) -> SqlResult<Option<&Write>> {
-        let (claims, freed) = (unique_by_key(&self.written), unique_by_key(&self.removed));
-        let unknown = claims.iter().filter(|claim| options.known_absent.binary_search(&claim.key).is_err());
+    /// True if the batch only claims keys, which are free and need no locks.
+    async fn may_claim_unlocked(&self, ctx: &Context, claims: &[&Write], options: StoreOptions<'_>) -> SqlResult<bool> {
+        if claims.is_empty()
+            || !self.removed.is_empty()
+            || !self.upgrades.is_empty()
+            || !options.known_absent.is_empty()
+        {
+            return Ok(false);
+        }
+        let keys: SmallVec<[&[u8]; 2]> = claims.iter().map(|claim| self.key(claim)).collect();
+        Ok(keys.is_sorted_by(|a, b| a < b) && ctx.txn().may_insert_unlocked(&keys).await?)
+    }
+
+    /// Locks the unique keys of the batch, and finds the first of the `claims`, in row order, whose key is taken.
+    async fn first_duplicate<'w>(
+        &self,
+        ctx: &Context,
+        claims: &[&'w Write],
+        options: StoreOptions<'_>,
+    ) -> SqlResult<Option<&'w Write>> {
+        let position_in = |keys: &[Key], write: &Write| keys.binary_search_by(|key| key[..].cmp(self.key(write))).ok();
+        let freed = self.unique_by_key(&self.removed);
+        let unknown = claims.iter().filter(|claim| position_in(options.known_absent, claim).is_none());
         // Other transactions may reference a row through a key that is freed. A deleted row is locked already.
         let is_deleted_row = |write: &Write| write.index == 0 && !self.rewrites_row(write.change);
         let released = freed.iter().filter(|write| !is_deleted_row(write));
-        let mut keys: Vec<Key> =
-            unknown.chain(released).map(|write| &write.key).chain(&self.upgrades).cloned().collect();
+        let mut keys: Vec<Key> = unknown.map(|write| self.key(write).into()).collect();
+        keys.extend(released.map(|write| self.key(write).into()).chain(self.upgrades.iter().cloned()));
         keys.sort_unstable();
         keys.dedup();
         let found = if keys.is_empty() { Vec::new() } else { latest::get(ctx, &keys, Some(CLAIM)).await? };
         let is_taken = |claim: &Write| {
-            let exists = keys.binary_search(&claim.key).is_ok_and(|at| found[at].is_some());
-            let freed_by = freed.binary_search_by(|write| write.key.cmp(&claim.key)).map(|at| freed[at].change);
+            let exists = position_in(&keys, claim).is_some_and(|at| found[at].is_some());
+            let freed_by =
+                freed.binary_search_by(|write| self.key(write).cmp(self.key(claim))).map(|at| freed[at].change);
             exists && !freed_by.is_ok_and(|change| options.allows_swaps || change <= claim.change)
         };
-        let repeated = claims.windows(2).filter(|pair| pair[0].key == pair[1].key).map(|pair| pair[1]);
+        let repeated = claims.windows(2).filter(|pair| self.key(pair[0]) == self.key(pair[1])).map(|pair| pair[1]);
         let taken = claims.iter().copied().filter(|claim| is_taken(claim));
         Ok(taken.chain(repeated).min_by_key(|write| (write.change, write.index)))
     }
@@ -184,11 +236,11 @@ impl Writes {
     fn rewrites_row(&self, change: usize) -> bool {
         self.written.binary_search_by_key(&change, |write| write.change).is_ok()
     }
-}
 
-/// Writes with equal keys stay in row order.
-fn unique_by_key(writes: &[Write]) -> SmallVec<[&Write; 2]> {
-    let mut unique: SmallVec<[&Write; 2]> = writes.iter().filter(|write| write.is_unique).collect();
-    unique.sort_by(|a, b| a.key.cmp(&b.key));
-    unique
+    /// Writes with equal keys stay in row order.
+    fn unique_by_key<'w>(&self, writes: &'w [Write]) -> SmallVec<[&'w Write; 2]> {
+        let mut unique: SmallVec<[&Write; 2]> = writes.iter().filter(|write| write.is_unique).collect();
+        unique.sort_by(|a, b| self.key(a).cmp(self.key(b)));
+        unique
+    }
 }

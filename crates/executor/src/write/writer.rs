@@ -79,12 +79,27 @@ impl Writer {
             if is_outside {
                 return Err(plan.out_of_bounds(ctx, row));
             }
-            if change.old.is_none() && plan.width > plan.visible {
-                row[plan.visible] = row_id(ctx.txn().id(), ctx.shared.row_ids.fetch_add(1, Ordering::Relaxed));
-            }
         }
+        assign_row_id(ctx, &mut change);
         prepared.push(change);
         Ok(())
+    }
+
+    /// [`Writer::prepare`] without a future. Returns false, without an effect, if a stage has to evaluate something or the
+    /// row is invalid.
+    #[inline]
+    pub fn prepare_plain(&self, ctx: &Context, change: &mut Change) -> bool {
+        let plan = &*change.plan;
+        let is_plain = plan.stores_rows()
+            && !plan.is_row_at_a_time
+            && plan.parent.is_none()
+            && plan.generated.is_empty()
+            && plan.checks.is_empty()
+            && change.new.as_ref().is_none_or(|row| plan.not_null.iter().all(|position| !row[*position].is_null()));
+        if is_plain {
+            assign_row_id(ctx, change);
+        }
+        is_plain
     }
 
     /// Converts the change to the partition that has its old row, or else the one for its new row.
@@ -186,6 +201,7 @@ impl Writer {
                 self.check_unmodified(ctx, change, if change.new.is_some() { "updated" } else { "deleted" })?;
             }
         }
+        changes.iter().try_for_each(|change| change.plan.check_replica_identity(change.event()))?;
         store(ctx, self.snapshot, changes, options).await?;
         for changes in changes.chunk_by(|a, b| Arc::ptr_eq(&a.plan, &b.plan)) {
             let plan = &changes[0].plan;
@@ -194,7 +210,10 @@ impl Writer {
             }
             let table = &plan.table;
             if plan.stores_rows() {
-                ctx.shared.host.count_changes(ctx, table, changes.len() as u64);
+                let count = |event| changes.iter().filter(|change| change.event() == event).count() as u64;
+                let [inserted, updated, deleted] =
+                    [TriggerEvent::Insert, TriggerEvent::Update, TriggerEvent::Delete].map(count);
+                ctx.shared.host.count_writes(ctx, table, inserted, updated, deleted);
             }
             let has_keys = !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
             let has_triggers = !plan.triggers.is_empty() || !self.root.triggers.is_empty();
@@ -224,6 +243,14 @@ impl Writer {
             }
         }
         Ok(())
+    }
+}
+
+/// Fills in the hidden row id of a new row, if its table has one.
+#[inline]
+fn assign_row_id(ctx: &Context, Change { plan, old, new, .. }: &mut Change) {
+    if let Some(row) = new.as_mut().filter(|_| old.is_none() && plan.stores_rows() && plan.width > plan.visible) {
+        row[plan.visible] = row_id(ctx.txn().id(), ctx.shared.row_ids.fetch_add(1, Ordering::Relaxed));
     }
 }
 

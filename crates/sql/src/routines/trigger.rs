@@ -25,7 +25,7 @@ pub async fn call_trigger(cx: &StatementContext, call: &TriggerCall<'_>) -> SqlR
     let program = program(&cx, &routine, Some(key(call)))?;
     let relation = |name: &String| NamedRelation { name: name.clone(), table: call.table.clone() };
     let relations = call.transition_tables.iter().map(|table| relation(&table.name)).collect();
-    let variables = variables(&cx, call);
+    let variables = variables(&cx, call, |variable| program.may_read(variable));
     let result = ResultSpec { kind: ResultKind::Trigger, ty: row_type(call), outputs: Vec::new() };
     let runtime = StatementRuntime::new(cx, relations);
     match GrowStack::new(plpgsql::run(&runtime, &program, variables, &result)).await?.pop() {
@@ -45,31 +45,38 @@ fn row_type(call: &TriggerCall<'_>) -> SqlType {
     user_type(UserTypeKind::Composite, call.table.oid)
 }
 
-/// The values of NEW, OLD and the TG_ variables, in the order of the function's header.
-fn variables(cx: &StatementContext, call: &TriggerCall<'_>) -> Vec<Value> {
-    let row = |row: Option<&[Datum]>| Value {
-        datum: row.map_or(Datum::Null, |row| Datum::Record(row.into())),
-        ty: row_type(call),
-    };
-    let name = |name: &str| Value { datum: Datum::text(name), ty: SqlType::NAME };
-    let count = call.arguments.len() as i32;
-    let elements = call.arguments.iter().map(|argument| Datum::text(argument.as_str())).collect();
-    let arguments = ArrayValue { element: SqlType::TEXT, dimensions: vec![(count, 0)], elements };
-    vec![
-        row(call.new),
-        row(call.old),
-        name(call.name),
-        Value::text(call.timing),
-        Value::text(call.level),
-        Value::text(call.operation),
-        Value { datum: Datum::Oid(call.table.oid.0), ty: SqlType::OID },
-        name(&call.table.name),
-        name(&call.table.name),
-        name(cx.catalog().schema_name(call.table.schema)),
-        Value { datum: Datum::Int4(count), ty: SqlType::INT4 },
-        Value {
-            datum: if count == 0 { Datum::Null } else { Datum::Array(Arc::new(arguments)) },
-            ty: SqlType::TEXT_ARRAY,
-        },
-    ]
+/// The values of NEW, OLD and the TG_ variables, in the order of the function's header. Those that the function never reads
+/// are NULL.
+fn variables(cx: &StatementContext, call: &TriggerCall<'_>, is_read: impl Fn(usize) -> bool) -> Vec<Value> {
+    let row = |row: Option<&[Datum]>| row.map_or(Datum::Null, |row| Datum::Record(row.into()));
+    let table_name = || Datum::text(call.table.name.as_str());
+    let variables: [(SqlType, &dyn Fn() -> Datum); 12] = [
+        (row_type(call), &|| row(call.new)),
+        (row_type(call), &|| row(call.old)),
+        (SqlType::NAME, &|| Datum::text(call.name)),
+        (SqlType::TEXT, &|| Datum::text(call.timing)),
+        (SqlType::TEXT, &|| Datum::text(call.level)),
+        (SqlType::TEXT, &|| Datum::text(call.operation)),
+        (SqlType::OID, &|| Datum::Oid(call.table.oid.0)),
+        (SqlType::NAME, &table_name),
+        (SqlType::NAME, &table_name),
+        (SqlType::NAME, &|| Datum::text(cx.catalog().schema_name(call.table.schema))),
+        (SqlType::INT4, &|| Datum::Int4(call.arguments.len() as i32)),
+        (SqlType::TEXT_ARRAY, &|| arguments(call.arguments)),
+    ];
+    let mut values = Vec::with_capacity(variables.len());
+    for (id, (ty, value)) in variables.into_iter().enumerate() {
+        values.push(Value { datum: if is_read(id) { value() } else { Datum::Null }, ty });
+    }
+    values
+}
+
+/// `TG_ARGV`, whose subscripts begin at 0.
+fn arguments(arguments: &[String]) -> Datum {
+    if arguments.is_empty() {
+        return Datum::Null;
+    }
+    let elements = arguments.iter().map(|argument| Datum::text(argument.as_str())).collect();
+    let dimensions = vec![(arguments.len() as i32, 0)];
+    Datum::Array(Arc::new(ArrayValue { element: SqlType::TEXT, dimensions, elements }))
 }

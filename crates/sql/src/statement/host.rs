@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, SqlResult, TableDescriptor};
+use catalog::{Catalog, ColumnId, IndexDescriptor, IndexState, SqlResult, TableDescriptor};
 use env::BoxFuture;
 use executor::write::TriggerCall;
 use executor::{Context, Host, SpillSpace};
@@ -12,6 +12,7 @@ use super::context::Caller;
 use super::snapshot::StatementSnapshot;
 use super::{Planned, RoutineCall, StatementContext};
 use crate::functions::{self, Functions};
+use crate::monitor::proto::Progress;
 use crate::system_views::{self, VirtualContext};
 
 struct SessionHost {
@@ -93,6 +94,7 @@ impl Host for SessionHost {
     ) -> Option<BoxFuture<'a, SqlResult<Datum>>> {
         functions::blocking::call(&self.functions, ctx, function, args)
             .or_else(|| super::text_search::call(|| self.caller(ctx, None), ctx, function, args))
+            .or_else(|| super::replication::call(|| self.caller(ctx, None), ctx, function, args))
     }
 
     fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<Row>> {
@@ -157,8 +159,22 @@ impl Host for SessionHost {
         })
     }
 
-    fn count_changes(&self, ctx: &Context, table: &TableDescriptor, rows: u64) {
-        self.functions.server.count_changes(table, rows, ctx.txn().id());
+    fn count_reads(&self, scan: &planner::plan::Scan, scans: u64, rows: u64) {
+        self.functions.server.usage.count_reads(self.functions.state.id, scan, scans, rows);
+    }
+
+    fn count_writes(&self, ctx: &Context, table: &TableDescriptor, inserted: u64, updated: u64, deleted: u64) {
+        let Functions { server, state, .. } = &self.functions;
+        server.count_writes(state.id, table, [inserted, updated, deleted], ctx.txn().id());
+    }
+
+    fn count_indexed(&self, table: &TableDescriptor, index: &IndexDescriptor, rows: u64) {
+        let command = if index.state == IndexState::WriteOnly { "CREATE INDEX CONCURRENTLY" } else { "CREATE INDEX" };
+        self.functions.state.progress(|progress| {
+            let rows = rows + progress.take().filter(|it| it.index == index.oid.0).map_or(0, |it| it.rows);
+            let (command, table, index) = (command.to_owned(), table.oid.0, index.oid.0);
+            *progress = Some(Progress { command, table, index, rows, ..Progress::default() });
+        });
     }
 
     fn spill_space(&self) -> Option<SpillSpace> {

@@ -1,6 +1,7 @@
 //! COPY's CSV format.
 
 use super::options::Options;
+use super::search::ordinary_prefix;
 use super::{Fields, bad_format};
 use catalog::SqlResult;
 
@@ -17,8 +18,12 @@ pub(crate) fn split(line: &[u8], options: &Options, forced: &Forced, out: &mut F
     loop {
         let mut was_quoted = false;
         let mut in_quotes = false;
-        while at < line.len() {
-            let byte = line[at];
+        loop {
+            let is_special = |byte| (byte == options.delimiter) | (byte == options.quote) | (byte == options.escape);
+            let ordinary = ordinary_prefix(&line[at..], is_special);
+            out.extend(&line[at..at + ordinary]);
+            at += ordinary;
+            let Some(&byte) = line.get(at) else { break };
             if in_quotes {
                 let next = line.get(at + 1).copied();
                 if byte == options.escape && next.is_some_and(|next| next == options.escape || next == options.quote) {
@@ -59,9 +64,11 @@ pub(crate) fn split(line: &[u8], options: &Options, forced: &Forced, out: &mut F
 
 /// Appends a value in quotes where it needs them.
 pub(crate) fn put(out: &mut Vec<u8>, value: &[u8], options: &Options, force: bool, is_only_column: bool) {
-    let is_special = |byte: &u8| *byte == options.delimiter || *byte == options.quote || matches!(byte, b'\n' | b'\r');
-    let needs_quotes =
-        force || value == options.null || (is_only_column && value == b"\\.") || value.iter().any(is_special);
+    let is_special = |byte| (byte == options.delimiter) | (byte == options.quote) | (byte == b'\n') | (byte == b'\r');
+    let needs_quotes = force
+        || value == options.null
+        || (is_only_column && value == b"\\.")
+        || ordinary_prefix(value, is_special) < value.len();
     if !needs_quotes {
         out.extend_from_slice(value);
         return;

@@ -13,6 +13,7 @@ use super::csv::Forced;
 use super::options::Options;
 use super::rows::RowReader;
 use crate::commands::maintenance::require_rows;
+use crate::monitor::proto::Progress;
 use crate::statement::{Output, Prepared, Request, ResultWriter, StatementContext};
 use crate::statement::{execution, snapshot, transaction};
 use catalog::{Catalog, RelationKind, SqlError, SqlResult, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
@@ -23,6 +24,9 @@ use syntax::ast::{
     Alias, AssignTarget, CopySource, CopyStatement, Expr, ExprKind, Insert, ObjectName, QueryBody, Select, Statement,
     TableRef, Target,
 };
+
+/// A batch of wide lines ends at about this size.
+const BATCH_BYTES: usize = 1 << 20;
 
 /// Returns the number of rows.
 pub async fn run(
@@ -61,13 +65,16 @@ pub async fn run(
     let work = async {
         out.copy_in(options.format, columns.len()).await?;
         let reader = RowReader::new(options, forced, table.name.clone(), columns);
-        let mut input = Input { reader, plan: plan.input(0), ctx: ctx.clone(), out, is_over: false };
+        let progress = Progress { command: "COPY FROM".to_owned(), table: table.oid.0, ..Progress::default() };
+        let mut input = Input { reader, plan: plan.input(0), ctx: ctx.clone(), out, is_over: false, progress };
         let node = plan.try_map(|plan| if let Node::Modify(node) = &plan.node { Some(&**node) } else { None });
         let node = node.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "COPY was not planned as an INSERT"))?;
         let mut modification =
             Modification::begin(&ctx, node, Subplans::new(&Scope::default(), executor::open_for)).await?;
         let mut first_line = 1;
-        while let Some(rows) = input.next().await? {
+        loop {
+            cx.state().progress(|shown| *shown = Some(input.progress.clone()));
+            let Some(rows) = input.next().await? else { break };
             modification.write(&ctx, rows).await.map_err(|error| input.reader.since_line(first_line, error))?;
             first_line = input.reader.line() + 1;
         }
@@ -133,18 +140,42 @@ struct Input<'a, 'o> {
     ctx: Context,
     out: &'a mut dyn Output,
     is_over: bool,
+    progress: Progress,
 }
 
 impl Input<'_, '_> {
+    /// The rows of the next lines, without those that the WHERE clause rejects. `None` at the end.
     async fn next(&mut self) -> SqlResult<Option<Vec<Row>>> {
-        let mut rows = Vec::new();
         self.ctx.yield_if_due().await?;
-        while rows.len() < BATCH_ROWS {
+        let mut lines = self.read_lines().await?;
+        if lines.is_empty() {
+            return Ok(None);
+        }
+        let (plan, count) = (self.plan.clone(), lines.len());
+        let rows = match &plan.node {
+            Node::Values { rows } if rows.len() == 1 => {
+                self.compute(&rows[0], &mut lines).await?;
+                lines
+            }
+            _ => self.run_plan(lines).await?,
+        };
+        self.progress.rows += rows.len() as u64;
+        self.progress.rows_excluded += (count - rows.len()) as u64;
+        Ok(Some(rows))
+    }
+
+    /// The fields of a batch of lines.
+    async fn read_lines(&mut self) -> SqlResult<Vec<Row>> {
+        let (mut lines, mut bytes) = (Vec::with_capacity(BATCH_ROWS), 0);
+        while lines.len() < BATCH_ROWS {
             match self.reader.next(&self.ctx.eval())? {
-                Some(fields) => self.derive(fields, &mut rows).await?,
-                None if self.is_over => break,
+                Some(fields) => lines.push(fields),
+                None if self.is_over || bytes >= BATCH_BYTES && !lines.is_empty() => break,
                 None => match self.out.copy_data().await? {
-                    Some(data) => self.reader.feed(&data)?,
+                    Some(data) => {
+                        bytes += data.len();
+                        self.reader.feed(&data)?;
+                    }
                     None => {
                         self.reader.finish()?;
                         self.is_over = true;
@@ -152,24 +183,44 @@ impl Input<'_, '_> {
                 },
             }
         }
-        Ok(Some(rows).filter(|rows| !rows.is_empty()))
+        self.progress.bytes += bytes as u64;
+        Ok(lines)
     }
 
-    /// Appends the row of one line, unless the WHERE clause rejects it.
-    async fn derive(&mut self, fields: Row, out: &mut Vec<Row>) -> SqlResult<()> {
-        for (slot, value) in self.ctx.params.iter_mut().zip(fields) {
-            *slot = value;
+    /// Replaces the fields of each line by the values of `exprs`.
+    async fn compute(&mut self, exprs: &[expr::Expr], lines: &mut [Row]) -> SqlResult<()> {
+        let may_wait = exprs.iter().any(executor::may_wait);
+        if may_wait {
+            self.ctx.shared.host.expect_evaluations(&mut exprs.iter(), lines.len(), &self.ctx.eval());
         }
-        if let Node::Values { rows } = &self.plan.node
-            && let [row] = &rows[..]
-        {
-            out.push(self.ctx.compute(row, &[]).await?);
-            return Ok(());
-        }
-        let mut root = executor::open(&self.plan, &Scope::default())?;
-        while let Some(rows) = root.next(&self.ctx).await? {
-            out.extend(rows);
+        for line in lines {
+            self.bind(line);
+            if may_wait {
+                *line = self.ctx.compute(exprs, &[]).await?;
+                continue;
+            }
+            let eval = self.ctx.eval();
+            for expr in exprs {
+                line.push(expr.eval(&[], &eval)?);
+            }
         }
         Ok(())
+    }
+
+    async fn run_plan(&mut self, lines: Vec<Row>) -> SqlResult<Vec<Row>> {
+        let mut out = Vec::with_capacity(lines.len());
+        for mut line in lines {
+            self.bind(&mut line);
+            let mut root = executor::open(&self.plan, &Scope::default())?;
+            while let Some(rows) = root.next(&self.ctx).await? {
+                out.extend(rows);
+            }
+        }
+        Ok(out)
+    }
+
+    /// Moves the fields of a line to the parameters.
+    fn bind(&mut self, line: &mut Row) {
+        self.ctx.params.iter_mut().zip(line.drain(..)).for_each(|(slot, value)| *slot = value);
     }
 }

@@ -3,6 +3,7 @@
 use expr::encoding::Converter;
 
 use super::bad_format;
+use super::search::ordinary_prefix;
 use catalog::SqlError;
 use catalog::SqlResult;
 
@@ -101,6 +102,7 @@ impl<'a> Lines<'a> {
     /// The next line without its ending, with its line number. `None` until more data is fed, and after the last line.
     pub fn next(&mut self) -> SqlResult<Option<(&[u8], u64)>> {
         while !self.is_over {
+            self.skip_ordinary_bytes();
             let (start, end) = (self.start, self.seen);
             match self.step()? {
                 Step::Data(length) => {
@@ -117,6 +119,16 @@ impl<'a> Lines<'a> {
             }
         }
         Ok(None)
+    }
+
+    /// Passes over the bytes that are data wherever they are.
+    fn skip_ordinary_bytes(&mut self) {
+        let (quote, escape) = self.csv.unwrap_or_default();
+        let is_special =
+            |byte: u8| (byte <= b'\r') & (byte != b'\t') | (byte == b'\\') | (byte == quote) | (byte == escape);
+        let length = ordinary_prefix(&self.buffer[self.seen..], is_special);
+        self.escaped &= length == 0;
+        self.seen += length;
     }
 
     /// The byte so far after the one being scanned: 0 beyond the end of the data, `None` if it has not arrived.

@@ -12,6 +12,7 @@ mod from;
 mod lines;
 mod options;
 mod rows;
+mod search;
 mod text;
 mod to;
 

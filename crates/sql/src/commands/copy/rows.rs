@@ -140,7 +140,16 @@ impl RowParser<'_> {
                 self.in_context(error.into(), format!(", column {}: \"{}\"", column.name, shown(bytes)))
             })
         };
-        self.columns.iter().enumerate().map(value).collect()
+        self.row_of(value)
+    }
+
+    /// The row has room for a hidden row id.
+    fn row_of(&self, value: impl Fn((usize, &Column)) -> SqlResult<Datum>) -> SqlResult<Row> {
+        let mut row = Vec::with_capacity(self.columns.len() + 1);
+        for column in self.columns.iter().enumerate() {
+            row.push(value(column)?);
+        }
+        Ok(row)
     }
 
     fn binary_row(&mut self, eval: &EvalContext<'_>) -> SqlResult<Row> {
@@ -149,7 +158,7 @@ impl RowParser<'_> {
             let value = self.fields.get(at).map_or(Ok(Datum::Null), |bytes| Datum::from_binary(bytes, column.ty, eval));
             value.map_err(|error| self.in_context(error.into(), format!(", column {}", column.name)))
         };
-        self.columns.iter().enumerate().map(value).collect()
+        self.row_of(value)
     }
 
     fn in_line(&self, error: SqlError, line: &[u8]) -> SqlError {

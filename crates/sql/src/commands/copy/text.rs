@@ -3,6 +3,7 @@
 use expr::encoding::utf8_text;
 
 use super::Fields;
+use super::search::ordinary_prefix;
 use catalog::SqlResult;
 
 /// Cuts a line into fields.
@@ -11,6 +12,8 @@ pub(crate) fn split(line: &[u8], delimiter: u8, null: &[u8], out: &mut Fields) -
     let mut at = 0;
     loop {
         let start = at;
+        at += ordinary_prefix(&line[at..], |byte| (byte == delimiter) | (byte == b'\\'));
+        let ordinary = at - start;
         // NULL is recognised in the raw text, before escapes are decoded.
         while at < line.len() && line[at] != delimiter {
             at += if line[at] == b'\\' { 2 } else { 1 };
@@ -19,7 +22,8 @@ pub(crate) fn split(line: &[u8], delimiter: u8, null: &[u8], out: &mut Fields) -
         let raw = &line[start..end];
         let is_null = raw == null;
         if !is_null {
-            unescape(raw, out);
+            out.extend(&raw[..ordinary]);
+            unescape(&raw[ordinary..], out);
             // An escape can stand for any byte.
             if out.current().len() < raw.len() {
                 utf8_text(out.current())?;
@@ -84,7 +88,10 @@ fn hex_value(digit: u8) -> u8 {
 
 /// Appends a value, escaping delimiters, backslashes and control characters.
 pub(crate) fn put(out: &mut Vec<u8>, value: &[u8], delimiter: u8) {
-    for byte in value {
+    let is_special = |byte: u8| (byte < b' ') | (byte == b'\\') | (byte == delimiter);
+    let (ordinary, rest) = value.split_at(ordinary_prefix(value, is_special));
+    out.extend_from_slice(ordinary);
+    for byte in rest {
         let letter = match byte {
             8 => b'b',
             12 => b'f',

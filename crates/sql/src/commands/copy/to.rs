@@ -8,6 +8,7 @@ use super::columns::copied_columns;
 use super::options::Options;
 use super::{binary, csv, text};
 use crate::commands::maintenance::require_rows;
+use crate::monitor::proto::Progress;
 use crate::statement::execution::{self, Consumer};
 use crate::statement::{Prepared, Request, ResultWriter, StatementContext, history, snapshot};
 use catalog::Catalog;
@@ -33,6 +34,7 @@ pub async fn run(
     client: &mut ResultWriter<'_>,
 ) -> SqlResult<u64> {
     let prepare = |statement| Arc::new(within.part(statement));
+    let mut progress = Progress { command: "COPY TO".to_owned(), ..Progress::default() };
     let (prepared, mut snapshot) = match &copy.source {
         CopySource::Statement(statement) => {
             if let Statement::Query(query) = &**statement
@@ -46,6 +48,7 @@ pub async fn run(
         }
         CopySource::Table { name, columns } => {
             let snapshot = snapshot::begin_statement(cx).await?;
+            progress.table = cx.find_table(&snapshot.catalog, name)?.oid.0;
             (prepare(table_query(cx, &snapshot.catalog, name, columns)?), snapshot)
         }
     };
@@ -62,13 +65,16 @@ pub async fn run(
         out.copy_out(options.format, fields.len())?;
         let mut piece = Piece { data: Vec::with_capacity(PIECE_BYTES), ends: Vec::new() };
         writer.begin(&mut piece)?;
-        let mut count = 0;
-        while let Some(rows) = execution.next(executor::BATCH_ROWS).await? {
-            for row in &rows {
-                writer.put(&mut piece.data, row, &scope.eval())?;
+        loop {
+            cx.state().progress(|shown| *shown = Some(progress.clone()));
+            let Some(rows) = execution.next(executor::BATCH_ROWS).await? else { break };
+            let eval = scope.eval();
+            for row in rows {
+                writer.put(&mut piece.data, &row, &eval)?;
                 piece.end_message();
-                count += 1;
+                progress.rows += 1;
                 if piece.data.len() >= PIECE_BYTES {
+                    progress.bytes += piece.data.len() as u64;
                     out.copy_out_all(&piece.data, &piece.ends).await?;
                     piece.clear();
                 }
@@ -76,7 +82,7 @@ pub async fn run(
         }
         writer.end(&mut piece);
         out.copy_out_all(&piece.data, &piece.ends).await?;
-        out.copy_out_done().map(|()| count)
+        out.copy_out_done().map(|()| progress.rows)
     };
     cx.guard(work).await
 }

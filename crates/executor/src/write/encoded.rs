@@ -1,0 +1,62 @@
+//! The keys and values that a batch of rows writes, encoded into one buffer.
+
+use std::ops::Range;
+
+use catalog::SqlResult;
+use expr::Datum;
+
+use super::index::Entry;
+use crate::row_format::IndexFormat;
+
+/// Where a key or a value is in the buffer.
+pub(super) type Extent = Range<usize>;
+
+/// An [`Entry`] in the buffer.
+pub(super) struct EncodedEntry {
+    pub key: Extent,
+    pub value: Extent,
+    pub is_unique: bool,
+}
+
+/// The space that is reserved for each row at first.
+const ROW_BYTES: usize = 192;
+
+pub(super) struct Encoded(Vec<u8>);
+
+impl Encoded {
+    pub fn for_rows(rows: usize) -> Encoded {
+        Encoded(Vec::with_capacity(rows * ROW_BYTES))
+    }
+
+    #[inline]
+    pub fn get(&self, extent: &Extent) -> &[u8] {
+        &self.0[extent.clone()]
+    }
+
+    pub fn add(&mut self, bytes: &[u8]) -> Extent {
+        self.0.extend_from_slice(bytes);
+        self.0.len() - bytes.len()..self.0.len()
+    }
+
+    pub fn add_key(&mut self, format: &IndexFormat, index_row: &[Datum]) -> SqlResult<Extent> {
+        let start = self.0.len();
+        format.put_key(&mut self.0, index_row)?;
+        Ok(start..self.0.len())
+    }
+
+    pub fn add_value(&mut self, format: &IndexFormat, index_row: &[Datum]) -> Extent {
+        let start = self.0.len();
+        format.put_value(&mut self.0, index_row);
+        start..self.0.len()
+    }
+
+    /// Adds the entry of an index row.
+    pub fn add_row(&mut self, format: &IndexFormat, index_row: &[Datum]) -> SqlResult<EncodedEntry> {
+        let key = self.add_key(format, index_row)?;
+        Ok(EncodedEntry { key, value: self.add_value(format, index_row), is_unique: format.identifies(index_row) })
+    }
+
+    pub fn add_entry(&mut self, entry: &Entry) -> EncodedEntry {
+        EncodedEntry { key: self.add(&entry.key), value: self.add(&entry.value), is_unique: entry.is_unique }
+    }
+}
