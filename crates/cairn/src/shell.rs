@@ -86,16 +86,6 @@ pub fn embedded(config: Config, extension: Extension, commands: &[String]) -> Re
     if commands.is_empty() { shell.run_standard_input() } else { shell.run_commands(commands) }
 }
 
-/// Runs the shell on standard input, until \q or its end.
-pub fn interactive(config: Config) -> Result<(), Failure> {
-    Shell::open(config)?.run_standard_input()
-}
-
-/// Runs all commands, also after one has failed.
-pub fn run_commands(config: Config, commands: &[String]) -> Result<(), Failure> {
-    Shell::open(config)?.run_commands(commands)
-}
-
 struct Shell {
     runtime: Runtime,
     session: Session,

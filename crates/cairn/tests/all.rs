@@ -4,8 +4,10 @@
 
 mod architecture;
 mod backup;
+mod browser;
 mod certs;
 mod command_line;
+mod console;
 mod contention;
 mod demo;
 mod encodings;
@@ -17,6 +19,8 @@ mod isolation;
 mod isolation_runner;
 mod logins;
 mod long_transactions;
+mod manual;
+mod monitoring;
 mod notifications;
 mod passwords;
 mod pg_dump;
@@ -24,6 +28,7 @@ mod process;
 mod protocol;
 mod recorded;
 mod recover;
+mod references;
 mod secure_cluster;
 mod shell;
 mod slt;

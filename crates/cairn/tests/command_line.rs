@@ -350,7 +350,7 @@ fn nodes_and_ranges_can_be_listed_and_moved() {
     fails_with(&["node", "decommission", "3", "--timeout", "2", url], 1, "start one more");
     stdout_of(&["node", "recommission", "3", url]);
     let log = stdout_of(&["sql", url, "-c", "select action, reason from cairn.placement_log where range_id = 2"]);
-    assert!(log.contains("split at") && log.contains("an operator moves it") && log.contains("votes for"), "{log}");
+    assert!(log.contains("split at") && log.contains("an operator moves it") && log.contains("promote"), "{log}");
     fails_with(&["sql", url, "-c", "call cairn.fly(1)"], 1, "a statement failed");
 }
 

@@ -16,6 +16,8 @@ use crate::Failure;
 /// A script that includes itself ends here.
 const NESTING_MAX: usize = 32;
 
+const RANGES: &str = "SELECT range_id, start_name, end_name, leader, voters, size_bytes FROM cairn.ranges";
+
 /// The commands other than listings: name, arguments and help.
 pub const COMMANDS: [(&str, &str, &str); 18] = [
     ("c", "DATABASE [USER]", "connect to another database, or as another user; - keeps the database"),
@@ -86,7 +88,7 @@ impl Shell {
             ("nodes", "") => self.execute("SELECT * FROM cairn.nodes", input),
             ("pager", _) => switch(&mut self.layout.is_paged, "The pager", argument)?,
             ("r" | "reset", "") => drop(buffer.take()),
-            ("ranges", "") => self.execute("SELECT * FROM cairn.ranges", input),
+            ("ranges", "") => self.execute(RANGES, input),
             ("timing", _) => switch(&mut self.shows_timing, "Timing", argument)?,
             ("watch", _) => {
                 let statement = self.current_statement(buffer, input)?;

@@ -37,6 +37,9 @@ impl Terminal {
         let (keyboard, slave) = unsafe { (File::from_raw_fd(master), File::from_raw_fd(slave)) };
         let other = || slave.try_clone().expect("it can be shared");
         command.stdin(other()).stdout(other()).stderr(other()).env("TERM", "xterm");
+        if command.get_envs().all(|(name, _)| name != "PAGER") {
+            command.env("PAGER", "cat");
+        }
         let own_session = || {
             // SAFETY: two system calls; standard input is the terminal by now.
             let code = unsafe { libc::setsid() + libc::ioctl(0, libc::TIOCSCTTY, 0) };

@@ -34,9 +34,10 @@ impl Cluster {
         command
     }
 
-    /// Waits until every range has as many voters as it can have, up to three.
+    /// Waits until every range has three voters. With fewer than three nodes it has only one.
     pub fn until_replicated(&self) -> Result<()> {
-        let query = format!("SELECT 1 FROM cairn.ranges WHERE cardinality(voters) < {}", self.shape.count.min(3));
+        let voters = if self.shape.count < 3 { 1 } else { 3 };
+        let query = format!("SELECT 1 FROM cairn.ranges WHERE cardinality(voters) < {voters}");
         wait::until("every range to have its replicas", RECOVERY_TIMEOUT_SECONDS, || {
             Ok(self.try_anywhere(&query).is_some_and(|short| short.is_empty()))
         })

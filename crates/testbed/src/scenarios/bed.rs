@@ -128,6 +128,11 @@ impl Bed {
         if is_good { self.say(result) } else { self.fail(result) }
     }
 
+    /// Prints whether a claim holds, and fails the scenario unless it does.
+    pub fn claim(&self, holds: bool, claim: &str) {
+        self.expect(holds, format_args!("{claim}: {}", if holds { "yes" } else { "no" }));
+    }
+
     /// Prints a figure, and fails the scenario if it is above its bar.
     pub fn bar(&self, what: impl Display, figure: f64, bar: f64, unit: &str) {
         let rounded = (figure * 100.0).round() / 100.0;

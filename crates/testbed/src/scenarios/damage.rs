@@ -44,7 +44,7 @@ pub fn syncs(bed: &Bed, &SyncsArguments { rounds, stride }: &SyncsArguments) -> 
             log.contains(&format!("sync number {number} fails")),
             format_args!("the node ended early:{}", cluster.log_tail(VICTIM)),
         )?;
-        bed.say(format_args!("sync {number}: {:.150}", last_words(&cluster, VICTIM, &log)?));
+        bed.say(format_args!("sync {number}: {}", last_words(&cluster, VICTIM, &log)?));
         cluster.start(&[VICTIM])?;
         until_repaired_or_dead(&cluster, VICTIM)?;
         ensure(cluster.process(VICTIM).is_alive(), format_args!("the node ended again:{}", cluster.log_tail(VICTIM)))?;

@@ -13,8 +13,8 @@ use crate::error::{Error, Result};
 use crate::load::{Bank, checked};
 use crate::system::wait;
 
-/// Writes count as resumed after so many transfers. That many are sure to meet the locks of a lost gateway.
-const TRANSFERS_TO_RESUME: u64 = 100;
+/// Writes count as resumed after so many transfers.
+const TRANSFERS_TO_RESUME: u64 = 20;
 
 /// An outage is measured up to this length.
 const OUTAGE_MAX_SECONDS: u64 = 30;
@@ -24,7 +24,7 @@ const OUTAGE_MAX_SECONDS: u64 = 30;
 #[group(skip)]
 pub struct Arguments {
     /// Each is FAULT-ROLE. Faults: kill, pause, one-way, disk-stall. The role of the node that fails: leader (of the data;
-    /// the default), oracle, gateway (of other clients, which hold locks), or all three
+    /// the default), oracle, gateway (of a transaction that has locked the rows), or all three
     #[arg(long, num_args = 1.., value_delimiter = ' ')]
     #[arg(
         default_value = "kill-leader kill-oracle kill-gateway pause-leader pause-oracle pause-gateway one-way disk-stall"
@@ -64,7 +64,12 @@ impl FromStr for Kind {
         let with_role =
             text.rsplit_once('-').and_then(|(fault, role)| Some((fault, Role::from_str(role, false).ok()?)));
         let (fault, role) = with_role.unwrap_or((text, Role::Leader));
-        Ok(Kind(Fault::from_str(fault, false)?, role))
+        match Kind(Fault::from_str(fault, false)?, role) {
+            Kind(Fault::OneWay | Fault::DiskStall, Role::Gateway | Role::All) => {
+                Err("only a kill or a pause ends a gateway's transactions".to_owned())
+            }
+            kind => Ok(kind),
+        }
     }
 }
 
@@ -120,8 +125,7 @@ impl Trials<'_> {
         let holder = |of: Role| u64::from(if role == of || role == Role::All { victim } else { third });
         cluster.pin_leaders("range_id = 1", holder(Role::Oracle))?;
         cluster.pin_leaders("range_id > 1", holder(Role::Leader))?;
-        let has_clients = matches!(role, Role::Gateway | Role::All);
-        let victims_load = has_clients.then(|| bank.start(cluster, &[victim], 2, None)).transpose()?;
+        let locker = matches!(role, Role::Gateway | Role::All).then(|| cluster.session(victim)).transpose()?;
         let load = bank.start(cluster, &[gateway], self.clients, self.rate)?;
         bed.linger(0.3, 0.8)?;
         let leaders =
@@ -132,6 +136,10 @@ impl Trials<'_> {
             ));
         }
 
+        if let Some(session) = &locker {
+            session
+                .execute("BEGIN ISOLATION LEVEL READ COMMITTED; SELECT FROM bank_accounts FOR UPDATE SKIP LOCKED")?;
+        }
         match fault {
             Fault::Kill => cluster.kill(&[victim])?,
             Fault::Pause => cluster.pause(&[victim]),
@@ -139,16 +147,15 @@ impl Trials<'_> {
             Fault::DiskStall => cluster.break_syncs(victim, SyncFault::Delay { milliseconds: 30_000 })?,
         }
         let (failed_at, resumed) = (Instant::now(), load.acknowledged() + TRANSFERS_TO_RESUME);
-        victims_load.iter().for_each(|load| load.stop());
         wait::poll(OUTAGE_MAX_SECONDS, || Ok((load.acknowledged() >= resumed).then_some(())))?;
         // The end of a lease or an election may still interrupt writes that went on at first.
         wait::seconds(2.0 - failed_at.elapsed().as_secs_f64())?;
         load.stop();
+        drop(locker);
 
         cluster.heal()?;
         cluster.start(&[victim])?;
         let tally = checked(load.finish()?)?;
-        victims_load.map(|load| checked(load.finish()?)).transpose()?;
         bed.say(format_args!("{kind}, node {victim}: {tally}"));
         cluster.until_healthy(victim)?;
         Ok(tally)

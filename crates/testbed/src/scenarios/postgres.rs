@@ -12,7 +12,7 @@ use crate::system::job::{self, Job};
 use crate::system::{is_root, wait};
 
 /// PostgreSQL refuses to run as root.
-const NOBODY: u32 = 65534;
+const UNPRIVILEGED_USER: u32 = 65534;
 
 pub struct Postgres {
     pub url: String,
@@ -26,13 +26,13 @@ impl Postgres {
         std::fs::create_dir(&data)?;
         if is_root() {
             std::fs::set_permissions(bed.dir(), PermissionsExt::from_mode(0o711))?;
-            chown(&data, Some(NOBODY), Some(NOBODY))?;
+            chown(&data, Some(UNPRIVILEGED_USER), Some(UNPRIVILEGED_USER))?;
         }
         let program = |name: &str, flags: &str| {
             let mut command = Command::new(binaries.join(name));
             command.arg("-D").arg(&data).args(flags.split(' ')).current_dir("/").env_clear();
             if is_root() {
-                command.uid(NOBODY).gid(NOBODY);
+                command.uid(UNPRIVILEGED_USER).gid(UNPRIVILEGED_USER);
             }
             command
         };

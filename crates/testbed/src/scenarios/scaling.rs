@@ -17,6 +17,9 @@ const ROWS_PER_COPY: u64 = 1 << 16;
 
 const RETRIES_MAX: u64 = 10;
 
+/// With so few ranges, placement keeps the leaders beside the oracle.
+const RANGES_LED_TOGETHER: u64 = 4;
+
 pub fn grow(bed: &Bed) -> Result<()> {
     const RATE: u32 = 200;
     let mut cluster = bed.start_nodes(1)?;
@@ -54,14 +57,10 @@ pub fn load(bed: &Bed, mib: u64) -> Result<()> {
             retries += 1;
         }
     }
-    let ranges = "SELECT count(*) || ' ranges, the largest of ' || (max(size_bytes) >> 20) || ' MiB' FROM cairn.ranges";
-    bed.say(format_args!(
-        "{} MiB in {:.1} s: {}",
-        parts * 64,
-        began.elapsed().as_secs_f64(),
-        session.value::<String>(ranges)?
-    ));
+    bed.say(format_args!("{} MiB in {:.1} s", parts * 64, began.elapsed().as_secs_f64()));
     wait::seconds(10.0)?;
+    let ranges = "SELECT count(*) || ' ranges, the largest of ' || (max(size_bytes) >> 20) || ' MiB' FROM cairn.ranges";
+    bed.say(session.value::<String>(ranges)?);
     expect_balance(bed, &cluster, 90)?;
     expect_steady_writes(bed, load)?;
     bed.none("transactions that had to be retried", retries);
@@ -97,12 +96,16 @@ pub fn expect_balance(bed: &Bed, cluster: &Cluster, timeout: u64) -> Result<()> 
     let counts = |of: &str| {
         session.column::<f64>(&format!("SELECT {of} FROM cairn.nodes WHERE state = 'live' ORDER BY node_id"))
     };
-    // Leaders follow their clients and are not spread in a small cluster, so only replicas have a bar.
-    wait::poll(timeout, || Ok((imbalance(&counts("replicas")?) <= 5.0).then_some(())))?;
+    let spreads_leaders = session.value::<u64>("SELECT count(*) FROM cairn.ranges")? > RANGES_LED_TOGETHER;
+    let worst = || -> Result<f64> {
+        let of_leaders = if spreads_leaders { imbalance(&counts("leaders")?) } else { 0.0 };
+        Ok(imbalance(&counts("replicas")?).max(of_leaders))
+    };
+    wait::poll(timeout, || Ok((worst()? <= 5.0).then_some(())))?;
     let (replicas, leaders) = (counts("replicas")?, counts("leaders")?);
     bed.bar(
         format_args!("replicas {replicas:.0?}, leaders {leaders:.0?}; furthest from the mean"),
-        imbalance(&replicas),
+        worst()?,
         10.0,
         "%",
     );

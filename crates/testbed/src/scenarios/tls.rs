@@ -27,7 +27,7 @@ pub fn run(bed: &Bed) -> Result<()> {
     let login = site.replace_ca(&login)?;
     let sums = "SELECT 'sums agree' WHERE (SELECT sum(abalance) FROM pgbench_accounts) = (SELECT sum(delta) FROM pgbench_history)";
     let (_, output) = site.query(1, &login, sums)?;
-    bed.expect(output.contains("sums agree"), "comparison of pgbench's accounts with its history");
+    bed.claim(output.contains("sums agree"), "pgbench's accounts agree with its history");
     Ok(())
 }
 

@@ -70,7 +70,8 @@ pub fn read_committed(bed: &Bed, scale: u32) -> Result<()> {
     Pgbench::initialize(&cluster.shape.url(1), scale)?;
     let session = cluster.session(1)?;
     session.execute(
-        "SET default_transaction_isolation = 'read committed'; ALTER TABLE pgbench_accounts ADD touched int DEFAULT 0;
+        "SET default_transaction_isolation = 'read committed'; SET statement_timeout = '2min';
+         ALTER TABLE pgbench_accounts ADD touched int DEFAULT 0;
          CREATE TABLE one AS SELECT 1 AS step; CREATE TABLE copied (aid int PRIMARY KEY, abalance int)",
     )?;
     let running = Pgbench::start_all([(2, "tpcb-like"), (3, "select-only")].map(|(node, script)| {
@@ -80,9 +81,10 @@ pub fn read_committed(bed: &Bed, scale: u32) -> Result<()> {
     let beside = |sql: &str| {
         match timed(&session, sql) {
             Ok(took) => bed.say(format_args!("{sql}: {:.1} s", took.as_secs_f64())),
+            Err(Error::Interrupted) => return Err(Error::Interrupted),
             Err(error) => bed.fail(error),
         }
-        wait::check_interrupt()
+        Ok(())
     };
     beside(TOUCH)?;
     beside("UPDATE pgbench_accounts SET touched = touched + step FROM one")?;
@@ -101,7 +103,7 @@ pub fn read_committed(bed: &Bed, scale: u32) -> Result<()> {
     let agree =
         "SELECT min(touched) = 3 AND max(touched) = 3 AND sum(abalance) = (SELECT sum(delta) FROM pgbench_history)
         FROM pgbench_accounts";
-    bed.expect(session.value::<char>(agree)? == 't', "comparison of the accounts with the history");
+    bed.claim(session.value::<char>(agree)? == 't', "the accounts agree with the history");
     Ok(())
 }
 
@@ -176,7 +178,7 @@ pub fn ddl(bed: &Bed) -> Result<()> {
     bed.say(format_args!("{} statements on two nodes: {}", latencies.len(), describe_latencies(&mut latencies)));
     expect_clean(bed, running)?;
     let remains = "SELECT (SELECT count(*) FROM pg_class WHERE relname ~ '^node._[0-9]+$'), sum(a) FROM node1_39";
-    bed.expect(cluster.session(1)?.rows(remains)? == [["40", "1325"]], "check of the tables that remain");
+    bed.claim(cluster.session(1)?.rows(remains)? == [["40", "1325"]], "the right tables and rows remain");
     Ok(())
 }
 

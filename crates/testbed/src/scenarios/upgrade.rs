@@ -87,7 +87,7 @@ pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
     }
     cluster.session(1)?.execute("CHECK TABLE")?;
     bed.say(bank.audit(&cluster)?);
-    bed.expect(cluster.replicas_agree()?, "comparison of the replicas");
+    bed.claim(cluster.replicas_agree()?, "the replicas agree");
     bed.none("errors at the other gateways, other than conflicts", errors);
     Ok(())
 }

@@ -46,7 +46,7 @@ pub struct Arguments {
     /// The faults to choose from [default: all]
     #[arg(long, env = "FAULTS", value_enum, num_args = 1.., value_delimiter = ' ')]
     faults: Vec<Fault>,
-    #[arg(long, env = "NODES", default_value_t = 3, value_parser = value_parser!(Node).range(2..=9))]
+    #[arg(long, env = "NODES", default_value_t = 3, value_parser = value_parser!(Node).range(3..=9))]
     nodes: Node,
     /// With no, the nodes are on loopback and the network has no faults
     #[arg(long, env = "NETNS", default_value = "yes", value_name = "yes|no", action = ArgAction::Set)]
