@@ -48,12 +48,6 @@ pub struct ConnectionOptions {
 }
 
 impl Target {
-    /// A URL that is not the command's own [`Target`]. `CAIRN_CERTS_DIR` applies to it too.
-    pub fn of(url: impl Into<String>) -> Target {
-        let certs_dir = std::env::var_os("CAIRN_CERTS_DIR").map(PathBuf::from);
-        Target { url: Some(url.into()), options: ConnectionOptions { certs_dir, ..ConnectionOptions::default() } }
-    }
-
     /// True if the command line, and not only the environment, says where the server is.
     pub(super) fn names_server(&self) -> bool {
         self.url.is_some() || self.options.sql_hosts.is_some() || self.options.sql_port.is_some()
