@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::process::Node;
-use crate::wire::Wire;
+use crate::wire::{Wire, message, query};
 
 #[track_caller]
 fn ask(wire: &mut Wire, text: &str) -> Option<String> {
@@ -62,6 +62,60 @@ fn an_open_transaction_holds_back_garbage_collection() {
         std::thread::sleep(Duration::from_millis(100));
     }
     assert_eq!(ask(&mut writer, "select count(*) from t").as_deref(), Some("100"));
+}
+
+/// Waits until the query returns `expected`.
+#[track_caller]
+fn wait_for(wire: &mut Wire, text: &str, expected: &str) {
+    let begun = Instant::now();
+    while ask(wire, text).as_deref() != Some(expected) {
+        assert!(begun.elapsed() < Duration::from_secs(30), "{text}: {:?}", ask(wire, text));
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+#[test]
+fn large_transactions_conflict_only_on_their_keys() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let node = Node::start(&folder.path().join("node"), &[]);
+    let (mut large, mut small) = (Wire::session(&node.sql), Wire::session(&node.sql));
+    ask(&mut large, "create table t (a int primary key, v text)");
+    ask(&mut large, "insert into t select 2 * g, repeat('x', 500) from generate_series(1, 3000) g");
+
+    ask(&mut large, "begin isolation level read committed; update t set v = v || 'y'");
+    assert_eq!(small.query("select from t where a = 3000 for update nowait").state(), "55P03");
+    ask(&mut small, "begin; insert into t values (3001, 'between')");
+    ask(&mut large, "commit");
+    ask(&mut small, "commit");
+
+    ask(&mut large, "begin; insert into t select 10000 + g, repeat('x', 500) from generate_series(1, 3000) g");
+    ask(&mut small, "insert into t values (12500, 'first')");
+    let failed = large.query("commit");
+    assert!(["23505", "40001"].contains(&failed.state()), "{failed:?}");
+    let total = ask(&mut small, "select count(*) || ' ' || sum(length(v)) from t");
+    assert_eq!(total.as_deref(), Some("3002 1503012"));
+}
+
+#[test]
+fn a_load_shows_its_progress_and_survives_a_restart() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let data = folder.path().join("node");
+    let mut node = Node::start(&data, &[]);
+    let (mut loader, mut watcher) = (Wire::session(&node.sql), Wire::session(&node.sql));
+    ask(&mut loader, "begin; create table t (a int primary key, v text)");
+    loader.send(&query("copy t from stdin where a % 4 <> 0"));
+    assert_eq!(loader.summary(), "G");
+    let lines: Vec<String> = (0..4096).map(|a| format!("{a}\t{}\n", "x".repeat(1000))).collect();
+    loader.message(b'd', lines.concat().as_bytes());
+    let progress = "select concat_ws(' ', command, tuples_processed, tuples_excluded) from pg_stat_progress_copy";
+    wait_for(&mut watcher, progress, "COPY FROM 3072 1024");
+    assert_eq!(loader.exchange(&[message(b'c', &[])]), "C:COPY 3072 Z:T");
+    ask(&mut loader, "commit");
+    assert_eq!(ask(&mut watcher, progress), None);
+
+    node.restart(&data, &[]);
+    let total = ask(&mut Wire::session(&node.sql), "select count(*) || ' ' || sum(length(v)) from t");
+    assert_eq!(total.as_deref(), Some("3072 3072000"));
 }
 
 /// Highest resident memory of the process while `work` runs, and when it began, in MiB.
