@@ -51,7 +51,8 @@ impl Random {
             return Datum::Null;
         }
         let texts = if may_be_rare && self.one_in(6) { rare } else { usual };
-        Datum::parse(self.pick(texts), ty, &EvalContext::detached()).unwrap()
+        let text = *self.pick(texts);
+        Datum::parse(text, ty, &EvalContext::detached()).unwrap()
     }
 
     fn table(&mut self) -> Vec<Row> {
