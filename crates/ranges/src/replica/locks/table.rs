@@ -8,9 +8,10 @@
 //!       └─► queue    T7:NoKeyUpdate  T2:Update  T9:Share  first come, first served
 //! ```
 //!
-//! * A request that is compatible with all other holders is granted at once, even past a waiting exclusive request, as
+//! * A row lock that is compatible with all other holders is granted at once, even past a waiting exclusive request, as
 //!   in PostgreSQL. Queueing it would cause deadlocks that PostgreSQL does not have. Requests that must wait are served
 //!   in order.
+//! * A new table lock also waits for conflicting waiters. Otherwise overlapping writers would starve a schema change.
 //! * A transaction that holds the key in a weaker mode *upgrades*: it queues behind earlier upgraders and ahead of all
 //!   others, which have to wait for it anyway.
 //! * A wait is blocked by incompatible holders and by incompatible waiters ahead of it. These are its edges in the
@@ -120,7 +121,9 @@ impl LockTable {
             return Acquired::Granted;
         }
         let upgrades = held.is_some();
-        let conflicting = locks.blockers(txn, mode, 0);
+        let place = locks.place_of_newcomer(txn, upgrades);
+        let passes_waiters = upgrades || mode <= LockMode::Update;
+        let conflicting = locks.blockers(txn, mode, if passes_waiters { 0 } else { place });
         if conflicting.is_empty() {
             locks.hold(txn, mode);
             let overtakes = !locks.queue.is_empty();
@@ -130,7 +133,6 @@ impl LockTable {
             return if overtakes { Acquired::GrantedBeforeOthers } else { Acquired::Granted };
         }
         let Some(id) = wait else { return Acquired::Busy { holder: conflicting[0] } };
-        let place = locks.place_of_newcomer(txn, upgrades);
         let blockers = locks.blockers(txn, mode, place);
         locks.queue.insert(place, Waiter { id, txn, mode, upgrades });
         let known = self.waits.insert(id, key.clone());

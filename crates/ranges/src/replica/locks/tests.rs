@@ -49,6 +49,9 @@ fn mode(word: &str) -> Result<LockMode, Box<dyn Error>> {
         "share" => LockMode::Share,
         "nokeyupdate" => LockMode::NoKeyUpdate,
         "update" => LockMode::Update,
+        "accessshare" => LockMode::AccessShare,
+        "rowexclusive" => LockMode::RowExclusive,
+        "tableshare" => LockMode::TableShare,
         other => return Err(format!("no mode {other}").into()),
     })
 }
