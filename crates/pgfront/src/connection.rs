@@ -15,6 +15,7 @@ use expr::Oid;
 use futures::FutureExt;
 use pgwire::messages::data::{NoData, ParameterDescription};
 use pgwire::messages::extendedquery::{BindComplete, CloseComplete, ParseComplete};
+use sql::session::replication::Replication;
 use sql::session::{Session, TransactionStatus};
 use sql::{Severity, SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -23,6 +24,7 @@ use crate::Front;
 use crate::backend::{self, Formats};
 use crate::frontend::{self, Bind, Message};
 use crate::output::SocketOutput;
+use crate::replication;
 use crate::startup::fatal;
 use crate::wire::{Wire, WireError};
 
@@ -34,6 +36,8 @@ struct Connection<'a, S> {
     front: &'a Front,
     wire: &'a Wire<S>,
     session: Session,
+    /// On a connection with `replication=database`.
+    replication: Option<Replication>,
     out: SocketOutput<S>,
     /// Result formats of open portals by name, unless they are all text.
     formats: BTreeMap<String, Formats>,
@@ -50,13 +54,19 @@ enum Next {
     End,
 }
 
-pub(crate) async fn run<S>(front: &Arc<Front>, wire: &Wire<S>, session: Session, greeting: bytes::BytesMut)
-where
+pub(crate) async fn run<S>(
+    front: &Arc<Front>,
+    wire: &Wire<S>,
+    session: Session,
+    replication: Option<Replication>,
+    greeting: bytes::BytesMut,
+) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let mut out = SocketOutput::new(wire.clone());
     out.greet(&session.parameters(), &greeting);
-    let mut connection = Connection { front, wire, session, out, formats: BTreeMap::new(), skipping: false };
+    let mut connection =
+        Connection { front, wire, session, replication, out, formats: BTreeMap::new(), skipping: false };
     backend::ready_for_query(connection.out.buffer(), TransactionStatus::Idle);
     // A statement that panics ends its session, not the node.
     let ended = AssertUnwindSafe(connection.serve()).catch_unwind().await;
@@ -201,7 +211,11 @@ where
 
     async fn query(&mut self, text: String) -> Next {
         self.out.formats = Formats::default();
-        let result = watch(&self.front.env, self.wire, pin!(self.session.simple(&text, &mut self.out))).await;
+        let Connection { front, wire, session, out, .. } = self;
+        let result = match &mut self.replication {
+            None => watch(&front.env, wire, pin!(session.simple(&text, out))).await,
+            Some(state) => Box::pin(replication_query(&front.env, wire, session, state, out, &text)).await,
+        };
         if let Err(error) = result {
             backend::error(self.out.buffer(), &error);
             if error.0.severity == Severity::Fatal {
@@ -337,6 +351,19 @@ where
         }
         Ok(())
     }
+}
+
+async fn replication_query<S: AsyncRead + AsyncWrite + Unpin + Send>(
+    env: &Env,
+    wire: &Wire<S>,
+    session: &mut Session,
+    state: &mut Replication,
+    out: &mut SocketOutput<S>,
+    text: &str,
+) -> SqlResult<()> {
+    let streaming = watch(env, wire, pin!(session.replication_query(state, text, out))).await?;
+    let Some(streaming) = streaming else { return Ok(()) };
+    replication::stream(env, wire, session, out, streaming, text).await
 }
 
 /// Runs a statement while watching for the client to disconnect. The statement is polled first, so that one that finishes

@@ -29,6 +29,7 @@ mod frontend;
 pub mod fuzzing;
 mod negotiation;
 mod output;
+mod replication;
 mod scram;
 mod startup;
 mod transcode;

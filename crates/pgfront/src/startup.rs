@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use pgwire::messages::startup::Authentication;
 use security::{Stream, TlsSession};
+use sql::session::replication::{Command, Replication};
 use sql::session::{Session, Startup};
 use sql::{Severity, SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -24,6 +25,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 struct Admitted<'f> {
     session: Session,
+    replication: Option<Replication>,
     slot: Counted<'f>,
 }
 
@@ -38,10 +40,10 @@ where
         started = starting => started.flatten(),
         () = front.newcomers.take() => None,
     };
-    let Some((wire, Admitted { session, slot }, mut greeting)) = started else { return };
+    let Some((wire, Admitted { session, replication, slot }, mut greeting)) = started else { return };
     wire.set_message_bytes_max(front.limits.message_bytes);
     backend::backend_key_data(&mut greeting, session.id(), session.cancel_key());
-    connection::run(front, &wire, session, greeting).await;
+    connection::run(front, &wire, session, replication, greeting).await;
     drop(slot);
     front.env.timeout(CLOSE_TIMEOUT, wire.shutdown()).await;
 }
@@ -125,8 +127,9 @@ async fn open<'f, S: AsyncRead + AsyncWrite + Unpin + Send>(
             is_job: false,
         };
         let session = gateway.server.connect(startup).await?;
+        let replication = if request.is_replication { Some(session.begin_replication().await?) } else { None };
         client.audit_login(method, session.id());
-        Ok::<_, SqlError>(Admitted { session, slot })
+        Ok::<_, SqlError>(Admitted { session, replication, slot })
     };
     let admitted = admit.await.inspect_err(|error| client.audit_failure(error))?;
     backend::put(out, &Authentication::Ok);
@@ -143,6 +146,7 @@ pub(crate) struct StartupPacket {
     user: Option<String>,
     database: Option<String>,
     settings: Vec<(String, String)>,
+    is_replication: bool,
     /// `_pq_.…`, none of which is known here.
     protocol_options: Vec<String>,
 }
@@ -170,10 +174,10 @@ impl StartupPacket {
             match name.as_str() {
                 "user" => out.user = object_name(value),
                 "database" => out.database = object_name(value),
-                "replication" if ["true", "on", "yes", "1", "database"].contains(&value.as_str()) => {
-                    return Err(SqlError::not_supported("streaming replication"));
+                "replication" if ["true", "on", "yes", "1"].contains(&value.as_str()) => {
+                    return Err(Command::physical());
                 }
-                "replication" => {}
+                "replication" => out.is_replication = value == "database",
                 _ if name.starts_with("_pq_.") => out.protocol_options.push(name),
                 _ => out.settings.push((name, value)),
             }

@@ -6,6 +6,7 @@ mod ttl;
 
 use std::sync::Arc;
 
+use changes::feed::{self, FeedJobs};
 use jobs::{JobKind, Runner};
 use tokio::sync::watch;
 
@@ -15,19 +16,31 @@ use crate::services::job::{JobService, JobsConfig};
 
 impl Server {
     /// Lets this node create and run jobs until `stopping` is set. Call it after [`Server::register_cluster`].
-    pub fn start_jobs(self: &Arc<Self>, config: JobsConfig, mut stopping: watch::Receiver<bool>) {
+    pub fn start_jobs(self: &Arc<Self>, config: JobsConfig, stopping: watch::Receiver<bool>) {
         let service = self.views().jobs.get_or_init(|| Arc::new(JobService::new(self, config)));
         let ttl = Arc::new(TtlJobs { server: self.clone(), jobs: service.jobs.clone() });
         let kinds =
             backup::job_kinds(&service.backup).into_iter().chain([(ttl::KIND, ttl.clone() as Arc<dyn JobKind>)]);
         let kinds = kinds.chain(subscription::start(self, service, stopping.clone()));
+        let feeds: Arc<dyn JobKind> = Arc::new(FeedJobs(service.changes.clone()));
+        let kinds = kinds.chain([(feed::JOB_KIND, feeds)]);
         let runner = Runner::new(service.jobs.clone(), self.config.node, kinds);
         self.config.env.spawn("jobs", runner.run(stopping.clone()));
-        self.config.env.spawn("row ttl", async move {
+        self.spawn_until("replication slots", stopping.clone(), changes::publish::maintain(service.changes.clone()));
+        self.spawn_until("row ttl", stopping, async move { ttl.maintain().await });
+    }
+
+    fn spawn_until(
+        &self,
+        name: &'static str,
+        mut stopping: watch::Receiver<bool>,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) {
+        self.config.env.spawn(name, async move {
             tokio::select! {
                 biased;
                 _stopped = stopping.wait_for(|stopping| *stopping) => {}
-                () = ttl.maintain() => {}
+                () = task => {}
             }
         });
     }

@@ -8,6 +8,7 @@ use backup::{ExternalDir, Peers, RangeInfo};
 use bytes::Bytes;
 use catalog::{SqlError, SqlResult};
 use jobs::{Control, Job, Jobs, ProtectedTimestamps, protection_owner};
+use keyspace::cluster_version::V6;
 use keyspace::{NodeId, Timestamp};
 
 use super::Server;
@@ -26,13 +27,29 @@ pub struct JobsConfig {
 pub struct JobService {
     pub(crate) jobs: Jobs,
     pub(crate) backup: Arc<backup::Service>,
+    pub(crate) changes: Arc<changes::Service>,
     protections: Arc<dyn ProtectedTimestamps>,
 }
 
 impl JobService {
-    pub(crate) fn new(server: &Server, config: JobsConfig) -> JobService {
+    pub(crate) fn new(server: &Arc<Server>, config: JobsConfig) -> JobService {
         let (env, txn) = (server.config.env.clone(), server.config.txn.clone());
         let jobs = Jobs::new(env.clone(), txn.clone());
+        let weak = Arc::downgrade(server);
+        let changes = changes::Service {
+            env: env.clone(),
+            cluster: config.cluster,
+            txn: txn.clone(),
+            catalogs: server.catalogs.clone(),
+            jobs: jobs.clone(),
+            protections: config.protections.clone(),
+            external_dir: config.external_dir.clone(),
+            retention: Box::new(move || {
+                let stopped = || SqlError::new(sqlstate::ADMIN_SHUTDOWN, "the node is shutting down");
+                let server = weak.upgrade().ok_or_else(stopped);
+                Box::pin(async move { server?.change_stream_retention().await })
+            }),
+        };
         let backup = backup::Service {
             env,
             node: server.config.node,
@@ -44,7 +61,7 @@ impl JobService {
             peers: Arc::new(OtherNodes(server.views().cluster.clone())),
             external_dir: config.external_dir,
         };
-        JobService { jobs, backup: Arc::new(backup), protections: config.protections }
+        JobService { jobs, backup: Arc::new(backup), changes: Arc::new(changes), protections: config.protections }
     }
 
     /// All jobs, each with the end of its hold on the GC threshold.
@@ -73,6 +90,11 @@ impl JobService {
 }
 
 impl Server {
+    /// Where `file:` URLs lead, once the jobs have started.
+    pub fn external_dir(&self) -> Option<&ExternalDir> {
+        self.views().jobs.get()?.backup.external_dir.as_ref()
+    }
+
     /// Fails until every node can run jobs.
     pub(crate) async fn job_service(&self) -> SqlResult<&JobService> {
         let service = self.views().jobs.get().ok_or_else(|| SqlError::not_supported("a job without a cluster"))?;
@@ -81,6 +103,16 @@ impl Server {
                 .with_hint("Upgrade all nodes, and decommission those that are gone."));
         }
         Ok(service)
+    }
+
+    /// Fails until every node can serve change streams.
+    pub(crate) async fn change_service(&self) -> SqlResult<&Arc<changes::Service>> {
+        let service = self.job_service().await?;
+        if !self.is_version_active(V6).await {
+            return Err(SqlError::not_supported("a change stream in a cluster with nodes of an older version")
+                .with_hint("Upgrade all nodes, and decommission those that are gone."));
+        }
+        Ok(&service.changes)
     }
 
     /// `task` is what follows [`FORMAT`].

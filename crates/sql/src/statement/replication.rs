@@ -1,17 +1,163 @@
 //! The functions of logical replication.
 
-use catalog::SqlResult;
+use catalog::{Published, SqlError, SqlResult};
+use changes::publish::{Decoder, DecoderOptions, Message, NewSlot, PluginOptions, SlotSession, TemporarySlots};
+use changes::{Lsn, TextStyle};
 use env::BoxFuture;
 use executor::Context;
-use expr::{Datum, FunctionId};
+use expr::{Datum, FunctionId, SqlType, functions};
 
 use super::StatementContext;
+use crate::functions::{flag, integer, text};
+use crate::services::Effect;
+use crate::system_views::replication::listed_columns_and_filter;
 
+/// Starts the call if the function is one of these. The result of a set-returning one is an array of its rows.
 pub(super) fn call<'a>(
-    _: impl FnOnce() -> StatementContext,
-    _: &'a Context,
-    _: FunctionId,
-    _: &'a [Datum],
+    caller: impl FnOnce() -> StatementContext,
+    ctx: &'a Context,
+    function: FunctionId,
+    args: &'a [Datum],
 ) -> Option<BoxFuture<'a, SqlResult<Datum>>> {
-    None
+    let source = functions::by_id(function)?.source;
+    Some(match source {
+        _ if source.starts_with("pg_logical_slot_") => Box::pin(changes(caller(), ctx, source, args)),
+        _ if args.iter().any(Datum::is_null) => return None,
+        "pg_get_publication_tables" => Box::pin(std::future::ready(publication_tables(&caller(), text(&args[0])))),
+        "pg_current_wal_lsn" | "pg_current_wal_insert_lsn" | "pg_current_wal_flush_lsn" => Box::pin(position(caller())),
+        "pg_create_logical_replication_slot" => Box::pin(create(caller(), args)),
+        "pg_drop_replication_slot" => Box::pin(drop_slot(caller(), text(&args[0]))),
+        "pg_replication_slot_advance" => Box::pin(advance(caller(), args)),
+        _ => return None,
+    })
+}
+
+pub async fn may_use_slots(cx: &StatementContext) -> SqlResult<bool> {
+    let catalog = cx.latest_catalog().await?;
+    Ok(catalog.role_by_oid(cx.state().role().oid).is_some_and(|role| role.superuser || role.replication))
+}
+
+/// Fails unless the current role may use slots. What it then does to them cannot be undone.
+pub async fn slot_session(cx: &StatementContext) -> SqlResult<SlotSession> {
+    if !may_use_slots(cx).await? {
+        return Err(SqlError::permission_denied("must be superuser or replication role to use replication slots"));
+    }
+    let state = cx.state();
+    state.note_effect(Effect::Irreversible);
+    Ok(SlotSession {
+        service: cx.guard(cx.server().change_service()).await?.clone(),
+        id: state.id,
+        user: state.role().oid,
+        database: state.database.oid,
+        application: state.settings(|settings| settings.show("application_name"))?,
+        temporary: cx.session().cache::<TemporarySlots>(),
+    })
+}
+
+pub fn text_style(cx: &StatementContext) -> TextStyle {
+    let active = cx.state().active();
+    TextStyle { settings: active.eval.clone(), encoding: active.client_encoding }
+}
+
+fn record<const N: usize>(values: [Datum; N]) -> Datum {
+    Datum::Record(values.into())
+}
+
+fn publication_tables(cx: &StatementContext, name: &str) -> SqlResult<Datum> {
+    let catalog = cx.catalog();
+    let publication = catalog.require_publication(cx.state().database.oid, name)?;
+    let row = |published: Published<'_>| {
+        let entry = publication.entry(published.table.oid);
+        let [columns, filter] =
+            entry.map_or([Datum::Null, Datum::Null], |entry| listed_columns_and_filter(published.table, entry));
+        record([Datum::Oid(published.table.oid.0), columns, published.filter.map_or(Datum::Null, |_| filter)])
+    };
+    Ok(Datum::array(SqlType::RECORD, catalog.published_tables(publication).into_iter().map(row).collect()))
+}
+
+async fn position(cx: StatementContext) -> SqlResult<Datum> {
+    Ok(Lsn::after(cx.server().config.txn.stamp().await?.at).to_datum())
+}
+
+async fn create(cx: StatementContext, args: &[Datum]) -> SqlResult<Datum> {
+    let slots = slot_session(&cx).await?;
+    let [is_temporary, is_two_phase] = [2, 3].map(|at| flag(args.get(at).as_ref(), false));
+    let new =
+        NewSlot { name: text(&args[0]).to_owned(), plugin: text(&args[1]).to_owned(), is_temporary, is_two_phase };
+    let position = slots.create(&new, slots.service.now().await?).await?;
+    Ok(record([args[0].clone(), position.to_datum()]))
+}
+
+async fn drop_slot(cx: StatementContext, name: &str) -> SqlResult<Datum> {
+    slot_session(&cx).await?.drop_slot(name, false).await.map(|()| Datum::text(""))
+}
+
+async fn advance(cx: StatementContext, args: &[Datum]) -> SqlResult<Datum> {
+    let target = Lsn::from_datum(&args[1]).unwrap_or_default();
+    let position = slot_session(&cx).await?.advance(text(&args[0]), target).await?;
+    Ok(record([args[0].clone(), position.to_datum()]))
+}
+
+/// `pg_logical_slot_get_changes` and its three relatives.
+async fn changes(cx: StatementContext, ctx: &Context, source: &str, args: &[Datum]) -> SqlResult<Datum> {
+    let slots = slot_session(&cx).await?;
+    if args[0].is_null() {
+        return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "slot name must not be null"));
+    }
+    let is_binary = source.contains("_binary_");
+    let style = if is_binary {
+        text_style(&cx)
+    } else {
+        TextStyle { settings: text_style(&cx).settings, ..TextStyle::default() }
+    };
+    let options = DecoderOptions { start: Lsn::default(), plugin: plugin_options(args.get(3))?, style };
+    let mut decoder = slots.decoder(text(&args[0]), options).await?;
+    let rows = read(&cx, ctx, &mut decoder, is_binary, args).await;
+    if rows.is_ok() && source.contains("_get_") {
+        decoder.hold().confirm(decoder.position());
+    }
+    decoder.hold().finish().await.and(rows)
+}
+
+async fn read(
+    cx: &StatementContext,
+    ctx: &Context,
+    decoder: &mut Decoder,
+    is_binary: bool,
+    args: &[Datum],
+) -> SqlResult<Datum> {
+    if decoder.is_binary() && !is_binary {
+        let message =
+            "the logical decoding output plugin produces binary output, but the function expects textual data";
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    }
+    let mut until = cx.server().config.txn.stamp().await?;
+    until.at = Lsn::from_datum(&args[1]).map_or(until.at, |lsn| until.at.min(lsn.last_included()));
+    let limit = Some(&args[2]).filter(|limit| !limit.is_null()).map(integer).filter(|limit| *limit != 0);
+    let (mut rows, mut memory) = (Vec::new(), ctx.reservation());
+    while let Some(batch) = decoder.next_until(until).await? {
+        for Message { lsn, xid, data } in batch {
+            memory.grow(data.len() + 4 * size_of::<Datum>())?;
+            let data =
+                if is_binary { Datum::Bytea(data.into()) } else { Datum::text(&*String::from_utf8_lossy(&data)) };
+            rows.push(record([lsn.to_datum(), Datum::Oid(xid), data]));
+        }
+        if decoder.is_idle() && limit.is_some_and(|limit| rows.len() as i64 >= limit) {
+            break;
+        }
+    }
+    Ok(Datum::array(SqlType::RECORD, rows))
+}
+
+/// Pairs up the names and values in a text array.
+fn plugin_options(array: Option<&Datum>) -> SqlResult<PluginOptions> {
+    let invalid = |message| Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+    let Some(Datum::Array(array)) = array else { return invalid("options array must not be null") };
+    match array.elements.as_chunks() {
+        _ if array.elements.iter().any(Datum::is_null) => invalid("array must not contain nulls"),
+        (pairs, []) => {
+            Ok(pairs.iter().map(|[name, value]| (text(name).to_owned(), Some(text(value).to_owned()))).collect())
+        }
+        _ => invalid("array must have even number of elements"),
+    }
 }

@@ -1,7 +1,8 @@
-//! BACKUP, RESTORE and the control of jobs. They are not transactional, and only superusers may run them: a backup
-//! holds every row and password verifier, and makes the server open files and URLs.
+//! BACKUP, RESTORE, CREATE CHANGEFEED and the control of jobs. They are not transactional. Except for change feeds, only
+//! superusers may run them: a backup holds every row and password verifier, and makes the server open files and URLs.
 
 mod archive;
+mod changefeed;
 mod options;
 
 use backup::Caller;
@@ -18,7 +19,9 @@ use crate::statement::{Command, Execution, StatementContext, history, transactio
 pub async fn run(cx: &StatementContext, statement: &JobStatement, command: Command<'_>) -> SqlResult<Execution> {
     let tag = tag(statement);
     transaction::forbid_block(cx, tag)?;
-    cx.require_superuser(tag).await?;
+    if !is_delegated(cx, statement).await {
+        cx.require_superuser(tag).await?;
+    }
     let service = cx.guard(cx.server().job_service()).await?;
     let rows = match statement {
         JobStatement::Backup { url, system_time, options } => {
@@ -37,13 +40,29 @@ pub async fn run(cx: &StatementContext, statement: &JobStatement, command: Comma
         JobStatement::BackupProtocol { system_time } => {
             vec![vec![Box::pin(serve_client(cx, service, command.params, system_time.as_ref())).await?]]
         }
-        JobStatement::CreateChangefeed(_) => return Err(SqlError::not_supported(tag)),
+        JobStatement::CreateChangefeed(feed) => {
+            vec![vec![Datum::Int8(
+                Box::pin(changefeed::create(cx, feed, &command.prepared.source)).await?.cast_signed(),
+            )]]
+        }
         JobStatement::Control { action, job } => {
             cx.guard(control(service, *action, *job)).await?;
             return Ok(Execution::done(tag));
         }
     };
     Ok(Execution::with_rows(tag, fields(statement).unwrap_or_default(), rows))
+}
+
+/// True for the creation of a change feed, which has checks of its own, and for the control of the role's own feeds.
+async fn is_delegated(cx: &StatementContext, statement: &JobStatement) -> bool {
+    match (statement, cx.server().views().jobs.get()) {
+        (JobStatement::CreateChangefeed(_), _) => true,
+        (JobStatement::Control { job, .. }, Some(service)) => {
+            let job = cx.guard(service.jobs.get(job.cast_unsigned())).await;
+            job.is_ok_and(|job| job.kind == changes::feed::JOB_KIND && job.user == *cx.state().role().name)
+        }
+        _ => false,
+    }
 }
 
 fn tag(statement: &JobStatement) -> &'static str {

@@ -1,4 +1,4 @@
-//! The WITH clause of BACKUP, RESTORE, LIST BACKUPS and VERIFY BACKUPS.
+//! The WITH clause of the statements that create jobs or open archives.
 
 use std::collections::BTreeSet;
 
@@ -23,18 +23,11 @@ pub struct Options {
 
 impl Options {
     pub fn check(given: &[Setting], allowed: &[&str]) -> SqlResult<Options> {
-        let (mut options, mut seen) = (Options::default(), BTreeSet::new());
+        check_names(given, allowed)?;
+        let mut options = Options::default();
         for option in given {
-            let name = option.name.as_str();
-            if option.namespace.is_some() || !allowed.contains(&name) {
-                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, format!("option \"{name}\" not recognized"))
-                    .with_hint(format!("The options are {}.", allowed.join(", "))));
-            }
-            if !seen.insert(name) {
-                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "conflicting or redundant options"));
-            }
             let duration = || parse_duration(&text(option)?).map(Some);
-            match name {
+            match option.name.as_str() {
                 "passphrase" => options.passphrase = Some(secret(option)?),
                 "detached" => options.detached = flag(option)?,
                 "full" => options.backup.full = flag(option)?,
@@ -51,23 +44,38 @@ impl Options {
     }
 }
 
+pub fn check_names(given: &[Setting], allowed: &[&str]) -> SqlResult<()> {
+    let mut seen = BTreeSet::new();
+    for option in given {
+        let name = option.name.as_str();
+        if option.namespace.is_some() || !allowed.contains(&name) {
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, format!("option \"{name}\" not recognized"))
+                .with_hint(format!("The options are {}.", allowed.join(", "))));
+        }
+        if !seen.insert(name) {
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "conflicting or redundant options"));
+        }
+    }
+    Ok(())
+}
+
 fn requires(option: &Setting, what: &str) -> SqlError {
     SqlError::new(sqlstate::SYNTAX_ERROR, format!("{} requires {what}", option.name.as_str()))
 }
 
-fn text(option: &Setting) -> SqlResult<String> {
+pub fn text(option: &Setting) -> SqlResult<String> {
     option.value.as_ref().map(|value| value.to_text()).ok_or_else(|| requires(option, "a parameter"))
 }
 
 /// A bare word would be folded to lower case, and only string literals are hidden in `pg_stat_activity`.
-fn secret(option: &Setting) -> SqlResult<String> {
+pub fn secret(option: &Setting) -> SqlResult<String> {
     match &option.value {
         Some(SettingValue::Text(text)) => Ok(text.clone()),
         _ => Err(requires(option, "a string literal")),
     }
 }
 
-fn flag(option: &Setting) -> SqlResult<bool> {
+pub fn flag(option: &Setting) -> SqlResult<bool> {
     match option.value.as_ref().map(|value| Datum::parse(&value.to_text(), SqlType::BOOL, &EvalContext::detached())) {
         None => Ok(true),
         Some(Ok(Datum::Bool(is_on))) => Ok(is_on),

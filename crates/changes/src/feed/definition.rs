@@ -1,0 +1,88 @@
+//! The stored definition of a change feed. Field numbers are the format: add new ones, and never change one.
+
+use catalog::{Catalog, Privileges, Securable, SqlError, SqlResult, Table};
+use expr::Oid;
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Feed {
+    /// The role whose privileges the feed needs for as long as it runs.
+    #[prost(uint32, tag = "1")]
+    pub owner: u32,
+    #[prost(message, repeated, tag = "2")]
+    pub tables: Vec<FeedTable>,
+    #[prost(message, required, tag = "3")]
+    pub destination: Destination,
+    /// The timestamp of the initial scan. The changes follow it.
+    #[prost(fixed64, tag = "4")]
+    pub start: u64,
+    #[prost(bool, tag = "5")]
+    pub skips_scan: bool,
+    /// The interval of resolved timestamps, if they are sent.
+    #[prost(uint64, optional, tag = "6")]
+    pub resolved_ms: Option<u64>,
+}
+
+/// A table with its partitions. The expressions are encoded [`catalog::StoredExpr`] trees over its rows.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct FeedTable {
+    #[prost(uint32, tag = "1")]
+    pub oid: u32,
+    #[prost(string, tag = "2")]
+    pub topic: String,
+    /// Empty for whichever columns the table has at the time of a change.
+    #[prost(message, repeated, tag = "3")]
+    pub columns: Vec<FeedColumn>,
+    #[prost(bytes = "vec", optional, tag = "4")]
+    pub filter: Option<Vec<u8>>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct FeedColumn {
+    #[prost(string, tag = "1")]
+    pub name: String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub expr: Vec<u8>,
+}
+
+/// It holds secrets, so it is never listed or logged.
+#[derive(Clone, PartialEq, prost::Message)]
+#[prost(skip_debug)]
+pub struct Destination {
+    #[prost(string, tag = "1")]
+    pub url: String,
+    /// A webhook's `Authorization` header.
+    #[prost(string, optional, tag = "2")]
+    pub authorization: Option<String>,
+    /// A file of trusted CAs in the external directory, instead of the system's.
+    #[prost(string, optional, tag = "3")]
+    pub ca_file: Option<String>,
+    #[prost(string, optional, tag = "4")]
+    pub sasl_mechanism: Option<String>,
+    #[prost(string, optional, tag = "5")]
+    pub sasl_user: Option<String>,
+    #[prost(string, optional, tag = "6")]
+    pub sasl_password: Option<String>,
+}
+
+impl std::fmt::Debug for Destination {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Destination")
+    }
+}
+
+impl FeedTable {
+    /// Fails if the table is gone, or `role` may not read all of it.
+    pub fn readable<'c>(&self, catalog: &'c Catalog, role: Oid) -> SqlResult<&'c Table> {
+        let message = || format!("the table of topic \"{}\" does not exist", self.topic);
+        let table = catalog.table(Oid(self.oid)).ok_or_else(|| SqlError::new(sqlstate::UNDEFINED_TABLE, message()))?;
+        let principal = catalog.principal(table.database, role);
+        principal.require(&Securable::Relation(table.oid), Privileges::SELECT)?;
+        let is_exempt = principal.has_attribute(|role| role.bypass_rls)
+            || !table.force_row_security && principal.has_privileges_of(table.owner);
+        if table.row_security && !is_exempt {
+            let message = format!("a change feed would bypass the row-level security of table \"{}\"", table.name);
+            return Err(SqlError::permission_denied(message));
+        }
+        Ok(table)
+    }
+}

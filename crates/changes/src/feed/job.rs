@@ -1,0 +1,235 @@
+//! The job of a change feed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use catalog::{Catalog, SqlError, SqlResult};
+use env::Mono;
+use expr::Oid;
+use jobs::{Job, JobKind, Lease, NewJob, protection_owner};
+use keyspace::{Key, Span, Timestamp};
+use prost::Message as _;
+
+use super::definition::Feed;
+use super::projection::{Operation, Projection};
+use super::sink::{self, Message, Sink};
+use crate::service::Service;
+use crate::stream::{Change, ChangeStream, Event, Source, TableScan};
+
+pub const JOB_KIND: &str = "changefeed";
+
+/// Half of Kafka's default limit for a request.
+const BATCH_BYTES: usize = 512 << 10;
+
+/// The longest time between two checkpoints, which bounds the duplicates after a restart.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The pause after a failure of the sink doubles between these.
+const FIRST_PAUSE: Duration = Duration::from_millis(250);
+const LONGEST_PAUSE: Duration = Duration::from_secs(10);
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct Checkpoint {
+    /// All changes up to this timestamp have been delivered. `None` during the initial scan.
+    #[prost(fixed64, optional, tag = "1")]
+    position: Option<u64>,
+    /// The initial scan has delivered the rows up to this key.
+    #[prost(bytes = "vec", tag = "2")]
+    scanned: Vec<u8>,
+}
+
+pub struct FeedJobs(pub Arc<Service>);
+
+impl Feed {
+    /// Checks the tables and the destination, and creates the job.
+    pub async fn create(&self, service: &Service, user: &str) -> SqlResult<u64> {
+        self.projections(&service.catalog_at(Timestamp(self.start)).await?)?;
+        let mut sink = sink::open(service, self, "")?;
+        sink::send(service, &mut *sink, &[]).await?;
+        let topics: Vec<&str> = self.tables.iter().map(|table| table.topic.as_str()).collect();
+        let description = format!("changefeed of {} into {}", topics.join(", "), sink.name());
+        let (user, details) = (user.to_owned(), self.encode_to_vec().into());
+        let new = NewJob { kind: JOB_KIND, description, user, details, is_client_driven: false, subject: None };
+        let id = service.jobs.create(&new).await?.id;
+        service.protect(&protection_owner(id), Timestamp(self.start)).await.map(|()| id)
+    }
+}
+
+#[async_trait]
+impl JobKind for FeedJobs {
+    async fn run(&self, job: &Job, details: Bytes) -> SqlResult<()> {
+        let (service, lease) = (&self.0, job.lease());
+        let corrupt = |_| SqlError::new(sqlstate::DATA_CORRUPTED, "a change feed cannot be decoded");
+        let feed = Arc::new(Feed::decode(details).map_err(corrupt)?);
+        let checkpoint = Checkpoint::decode(service.jobs.update(lease, |_| ()).await?.checkpoint).map_err(corrupt)?;
+        let position = Timestamp(checkpoint.position.unwrap_or(feed.start));
+        service.protect(&protection_owner(job.id), position).await?;
+        let now = service.now().await?;
+        let sink = sink::open(service, &feed, &format!("{}-{:06}-{:020}", job.id, lease.epoch, now.0))?;
+        let interval =
+            feed.resolved_ms.map_or(CHECKPOINT_INTERVAL, |ms| CHECKPOINT_INTERVAL.min(Duration::from_millis(ms)));
+        let (batch, projections, stored_at) = (Vec::new(), BTreeMap::new(), service.env.now());
+        let mut run = Run {
+            service,
+            feed,
+            lease,
+            sink,
+            batch,
+            bytes: 0,
+            catalog: None,
+            projections,
+            interval,
+            stored_at,
+            now_ms: now.unix_ms(),
+        };
+        if checkpoint.position.is_none() && !run.feed.skips_scan {
+            run.scan(checkpoint.scanned).await?;
+        }
+        run.follow(position).await
+    }
+
+    async fn revert(&self, job: &Job, _details: Bytes) -> SqlResult<()> {
+        self.0.protections.release(&protection_owner(job.id)).await
+    }
+}
+
+struct Run<'s> {
+    service: &'s Arc<Service>,
+    feed: Arc<Feed>,
+    lease: Lease,
+    sink: Box<dyn Sink>,
+    batch: Vec<Message>,
+    bytes: usize,
+    /// The version that `projections` belongs to.
+    catalog: Option<Arc<Catalog>>,
+    projections: BTreeMap<Oid, Vec<Projection>>,
+    /// The time between checkpoints, and that of the last one.
+    interval: Duration,
+    stored_at: Mono,
+    /// The time of the current round, for the envelope.
+    now_ms: u64,
+}
+
+impl Run<'_> {
+    /// Sends the rows that existed at the start, from after the key `scanned`.
+    async fn scan(&mut self, mut scanned: Vec<u8>) -> SqlResult<()> {
+        let (txn, at) = (&self.service.txn, Timestamp(self.feed.start));
+        let catalog = self.service.catalog_at(at).await?;
+        let sources = self.feed.projections(&catalog)?.into_iter().filter_map(|it| Source::new(it.table, &catalog));
+        let sources: BTreeMap<_, Source> = sources.map(|source| (source.storage, source)).collect();
+        for source in sources.values() {
+            let (span, resume) = (source.span(), Key::from([&scanned[..], &[0]].concat()));
+            let mut scan = TableScan::new(Span::new(span.start.max(resume).min(span.end.clone()), span.end), at);
+            while let Some(page) = scan.next_page(txn).await? {
+                for (key, value) in &page {
+                    self.add(&catalog, source.table.oid, Operation::Read(&source.decode(key, value)?), at).await?;
+                }
+                scanned = page.last().map_or(scanned, |(key, _)| key.to_vec());
+                if self.is_checkpoint_due() {
+                    self.store(Checkpoint { position: None, scanned: scanned.clone() }).await?;
+                }
+            }
+        }
+        self.store(Checkpoint { position: Some(at.0), scanned: Vec::new() }).await
+    }
+
+    async fn follow(&mut self, position: Timestamp) -> SqlResult<()> {
+        let owner = protection_owner(self.lease.job);
+        let mut stream = ChangeStream::new(self.service, &owner, self.feed.clone(), position);
+        let mut announced = Timestamp::ZERO;
+        loop {
+            let mut round = stream.next_round().await?;
+            if !round.is_empty() {
+                self.now_ms = self.service.now().await?.unix_ms();
+            }
+            while let Some(event) = round.next().await? {
+                self.add_event(event).await?;
+            }
+            self.flush().await?;
+            if !self.is_checkpoint_due() {
+                continue;
+            }
+            let resolved = round.resolved();
+            self.store(Checkpoint { position: Some(resolved.0), scanned: Vec::new() }).await?;
+            self.service.protect(&owner, resolved).await?;
+            if self.feed.resolved_ms.is_some_and(|ms| resolved.unix_ms() - announced.unix_ms() >= ms) {
+                announced = resolved;
+                let value = format!(r#"{{"resolved":"{}"}}"#, resolved.0);
+                self.batch.push(Message { topic: None, key: None, value, is_delete: false });
+                self.flush().await?;
+            }
+        }
+    }
+
+    async fn add_event(&mut self, Event { at, catalog, change }: Event) -> SqlResult<()> {
+        match change {
+            Change::Row { table, old, new } => {
+                self.add(&catalog, table.oid, Operation::Write { old: old.as_ref(), new: new.as_ref() }, at).await?;
+            }
+            Change::Truncate(tables) => {
+                for table in tables {
+                    self.add(&catalog, table.oid, Operation::Truncate, at).await?;
+                }
+            }
+            Change::Commit => {}
+        }
+        Ok(())
+    }
+
+    async fn add(
+        &mut self,
+        catalog: &Arc<Catalog>,
+        table: Oid,
+        operation: Operation<'_>,
+        at: Timestamp,
+    ) -> SqlResult<()> {
+        if !self.catalog.as_ref().is_some_and(|known| Arc::ptr_eq(known, catalog)) {
+            self.projections.clear();
+            for projection in self.feed.projections(catalog)? {
+                self.projections.entry(projection.table.oid).or_default().push(projection);
+            }
+            self.catalog = Some(catalog.clone());
+        }
+        for projection in self.projections.get(&table).into_iter().flatten() {
+            let Some(message) = projection.message(operation, at, self.now_ms)? else { continue };
+            self.bytes += message.value.len() + message.key.as_ref().map_or(0, String::len);
+            self.batch.push(message);
+        }
+        if self.bytes >= BATCH_BYTES { self.flush().await } else { Ok(()) }
+    }
+
+    /// Tries until the sink has taken the batch. Meanwhile the job shows the last error.
+    async fn flush(&mut self) -> SqlResult<()> {
+        let mut pause = FIRST_PAUSE;
+        while !self.batch.is_empty()
+            && let Err(error) = sink::send(self.service, &mut *self.sink, &self.batch).await
+        {
+            tracing::warn!(job = self.lease.job, %error, "a change feed cannot deliver");
+            self.service.jobs.update(self.lease, |update| update.job.error = Some((&error).into())).await?;
+            self.service.env.sleep(pause).await;
+            pause = LONGEST_PAUSE.min(pause * 2);
+        }
+        (self.batch, self.bytes) = (Vec::new(), 0);
+        Ok(())
+    }
+
+    fn is_checkpoint_due(&self) -> bool {
+        self.service.env.now() >= self.stored_at + self.interval
+    }
+
+    async fn store(&mut self, checkpoint: Checkpoint) -> SqlResult<()> {
+        self.flush().await?;
+        let result =
+            checkpoint.position.map_or("initial scan".to_owned(), |at| format!("delivered up to {}", Timestamp(at)));
+        let change = |update: &mut jobs::JobUpdate| {
+            update.job.checkpoint = checkpoint.encode_to_vec().into();
+            (update.job.result, update.job.error) = (Some(result.clone()), None);
+        };
+        self.service.jobs.update(self.lease, change).await?;
+        self.stored_at = self.service.env.now();
+        Ok(())
+    }
+}

@@ -1,0 +1,158 @@
+//! Turns changed rows into messages with Debezium's JSON envelope.
+
+use std::sync::Arc;
+
+use catalog::{Catalog, ColumnDescriptor, SqlError, SqlResult, StoredExpr, Table};
+use expr::{EvalContext, Expr, FunctionId, Oid, Row, SqlType};
+use keyspace::Timestamp;
+use serde_json::Value;
+
+use super::definition::{Feed, FeedTable};
+use super::sink::Message;
+use crate::stream::{Selection, TextStyle};
+
+const TO_JSON: FunctionId = FunctionId(3176);
+
+/// What a message says about a row.
+#[derive(Clone, Copy)]
+pub(super) enum Operation<'r> {
+    /// The initial scan has read it.
+    Read(&'r Row),
+    Write {
+        old: Option<&'r Row>,
+        new: Option<&'r Row>,
+    },
+    Truncate,
+}
+
+/// How the rows of a table, or of one of its partitions, appear under one version of the catalog.
+pub(super) struct Projection {
+    pub table: Table,
+    catalog: Arc<Catalog>,
+    topic: Arc<str>,
+    /// The members of `source` that name the table.
+    origin: String,
+    key: Object,
+    value: Object,
+    filter: Option<Expr>,
+}
+
+/// The names of a JSON object's members, quoted, and the expressions of their JSON values.
+struct Object(Vec<(String, Expr)>);
+
+impl Feed {
+    pub(super) fn projections(&self, catalog: &Arc<Catalog>) -> SqlResult<Vec<Projection>> {
+        let mut projections = Vec::new();
+        for followed in &self.tables {
+            let named = followed.readable(catalog, Oid(self.owner))?;
+            for table in catalog.partition_tree(named).into_iter().filter(|table| table.stores_rows()) {
+                projections.push(Projection::new(catalog, followed, named, table)?);
+            }
+        }
+        Ok(projections)
+    }
+}
+
+impl Selection for Feed {
+    fn tables(&self, catalog: &Catalog) -> SqlResult<Vec<Table>> {
+        Ok(self.projections(&Arc::new(catalog.clone()))?.into_iter().map(|projection| projection.table).collect())
+    }
+}
+
+impl Projection {
+    fn new(catalog: &Arc<Catalog>, followed: &FeedTable, named: &Table, table: &Table) -> SqlResult<Projection> {
+        let columns: Vec<&ColumnDescriptor> = table.row_columns().collect();
+        let position = |name: &str| columns.iter().position(|column| column.name == name);
+        let plain = |column: &ColumnDescriptor| {
+            let index = position(&column.name)?;
+            Some((column.name.clone(), Expr::Column { index, ty: columns[index].ty }))
+        };
+        let resolve = |encoded: &[u8]| {
+            let stored = Expr::decode(encoded).ok().map(StoredExpr::new);
+            let expr = stored.and_then(|stored| stored.over(|id| position(&named.column(id)?.name)).ok());
+            let mut is_retyped =
+                |part: &Expr| matches!(part, Expr::Column { index, ty } if columns[*index].ty.oid != ty.oid);
+            expr.filter(|expr| !expr.any(&mut is_retyped)).ok_or_else(|| {
+                let message =
+                    format!("a column of \"{}\" that the change feed uses was dropped or has another type", named.name);
+                SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            })
+        };
+        let value = match &followed.columns[..] {
+            [] => named.visible_columns().filter_map(plain).collect(),
+            listed => listed.iter().map(|it| Ok((it.name.clone(), resolve(&it.expr)?))).collect::<SqlResult<_>>()?,
+        };
+        let key = table.primary().into_iter().flat_map(|index| &index.columns);
+        let database = catalog.database_by_oid(table.database).map_or("", |database| &database.name);
+        let [database, schema, name] = [database, catalog.schema_name(table.schema), &table.name].map(Value::from);
+        Ok(Projection {
+            table: table.clone(),
+            catalog: catalog.clone(),
+            topic: followed.topic.as_str().into(),
+            origin: format!(r#""connector":"cairn","db":{database},"schema":{schema},"table":{name}"#),
+            key: Object::new(key.filter_map(|part| plain(table.column(part.column)?)).collect()),
+            value: Object::new(value),
+            filter: followed.filter.as_deref().map(resolve).transpose()?,
+        })
+    }
+
+    /// `None` if nothing has changed within the filter and the columns. A row that enters the filter is created, and one
+    /// that leaves it is deleted.
+    pub fn message(&self, operation: Operation<'_>, at: Timestamp, now_ms: u64) -> SqlResult<Option<Message>> {
+        TextStyle::default().with_context(&self.catalog, self.table.database, |ctx| {
+            let (old, new) = match operation {
+                Operation::Read(row) => (None, Some(row)),
+                Operation::Write { old, new } => (old, new),
+                Operation::Truncate => (None, None),
+            };
+            let (before, after) = (self.included(old, ctx)?, self.included(new, ctx)?);
+            let op = match (operation, &before, &after) {
+                (Operation::Truncate, ..) => 't',
+                _ if before == after => return Ok(None),
+                (Operation::Read(_), ..) => 'r',
+                (_, None, _) => 'c',
+                (_, _, None) => 'd',
+                _ => 'u',
+            };
+            let [before, after] = [&before, &after].map(|row| row.as_deref().unwrap_or("null"));
+            let (origin, snapshot, at_ms, at) = (&self.origin, op == 'r', at.unix_ms(), at.0);
+            let source =
+                format!(r#"{{{origin},"snapshot":"{snapshot}","ts_ms":{at_ms},"lsn":{at},"timestamp":"{at}"}}"#);
+            Ok(Some(Message {
+                topic: Some(self.topic.clone()),
+                key: new.or(old).map(|row| self.key.print(row, ctx)).transpose()?,
+                value: format!(
+                    r#"{{"before":{before},"after":{after},"source":{source},"op":"{op}","ts_ms":{now_ms}}}"#
+                ),
+                is_delete: op == 'd',
+            }))
+        })
+    }
+
+    fn included(&self, row: Option<&Row>, ctx: &EvalContext<'_>) -> SqlResult<Option<String>> {
+        match (row, &self.filter) {
+            (Some(row), Some(filter)) if filter.eval_bool(row, ctx)? != Some(true) => Ok(None),
+            _ => row.map(|row| self.value.print(row, ctx)).transpose(),
+        }
+    }
+}
+
+impl Object {
+    fn new(members: Vec<(String, Expr)>) -> Object {
+        let member = |(name, expr): (String, Expr)| {
+            (Value::from(name).to_string(), Expr::Call { function: TO_JSON, args: vec![expr], ty: SqlType::JSON })
+        };
+        Object(members.into_iter().map(member).collect())
+    }
+
+    /// The text is one line: a line break in a `json` value can only be white space.
+    fn print(&self, row: &Row, ctx: &EvalContext<'_>) -> SqlResult<String> {
+        let mut text = String::from('{');
+        for (name, expr) in &self.0 {
+            let value = expr.eval(row, ctx)?;
+            let json = if value.is_null() { "null".to_owned() } else { value.text_form(SqlType::JSON, ctx) };
+            text.extend([if text.len() > 1 { "," } else { "" }, name, ":", &json.replace(['\n', '\r'], " ")]);
+        }
+        Ok(text + "}")
+    }
+}

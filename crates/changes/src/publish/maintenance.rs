@@ -1,0 +1,83 @@
+//! The background task that moves the protected timestamps of slots, and reports or invalidates those that fall behind.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catalog::SqlResult;
+use keyspace::Timestamp;
+use txn::TxnOptions;
+
+use super::slot::{self, PROTECTION_PREFIX, Slot};
+use crate::service::Service;
+
+/// The shortest retention is a minute, so a slot that keeps up is protected again well before its hold expires.
+const INTERVAL: Duration = Duration::from_secs(20);
+
+/// A warning is repeated after this many intervals.
+const WARNING_INTERVALS: u64 = 30;
+
+/// Runs on every node, until it is dropped.
+pub async fn maintain(service: Arc<Service>) {
+    let help = "How far the slowest replication slot is behind, in seconds.";
+    let lag = service.env.metrics().gauge("replication_slot_lag_seconds", help);
+    let mut had_slots = false;
+    for turn in 0_u64.. {
+        service.env.sleep(INTERVAL).await;
+        match check(&service, had_slots, turn.is_multiple_of(WARNING_INTERVALS)).await {
+            Ok(slowest) => {
+                had_slots = slowest.is_some();
+                lag.set(slowest.unwrap_or_default().as_secs() as i64);
+            }
+            Err(error) => tracing::debug!(%error, "could not check the replication slots"),
+        }
+    }
+}
+
+/// Returns the largest lag, if there are slots.
+async fn check(service: &Service, had_slots: bool, warns: bool) -> SqlResult<Option<Duration>> {
+    // A slot's row is written before its protection, so the protections are listed first.
+    let protections = if had_slots { service.protections.list().await? } else { Vec::new() };
+    let txn = service.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
+    let (slots, now) = (slot::read_all(&txn).await?, txn.stamp().at);
+    txn.commit().await?;
+    for owner in protections.into_iter().map(|it| it.owner).filter(|owner| owner.starts_with(PROTECTION_PREFIX)) {
+        if slots.iter().all(|slot| slot.is_lost || slot.protection() != owner) {
+            service.protections.release(&owner).await?;
+        }
+    }
+    for slot in &slots {
+        check_slot(service, slot, now, warns).await?;
+    }
+    Ok(slots.iter().map(|slot| if slot.is_lost { Duration::ZERO } else { slot.lag(now) }).max())
+}
+
+async fn check_slot(service: &Service, slot: &Slot, now: Timestamp, warns: bool) -> SqlResult<()> {
+    let (retention, lag_seconds) = ((service.retention)().await?, slot.lag(now).as_secs());
+    if slot.is_defunct(now, &*service.catalog_at(now).await?) {
+        return slot::update(service, &slot.name, |_, _| Ok(())).await;
+    }
+    if slot.is_lost {
+        return Ok(());
+    }
+    if warns && slot.is_far_behind(now, retention) {
+        tracing::warn!(slot = slot.name, lag_seconds, "a replication slot is far behind, and keeps old row versions");
+    }
+    if slot.lag(now) < retention {
+        match slot.protect(service).await {
+            Err(error) if error.state() == sqlstate::SNAPSHOT_TOO_OLD => {}
+            outcome => return outcome,
+        }
+    }
+    let invalidate = |stored: &mut Option<Slot>, _| {
+        let unmoved = stored.as_mut().filter(|stored| (stored.id, stored.confirmed) == (slot.id, slot.confirmed));
+        Ok(unmoved.map(|stored| stored.is_lost = true).is_some())
+    };
+    if slot::update(service, &slot.name, invalidate).await? {
+        tracing::warn!(
+            slot = slot.name,
+            lag_seconds,
+            "invalidated a replication slot that exceeded cairn.change_stream_retention"
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,26 @@
+//! The publishing side of PostgreSQL's logical replication.
+//!
+//! ```text
+//! ChangeStream ─► output plugin ─► Decoder ─► a replication connection, or pg_logical_slot_get_changes
+//!                                    │
+//!                                 SlotHold ─► the slot's row and its protected timestamp
+//! ```
+
+mod command;
+mod decoder;
+mod hold;
+mod maintenance;
+mod pgoutput;
+mod plugin;
+mod route;
+mod slot;
+mod slots;
+mod test_decoding;
+
+pub use self::command::{Command, SnapshotAction};
+pub use self::decoder::{Decoder, DecoderOptions, Message};
+pub use self::hold::SlotHold;
+pub use self::maintenance::maintain;
+pub use self::plugin::PluginOptions;
+pub use self::slot::{Holder, Slot};
+pub use self::slots::{NewSlot, SlotSession, TemporarySlots, list};

@@ -1,0 +1,79 @@
+//! The interface of output plugins, which turn changes into messages.
+
+use std::sync::Arc;
+
+use catalog::{Catalog, SqlError, SqlResult, Table};
+use expr::{Datum, EvalContext, Oid, Row, SqlType, UNIX_EPOCH_SECONDS};
+use keyspace::Timestamp;
+
+use super::pgoutput::PgOutput;
+use super::test_decoding::TestDecoding;
+use crate::stream::{Selection, TextStyle};
+
+/// Names with their values, as the consumer gave them.
+pub type PluginOptions = Vec<(String, Option<String>)>;
+
+pub(super) type Messages = Vec<Vec<u8>>;
+
+pub(super) trait Plugin: Send + Sync {
+    fn selection(&self) -> Arc<dyn Selection>;
+
+    fn is_binary(&self) -> bool;
+
+    /// It is called only for a transaction whose changes have produced a message.
+    fn begin(&self, at: Timestamp) -> Vec<u8>;
+
+    fn commit(&self, at: Timestamp) -> Vec<u8>;
+
+    fn row(&mut self, catalog: &Catalog, table: &Table, old: Option<&Row>, new: Option<&Row>) -> SqlResult<Messages>;
+
+    fn truncate(&mut self, catalog: &Catalog, tables: &[Table]) -> SqlResult<Messages>;
+}
+
+pub(super) fn check_exists(name: &str) -> SqlResult<()> {
+    if matches!(name, "pgoutput" | "test_decoding") {
+        return Ok(());
+    }
+    Err(SqlError::not_supported(format!("output plugin \"{name}\"")).with_hint("Use pgoutput or test_decoding."))
+}
+
+/// `catalog` is the current one.
+pub(super) fn open(
+    name: &str,
+    catalog: &Catalog,
+    database: Oid,
+    options: &PluginOptions,
+    style: TextStyle,
+) -> SqlResult<Box<dyn Plugin>> {
+    check_exists(name)?;
+    Ok(match name {
+        "pgoutput" => Box::new(PgOutput::new(catalog, database, options, style)?),
+        _ => Box::new(TestDecoding::new(database, options, style)?),
+    })
+}
+
+/// The value of a Boolean option, which is on if it has none.
+pub(super) fn flag(value: Option<&str>) -> Option<bool> {
+    match value.map(|text| Datum::parse(text, SqlType::BOOL, &EvalContext::detached())) {
+        None => Some(true),
+        Some(Ok(Datum::Bool(is_on))) => Some(is_on),
+        Some(_) => None,
+    }
+}
+
+/// The 32-bit id under which a transaction appears. The ids below 3 have special meanings in PostgreSQL.
+pub(super) fn xid(at: Timestamp) -> u32 {
+    (at.0 as u32).max(3)
+}
+
+/// Converts Unix milliseconds to microseconds since 2000.
+pub(super) fn postgres_micros(unix_ms: u64) -> i64 {
+    (unix_ms as i64 - UNIX_EPOCH_SECONDS * 1000) * 1000
+}
+
+/// True if an update changes the columns of the replica identity, or the identity is the whole row.
+pub(super) fn needs_old_row(table: &Table, old: &Row, new: &Row) -> bool {
+    let mut values = table.row_columns().zip(old.iter().zip(new));
+    table.has_full_identity()
+        || values.any(|(column, (old, new))| table.identifies_by(column.id) && !old.is_identical(new))
+}

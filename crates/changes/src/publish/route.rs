@@ -1,0 +1,66 @@
+//! How a set of publications sends the changes of one table.
+
+use catalog::{
+    Catalog, ColumnDescriptor, PublicationDescriptor, Published, PublishedAction, SqlError, SqlResult, Table,
+};
+use expr::{EvalContext, Expr, Row};
+
+pub(super) struct Route {
+    /// The table under whose name the changes are sent.
+    pub target: Table,
+    pub columns: Vec<SentColumn>,
+    /// For each publication, its actions and its filter over the rows of the changed table.
+    rules: Vec<(Vec<PublishedAction>, Option<Expr>)>,
+}
+
+pub(super) struct SentColumn {
+    /// A column of the target.
+    pub column: ColumnDescriptor,
+    /// Its position in the rows of the changed table.
+    pub position: usize,
+    /// It is part of the replica identity.
+    pub is_key: bool,
+}
+
+impl Route {
+    /// `None` if no publication includes the table. If they name different ancestors, the topmost one decides.
+    pub fn new(catalog: &Catalog, publications: &[&PublicationDescriptor], table: &Table) -> SqlResult<Option<Route>> {
+        let mut found: Vec<(&PublicationDescriptor, Published<'_>)> =
+            publications.iter().filter_map(|it| Some((*it, catalog.published(it, table)?))).collect();
+        let Some(top) = found.iter().map(|(_, published)| *published).max_by_key(|published| published.level) else {
+            return Ok(None);
+        };
+        found.retain(|(_, published)| published.level == top.level);
+        if found.iter().any(|(_, published)| !published.sent_columns().eq(top.sent_columns())) {
+            let name = format!("{}.{}", catalog.schema_name(top.table.schema), top.table.name);
+            let message = format!("cannot use different column lists for table \"{name}\" in different publications");
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        let find = |name: &str| table.visible_columns().enumerate().find(|(_, own)| own.name == name);
+        let sent = |column: &ColumnDescriptor| {
+            let (position, own) = find(&column.name)?;
+            let is_key = top.table.identifies_by(column.id) || !top.table.has_identity() && table.identifies_by(own.id);
+            Some(SentColumn { column: column.clone(), position, is_key })
+        };
+        let rule = |(publication, published): &(&PublicationDescriptor, Published<'_>)| {
+            let filter = published.filter.map(|it| it.over(|id| Some(find(&top.table.column(id)?.name)?.0)));
+            Ok((publication.actions.clone(), filter.transpose()?))
+        };
+        let rules = found.iter().map(rule).collect::<SqlResult<_>>()?;
+        Ok(Some(Route { target: top.table.clone(), columns: top.sent_columns().filter_map(sent).collect(), rules }))
+    }
+
+    pub fn publishes(&self, action: PublishedAction) -> bool {
+        self.rules.iter().any(|(actions, _)| actions.contains(&action))
+    }
+
+    /// True if a publication of this action includes the row.
+    pub fn includes(&self, action: PublishedAction, row: &Row, ctx: &EvalContext<'_>) -> SqlResult<bool> {
+        for (_, filter) in self.rules.iter().filter(|(actions, _)| actions.contains(&action)) {
+            if filter.as_ref().map_or(Ok(Some(true)), |filter| filter.eval_bool(row, ctx))? == Some(true) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}

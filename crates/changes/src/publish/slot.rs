@@ -1,0 +1,176 @@
+//! The stored record of a replication slot. Field numbers are the format: add new ones, and never change one.
+
+use std::time::Duration;
+
+use catalog::{Catalog, SqlError, SqlResult};
+use expr::Oid;
+use keyspace::encoding::put_bytes;
+use keyspace::{IndexId, Key, Span, TableId, Timestamp, index_span};
+use prost::Message;
+use txn::{LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnOptions};
+
+use crate::Lsn;
+use crate::service::{Service, age};
+
+const SLOTS: TableId = TableId(31);
+
+/// A temporary slot outlives its lease by this time, so that it survives a short outage.
+const TEMPORARY_GRACE_MS: u64 = 60_000;
+
+/// A slot that is this far behind, or half the retention, is reported.
+const WARNING_AGE: Duration = Duration::from_secs(3600);
+
+pub(super) const PROTECTION_PREFIX: &str = "slot ";
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Slot {
+    #[prost(string, tag = "1")]
+    pub name: String,
+    #[prost(uint32, tag = "2")]
+    pub database: u32,
+    #[prost(string, tag = "3")]
+    pub plugin: String,
+    #[prost(bool, tag = "4")]
+    pub is_temporary: bool,
+    /// The id of the transaction that created it, which tells it from earlier slots with its name.
+    #[prost(fixed64, tag = "5")]
+    pub(super) id: u64,
+    #[prost(fixed64, tag = "6")]
+    pub(super) confirmed: u64,
+    /// Its history has been released.
+    #[prost(bool, tag = "7")]
+    pub is_lost: bool,
+    #[prost(message, optional, tag = "8")]
+    pub(super) holder: Option<Holder>,
+}
+
+/// The session that uses a slot, under a lease.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Holder {
+    #[prost(uint32, tag = "1")]
+    pub session: u32,
+    #[prost(uint32, tag = "2")]
+    pub user: u32,
+    #[prost(string, tag = "3")]
+    pub application: String,
+    /// The id of the transaction that took the lease.
+    #[prost(fixed64, tag = "4")]
+    pub(super) lease: u64,
+    /// Unix milliseconds of the oracle's clock.
+    #[prost(uint64, tag = "5")]
+    pub(super) expires_ms: u64,
+    /// The LSN up to which changes have been sent, while the session is streaming.
+    #[prost(fixed64, optional, tag = "6")]
+    pub sent: Option<u64>,
+}
+
+impl Slot {
+    /// The consumer has everything before this position.
+    pub fn confirmed_lsn(&self) -> Lsn {
+        Lsn(self.confirmed)
+    }
+
+    pub fn holder_at(&self, now: Timestamp) -> Option<&Holder> {
+        self.holder.as_ref().filter(|holder| holder.expires_ms > now.unix_ms())
+    }
+
+    pub(super) fn lag(&self, now: Timestamp) -> Duration {
+        age(self.confirmed_lsn().last_included(), now)
+    }
+
+    pub(super) fn is_far_behind(&self, now: Timestamp, retention: Duration) -> bool {
+        self.lag(now) >= WARNING_AGE.min(retention / 2)
+    }
+
+    /// `pg_replication_slots.wal_status`.
+    pub fn status(&self, now: Timestamp, retention: Duration) -> &'static str {
+        match self.lag(now) {
+            _ if self.is_lost => "lost",
+            lag if lag >= retention => "unreserved",
+            _ if self.is_far_behind(now, retention) => "extended",
+            _ => "reserved",
+        }
+    }
+
+    /// True if its database or its session is gone. It then counts as dropped.
+    pub(super) fn is_defunct(&self, now: Timestamp, catalog: &Catalog) -> bool {
+        let is_kept = |holder: &Holder| holder.expires_ms + TEMPORARY_GRACE_MS > now.unix_ms();
+        catalog.database_by_oid(Oid(self.database)).is_none()
+            || self.is_temporary && !self.holder.as_ref().is_some_and(is_kept)
+    }
+
+    /// The owner of its protected timestamp.
+    pub(super) fn protection(&self) -> String {
+        format!("{PROTECTION_PREFIX}{}", self.id)
+    }
+
+    pub(super) async fn protect(&self, service: &Service) -> SqlResult<()> {
+        service.protect(&self.protection(), self.confirmed_lsn().last_included()).await
+    }
+
+    pub(super) fn lost_error(&self) -> SqlError {
+        let message = format!("cannot read from logical replication slot \"{}\"", self.name);
+        SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            .with_detail(
+                "This slot has been invalidated because it fell behind by more than cairn.change_stream_retention.",
+            )
+            .with_hint("Drop the slot, and copy the tables again.")
+    }
+}
+
+fn span() -> Span {
+    index_span(SLOTS, IndexId::PRIMARY)
+}
+
+fn key(name: &str) -> Key {
+    let mut key = span().start.to_vec();
+    put_bytes(&mut key, name.as_bytes());
+    key.into()
+}
+
+fn decode(row: bytes::Bytes) -> SqlResult<Slot> {
+    Slot::decode(row).map_err(|_| SqlError::new(sqlstate::DATA_CORRUPTED, "a replication slot cannot be decoded"))
+}
+
+/// All rows, including those of defunct slots.
+pub(super) async fn read_all(txn: &Transaction) -> SqlResult<Vec<Slot>> {
+    let (mut scan, mut slots) = (txn.scan(ScanSpec::new(txn.snapshot(), span())), Vec::new());
+    loop {
+        let page = scan.next_page().await?;
+        if page.is_empty() {
+            return Ok(slots);
+        }
+        slots.extend(page.into_iter().map(|row| decode(row.value)).collect::<SqlResult<Vec<Slot>>>()?);
+    }
+}
+
+/// Creates, changes or deletes a slot in a transaction. `change` gets the slot, unless it is defunct, and the transaction's
+/// timestamp. The history of a slot that it deletes is released.
+pub(super) async fn update<T>(
+    service: &Service,
+    name: &str,
+    change: impl Fn(&mut Option<Slot>, Timestamp) -> SqlResult<T> + Sync,
+) -> SqlResult<T> {
+    let change = &change;
+    let attempt = || async move {
+        let txn = service.txn.begin(TxnOptions::default()).await?;
+        let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
+        let stored =
+            txn.get(txn.snapshot(), &[key(name)], Some(lock)).await?.pop().flatten().map(decode).transpose()?;
+        let (now, catalog) = (txn.stamp().at, service.catalogs.at(txn.stamp(), None).await?);
+        let mut slot = stored.clone().filter(|slot| !slot.is_defunct(now, &catalog));
+        let result = change(&mut slot, now)?;
+        if slot != stored {
+            txn.put(key(name), slot.as_ref().map(|slot| slot.encode_to_vec().into()), slot.is_none())?;
+        }
+        txn.commit().await?;
+        Ok((result, stored.filter(|stored| slot.is_none_or(|slot| slot.id != stored.id))))
+    };
+    let (result, deleted) = service.jobs.retry(attempt).await?;
+    if let Some(deleted) = deleted
+        && let Err(error) = service.protections.release(&deleted.protection()).await
+    {
+        tracing::debug!(%error, slot = name, "the history of a dropped slot will be released later");
+    }
+    Ok(result)
+}

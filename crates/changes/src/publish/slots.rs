@@ -1,0 +1,177 @@
+//! Creating, listing, acquiring and dropping replication slots. None of this is transactional, as in PostgreSQL.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use catalog::{SqlError, SqlResult};
+use expr::Oid;
+use keyspace::Timestamp;
+use parking_lot::Mutex;
+use txn::TxnOptions;
+
+use super::decoder::{Decoder, DecoderOptions};
+use super::hold::{SlotHold, expiry};
+use super::plugin;
+use super::slot::{self, Holder, Slot};
+use crate::Lsn;
+use crate::service::Service;
+
+const NAME_BYTES_MAX: usize = 63;
+
+/// How often `DROP_REPLICATION_SLOT … WAIT` looks at an active slot.
+const WAIT_POLL: Duration = Duration::from_millis(100);
+
+/// The temporary slots of a session, which it holds until it ends.
+#[derive(Default)]
+pub struct TemporarySlots(Mutex<BTreeMap<String, Arc<SlotHold>>>);
+
+/// A session that may use slots.
+pub struct SlotSession {
+    pub service: Arc<Service>,
+    pub id: u32,
+    pub user: Oid,
+    pub database: Oid,
+    pub application: String,
+    pub temporary: Arc<TemporarySlots>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct NewSlot {
+    pub name: String,
+    pub plugin: String,
+    pub is_temporary: bool,
+    pub is_two_phase: bool,
+}
+
+/// The slots of all databases by name, and the time at which they were read.
+pub async fn list(service: &Service) -> SqlResult<(Vec<Slot>, Timestamp)> {
+    let txn = service.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
+    let (now, catalog) = (txn.stamp().at, service.catalogs.at(txn.stamp(), None).await?);
+    let mut slots = slot::read_all(&txn).await?;
+    slots.retain(|slot| !slot.is_defunct(now, &catalog));
+    Ok((slots, now))
+}
+
+impl SlotSession {
+    /// Creates a slot that streams the transactions above `snapshot`, and returns its position.
+    pub async fn create(&self, new: &NewSlot, snapshot: Timestamp) -> SqlResult<Lsn> {
+        check_name(&new.name)?;
+        plugin::check_exists(&new.plugin)?;
+        if new.is_two_phase {
+            return Err(SqlError::not_supported("two-phase decoding"));
+        }
+        let change = |stored: &mut Option<Slot>, now: Timestamp| {
+            if stored.is_some() {
+                let message = format!("replication slot \"{}\" already exists", new.name);
+                return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
+            }
+            *stored = Some(Slot {
+                name: new.name.clone(),
+                database: self.database.0,
+                plugin: new.plugin.clone(),
+                is_temporary: new.is_temporary,
+                id: now.0,
+                confirmed: Lsn::after(snapshot).0,
+                is_lost: false,
+                holder: new.is_temporary.then(|| self.holder(now)),
+            });
+            Ok(stored.clone().unwrap_or_default())
+        };
+        let slot = slot::update(&self.service, &new.name, change).await?;
+        if new.is_temporary {
+            self.temporary.0.lock().insert(new.name.clone(), SlotHold::new(&self.service, slot.clone()));
+        }
+        slot.protect(&self.service).await.map(|()| slot.confirmed_lsn())
+    }
+
+    /// With `wait`, it waits for an active slot instead of failing.
+    pub async fn drop_slot(&self, name: &str, wait: bool) -> SqlResult<()> {
+        let own = self.temporary.0.lock().get(name).map(|hold| hold.slot().id);
+        let change = |stored: &mut Option<Slot>, now| {
+            let slot = stored.take().ok_or_else(|| missing(name))?;
+            if Some(slot.id) == own { Ok(()) } else { check_free(&slot, now) }
+        };
+        loop {
+            match slot::update(&self.service, name, change).await {
+                Err(error) if wait && error.state() == sqlstate::OBJECT_IN_USE => {
+                    self.service.env.sleep(WAIT_POLL).await
+                }
+                outcome => break outcome?,
+            }
+        }
+        self.temporary.0.lock().remove(name);
+        Ok(())
+    }
+
+    /// Takes a slot of the session's database for its exclusive use.
+    async fn acquire(&self, name: &str) -> SqlResult<Arc<SlotHold>> {
+        let own = self.temporary.0.lock().get(name).cloned();
+        if let Some(hold) = own {
+            return Ok(hold);
+        }
+        let change = |stored: &mut Option<Slot>, now| {
+            let slot = stored.as_mut().ok_or_else(|| missing(name))?;
+            check_free(slot, now)?;
+            if slot.database != self.database.0 {
+                let message = format!("replication slot \"{name}\" was not created in this database");
+                return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+            }
+            slot.holder = Some(self.holder(now));
+            if slot.is_lost { Err(slot.lost_error()) } else { Ok(slot.clone()) }
+        };
+        Ok(SlotHold::new(&self.service, slot::update(&self.service, name, change).await?))
+    }
+
+    /// Acquires a slot and starts to decode its changes.
+    pub async fn decoder(&self, name: &str, options: DecoderOptions) -> SqlResult<Decoder> {
+        let hold = self.acquire(name).await?;
+        let decoder = Decoder::new(&self.service, hold.clone(), options).await;
+        if decoder.is_err() {
+            hold.finish().await?;
+        }
+        decoder
+    }
+
+    /// Skips the transactions before `lsn`, and returns the slot's new position.
+    pub async fn advance(&self, name: &str, lsn: Lsn) -> SqlResult<Lsn> {
+        let end = Lsn::after(self.service.now().await?);
+        let hold = self.acquire(name).await?;
+        let before = hold.confirmed();
+        hold.confirm(lsn.min(end));
+        hold.finish().await?;
+        if lsn < before {
+            let message = format!("cannot advance replication slot to {lsn}, minimum is {before}");
+            return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
+        Ok(hold.confirmed())
+    }
+
+    fn holder(&self, now: Timestamp) -> Holder {
+        let (application, expires_ms) = (self.application.clone(), expiry(&self.service, now));
+        Holder { session: self.id, user: self.user.0, application, lease: now.0, expires_ms, sent: None }
+    }
+}
+
+fn missing(name: &str) -> SqlError {
+    SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("replication slot \"{name}\" does not exist"))
+}
+
+fn check_free(slot: &Slot, now: Timestamp) -> SqlResult<()> {
+    let holder = if slot.is_temporary { slot.holder.as_ref() } else { slot.holder_at(now) };
+    let Some(holder) = holder else { return Ok(()) };
+    let message = format!("replication slot \"{}\" is active for PID {}", slot.name, holder.session.cast_signed());
+    Err(SqlError::new(sqlstate::OBJECT_IN_USE, message))
+}
+
+fn check_name(name: &str) -> SqlResult<()> {
+    let invalid = |state, problem: &str| SqlError::new(state, format!("replication slot name \"{name}\" {problem}"));
+    match name.len() {
+        0 => Err(invalid(sqlstate::INVALID_NAME, "is too short")),
+        length if length > NAME_BYTES_MAX => Err(invalid(sqlstate::NAME_TOO_LONG, "is too long")),
+        _ if name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_')) => Ok(()),
+        _ => Err(invalid(sqlstate::INVALID_NAME, "contains invalid character").with_hint(
+            "Replication slot names may only contain lower case letters, numbers, and the underscore character.",
+        )),
+    }
+}

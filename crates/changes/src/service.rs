@@ -1,0 +1,45 @@
+//! What the change streams of a node share.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use backup::ExternalDir;
+use catalog::{Catalog, CatalogCache, SqlResult};
+use env::{BoxFuture, Env};
+use jobs::{Jobs, ProtectedTimestamps};
+use keyspace::Timestamp;
+use txn::{Stamp, TxnClient};
+
+/// One per node.
+pub struct Service {
+    pub env: Env,
+    pub cluster: u64,
+    pub txn: TxnClient,
+    pub catalogs: Arc<CatalogCache>,
+    pub jobs: Jobs,
+    pub protections: Arc<dyn ProtectedTimestamps>,
+    pub external_dir: Option<ExternalDir>,
+    /// Returns how far a stream may fall behind before its history is released.
+    pub retention: Box<dyn Fn() -> BoxFuture<'static, SqlResult<Duration>> + Send + Sync>,
+}
+
+impl Service {
+    pub async fn now(&self) -> SqlResult<Timestamp> {
+        Ok(self.txn.stamp().await?.at)
+    }
+
+    /// The catalog at a past timestamp.
+    pub async fn catalog_at(&self, at: Timestamp) -> SqlResult<Arc<Catalog>> {
+        Ok(self.catalogs.at(Stamp { at, catalog: Timestamp::ZERO, unsettled: true }, None).await?)
+    }
+
+    /// Keeps the history from `at` on, until `at` is as old as the retention.
+    pub(crate) async fn protect(&self, owner: &str, at: Timestamp) -> SqlResult<()> {
+        let age = age(at, self.now().await?);
+        self.protections.protect(owner, at, (self.retention)().await?.saturating_sub(age)).await
+    }
+}
+
+pub(crate) fn age(at: Timestamp, now: Timestamp) -> Duration {
+    Duration::from_millis(now.unix_ms().saturating_sub(at.unix_ms()))
+}

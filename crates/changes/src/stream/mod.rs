@@ -1,0 +1,136 @@
+//! The committed changes of some tables, as whole transactions in commit order.
+//!
+//! A stream advances in *rounds*. A round takes a timestamp, reads the changes up to it from all ranges, and sorts them by
+//! their commit timestamps, which are unique. Reading forbids later commits at or below that timestamp, so it is then
+//! *resolved*. The stream keeps no state but that position, so it can continue on any node.
+//!
+//! A transaction appears as its net effect on each row. `docs/internals/changes.md` describes the design.
+
+mod collisions;
+mod rewrite;
+mod round;
+mod schema;
+mod sorter;
+mod source;
+mod style;
+
+use std::hash::BuildHasher;
+use std::sync::Arc;
+use std::time::Duration;
+
+use catalog::{Catalog, SqlResult, Table};
+use expr::Row;
+use keyspace::Timestamp;
+use txn::Stamp;
+
+pub(crate) use self::round::Round;
+use self::round::RoundBuilder;
+use self::schema::Schema;
+pub(crate) use self::source::{Source, TableScan};
+pub use self::style::TextStyle;
+use crate::service::Service;
+
+/// The age of a timestamp when it is read. A transaction that is still open then has to commit at a later one.
+const SETTLE: Duration = Duration::from_millis(400);
+
+/// The additional pause after a round without changes.
+const IDLE_PAUSE: Duration = Duration::from_millis(500);
+
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// The most history in one round, which bounds its temporary file.
+const ROUND_MS_MAX: u64 = 3_600_000;
+
+/// Chooses the tables to follow under each version of the catalog.
+pub(crate) trait Selection: Send + Sync {
+    /// The tables must store rows. An error ends the stream just before that version.
+    fn tables(&self, catalog: &Catalog) -> SqlResult<Vec<Table>>;
+
+    /// True if the changes are applied to tables with the same unique constraints, one row at a time.
+    fn is_applied(&self) -> bool {
+        false
+    }
+}
+
+pub(crate) struct Event {
+    /// The commit timestamp.
+    pub at: Timestamp,
+    /// The catalog as the transaction left it.
+    pub catalog: Arc<Catalog>,
+    pub change: Change,
+}
+
+/// Within a transaction, truncations come first, then deletes, updates and inserts.
+pub(crate) enum Change {
+    Truncate(Vec<Table>),
+    /// The rows are in the order of [`catalog::TableDescriptor::row_columns`].
+    Row {
+        table: Table,
+        old: Option<Row>,
+        new: Option<Row>,
+    },
+    Commit,
+}
+
+pub(crate) struct ChangeStream {
+    service: Arc<Service>,
+    selection: Arc<dyn Selection>,
+    id: u64,
+    /// Everything at or below it was in earlier rounds.
+    position: Timestamp,
+    /// The schema at `position`, once it is loaded.
+    schema: Option<Arc<Schema>>,
+    /// The pause before the next round; `None` while the stream is catching up.
+    pause: Option<Duration>,
+}
+
+impl ChangeStream {
+    /// The caller protects the history from `position` on. `name` is unique among the streams of the cluster.
+    pub fn new(service: &Arc<Service>, name: &str, selection: Arc<dyn Selection>, position: Timestamp) -> ChangeStream {
+        let id = foldhash::fast::FixedState::default().hash_one(name);
+        ChangeStream { service: service.clone(), selection, id, position, schema: None, pause: Some(Duration::ZERO) }
+    }
+
+    pub fn position(&self) -> Timestamp {
+        self.position
+    }
+
+    /// Waits for the next round, which may be empty. It continues to wait while the cluster is unavailable.
+    pub async fn next_round(&mut self) -> SqlResult<Round> {
+        loop {
+            match self.try_next_round().await {
+                Err(error) if jobs::is_transient(&error) => tracing::debug!(%error, "a change stream is waiting"),
+                outcome => return outcome,
+            }
+            self.service.env.sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    async fn try_next_round(&mut self) -> SqlResult<Round> {
+        self.service.env.sleep(self.pause.unwrap_or_default()).await;
+        let until = self.service.txn.stamp().await?;
+        self.service.env.sleep(self.pause.map_or(Duration::ZERO, |_| SETTLE)).await;
+        let round = self.read_until(until).await?;
+        let pause = if round.is_empty() { IDLE_PAUSE } else { Duration::ZERO };
+        self.pause = (round.resolved() == until.at).then_some(pause);
+        Ok(round)
+    }
+
+    /// Reads a round that ends at `until`, or earlier if that is far ahead.
+    pub async fn read_until(&mut self, until: Stamp) -> SqlResult<Round> {
+        let (service, after) = (&*self.service, self.position);
+        let first = match &self.schema {
+            Some(schema) => schema.clone(),
+            None => Arc::new(Schema::new(service.catalog_at(after).await?, &*self.selection)?),
+        };
+        let mut at = until.at.min(Timestamp::new(after.unix_ms() + ROUND_MS_MAX, 0)).max(after);
+        let mut schemas = vec![first];
+        if until.unsettled || until.catalog > after {
+            at = schema::read_versions(service, &*self.selection, self.id, (after, at), &mut schemas).await?;
+        }
+        let last = schemas.last().cloned();
+        let round = RoundBuilder::new(service, schemas, self.selection.is_applied()).read(self.id, after, at).await?;
+        (self.position, self.schema) = (at, last);
+        Ok(round)
+    }
+}

@@ -1,0 +1,69 @@
+//! A followed table under one version of the catalog, and the reading of its rows.
+
+use std::sync::{Arc, OnceLock};
+
+use catalog::{Catalog, SqlError, SqlResult, Table};
+use executor::TableFormat;
+use expr::{EvalContext, Row};
+use keyspace::{IndexId, Key, Span, TableId, Timestamp, index_span};
+use txn::{ExportRequest, TxnClient};
+
+use super::style::TextStyle;
+
+pub(crate) struct Source {
+    pub table: Table,
+    pub storage: TableId,
+    catalog: Arc<Catalog>,
+    /// Most tables do not change under a given version, so it is built on first use.
+    format: OnceLock<TableFormat>,
+}
+
+impl Source {
+    /// `None` for a relation without storage.
+    pub fn new(table: Table, catalog: &Arc<Catalog>) -> Option<Source> {
+        Some(Source { storage: table.storage()?, table, catalog: catalog.clone(), format: OnceLock::new() })
+    }
+
+    /// The keys of its rows.
+    pub fn span(&self) -> Span {
+        index_span(self.storage, IndexId::PRIMARY)
+    }
+
+    pub fn format(&self) -> SqlResult<&TableFormat> {
+        if let Some(format) = self.format.get() {
+            return Ok(format);
+        }
+        let format = TableFormat::new(&self.table, &self.catalog)?;
+        Ok(self.format.get_or_init(|| format))
+    }
+
+    pub fn decode(&self, key: &[u8], value: &[u8]) -> SqlResult<Row> {
+        let mut row = Row::new();
+        self.format()?.row_layout()?.decode(key, value, &mut row).map_err(|_| {
+            SqlError::new(sqlstate::DATA_CORRUPTED, format!("the row at {} cannot be read", Key::from(key)))
+        })?;
+        Ok(row)
+    }
+
+    /// Runs `work` under the default settings and this version's types.
+    pub fn with_context<T>(&self, work: impl FnOnce(&EvalContext<'_>) -> T) -> T {
+        TextStyle::default().with_context(&self.catalog, self.table.database, work)
+    }
+}
+
+/// The rows of a span that are visible at one timestamp.
+pub(crate) struct TableScan(Option<ExportRequest>);
+
+impl TableScan {
+    pub fn new(span: Span, at: Timestamp) -> TableScan {
+        TableScan((!span.is_empty()).then(|| ExportRequest::new(span, None, at)))
+    }
+
+    /// Keys and values. A page may be empty although more follow.
+    pub async fn next_page(&mut self, txn: &TxnClient) -> SqlResult<Option<Vec<(Key, bytes::Bytes)>>> {
+        let Some(request) = self.0.clone() else { return Ok(None) };
+        let page = txn.export(request).await?;
+        self.0 = page.resume;
+        Ok(Some(page.versions.into_iter().filter_map(|version| Some((version.key, version.value?))).collect()))
+    }
+}
