@@ -10,6 +10,7 @@ use super::backups::Backups;
 use super::bulk;
 use super::causal::Causal;
 use super::families::Families;
+use super::feed::Feed;
 use super::g2::G2;
 use super::listen::Listen;
 use super::long_fork::LongFork;
@@ -47,6 +48,7 @@ pub enum Kind {
     Backups,
     Reports,
     Bulk,
+    Feed,
 }
 
 impl Kind {
@@ -55,7 +57,8 @@ impl Kind {
         [Kind::Families, Kind::Notices, Kind::Queue, Kind::Sequence, Kind::Listen, Kind::Triggers];
 
     /// Workloads that only some seeds have, each with its share of them.
-    const OCCASIONAL: &[(Kind, f64)] = &[(Kind::Backups, 0.25), (Kind::Reports, 0.2), (Kind::Bulk, 0.15)];
+    const OCCASIONAL: &[(Kind, f64)] =
+        &[(Kind::Backups, 0.25), (Kind::Reports, 0.2), (Kind::Bulk, 0.15), (Kind::Feed, 0.2)];
 
     /// Workloads that record a history.
     pub const ALL: [Kind; 9] = [
@@ -90,6 +93,7 @@ impl Kind {
             Kind::Backups => "backups",
             Kind::Reports => "reports",
             Kind::Bulk => "bulk",
+            Kind::Feed => "feed",
         }
     }
 
@@ -140,6 +144,7 @@ impl Kind {
             Kind::Backups => Backups::boxed(world),
             Kind::Reports => Reports::boxed(world),
             Kind::Bulk => Scripted::boxed(world, &bulk::BULK),
+            Kind::Feed => Feed::boxed(world),
         }
     }
 }

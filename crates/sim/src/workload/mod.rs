@@ -20,6 +20,7 @@ mod backups;
 mod bulk;
 mod causal;
 mod families;
+mod feed;
 mod g2;
 mod listen;
 mod long_fork;

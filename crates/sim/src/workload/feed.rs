@@ -1,0 +1,249 @@
+//! Follows a table with a change feed while clients write to it, truncate it and rewrite it.
+//!
+//! In the end the feed's files are replayed. Apart from duplicates, the changes must be in commit order, each must begin
+//! with the row that the last one left, and the result must equal the table. No change may follow a resolved timestamp that
+//! covers it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use backup::Store;
+use futures::future::BoxFuture;
+use keyspace::Key;
+use parking_lot::Mutex;
+use serde_json::Value;
+use sql::SqlResult;
+use txn::IdKind;
+
+use super::Shift;
+use super::recorder::Recorded;
+use super::sql_client::SqlClient;
+use crate::gateway::{Gateway, Gateways};
+use crate::world::spawn;
+use crate::{Random, World};
+
+/// The key-value workloads use the first storage ids without allocating them.
+const RAW_TABLE_IDS: u32 = 100;
+
+/// How long the feed may take to catch up after the faults, in seconds.
+const CATCH_UP_SECONDS: u32 = 60;
+
+#[derive(Clone)]
+pub(super) struct Feed {
+    world: World,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Default)]
+struct State {
+    gateways: Option<Gateways>,
+    has_table: bool,
+    /// Each attempt to create the feed has a folder of its own, because one that has failed may have created it too.
+    attempts: u64,
+    folder: Option<String>,
+    acknowledged: u64,
+}
+
+/// The table according to the messages so far.
+#[derive(Default)]
+struct Replay {
+    rows: BTreeMap<i64, i64>,
+    seen: BTreeSet<(u64, Option<i64>)>,
+    latest: u64,
+    resolved: u64,
+}
+
+impl Replay {
+    fn apply(&mut self, line: &str) -> Result<(), &'static str> {
+        let message: Value = serde_json::from_str(line).map_err(|_| "it is not JSON")?;
+        let (id, value) = (message["key"]["id"].as_i64(), &message["value"]);
+        if let Some(resolved) = value["resolved"].as_str() {
+            self.resolved = self.resolved.max(resolved.parse().map_err(|_| "its timestamp is not a number")?);
+            return Ok(());
+        }
+        let at = value["source"]["lsn"].as_u64().ok_or("it has no LSN")?;
+        if at <= self.resolved {
+            return Err("it is behind a resolved timestamp");
+        }
+        if !self.seen.insert((at, id)) {
+            return Ok(());
+        }
+        if at < std::mem::replace(&mut self.latest, at) {
+            return Err("it is out of order");
+        }
+        let before = match (id, value["after"]["n"].as_i64()) {
+            (Some(id), Some(n)) => self.rows.insert(id, n),
+            (Some(id), None) => self.rows.remove(&id),
+            (None, _) => {
+                self.rows.clear();
+                None
+            }
+        };
+        if before == value["before"]["n"].as_i64() { Ok(()) } else { Err("a change before it is missing") }
+    }
+}
+
+fn next_write(random: &mut Random) -> String {
+    let (id, other) = (random.below(12), random.below(12));
+    let upsert = format!("INSERT INTO counters VALUES ({id}, 0) ON CONFLICT (id) DO UPDATE SET n = counters.n + 1");
+    match random.below(30) {
+        0 => format!("TRUNCATE counters; {upsert}"),
+        1 => "ALTER TABLE counters ALTER n TYPE int USING n + id % 2".to_owned(),
+        2 => "ALTER TABLE counters ADD IF NOT EXISTS note text DEFAULT 'new'".to_owned(),
+        3 => "ALTER TABLE counters DROP IF EXISTS note".to_owned(),
+        4..8 => format!("DELETE FROM counters WHERE id = {id}"),
+        8..14 => format!("UPDATE counters SET n = n + 1 WHERE id >= {other}; {upsert}"),
+        _ => upsert,
+    }
+}
+
+async fn execute(gateways: &Gateways, node: usize, text: String) -> Option<SqlResult<()>> {
+    let (gateway, server) = gateways.get_sql(node)?;
+    let work = async move {
+        let mut client = SqlClient::connect(&server).await?;
+        let result = client.run(&text).await;
+        client.session.close().await;
+        result
+    };
+    gateway.run(work).await
+}
+
+impl Feed {
+    pub fn boxed(world: &World) -> Box<dyn Recorded> {
+        Box::new(Feed { world: world.clone(), state: Arc::default() })
+    }
+
+    async fn step(&self, gateways: &Gateways, random: &mut Random) -> Option<()> {
+        let node = random.below(gateways.len() as u64) as usize;
+        if !self.state.lock().has_table {
+            let (gateway, _) = gateways.get_sql(node)?;
+            let client = gateway.txn.clone();
+            gateway
+                .run(async move { client.oracle().allocate_ids(IdKind::Storage, RAW_TABLE_IDS).await })
+                .await?
+                .ok()?;
+            let create = "CREATE TABLE IF NOT EXISTS counters (id int PRIMARY KEY, n int)";
+            execute(gateways, node, create.to_owned()).await?.ok()?;
+            self.state.lock().has_table = true;
+        } else if self.state.lock().folder.is_none() && random.chance(0.3) {
+            let folder = {
+                let mut state = self.state.lock();
+                state.attempts += 1;
+                format!("feed{}", state.attempts)
+            };
+            let create = format!("CREATE CHANGEFEED FOR TABLE counters INTO 'file:{folder}' WITH (resolved = '1s')");
+            execute(gateways, node, create).await?.ok()?;
+            self.state.lock().folder.get_or_insert(folder);
+        } else {
+            execute(gateways, node, next_write(random)).await?.ok()?;
+            self.state.lock().acknowledged += 1;
+        }
+        Some(())
+    }
+
+    async fn replay(&self, store: &Store, folder: &str) -> Option<Replay> {
+        let mut replay = Replay::default();
+        for file in store.files(folder).await.ok()?.keys() {
+            let bytes = store.get(&format!("{folder}/{file}")).await.ok()??;
+            for line in String::from_utf8_lossy(&bytes).lines() {
+                if let Err(problem) = replay.apply(line) {
+                    self.world.violation("feed", format!("{problem}: {line} in {file}"));
+                    return None;
+                }
+            }
+        }
+        Some(replay)
+    }
+
+    /// `None` if it has to be tried again.
+    async fn audit(&self, gateways: &Gateways, node: usize, folder: &str) -> Option<()> {
+        let (gateway, server) = gateways.get_sql(node)?;
+        let client = gateway.txn.clone();
+        let end = gateway.run(async move { client.stamp().await }).await?.ok()?.at;
+        let store = Store::of_url("file:", server.external_dir(), false).ok()?;
+        let mut rows: Vec<String> = Vec::new();
+        for _ in 0..CATCH_UP_SECONDS {
+            let Some(replay) = self.replay(&store, folder).await else { return Some(()) };
+            rows = replay.rows.iter().map(|(id, n)| format!("{id}={n}")).collect();
+            if replay.resolved >= end.0 {
+                break;
+            }
+            self.world.sleep(Duration::from_secs(1)).await;
+        }
+        let check = format!(
+            "DO $$ DECLARE
+                stored text = (SELECT coalesce(string_agg(id || '=' || n, ' ' ORDER BY id), '') FROM counters);
+                failure text = (SELECT min(error) FROM cairn.jobs WHERE kind = 'changefeed' AND state <> 'running');
+            BEGIN
+                ASSERT failure IS NULL, failure;
+                ASSERT stored = '{0}', 'the feed gives {0}, but the table has ' || stored;
+            END $$",
+            rows.join(" ")
+        );
+        match execute(gateways, node, check).await? {
+            Err(error) if error.state().starts_with("P0") => self.world.violation("feed", error.to_string()),
+            outcome => outcome.ok()?,
+        }
+        Some(())
+    }
+}
+
+impl Recorded for Feed {
+    fn name(&self) -> &'static str {
+        "feed"
+    }
+
+    fn split_keys(&self) -> Vec<Key> {
+        Vec::new()
+    }
+
+    fn more_split_keys(&self) -> Vec<Key> {
+        Vec::new()
+    }
+
+    fn start_client(&self, gateways: &Gateways, shift: &Shift) {
+        self.state.lock().gateways = Some(gateways.clone());
+        let (feed, gateways, mut random) = (self.clone(), gateways.clone(), self.world.split_random());
+        let (shift, working) = (shift.clone(), shift.clock_in());
+        spawn(async move {
+            while !shift.is_over() {
+                feed.step(&gateways, &mut random).await;
+                shift.turn().await;
+                feed.world.sleep(Duration::from_millis(random.between(20, 400))).await;
+            }
+            drop(working);
+        });
+    }
+
+    fn read_all<'a>(&'a self, _gateway: &'a Gateway) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let started = {
+                let state = self.state.lock();
+                state.gateways.clone().zip(state.folder.clone())
+            };
+            let Some((gateways, folder)) = started else { return true };
+            for node in 0..gateways.len() {
+                if self.audit(&gateways, node, &folder).await.is_some() {
+                    return true;
+                }
+            }
+            false
+        })
+    }
+
+    fn acknowledged(&self) -> u64 {
+        self.state.lock().acknowledged
+    }
+
+    /// Violations are reported when they are seen.
+    fn judge(&self) {}
+
+    fn counts(&self) -> (u64, u64) {
+        (self.acknowledged(), self.acknowledged())
+    }
+
+    fn history(&self) -> String {
+        String::new()
+    }
+}
