@@ -1,7 +1,8 @@
 //! ADD COLUMN, DROP COLUMN and ALTER COLUMN.
 
 use catalog::{
-    ColumnDescriptor, ColumnId, ObjectId, SqlError, SqlResult, SystemColumn, Table, TableDescriptor, Volatility,
+    ColumnDescriptor, ColumnId, ObjectId, SqlError, SqlResult, StoredExpr, SystemColumn, Table, TableDescriptor,
+    Volatility,
 };
 use expr::{Expr, Oid};
 use planner::bind;
@@ -17,7 +18,12 @@ use crate::ddl::user_type::composite;
 use crate::ddl::{Editor, options, sequence};
 
 impl Alteration {
-    pub(super) async fn add_column(&mut self, editor: &mut Editor<'_>, definition: &ColumnDefinition) -> SqlResult<()> {
+    /// Returns the column's default.
+    pub(super) async fn add_column(
+        &mut self,
+        editor: &mut Editor<'_>,
+        definition: &ColumnDefinition,
+    ) -> SqlResult<Option<StoredExpr>> {
         let mut table = self.table(editor);
         let id = columns::add(editor, &mut table, definition).await?;
         columns::add_generated(editor, &mut table, &[definition])?;
@@ -33,10 +39,11 @@ impl Alteration {
         }
         composite::check_extensible(editor, &self.original)?;
         self.fill_new_column(editor, column)?;
+        let default = column.default.clone();
         whole_row::add_column(&mut table, id);
         editor.save_table(table);
         editor.resave_views_on(self.original.oid);
-        Ok(())
+        Ok(default)
     }
 
     /// Gives existing rows the default. A constant is recorded in the descriptor; anything else needs a rewrite.

@@ -5,7 +5,7 @@ use catalog::{
 };
 use syntax::ast::{AlterTableAction, ColumnChange, TableConstraint, TableConstraintKind, TriggerSelection};
 
-use super::Alteration;
+use super::{AddedColumns, Alteration};
 use crate::ddl::index::define;
 use crate::ddl::partition::{attach, scheme};
 use crate::ddl::table::{checks, columns, foreign_keys, whole_row};
@@ -56,13 +56,6 @@ pub(super) fn check_action(table: &TableDescriptor, action: &AlterTableAction, o
     }
 }
 
-/// True if the subcommand sets the default of a column that the same statement adds. Partitions fill a new column with their
-/// parent's default, so they must have it first.
-pub(super) fn must_follow_partitions(table: &TableDescriptor, action: &AlterTableAction) -> bool {
-    let AlterTableAction::AlterColumn { name, change: ColumnChange::SetDefault(_) } = action else { return false };
-    scheme::has_partitions(table) && table.column_named(name.as_str()).is_none()
-}
-
 fn needs_recursion() -> SqlError {
     SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, "cannot alter only the partitioned table when partitions exist")
         .with_hint("Do not specify the ONLY keyword.")
@@ -103,11 +96,15 @@ impl Alteration {
     }
 
     /// Gives a partition what its partitioned table has and it lacks.
-    pub(super) async fn inherit(&mut self, editor: &mut Editor<'_>) -> SqlResult<()> {
+    pub(super) async fn inherit(&mut self, editor: &mut Editor<'_>, added: &AddedColumns) -> SqlResult<()> {
         let mut table = self.table(editor);
         let parent = editor.table(table.partition_of.expect("only a partition inherits"));
         for id in attach::add_missing_columns(editor, &mut table, &parent)? {
-            self.fill_new_column(editor, columns::column_mut(&mut table, id))?;
+            let column = columns::column_mut(&mut table, id);
+            let current = column.default.clone();
+            column.default = added.get(&column.name).unwrap_or(&current).clone();
+            self.fill_new_column(editor, column)?;
+            column.default = current;
             whole_row::add_column(&mut table, id);
         }
         inherit_checks(editor, &parent, &mut table).await?;

@@ -10,7 +10,7 @@ mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalog::{ColumnId, ObjectId, SqlError, SqlResult, Table, TableDescriptor};
+use catalog::{ColumnId, ObjectId, SqlError, SqlResult, StoredExpr, Table, TableDescriptor};
 use expr::{Expr, Oid};
 use syntax::ast::{AlterTable, AlterTableAction, ColumnChange, ObjectKind, ObjectReference};
 
@@ -21,6 +21,10 @@ use crate::ddl::partition::{attach, scheme};
 use crate::ddl::table::{columns, derived_keys, rewrite, split};
 use crate::ddl::{AfterCommit, Editor, index, role, trigger};
 
+/// The columns that a statement has added, each with the default that fills the existing rows of the table and of its
+/// partitions. A later subcommand may have set another.
+type AddedColumns = BTreeMap<String, Option<StoredExpr>>;
+
 pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()> {
     let object = ObjectReference::new(alter.kind, alter.name.clone());
     match address::resolve_for_alter(editor, &object, alter.if_exists)? {
@@ -30,13 +34,10 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()>
         Some(found) => {
             let table = editor.table(found.oid());
             alter.actions.iter().try_for_each(|action| check_applies(&table, action, alter.only))?;
-            let (later, first): (Vec<_>, Vec<_>) =
-                alter.actions.iter().cloned().partition(|action| inherit::must_follow_partitions(&table, action));
-            for actions in [first, later].into_iter().filter(|actions| !actions.is_empty()) {
-                alter_one(editor, table.oid, &actions, Scope::Named { only: alter.only }).await?;
-                if !alter.only {
-                    alter_partitions(editor, table.oid, &actions).await?;
-                }
+            let mut added = AddedColumns::new();
+            alter_one(editor, table.oid, &alter.actions, Scope::Named { only: alter.only }, &mut added).await?;
+            if !alter.only {
+                alter_partitions(editor, table.oid, &alter.actions, added).await?;
             }
             for action in &alter.actions {
                 if let AlterTableAction::AlterColumn { name, change: ColumnChange::SetType { .. } } = action {
@@ -50,12 +51,12 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()>
 
 /// Gives the partitions of a table, at all levels, the columns, constraints, indexes and triggers that they lack.
 pub async fn propagate(editor: &mut Editor<'_>, table: Oid) -> SqlResult<()> {
-    alter_partitions(editor, table, &[]).await
+    alter_partitions(editor, table, &[], AddedColumns::new()).await
 }
 
 /// [`propagate`] for a table that has just become a partition.
 pub async fn adopt(editor: &mut Editor<'_>, partition: Oid) -> SqlResult<()> {
-    alter_one(editor, partition, &[], Scope::Partition).await?;
+    alter_one(editor, partition, &[], Scope::Partition, &mut AddedColumns::new()).await?;
     propagate(editor, partition).await
 }
 
@@ -69,7 +70,12 @@ pub async fn restore_primary_indexes(editor: &mut Editor<'_>) -> SqlResult<()> {
     Ok(())
 }
 
-async fn alter_partitions(editor: &mut Editor<'_>, table: Oid, actions: &[AlterTableAction]) -> SqlResult<()> {
+async fn alter_partitions(
+    editor: &mut Editor<'_>,
+    table: Oid,
+    actions: &[AlterTableAction],
+    mut added: AddedColumns,
+) -> SqlResult<()> {
     let is_local = |action| {
         matches!(action, &AlterTableAction::AttachPartition { .. } | &AlterTableAction::DetachPartition { .. })
     };
@@ -77,12 +83,18 @@ async fn alter_partitions(editor: &mut Editor<'_>, table: Oid, actions: &[AlterT
         return Ok(());
     }
     for partition in scheme::tree(editor, &editor.table(table)).iter().skip(1) {
-        alter_one(editor, partition.oid, actions, Scope::Partition).await?;
+        alter_one(editor, partition.oid, actions, Scope::Partition, &mut added).await?;
     }
     Ok(())
 }
 
-async fn alter_one(editor: &mut Editor<'_>, table: Oid, actions: &[AlterTableAction], scope: Scope) -> SqlResult<()> {
+async fn alter_one(
+    editor: &mut Editor<'_>,
+    table: Oid,
+    actions: &[AlterTableAction],
+    scope: Scope,
+    added: &mut AddedColumns,
+) -> SqlResult<()> {
     let lost = editor.lost_primary_key.iter().position(|lost| lost.oid == table);
     let original = lost.map(|position| editor.lost_primary_key.remove(position)).unwrap_or_else(|| editor.table(table));
     let must_keep_rows = !only_validates(editor, &original, actions).await?;
@@ -99,7 +111,8 @@ async fn alter_one(editor: &mut Editor<'_>, table: Oid, actions: &[AlterTableAct
                     editor.skip_or_fail(*if_not_exists, error)?;
                     skipped.insert(position);
                 } else {
-                    alteration.add_column(editor, column).await?;
+                    let default = alteration.add_column(editor, column).await?;
+                    added.insert(column.name.as_str().to_owned(), default);
                 }
             }
             Step::Action(action) => alteration.apply(editor, action).await?,
@@ -108,7 +121,7 @@ async fn alter_one(editor: &mut Editor<'_>, table: Oid, actions: &[AlterTableAct
         }
     }
     if scope == Scope::Partition {
-        alteration.inherit(editor).await?;
+        alteration.inherit(editor, added).await?;
     }
     alteration.finish(editor).await
 }
