@@ -38,7 +38,7 @@ function advice(cluster) {
     silent.length > 0 && [
       "If ",
       nodeLinks(silent),
-      ` show a healthy cluster, the network has cut off n${cluster.node}. Send clients to those nodes.`,
+      ` still have a quorum, the network has cut off n${cluster.node}. Send clients to those nodes.`,
     ],
     "Start stopped nodes with their data directories. The cluster resumes by itself, with every committed write.",
     ["Use ", h("code", {}, "cairn recover"), " only for nodes that are permanently lost. It can lose recent writes."],
