@@ -2,11 +2,15 @@
 
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
+use catalog::{Catalog, SqlError, SqlResult};
+use changes::subscribe::LocalSession;
 use env::BoxFuture;
-use expr::{EvalContext, Row};
+use expr::{EvalContext, Oid, Row};
+use futures::stream::{BoxStream, TryStreamExt};
 use planner::plan::Field;
+use txn::Transaction;
 
 use crate::session::{CopyFormat, Mark, Notice, Output, Server, Session, Startup};
 
@@ -28,6 +32,14 @@ pub struct Outcome {
     pub row_count: u64,
 }
 
+/// Stands in for the client of a statement.
+#[derive(Default)]
+struct Client<'a> {
+    outcome: Outcome,
+    /// The data of COPY FROM STDIN.
+    input: Option<BoxStream<'a, SqlResult<Bytes>>>,
+}
+
 impl JobSession {
     /// The session belongs to `user` itself, so that a trigger cannot return to a more powerful role.
     pub async fn open(server: &Arc<Server>, user: &str, database: &str) -> SqlResult<JobSession> {
@@ -37,8 +49,42 @@ impl JobSession {
     }
 
     pub async fn run(&mut self, statement: &str) -> SqlResult<Outcome> {
-        let mut outcome = Outcome::default();
-        self.0.simple(statement, &mut outcome).await.map(|()| outcome)
+        let mut client = Client::default();
+        self.0.simple(statement, &mut client).await.map(|()| client.outcome)
+    }
+
+    /// Rolls back an open transaction.
+    pub async fn close(self) {
+        self.0.close().await;
+    }
+}
+
+#[async_trait]
+impl LocalSession for JobSession {
+    fn id(&self) -> u32 {
+        self.0.id()
+    }
+
+    async fn run(&mut self, sql: &str) -> SqlResult<()> {
+        JobSession::run(self, sql).await.map(drop)
+    }
+
+    async fn prepare(&mut self, name: &str, sql: &str, parameters: &[Oid]) -> SqlResult<()> {
+        self.0.parse(name, sql, parameters).await
+    }
+
+    async fn execute(&mut self, name: &str, parameters: Vec<Option<Bytes>>) -> SqlResult<u64> {
+        let mut client = Client::default();
+        self.0.bind("", name, parameters, &[]).await?;
+        self.0.execute("", 0, &mut client).await.map(|()| client.outcome.row_count)
+    }
+
+    async fn copy(&mut self, sql: &str, data: BoxStream<'_, SqlResult<Bytes>>) -> SqlResult<()> {
+        self.0.simple(sql, &mut Client { outcome: Outcome::default(), input: Some(data) }).await
+    }
+
+    async fn transaction(&mut self) -> SqlResult<(Arc<Transaction>, Arc<Catalog>)> {
+        self.0.transaction().await
     }
 }
 
@@ -46,7 +92,7 @@ fn no_client<T>() -> SqlResult<T> {
     Err(SqlError::not_supported("COPY or a suspended portal in a job"))
 }
 
-impl Output for Outcome {
+impl Output for Client<'_> {
     fn rows<'a>(
         &'a mut self,
         fields: &'a [Field],
@@ -54,13 +100,13 @@ impl Output for Outcome {
         ctx: &'a EvalContext<'a>,
     ) -> BoxFuture<'a, SqlResult<()>> {
         if let Some((field, value)) = fields.first().zip(rows.last().and_then(|row| row.first())) {
-            self.value = (!value.is_null()).then(|| value.text_form(field.ty, ctx));
+            self.outcome.value = (!value.is_null()).then(|| value.text_form(field.ty, ctx));
         }
         self.flush()
     }
 
     fn complete(&mut self, tag: &str) -> SqlResult<()> {
-        self.row_count = tag.rsplit(' ').next().and_then(|count| count.parse().ok()).unwrap_or(0);
+        self.outcome.row_count = tag.rsplit(' ').next().and_then(|count| count.parse().ok()).unwrap_or(0);
         Ok(())
     }
 
@@ -97,11 +143,16 @@ impl Output for Outcome {
     }
 
     fn copy_in(&mut self, _: CopyFormat, _: usize) -> BoxFuture<'_, SqlResult<()>> {
-        Box::pin(async { no_client() })
+        self.flush()
     }
 
     fn copy_data(&mut self) -> BoxFuture<'_, SqlResult<Option<Bytes>>> {
-        Box::pin(async { no_client() })
+        Box::pin(async {
+            match &mut self.input {
+                Some(input) => input.try_next().await,
+                None => no_client(),
+            }
+        })
     }
 
     fn copy_out(&mut self, _: CopyFormat, _: usize) -> SqlResult<()> {

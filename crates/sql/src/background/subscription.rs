@@ -1,14 +1,191 @@
-//! One job for each subscription, which runs its worker.
+//! One job for each subscription, for as long as that exists. The job runs the worker while the subscription is enabled,
+//! and starts it again after an error or a change of the subscription.
 
+use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
-use jobs::JobKind;
+use async_trait::async_trait;
+use backup::ExternalDir;
+use bytes::Bytes;
+use catalog::{Catalog, SqlError, SqlResult, SubscriptionDescriptor};
+use changes::subscribe::{JOB_KIND, Progress, Status, Worker, new_job};
+use env::Env;
+use expr::{Oid, quote_identifier};
+use jobs::{Job, JobError, JobKind, JobUpdate, Jobs, is_transient};
+use parking_lot::Mutex;
+use prost::Message;
 use tokio::sync::watch;
 
+use super::session::JobSession;
 use crate::services::Server;
 use crate::services::job::JobService;
 
+/// How often a node checks that each subscription has a job.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How often a job looks for a change of its subscription, and stores its status.
+const WATCH_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The pause after an error doubles up to PostgreSQL's `wal_retrieve_retry_interval`.
+const FIRST_PAUSE: Duration = Duration::from_millis(250);
+const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+
+/// The defaults of the owner and the database must not stop the worker, or let it find another user's functions.
+const SETTINGS: &str = "SET session_replication_role = replica; SET search_path = ''; SET row_security = off; \
+    SET client_encoding = 'UTF8'; SET default_transaction_read_only = off; SET statement_timeout = 0; SET lock_timeout = 0";
+
+struct SubscriptionJobs {
+    server: Arc<Server>,
+    jobs: Jobs,
+    external_dir: Option<ExternalDir>,
+}
+
 /// Starts the task that gives each subscription a job, and returns the kind of those jobs.
-pub fn start(_: &Arc<Server>, _: &JobService, _: watch::Receiver<bool>) -> Vec<(&'static str, Arc<dyn JobKind>)> {
-    Vec::new()
+pub fn start(
+    server: &Arc<Server>,
+    service: &JobService,
+    mut stopping: watch::Receiver<bool>,
+) -> [(&'static str, Arc<dyn JobKind>); 1] {
+    let (jobs, external_dir) = (service.jobs.clone(), service.backup.external_dir.clone());
+    let kind = Arc::new(SubscriptionJobs { server: server.clone(), jobs, external_dir });
+    let maintained = kind.clone();
+    server.config.env.spawn("subscriptions", async move {
+        tokio::select! {
+            biased;
+            _stopped = stopping.wait_for(|stopping| *stopping) => {}
+            () = maintained.maintain() => {}
+        }
+    });
+    [(JOB_KIND, kind)]
+}
+
+impl SubscriptionJobs {
+    fn env(&self) -> &Env {
+        &self.server.config.env
+    }
+
+    async fn catalog(&self) -> SqlResult<Arc<Catalog>> {
+        Ok(self.server.catalogs.at(self.server.config.txn.stamp().await?, None).await?)
+    }
+
+    /// The leader of the system range always has the newest catalog loaded.
+    async fn maintain(&self) {
+        loop {
+            self.env().sleep(CHECK_INTERVAL).await;
+            if self.server.catalogs.newest().is_some_and(|catalog| all(&catalog).next().is_some())
+                && let Err(error) = self.create_missing_jobs().await
+            {
+                tracing::debug!(%error, "could not check the jobs of subscriptions");
+            }
+        }
+    }
+
+    async fn create_missing_jobs(&self) -> SqlResult<()> {
+        let ((jobs, _), catalog) = (self.jobs.active().await?, self.catalog().await?);
+        for new in all(&catalog).map(|subscription| new_job(&catalog, subscription)).collect::<Vec<_>>() {
+            if !jobs.iter().any(|job| job.kind == JOB_KIND && job.subject == new.subject) {
+                self.jobs.create(&new).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores the status whenever it changes. Returns when the subscription changes, and fails when the lease ends.
+    async fn watch(&self, job: &Job, subscription: &SubscriptionDescriptor, status: &Mutex<Status>) -> SqlResult<()> {
+        loop {
+            self.env().sleep(WATCH_INTERVAL).await;
+            let (stored, current) = (self.jobs.get(job.id).await?, status.lock().clone());
+            if stored.epoch != job.epoch || Status::of(&stored) != current {
+                let store = |update: &mut JobUpdate| {
+                    (update.job.checkpoint, update.job.error) = (current.encode_to_vec().into(), current.error.clone());
+                };
+                self.jobs.update(job.lease(), store).await?;
+            }
+            if self.catalog().await?.subscription_by_oid(subscription.oid).map(|it| &**it) != Some(subscription) {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn work(&self, subscription: &SubscriptionDescriptor, status: &Mutex<Status>) -> SqlResult<()> {
+        let mut pause = FIRST_PAUSE;
+        while subscription.enabled {
+            let Err(error) = self.run_worker(subscription, status).await;
+            let is_first = record_error(&mut status.lock(), &error);
+            if is_first {
+                let (message, context) = (&error.0.message, error.0.context.as_deref());
+                tracing::warn!(
+                    subscription = subscription.name,
+                    error = message,
+                    context,
+                    "a subscription has stopped"
+                );
+            }
+            if subscription.disable_on_error && !is_transient(&error) {
+                let disable = format!("ALTER SUBSCRIPTION {} DISABLE", quote_identifier(&subscription.name));
+                self.session(&*self.catalog().await?, subscription).await?.run(&disable).await?;
+                break;
+            }
+            pause = if is_first { FIRST_PAUSE } else { (pause * 2).min(LONGEST_PAUSE) };
+            self.env().sleep(pause).await;
+        }
+        std::future::pending().await
+    }
+
+    async fn run_worker(&self, subscription: &SubscriptionDescriptor, status: &Mutex<Status>) -> SqlResult<Infallible> {
+        let catalog = &*self.catalog().await?;
+        let mut session = self.session(catalog, subscription).await?;
+        session.run(SETTINGS).await?;
+        let (env, txn, external_dir) = (self.env(), &self.server.config.txn, self.external_dir.as_ref());
+        let outcome = Worker { env, txn, external_dir, catalog, subscription, status }.run(&mut session).await;
+        session.close().await;
+        outcome
+    }
+
+    async fn session(&self, catalog: &Catalog, subscription: &SubscriptionDescriptor) -> SqlResult<JobSession> {
+        let found = catalog.role_by_oid(subscription.owner).zip(catalog.database_by_oid(subscription.database));
+        let missing = || SqlError::new(sqlstate::UNDEFINED_OBJECT, "a subscription has no owner or no database");
+        let (owner, database) = found.ok_or_else(missing)?;
+        JobSession::open(&self.server, &owner.name, &database.name).await
+    }
+
+    async fn finish(&self, job: &Job, subscription: Oid) -> SqlResult<()> {
+        let mut update = self.jobs.begin_update(job.lease()).await?;
+        Progress::delete(&update.txn, subscription).await?;
+        update.job.error = None;
+        update.succeed("the subscription was dropped");
+        update.commit().await.map(drop)
+    }
+}
+
+#[async_trait]
+impl JobKind for SubscriptionJobs {
+    async fn run(&self, job: &Job, _details: Bytes) -> SqlResult<()> {
+        let (oid, status) = (Oid(job.subject.unwrap_or(0) as u32), Mutex::new(Status::of(job)));
+        while let Some(subscription) = self.catalog().await?.subscription_by_oid(oid).cloned() {
+            status.lock().disconnect();
+            tokio::select! {
+                biased;
+                changed = self.watch(job, &subscription, &status) => changed?,
+                failed = Box::pin(self.work(&subscription, &status)) => failed?,
+            }
+        }
+        self.finish(job, oid).await
+    }
+}
+
+fn all(catalog: &Catalog) -> impl Iterator<Item = &Arc<SubscriptionDescriptor>> {
+    catalog.databases().into_iter().flat_map(|database| catalog.subscriptions(database.oid))
+}
+
+/// Returns false if the last attempt has ended in the same way.
+fn record_error(status: &mut Status, error: &SqlError) -> bool {
+    let count = if status.copying.is_some() { &mut status.sync_errors } else { &mut status.apply_errors };
+    *count += 1;
+    status.disconnect();
+    let mut stored = JobError::from(error);
+    // The context has the LSN that ALTER SUBSCRIPTION … SKIP takes.
+    stored.hint = error.0.context.as_ref().map(|context| format!("({context})")).or(stored.hint);
+    status.error.replace(stored.clone()) != Some(stored)
 }
