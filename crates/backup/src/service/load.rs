@@ -5,7 +5,7 @@ use catalog::{SqlError, SqlResult};
 use expr::stored::remap_row;
 use jobs::{Job, Lease};
 use keyspace::encoding::{put_uint, take_uint};
-use keyspace::{Key, Timestamp};
+use keyspace::{BlockBuilder, Key, PackedWrite, Timestamp};
 use prost::Message;
 use txn::TxnOptions;
 
@@ -24,22 +24,37 @@ const WRITE_OVERHEAD: usize = 48;
 /// `None` deletes.
 type Write = (Key, Option<Bytes>);
 
+/// The rows of one request.
+enum Piece {
+    /// Replicas ingest it as a file, which bypasses their memtables.
+    Run(keyspace::Block),
+    Batch(Vec<Write>),
+}
+
 impl Service {
     pub(super) async fn load(&self, lease: Lease, load: &Load) -> SqlResult<()> {
         let (owned, stage) = (load.clone(), load.plan.position.stage);
-        for batch in self.env.blocking(move || batches(&owned)).await? {
-            self.jobs.retry(|| self.write_batch(lease, stage, &batch)).await?;
+        // Only the first stage writes into empty storage.
+        let run_bytes_max = self.txn.run_bytes_max().filter(|_| stage == 0);
+        for piece in self.env.blocking(move || pieces(&owned, run_bytes_max)).await? {
+            self.jobs.retry(|| self.write(lease, stage, &piece)).await?;
         }
         Ok(())
     }
 
     /// A delayed request of an earlier stage must not overwrite the newer rows of a later one, or those of a published table.
-    async fn write_batch(&self, lease: Lease, stage: u64, batch: &[Write]) -> SqlResult<()> {
+    /// A run is therefore written at the timestamp at which the job was still at its stage.
+    async fn write(&self, lease: Lease, stage: u64, piece: &Piece) -> SqlResult<()> {
         let txn = self.txn.begin(TxnOptions::default()).await?;
         if Checkpoint::of(&self.jobs.fence(&txn, lease).await?)?.position.stage != stage {
             return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "the restore is at another stage"));
         }
-        batch.iter().try_for_each(|(key, value)| txn.put(key.clone(), value.clone(), value.is_none()))?;
+        match piece {
+            Piece::Run(rows) => self.txn.ingest(txn.stamp().at, rows.clone()).await?,
+            Piece::Batch(rows) => {
+                rows.iter().try_for_each(|(key, row)| txn.put(key.clone(), row.clone(), row.is_none()))?
+            }
+        }
         txn.commit().await?;
         Ok(())
     }
@@ -56,19 +71,33 @@ impl Service {
     }
 }
 
-fn batches(load: &Load) -> SqlResult<Vec<Vec<Write>>> {
-    let (mut batches, mut batch, mut bytes) = (Vec::new(), Vec::new(), 0);
+/// Relocation keeps the order of the keys, which a run needs.
+fn pieces(load: &Load, run_bytes_max: Option<usize>) -> SqlResult<Vec<Piece>> {
+    let (mut pieces, mut rows, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let limit = run_bytes_max.unwrap_or(BATCH_BYTES);
     for version in Block::decompress(&load.block)?.visible_at(Timestamp(load.at)) {
         let Some((key, value)) = relocate(version, &load.plan)? else { continue };
-        bytes += key.len() + value.as_ref().map_or(0, Bytes::len) + WRITE_OVERHEAD;
-        batch.push((key, value));
-        if bytes >= BATCH_BYTES {
-            batches.push(std::mem::take(&mut batch));
-            bytes = 0;
+        let size = key.len() + value.as_ref().map_or(0, Bytes::len) + WRITE_OVERHEAD;
+        if bytes + size > limit {
+            pieces.extend(piece(std::mem::take(&mut rows), std::mem::take(&mut bytes), limit));
         }
+        bytes += size;
+        rows.push((key, value));
     }
-    batches.extend((!batch.is_empty()).then_some(batch));
-    Ok(batches)
+    pieces.extend(piece(rows, bytes, limit));
+    Ok(pieces)
+}
+
+/// A few rows are not worth a file, and a single row may be too large for a run.
+fn piece(rows: Vec<Write>, bytes: usize, limit: usize) -> Option<Piece> {
+    if bytes <= BATCH_BYTES || bytes > limit {
+        return (!rows.is_empty()).then_some(Piece::Batch(rows));
+    }
+    let mut run = BlockBuilder::with_capacity(bytes);
+    for (key, value) in &rows {
+        run.push(key, |out| PackedWrite { value: value.as_deref(), ..PackedWrite::default() }.encode(out));
+    }
+    run.finish().map(Piece::Run)
 }
 
 /// `None` for a row of a relation or an index that is not restored.
