@@ -76,3 +76,7 @@ groups:
         expr: cairn_sql_oldest_transaction_seconds > 3600
         labels: { severity: warning }
         annotations: { summary: "A transaction on {{ $labels.instance }} has been open for over an hour." }
+      - alert: CairnReplicationSlotBehind
+        expr: max(cairn_replication_slot_lag_seconds) > 3600
+        labels: { severity: warning }
+        annotations: { summary: "A replication slot is over an hour behind." }

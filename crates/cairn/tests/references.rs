@@ -68,7 +68,8 @@ fn metrics_table(scrape: &str) -> String {
     };
     let (helps, types) = (comments("# HELP "), comments("# TYPE "));
     let row = |(name, kind): (&str, &str)| {
-        format!("| `{name}{}` | {kind} | {} |\n", if kind == "counter" { "_total" } else { "" }, helps[name])
+        let help = helps[name].trim_end_matches('.');
+        format!("| `{name}{}` | {kind} | {help}. |\n", if kind == "counter" { "_total" } else { "" })
     };
     format!("\n| name | type | meaning |\n| --- | --- | --- |\n{}", types.into_iter().map(row).collect::<String>())
 }

@@ -75,12 +75,8 @@ impl Server {
         writer: TxnId,
     ) {
         self.usage.count_writes(session, table, changed);
-        self.count_changes(table, changed.iter().sum(), writer);
-    }
-
-    pub(crate) fn count_changes(self: &Arc<Server>, table: &TableDescriptor, rows: u64, writer: TxnId) {
         let Some(entry) = self.statistics.entry_of(table) else { return };
-        entry.count_changes(rows, writer);
+        entry.count_changes(changed.iter().sum(), writer);
         if entry.note_use() {
             self.schedule_statistics_refresh();
         }
