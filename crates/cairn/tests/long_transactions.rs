@@ -89,7 +89,7 @@ fn large_transactions_conflict_only_on_their_keys() {
     ask(&mut small, "commit");
 
     ask(&mut large, "begin; insert into t select 10000 + g, repeat('x', 500) from generate_series(1, 3000) g");
-    ask(&mut small, "insert into t values (12500, 'first')");
+    ask(&mut small, "insert into t values (10500, 'first')");
     let failed = large.query("commit");
     assert!(["23505", "40001"].contains(&failed.state()), "{failed:?}");
     let total = ask(&mut small, "select count(*) || ' ' || sum(length(v)) from t");
