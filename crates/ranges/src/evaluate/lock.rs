@@ -21,7 +21,9 @@ use super::{Evaluation, WaitPolicy, recovery};
 use crate::replica::locks::Taken;
 
 /// The interval between two checks of the holder.
-const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// The wait after which a holder is first noted. Most waits are shorter.
+const FIRST_PAUSE: Duration = Duration::from_millis(20);
 /// How long a holder's node may be silent, as long as a leader before it is replaced.
 const SILENCE_MAX: Duration = Duration::from_millis(600);
 /// The pause before a node that could not be reached is asked again.
@@ -48,7 +50,7 @@ impl Evaluation<'_> {
     /// Keeps resolving the intents of decided holders and releasing the locks of holders that are gone. It returns only
     /// if the wait is chosen as a deadlock victim.
     async fn settle_holders(&self, txn: TxnId, key: &Key, mode: LockMode) -> KvError {
-        let mut pause = CHECK_INTERVAL / 2;
+        let mut pause = FIRST_PAUSE;
         loop {
             if let Some(intent) = self.foreign_intent(key, txn, mode) {
                 match recovery::settle(self, key, &key.successor(), intent, Some(txn), WaitPolicy::Wait).await {

@@ -192,6 +192,8 @@ fn forward_log(level: LogLevel, message: &str) {
     let message = message.trim_end();
     match level {
         LogLevel::Error | LogLevel::Fatal => tracing::error!(target: "rocksdb", "{message}"),
+        // Each ingested file causes these.
+        LogLevel::Warn if message.contains("Tail prefetch size") || message.contains("without unique ID") => {}
         LogLevel::Warn => tracing::warn!(target: "rocksdb", "{message}"),
         // At each start RocksDB prints hundreds of lines of options, whatever the log level.
         LogLevel::Info | LogLevel::Debug | LogLevel::Header => tracing::debug!(target: "rocksdb", "{message}"),
