@@ -64,9 +64,6 @@ pub trait Host: Send + Sync {
     /// The rows of a system view. It may leave out rows that do not satisfy `equal`.
     fn virtual_rows<'a>(&'a self, table: Oid, equal: &'a [(ColumnId, Datum)]) -> BoxFuture<'a, SqlResult<Vec<Row>>>;
 
-    /// Counts rows that the statement has inserted, updated or deleted, so that statistics are refreshed in time.
-    fn count_changes(&self, _ctx: &Context, _table: &TableDescriptor, _rows: u64) {}
-
     /// A build has added the entries of this many rows to an index.
     fn count_indexed(&self, _table: &TableDescriptor, _index: &catalog::IndexDescriptor, _rows: u64) {}
 

@@ -20,7 +20,7 @@ pub trait Operator: Send {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a>;
 
     /// Announces that the consumer discards the rows whose value in `column` does not pass `filter`. The operator may
-    /// leave any of them out. Only an operator that has no effects and cannot fail is told.
+    /// leave any of them out. Only an operator that has no effects, and whose expressions cannot fail, is told.
     fn restrict(&mut self, _column: usize, _filter: &KeyFilter) {}
 
     /// The number of rows changed so far, if this operator modifies a table.
