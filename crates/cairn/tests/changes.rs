@@ -55,7 +55,7 @@ fn a_webhook_gets_a_refused_batch_again_and_its_secrets_are_not_listed() {
     operator.fails_with(&create, "pg_write_server_files");
     psql(url, "GRANT pg_write_server_files TO ann");
     operator.fails_with(&create, "permission denied for table t");
-    psql(url, "GRANT SELECT ON t TO ann");
+    psql(url, "GRANT SELECT ON t, cairn.jobs TO ann");
     operator.prints(&create, "job_id");
 
     let (head, refused) = serve(&listener, "503 Service Unavailable");

@@ -41,6 +41,8 @@ pub async fn create(cx: &StatementContext, statement: &CreateChangefeed, source:
     };
     transaction::ensure_block(cx.session());
     transaction::require_read_write(cx, "CREATE CHANGEFEED")?;
+    // Literals of user-defined types are read under the session's catalog.
+    cx.session().set_catalog(Some(catalog.clone()));
     let mut feed = Feed { owner: role.oid.0, start: start.0, ..Feed::default() };
     feed.destination.url.clone_from(&statement.url);
     let prefix = apply_options(&mut feed, &statement.options)?.unwrap_or_else(|| cx.state().database.name.to_string());
@@ -105,6 +107,10 @@ impl Binding<'_> {
         let mut columns = Vec::new();
         for target in targets {
             let name = match (&target.alias, &target.expr.kind) {
+                (_, ExprKind::Star(names)) if names.last().is_some_and(|name| name.as_str() != self.table.name) => {
+                    let message = format!("the only table of this change feed is \"{}\"", self.table.name);
+                    return Err(SqlError::new(sqlstate::UNDEFINED_TABLE, message));
+                }
                 (_, ExprKind::Star(_)) if targets.len() == 1 => break,
                 (_, ExprKind::Star(_)) => {
                     for (index, column) in self.table.visible_columns().enumerate() {
