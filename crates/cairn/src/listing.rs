@@ -31,7 +31,8 @@ pub async fn print(client: &Client, format: Format, query: &str) -> Result<(), F
 /// A table in which the keys of ranges appear only in their readable form, if the server sends that.
 pub fn render(header: &[String], rows: &[Vec<Option<String>>]) -> String {
     let has_readable_keys = header.iter().any(|name| name == "start_name");
-    let is_shown = |at: &usize| !(has_readable_keys && ["start_key", "end_key"].contains(&header[*at].as_str()));
+    let is_shown =
+        |at: &usize| !(has_readable_keys && ["start_key", "end_key", "start", "end"].contains(&header[*at].as_str()));
     let shown: Vec<usize> = (0..header.len()).filter(is_shown).collect();
     let rows: Vec<Vec<_>> = rows.iter().map(|row| shown.iter().map(|at| row[*at].clone()).collect()).collect();
     table::render(&shown.iter().map(|at| header[*at].clone()).collect::<Vec<_>>(), &rows)

@@ -57,9 +57,7 @@ impl HttpTarget {
     /// How to log in. A node's certificate is preferred, because a node that has never reached a quorum also accepts it.
     pub fn config(&self) -> Result<Config, Failure> {
         let url = match self.http_url() {
-            Some(("https", _)) if self.sql.certs().is_none() && std::env::var_os("PGSSLMODE").is_none() => {
-                Some("sslmode=require".to_owned())
-            }
+            Some(("https", _)) if std::env::var_os("PGSSLMODE").is_none() => Some("sslmode=verify-full".to_owned()),
             Some(_) => None,
             None => self.sql.url.clone(),
         };
@@ -73,7 +71,7 @@ impl HttpTarget {
     /// The scheme and the addresses, if the URL is that of the console.
     fn http_url(&self) -> Option<(&str, &str)> {
         let (scheme, rest) = self.sql.url.as_deref()?.split_once("://")?;
-        matches!(scheme, "http" | "https").then(|| (scheme, rest.split('/').next().unwrap_or(rest)))
+        matches!(scheme, "http" | "https").then(|| (scheme, rest.split(['/', '?', '#']).next().unwrap_or(rest)))
     }
 
     async fn addresses(&self) -> Result<Vec<String>, Failure> {

@@ -81,7 +81,8 @@ impl Cluster {
         job::run(&mut self.cairn(&format!("node decommission {id} {}", self.shape.url(1)))).map(drop)
     }
 
-    /// Makes the node with `id` lead the ranges that match a condition. Placement leaves them there for ten minutes.
+    /// Makes the node with `id` lead the ranges that match a condition. Placement leaves them there for ten minutes,
+    /// unless the leader of range 1 changes.
     pub fn pin_leaders(&self, condition: &str, id: u64) -> Result<()> {
         for range in self.session(1)?.column::<u64>(&format!("SELECT range_id FROM cairn.ranges WHERE {condition}"))? {
             wait::until(format_args!("node {id} to lead range {range}"), RECOVERY_TIMEOUT_SECONDS, || {

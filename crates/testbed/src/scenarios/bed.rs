@@ -87,9 +87,9 @@ impl Bed {
 
     /// Returns when every range has its replicas.
     pub fn start(&self, shape: Shape) -> Result<Cluster> {
-        self.clusters.update(|count| count + 1);
-        let cluster =
-            Cluster::create(self.dir().join(format!("cluster{}", self.clusters.get())), shape, Lifetime::Attached)?;
+        let number = self.clusters.get() + 1;
+        let cluster = Cluster::create(self.dir().join(format!("cluster{number}")), shape, Lifetime::Attached)?;
+        self.clusters.set(number);
         cluster.up()?;
         Ok(cluster)
     }

@@ -10,7 +10,7 @@ use workloads::{Tally, percentile};
 use super::bed::{Bed, in_turn};
 use crate::cluster::{Cluster, Node, Partition, SyncFault};
 use crate::error::{Error, Result};
-use crate::load::{Bank, checked};
+use crate::load::{Bank, Load, checked};
 use crate::system::wait;
 
 /// Writes count as resumed after so many transfers.
@@ -120,22 +120,11 @@ pub struct Trials<'a> {
 impl Trials<'_> {
     /// Gives `victim` its role, makes it fail at a random moment, and brings it back.
     pub fn run(&self, kind @ Kind(fault, role): Kind, victim: Node) -> Result<Tally> {
-        let Trials { bed, cluster, bank, .. } = self;
+        let Trials { bed, cluster, .. } = self;
         let (gateway, third) = (victim % 3 + 1, (victim + 1) % 3 + 1);
         let holder = |of: Role| u64::from(if role == of || role == Role::All { victim } else { third });
-        cluster.pin_leaders("range_id = 1", holder(Role::Oracle))?;
-        cluster.pin_leaders("range_id > 1", holder(Role::Leader))?;
         let locker = matches!(role, Role::Gateway | Role::All).then(|| cluster.session(victim)).transpose()?;
-        let load = bank.start(cluster, &[gateway], self.clients, self.rate)?;
-        bed.linger(0.3, 0.8)?;
-        let leaders =
-            cluster.session(gateway)?.column::<u64>("SELECT leader FROM cairn.ranges ORDER BY range_id LIMIT 2")?;
-        if leaders != [holder(Role::Oracle), holder(Role::Leader)] {
-            bed.fail(format_args!(
-                "{kind}: the pinned leaders have moved to {leaders:?}, so the figure is of another case"
-            ));
-        }
-
+        let load = self.arrange(gateway, holder(Role::Oracle), holder(Role::Leader))?;
         if let Some(session) = &locker {
             session
                 .execute("BEGIN ISOLATION LEVEL READ COMMITTED; SELECT FROM bank_accounts FOR UPDATE SKIP LOCKED")?;
@@ -159,5 +148,23 @@ impl Trials<'_> {
         bed.say(format_args!("{kind}, node {victim}: {tally}"));
         cluster.until_healthy(victim)?;
         Ok(tally)
+    }
+
+    /// Returns the load at a random moment at which the oracle and the data are led by the given nodes.
+    fn arrange(&self, gateway: Node, oracle: u64, data: u64) -> Result<Load> {
+        const LEADERS: &str = "SELECT leader FROM cairn.ranges ORDER BY range_id LIMIT 2";
+        let Trials { bed, cluster, bank, .. } = self;
+        wait::for_value("the leaders to stay in their places", 60, || {
+            // The leader of range 1 keeps the pins in memory, so its own move loses them.
+            cluster.pin_leaders("range_id = 1", oracle)?;
+            cluster.pin_leaders("range_id = 1", oracle)?;
+            cluster.pin_leaders("range_id > 1", data)?;
+            let load = bank.start(cluster, &[gateway], self.clients, self.rate)?;
+            bed.linger(0.3, 0.8)?;
+            if cluster.try_anywhere(LEADERS).is_some_and(|rows| rows == [[oracle.to_string()], [data.to_string()]]) {
+                return Ok(Some(load));
+            }
+            checked(load.finish()?).map(|_| None)
+        })
     }
 }
