@@ -1,5 +1,7 @@
 //! Applying a sorted run of versions, which the engine may ingest as a file.
 
+use storage::{Family, Operation};
+
 use super::{Changes, Effect};
 use crate::consensus::Defect;
 use crate::format::command::Run;
@@ -16,7 +18,13 @@ pub(super) fn apply_run(peer: &mut Peer, run: &Run, changes: &mut Changes) -> Re
     if peer.consensus.is_leader() {
         peer.replica.recent_writes.raise_horizon(run.at);
     }
-    changes.runs.push(versions);
+    // Runs are ingested before the batch is written, so an earlier deletion in it would remove these versions.
+    let deletes = |it: &Operation| it.family() == Family::Data && !matches!(it, Operation::Put { .. });
+    if changes.batch.operations().iter().any(deletes) {
+        changes.batch.append(versions);
+    } else {
+        changes.runs.push(versions);
+    }
     if run.resolves_intent {
         mvcc::remove_intent(&mut changes.batch, &first);
         changes.effects.push(Effect::Intent { range: peer.replica.range, key: first, head: None });
