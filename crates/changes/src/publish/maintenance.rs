@@ -18,7 +18,7 @@ const WARNING_INTERVALS: u64 = 30;
 
 /// Runs on every node, until it is dropped.
 pub async fn maintain(service: Arc<Service>) {
-    let help = "How far the slowest replication slot is behind, in seconds.";
+    let help = "How far the slowest replication slot is behind, in seconds";
     let lag = service.env.metrics().gauge("replication_slot_lag_seconds", help);
     let mut had_slots = false;
     for turn in 0_u64.. {
