@@ -10,77 +10,14 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::process::{self, Node};
-
-/// A node, and a shell in a scratch folder whose commands connect to it.
-pub struct Operator {
-    node: Node,
-    folder: TempDir,
-}
-
-impl Operator {
-    pub fn new() -> Operator {
-        let folder = tempfile::tempdir().unwrap();
-        let external = folder.path().join("external");
-        std::fs::create_dir(&external).unwrap();
-        let node = Node::start(&folder.path().join("data"), &["--external-dir", external.to_str().unwrap()]);
-        Operator { node, folder }
-    }
-
-    /// The standard output of a script, or its standard error if it fails.
-    pub fn shell(&self, script: &str) -> Result<String, String> {
-        let binaries = Path::new(env!("CARGO_BIN_EXE_cairn")).parent().unwrap();
-        let path = format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap_or_default());
-        let (host, port) = self.node.sql.rsplit_once(':').unwrap();
-        let variables =
-            [("PATH", &*path), ("PGHOST", host), ("PGPORT", port), ("PGUSER", "root"), ("PGDATABASE", "cairn")];
-        let mut shell = Command::new("bash");
-        let output =
-            shell.args(["-ec", script]).current_dir(&self.folder).env_clear().envs(variables).output().unwrap();
-        let text = |bytes| String::from_utf8(bytes).unwrap();
-        if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
-    }
-
-    #[track_caller]
-    pub fn prints(&self, script: &str, expected: &str) {
-        let output = self.shell(script).unwrap_or_else(|error| panic!("{script}: {error}"));
-        assert!(output.contains(expected), "{script}: {output}");
-    }
-
-    #[track_caller]
-    pub fn fails_with(&self, script: &str, expected: &str) -> String {
-        let error = self.shell(script).expect_err(script);
-        assert!(error.contains(expected), "{script}: {error}");
-        error
-    }
-}
-
-/// The `sh` and `sql` blocks of a page, as one shell script.
-pub fn commands_of(page: &str) -> String {
-    let command = |block: &str| match block.split_once('\n') {
-        Some(("sh", commands)) => commands.to_owned(),
-        Some(("sql", statements)) => format!("cairn sql <<'END'\n{statements}END\n"),
-        _ => String::new(),
-    };
-    page.split("```").skip(1).step_by(2).map(command).collect()
-}
-
-fn is_installed(program: &str) -> bool {
-    let is_found = Command::new(program).arg("--help").output().is_ok();
-    if !is_found {
-        println!("SKIPPED: {program} is not installed");
-    }
-    is_found
-}
+use crate::process;
+use crate::process::operator::{Operator, commands_of};
 
 const FILL: &str =
     "cairn sql -c 'CREATE TABLE t (n int PRIMARY KEY)' -c 'INSERT INTO t SELECT generate_series(1, 100)'";
 
 #[test]
 fn the_commands_of_the_manual_work() {
-    if !is_installed("psql") {
-        return;
-    }
     let (operator, new_cluster) = (Operator::new(), Operator::new());
     let commands = commands_of(include_str!("../../../docs/operations/backup.md"));
     operator.prints(&format!("NEW_CLUSTER_URL={}\n{commands}", new_cluster.node.url), "incremental backup");
@@ -167,8 +104,8 @@ impl Drop for S3Server {
 
 #[test]
 fn the_nodes_write_to_s3_and_show_no_secret() {
-    if !is_installed("weed") {
-        return;
+    if Command::new("weed").arg("--help").output().is_err() {
+        return println!("SKIPPED: weed is not installed");
     }
     let (server, source, target) = (S3Server::start(), Operator::new(), Operator::new());
     let url = |secret: &str| {

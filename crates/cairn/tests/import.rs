@@ -1,11 +1,12 @@
 //! `cairn import` and `cairn export` against a real process.
 
-use crate::backup::{Operator, commands_of};
+use crate::process::operator::{Operator, commands_of};
 
 #[test]
 fn the_commands_of_the_manual_work() {
     let operator = Operator::new();
     operator.prints(&commands_of(include_str!("../../../docs/guide/import.md")), "guest,sum\nÅse,2501.50\n");
+    operator.prints("cairn export - --table item", "id,name\n1,saw\n2,nail\n");
     operator.prints("cat rejected.csv", "3,paid,");
     operator.prints("cairn export - --query 'SELECT arrived FROM guests WHERE paid > 12'", "2025-02-17");
 }
@@ -32,11 +33,33 @@ INSERT INTO a VALUES (1, E' a,"b"\r\n\t\\. ', 0.250, '2025-03-04 05:06:07.8+02',
 CREATE TABLE b (LIKE a);
 END"#;
     operator.prints(setup, "INSERT 0 3");
-    for file in ["a.csv", "a.tsv", "a.jsonl"] {
+    for file in ["a.csv", "a.tsv", "a.jsonl", "a.parquet"] {
         let copy = format!("cairn sql -c 'TRUNCATE b'; cairn export {file} --table a; cairn import {file} --table b");
         operator.prints(
             &format!("{copy}; cairn export - --query 'SELECT count(*) FROM (TABLE a INTERSECT TABLE b) s'"),
             "count\n3\n",
         );
     }
+}
+
+#[test]
+fn a_dump_of_sqlite_keeps_its_values_and_names_what_is_left_out() {
+    let operator = Operator::new();
+    let import = r"sqlite3 a.db <<'END'
+CREATE TABLE Parent (id INTEGER PRIMARY KEY AUTOINCREMENT, note TEXT DEFAULT 'none', data BLOB, price DECIMAL(5,2));
+CREATE TABLE child (parent REFERENCES Parent, twice INT AS (parent * 2), CHECK (parent > 0));
+INSERT INTO Parent VALUES (1, 'a' || char(10, 13) || '\n''', x'00ff', 12.34), (9, '', NULL, NULL);
+DELETE FROM Parent WHERE id = 9;
+INSERT INTO child VALUES (1), (7);
+CREATE VIEW v AS SELECT 1;
+END
+sqlite3 a.db .dump | gzip > a.sql.gz; cairn import a.sql.gz 2>&1";
+    let printed = operator.shell(import).unwrap();
+    for line in ["left out FOREIGN KEY (parent)", "left out view v", "imported 3 rows into 2 tables"] {
+        assert!(printed.contains(line), "{printed}");
+    }
+    operator.fails_with("cairn sql -c 'INSERT INTO child VALUES (0)'", "check constraint");
+    let query = "SELECT id, to_json(note), data, price, (SELECT sum(twice) FROM child) FROM parent ORDER BY id";
+    let rows = format!("psql -XAtq -c 'INSERT INTO parent DEFAULT VALUES' -c '{query}'");
+    operator.prints(&rows, concat!(r#"1|"a\n\r\\n'"|\x00ff|12.34|16"#, "\n10|\"none\"|||16\n"));
 }

@@ -19,6 +19,7 @@ pub enum Kind {
     TimestampTz,
     Json,
     Array,
+    Binary,
 }
 
 impl Kind {
@@ -34,6 +35,7 @@ impl Kind {
             Kind::TimestampTz => "timestamptz",
             Kind::Json => "jsonb",
             Kind::Array => "text[]",
+            Kind::Binary => "bytea",
         }
     }
 
@@ -109,7 +111,7 @@ pub(crate) struct Profile {
 impl Profile {
     pub fn note(&mut self, cell: &Cell, line: u64) {
         let text = cell.text.trim();
-        if text.is_empty() {
+        if text.is_empty() || cell.origin == Origin::Typed {
             return;
         }
         self.values += 1;
@@ -168,7 +170,9 @@ impl Profile {
 #[derive(Clone, Debug)]
 pub struct Column {
     pub name: String,
-    pub kind: Kind,
+    /// The type that it gets in a new table.
+    pub sql_type: String,
+    pub(crate) kind: Kind,
     /// The position of its cell in a record.
     pub(crate) position: usize,
     pub(crate) mark: DecimalMark,
@@ -182,7 +186,8 @@ impl Column {
         let converted = match (self.kind, cell.origin) {
             _ if cell.text.contains('\0') => return Err(format!("{} contains a NUL character", shown(&cell.text))),
             (_, Origin::Unquoted) if cell.text.is_empty() => return Ok(None),
-            (Kind::Text, _) => return Ok(Some(cell.text)),
+            (Kind::Integer, Origin::Typed) => Some(number::without_zero_fraction(text).to_owned()),
+            (Kind::Text | Kind::Binary, _) | (_, Origin::Typed) => return Ok(Some(cell.text)),
             (Kind::Json, Origin::JsonString) => return Ok(Some(Value::String(cell.text).to_string())),
             _ if text.is_empty() => return Ok(None),
             (Kind::Array, Origin::Json) => serde_json::from_str(text).ok().map(|json| json_lines::array_literal(&json)),

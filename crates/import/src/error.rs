@@ -6,6 +6,8 @@ use thiserror::Error;
 pub enum Error {
     #[error(transparent)]
     Io(#[from] std::io::Error),
+    #[error(transparent)]
+    Parquet(#[from] parquet::errors::ParquetError),
     #[error("line {line} is not valid {encoding}; name the file's encoding, as in --encoding windows-1251")]
     Encoding { line: u64, encoding: &'static str },
     /// The message says what to do.

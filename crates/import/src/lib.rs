@@ -1,12 +1,15 @@
-//! Reads CSV, TSV and JSON Lines files as people save them, and turns their values into PostgreSQL's text forms.
+//! Reads CSV, TSV and JSON Lines files as people save them, Parquet files, and the [dumps](Dump) of MySQL and SQLite, and
+//! turns their values into PostgreSQL's text forms. It also [writes](ParquetWriter) Parquet.
 //!
 //! A file is read twice. [`Plan::of`] finds its encoding, separator and header, and the type and spelling of each column.
 //! [`Plan::rows`] then converts the rows. Where a file can be read in two ways, the error names the flag of `cairn import`
 //! that decides.
 
 mod column;
+mod columnar;
 mod date;
 mod delimited;
+mod dump;
 mod error;
 mod json_lines;
 mod layout;
@@ -17,17 +20,19 @@ mod source;
 mod tests;
 
 pub use column::{Column, Kind, TableColumn, identifier};
+pub use columnar::{ExportColumn, ExportType, ParquetWriter};
 pub use date::DateOrder;
+pub use dump::{Dialect, Dump, DumpRows, DumpTable, RowShape, Step};
 pub use error::{BadRow, Error};
 pub use layout::Header;
 pub use number::DecimalMark;
 pub use plan::{Options, Plan, Row, Rows};
-pub use source::Source;
+pub use source::{Contents, Source};
 
 /// One row of a file, before its values are interpreted.
 #[derive(Clone, Debug, Default)]
 struct Record {
-    /// The line on which it begins, from 1.
+    /// The line on which it begins, from 1. In a Parquet file, its number.
     line: u64,
     /// As the file has it, without the final line break.
     raw: String,
@@ -52,10 +57,23 @@ enum Origin {
     JsonString,
     /// Any other JSON value, as JSON text.
     Json,
+    /// A Parquet value other than a string, in PostgreSQL's text form.
+    Typed,
 }
 
 impl Cell {
     fn is_blank(&self) -> bool {
         self.text.trim().is_empty()
     }
+}
+
+fn hex(bytes: &[u8]) -> String {
+    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
+    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
+}
+
+fn unhex(digits: impl AsRef<[u8]>) -> Option<Vec<u8>> {
+    let (pairs, []) = digits.as_ref().as_chunks::<2>() else { return None };
+    let digit = |byte: u8| char::from(byte).to_digit(16);
+    pairs.iter().map(|[high, low]| Some((digit(*high)? << 4 | digit(*low)?) as u8)).collect()
 }

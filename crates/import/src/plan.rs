@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
 
 use crate::column::{Column, Evidence, Kind, Profile, TableColumn, identifier};
+use crate::columnar::ParquetRecords;
 use crate::error::shown;
 use crate::json_lines::Keys;
 use crate::layout::{Header, Layout};
 use crate::source::Lines;
-use crate::{BadRow, Cell, DateOrder, DecimalMark, Error, Origin, Record, Source, delimited};
+use crate::{BadRow, Cell, Contents, DateOrder, DecimalMark, Error, Origin, Record, Source, delimited};
 
 const MARKS: [DecimalMark; 2] = [DecimalMark::Point, DecimalMark::Comma];
 const ORDERS: [DateOrder; 2] = [DateOrder::DayFirst, DateOrder::MonthFirst];
@@ -30,10 +31,22 @@ pub struct Options {
     pub text_columns: Vec<String>,
 }
 
+impl Options {
+    pub(crate) fn encoding(&self) -> Result<Option<&'static Encoding>, Error> {
+        let find = |label: &String| {
+            let unknown = || Error::Unreadable(format!("encoding \"{label}\" is unknown"));
+            Encoding::for_label_no_replacement(label.as_bytes()).ok_or_else(unknown)
+        };
+        self.encoding.as_ref().map(find).transpose()
+    }
+}
+
 #[derive(Clone, Debug)]
 enum Format {
     Delimited(Layout),
     JsonLines(Keys),
+    /// The names of the columns, and the kind and the SQL type of each.
+    Parquet(Vec<String>, Vec<(Kind, String)>),
 }
 
 /// How a file is read.
@@ -63,9 +76,7 @@ impl Plan {
     /// `table` has the columns of the table, if that exists.
     pub fn of(source: &Source, options: &Options, table: Option<&[TableColumn]>) -> Result<Plan, Error> {
         let apparent = source.apparent_encoding()?;
-        if let Some(label) = &options.encoding {
-            let unknown = || Error::Unreadable(format!("encoding \"{label}\" is unknown"));
-            let encoding = Encoding::for_label_no_replacement(label.as_bytes()).ok_or_else(unknown)?;
+        if let Some(encoding) = options.encoding()? {
             return Plan::in_encoding(source, encoding, options, table);
         }
         match Plan::in_encoding(source, apparent, options, table) {
@@ -87,19 +98,24 @@ impl Plan {
         let (format, nulls) = (find_format(source, encoding, options, table)?, options.nulls.clone());
         let (columns, notes) = Default::default();
         let mut plan = Plan { columns, notes, source: source.clone(), encoding, format, nulls, totals: None };
-        let profiles = plan.profile()?;
+        let profiles = match &plan.format {
+            // Its strings are interpreted only for the columns of an existing table.
+            Format::Parquet(names, _) if table.is_none() => vec![Profile::default(); names.len()],
+            _ => plan.profile()?,
+        };
         let headings = match &plan.format {
             Format::Delimited(layout) => layout.names.clone(),
             Format::JsonLines(keys) => keys.in_order(),
+            Format::Parquet(names, _) => names.clone(),
         };
         if let Format::Delimited(Layout { titles: 1.., last_skipped_line, .. }) = plan.format {
             plan.notes.push(format!("skipped the lines above the header on line {last_skipped_line} (see --header)"));
         }
         let targets = match table {
             Some(table) => match_columns(&headings, table, &mut plan.notes)?,
-            None => new_columns(&headings, &profiles),
+            None => new_columns(&headings, &profiles, &plan.format),
         };
-        check_names(&targets, options)?;
+        check_names(&targets, options, table.is_none())?;
         let uses_points = !matches!(plan.format, Format::Delimited(Layout { separator: ';' | '\t' | '|', .. }));
         let spelling = Spelling::of_file(&profiles, options, uses_points);
         plan.columns =
@@ -118,20 +134,28 @@ impl Plan {
                 profiles.iter_mut().zip(&record.cells).for_each(|(profile, cell)| profile.note(cell, record.line));
             }
         }
-        self.format = rows.plan.format;
-        if let Format::Delimited(layout) = &self.format {
-            profiles.resize(layout.names.len(), Profile::default());
-            self.totals = totals;
+        match rows.records {
+            Records::JsonLines(keys, _) => self.format = Format::JsonLines(keys),
+            Records::Parquet(records) => profiles.resize(records.names().len(), Profile::default()),
+            Records::Delimited(layout, _) => {
+                profiles.resize(layout.names.len(), Profile::default());
+                self.totals = totals;
+            }
         }
         Ok(profiles)
     }
 
     pub fn rows(&self) -> Result<Rows, Error> {
-        let mut lines = self.source.lines(self.encoding)?;
-        if let Format::Delimited(layout) = &self.format {
-            while lines.number + 1 < layout.last_skipped_line && lines.next()?.is_some() {}
-        }
-        Ok(Rows { plan: self.clone(), lines })
+        let records = match &self.format {
+            Format::Delimited(layout) => {
+                let mut lines = self.source.lines(self.encoding)?;
+                while lines.number + 1 < layout.last_skipped_line && lines.next()?.is_some() {}
+                Records::Delimited(layout.clone(), lines)
+            }
+            Format::JsonLines(keys) => Records::JsonLines(keys.clone(), self.source.lines(self.encoding)?),
+            Format::Parquet(..) => Records::Parquet(ParquetRecords::open(&self.source)?),
+        };
+        Ok(Rows { plan: self.clone(), records })
     }
 }
 
@@ -141,6 +165,9 @@ fn find_format(
     options: &Options,
     table: Option<&[TableColumn]>,
 ) -> Result<Format, Error> {
+    if matches!(source.contents(), Ok(Contents::Parquet)) {
+        return ParquetRecords::open(source).map(|records| Format::Parquet(records.names(), records.types()));
+    }
     let mut lines = source.lines(encoding)?;
     while let Some(line) = lines.next()?.map(str::trim).filter(|_| options.separator.is_none()) {
         if line.starts_with('{') && line != "{" {
@@ -160,19 +187,29 @@ fn is_row_of_totals(record: &Record) -> bool {
     first.is_some_and(|cell| TOTALS.contains(&identifier(&cell.text).as_str())) && record.cells.len() > 1
 }
 
-/// Where the cells at one position go. A new column has no kind yet.
+/// Where the cells at one position go.
 struct Target {
     position: usize,
     name: String,
+    /// `None` if the values decide.
     kind: Option<Kind>,
+    /// `None` if the kind decides.
+    sql_type: Option<String>,
 }
 
 /// A column without a name is left out if it has no values either.
-fn new_columns(headings: &[String], profiles: &[Profile]) -> Vec<Target> {
-    let target = |(position, heading): (usize, &String)| match identifier(heading) {
-        name if !name.is_empty() => Some(Target { position, name, kind: None }),
-        _ if profiles[position].values == 0 => None,
-        _ => Some(Target { position, name: format!("column{}", position + 1), kind: None }),
+fn new_columns(headings: &[String], profiles: &[Profile], format: &Format) -> Vec<Target> {
+    let target = |(position, heading): (usize, &String)| {
+        let (kind, sql_type) = match format {
+            Format::Parquet(_, types) => Some(types[position].clone()).unzip(),
+            Format::Delimited(_) | Format::JsonLines(_) => (None, None),
+        };
+        let name = match identifier(heading) {
+            name if !name.is_empty() => name,
+            _ if profiles[position].values == 0 && kind.is_none() => return None,
+            _ => format!("column{}", position + 1),
+        };
+        Some(Target { position, name, kind, sql_type })
     };
     headings.iter().enumerate().filter_map(target).collect()
 }
@@ -183,7 +220,9 @@ fn match_columns(headings: &[String], table: &[TableColumn], notes: &mut Vec<Str
         let similar = || table.iter().find(|column| identifier(&column.name) == identifier(heading));
         match table.iter().find(|column| column.name == *heading).or_else(similar) {
             Some(column) if column.is_generated => notes.push(format!("left out the generated column {}", column.name)),
-            Some(column) => targets.push(Target { position, name: column.name.clone(), kind: Some(column.kind) }),
+            Some(column) => {
+                targets.push(Target { position, name: column.name.clone(), kind: Some(column.kind), sql_type: None })
+            }
             None => unknown.push(shown(heading)),
         }
     }
@@ -201,9 +240,9 @@ fn match_columns(headings: &[String], table: &[TableColumn], notes: &mut Vec<Str
     }
 }
 
-fn check_names(targets: &[Target], options: &Options) -> Result<(), Error> {
+fn check_names(targets: &[Target], options: &Options, are_new: bool) -> Result<(), Error> {
     let mut names = BTreeSet::new();
-    let repeated = targets.iter().find(|target| !names.insert(identifier(&target.name)) && target.kind.is_none());
+    let repeated = targets.iter().find(|target| !names.insert(identifier(&target.name)) && are_new);
     let problem = match (repeated, options.text_columns.iter().find(|name| !names.contains(&identifier(name)))) {
         _ if targets.is_empty() => "it has no column to load".to_owned(),
         (Some(target), _) => format!("it has two columns named {}", target.name),
@@ -233,7 +272,7 @@ impl<'a> Spelling<'a> {
     }
 
     fn column(&self, target: Target, profiles: &[Profile]) -> Result<Column, Error> {
-        let Target { position, name, kind } = target;
+        let Target { position, name, kind, sql_type } = target;
         let profile = &profiles[position];
         let has_one_point = |(_, value): &(u64, String)| !value.contains(',') && value.matches('.').count() == 1;
         let is_ordinary = self.uses_points && profile.marks.ambiguous.as_ref().is_some_and(has_one_point);
@@ -249,7 +288,8 @@ impl<'a> Spelling<'a> {
             refuse_ambiguity(&profile.orders, &name, "--date-order day-first or --date-order month-first")?;
         }
         let (mark, order) = (mark.unwrap_or(DecimalMark::Point), order.unwrap_or(DateOrder::DayFirst));
-        Ok(Column { name, kind, position, mark, order })
+        let sql_type = sql_type.filter(|_| !is_text).unwrap_or_else(|| kind.sql_type().to_owned());
+        Ok(Column { name, sql_type, kind, position, mark, order })
     }
 }
 
@@ -269,7 +309,13 @@ fn refuse_ambiguity(evidence: &Evidence, column: &str, flags: &str) -> Result<()
 /// A pass over the rows of a file.
 pub struct Rows {
     plan: Plan,
-    lines: Lines,
+    records: Records,
+}
+
+enum Records {
+    Delimited(Layout, Lines),
+    JsonLines(Keys, Lines),
+    Parquet(ParquetRecords),
 }
 
 impl Rows {
@@ -279,10 +325,11 @@ impl Rows {
     }
 
     fn next_record(&mut self) -> Result<Option<Record>, Error> {
-        let record = match &mut self.plan.format {
-            Format::JsonLines(keys) => keys.next_record(&mut self.lines)?,
-            Format::Delimited(layout) => loop {
-                match delimited::next_record(&mut self.lines, layout.separator)? {
+        let record = match &mut self.records {
+            Records::Parquet(records) => records.next_record()?,
+            Records::JsonLines(keys, lines) => keys.next_record(lines)?,
+            Records::Delimited(layout, lines) => loop {
+                match delimited::next_record(lines, layout.separator)? {
                     Some(record) if record.line <= layout.last_skipped_line => {}
                     record => break record.map(|record| with_width_checked(record, &layout.names)),
                 }

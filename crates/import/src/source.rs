@@ -1,5 +1,6 @@
 //! The lines of a file: decompressed, decoded, and split at any kind of line break.
 
+use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;
@@ -8,22 +9,33 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
-use crate::Error;
+use crate::{Dialect, Error};
 
 /// Bounds the memory that a file without line breaks, or with an unclosed quote, can take.
 pub(crate) const RECORD_BYTES_MAX: usize = 64 << 20;
 
 const CHUNK_BYTES: usize = 64 << 10;
 
+const PARQUET_MAGIC: &[u8] = b"PAR1";
+
 /// The first bytes of other formats, and what to do with them.
 const OTHER_FORMATS: [(&[u8], &str); 6] = [
-    (b"PAR1", "a Parquet file; convert it to CSV"),
+    (b"PGDMP", "an archive of pg_dump; load it with pg_restore"),
     (b"PK\x03\x04", "a ZIP archive or a spreadsheet; unpack it, or save it as CSV"),
     (b"\xd0\xcf\x11\xe0", "a spreadsheet; save it as CSV"),
-    (b"SQLite format 3\0", "a SQLite database; export its tables as CSV"),
+    (b"SQLite format 3\0", "a SQLite database; dump it with `sqlite3 FILE .dump`"),
     (b"\xfd7zXZ", "compressed with xz; decompress it"),
     (b"BZh91AY", "compressed with bzip2; decompress it"),
 ];
+
+/// What a file holds, by its first bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Contents {
+    /// CSV, TSV or JSON Lines.
+    Text,
+    Parquet,
+    Dump(Dialect),
+}
 
 /// A file that can be read repeatedly.
 #[derive(Clone, Debug)]
@@ -43,12 +55,53 @@ impl Source {
         self.position.load(Ordering::Relaxed)
     }
 
-    fn bytes(&self) -> Result<BufReader<Box<dyn Read + Send>>, Error> {
-        if !std::fs::metadata(&self.path)?.is_file() {
-            return Err(Error::Unreadable("it is not a regular file, and an import reads its file twice".to_owned()));
+    pub fn length(&self) -> u64 {
+        self.path.metadata().map_or(0, |metadata| metadata.len())
+    }
+
+    /// For a file that is not read in order.
+    pub(crate) fn set_progress(&self, done: u64, total: u64) {
+        self.position.store((self.length() as f64 * done as f64 / total.max(1) as f64) as u64, Ordering::Relaxed);
+    }
+
+    pub fn contents(&self) -> Result<Contents, Error> {
+        let start = self.start(4096)?;
+        if start.starts_with(PARQUET_MAGIC) && start.iter().any(|byte| *byte == 0 || *byte == 0x15) {
+            return Ok(Contents::Parquet);
         }
+        let dialect = Dialect::of(&self.apparent_encoding()?.decode(&start).0)?;
+        Ok(dialect.map_or(Contents::Text, Contents::Dump))
+    }
+
+    /// True for a Parquet file within gzip or zstd. It must be [decompressed](Source::bytes), as it is read from its end.
+    pub fn is_wrapped_parquet(&self) -> Result<bool, Error> {
+        let mut stored = Vec::new();
+        self.open()?.take(4).read_to_end(&mut stored)?;
+        Ok(stored != PARQUET_MAGIC && self.start(4)? == PARQUET_MAGIC)
+    }
+
+    pub(crate) fn open(&self) -> Result<File, Error> {
+        Ok(File::open(&self.path)?)
+    }
+
+    fn start(&self, length: u64) -> Result<Vec<u8>, Error> {
+        let mut start = Vec::new();
+        self.bytes()?.take(length).read_to_end(&mut start)?;
+        Ok(start)
+    }
+
+    /// The bytes, converted to UTF-8 if they are UTF-16, as PowerShell saves the output of a program.
+    pub(crate) fn ascii_compatible(&self) -> Result<Box<dyn BufRead + Send>, Error> {
+        Ok(match self.apparent_encoding()? {
+            encoding if encoding == UTF_8 => Box::new(self.bytes()?),
+            encoding => Box::new(BufReader::new(Decoded { lines: self.lines(encoding)?, line: VecDeque::new() })),
+        })
+    }
+
+    /// The decompressed content.
+    pub fn bytes(&self) -> Result<BufReader<Box<dyn Read + Send>>, Error> {
         self.position.store(0, Ordering::Relaxed);
-        let mut file = BufReader::new(Counted { file: File::open(&self.path)?, position: self.position.clone() });
+        let mut file = BufReader::new(Counted { file: self.open()?, position: self.position.clone() });
         let plain: Box<dyn Read + Send> = match file.fill_buf()? {
             [0x1f, 0x8b, ..] => Box::new(flate2::bufread::MultiGzDecoder::new(file)),
             [0x28, 0xb5, 0x2f, 0xfd, ..] => Box::new(zstd::Decoder::with_buffer(file)?),
@@ -59,8 +112,7 @@ impl Source {
 
     /// The encoding that the first bytes indicate, by default UTF-8.
     pub(crate) fn apparent_encoding(&self) -> Result<&'static Encoding, Error> {
-        let mut start = Vec::new();
-        self.bytes()?.take(16).read_to_end(&mut start)?;
+        let start = self.start(16)?;
         if let Some((_, what)) = OTHER_FORMATS.iter().find(|(magic, _)| start.starts_with(magic)) {
             return Err(Error::Unreadable(format!("it is {what}")));
         }
@@ -105,6 +157,20 @@ impl Read for Counted {
         let count = self.file.read(buffer)?;
         self.position.fetch_add(count as u64, Ordering::Relaxed);
         Ok(count)
+    }
+}
+
+struct Decoded {
+    lines: Lines,
+    line: VecDeque<u8>,
+}
+
+impl Read for Decoded {
+    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+        if self.line.is_empty() {
+            self.line.extend(self.lines.next().map_err(std::io::Error::other)?.unwrap_or_default().as_bytes());
+        }
+        self.line.read(buffer)
     }
 }
 

@@ -1,7 +1,6 @@
 //! Files as people save them, and what is read from each.
 
 use std::io::Write;
-use std::sync::atomic::{AtomicU32, Ordering};
 
 use crate::{DateOrder, DecimalMark, Header, Kind, Options, Plan, Source, TableColumn};
 
@@ -9,27 +8,27 @@ const CLEAN: &str = "no,guest,paid,arrived\n7,Åse Brønn,1250.75,2025-02-17\n8,
 const READ: &str = "no bigint|guest text|paid numeric|arrived date\n\
     7|Åse Brønn|1250.75|2025-02-17\n8|Roy, Amélie|-3.50|2025-03-04";
 
+pub fn with_source<T>(bytes: &[u8], read: impl FnOnce(&Source) -> T) -> T {
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    file.write_all(bytes).unwrap();
+    read(&Source::new(file.path().to_owned()))
+}
+
 /// The columns and the rows, or the first problem.
 fn read_with(bytes: &[u8], options: &Options, table: Option<&[TableColumn]>) -> String {
-    static FILES: AtomicU32 = AtomicU32::new(0);
-    let name = format!("cairn-import-{}-{}", std::process::id(), FILES.fetch_add(1, Ordering::Relaxed));
-    let path = std::env::temp_dir().join(name);
-    std::fs::write(&path, bytes).unwrap();
-    let read = || -> Result<String, Box<dyn std::error::Error>> {
-        let plan = Plan::of(&Source::new(path.clone()), options, table)?;
-        let columns: Vec<_> = plan.columns.iter().map(|it| format!("{} {}", it.name, it.kind.sql_type())).collect();
+    let read = |source: &Source| -> Result<String, Box<dyn std::error::Error>> {
+        let plan = Plan::of(source, options, table)?;
+        let columns: Vec<_> = plan.columns.iter().map(|it| format!("{} {}", it.name, it.sql_type)).collect();
         let (mut lines, mut rows) = (vec![columns.join("|")], plan.rows()?);
         while let Some(row) = rows.next_row()? {
             lines.push(row?.values.iter().map(|it| it.as_deref().unwrap_or("NULL")).collect::<Vec<_>>().join("|"));
         }
         Ok(lines.join("\n"))
     };
-    let outcome = read().unwrap_or_else(|error| error.to_string());
-    std::fs::remove_file(path).unwrap();
-    outcome
+    with_source(bytes, read).unwrap_or_else(|error| error.to_string())
 }
 
-fn read(bytes: impl AsRef<[u8]>) -> String {
+pub fn read(bytes: impl AsRef<[u8]>) -> String {
     read_with(bytes.as_ref(), &Options::default(), None)
 }
 

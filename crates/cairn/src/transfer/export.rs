@@ -7,16 +7,17 @@ use std::path::{Path, PathBuf};
 use futures::TryStreamExt;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
-use super::quoted_name;
+use super::{counted, parquet, quoted_name};
 use crate::Failure;
 use crate::connect::{self, Target};
 
 /// The role's defaults must not change how values are written, a query must not change any row, and notices must not end
 /// up between the rows.
 const SESSION: &str = "SET DateStyle = ISO; SET IntervalStyle = postgres; SET extra_float_digits = 1; \
+    SET bytea_output = hex; \
     SET default_transaction_read_only = on; SET client_min_messages = error";
 
-/// Write a table or the result of a query to a CSV, TSV or JSON Lines file
+/// Write a table or the result of a query to a CSV, TSV, JSON Lines or Parquet file
 #[derive(clap::Args)]
 #[command(group(clap::ArgGroup::new("rows").args(["table", "query"]).required(true)))]
 pub struct Arguments {
@@ -41,13 +42,17 @@ enum Format {
     Tsv,
     #[value(alias = "ndjson")]
     Jsonl,
+    Parquet,
 }
 
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let (path, is_stdout) = (&arguments.file, arguments.file == Path::new("-"));
     let by_extension = || clap::ValueEnum::from_str(path.extension()?.to_str()?, true).ok();
     let format = arguments.format.or_else(by_extension).or(is_stdout.then_some(Format::Csv)).ok_or_else(|| {
-        Failure::new(format!("{} does not end in .csv, .tsv or .jsonl; choose one with --format", path.display()))
+        Failure::new(format!(
+            "{} does not end in .csv, .tsv, .jsonl or .parquet; choose one with --format",
+            path.display()
+        ))
     })?;
     let query = match &arguments.table {
         Some(table) => format!("SELECT * FROM {}", quoted_name(table)),
@@ -56,12 +61,12 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     connect::with_client(&arguments.target, async |client| {
         // A pipe or a device cannot be replaced by renaming.
         if is_stdout || path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
-            let stream: Box<dyn Write> =
+            let stream: Box<dyn Write + Send> =
                 if is_stdout { Box::new(std::io::stdout()) } else { Box::new(File::create(path)?) };
             return write_rows(client, &query, format, stream).await.map(drop);
         }
         let count = write_file(client, &query, format, path).await?;
-        println!("exported {count} {} to {}", if count == 1 { "row" } else { "rows" }, path.display());
+        println!("exported {} to {}", counted(count, "row"), path.display());
         Ok(())
     })
 }
@@ -82,12 +87,15 @@ async fn write_file(client: &Client, query: &str, format: Format, path: &Path) -
     })
 }
 
-async fn write_rows(client: &Client, query: &str, format: Format, out: impl Write) -> Result<u64, Failure> {
+async fn write_rows(client: &Client, query: &str, format: Format, out: impl Write + Send) -> Result<u64, Failure> {
     let describe = |error| connect::describe(&error);
     client.batch_execute(SESSION).await.map_err(describe)?;
     // The subquery admits exactly one statement. The line break ends a comment in it.
     let output = if format == Format::Jsonl { "row_to_json(exported.*)" } else { "*" };
     let query = format!("SELECT {output} FROM ({query}\n) AS exported");
+    if format == Format::Parquet {
+        return parquet::write(client, &query, BufWriter::new(out)).await;
+    }
     let mut messages = std::pin::pin!(client.simple_query_raw(&query).await.map_err(describe)?);
     let (mut out, separator, mut count) = (BufWriter::new(out), if format == Format::Tsv { '\t' } else { ',' }, 0);
     while let Some(message) = messages.try_next().await.map_err(describe)? {

@@ -1,29 +1,25 @@
-//! `cairn import`: one transaction that creates the table if necessary and loads the file.
+//! `cairn import`: one transaction that creates the tables if necessary and loads the file.
 
 use std::fs::File;
-use std::io::{BufWriter, Write};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use import::{BadRow, DateOrder, DecimalMark, Header, Options, Plan, Source, identifier};
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use import::{Contents, DateOrder, DecimalMark, Dialect, Dump, Header, Options, Plan, Source, identifier};
+use tempfile::NamedTempFile;
 use tokio_postgres::Client;
 
-use super::export::csv_line;
 use super::load::Loader;
-use super::{quoted_name, table};
+use super::{counted, dump, quoted_name, table, unreadable};
 use crate::Failure;
 use crate::connect::{self, Target};
 
-/// The size of the rows that one COPY sends.
-const BATCH_BYTES: usize = 4 << 20;
-
-/// Load a CSV, TSV or JSON Lines file into a table, which is created if it does not exist
+/// Load a CSV, TSV, JSON Lines or Parquet file, or a dump of MySQL or SQLite
 ///
-/// The file may be compressed with gzip or zstd. Its encoding, separator, header and the spelling of its numbers and dates
+/// Tables that do not exist are created. The file may be compressed with gzip or zstd. Its encoding, separator, header and the spelling of its numbers and dates
 /// are found from the content. Either all rows are loaded, or none.
 #[derive(clap::Args)]
 pub struct Arguments {
-    /// The file to read
+    /// The file to read, or - for the standard input
     file: PathBuf,
     /// [SCHEMA.]TABLE [default: the file's name]
     #[arg(long, value_name = "NAME")]
@@ -55,6 +51,9 @@ pub struct Arguments {
     /// Load this column as it is written; may be repeated
     #[arg(long, value_name = "COLUMN")]
     text: Vec<String>,
+    /// The system that wrote a dump, if the dump does not say
+    #[arg(long, value_name = "SYSTEM", value_parser = ["mysql", "sqlite"])]
+    dialect: Option<String>,
     #[command(flatten)]
     target: Target,
 }
@@ -85,100 +84,108 @@ impl Arguments {
     }
 
     fn unreadable(&self, error: impl std::fmt::Display) -> Failure {
-        Failure::new(format!("cannot import {}: {error}", self.file.display()))
+        unreadable(&self.file, error)
+    }
+
+    /// Fails for a flag that means nothing for such a file.
+    fn check_flags(&self, contents: Contents) -> Result<(), Failure> {
+        let (is_dump, is_text) = (matches!(contents, Contents::Dump(_)), contents == Contents::Text);
+        let flags = [
+            ("--separator", self.separator.is_some(), is_text),
+            ("--header", self.header.is_some(), is_text),
+            ("--no-header", self.no_header, is_text),
+            ("--encoding", self.encoding.is_some(), is_text || is_dump),
+            ("--table", self.table.is_some(), !is_dump),
+            ("--decimal-mark", self.decimal_mark.is_some(), !is_dump),
+            ("--date-order", self.date_order.is_some(), !is_dump),
+            ("--text", !self.text.is_empty(), !is_dump),
+        ];
+        let Some((flag, ..)) = flags.iter().find(|(_, is_given, applies)| *is_given && !applies) else { return Ok(()) };
+        Err(self
+            .unreadable(format_args!("{flag} does not apply to a {}", if is_dump { "dump" } else { "Parquet file" })))
+    }
+
+    fn contents(&self, source: &Source) -> Result<Contents, import::Error> {
+        match self.dialect.as_deref() {
+            Some("mysql") => Ok(Contents::Dump(Dialect::MySql)),
+            Some(_) => Ok(Contents::Dump(Dialect::Sqlite)),
+            None if self.separator.is_some() => Ok(source.contents().unwrap_or(Contents::Text)),
+            None => source.contents(),
+        }
+    }
+
+    /// A temporary copy of input that cannot be read twice, or not from its end.
+    fn spool(&self) -> Result<Option<NamedTempFile>, import::Error> {
+        let source = Source::new(self.file.clone());
+        let mut input: Box<dyn Read> = match () {
+            () if self.file == Path::new("-") => Box::new(std::io::stdin()),
+            () if !self.file.metadata()?.is_file() => Box::new(File::open(&self.file)?),
+            () if source.is_wrapped_parquet()? => Box::new(source.bytes()?),
+            () => return Ok(None),
+        };
+        let mut copy = NamedTempFile::new()?;
+        std::io::copy(&mut input, &mut copy)?;
+        Ok(Some(copy))
     }
 }
 
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
-    connect::with_client(&arguments.target, async |client| import_file(client, &arguments).await)
+    let copy = arguments.spool().map_err(|error| arguments.unreadable(error))?;
+    let source = Source::new(copy.as_ref().map_or(arguments.file.as_path(), NamedTempFile::path).to_owned());
+    let contents = arguments.contents(&source).map_err(|error| arguments.unreadable(error))?;
+    arguments.check_flags(contents)?;
+    connect::with_client(&arguments.target, async |client| match contents {
+        Contents::Dump(dialect) => import_dump(client, &arguments, &source, dialect).await,
+        Contents::Text | Contents::Parquet => import_table(client, &arguments, &source).await,
+    })
 }
 
-async fn import_file(client: &Client, arguments: &Arguments) -> Result<(), Failure> {
-    let execute = async |statement: &str| client.batch_execute(statement).await.map_err(|it| connect::describe(&it));
-    let (name, source) = (arguments.table(), Source::new(arguments.file.clone()));
+async fn import_table(client: &Client, arguments: &Arguments, source: &Source) -> Result<(), Failure> {
+    let name = Some(arguments.table()).filter(|name| !name.is_empty());
+    let name = name.ok_or_else(|| arguments.unreadable("name the table with --table"))?;
     let table = quoted_name(&name);
     let existing = table::columns(client, &table).await.map_err(|error| connect::describe(&error))?;
-    let plan = Plan::of(&source, &arguments.options(), existing.as_deref()).map_err(|it| arguments.unreadable(it))?;
-    let mut bad_rows = BadRows::new(arguments)?;
-    // A load reads nothing that a later transaction could invalidate, and so should not fail at its commit.
-    execute("BEGIN ISOLATION LEVEL READ COMMITTED").await?;
+    let plan = Plan::of(source, &arguments.options(), existing.as_deref()).map_err(|it| arguments.unreadable(it))?;
+    let mut loader = begin(client, arguments, source).await?;
     let create = existing.is_none().then(|| table::create_statement(&table, &plan.columns));
     if let Some(create) = &create {
-        execute(create).await?;
+        execute(client, create).await?;
     }
-    let loader = Loader { client, copy: table::copy_statement(&table, &plan.columns) };
-    let loaded = load_rows(&loader, &plan, &source, &mut bad_rows).await?;
-    let skipped = bad_rows.finish()?;
-    execute("COMMIT").await?;
-    plan.notes.iter().chain(&skipped).for_each(|note| eprintln!("note: {note}"));
+    loader.switch_to(table::copy_statement(&table, plan.columns.iter().map(|column| column.name.as_str()))).await?;
+    let mut rows = plan.rows().map_err(|error| arguments.unreadable(error))?;
+    while let Some(row) = rows.next_row().map_err(|error| arguments.unreadable(error))? {
+        loader.add(row).await?;
+    }
+    loader.flush().await?;
+    let loaded = commit(client, loader, &plan.notes).await?;
     create.iter().for_each(|create| println!("{create}"));
-    println!("imported {loaded} {} into {name}", if loaded == 1 { "row" } else { "rows" });
+    println!("imported {} into {name}", counted(loaded, "row"));
     Ok(())
 }
 
-async fn load_rows(loader: &Loader<'_>, plan: &Plan, source: &Source, bad: &mut BadRows<'_>) -> Result<u64, Failure> {
-    let arguments = bad.arguments;
-    let style = ProgressStyle::with_template("{bar:40} {percent:>3}% {bytes_per_sec} {eta}")?;
-    let bar =
-        ProgressBar::new(arguments.file.metadata()?.len()).with_style(style).with_finish(ProgressFinish::AndClear);
-    let (mut rows, mut loaded) = (plan.rows().map_err(|error| arguments.unreadable(error))?, 0);
-    loop {
-        let (mut batch, mut bytes) = (Vec::new(), 0);
-        while bytes < BATCH_BYTES
-            && let Some(row) = rows.next_row().map_err(|error| arguments.unreadable(error))?
-        {
-            match row {
-                Ok(row) => {
-                    bytes += row.raw.len() + size_of_val(&row.values[..]);
-                    batch.push(row);
-                }
-                Err(row) => bad.add(row)?,
-            }
-        }
-        if batch.is_empty() {
-            return Ok(loaded);
-        }
-        loaded += loader.load(&batch, &mut |row| bad.add(row)).await?;
-        bar.set_position(source.position());
-    }
+async fn import_dump(client: &Client, arguments: &Arguments, source: &Source, dialect: Dialect) -> Result<(), Failure> {
+    let dump = Dump::of(source, dialect, &arguments.options()).map_err(|error| arguments.unreadable(error))?;
+    let (tables, mut loader) = (dump.tables.len() as u64, begin(client, arguments, source).await?);
+    let notes = dump::load(client, dump, &mut loader).await?;
+    let loaded = commit(client, loader, &notes).await?;
+    println!("imported {} into {}", counted(loaded, "row"), counted(tables, "table"));
+    Ok(())
 }
 
-/// Fails the import at the first bad row, or collects them in a file.
-struct BadRows<'a> {
-    arguments: &'a Arguments,
-    file: Option<(&'a Path, BufWriter<File>)>,
-    count: u64,
+/// A load reads nothing that a later transaction could invalidate, and so should not fail at its commit.
+async fn begin<'a>(client: &'a Client, arguments: &'a Arguments, source: &'a Source) -> Result<Loader<'a>, Failure> {
+    let loader = Loader::new(client, &arguments.file, source, arguments.skip_bad_rows.as_deref())?;
+    execute(client, "BEGIN ISOLATION LEVEL READ COMMITTED").await.map(|()| loader)
 }
 
-impl<'a> BadRows<'a> {
-    fn new(arguments: &'a Arguments) -> Result<BadRows<'a>, Failure> {
-        let create = |path: &'a Path| {
-            let mut file = BufWriter::new(File::create_new(path).map_err(|error| unwritable(path, &error))?);
-            file.write_all(b"line,column,problem,row\n").map_err(|error| unwritable(path, &error))?;
-            Ok::<_, Failure>((path, file))
-        };
-        Ok(BadRows { arguments, file: arguments.skip_bad_rows.as_deref().map(create).transpose()?, count: 0 })
-    }
-
-    fn add(&mut self, row: BadRow) -> Result<(), Failure> {
-        let Some((path, file)) = &mut self.file else {
-            let advice = "Nothing was loaded. Correct the row, or see --skip-bad-rows, --null and --text";
-            return Err(self.arguments.unreadable(format_args!("{row}. {advice}")));
-        };
-        self.count += 1;
-        let line = row.line.to_string();
-        let fields = [Some(line.as_str()), row.column.as_deref(), Some(&row.problem), Some(&row.raw)];
-        file.write_all(csv_line(fields, ',').as_bytes()).map_err(|error| unwritable(path, &error))
-    }
-
-    /// Returns a note for the user if any row was skipped.
-    fn finish(self) -> Result<Option<String>, Failure> {
-        let Some((path, mut file)) = self.file else { return Ok(None) };
-        file.flush().map_err(|error| unwritable(path, &error))?;
-        Ok((self.count > 0).then(|| format!("bad rows skipped: {}; see {}", self.count, path.display())))
-    }
+/// Prints the notes, and returns the number of rows.
+async fn commit(client: &Client, loader: Loader<'_>, notes: &[String]) -> Result<u64, Failure> {
+    let (loaded, skipped) = loader.finish()?;
+    execute(client, "COMMIT").await?;
+    notes.iter().chain(&skipped).for_each(|note| eprintln!("note: {note}"));
+    Ok(loaded)
 }
 
-fn unwritable(path: &Path, error: &std::io::Error) -> Failure {
-    Failure::new(format!("cannot write {}: {error}", path.display()))
+async fn execute(client: &Client, statement: &str) -> Result<(), Failure> {
+    client.batch_execute(statement).await.map_err(|error| connect::describe(&error))
 }

@@ -1,46 +1,101 @@
 //! Sends rows to the server with COPY, and finds the rows that it refuses.
 
+use std::path::Path;
+
 use bytes::Bytes;
 use futures::SinkExt;
-use import::{BadRow, Row};
+use import::{BadRow, Row, Source};
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use tokio_postgres::error::DbError;
 use tokio_postgres::{Client, Error};
 
+use super::bad_rows::BadRows;
+use super::unreadable;
 use crate::{Failure, connect};
 
-/// Loads batches within an open transaction.
+/// The size of the rows that one COPY sends.
+const BATCH_BYTES: usize = 4 << 20;
+
+/// Loads rows in batches, within an open transaction.
 pub struct Loader<'a> {
-    pub client: &'a Client,
-    /// The COPY statement.
-    pub copy: String,
+    client: &'a Client,
+    /// The file as the user has named it.
+    file: &'a Path,
+    source: &'a Source,
+    /// Without it, the first bad row fails the import.
+    bad_rows: Option<BadRows>,
+    bar: ProgressBar,
+    /// The COPY statement of the batch.
+    copy: String,
+    batch: Vec<Row>,
+    batch_bytes: usize,
+    loaded: u64,
 }
 
-impl Loader<'_> {
-    /// Returns the number of rows loaded. A batch that fails is halved until `on_bad_row` can be given single rows.
-    pub async fn load(
-        &self,
-        rows: &[Row],
-        on_bad_row: &mut impl FnMut(BadRow) -> Result<(), Failure>,
-    ) -> Result<u64, Failure> {
-        let (mut pending, mut loaded) = (vec![rows], 0);
-        while let Some(rows) = pending.pop() {
-            let error = match self.copy_or_roll_back(rows).await {
-                Ok(count) => {
-                    loaded += count;
-                    continue;
-                }
-                Err(error) => error,
-            };
-            match (error.as_db_error().filter(|error| is_about_a_row(error)), rows) {
-                (None, _) | (_, []) => return Err(connect::describe(&error)),
-                (Some(error), [row]) => on_bad_row(bad_row(row, error))?,
-                (Some(_), _) => {
+impl<'a> Loader<'a> {
+    pub fn new(
+        client: &'a Client,
+        file: &'a Path,
+        source: &'a Source,
+        bad_rows: Option<&Path>,
+    ) -> Result<Self, Failure> {
+        let style = ProgressStyle::with_template("{bar:40} {percent:>3}% {bytes_per_sec} {eta}")?;
+        let bar = ProgressBar::new(source.length()).with_style(style).with_finish(ProgressFinish::AndClear);
+        let (bad_rows, copy, batch) = (bad_rows.map(BadRows::create).transpose()?, String::new(), Vec::new());
+        Ok(Loader { client, file, source, bad_rows, bar, copy, batch, batch_bytes: 0, loaded: 0 })
+    }
+
+    pub fn unreadable(&self, error: impl std::fmt::Display) -> Failure {
+        unreadable(self.file, error)
+    }
+
+    /// Sets the COPY statement for the rows that follow.
+    pub async fn switch_to(&mut self, copy: String) -> Result<(), Failure> {
+        self.flush().await.map(|()| self.copy = copy)
+    }
+
+    pub async fn add(&mut self, row: Result<Row, BadRow>) -> Result<(), Failure> {
+        match row {
+            Ok(row) => {
+                self.batch_bytes += row.raw.len() + size_of_val(&row.values[..]);
+                self.batch.push(row);
+            }
+            Err(row) => self.reject(&row)?,
+        }
+        if self.batch_bytes >= BATCH_BYTES { self.flush().await } else { Ok(()) }
+    }
+
+    /// Sends the batch. One that fails is halved until the bad rows are single.
+    pub async fn flush(&mut self) -> Result<(), Failure> {
+        let batch = std::mem::take(&mut self.batch);
+        let mut pending = vec![&batch[..]];
+        while let Some(rows) = pending.pop().filter(|rows| !rows.is_empty()) {
+            match (self.copy_or_roll_back(rows).await, rows) {
+                (Ok(count), _) => self.loaded += count,
+                (Err(ref error), [row]) if let Some(error) = about_a_row(error) => self.reject(&bad_row(row, error))?,
+                (Err(error), _) if about_a_row(&error).is_some() => {
                     let (first, second) = rows.split_at(rows.len() / 2);
                     pending.extend([second, first]);
                 }
+                (Err(error), _) => return Err(connect::describe(&error)),
             }
         }
-        Ok(loaded)
+        self.batch_bytes = 0;
+        self.bar.set_position(self.source.position());
+        Ok(())
+    }
+
+    /// The number of rows that were loaded, and a note if any were skipped.
+    pub fn finish(self) -> Result<(u64, Option<String>), Failure> {
+        Ok((self.loaded, self.bad_rows.map(BadRows::finish).transpose()?.flatten()))
+    }
+
+    fn reject(&mut self, row: &BadRow) -> Result<(), Failure> {
+        let advice = "Nothing was loaded. Correct the row, or see --skip-bad-rows, --null and --text";
+        match &mut self.bad_rows {
+            Some(file) => file.add(row),
+            None => Err(self.unreadable(format_args!("{row}. {advice}"))),
+        }
     }
 
     async fn copy_or_roll_back(&self, rows: &[Row]) -> Result<u64, Error> {
@@ -54,8 +109,14 @@ impl Loader<'_> {
     async fn copy(&self, rows: &[Row]) -> Result<u64, Error> {
         let mut data = String::new();
         for row in rows {
-            let quoted = |value: &Option<String>| value.as_ref().map(|it| format!("\"{}\"", it.replace('"', "\"\"")));
-            data += &row.values.iter().map(|value| quoted(value).unwrap_or_default()).collect::<Vec<_>>().join(",");
+            for (position, value) in row.values.iter().enumerate() {
+                data.extend((position > 0).then_some(','));
+                match value {
+                    Some(text) if text.contains('"') => data.extend(["\"", &text.replace('"', "\"\""), "\""]),
+                    Some(text) => data.extend(["\"", text, "\""]),
+                    None => {}
+                }
+            }
             data.push('\n');
         }
         let mut sink = std::pin::pin!(self.client.copy_in(&self.copy).await?);
@@ -65,14 +126,18 @@ impl Loader<'_> {
 }
 
 /// A data exception, a violated constraint, or an exception that a trigger has raised.
-fn is_about_a_row(error: &DbError) -> bool {
-    ["22", "23", "P0"].iter().any(|class| error.code().code().starts_with(class))
+fn about_a_row(error: &Error) -> Option<&DbError> {
+    error.as_db_error().filter(|error| ["22", "23", "P0"].iter().any(|class| error.code().code().starts_with(class)))
 }
 
 fn bad_row(row: &Row, error: &DbError) -> BadRow {
     // The context of a conversion error is `COPY t, line 1, column c: "value"`.
     let in_context = || Some(error.where_()?.split_once(", column ")?.1.split(':').next()?.to_owned());
     let column = error.column().map(str::to_owned).or_else(in_context);
+    BadRow { line: row.line, column, problem: problem_of(error), raw: row.raw.clone() }
+}
+
+pub fn problem_of(error: &DbError) -> String {
     let problem = error.detail().map_or(error.message().to_owned(), |detail| format!("{}: {detail}", error.message()));
-    BadRow { line: row.line, column, problem: problem.trim_end_matches('.').to_owned(), raw: row.raw.clone() }
+    problem.trim_end_matches('.').to_owned()
 }

@@ -1,14 +1,20 @@
-//! `cairn import` and `cairn export`: tables from and to CSV, TSV and JSON Lines files on this machine.
+//! `cairn import` and `cairn export`: tables from and to files on this machine.
 
+mod bad_rows;
+mod dump;
 mod export;
 mod import;
 mod load;
+mod parquet;
 mod table;
+
+use std::path::Path;
 
 use postgres_protocol::escape::escape_identifier;
 
 pub use self::export::{Arguments as ExportArguments, run as export};
 pub use self::import::{Arguments as ImportArguments, run as import};
+use crate::Failure;
 
 /// The parts of a qualified name on the command line. They keep their case; double quotes protect a dot.
 pub fn name_parts(name: &str) -> Vec<String> {
@@ -29,6 +35,15 @@ pub fn name_parts(name: &str) -> Vec<String> {
 /// A name on the command line, as SQL.
 pub fn quoted_name(name: &str) -> String {
     name_parts(name).iter().map(|part| escape_identifier(part)).collect::<Vec<_>>().join(".")
+}
+
+/// As in "1 row" and "2 rows".
+pub fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+fn unreadable(file: &Path, error: impl std::fmt::Display) -> Failure {
+    Failure::new(format!("cannot import {}: {error}", file.display()))
 }
 
 #[cfg(test)]

@@ -33,16 +33,17 @@ fn kind_of(type_name: &str) -> Kind {
         "timestamp" => Kind::Timestamp,
         "timestamptz" => Kind::TimestampTz,
         "json" | "jsonb" => Kind::Json,
+        "bytea" => Kind::Binary,
         _ => Kind::Text,
     }
 }
 
 pub fn create_statement(table: &str, columns: &[Column]) -> String {
-    let definition = |column: &Column| format!("{} {}", escape_identifier(&column.name), column.kind.sql_type());
+    let definition = |column: &Column| format!("{} {}", escape_identifier(&column.name), column.sql_type);
     format!("CREATE TABLE {table} ({})", columns.iter().map(definition).collect::<Vec<_>>().join(", "))
 }
 
-pub fn copy_statement(table: &str, columns: &[Column]) -> String {
-    let names: Vec<String> = columns.iter().map(|column| escape_identifier(&column.name)).collect();
+pub fn copy_statement<'a>(table: &str, columns: impl Iterator<Item = &'a str>) -> String {
+    let names: Vec<String> = columns.map(escape_identifier).collect();
     format!("COPY {table} ({}) FROM STDIN (FORMAT csv)", names.join(", "))
 }

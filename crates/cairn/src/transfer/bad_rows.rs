@@ -1,0 +1,41 @@
+//! The file of `--skip-bad-rows`.
+
+use std::fs::File;
+use std::io::{BufWriter, Write};
+use std::path::{Path, PathBuf};
+
+use import::BadRow;
+
+use super::export::csv_line;
+use crate::Failure;
+
+pub struct BadRows {
+    path: PathBuf,
+    file: BufWriter<File>,
+    count: u64,
+}
+
+impl BadRows {
+    pub fn create(path: &Path) -> Result<BadRows, Failure> {
+        let mut file = BufWriter::new(File::create_new(path).map_err(|error| unwritable(path, &error))?);
+        file.write_all(b"line,column,problem,row\n").map_err(|error| unwritable(path, &error))?;
+        Ok(BadRows { path: path.to_owned(), file, count: 0 })
+    }
+
+    pub fn add(&mut self, row: &BadRow) -> Result<(), Failure> {
+        self.count += 1;
+        let line = row.line.to_string();
+        let fields = [Some(line.as_str()), row.column.as_deref(), Some(&row.problem), Some(&row.raw)];
+        self.file.write_all(csv_line(fields, ',').as_bytes()).map_err(|error| unwritable(&self.path, &error))
+    }
+
+    /// Returns a note for the user if any row was skipped.
+    pub fn finish(mut self) -> Result<Option<String>, Failure> {
+        self.file.flush().map_err(|error| unwritable(&self.path, &error))?;
+        Ok((self.count > 0).then(|| format!("bad rows skipped: {}; see {}", self.count, self.path.display())))
+    }
+}
+
+fn unwritable(path: &Path, error: &std::io::Error) -> Failure {
+    Failure::new(format!("cannot write {}: {error}", path.display()))
+}

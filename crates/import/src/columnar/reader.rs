@@ -1,0 +1,153 @@
+//! Assembles the records of a Parquet file from its columns.
+
+use std::fs::File;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use parquet::errors::ParquetError;
+use parquet::file::reader::{FileReader, SerializedFileReader};
+use serde_json::Value;
+
+use super::cursor::Cursor;
+use super::scalar::Scalar;
+use super::schema::{self, Node, Shape};
+use crate::{Cell, Error, Kind, Origin, Record, Source};
+
+const BATCH_RECORDS: usize = 256;
+
+pub(crate) struct ParquetRecords {
+    source: Source,
+    file: SerializedFileReader<File>,
+    fields: Vec<(String, Node)>,
+    cursors: Vec<Cursor>,
+    next_group: usize,
+    /// The records of the current row group that the cursors have not loaded.
+    unloaded: usize,
+    loaded: usize,
+    /// The number of the record that was returned last.
+    number: u64,
+}
+
+impl ParquetRecords {
+    pub fn open(source: &Source) -> Result<ParquetRecords, Error> {
+        let file = source.open()?;
+        let file = guarded(|| SerializedFileReader::new(file))?;
+        let fields = schema::fields(file.metadata().file_metadata().schema()).map_err(Error::Unreadable)?;
+        let (source, cursors) = (source.clone(), Vec::new());
+        Ok(ParquetRecords { source, file, fields, cursors, next_group: 0, unloaded: 0, loaded: 0, number: 0 })
+    }
+
+    pub fn names(&self) -> Vec<String> {
+        self.fields.iter().map(|(name, _)| name.clone()).collect()
+    }
+
+    /// The kind and the SQL type of each column.
+    pub fn types(&self) -> Vec<(Kind, String)> {
+        self.fields.iter().map(|(_, node)| node.column_type()).collect()
+    }
+
+    pub fn next_record(&mut self) -> Result<Option<Record>, Error> {
+        guarded(|| if self.loaded > 0 || self.load()? { self.assemble().map(Some) } else { Ok(None) })
+    }
+
+    /// Returns false at the end of the file.
+    fn load(&mut self) -> Result<bool, ParquetError> {
+        while self.unloaded == 0 {
+            if self.next_group == self.file.num_row_groups() {
+                return Ok(false);
+            }
+            let group = self.file.get_row_group(self.next_group)?;
+            let columns = group.metadata().schema_descr().columns().iter().enumerate();
+            let cursors = columns.map(|(index, column)| Ok(Cursor::new(group.get_column_reader(index)?, column)));
+            self.cursors = cursors.collect::<Result<_, ParquetError>>()?;
+            (self.unloaded, self.next_group) = (group.metadata().num_rows().try_into()?, self.next_group + 1);
+        }
+        self.loaded = self.unloaded.min(BATCH_RECORDS);
+        self.unloaded -= self.loaded;
+        self.source.set_progress(self.number, self.file.metadata().file_metadata().num_rows() as u64);
+        self.cursors.iter_mut().try_for_each(|cursor| cursor.fill(self.loaded)).map(|()| true)
+    }
+
+    fn assemble(&mut self) -> Result<Record, ParquetError> {
+        (self.number, self.loaded) = (self.number + 1, self.loaded - 1);
+        let mut record = Record { line: self.number, ..Record::default() };
+        for (name, node) in &self.fields {
+            let mut assembler = Assembler { cursors: &mut self.cursors, has_invalid_value: false };
+            record.cells.push(assembler.cell(node)?);
+            if assembler.has_invalid_value {
+                record.problem = Some(format!("the value of {name} is invalid or out of range"));
+            }
+        }
+        record.raw = record.cells.iter().map(|cell| cell.text.as_str()).collect::<Vec<_>>().join(",");
+        Ok(record)
+    }
+}
+
+/// The library panics on some damaged files.
+fn guarded<T>(read: impl FnOnce() -> Result<T, ParquetError>) -> Result<T, Error> {
+    let why = match catch_unwind(AssertUnwindSafe(read)) {
+        Ok(Ok(value)) => return Ok(value),
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => "it cannot be decoded".to_owned(),
+    };
+    Err(Error::Unreadable(format!("the Parquet file is damaged, incomplete or of an unsupported kind ({why})")))
+}
+
+struct Assembler<'a> {
+    cursors: &'a mut [Cursor],
+    has_invalid_value: bool,
+}
+
+impl Assembler<'_> {
+    fn cell(&mut self, node: &Node) -> Result<Cell, ParquetError> {
+        let Shape::Scalar(scalar) = node.shape else {
+            let value = Some(self.value(node)?).filter(|value| !value.is_null());
+            return Ok(value.map(|it| Cell { text: it.to_string(), origin: Origin::Json }).unwrap_or_default());
+        };
+        let origin = if matches!(scalar, Scalar::Text | Scalar::Json) { Origin::Quoted } else { Origin::Typed };
+        Ok(self.text(scalar, node.columns.start)?.map(|text| Cell { text, origin }).unwrap_or_default())
+    }
+
+    fn text(&mut self, scalar: Scalar, column: usize) -> Result<Option<String>, ParquetError> {
+        let text = self.cursors[column].advance()?.map(|(values, index)| scalar.text(values, index));
+        self.has_invalid_value |= text == Some(None);
+        Ok(text.flatten())
+    }
+
+    fn value(&mut self, node: &Node) -> Result<Value, ParquetError> {
+        let first = node.columns.start;
+        let definition = self.cursors[first].definition()?;
+        match &node.shape {
+            Shape::Scalar(scalar) => Ok(self.text(*scalar, first)?.map_or(Value::Null, |text| json(*scalar, text))),
+            _ if definition < node.defined => self.skip(node).map(|()| Value::Null),
+            Shape::Struct(fields) => fields.iter().map(|(name, it)| Ok((name.clone(), self.value(it)?))).collect(),
+            Shape::List { element, repeated, is_map } => {
+                let mut elements = Vec::new();
+                if definition == node.defined {
+                    self.skip(node)?;
+                } else {
+                    while elements.is_empty() || self.cursors[first].repetition() == *repeated {
+                        elements.push(self.value(element)?);
+                    }
+                }
+                Ok(if *is_map { elements.into_iter().filter_map(map_entry).collect() } else { elements.into() })
+            }
+        }
+    }
+
+    /// NULL and an empty list take one entry in each of their columns.
+    fn skip(&mut self, node: &Node) -> Result<(), ParquetError> {
+        self.cursors[node.columns.clone()].iter_mut().try_for_each(|cursor| cursor.advance().map(drop))
+    }
+}
+
+fn json(scalar: Scalar, text: String) -> Value {
+    let is_bare = scalar.kind().is_number() || scalar == Scalar::Boolean;
+    is_bare.then(|| serde_json::from_str(&text).ok()).flatten().unwrap_or(Value::String(text))
+}
+
+fn map_entry(entry: Value) -> Option<(String, Value)> {
+    let Value::Object(entry) = entry else { return None };
+    let mut parts = entry.into_values();
+    let key = parts.next()?;
+    Some((key.as_str().map_or_else(|| key.to_string(), str::to_owned), parts.next()?))
+}

@@ -1,0 +1,126 @@
+//! The schema of a Parquet file as a tree of lists, maps, structs and scalars.
+
+use std::ops::Range;
+
+use parquet::basic::{ConvertedType, Repetition};
+use parquet::schema::types::Type;
+
+use super::scalar::Scalar;
+use crate::Kind;
+
+/// Bounds the recursion over a schema.
+const DEPTH_MAX: i16 = 100;
+
+pub struct Node {
+    pub shape: Shape,
+    /// The value is NULL at lower definition levels.
+    pub defined: i16,
+    /// The columns that store it. There is at least one.
+    pub columns: Range<usize>,
+}
+
+pub enum Shape {
+    Scalar(Scalar),
+    Struct(Vec<(String, Node)>),
+    /// It is empty at the node's own definition level. Further elements have the repetition level `repeated`.
+    List {
+        element: Box<Node>,
+        repeated: i16,
+        is_map: bool,
+    },
+}
+
+#[derive(Clone, Copy, Default)]
+struct Levels {
+    defined: i16,
+    repeated: i16,
+    depth: i16,
+}
+
+/// The top-level fields.
+pub fn fields(root: &Type) -> Result<Vec<(String, Node)>, String> {
+    Builder { next_column: 0 }.fields(root, Levels::default())
+}
+
+struct Builder {
+    next_column: usize,
+}
+
+impl Builder {
+    fn fields(&mut self, group: &Type, levels: Levels) -> Result<Vec<(String, Node)>, String> {
+        if group.get_fields().is_empty() || levels.depth > DEPTH_MAX {
+            return Err(format!("its group \"{}\" is empty or nested too deeply", group.name()));
+        }
+        group.get_fields().iter().map(|field| Ok((field.name().to_owned(), self.field(field, levels)?))).collect()
+    }
+
+    fn field(&mut self, field: &Type, outer: Levels) -> Result<Node, String> {
+        let outer = Levels { depth: outer.depth + 1, ..outer };
+        match repetition(field) {
+            Repetition::REQUIRED => self.value(field, outer),
+            Repetition::OPTIONAL => self.value(field, Levels { defined: outer.defined + 1, ..outer }),
+            Repetition::REPEATED => self.list(outer, false, |builder, inner| builder.value(field, inner)),
+        }
+    }
+
+    /// The field, apart from its own repetition.
+    fn value(&mut self, field: &Type, levels: Levels) -> Result<Node, String> {
+        let first = self.next_column;
+        let shape = if field.is_primitive() {
+            self.next_column += 1;
+            Shape::Scalar(Scalar::of(field)?)
+        } else if let [repeated] = field.get_fields()
+            && repetition(repeated) == Repetition::REPEATED
+            && levels.depth <= DEPTH_MAX
+            && let annotation @ (ConvertedType::LIST | ConvertedType::MAP | ConvertedType::MAP_KEY_VALUE) =
+                field.get_basic_info().converted_type()
+        {
+            let is_map = annotation != ConvertedType::LIST;
+            return self.list(levels, is_map, |builder, inner| match wrapped_element(field, repeated) {
+                Some(element) => builder.field(element, inner),
+                None => builder.value(repeated, Levels { depth: inner.depth + 1, ..inner }),
+            });
+        } else {
+            Shape::Struct(self.fields(field, levels)?)
+        };
+        Ok(Node { shape, defined: levels.defined, columns: first..self.next_column })
+    }
+
+    fn list(
+        &mut self,
+        levels: Levels,
+        is_map: bool,
+        element: impl FnOnce(&mut Builder, Levels) -> Result<Node, String>,
+    ) -> Result<Node, String> {
+        let inner = Levels { defined: levels.defined + 1, repeated: levels.repeated + 1, ..levels };
+        let element = Box::new(element(self, inner)?);
+        let is_map = is_map && matches!(&element.shape, Shape::Struct(entry) if entry.len() == 2);
+        let columns = element.columns.clone();
+        Ok(Node { shape: Shape::List { element, repeated: inner.repeated, is_map }, defined: levels.defined, columns })
+    }
+}
+
+fn repetition(field: &Type) -> Repetition {
+    let info = field.get_basic_info();
+    if info.has_repetition() { info.repetition() } else { Repetition::REQUIRED }
+}
+
+/// The element of a list with three levels. In the lists of older writers the repeated field is the element itself.
+fn wrapped_element<'a>(list: &Type, repeated: &'a Type) -> Option<&'a Type> {
+    let is_element =
+        repeated.is_primitive() || repeated.name() == "array" || repeated.name() == format!("{}_tuple", list.name());
+    (!is_element && repeated.get_fields().len() == 1).then(|| &*repeated.get_fields()[0])
+}
+
+impl Node {
+    /// The type of a new column. Only a list of scalars is an array, because the rows of an array have equal lengths.
+    pub fn column_type(&self) -> (Kind, String) {
+        match &self.shape {
+            Shape::Scalar(scalar) => (scalar.kind(), scalar.sql_type()),
+            Shape::List { element, .. } if let Shape::Scalar(scalar) = &element.shape => {
+                (Kind::Array, scalar.sql_type() + "[]")
+            }
+            Shape::List { .. } | Shape::Struct(_) => (Kind::Json, Kind::Json.sql_type().to_owned()),
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Parquet files that are written here and read back, and the nested and legacy shapes of other writers.
+
+use std::sync::Arc;
+
+use parquet::data_type::Int32Type;
+use parquet::file::writer::SerializedFileWriter;
+use parquet::schema::parser::parse_message_type;
+
+use super::{ExportColumn, ExportType, ParquetWriter};
+use crate::tests::read;
+
+fn written(ty: ExportType, is_array: bool, values: &[Option<&str>]) -> Result<Vec<u8>, crate::Error> {
+    let mut file = Vec::new();
+    let mut writer = ParquetWriter::new(&mut file, vec![ExportColumn { name: "v".to_owned(), ty, is_array }])?;
+    values.iter().try_for_each(|value| writer.write([*value].into_iter()))?;
+    writer.finish().map(|()| file)
+}
+
+#[test]
+fn values_are_read_back_unchanged() {
+    use ExportType::*;
+    let cases: [(ExportType, &str, &[&str]); _] = [
+        (Int2, "smallint", &["-32768"]),
+        (Int8, "bigint", &["-9223372036854775808"]),
+        (Float4, "real", &["0.1", "NaN", "-Infinity"]),
+        (Decimal { precision: 38, scale: 2 }, "numeric(38,2)", &["-0.05", "999999999999999999999999999999999999.99"]),
+        (Date, "date", &["1969-12-31", "0044-03-15 BC", "infinity"]),
+        (Time, "time", &["23:59:59.000001", "24:00:00"]),
+        (TimestampTz, "timestamptz", &["1969-12-31 23:59:59.5+00", "0001-01-01 01:00:00+00 BC", "-infinity"]),
+        (Uuid, "uuid", &["a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"]),
+        (Bytes, "bytea", &["\\x00ff", "\\x"]),
+        (Text, "text", &[" 007 ", ""]),
+    ];
+    for (ty, name, values) in cases {
+        let file = written(ty, false, &values.iter().copied().map(Some).chain([None]).collect::<Vec<_>>());
+        assert_eq!(read(file.unwrap()), format!("v {name}\n{}\nNULL", values.join("\n")));
+    }
+    let arrays = written(Text, true, &[Some(r#"{a,NULL,"NULL","b,\"c"}"#), Some("{}"), None]).unwrap();
+    assert_eq!(read(&arrays), "v text[]\n{\"a\",NULL,\"NULL\",\"b,\\\"c\"}\n{}\nNULL");
+    assert!(read(&arrays[..arrays.len() - 20]).contains("damaged"));
+    assert!(written(Int4, true, &[Some("{{1},{2}}")]).unwrap_err().to_string().contains("cast the column to text"));
+}
+
+/// Each column is given by its values, its definition levels and its repetition levels.
+fn nested(schema: &str, columns: &[(&[i32], &[i16], &[i16])]) -> String {
+    let (mut file, schema) = (Vec::new(), parse_message_type(&format!("message m {{ {schema} }}")).unwrap());
+    let mut writer = SerializedFileWriter::new(&mut file, Arc::new(schema), Arc::default()).unwrap();
+    let mut group = writer.next_row_group().unwrap();
+    for (values, definitions, repetitions) in columns {
+        let mut column = group.next_column().unwrap().unwrap();
+        column.typed::<Int32Type>().write_batch(values, Some(definitions), Some(repetitions)).unwrap();
+        column.close().unwrap();
+    }
+    group.close().unwrap();
+    writer.close().unwrap();
+    read(file)
+}
+
+#[test]
+fn nested_values_become_json_and_old_lists_become_arrays() {
+    let map = "optional group m (MAP) { repeated group key_value { required int32 key; \
+        optional group value (LIST) { repeated int32 array; } } }";
+    let columns = [(&[1, 2][..], &[2, 2, 1, 0][..], &[0, 1, 0, 0][..]), (&[7, 8], &[4, 4, 2, 1, 0], &[0, 2, 1, 0, 0])];
+    assert_eq!(nested(map, &columns), "m jsonb\n{\"1\":[7,8],\"2\":null}\n{}\nNULL");
+    assert_eq!(nested("repeated int32 n;", &[(&[1, 2], &[1, 1, 0], &[0, 1, 0])]), "n integer[]\n{\"1\",\"2\"}\n{}");
+}

@@ -1,0 +1,126 @@
+//! The SQL dumps of MySQL, MariaDB and SQLite.
+//!
+//! No statement of a dump is run. [`Dump::of`] reads the definitions and surveys the values, and the tables are created
+//! from that. [`Dump::rows`] then converts the rows for COPY, and [`Dump::steps`] adds indexes and constraints.
+
+mod definition;
+mod expression;
+mod insert;
+mod rows;
+mod statements;
+mod survey;
+mod table;
+#[cfg(test)]
+mod tests;
+mod types;
+
+use encoding_rs::{Encoding, UTF_8};
+
+use self::insert::Literal;
+pub use self::rows::{DumpRows, RowShape};
+use self::statements::{Statement, Statements};
+use self::survey::Survey;
+pub use self::table::{DumpTable, Step};
+use crate::{Error, Options, Source};
+
+/// The databases in which MySQL keeps its own state.
+const SYSTEM_DATABASES: [&str; 2] = ["mysql", "sys"];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Dialect {
+    MySql,
+    Sqlite,
+}
+
+impl Dialect {
+    /// The dialect of a file that begins with `start`, if it is a dump.
+    pub(crate) fn of(start: &str) -> Result<Option<Dialect>, Error> {
+        const OF_MYSQL: [&str; 6] = ["-- MySQL dump", "-- MariaDB dump", "-- phpMyAdmin", "-- Adminer", "/*!", "/*M!"];
+        const OF_SQLITE: [&str; 2] = ["PRAGMA foreign_keys", "BEGIN TRANSACTION;"];
+        const OF_ANY: [&str; 3] = ["CREATE TABLE ", "INSERT INTO ", "DROP TABLE "];
+        let is_sql = |line: &&str| !line.starts_with("--") && !line.trim().is_empty();
+        let opening = start.lines().take_while(|line| !is_sql(line)).chain(start.lines().find(is_sql));
+        let has = |marks: &[&str]| opening.clone().any(|line| marks.iter().any(|mark| line.starts_with(mark)));
+        let problem = match () {
+            () if has(&OF_MYSQL) => return Ok(Some(Dialect::MySql)),
+            () if has(&OF_SQLITE) => return Ok(Some(Dialect::Sqlite)),
+            () if has(&["-- PostgreSQL database"]) => "it is a dump of PostgreSQL; load it with psql",
+            () if has(&OF_ANY) => "it is SQL of an unknown system; choose with --dialect mysql or --dialect sqlite",
+            () => return Ok(None),
+        };
+        Err(Error::Unreadable(problem.to_owned()))
+    }
+}
+
+pub struct Dump {
+    pub tables: Vec<DumpTable>,
+    source: Source,
+    dialect: Dialect,
+    /// Of the text values. `None` is UTF-8.
+    encoding: Option<&'static Encoding>,
+    nulls: Vec<String>,
+    /// The objects other than tables.
+    left_out: Vec<Step>,
+    assumes_utc: bool,
+}
+
+impl Dump {
+    /// Of the options, only the encoding and the NULL values apply.
+    pub fn of(source: &Source, dialect: Dialect, options: &Options) -> Result<Dump, Error> {
+        // UTF-16 is converted before it is read, whatever the dump says about itself.
+        let encoding = if source.apparent_encoding()? == UTF_8 { options.encoding()? } else { Some(UTF_8) };
+        let (source, nulls, tables, left_out) = (source.clone(), options.nulls.clone(), Vec::new(), Vec::new());
+        let mut dump = Dump { tables, source, dialect, encoding, nulls, left_out, assumes_utc: false };
+        Survey::run(&mut dump).map(|()| dump)
+    }
+
+    /// Call it after [`DumpTable::use_existing`].
+    pub fn create_statements(&self) -> Result<Vec<String>, Error> {
+        if let Some(table) = self.tables.iter().find(|table| table.definition.is_none() && table.existing.is_none()) {
+            return Err(Error::Unreadable(format!("it does not define the table {}; create that first", table.name)));
+        }
+        Ok(self.tables.iter().filter_map(DumpTable::create_statement).collect())
+    }
+
+    /// Values of the type `timestamptz` that have no zone are in UTC.
+    pub fn rows(&self) -> Result<DumpRows<'_>, Error> {
+        DumpRows::new(self)
+    }
+
+    /// What follows the rows, in order.
+    pub fn steps(self) -> Vec<Step> {
+        let (own, foreign) =
+            (self.tables.iter().flat_map(DumpTable::steps), self.tables.iter().flat_map(DumpTable::foreign_keys));
+        own.chain(foreign).chain(self.left_out).collect()
+    }
+
+    /// What was assumed or changed, for the user.
+    pub fn notes(&self) -> Vec<String> {
+        let zone =
+            self.assumes_utc.then(|| "the dump names no time zone, so its timestamps were read as UTC".to_owned());
+        self.tables.iter().flat_map(DumpTable::notes).chain(zone).collect()
+    }
+
+    fn encoding(&self) -> &'static Encoding {
+        self.encoding.unwrap_or(UTF_8)
+    }
+
+    fn statements(&self) -> Result<Statements, Error> {
+        Ok(Statements::new(self.source.ascii_compatible()?, self.dialect))
+    }
+}
+
+/// The database of a USE statement.
+fn database_of(statement: &Statement) -> Option<String> {
+    let name = std::str::from_utf8(statement.text.get("USE".len()..)?).ok()?;
+    Some(name.trim().trim_matches('`').replace("``", "`").to_lowercase())
+}
+
+/// True for a database or a table in which the other system keeps its own state.
+fn is_internal(database: Option<&str>, table: &str) -> bool {
+    database.is_some_and(|name| SYSTEM_DATABASES.contains(&name)) || table.starts_with("sqlite_")
+}
+
+fn is_null(value: &Literal, nulls: &[String]) -> bool {
+    matches!(value, Literal::Text(text) if nulls.iter().any(|null| null.as_bytes() == text))
+}

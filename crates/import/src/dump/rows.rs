@@ -1,0 +1,103 @@
+//! The second pass over a dump: it converts the rows.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::insert::{Insert, InsertedRow, Literal};
+use super::statements::Statements;
+use super::table::{Destination, DumpTable};
+use super::{Dump, database_of, is_internal, is_null};
+use crate::{BadRow, Error, Row};
+
+/// The table and the columns that a row has values for.
+#[derive(Debug, PartialEq, Eq)]
+pub struct RowShape {
+    /// As SQL.
+    pub table: String,
+    /// For each value of the INSERT. The values of computed columns have none.
+    destinations: Vec<Option<Destination>>,
+}
+
+impl RowShape {
+    pub fn columns(&self) -> impl Iterator<Item = &str> {
+        self.destinations.iter().flatten().map(|destination| destination.name.as_str())
+    }
+}
+
+/// A table, and the columns that an INSERT lists or else the number of its values.
+type ShapeKey = (String, Result<Vec<String>, usize>);
+
+pub struct DumpRows<'a> {
+    dump: &'a Dump,
+    statements: Statements,
+    database: Option<String>,
+    /// The shapes of the current database. A dump of SQLite has a statement for each row.
+    shapes: BTreeMap<ShapeKey, Arc<RowShape>>,
+    insert: Option<(Insert, Option<Arc<RowShape>>)>,
+}
+
+impl<'a> DumpRows<'a> {
+    pub(super) fn new(dump: &'a Dump) -> Result<DumpRows<'a>, Error> {
+        Ok(DumpRows { dump, statements: dump.statements()?, database: None, shapes: BTreeMap::new(), insert: None })
+    }
+
+    /// The outer error ends the dump, and the inner one concerns only its row.
+    pub fn next_row(&mut self) -> Result<Option<(Arc<RowShape>, Result<Row, BadRow>)>, Error> {
+        loop {
+            if let Some((mut insert, shape)) = self.insert.take()
+                && let Some(row) = insert.next_row()?
+            {
+                let shape = shape.map_or_else(|| self.shape(&insert, &row), Ok)?;
+                let raw = String::from_utf8_lossy(&insert.text()[row.span.clone()]).into_owned();
+                let converted = self.convert(&shape, row, raw);
+                self.insert = Some((insert, Some(shape.clone())));
+                return Ok(Some((shape, converted)));
+            }
+            let Some(statement) = self.statements.next()? else { return Ok(None) };
+            match statement.keywords().first().map(String::as_str) {
+                Some("USE") => (self.database, self.shapes) = (database_of(&statement), BTreeMap::new()),
+                Some("INSERT" | "REPLACE") if !is_internal(self.database.as_deref(), "") => {
+                    let insert = Insert::parse(statement, self.dump.dialect)?;
+                    self.insert = (!is_internal(None, &insert.table)).then_some((insert, None));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn shape(&mut self, insert: &Insert, first: &InsertedRow) -> Result<Arc<RowShape>, Error> {
+        let key = (insert.table.clone(), insert.columns.clone().ok_or(first.values.len()));
+        if let Some(shape) = self.shapes.get(&key) {
+            return Ok(shape.clone());
+        }
+        let unreadable = |why: String| Error::Unreadable(format!("line {}: {why}", first.line));
+        let is_named = |table: &&DumpTable| table.name == insert.table && table.database == self.database;
+        let table = self.dump.tables.iter().find(is_named).ok_or_else(|| unreadable("it names no table".to_owned()))?;
+        let names = key.1.clone().unwrap_or_else(|width| table.implied_columns(width));
+        let destinations = names.iter().map(|name| table.destination(name)).collect::<Result<_, _>>();
+        let shape = Arc::new(RowShape { table: table.sql_name(), destinations: destinations.map_err(unreadable)? });
+        Ok(self.shapes.entry(key).or_insert(shape).clone())
+    }
+
+    fn convert(&self, shape: &RowShape, row: InsertedRow, raw: String) -> Result<Row, BadRow> {
+        let (line, expected, found) = (row.line, shape.destinations.len(), row.values.len());
+        if expected != found {
+            return Err(BadRow {
+                line,
+                column: None,
+                problem: format!("expected {expected} values, found {found}"),
+                raw,
+            });
+        }
+        let mut values = Vec::with_capacity(found);
+        for (destination, value) in shape.destinations.iter().zip(row.values) {
+            let Some(Destination { name, form }) = destination else { continue };
+            let value = if is_null(&value, &self.dump.nulls) { Literal::Null } else { value };
+            match form.convert(value, self.dump.dialect, self.dump.encoding()) {
+                Ok(value) => values.push(value),
+                Err(problem) => return Err(BadRow { line, column: Some(name.clone()), problem, raw }),
+            }
+        }
+        Ok(Row { line, raw, values })
+    }
+}

@@ -1,0 +1,214 @@
+//! The first pass over a dump: it collects the definitions, and what each column holds.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use encoding_rs::Encoding;
+
+use super::definition::Definition;
+use super::insert::{Insert, InsertedRow, Literal};
+use super::statements::Statement;
+use super::table::{DumpTable, Step};
+use super::types::Contents;
+use super::{Dialect, Dump, database_of, is_internal};
+use crate::Error;
+use crate::error::shown;
+
+/// The kinds of objects whose code is in the other system's language.
+const PROGRAMS: [&str; 5] = ["VIEW", "TRIGGER", "PROCEDURE", "FUNCTION", "EVENT"];
+
+pub struct Survey<'a> {
+    dump: &'a mut Dump,
+    database: Option<String>,
+    /// What the dump has begun and must end, as a check that it is complete.
+    unfinished: BTreeSet<&'static str>,
+    /// The position of each table in the dump's list.
+    positions: BTreeMap<(Option<String>, String), usize>,
+    has_time_zone: bool,
+}
+
+impl Survey<'_> {
+    pub fn run(dump: &mut Dump) -> Result<(), Error> {
+        let mut statements = dump.statements()?;
+        let (unfinished, positions) = Default::default();
+        let mut survey = Survey { dump, database: None, unfinished, positions, has_time_zone: false };
+        while let Some(statement) = statements.next()? {
+            survey.add(statement)?;
+        }
+        survey.finish()
+    }
+
+    fn add(&mut self, statement: Statement) -> Result<(), Error> {
+        let words = statement.keywords();
+        let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        let understood = match words[..] {
+            ["USE", ..] => database_of(&statement).map(|name| self.database = Some(name)),
+            _ if is_internal(self.database.as_deref(), "") => Some(()),
+            ["INSERT" | "REPLACE", ..] => return self.add_rows(Insert::parse(statement, self.dump.dialect)?),
+            ["BEGIN" | "START", ..] => self.track("COMMIT", true),
+            ["COMMIT", ..] => self.track("COMMIT", false),
+            ["ROLLBACK", ..] => {
+                return Err(Error::Unreadable("it ends with ROLLBACK: its writer has failed".to_owned()));
+            }
+            ["SET", ..] => self.set(&words[1..]),
+            ["PRAGMA" | "LOCK" | "UNLOCK" | "DROP" | "ANALYZE" | "FLUSH", ..]
+            | ["CREATE" | "ALTER", "DATABASE" | "SCHEMA", ..]
+            | ["DELETE", "FROM", "SQLITE_SEQUENCE"]
+            | ["DO" | "SELECT", "SETVAL", ..]
+            | ["ALTER", "TABLE", .., "DISABLE" | "ENABLE", "KEYS"] => Some(()),
+            ["CREATE" | "ALTER", ..] => return self.define(&statement, &words),
+            _ => None,
+        };
+        understood.ok_or_else(|| unsupported(&statement))
+    }
+
+    fn track(&mut self, end: &'static str, is_open: bool) -> Option<()> {
+        if is_open {
+            self.unfinished.insert(end);
+        } else {
+            self.unfinished.remove(end);
+        }
+        Some(())
+    }
+
+    fn set(&mut self, words: &[&str]) -> Option<()> {
+        const RESTORE: &str = "SET SQL_MODE=@OLD_SQL_MODE";
+        match words {
+            ["@OLD_SQL_MODE", ..] => return self.track(RESTORE, true),
+            ["SQL_MODE", "@OLD_SQL_MODE", ..] => return self.track(RESTORE, false),
+            ["TIME_ZONE", "00", "00"] | ["TIME_ZONE", "UTC"] => self.has_time_zone = true,
+            ["TIME_ZONE", zone, ..] if !zone.starts_with('@') => return None,
+            ["SQL_MODE", ..] if self.dump.tables.is_empty() && words.contains(&"NO_BACKSLASH_ESCAPES") => return None,
+            ["NAMES", name, ..] if self.dump.encoding.is_none() && !name.starts_with("UTF8") && *name != "BINARY" => {
+                // In the other encodings the second byte of a character may be a quote or a backslash.
+                self.dump.encoding = Some(Encoding::for_label(name.as_bytes()).filter(|it| it.is_single_byte())?);
+            }
+            _ => {}
+        }
+        Some(())
+    }
+
+    fn define(&mut self, statement: &Statement, words: &[&str]) -> Result<(), Error> {
+        let text = self.dump.encoding().decode_without_bom_handling(&statement.text).0;
+        let kind = words.iter().find(|word| ["TABLE", "INDEX", "SEQUENCE"].contains(word) || PROGRAMS.contains(word));
+        let kind = kind.ok_or_else(|| unsupported(statement))?.to_lowercase();
+        let definition = Definition::tokenize(&text, self.dump.dialect)
+            .map_err(|why| Error::Unreadable(format!("line {}: {why}", statement.line)))?;
+        let name = definition.name_after(&kind).ok_or_else(|| unsupported(statement))?;
+        let understood = match (words[0], words[1], kind.as_str()) {
+            _ if kind == "table" && is_internal(None, &name) => Some(()),
+            ("CREATE", "TABLE", _) => self.create_table(&definition),
+            ("ALTER", "TABLE", _) => {
+                let position = self.position(&name);
+                self.dump.tables[position].definition.as_mut().and_then(|table| definition.alter_table(table))
+            }
+            ("CREATE", _, "index") if let Some((table, index)) = definition.create_index() => {
+                let position = self.position(&table);
+                self.dump.tables[position].definition.as_mut().map(|table| table.rules.push(index))
+            }
+            ("CREATE", ..) => {
+                self.leave_out(&kind, &name);
+                Some(())
+            }
+            _ => None,
+        };
+        understood.ok_or_else(|| unsupported(statement))
+    }
+
+    fn create_table(&mut self, definition: &Definition) -> Option<()> {
+        let (name, definition) = definition.create_table()?;
+        let position = self.position(&name);
+        let table = &mut self.dump.tables[position];
+        table.contents = vec![Contents::default(); definition.columns.len()];
+        // Two tables of MySQL may differ only in the case of their names.
+        table.definition.replace(definition).is_none().then_some(())
+    }
+
+    fn leave_out(&mut self, kind: &str, name: &str) {
+        // Older versions of mysqldump first write a table in the place of each view.
+        if kind == "view" {
+            self.positions.remove(&(self.database.clone(), name.to_owned()));
+        }
+        let subject = format!("{kind} {name}");
+        if !self.dump.left_out.iter().any(|step| step.subject == subject) {
+            self.dump.left_out.push(Step { subject, sql: None });
+        }
+    }
+
+    /// A table that has no definition yet is added.
+    fn position(&mut self, name: &str) -> usize {
+        let (database, tables) = (self.database.clone(), &mut self.dump.tables);
+        *self.positions.entry((database.clone(), name.to_owned())).or_insert_with(|| {
+            let (name, dialect, contents) = (name.to_owned(), self.dump.dialect, Vec::new());
+            tables.push(DumpTable {
+                name,
+                database,
+                schema: None,
+                dialect,
+                definition: None,
+                contents,
+                existing: None,
+            });
+            tables.len() - 1
+        })
+    }
+
+    fn add_rows(&mut self, mut insert: Insert) -> Result<(), Error> {
+        let position = (!is_internal(None, &insert.table)).then(|| self.position(&insert.table));
+        let mut columns: Option<Vec<Option<usize>>> = None;
+        while let Some(InsertedRow { values, .. }) = insert.next_row()? {
+            let Some(position) = position else {
+                self.add_internal_row(&insert.table, &values);
+                continue;
+            };
+            let table = &mut self.dump.tables[position];
+            let Some(definition) = &table.definition else { continue };
+            let columns = columns.get_or_insert_with(|| {
+                let names = insert.columns.clone().unwrap_or_else(|| table.implied_columns(values.len()));
+                names.iter().map(|name| definition.columns.iter().position(|column| column.name == *name)).collect()
+            });
+            for (column, value) in columns.iter().zip(&values).filter_map(|(column, value)| Some(((*column)?, value))) {
+                let value = if super::is_null(value, &self.dump.nulls) { &Literal::Null } else { value };
+                table.contents[column].note(value, &definition.columns[column].ty, table.dialect);
+            }
+        }
+        Ok(())
+    }
+
+    /// SQLite writes its counters and its virtual tables as rows of its own tables.
+    fn add_internal_row(&mut self, table: &str, values: &[Literal]) {
+        let name = |bytes| String::from_utf8_lossy(bytes).to_lowercase();
+        match (table, values) {
+            ("sqlite_sequence", [Literal::Text(table), Literal::Number(last)]) => {
+                let position = self.positions.get(&(None, name(table)));
+                if let Some(table) = position.and_then(|position| self.dump.tables[*position].definition.as_mut()) {
+                    table.next_id = i128::from(last.parse::<i64>().unwrap_or(0)) + 1;
+                }
+            }
+            ("sqlite_schema" | "sqlite_master", [_, Literal::Text(table), ..]) => {
+                self.leave_out("virtual table", &name(table));
+            }
+            _ => {}
+        }
+    }
+
+    fn finish(self) -> Result<(), Error> {
+        if let Some(end) = self.unfinished.first() {
+            return Err(Error::Unreadable(format!("it is incomplete: its final {end} is missing")));
+        }
+        let (kept, dump) = (self.positions.into_values().collect::<BTreeSet<usize>>(), self.dump);
+        let tables = std::mem::take(&mut dump.tables).into_iter().enumerate();
+        dump.tables = tables.filter(|(position, _)| kept.contains(position)).map(|(_, table)| table).collect();
+        if dump.tables.iter().any(|table| table.database != dump.tables[0].database) {
+            dump.tables.iter_mut().for_each(|table| table.schema.clone_from(&table.database));
+        }
+        let mut columns = dump.tables.iter().filter_map(|table| table.definition.as_ref()).flat_map(|it| &it.columns);
+        dump.assumes_utc =
+            dump.dialect == Dialect::MySql && !self.has_time_zone && columns.any(|it| it.ty.name == "timestamp");
+        if dump.tables.is_empty() { Err(Error::Unreadable("it has no tables".to_owned())) } else { Ok(()) }
+    }
+}
+
+fn unsupported(statement: &Statement) -> Error {
+    let text = String::from_utf8_lossy(&statement.text[..statement.text.len().min(400)]);
+    Error::Unreadable(format!("line {}: the statement {} cannot be translated", statement.line, shown(&text)))
+}

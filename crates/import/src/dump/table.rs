@@ -1,0 +1,252 @@
+//! A table of a dump, and the statements that create it.
+
+use encoding_rs::UTF_8;
+use sqlparser::ast::{Expr, ForeignKeyConstraint, Ident, IndexColumn, OrderBySort};
+
+use super::Dialect;
+use super::definition::{ColumnDefinition, Rule, TableDefinition, key_column, last_name};
+use super::expression::{constant, quote_name, quote_text, translate};
+use super::insert::Literal;
+use super::types::{ColumnType, Contents, Form};
+use crate::{Kind, TableColumn};
+
+pub struct DumpTable {
+    pub name: String,
+    /// The database of MySQL that has it.
+    pub(super) database: Option<String>,
+    /// Set if the dump has several databases.
+    pub(super) schema: Option<String>,
+    pub(super) dialect: Dialect,
+    /// `None` if the dump has only its rows.
+    pub(super) definition: Option<TableDefinition>,
+    /// For each column of the definition.
+    pub(super) contents: Vec<Contents>,
+    /// The columns of the table, if it exists already.
+    pub(super) existing: Option<Vec<TableColumn>>,
+}
+
+/// A statement that completes a table after its rows are loaded. The rows are usable without it.
+pub struct Step {
+    /// For a message.
+    pub subject: String,
+    /// `None` if there is no translation.
+    pub sql: Option<String>,
+}
+
+/// A column that values are loaded into.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Destination {
+    pub name: String,
+    pub form: Form,
+}
+
+impl DumpTable {
+    pub fn sql_name(&self) -> String {
+        self.qualified(&self.name)
+    }
+
+    /// Loads the rows into a table that exists, and leaves its definition as it is.
+    pub fn use_existing(&mut self, columns: Vec<TableColumn>) {
+        self.existing = Some(columns);
+    }
+
+    fn qualified(&self, name: &str) -> String {
+        self.schema.iter().map(|schema| quote_name(schema) + ".").collect::<String>() + &quote_name(name)
+    }
+
+    /// The names of the columns of a row whose INSERT lists none. SQLite leaves out the generated ones.
+    pub(super) fn implied_columns(&self, width: usize) -> Vec<String> {
+        let of_existing = self.existing.iter().flatten().map(|column| (&column.name, column.is_generated));
+        let all: Vec<(&String, bool)> = match &self.definition {
+            Some(table) => table.columns.iter().map(|column| (&column.name, column.generated.is_some())).collect(),
+            None => of_existing.collect(),
+        };
+        let is_given = |(_, is_generated): &&(&String, bool)| all.len() == width || !is_generated;
+        all.iter().filter(is_given).map(|(name, _)| name.to_lowercase()).collect()
+    }
+
+    /// `None` for a column that the server computes.
+    pub(super) fn destination(&self, name: &str) -> Result<Option<Destination>, String> {
+        let missing = || format!("table {} has no column {name}", self.name);
+        let declared = self.columns().find(|(column, ..)| column.name == name);
+        let Some(existing) = &self.existing else {
+            let (column, _, ty) = declared.ok_or_else(missing)?;
+            return Ok(self.generation(column).is_none().then(|| Destination { name: name.to_owned(), form: ty.form }));
+        };
+        let column = existing.iter().find(|column| column.name.to_lowercase() == name).ok_or_else(missing)?;
+        let form = match declared.map(|(.., ty)| ty.form) {
+            _ if column.kind == Kind::Binary => Form::Binary,
+            Some(Form::Bits(count)) if !column.kind.is_number() || count == 1 => Form::Bits(count),
+            Some(Form::Bits(_)) => return Err(format!("column {name} of table {} must be of type bit", self.name)),
+            _ => Form::Text,
+        };
+        Ok((!column.is_generated).then(|| Destination { name: column.name.clone(), form }))
+    }
+
+    fn columns(&self) -> impl Iterator<Item = (&ColumnDefinition, &Contents, ColumnType)> {
+        let columns = self.definition.iter().flat_map(|table| &table.columns).zip(&self.contents);
+        columns.map(|(column, contents)| (column, contents, ColumnType::of(&column.ty, contents, self.dialect)))
+    }
+
+    /// The definition, unless the table exists.
+    fn new_table(&self) -> Option<&TableDefinition> {
+        self.definition.as_ref().filter(|_| self.existing.is_none())
+    }
+
+    /// A generated column without a type has no values that would reveal one.
+    fn generation(&self, column: &ColumnDefinition) -> Option<String> {
+        translate(column.generated.as_ref().filter(|_| !column.ty.name.is_empty())?, self.dialect)
+    }
+
+    pub(super) fn create_statement(&self) -> Option<String> {
+        let table = self.new_table()?;
+        let column = |(column, contents, ty): (&ColumnDefinition, &Contents, ColumnType)| {
+            let mut sql = format!("{} {}", quote_name(&column.name), ty.sql);
+            if let Some(expr) = self.generation(column) {
+                sql += &format!(" GENERATED ALWAYS AS ({expr}) STORED");
+            } else if let Some(start) = first_id(table, column, contents, &ty) {
+                sql += &format!(" GENERATED BY DEFAULT AS IDENTITY (START WITH {start})");
+            }
+            sql + if column.not_null && !contents.has_null && column.generated.is_none() { " NOT NULL" } else { "" }
+        };
+        let key = (!table.primary_key.is_empty()).then(|| format!("PRIMARY KEY ({})", name_list(&table.primary_key)));
+        let elements: Vec<String> = self.columns().map(column).chain(key).collect();
+        let schema = self.schema.iter().map(|schema| format!("CREATE SCHEMA IF NOT EXISTS {}; ", quote_name(schema)));
+        Some(format!("{}CREATE TABLE {} ({})", schema.collect::<String>(), self.sql_name(), elements.join(", ")))
+    }
+
+    /// Where the new table differs from the dump's.
+    pub(super) fn notes(&self) -> Vec<String> {
+        let Some(table) = self.new_table() else {
+            return vec![format!("table {} exists, and only its rows were loaded", self.name)];
+        };
+        let mut notes = Vec::new();
+        for (column, contents, ty) in self.columns() {
+            let mut note = |what: String| notes.push(format!("column {}.{} {what}", self.name, column.name));
+            if ty.is_fallback {
+                note(format!("is declared as {}, but its values need the type {}", column.ty.name, ty.sql));
+            }
+            if column.not_null && contents.has_null {
+                note("is declared NOT NULL, but has NULL values".to_owned());
+            }
+            if let Some(expr) = column.generated.as_ref().filter(|_| self.generation(column).is_none()) {
+                note(format!("is not computed, and has only the values that the dump has: {expr}"));
+            }
+            if column.auto_increment && first_id(table, column, contents, &ty).is_none() {
+                note("is not filled automatically, because its type has no larger value".to_owned());
+            }
+        }
+        notes
+    }
+
+    /// All but the foreign keys, which need the unique indexes of other tables.
+    pub(super) fn steps(&self) -> Vec<Step> {
+        let Some(table) = self.new_table() else { return Vec::new() };
+        let mut steps: Vec<Step> = table.left_out.iter().map(|clause| self.step(clause, None)).collect();
+        self.columns().for_each(|(column, _, ty)| self.add_column_steps(column, &ty, &mut steps));
+        for rule in &table.rules {
+            match rule {
+                Rule::Check(expr) => {
+                    let add = translate(expr, self.dialect).map(|it| self.alter(&format!("ADD CHECK ({it})")));
+                    steps.push(self.step(&format!("CHECK ({expr})"), add));
+                }
+                Rule::Index { name, unique, columns, predicate } => {
+                    let keys = columns.iter().map(IndexColumn::to_string).collect::<Vec<_>>().join(", ");
+                    let subject = format!("the {}index on ({keys})", if *unique { "unique " } else { "" });
+                    steps.push(self.step(&subject, self.index(name.as_deref(), *unique, columns, predicate.as_ref())));
+                }
+                Rule::ForeignKey(_) => {}
+            }
+        }
+        steps
+    }
+
+    pub(super) fn foreign_keys(&self) -> Vec<Step> {
+        let rules = self.new_table().into_iter().flat_map(|table| &table.rules);
+        let keys = rules.filter_map(|rule| if let Rule::ForeignKey(key) = rule { Some(key) } else { None });
+        keys.map(|key| self.step(&key.to_string(), Some(self.foreign_key(key)))).collect()
+    }
+
+    fn step(&self, what: &str, sql: Option<String>) -> Step {
+        Step { subject: format!("{what} in table {}", self.name), sql }
+    }
+
+    fn alter(&self, action: &str) -> String {
+        format!("ALTER TABLE {} {action}", self.sql_name())
+    }
+
+    fn add_column_steps(&self, column: &ColumnDefinition, ty: &ColumnType, steps: &mut Vec<Step>) {
+        let (name, mut add) = (quote_name(&column.name), |what: &str, sql: Option<String>| {
+            steps.push(self.step(&format!("{what} of column {}", column.name), sql));
+        });
+        if let Some(default) = column.default.as_ref().filter(|expr| constant(expr) != Some(Literal::Null)) {
+            let value = match constant(default) {
+                Some(value) => ty.form.convert(value, self.dialect, UTF_8).ok().flatten().map(|it| quote_text(&it)),
+                None => translate(default, self.dialect),
+            };
+            add(&format!("DEFAULT {default}"), value.map(|it| self.alter(&format!("ALTER {name} SET DEFAULT {it}"))));
+        }
+        if column.ty.name == "enum" {
+            let labels = column.ty.arguments.iter().map(|label| quote_text(label)).collect::<Vec<_>>().join(", ");
+            add("the list of labels", Some(self.alter(&format!("ADD CHECK ({name} IN ({labels}))"))));
+        }
+        if let Some(text) = &column.comment {
+            add("the comment", Some(format!("COMMENT ON COLUMN {}.{name} IS {}", self.sql_name(), quote_text(text))));
+        }
+    }
+
+    fn index(
+        &self,
+        name: Option<&str>,
+        unique: bool,
+        keys: &[IndexColumn],
+        predicate: Option<&Expr>,
+    ) -> Option<String> {
+        let key = |key: &IndexColumn| {
+            let order = if matches!(key.column.options.sort, Some(OrderBySort::Desc)) { " DESC" } else { "" };
+            let sql = match &key.column.expr {
+                Expr::Function(_) if self.dialect == Dialect::MySql => quote_name(&key_column(key)),
+                Expr::Identifier(_) | Expr::Value(_) => quote_name(&key_column(key)),
+                expr => format!("({})", translate(expr, self.dialect)?),
+            };
+            Some(sql + order)
+        };
+        let keys = keys.iter().map(key).collect::<Option<Vec<_>>>()?.join(", ");
+        let condition =
+            predicate.map_or(Some(String::new()), |it| Some(format!(" WHERE {}", translate(it, self.dialect)?)))?;
+        let (unique, name) = (if unique { "UNIQUE " } else { "" }, name.map(quote_name).unwrap_or_default());
+        Some(format!("CREATE {unique}INDEX {name} ON {} ({keys}){condition}", self.sql_name()))
+    }
+
+    fn foreign_key(&self, key: &ForeignKeyConstraint) -> String {
+        let list = |names: &[Ident]| name_list(&names.iter().map(|name| name.value.to_lowercase()).collect::<Vec<_>>());
+        let target = match key.foreign_table.0.iter().filter_map(|part| part.as_ident()).collect::<Vec<_>>()[..] {
+            [database, table] => [database, table].map(|name| quote_name(&name.value.to_lowercase())).join("."),
+            _ => self.qualified(&last_name(&key.foreign_table)),
+        };
+        let clauses = [
+            Some(format!("ADD FOREIGN KEY ({}) REFERENCES {target}", list(&key.columns))),
+            (!key.referred_columns.is_empty()).then(|| format!("({})", list(&key.referred_columns))),
+            key.on_delete.map(|action| format!("ON DELETE {action}")),
+            key.on_update.map(|action| format!("ON UPDATE {action}")),
+            key.characteristics.map(|deferral| deferral.to_string()),
+        ];
+        self.alter(&clauses.into_iter().flatten().collect::<Vec<_>>().join(" "))
+    }
+}
+
+/// The next value of an automatic column, if its type has one.
+fn first_id(table: &TableDefinition, column: &ColumnDefinition, contents: &Contents, ty: &ColumnType) -> Option<i128> {
+    let largest: i128 = match ty.sql.as_str() {
+        "smallint" => i16::MAX.into(),
+        "integer" => i32::MAX.into(),
+        "bigint" => i64::MAX.into(),
+        _ => return None,
+    };
+    let next = contents.integers.map_or(1, |(_, max)| max.saturating_add(1)).max(table.next_id).max(1);
+    (column.auto_increment && next <= largest).then_some(next)
+}
+
+fn name_list(names: &[String]) -> String {
+    names.iter().map(|name| quote_name(name)).collect::<Vec<_>>().join(", ")
+}

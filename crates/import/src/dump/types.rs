@@ -1,0 +1,200 @@
+//! Chooses the type of a column from its declaration and its values, and converts the values.
+//!
+//! The values matter because SQLite stores any value in any column, and MySQL has wider integers and times.
+
+use encoding_rs::Encoding;
+
+use super::Dialect;
+use super::insert::Literal;
+use crate::date::{self, Precision};
+use crate::error::shown;
+use crate::hex;
+
+#[derive(Clone, Debug, Default)]
+pub struct DeclaredType {
+    /// In lower case, such as `double precision`.
+    pub name: String,
+    /// Lengths, or the labels of an enum.
+    pub arguments: Vec<String>,
+    pub is_unsigned: bool,
+}
+
+/// What a column holds.
+#[derive(Clone, Debug, Default)]
+pub struct Contents {
+    pub has_null: bool,
+    /// The smallest and the largest integer.
+    pub integers: Option<(i128, i128)>,
+    has_fraction: bool,
+    has_text: bool,
+    has_binary: bool,
+    /// The precision of the texts that are ISO dates, and whether there are others.
+    dates: Precision,
+    has_other_text: bool,
+    /// A time of MySQL is negative, or a day or longer.
+    has_duration: bool,
+}
+
+/// How the values of a column are written for COPY.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Form {
+    Text,
+    Binary,
+    Bits(usize),
+}
+
+#[derive(Clone, Debug)]
+pub struct ColumnType {
+    pub sql: String,
+    pub form: Form,
+    /// The values have ruled out the type that the declaration suggests.
+    pub is_fallback: bool,
+}
+
+impl Contents {
+    pub fn note(&mut self, value: &Literal, declared: &DeclaredType, dialect: Dialect) {
+        match value {
+            Literal::Null => self.has_null = true,
+            Literal::Blob(_) => self.has_binary = true,
+            Literal::Number(text) => match text.parse::<i128>() {
+                Ok(n) => self.integers = Some(self.integers.map_or((n, n), |(min, max)| (min.min(n), max.max(n)))),
+                Err(_) => self.has_fraction = true,
+            },
+            Literal::Text(text) if dialect == Dialect::Sqlite => self.note_text(text),
+            Literal::Text(text) if declared.name == "time" => {
+                self.has_duration |= !matches!(text[..], [b'0' | b'1', _, b':', ..] | [b'2', b'0'..=b'3', b':', ..]);
+            }
+            Literal::Text(_) => {}
+        }
+    }
+
+    fn note_text(&mut self, bytes: &[u8]) {
+        let Ok(text) = std::str::from_utf8(bytes) else { return self.has_binary = true };
+        self.has_text = true;
+        let is_iso = !self.has_other_text && matches!(bytes, [b'0'..=b'9', _, _, _, b'-', _, _, b'-', ..]);
+        match is_iso.then(|| date::parse(text)).flatten() {
+            Some(date) => self.dates = self.dates.max(date.precision),
+            None => self.has_other_text = true,
+        }
+    }
+
+    fn has_only_integers_within(&self, low: i128, high: i128) -> bool {
+        !(self.has_fraction || self.has_text || self.has_binary)
+            && self.integers.is_none_or(|(min, max)| low <= min && max <= high)
+    }
+}
+
+impl ColumnType {
+    pub fn of(declared: &DeclaredType, contents: &Contents, dialect: Dialect) -> ColumnType {
+        let choose = if dialect == Dialect::MySql { mysql_type } else { sqlite_type };
+        let sql = choose(declared, contents);
+        let is_fallback = !declared.name.is_empty() && sql != choose(declared, &Contents::default());
+        let form = match sql.as_str() {
+            "bytea" => Form::Binary,
+            _ if dialect == Dialect::MySql && declared.name == "bit" => Form::Bits(bit_count(declared)),
+            _ => Form::Text,
+        };
+        ColumnType { sql, form, is_fallback }
+    }
+}
+
+fn bit_count(declared: &DeclaredType) -> usize {
+    declared.arguments.first().and_then(|count| count.parse().ok()).unwrap_or(1).min(64)
+}
+
+fn mysql_type(declared: &DeclaredType, contents: &Contents) -> String {
+    let DeclaredType { name, arguments, is_unsigned } = declared;
+    let sized =
+        |name: &str| if arguments.is_empty() { name.to_owned() } else { format!("{name}({})", arguments.join(",")) };
+    let has_sizes = arguments.iter().all(|argument| argument.parse::<u32>().is_ok_and(|size| size < 1 << 20));
+    let is_flag = name.starts_with("bool") || name == "tinyint" && arguments[..] == ["1"];
+    let sql = match name.split(' ').next().unwrap_or_default() {
+        _ if is_flag && contents.has_only_integers_within(0, 1) => "boolean",
+        "smallint" if *is_unsigned => "integer",
+        "int" | "integer" if *is_unsigned => "bigint",
+        "bool" | "boolean" | "tinyint" | "smallint" | "year" => "smallint",
+        "mediumint" | "int" | "integer" => "integer",
+        "bigint" | "serial" if contents.integers.is_some_and(|(_, max)| max > i64::MAX.into()) => "numeric(20)",
+        "bigint" | "serial" => "bigint",
+        "decimal" | "numeric" | "dec" if has_sizes => return sized("numeric"),
+        // A dump has the decimal digits that MySQL shows, and `real` would round some of them.
+        "float" | "double" | "real" => "double precision",
+        "bit" if bit_count(declared) == 1 => "boolean",
+        "bit" => return format!("bit({})", bit_count(declared)),
+        "char" | "varchar" if has_sizes && arguments[..] != ["0"] => return sized("varchar"),
+        "char" | "varchar" | "tinytext" | "text" | "mediumtext" | "longtext" | "enum" | "set" => "text",
+        "time" if contents.has_duration => "interval",
+        "datetime" => "timestamp",
+        "timestamp" => "timestamptz",
+        "json" => "jsonb",
+        "inet4" | "inet6" => "inet",
+        same @ ("date" | "time" | "uuid") => same,
+        // The blobs, and the spatial and vector types.
+        _ => "bytea",
+    };
+    sql.to_owned()
+}
+
+/// The declaration is read by the rules of SQLite's type affinity.
+fn sqlite_type(declared: &DeclaredType, contents: &Contents) -> String {
+    let has = |parts: &[&str]| parts.iter().any(|part| declared.name.contains(part));
+    let has_numbers = contents.integers.is_some() || contents.has_fraction;
+    let is_temporal = has(&["date", "timestamp"]) && !has_numbers && !contents.has_other_text;
+    let sql = match contents.dates {
+        _ if contents.has_binary => "bytea",
+        Precision::Day if is_temporal && declared.name == "date" => "date",
+        Precision::TimeWithZone if is_temporal => "timestamptz",
+        _ if is_temporal => "timestamp",
+        _ if contents.has_text || has(&["char", "clob", "text"]) => "text",
+        _ if has(&["bool"]) && contents.has_only_integers_within(0, 1) => "boolean",
+        _ if has(&["real", "floa", "doub"]) => "double precision",
+        _ if contents.has_fraction || has(&["num", "dec", "money"]) => "numeric",
+        _ if has_numbers || has(&["int"]) => "bigint",
+        _ if has(&["blob"]) => "bytea",
+        _ => "text",
+    };
+    sql.to_owned()
+}
+
+impl Form {
+    /// The value as COPY takes it, or what is wrong with it.
+    pub fn convert(
+        self,
+        value: Literal,
+        dialect: Dialect,
+        encoding: &'static Encoding,
+    ) -> Result<Option<String>, String> {
+        let bytes = match value {
+            Literal::Null => return Ok(None),
+            Literal::Number(text) if dialect == Dialect::Sqlite => shortest(text).into_bytes(),
+            Literal::Number(text) => match (self, text.parse::<u64>()) {
+                (Form::Bits(_), Ok(number)) => number.to_be_bytes().to_vec(),
+                _ => text.into_bytes(),
+            },
+            Literal::Text(bytes) | Literal::Blob(bytes) => bytes,
+        };
+        let text = match self {
+            Form::Binary => format!("\\x{}", hex(&bytes)),
+            Form::Bits(count) => {
+                format!("{:0count$b}", bytes.iter().fold(0, |bits, byte| bits << 8 | u64::from(*byte)))
+            }
+            Form::Text => match encoding.decode_without_bom_handling_and_without_replacement(&bytes) {
+                Some(text) if text.contains('\0') => return Err(format!("{} contains a NUL character", shown(&text))),
+                Some(text) => text.into_owned(),
+                None => {
+                    let (value, name) = (shown(&String::from_utf8_lossy(&bytes)), encoding.name());
+                    return Err(format!("{value} is not valid {name}; name the dump's encoding with --encoding"));
+                }
+            },
+        };
+        Ok(Some(text))
+    }
+}
+
+/// SQLite writes the float 12.34 as 12.339999999999999857.
+fn shortest(number: String) -> String {
+    match number.parse::<f64>() {
+        Ok(value) if number.parse::<i64>().is_err() => format!("{value:?}").replace("inf", "Infinity"),
+        _ => number,
+    }
+}

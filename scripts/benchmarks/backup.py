@@ -1,0 +1,81 @@
+"""Backup and restore of pgbench's tables, against `pg_dump -Fc` and `pg_restore`. Scale 70 is 1 GiB in PostgreSQL."""
+
+import subprocess
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from .comparison import Comparison
+from .servers import Server, dsn
+
+MIB = 1 << 20
+CONTENTS = "select count(*), sum(aid::bigint * bid + abalance) from pgbench_accounts"
+
+
+def resident_bytes(pid: int) -> int:
+    lines = Path(f"/proc/{pid}/status").read_text().splitlines()
+    return next(int(line.split()[1]) for line in lines if line.startswith("RssAnon:")) * 1024
+
+
+@contextmanager
+def memory_growth(server: Server, name: str) -> Iterator[None]:
+    """Prints the most that any node has grown during the block."""
+    before = {pid: resident_bytes(pid) for pid in server.pids}
+    growth, done = [0], threading.Event()
+
+    def sample() -> None:
+        while not done.wait(0.02):
+            growth.append(max(resident_bytes(pid) - start for pid, start in before.items()))
+
+    sampler = threading.Thread(target=sample)
+    sampler.start()
+    try:
+        yield
+    finally:
+        done.set()
+        sampler.join()
+    print(f"{name:43}{f'+{max(growth) / MIB:,.0f} MiB':>13}")
+
+
+def size_of(folder: Path) -> int:
+    return sum(file.stat().st_size for file in folder.rglob("*") if file.is_file())
+
+
+def run(comparison: Comparison) -> None:
+    postgres, cairn = comparison.servers
+    programs, binary = comparison.options.postgres, comparison.options.cairn
+    dump, folder = comparison.work / "bench.dump", comparison.work / "backups"
+
+    def tool(*command: str | Path) -> None:
+        subprocess.run(command, check=True, capture_output=True)
+
+    def back_up(server: Server) -> None:
+        if server is postgres:
+            tool(programs / "pg_dump", "-Fc", "-f", dump, server.dsn)
+        else:
+            tool(binary, "backup", "create", folder, server.dsn)
+
+    def restore(server: Server) -> None:
+        if server is postgres:
+            server.run("create database restored")
+            tool(programs / "pg_restore", "-d", dsn(server.ports[0], "restored"), dump)
+        else:
+            tool(binary, "restore", folder, "--database", "bench", "--as", "restored", server.dsn)
+
+    for server in comparison.servers:
+        tool(programs / "pgbench", "-iq", "-I", "dtpg", "-s", str(comparison.options.backup_scale), server.dsn)
+    with memory_growth(cairn, "  memory of a node"):
+        comparison.duration("backup", back_up)
+    with memory_growth(cairn, "  memory of a node"):
+        comparison.duration("restore", restore)
+    for server in comparison.servers:
+        query = [programs / "psql", "-XAt", "-c", CONTENTS]
+        contents = {subprocess.check_output([*query, dsn(server.ports[0], name)]) for name in ("bench", "restored")}
+        if len(contents) > 1:
+            comparison.record("restore", ["", "failed"], 0, f"{server.name}: THE ROWS DIFFER")
+    full = size_of(folder)
+    cairn.run("update pgbench_accounts set abalance = aid where aid % 100 = 0")
+    back_up(cairn)
+    print(f"{'  size of the backup':30}{f'{dump.stat().st_size / MIB:,.1f} MiB':>13}{f'{full / MIB:,.1f} MiB':>13}")
+    print(f"{'  increment after changing 1% of the rows':43}{f'{(size_of(folder) - full) / MIB:,.1f} MiB':>13}")
