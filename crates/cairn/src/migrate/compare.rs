@@ -1,0 +1,66 @@
+//! Compares the tables of both sides by checksum.
+//!
+//! The source's writes wait only until both sides have a snapshot of the same moment. The tables are read after that.
+
+use std::time::{Duration, Instant};
+
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+
+use super::follow::Replication;
+use super::peer::Peer;
+use super::source::begin_with_locks;
+use crate::Failure;
+use crate::transfer::counted;
+
+/// The source's writes are stopped only when Cairn is at most this far behind.
+pub const LAG_MAX: Duration = Duration::from_secs(1);
+
+/// They continue after this time, whether or not Cairn has caught up.
+pub const PAUSE_MAX: Duration = Duration::from_secs(4);
+
+pub async fn while_source_runs(replication: &Replication<'_>, tables: &[String]) -> Result<(), Failure> {
+    let locker = replication.source.another_connection().await?;
+    let locks: Vec<String> = tables.iter().map(|table| format!("LOCK TABLE ONLY {table} IN SHARE MODE")).collect();
+    replication.get_within(LAG_MAX).await?;
+    begin_with_locks(&locker, locks).await?;
+    let start = Instant::now();
+    let late = |_| Failure::new("Cairn did not catch up while the source's writes waited; run this command again");
+    tokio::time::timeout(PAUSE_MAX, replication.catch_up()).await.map_err(late)??;
+    take_snapshots(replication).await?;
+    locker.run("ROLLBACK").await?;
+    println!("took a snapshot of both sides; writes waited for {:.2} s", start.elapsed().as_secs_f32());
+    compare_snapshots(replication, tables).await
+}
+
+/// Begins a transaction on both sides.
+pub async fn take_snapshots(replication: &Replication<'_>) -> Result<(), Failure> {
+    const BEGIN: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SELECT FROM pg_class LIMIT 1";
+    tokio::try_join!(replication.source.peer.run(BEGIN), replication.target.run(BEGIN)).map(drop)
+}
+
+/// Ends the transactions of [`take_snapshots`].
+pub async fn compare_snapshots(replication: &Replication<'_>, tables: &[String]) -> Result<(), Failure> {
+    let (source, target) = (&replication.source.peer, replication.target);
+    let style = ProgressStyle::with_template("{bar:40} {pos} of {len} tables compared, {elapsed}")?;
+    let bar = ProgressBar::new(tables.len() as u64).with_style(style).with_finish(ProgressFinish::AndClear);
+    let (mut rows, mut differences) = (0, Vec::new());
+    for table in bar.wrap_iter(tables.iter()) {
+        let (from, to) = tokio::try_join!(checksum(source, table), checksum(target, table))?;
+        rows += from.0;
+        differences.extend((from != to).then(|| format!("{table} ({} rows on the source, {} in Cairn)", from.0, to.0)));
+    }
+    tokio::try_join!(source.run("COMMIT"), target.run("COMMIT"))?;
+    if !differences.is_empty() {
+        return Err(Failure::new(format!("the checksums differ for {}", differences.join(", "))));
+    }
+    println!("the checksums are equal: {} in {}", counted(rows, "row"), counted(tables.len() as u64, "table"));
+    Ok(())
+}
+
+/// The number of rows, and the sum of 60 bits of the MD5 of each row's text.
+async fn checksum(peer: &Peer, table: &str) -> Result<(u64, String), Failure> {
+    let hash = "('x' || left(md5(convert_to(ROW(t.*)::text, 'UTF8')), 15))::bit(60)::bigint";
+    let [count, sum] =
+        peer.rows(&format!("SELECT count(*), sum({hash}) FROM ONLY {table} t")).await?.pop().unwrap_or_default();
+    Ok((count.parse()?, sum))
+}

@@ -1,0 +1,167 @@
+//! The publication, the slot and the subscription through which Cairn follows the source.
+
+use std::time::{Duration, Instant};
+
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use postgres_protocol::escape::escape_literal;
+
+use super::peer::Peer;
+use super::source::{RELATIONS, Source};
+use crate::Failure;
+use crate::transfer::counted;
+
+const SUBSCRIPTION: &str = "cairn_migrate";
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The worker retries after every error. The command waits this long for one to clear.
+const ERROR_TIMEOUT: Duration = Duration::from_secs(20);
+
+pub struct Replication<'a> {
+    pub source: &'a Source,
+    pub target: &'a Peer,
+    /// Of both the slot and the publication.
+    name: String,
+}
+
+impl<'a> Replication<'a> {
+    pub async fn find(source: &'a Source, target: &'a Peer) -> Result<Option<Replication<'a>>, Failure> {
+        let name = target.value(&of_subscription("subpublications[1]")).await?;
+        let is_own = name.starts_with(SUBSCRIPTION) && name.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'_');
+        Ok(is_own.then_some(Replication { source, target, name }))
+    }
+
+    /// Creates the subscription within the transaction of the schema, and does not connect it yet.
+    pub async fn define(source: &'a Source, target: &'a Peer, connection: &str) -> Result<Replication<'a>, Failure> {
+        let (name, connection) = (format!("{SUBSCRIPTION}_{:08x}", rand::random::<u32>()), escape_literal(connection));
+        let options = format!("connect = false, slot_name = '{name}'");
+        target
+            .run(&format!(
+                "CREATE SUBSCRIPTION {SUBSCRIPTION} CONNECTION {connection} PUBLICATION {name} WITH ({options})"
+            ))
+            .await?;
+        Ok(Replication { source, target, name })
+    }
+
+    /// The source's tables that are replicated, as SQL.
+    pub async fn tables(&self, skips_unsupported: bool) -> Result<Vec<String>, Failure> {
+        let query =
+            format!("SELECT sql_name FROM {RELATIONS} WHERE relkind = 'r' AND relpersistence = 'p' ORDER BY oid");
+        let local: std::collections::BTreeSet<String> = self.target.column(&query).await?.into_iter().collect();
+        let all = self.source.peer.column(&query).await?;
+        let (tables, missing): (Vec<String>, Vec<String>) = all.into_iter().partition(|table| local.contains(table));
+        if missing.is_empty() || skips_unsupported {
+            return Ok(tables);
+        }
+        let advice = "Create it there and run this command again, or use --skip-unsupported";
+        Err(Failure::new(format!("Cairn lacks the source's table {}. {advice}", missing.join(", "))))
+    }
+
+    /// Does the steps that an earlier run has not done, and adds tables that are new on both sides.
+    pub async fn start(&self, tables: &[String]) -> Result<(), Failure> {
+        let (source, name) = (&self.source.peer, &self.name);
+        let has_slot = !source.value(&self.of_slot("slot_name")).await?.is_empty();
+        if !has_slot && self.target.value(&of_subscription("subenabled")).await? == "t" {
+            return Err(Failure::new(format!(
+                "the source has no slot {name}, so it is not the one that Cairn follows"
+            )));
+        }
+        self.source.give_identities(tables).await?;
+        if source.value(&format!("SELECT 1 FROM pg_publication WHERE pubname = '{name}'")).await?.is_empty() {
+            source.run(&format!("CREATE PUBLICATION {name}")).await?;
+        }
+        if !tables.is_empty() {
+            source.run(&format!("ALTER PUBLICATION {name} SET TABLE ONLY {}", tables.join(", ONLY "))).await?;
+        }
+        if !has_slot {
+            source.run(&format!("SELECT pg_create_logical_replication_slot('{name}', 'pgoutput')")).await?;
+        }
+        self.target.run(&format!("ALTER SUBSCRIPTION {SUBSCRIPTION} ENABLE")).await?;
+        self.target.run(&format!("ALTER SUBSCRIPTION {SUBSCRIPTION} REFRESH PUBLICATION")).await
+    }
+
+    pub async fn wait_for_copy(&self) -> Result<(), Failure> {
+        let states = format!("SELECT srsubstate FROM pg_subscription_rel WHERE srsubid = ({})", of_subscription("oid"));
+        let style = ProgressStyle::with_template("{bar:40} {pos} of {len} tables copied, {elapsed}")?;
+        let bar = ProgressBar::no_length().with_style(style).with_finish(ProgressFinish::AndClear);
+        let is_copied = async || {
+            let states = self.target.column(&states).await?;
+            bar.set_length(states.len() as u64);
+            bar.set_position(states.iter().filter(|state| matches!(state.as_str(), "s" | "r")).count() as u64);
+            Ok(Some(bar.position()) == bar.length())
+        };
+        self.wait(PROGRESS_INTERVAL, is_copied).await?;
+        bar.finish_and_clear();
+        println!("copied {}", counted(bar.position(), "table"));
+        Ok(())
+    }
+
+    /// Waits until Cairn has applied all that the source has committed by now.
+    pub async fn catch_up(&self) -> Result<(), Failure> {
+        let query = self.of_slot(&format!("confirmed_flush_lsn >= '{}'", self.source.position().await?));
+        self.wait(POLL_INTERVAL, async || Ok(self.source.peer.value(&query).await? == "t")).await
+    }
+
+    /// Catches up repeatedly, until that takes less than `lag`.
+    pub async fn get_within(&self, lag: Duration) -> Result<(), Failure> {
+        loop {
+            let start = Instant::now();
+            self.catch_up().await?;
+            if start.elapsed() < lag {
+                return Ok(());
+            }
+            eprintln!("note: Cairn was {:.1} s behind the source", start.elapsed().as_secs_f32());
+        }
+    }
+
+    async fn wait(&self, interval: Duration, is_done: impl AsyncFn() -> Result<bool, Failure>) -> Result<(), Failure> {
+        let job = format!(
+            "SELECT coalesce(error, nullif(state, 'running')) FROM cairn.jobs WHERE kind = 'subscription'
+             AND finished IS NULL AND description = '{SUBSCRIPTION} in database ' || current_database()"
+        );
+        let (mut healthy_at, mut checked_at) = (Instant::now(), Instant::now());
+        while !is_done().await? {
+            tokio::time::sleep(interval).await;
+            if checked_at.elapsed() < Duration::from_secs(1) {
+                continue;
+            }
+            checked_at = Instant::now();
+            match self.target.value(&job).await? {
+                problem if problem.is_empty() => healthy_at = checked_at,
+                problem if healthy_at.elapsed() > ERROR_TIMEOUT => {
+                    let advice = "Remove the cause and run this command again, or use --cancel";
+                    return Err(Failure::new(format!("the subscription is stuck: {problem}. {advice}")));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// The slot is dropped from here, because the nodes may be unable to reach the source.
+    pub async fn remove(&self) -> Result<(), Failure> {
+        let (source, alter) = (&self.source.peer, format!("ALTER SUBSCRIPTION {SUBSCRIPTION}"));
+        self.target.run(&format!("{alter} DISABLE; {alter} SET (slot_name = NONE)")).await?;
+        self.wait(POLL_INTERVAL, async || Ok(source.value(&self.of_slot("active")).await? != "t")).await?;
+        source.run(&self.of_slot("pg_drop_replication_slot(slot_name)")).await?;
+        source.run(&format!("DROP PUBLICATION IF EXISTS {}", self.name)).await?;
+        self.target.run(&format!("DROP SUBSCRIPTION {SUBSCRIPTION}")).await?;
+        println!("removed the subscription, its slot and its publication");
+        Ok(())
+    }
+
+    fn of_slot(&self, value: &str) -> String {
+        format!(
+            "SELECT {value} FROM pg_replication_slots WHERE slot_name = '{}' AND database = current_database()",
+            self.name
+        )
+    }
+}
+
+fn of_subscription(value: &str) -> String {
+    format!(
+        "SELECT {value} FROM pg_subscription
+         WHERE subname = '{SUBSCRIPTION}' AND subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())"
+    )
+}

@@ -1,0 +1,66 @@
+//! A connection to either side of a migration.
+
+use tokio_postgres::{Client, Error, SimpleQueryMessage};
+
+use crate::Failure;
+use crate::connect::{self, Config};
+
+/// Both sides must write a value as the same text, and no default of a role or a database may get in the way.
+const SETTINGS: &str = "SET search_path = ''; SET TimeZone = 'UTC'; SET DateStyle = 'ISO, YMD'; \
+    SET IntervalStyle = postgres; SET extra_float_digits = 3; SET bytea_output = hex; SET lc_monetary = 'C'; \
+    SET row_security = off; SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; \
+    SET default_transaction_read_only = off; SET synchronous_commit = local";
+
+pub struct Peer {
+    client: Client,
+    /// For messages.
+    name: &'static str,
+}
+
+impl Peer {
+    pub async fn connect(config: &Config, name: &'static str) -> Result<Peer, Failure> {
+        let peer = Peer { client: connect::connect(config).await?, name };
+        peer.run(SETTINGS).await.map(|()| peer)
+    }
+
+    pub async fn run(&self, sql: &str) -> Result<(), Failure> {
+        self.try_run(sql).await.map_err(|error| self.failure(&error))
+    }
+
+    pub async fn try_run(&self, sql: &str) -> Result<(), Error> {
+        self.client.batch_execute(sql).await
+    }
+
+    /// NULL is returned as the empty string.
+    pub async fn rows<const N: usize>(&self, sql: &str) -> Result<Vec<[String; N]>, Failure> {
+        let messages = self.client.simple_query(sql).await.map_err(|error| self.failure(&error))?;
+        let values = |message| match message {
+            SimpleQueryMessage::Row(row) => Some(std::array::from_fn(|at| row.get(at).unwrap_or_default().to_owned())),
+            _ => None,
+        };
+        Ok(messages.into_iter().filter_map(values).collect())
+    }
+
+    pub async fn column(&self, sql: &str) -> Result<Vec<String>, Failure> {
+        Ok(self.rows(sql).await?.into_iter().map(|[value]| value).collect())
+    }
+
+    /// The first value of the last row, or the empty string.
+    pub async fn value(&self, sql: &str) -> Result<String, Failure> {
+        Ok(self.column(sql).await?.pop().unwrap_or_default())
+    }
+
+    /// Within a transaction, runs statements that the server may refuse. Returns its reason if it does.
+    pub async fn attempt(&self, sql: &str) -> Result<Option<String>, Failure> {
+        self.run("SAVEPOINT attempt").await?;
+        let Err(error) = self.try_run(sql).await else { return self.run("RELEASE attempt").await.map(|()| None) };
+        let is_refusal = |code: &str| !["08", "40", "53", "57", "58"].iter().any(|class| code.starts_with(class));
+        let refusal =
+            error.as_db_error().filter(|it| is_refusal(it.code().code())).ok_or_else(|| self.failure(&error))?;
+        self.run("ROLLBACK TO attempt; RELEASE attempt").await.map(|()| Some(refusal.message().to_owned()))
+    }
+
+    pub fn failure(&self, error: &Error) -> Failure {
+        Failure::new(format!("{}: {}", self.name, connect::describe(error).0))
+    }
+}
