@@ -12,6 +12,7 @@ mod enrol;
 mod generate;
 mod job;
 mod listing;
+mod migrate;
 mod operate;
 mod recover;
 mod shell;
@@ -64,6 +65,7 @@ enum Verb {
     Job(job::Arguments),
     Import(transfer::ImportArguments),
     Export(transfer::ExportArguments),
+    Migrate(migrate::Arguments),
     Recover(recover::Arguments),
     Debug(debug::Arguments),
     Workload(workload::Arguments),
@@ -161,6 +163,7 @@ fn main() {
         Verb::Job(arguments) => job::run(arguments),
         Verb::Import(arguments) => transfer::import(arguments),
         Verb::Export(arguments) => transfer::export(arguments),
+        Verb::Migrate(arguments) => migrate::run(arguments),
         Verb::Recover(arguments) => recover::run(arguments),
         Verb::Debug(arguments) => debug::run(arguments),
         Verb::Workload(arguments) => workload::run(arguments),
