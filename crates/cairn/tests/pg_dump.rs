@@ -1,12 +1,10 @@
-//! PostgreSQL's own `pg_dump` and `pg_restore` against a node. The tests are skipped where they are not installed.
-//!
-//! With `CAIRN_POSTGRES` set to the URL of a PostgreSQL 15 server, without a database, dumps also go through that
-//! server. The URL must name a superuser `root`. The test replaces the database `cairn_dump_test` there.
+//! PostgreSQL's own `pg_dump` and `pg_restore` against a node, also by way of a PostgreSQL server.
 
 use std::path::Path;
 use std::process::Command;
 
 use crate::process;
+use crate::process::postgres::Postgres;
 
 const LIBRARY: &str = "tests/pg_dump/library.sql";
 const HARBOUR: &str = "tests/pg_dump/harbour.sql";
@@ -46,15 +44,6 @@ fn text(path: &Path) -> &str {
     path.to_str().expect("a plain path")
 }
 
-fn has_clients() -> bool {
-    let is_installed = |program: &&str| Command::new(program).arg("--version").output().is_ok();
-    let found = ["psql", "pg_dump", "pg_restore"].iter().all(is_installed);
-    if !found {
-        eprintln!("skipped: PostgreSQL's client programs are not installed");
-    }
-    found
-}
-
 /// Creates a database on the node and returns its URL.
 fn database(node: &process::Node, name: &str) -> String {
     psql(&node.url, "-c", &format!("CREATE DATABASE {name}"));
@@ -75,9 +64,6 @@ fn copy_as_archive(folder: &Path, from: &str, to: &str) {
 
 #[test]
 fn a_dump_restores_to_an_equal_database() {
-    if !has_clients() {
-        return;
-    }
     let folder = tempfile::tempdir().expect("a folder can be made");
     let node = process::Node::start(&folder.path().join("node"), &[]);
     let [original, from_text, from_archive] =
@@ -104,27 +90,18 @@ fn a_dump_restores_to_an_equal_database() {
 
 #[test]
 fn every_kind_of_object_survives_a_dump() {
-    if !has_clients() {
-        return;
-    }
     let folder = tempfile::tempdir().expect("a folder can be made");
     let node = process::Node::start(&folder.path().join("node"), &[]);
     let [original, restored] = ["original", "restored"].map(|name| database(&node, name));
     psql(&original, "-f", LIBRARY);
     psql(&original, "-f", HARBOUR);
 
-    let postgres = std::env::var("CAIRN_POSTGRES").ok().map(|server| {
-        let maintenance = format!("{server}/postgres?options=-cclient_min_messages%3Dwarning");
-        psql(&maintenance, "-c", "DROP DATABASE IF EXISTS cairn_dump_test");
-        psql(&maintenance, "-c", "CREATE DATABASE cairn_dump_test");
-        let url = format!("{server}/cairn_dump_test");
-        copy_as_text(folder.path(), &original, &url);
-        url
-    });
-    copy_as_archive(folder.path(), postgres.as_ref().unwrap_or(&original), &restored);
+    let postgres = Postgres::start(&[]);
+    copy_as_text(folder.path(), &original, &postgres.url);
+    copy_as_archive(folder.path(), &postgres.url, &restored);
 
     assert_eq!(dump_lines(&restored), dump_lines(&original));
-    for url in [&restored].into_iter().chain(&postgres) {
+    for url in [&restored, &postgres.url] {
         for (statements, answer) in HARBOUR_PROBES {
             assert_eq!(psql(url, "-c", statements), answer, "{url}: {statements}");
         }
