@@ -54,7 +54,7 @@ pub fn is_url(location: &str) -> bool {
 }
 
 fn invalid(problem: impl std::fmt::Display) -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid backup URL: {problem}"))
+    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid URL: {problem}"))
 }
 
 impl Store {

@@ -15,8 +15,8 @@ use crate::connect::{self, Target};
 
 /// Load a CSV, TSV, JSON Lines or Parquet file, or a dump of MySQL or SQLite
 ///
-/// Tables that do not exist are created. The file may be compressed with gzip or zstd. Its encoding, separator, header and the spelling of its numbers and dates
-/// are found from the content. Either all rows are loaded, or none.
+/// Tables that do not exist are created. The file may be compressed with gzip or zstd. Its encoding, separator, header
+/// and the spelling of its numbers and dates are found from the content. Either all rows are loaded, or none.
 #[derive(clap::Args)]
 pub struct Arguments {
     /// The file to read, or - for the standard input

@@ -28,7 +28,7 @@ const SETTINGS: [(&str, &str); 8] = [
 
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// A copy with a row filter may be silent for long, but a publisher that has vanished must not block it for ever.
+/// A copy with a row filter may be silent for long, but a publisher that has vanished must not block it indefinitely.
 const COPY_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub struct Publisher {

@@ -60,7 +60,8 @@ fn nested(schema: &str, columns: &[(&[i32], &[i16], &[i16])]) -> String {
 fn nested_values_become_json_and_old_lists_become_arrays() {
     let map = "optional group m (MAP) { repeated group key_value { required int32 key; \
         optional group value (LIST) { repeated int32 array; } } }";
-    let columns = [(&[1, 2][..], &[2, 2, 1, 0][..], &[0, 1, 0, 0][..]), (&[7, 8], &[4, 4, 2, 1, 0], &[0, 2, 1, 0, 0])];
+    let columns: [(&[i32], &[i16], &[i16]); 2] =
+        [(&[1, 2], &[2, 2, 1, 0], &[0, 1, 0, 0]), (&[7, 8], &[4, 4, 2, 1, 0], &[0, 2, 1, 0, 0])];
     assert_eq!(nested(map, &columns), "m jsonb\n{\"1\":[7,8],\"2\":null}\n{}\nNULL");
     assert_eq!(nested("repeated int32 n;", &[(&[1, 2], &[1, 1, 0], &[0, 1, 0])]), "n integer[]\n{\"1\",\"2\"}\n{}");
 }

@@ -79,7 +79,7 @@ async fn commit_and_start(
     Ok(())
 }
 
-/// A slot without a subscription would make the publisher keep its log for ever.
+/// A slot without a subscription would make the publisher keep its log indefinitely.
 async fn commit_with_slot(cx: &StatementContext, mut publisher: Publisher, slot: &str) -> SqlResult<()> {
     cx.guard(publisher.create_slot(slot)).await?;
     let committed = transaction::commit(cx).await;
