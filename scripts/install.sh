@@ -45,12 +45,13 @@ need_python() {
     PATH=$venv/bin:$PATH
 }
 
-# Installs the programs that tests run beside Cairn: PostgreSQL, a browser, a Kafka broker and, if possible, an S3 server.
+# Installs the programs that tests run beside Cairn: PostgreSQL, SQLite, a browser, a Kafka broker and, if possible, an S3 server.
 need_test_programs() {
     need_postgres
     export CAIRN_POSTGRES_BIN=$PG_BIN
     need_program chromedriver chromium-driver
     need_program kcat
+    need_program sqlite3
     # Debian has no SeaweedFS. Without it the S3 test says that it is skipped.
     local seaweedfs=$cache/seaweedfs
     PATH=$PATH:$seaweedfs/bin

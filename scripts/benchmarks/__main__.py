@@ -14,7 +14,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
-from . import servers, tpch, workloads
+from . import backup, servers, tpch, workloads
 from .comparison import Comparison
 
 DEFAULT_GROUPS: dict[str, Callable[[Comparison], None]] = {
@@ -25,12 +25,18 @@ DEFAULT_GROUPS: dict[str, Callable[[Comparison], None]] = {
     "orm": workloads.orm,
     "queue": workloads.queue,
 }
-GROUPS = {**DEFAULT_GROUPS, "queue-endurance": workloads.queue_endurance, "tpcc": workloads.tpcc, "tpch": tpch.run}
+GROUPS = {
+    **DEFAULT_GROUPS,
+    "queue-endurance": workloads.queue_endurance,
+    "tpcc": workloads.tpcc,
+    "tpch": tpch.run,
+    "backup": backup.run,
+}
 
 
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="scripts/bench", description=__doc__)
-    groups_help = f"any of {', '.join(GROUPS)}; by default all but the last three"
+    groups_help = f"any of {', '.join(GROUPS)}; by default all but the last four"
     parser.add_argument("groups", nargs="*", default=list(DEFAULT_GROUPS), metavar="GROUP", help=groups_help)
     parser.add_argument("--cairn", required=True, help="the release binary")
     parser.add_argument("--postgres", type=Path, required=True, help="the directory of initdb and pg_ctl")
@@ -40,6 +46,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--interval", type=int, default=60, help="seconds in each fifth of queue-endurance")
     parser.add_argument("--scale", type=int, default=10, help="pgbench's scale")
     parser.add_argument("--warehouses", type=int, default=10, help="the size of tpcc, which has a client for each")
+    parser.add_argument("--backup-scale", type=int, default=70, help="pgbench's scale for backup; 70 is 1 GiB")
     parser.add_argument("--tpch-scale", type=float, default=1)
     parser.add_argument("--timeout", type=int, default=120, help="seconds for one TPC-H query")
     parser.add_argument("--port", type=int, default=25400, help="this and the next 99 ports are used")

@@ -44,8 +44,8 @@ class Comparison:
         self.record(name, [f"{statistics.median(side):,.0f}/s" for side in rates], ratio, cpu)
 
     def duration(self, name: str, job: Callable[[Server], object], repeats: int = 1) -> None:
-        """Both servers must return the same result. The fastest of the repeats counts."""
-        times, results = [], []
+        """Both servers must return the same result. The fastest of the repeats counts; the first is shown too."""
+        times, firsts, results = [], [], []
         for server in self.servers:
             spans = []
             for _ in range(repeats):
@@ -57,10 +57,12 @@ class Comparison:
                     return
                 spans.append(time.monotonic() - began)
             times.append(min(spans))
+            firsts.append(spans[0])
             results.append(result)
         figures = [f"{span * 1000:,.0f} ms" for span in times]
         if results[0] == results[1]:
-            self.record(name, figures, times[0] / times[1], "")
+            remark = f"first run: {firsts[0] / firsts[1]:.2f}" if repeats > 1 else ""
+            self.record(name, figures, times[0] / times[1], remark)
         else:
             self.record(name, figures, 0, "RESULTS DIFFER")
 
