@@ -194,14 +194,14 @@ fn attempt(
     if !env::sabotage("raise_before_waiting")
         && let Err(obstacle) = look(request, read, reads, passed_over)
     {
-        return Ok(Attempt::Obstacle(obstacle));
+        return Ok(Attempt::Obstacle(*obstacle));
     }
     for Narrowed { span, .. } in reads {
         request.replica.cache.raise(span, Read { at: read.at, reader: read.txn });
     }
     let intents = match look(request, read, reads, passed_over) {
         Ok(intents) => intents,
-        Err(obstacle) => return Ok(Attempt::Obstacle(obstacle)),
+        Err(obstacle) => return Ok(Attempt::Obstacle(*obstacle)),
     };
     let scans = reads.iter().any(|read| matches!(read.op, ReadOp::Scan(_)));
     let empty = if scans { request.replica.empty_spans.view(ticket) } else { View::default() };
@@ -216,19 +216,19 @@ fn look(
     read: &ReadRequest,
     reads: &[Narrowed<'_>],
     passed_over: &[TxnId],
-) -> Result<KnownIntents, Obstacle> {
+) -> Result<KnownIntents, Box<Obstacle>> {
     let (index, mut known) = (&request.replica.intents, KnownIntents::default());
     let mut ignored = passed_over.to_vec();
     let mut committed = Vec::new();
     for Narrowed { span, .. } in reads {
         while let Some(mut obstacle) = request.obstacle_besides(span, read.at, read.txn, &ignored) {
-            let Obstacle::Intent { intent, until, .. } = &mut obstacle else { return Err(obstacle) };
+            let Obstacle::Intent { intent, until, .. } = &mut obstacle else { return Err(Box::new(obstacle)) };
             // The intents of a run cannot be read before they are resolved.
             let is_readable = read.lock.is_none() && !index.has_runs_of(intent.txn);
             let Some(at) = request.shared.committed.at(intent.txn).filter(|_| is_readable) else {
                 // One log entry then resolves the transaction's intents for all keys of the request.
                 *until = reads.iter().map(|read| &read.span.end).max().unwrap_or(until).clone();
-                return Err(obstacle);
+                return Err(Box::new(obstacle));
             };
             ignored.push(intent.txn);
             committed.push((intent.txn, at));
