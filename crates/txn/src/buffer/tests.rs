@@ -40,7 +40,7 @@ fn key(number: u8) -> Key {
 }
 
 fn value(number: u8) -> Bytes {
-    Bytes::from(vec![number; 3 + usize::from(number) * if number % 8 == 0 { 100 } else { 1 }])
+    Bytes::from(vec![number; 3 + usize::from(number) * if number.is_multiple_of(8) { 100 } else { 1 }])
 }
 
 /// Every write in order: command, key, value.
