@@ -120,7 +120,8 @@ fn explain_analyze_shows_wait_times() {
     for level in ["read committed", "serializable"] {
         ask(&mut holder, "begin; update t set v = v + 1 where a = 1");
         ask(&mut waiter, &format!("begin isolation level {level}"));
-        begin(&mut waiter, "explain analyze update t set v = v + 1 where a = 1");
+        // An update by key would read the row after its wait, and need no restart.
+        begin(&mut waiter, "explain analyze update t set v = v + 1 where a between 1 and 5");
         until(&mut holder, &format!("select cardinality(pg_blocking_pids({pid}))"), "1");
         std::thread::sleep(Duration::from_millis(300));
         ask(&mut holder, "commit");
