@@ -6,7 +6,7 @@ use crate::process::operator::{Operator, commands_of};
 fn the_commands_of_the_manual_work() {
     let operator = Operator::new();
     operator.prints(&commands_of(include_str!("../../../docs/guide/import.md")), "guest,sum\nÅse,2501.50\n");
-    operator.prints("cairn export - --table item", "id,name\n1,saw\n2,nail\n");
+    operator.prints("cairn export - --query 'TABLE item ORDER BY id'", "id,name\n1,saw\n2,nail\n");
     operator.prints("cat rejected.csv", "3,paid,");
     operator.prints("cairn export - --query 'SELECT arrived FROM guests WHERE paid > 12'", "2025-02-17");
 }

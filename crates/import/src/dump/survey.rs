@@ -42,6 +42,7 @@ impl Survey<'_> {
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let understood = match words[..] {
             ["USE", ..] => database_of(&statement).map(|name| self.database = Some(name)),
+            ["SET", ..] => self.set(&words[1..]),
             _ if is_internal(self.database.as_deref(), "") => Some(()),
             ["INSERT" | "REPLACE", ..] => return self.add_rows(Insert::parse(statement, self.dump.dialect)?),
             ["BEGIN" | "START", ..] => self.track("COMMIT", true),
@@ -49,7 +50,6 @@ impl Survey<'_> {
             ["ROLLBACK", ..] => {
                 return Err(Error::Unreadable("it ends with ROLLBACK: its writer has failed".to_owned()));
             }
-            ["SET", ..] => self.set(&words[1..]),
             ["PRAGMA" | "LOCK" | "UNLOCK" | "DROP" | "ANALYZE" | "FLUSH", ..]
             | ["CREATE" | "ALTER", "DATABASE" | "SCHEMA", ..]
             | ["DELETE", "FROM", "SQLITE_SEQUENCE"]

@@ -78,6 +78,8 @@ impl DumpTable {
             _ if column.kind == Kind::Binary => Form::Binary,
             Some(Form::Bits(count)) if !column.kind.is_number() || count == 1 => Form::Bits(count),
             Some(Form::Bits(_)) => return Err(format!("column {name} of table {} must be of type bit", self.name)),
+            // MySQL writes `bit(1)` as a byte, and `tinyint(1)` as a number.
+            None if column.kind == Kind::Boolean && self.dialect == Dialect::MySql => Form::Bits(1),
             _ => Form::Text,
         };
         Ok((!column.is_generated).then(|| Destination { name: column.name.clone(), form }))
