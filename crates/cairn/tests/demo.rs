@@ -30,6 +30,12 @@ fn until(what: &str, is_so: impl Fn() -> bool) {
     }
 }
 
+/// True when the last thread of a process has exited, even if its parent has not waited for it yet.
+fn has_ended(pid: i32) -> bool {
+    let Ok(status) = std::fs::read_to_string(format!("/proc/{pid}/status")) else { return true };
+    status.contains("State:\tZ") && status.contains("Threads:\t1\n")
+}
+
 fn send(child: &Child, signal: i32) {
     // SAFETY: a signal to a child that has not been waited for.
     unsafe { libc::kill(i32::try_from(child.id()).expect("process numbers are small"), signal) };
@@ -61,7 +67,7 @@ fn signals_take_everything_away() {
         (libc::SIGTERM, true),
     ] {
         let folder = tempfile::tempdir().expect("a folder can be made");
-        let mut command = demo(folder.path(), &["--nodes", "1", "--no-shell"]);
+        let mut command = demo(folder.path(), &["--nodes", "1", "--no-shell", "--no-traffic"]);
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it starts");
         if is_started {
             let mut line = String::new();
@@ -82,7 +88,7 @@ fn signals_take_everything_away() {
 fn nodes_end_with_a_killed_demo() {
     let _others_wait = alone();
     let folder = tempfile::tempdir().expect("a folder can be made");
-    let mut command = demo(folder.path(), &["--nodes", "1", "--no-shell"]);
+    let mut command = demo(folder.path(), &["--nodes", "1", "--no-shell", "--no-traffic"]);
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
     until("the first node starts", || nodes(folder.path()) == 1);
     child.kill().expect("it runs");
@@ -94,7 +100,7 @@ fn nodes_end_with_a_killed_demo() {
 fn the_shell_survives_a_lost_node_and_ctrl_c() {
     let _others_wait = alone();
     let folder = tempfile::tempdir().expect("a folder can be made");
-    let mut terminal = Terminal::run(&mut demo(folder.path(), &[]));
+    let mut terminal = Terminal::run(&mut demo(folder.path(), &["--no-traffic"]));
     let banner = terminal.wait_for("cairn=> ");
     terminal.type_in("select nothing\x03");
     terminal.wait_for("cairn=> ");
@@ -109,7 +115,7 @@ fn the_shell_survives_a_lost_node_and_ctrl_c() {
     let pid: i32 = pid.and_then(|pid| pid.parse().ok()).unwrap_or_else(|| panic!("no process in {banner}"));
     // SAFETY: a node of our demo, which shows it on purpose.
     unsafe { libc::kill(pid, libc::SIGKILL) };
-    std::thread::sleep(Duration::from_millis(200));
+    until("the node has closed its sockets", || has_ended(pid));
     terminal.type_in("select 'count ' || count(*) from customers;\r");
     terminal.wait_for("The connection was lost; connected again");
     terminal.wait_for("count 1000");
@@ -152,7 +158,7 @@ fn the_shop_keeps_selling_while_the_shell_breaks_the_cluster() {
 fn a_closed_terminal_ends_the_demo() {
     let _others_wait = alone();
     let folder = tempfile::tempdir().expect("a folder can be made");
-    let mut terminal = Terminal::run(&mut demo(folder.path(), &["--nodes", "1"]));
+    let mut terminal = Terminal::run(&mut demo(folder.path(), &["--nodes", "1", "--no-traffic"]));
     terminal.wait_for("cairn=> ");
     let mut child = terminal.hang_up();
     child.wait().expect("it can be waited for");
