@@ -236,7 +236,6 @@ fn memory_and_time_bombs_hit_a_limit() {
     assert_serves(&node);
     let before = resident(&node);
     let mut wire = Wire::session(&node.sql);
-    assert!(wire.query("set statement_timeout = '1s'").errors.is_empty());
     let bombs: &[(&str, &str, &[&str])] = &[
         ("repeat", "select repeat('x', 1073741824)", &["54000", "53200"]),
         ("repeat of repeat", "select repeat(repeat('x', 100000000), 100000000)", &["54000", "53200"]),
@@ -295,6 +294,9 @@ fn memory_and_time_bombs_hit_a_limit() {
         ("sleep", "select pg_sleep(100000)", &["57014"]),
     ];
     for (what, text, states) in bombs {
+        // On a busy machine a short timeout would come before the limit that is under test.
+        let timeout = if states.contains(&"57014") { "1s" } else { "8s" };
+        assert!(wire.query(&format!("set statement_timeout = '{timeout}'")).errors.is_empty());
         let begun = Instant::now();
         let said = wire.query(text);
         is_one_of(what, &said, states);
