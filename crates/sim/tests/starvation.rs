@@ -91,7 +91,8 @@ fn a_long_commit_gets_through_a_range_whose_other_keys_are_read() {
         for isolation in LEVELS {
             // Each needs a separate request.
             let value = Bytes::from(vec![isolation as u8; 300 << 10]);
-            let rows = || (0..100).map(|row| key(&format!("b{row}")));
+            // No key may be a prefix of another.
+            let rows = || (0..100).map(|row| key(&format!("b{row:02}")));
             let written = value.clone();
             let at = commit(&cluster, isolation, async move |txn| {
                 rows().try_for_each(|key| txn.put(key, Some(written.clone()), false))
