@@ -129,7 +129,9 @@ async fn files_shrink_and_ranges_merge_after_drop_table() {
     let config = ListenersConfig { rpc: any(), sql: any(), http: any(), ..ListenersConfig::default() };
     let listeners = Listeners::bind(&config).await.unwrap();
     let address = listeners.addresses().sql.clone();
-    let knobs = Knobs { flush_bytes: 8 << 20, merge_after: Duration::from_secs(1), ..quick() };
+    // Clearing a range is one request, which takes longer than the quick timeout on a busy machine.
+    let rpc_timeout = Knobs::default().rpc_timeout;
+    let knobs = Knobs { flush_bytes: 8 << 20, merge_after: Duration::from_secs(1), rpc_timeout, ..quick() };
     let env = Env::new(Arc::new(Os::new()), knobs);
     let process = listeners.start(folder.path(), NodeConfig::default(), env).await.unwrap();
     assert!(limited("starting", process.node().until_ready()).await);
