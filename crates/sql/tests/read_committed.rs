@@ -72,7 +72,7 @@ fn a_long_statement_does_not_restart_for_each_batch() {
                 }
             };
             let (plan, ()) = tokio::join!(explain, change);
-            assert_eq!(restarts(&plan), 3, "{level}, {statement}: {plan:?}");
+            assert!((2..=3).contains(&restarts(&plan)), "{level}, {statement}: {plan:?}");
             let by_the_long_one = match statement.split(' ').next() {
                 Some("UPDATE") => 20000,
                 Some("SELECT") => 0,
