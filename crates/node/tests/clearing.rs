@@ -140,7 +140,7 @@ async fn files_shrink_and_ranges_merge_after_drop_table() {
     let url = format!("host={host} port={port} user=root dbname=cairn");
     let (client, connection) = tokio_postgres::connect(&url, tokio_postgres::NoTls).await.unwrap();
     tokio::spawn(connection);
-    let used = || disk_bytes(folder.path());
+    let used = || disk_bytes(folder.path()).saturating_sub(open_segment_bytes(folder.path()));
     client.batch_execute("CREATE TABLE kept (id int PRIMARY KEY); INSERT INTO kept VALUES (1)").await.unwrap();
     client.batch_execute("CREATE TABLE t (n int PRIMARY KEY, text text)").await.unwrap();
     let fill = "INSERT INTO t SELECT n, md5(n::text) || md5((n + 1)::text) || md5((n + 2)::text) AS text
@@ -173,6 +173,13 @@ async fn until_ranges(client: &tokio_postgres::Client, are_enough: impl Fn(i64) 
     while !are_enough(client.query_one("SELECT count(*) FROM cairn.ranges", &[]).await.unwrap().get(0)) {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
+}
+
+/// The log segment that is being written is never purged, and how full it is depends on timing.
+fn open_segment_bytes(folder: &std::path::Path) -> u64 {
+    let files = std::fs::read_dir(folder.join("data/log")).unwrap().flatten().map(|entry| entry.path());
+    let newest = files.filter(|path| path.extension().is_some_and(|extension| extension == "log")).max();
+    newest.and_then(|path| path.metadata().ok()).map_or(0, |meta| meta.len())
 }
 
 fn disk_bytes(folder: &std::path::Path) -> u64 {
