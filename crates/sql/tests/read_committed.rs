@@ -51,7 +51,7 @@ fn a_long_statement_does_not_restart_for_each_batch() {
             ask(&mut long, "CREATE TABLE item (id int PRIMARY KEY, n int); CREATE TABLE one AS SELECT 1 AS step").await;
             ask(&mut long, "INSERT INTO item SELECT g, 0 FROM generate_series(1, 20000) g").await;
             // Lets the load's intents be resolved. The fake would repeat a whole scan for each of them.
-            tokio::time::sleep(Duration::from_secs(1)).await;
+            ask(&mut long, "SELECT pg_sleep(1)").await;
             below.set_latency(Duration::from_millis(1));
             let (is_done, changed) = (Cell::new(false), Cell::new(0));
             let explain = async {

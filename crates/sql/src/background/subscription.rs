@@ -109,8 +109,11 @@ impl SubscriptionJobs {
     }
 
     async fn work(&self, subscription: &SubscriptionDescriptor, status: &Mutex<Status>) -> SqlResult<()> {
+        if !subscription.enabled {
+            return std::future::pending().await;
+        }
         let mut pause = FIRST_PAUSE;
-        while subscription.enabled {
+        loop {
             let Err(error) = self.run_worker(subscription, status).await;
             let is_first = record_error(&mut status.lock(), &error);
             if is_first {
@@ -125,12 +128,11 @@ impl SubscriptionJobs {
             if subscription.disable_on_error && !is_transient(&error) {
                 let disable = format!("ALTER SUBSCRIPTION {} DISABLE", quote_identifier(&subscription.name));
                 self.session(&*self.catalog().await?, subscription).await?.run(&disable).await?;
-                break;
+                return std::future::pending().await;
             }
             pause = if is_first { FIRST_PAUSE } else { (pause * 2).min(LONGEST_PAUSE) };
             self.env().sleep(pause).await;
         }
-        std::future::pending().await
     }
 
     async fn run_worker(&self, subscription: &SubscriptionDescriptor, status: &Mutex<Status>) -> SqlResult<Infallible> {
