@@ -205,7 +205,10 @@ fn act(action: Action, mut cluster: Cluster) -> Result<()> {
     }
     match action {
         Action::Status => print_status(&cluster)?,
-        Action::Urls => cluster.shape.nodes().for_each(|node| println!("{}", cluster.shape.url(node))),
+        // In one write, because `urls | head -1` closes the pipe after the first line.
+        Action::Urls => {
+            print!("{}", cluster.shape.nodes().map(|node| cluster.shape.url(node) + "\n").collect::<String>())
+        }
         Action::Pid { node } => cluster.process(node).pid().into_iter().for_each(|pid| println!("{pid}")),
         Action::State { node } => println!("{}", state_name(cluster.process(node).state())),
         Action::Data { node } => println!("{}", cluster.data_dir(node).display()),
