@@ -38,13 +38,13 @@ fn restarts(plan: &[String]) -> u32 {
 #[test]
 fn a_long_statement_does_not_restart_for_each_batch() {
     let statements = [
-        ("READ COMMITTED", "UPDATE item SET n = n + 1"),
-        ("SERIALIZABLE", "UPDATE item SET n = n + 1"),
-        ("READ COMMITTED", "UPDATE item SET n = n + step FROM one"),
-        ("READ COMMITTED", "SELECT * FROM item, one FOR UPDATE OF item"),
-        ("READ COMMITTED", "DELETE FROM item USING one"),
+        ("READ COMMITTED", "UPDATE item SET n = n + 1", 2),
+        ("SERIALIZABLE", "UPDATE item SET n = n + 1", 2),
+        ("READ COMMITTED", "UPDATE item SET n = n + step FROM one", 3),
+        ("READ COMMITTED", "SELECT * FROM item, one FOR UPDATE OF item", 3),
+        ("READ COMMITTED", "DELETE FROM item USING one", 3),
     ];
-    for (level, statement) in statements {
+    for (level, statement, expected_restarts) in statements {
         block_on(async {
             let (server, below) = cluster(Vec::new()).await;
             let (mut long, mut short) = (session(&server).await, session(&server).await);
@@ -72,7 +72,7 @@ fn a_long_statement_does_not_restart_for_each_batch() {
                 }
             };
             let (plan, ()) = tokio::join!(explain, change);
-            assert!((2..=3).contains(&restarts(&plan)), "{level}, {statement}: {plan:?}");
+            assert_eq!(restarts(&plan), expected_restarts, "{level}, {statement}: {plan:?}");
             let by_the_long_one = match statement.split(' ').next() {
                 Some("UPDATE") => 20000,
                 Some("SELECT") => 0,
