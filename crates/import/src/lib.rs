@@ -32,7 +32,7 @@ pub use source::{Contents, Source};
 /// One row of a file, before its values are interpreted.
 #[derive(Clone, Debug, Default)]
 struct Record {
-    /// The line on which it begins, from 1. In a Parquet file, its number.
+    /// The line on which it begins, from 1. In a Parquet file, its row index.
     line: u64,
     /// As the file has it, without the final line break.
     raw: String,

@@ -36,7 +36,7 @@ impl Best {
         Ok(())
     }
 
-    /// Keeps the first `limit` rows, in order, and returns their number.
+    /// Keeps the first `limit` rows, in order, and returns their count.
     pub fn trim(&mut self, keys: &[SortKey], limit: usize) -> usize {
         self.rows.sort_by(|(a, _), (b, _)| order(keys, a, b));
         self.rows.truncate(limit);
