@@ -13,7 +13,7 @@ use expr::Oid;
 use keyspace::TxnId;
 use parking_lot::Mutex;
 use smallvec::SmallVec;
-use txn::{Isolation, LockMode, SchemaGuard, Stamp, TxnResult};
+use txn::{CatalogTimestamp, Isolation, LockMode, SchemaGuard, TxnResult};
 
 use super::{CatalogCache, IndexDescriptor, RelationKind, Table, TableDescriptor};
 
@@ -136,10 +136,11 @@ fn join(modes: &mut BTreeMap<Oid, LockMode>, table: Oid, mode: LockMode) {
 }
 
 impl SchemaGuard for UsedTables {
-    fn changed_at(&self, stamp: Stamp, txn: TxnId) -> BoxFuture<'_, TxnResult<Option<String>>> {
+    fn changed_at(&self, stamp: CatalogTimestamp, txn: TxnId) -> BoxFuture<'_, TxnResult<Option<String>>> {
         Box::pin(async move {
             // The catalog is read just below the commit timestamp. A read at it would push this transaction's own change.
-            let catalog = self.cache.at_for(Stamp { at: stamp.at.before(), ..stamp }, None, Some(txn)).await?;
+            let catalog =
+                self.cache.at_for(CatalogTimestamp { at: stamp.at.before(), ..stamp }, None, Some(txn)).await?;
             let used = self.used.lock();
             let changed = used.values().filter(|(_, how)| *how >= self.from).find(|(table, how)| match how {
                 TableUse::Define => false,

@@ -8,7 +8,7 @@ use catalog::{Catalog, CatalogCache, SqlResult};
 use env::{BoxFuture, Env};
 use jobs::{Jobs, ProtectedTimestamps};
 use keyspace::Timestamp;
-use txn::{Stamp, TxnClient};
+use txn::{CatalogTimestamp, TxnClient};
 
 /// One per node.
 pub struct Service {
@@ -30,7 +30,7 @@ impl Service {
 
     /// The catalog at a past timestamp.
     pub async fn catalog_at(&self, at: Timestamp) -> SqlResult<Arc<Catalog>> {
-        Ok(self.catalogs.at(Stamp { at, catalog: Timestamp::ZERO, unsettled: true }, None).await?)
+        Ok(self.catalogs.at(CatalogTimestamp { at, catalog: Timestamp::ZERO, unsettled: true }, None).await?)
     }
 
     /// Keeps the history from `at` on, until `at` is as old as the retention.

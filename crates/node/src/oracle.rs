@@ -5,17 +5,17 @@ use keyspace::TxnId;
 use placement::Placement;
 use rpc::KvError;
 use rpc::cluster::{ClusterReply, ClusterRequest, IdKind};
-use txn::{Oracle, Stamp, TxnError, TxnResult};
+use txn::{CatalogTimestamp, Oracle, TxnError, TxnResult};
 
 pub struct ClusterOracle(pub Placement);
 
 impl Oracle for ClusterOracle {
-    fn fresh(&self) -> BoxFuture<'_, TxnResult<Stamp>> {
-        Box::pin(async move { self.0.timestamps().fresh().await.map(Stamp::from).map_err(unavailable) })
+    fn fresh(&self) -> BoxFuture<'_, TxnResult<CatalogTimestamp>> {
+        Box::pin(async move { self.0.timestamps().fresh().await.map(CatalogTimestamp::from).map_err(unavailable) })
     }
 
-    fn try_fresh(&self) -> Option<Stamp> {
-        self.0.timestamps().try_fresh().map(Stamp::from)
+    fn try_fresh(&self) -> Option<CatalogTimestamp> {
+        self.0.timestamps().try_fresh().map(CatalogTimestamp::from)
     }
 
     fn announce_catalog_change(&self, txn: TxnId) -> BoxFuture<'_, TxnResult<()>> {

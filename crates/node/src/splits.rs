@@ -155,7 +155,7 @@ impl Splits {
         }
         match measured.middle {
             None => {
-                probe!("a_large_range_is_one_row");
+                probe!("large_range_has_one_row");
                 seen.stuck_bytes = Some(measured.bytes);
             }
             Some(at) => {

@@ -16,7 +16,7 @@ use crate::buffer::Buffer;
 use crate::load_control::LoadControl;
 use crate::lockers::Lockers;
 use crate::metrics::Metrics;
-use crate::oracle::{Oracle, Stamp};
+use crate::oracle::{CatalogTimestamp, Oracle};
 use crate::read::unexpected;
 use crate::route::{Directory, Router, Sent};
 use crate::scratch::Scratch;
@@ -136,10 +136,10 @@ impl TxnClient {
 
     /// Begins a transaction at a timestamp from [`TxnClient::stamp`], which becomes its id. The timestamp must have been
     /// fetched after the client asked for the transaction, and must not be used for another one.
-    pub fn begin_at(&self, fresh: Stamp, options: TxnOptions) -> TxnResult<Transaction> {
+    pub fn begin_at(&self, fresh: CatalogTimestamp, options: TxnOptions) -> TxnResult<Transaction> {
         let stamp = match options.as_of {
             None => fresh,
-            Some(at) if at < fresh.at => Stamp { at, catalog: Timestamp::ZERO, unsettled: true },
+            Some(at) if at < fresh.at => CatalogTimestamp { at, catalog: Timestamp::ZERO, unsettled: true },
             Some(at) => {
                 return Err(TxnError::NotSupported { what: format!("reading at {at}, which is in the future") });
             }
@@ -160,12 +160,12 @@ impl TxnClient {
     }
 
     /// Fetches a fresh timestamp, for [`TxnClient::read_one`] or [`TxnClient::begin_at`].
-    pub async fn stamp(&self) -> TxnResult<Stamp> {
+    pub async fn stamp(&self) -> TxnResult<CatalogTimestamp> {
         self.shared.fresh().await
     }
 
     /// A fresh timestamp, if the oracle is on this node.
-    pub fn local_timestamp(&self) -> Option<Stamp> {
+    pub fn local_timestamp(&self) -> Option<CatalogTimestamp> {
         let fresh = self.shared.oracle.try_fresh()?;
         self.shared.metrics.timestamps.inc();
         Some(fresh)
@@ -173,7 +173,7 @@ impl TxnClient {
 
     /// Reads one key at a fresh timestamp that its leader fetches, in one round trip if that is also the oracle. It requires
     /// cluster version 6.
-    pub async fn read_fresh(&self, key: &Key) -> TxnResult<(Stamp, Option<Bytes>)> {
+    pub async fn read_fresh(&self, key: &Key) -> TxnResult<(CatalogTimestamp, Option<Bytes>)> {
         match self.ask(key, RangeBody::FreshGet { key: key.clone() }).await? {
             RangeReply::FreshValue { timestamp, value } => {
                 self.shared.metrics.timestamps.inc();
@@ -302,7 +302,7 @@ impl TxnClient {
 
 impl Client {
     /// Fetches a fresh timestamp.
-    pub async fn fresh(&self) -> TxnResult<Stamp> {
+    pub async fn fresh(&self) -> TxnResult<CatalogTimestamp> {
         self.metrics.timestamps.inc();
         match self.oracle.try_fresh() {
             Some(fresh) => Ok(fresh),

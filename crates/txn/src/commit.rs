@@ -33,7 +33,7 @@ use rpc::range::{CommitRequest, LockTableId, LockedKey, Mutation, RangeBody, Ran
 use crate::buffer::{Batch, Write};
 use crate::route::{Route, Shardable};
 use crate::transaction::{Core, Phase};
-use crate::{Isolation, Stamp, TxnError, TxnResult, release};
+use crate::{CatalogTimestamp, Isolation, TxnError, TxnResult, release};
 
 mod ahead;
 mod one_range;
@@ -98,7 +98,7 @@ pub(crate) async fn commit(core: &Arc<Core>) -> TxnResult<Timestamp> {
 struct Commit<'a> {
     core: &'a Arc<Core>,
     /// The commit timestamp of the current attempt.
-    stamp: Stamp,
+    stamp: CatalogTimestamp,
     /// See [`Writes::snapshot`].
     snapshot: Timestamp,
     /// True if reads and locks are not yet validated at the current timestamp. The transaction must not be staged or
@@ -186,7 +186,7 @@ impl Commit<'_> {
 
     /// True if the next attempt should still use one round.
     fn may_try_one_round(&self) -> bool {
-        self.attempt < ONE_ROUND_ATTEMPTS && !buggify!(&self.core.client.env, "no_hope_for_the_next_number", 0.4)
+        self.attempt < ONE_ROUND_ATTEMPTS && !buggify!(&self.core.client.env, "commit_takes_two_rounds", 0.4)
     }
 
     /// Fetches the next commit timestamp and refreshes the reads to it. `refused` is why the previous one was rejected.
@@ -212,7 +212,7 @@ impl Commit<'_> {
         if self.version_key.is_some() {
             self.core.client.oracle.announce_catalog_change(self.core.id).await?;
         }
-        self.stamp = self.core.fresh_stamp().await?;
+        self.stamp = self.core.fresh_timestamp().await?;
         self.is_behind = true;
         let may_write_over = match self.core.isolation {
             // If the overwritten key was read, the refresh fails.

@@ -83,7 +83,7 @@ pub use rpc::range::{
 pub use client::{Isolation, TxnClient, TxnOptions};
 pub use error::{Conflict, TxnError, TxnResult};
 pub use hold::{Keep, LockHandle, TxnSummary};
-pub use oracle::{Oracle, SchemaGuard, Stamp};
+pub use oracle::{CatalogTimestamp, Oracle, SchemaGuard};
 pub use owned::AheadRows;
 pub use route::Directory;
 pub use scan::{Scan, ScanSpec};

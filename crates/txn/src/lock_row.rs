@@ -13,11 +13,11 @@ use rpc::range::{LockMode, LockSpec, LockWait, Newer, RangeBody, RangeReply, Rea
 use crate::read::unexpected;
 use crate::route::Sent;
 use crate::transaction::Core;
-use crate::{Conflict, Stamp, TxnError, TxnResult};
+use crate::{CatalogTimestamp, Conflict, TxnError, TxnResult};
 
 /// A response that has arrived ahead of its request. It is valid until the statement ends or releases a lock.
 pub(crate) struct Reread {
-    pub stamp: Stamp,
+    pub stamp: CatalogTimestamp,
     key: Key,
     mode: LockMode,
     reply: ReadReply,

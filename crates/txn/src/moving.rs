@@ -13,7 +13,7 @@ use rpc::KvError;
 use rpc::range::{RangeBody, RefreshRequest};
 
 use crate::transaction::{Core, State};
-use crate::{Isolation, Stamp, TxnError, TxnResult};
+use crate::{CatalogTimestamp, Isolation, TxnError, TxnResult};
 
 /// The most reads whose refresh is left to their locks.
 const UNREFRESHED_MAX: usize = 32;
@@ -36,11 +36,11 @@ impl State {
 
 impl Core {
     /// Fetches a fresh timestamp and checks that the schema in use is unchanged there.
-    pub async fn fresh_stamp(&self) -> TxnResult<Stamp> {
+    pub async fn fresh_timestamp(&self) -> TxnResult<CatalogTimestamp> {
         self.check_schema(self.client.fresh().await?).await
     }
 
-    async fn check_schema(&self, stamp: Stamp) -> TxnResult<Stamp> {
+    async fn check_schema(&self, stamp: CatalogTimestamp) -> TxnResult<CatalogTimestamp> {
         let (old, guard) = {
             let state = self.state.lock();
             (state.stamp, state.guard.clone())
@@ -59,7 +59,7 @@ impl Core {
     /// is written, because each statement is bound again.
     pub async fn move_statement(&self) -> TxnResult<()> {
         let has_writes = !self.state.lock().buffer.is_empty();
-        let stamp = if has_writes { self.fresh_stamp().await? } else { self.client.fresh().await? };
+        let stamp = if has_writes { self.fresh_timestamp().await? } else { self.client.fresh().await? };
         self.state.lock().move_to(stamp);
         Ok(())
     }

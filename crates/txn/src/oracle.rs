@@ -8,25 +8,25 @@ use crate::TxnResult;
 
 /// A timestamp from the oracle, with the catalog version at that timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Stamp {
+pub struct CatalogTimestamp {
     pub at: Timestamp,
     /// The commit timestamp of the last catalog change at or below `at`. It is not reliable if `unsettled`.
     pub catalog: Timestamp,
     pub unsettled: bool,
 }
 
-impl From<TimestampReply> for Stamp {
-    fn from(reply: TimestampReply) -> Stamp {
-        Stamp { at: reply.first, catalog: reply.catalog, unsettled: reply.unsettled }
+impl From<TimestampReply> for CatalogTimestamp {
+    fn from(reply: TimestampReply) -> CatalogTimestamp {
+        CatalogTimestamp { at: reply.first, catalog: reply.catalog, unsettled: reply.unsettled }
     }
 }
 
 /// The source of timestamps. `node` supplies `placement`'s client.
 pub trait Oracle: Send + Sync + 'static {
     /// A timestamp that is issued after this call began.
-    fn fresh(&self) -> BoxFuture<'_, TxnResult<Stamp>>;
+    fn fresh(&self) -> BoxFuture<'_, TxnResult<CatalogTimestamp>>;
     /// The same, if it needs no message and no wait.
-    fn try_fresh(&self) -> Option<Stamp> {
+    fn try_fresh(&self) -> Option<CatalogTimestamp> {
         None
     }
     /// Tells the oracle that `txn` is about to fetch the commit timestamp of a catalog change. All timestamps are then
@@ -39,5 +39,5 @@ pub trait Oracle: Send + Sync + 'static {
 pub trait SchemaGuard: Send + Sync + 'static {
     /// Describes an object that the transaction has used and that differs at `stamp`, or returns `None`. `txn` may be
     /// in the middle of its commit.
-    fn changed_at(&self, stamp: Stamp, txn: TxnId) -> BoxFuture<'_, TxnResult<Option<String>>>;
+    fn changed_at(&self, stamp: CatalogTimestamp, txn: TxnId) -> BoxFuture<'_, TxnResult<Option<String>>>;
 }

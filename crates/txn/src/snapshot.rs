@@ -114,7 +114,7 @@ impl Transaction {
         let core = self.core();
         let state = core.state.lock();
         let is_current = core.read_timestamp(&state, snapshot) >= state.stamp.at;
-        is_current && state.stamped_for == state.statements_begun && !state.has_adopted && !core.historic
+        is_current && state.fetched_for == state.statements_begun && !state.has_adopted && !core.historic
     }
 
     /// Reports a write to `key` that `snapshot` does not see, as PostgreSQL's `TM_SelfModified` does. It sends no request.

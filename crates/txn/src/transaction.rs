@@ -17,7 +17,9 @@ use crate::owned::{AheadRows, Owned};
 use crate::read_set::ReadSet;
 use crate::scan::{Scan, ScanSpec};
 use crate::snapshot::Boundaries;
-use crate::{CommandId, Conflict, Isolation, SchemaGuard, Snapshot, Stamp, TxnError, TxnResult, commit, release};
+use crate::{
+    CatalogTimestamp, CommandId, Conflict, Isolation, SchemaGuard, Snapshot, TxnError, TxnResult, commit, release,
+};
 
 /// A point that [`Transaction::rollback_to`] can return to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +48,7 @@ pub(crate) struct Core {
 
 pub(crate) struct State {
     /// The read timestamp of the running top-level statement.
-    pub stamp: Stamp,
+    pub stamp: CatalogTimestamp,
     /// The highest timestamp that a nested statement has fetched under READ COMMITTED.
     pub nested_timestamp: Timestamp,
     /// The lowest permitted commit timestamp: the highest one at which a constraint was checked or a nested statement read.
@@ -56,7 +58,7 @@ pub(crate) struct State {
     pub boundaries: Boundaries,
     pub statements_begun: u64,
     /// The value of `statements_begun` when `stamp` was fetched.
-    pub stamped_for: u64,
+    pub fetched_for: u64,
     pub buffer: Buffer,
     pub reads: ReadSet,
     /// Spans that must not change after a timestamp at any isolation level, each with the statement that pinned it.
@@ -101,11 +103,11 @@ pub(crate) enum Phase {
 #[derive(Clone, Copy, Debug)]
 struct SuspendedSnapshot {
     /// The timestamp to restore afterwards. `None` keeps the statement's timestamp.
-    stamp: Option<Stamp>,
+    stamp: Option<CatalogTimestamp>,
 }
 
 impl State {
-    pub fn new(stamp: Stamp, lock_timeout: Option<Duration>, buffer: Buffer) -> State {
+    pub fn new(stamp: CatalogTimestamp, lock_timeout: Option<Duration>, buffer: Buffer) -> State {
         State {
             stamp,
             nested_timestamp: Timestamp::ZERO,
@@ -113,7 +115,7 @@ impl State {
             command: CommandId::FIRST,
             boundaries: Boundaries::new(),
             statements_begun: 0,
-            stamped_for: 1,
+            fetched_for: 1,
             buffer,
             reads: ReadSet::default(),
             pins: Vec::new(),
@@ -152,8 +154,8 @@ impl State {
     }
 
     /// Advances the read timestamp to `stamp`, which was just fetched.
-    pub fn move_to(&mut self, stamp: Stamp) {
-        (self.stamp, self.stamped_for) = (stamp, self.statements_begun);
+    pub fn move_to(&mut self, stamp: CatalogTimestamp) {
+        (self.stamp, self.fetched_for) = (stamp, self.statements_begun);
     }
 
     pub fn raise_commit_floor(&mut self, to: Timestamp) {
@@ -217,13 +219,13 @@ impl Transaction {
     }
 
     /// The read timestamp of the top-level statement, with the catalog version at that timestamp.
-    pub fn stamp(&self) -> Stamp {
+    pub fn stamp(&self) -> CatalogTimestamp {
         self.core.state.lock().stamp
     }
 
     /// Exports the read timestamp for [`Transaction::adopt_snapshot`]. The transaction then commits above it, so that
     /// importers do not see its writes.
-    pub fn share_snapshot(&self) -> Stamp {
+    pub fn share_snapshot(&self) -> CatalogTimestamp {
         self.require_later_commit();
         self.stamp()
     }
@@ -244,7 +246,7 @@ impl Transaction {
 
     /// Imports the snapshot of another open transaction, before the first read. Versions committed since then conflict
     /// with this transaction's writes at every isolation level.
-    pub fn adopt_snapshot(&self, snapshot: Stamp) -> TxnResult<()> {
+    pub fn adopt_snapshot(&self, snapshot: CatalogTimestamp) -> TxnResult<()> {
         let start = self.core.id.start();
         if snapshot.at >= start {
             return Err(TxnError::NotSupported { what: format!("reading at {}, which is in the future", snapshot.at) });

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use keyspace::{Key, NodeId, Span, Timestamp};
 use rpc::range::{LockMode, LockSpec, LockWait};
 use txn::fake::{self, Fake};
-use txn::{Isolation, ScanSpec, Stamp, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
+use txn::{CatalogTimestamp, Isolation, ScanSpec, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
 fn key(text: &str) -> Key {
     Key::from(text)
@@ -175,7 +175,7 @@ async fn a_snapshot_is_shared() {
     }
 }
 
-async fn reader_at(client: &TxnClient, isolation: Isolation, snapshot: Stamp) -> Transaction {
+async fn reader_at(client: &TxnClient, isolation: Isolation, snapshot: CatalogTimestamp) -> Transaction {
     let txn = client.begin(TxnOptions { isolation, ..TxnOptions::default() }).await.unwrap();
     txn.adopt_snapshot(snapshot).unwrap();
     txn.begin_statement().await.unwrap();

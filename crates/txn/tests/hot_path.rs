@@ -14,7 +14,7 @@ use rpc::range::{
     KeyValue, RangeBody, RangeDescriptor, RangeReply, ReadReply, ReadResult, ReplicaDescriptor, ReplicaRole,
 };
 use rpc::{KvError, Network, NetworkError, RaftEnvelope, Request, Response};
-use txn::{Directory, Oracle, Stamp, TxnClient, TxnOptions, TxnResult, fake};
+use txn::{CatalogTimestamp, Directory, Oracle, TxnClient, TxnOptions, TxnResult, fake};
 
 thread_local! {
     static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
@@ -66,9 +66,9 @@ impl Network for Instant {
 }
 
 impl Oracle for Instant {
-    fn fresh(&self) -> BoxFuture<'_, TxnResult<Stamp>> {
+    fn fresh(&self) -> BoxFuture<'_, TxnResult<CatalogTimestamp>> {
         let at = Timestamp(self.numbers.fetch_add(1, Ordering::Relaxed) + 1);
-        Box::pin(std::future::ready(Ok(Stamp { at, catalog: Timestamp::ZERO, unsettled: false })))
+        Box::pin(std::future::ready(Ok(CatalogTimestamp { at, catalog: Timestamp::ZERO, unsettled: false })))
     }
 
     fn announce_catalog_change(&self, _txn: TxnId) -> BoxFuture<'_, TxnResult<()>> {

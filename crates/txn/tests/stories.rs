@@ -36,8 +36,8 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use txn::fake::{self, Fake, Fault, Step};
 use txn::{
-    Isolation, LockMode, LockSpec, LockWait, Savepoint, ScanSpec, SchemaGuard, Stamp, Transaction, TxnClient,
-    TxnOptions, TxnResult,
+    CatalogTimestamp, Isolation, LockMode, LockSpec, LockWait, Savepoint, ScanSpec, SchemaGuard, Transaction,
+    TxnClient, TxnOptions, TxnResult,
 };
 
 macro_rules! stories {
@@ -88,7 +88,7 @@ struct Guard {
 }
 
 impl SchemaGuard for Guard {
-    fn changed_at(&self, _stamp: Stamp, _txn: TxnId) -> BoxFuture<'_, TxnResult<Option<String>>> {
+    fn changed_at(&self, _stamp: CatalogTimestamp, _txn: TxnId) -> BoxFuture<'_, TxnResult<Option<String>>> {
         Box::pin(async { Ok(self.refuses.load(Ordering::Relaxed).then(|| "a table".to_owned())) })
     }
 }

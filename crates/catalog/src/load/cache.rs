@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use keyspace::{Timestamp, TxnId};
 use parking_lot::RwLock;
 use tokio::sync::Mutex;
-use txn::{Stamp, TxnClient, TxnResult};
+use txn::{CatalogTimestamp, TxnClient, TxnResult};
 
 use super::convert::{Converter, convert};
 use super::reader::{Difference, Reader};
@@ -49,14 +49,14 @@ impl CatalogCache {
     }
 
     /// The catalog at `stamp`, with the temporary objects and uncommitted changes in `held`, which the caller used last.
-    pub async fn at(&self, stamp: Stamp, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
+    pub async fn at(&self, stamp: CatalogTimestamp, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
         self.at_for(stamp, held, None).await
     }
 
     /// Like [`CatalogCache::at`], for a transaction that is committing. It must not wait for its own catalog change.
     pub async fn at_for(
         &self,
-        stamp: Stamp,
+        stamp: CatalogTimestamp,
         held: Option<&Arc<Catalog>>,
         reads_for: Option<TxnId>,
     ) -> TxnResult<Arc<Catalog>> {
@@ -74,7 +74,7 @@ impl CatalogCache {
 
     /// Like [`CatalogCache::at`], for a statement that changes the catalog. It always rebases, because `held` may show
     /// relations as the transaction's queries see them ([`Catalog::shown_at`]).
-    pub async fn to_change(&self, stamp: Stamp, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
+    pub async fn to_change(&self, stamp: CatalogTimestamp, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
         Ok(rebase(held, self.at(stamp, None).await?))
     }
 

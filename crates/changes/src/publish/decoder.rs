@@ -5,7 +5,7 @@ use std::sync::Arc;
 use catalog::{SqlError, SqlResult};
 use expr::Oid;
 use keyspace::Timestamp;
-use txn::Stamp;
+use txn::CatalogTimestamp;
 
 use super::hold::SlotHold;
 use super::plugin::{self, Plugin, PluginOptions, xid};
@@ -79,7 +79,7 @@ impl Decoder {
     }
 
     /// The next messages up to `until`, without waiting for new ones. A batch never continues beyond a commit.
-    pub async fn next_until(&mut self, until: Stamp) -> SqlResult<Option<Vec<Message>>> {
+    pub async fn next_until(&mut self, until: CatalogTimestamp) -> SqlResult<Option<Vec<Message>>> {
         if self.round.is_none() {
             if self.stream.position() >= until.at {
                 return Ok(None);

@@ -21,7 +21,7 @@ use std::time::Duration;
 use catalog::{Catalog, SqlResult, Table};
 use expr::Row;
 use keyspace::Timestamp;
-use txn::Stamp;
+use txn::CatalogTimestamp;
 
 pub(crate) use self::round::Round;
 use self::round::RoundBuilder;
@@ -117,7 +117,7 @@ impl ChangeStream {
     }
 
     /// Reads a round that ends at `until`, or earlier if that is far ahead.
-    pub async fn read_until(&mut self, until: Stamp) -> SqlResult<Round> {
+    pub async fn read_until(&mut self, until: CatalogTimestamp) -> SqlResult<Round> {
         let (service, after) = (&*self.service, self.position);
         let first = match &self.schema {
             Some(schema) => schema.clone(),

@@ -165,7 +165,7 @@ impl Piece<'_> {
         }
         for mutation in mutations {
             if let Before::Overtaken(above) = self.before(&mutation.key) {
-                probe!("a_late_prewrite_was_overtaken");
+                probe!("late_prewrite_superseded");
                 return Err(KvError::Pushed { key: mutation.key.clone(), above });
             }
         }
@@ -197,13 +197,13 @@ impl Piece<'_> {
             Some(Record::Committed { at, .. }) => return Err(KvError::TxnCommitted { at }),
             Some(Record::Staging { at: staged_at, attempt: staged, .. }) => {
                 if staged > attempt && !env::sabotage("stage_an_older_attempt") {
-                    probe!("a_late_prewrite_was_overtaken");
+                    probe!("late_prewrite_superseded");
                     return Err(KvError::Pushed { key: self.anchor.clone(), above: staged_at });
                 }
                 if (staged_at, staged) == (at, attempt) {
                     return Ok(());
                 }
-                probe!("a_record_was_staged_again");
+                probe!("record_restaged");
             }
             Some(Record::Pending) | None => {}
         }

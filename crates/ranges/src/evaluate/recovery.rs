@@ -33,12 +33,12 @@ impl Evaluation<'_> {
     pub async fn wait_out(&self, obstacle: Obstacle, waiter: Option<TxnId>) -> KvResult<()> {
         match obstacle {
             Obstacle::InFlightWrite(waiting) => {
-                probe!("a_reader_waited_for_a_writer");
+                probe!("reader_waited_for_in_flight_write");
                 self.await_writer(waiting).await;
                 Ok(())
             }
             Obstacle::Intent { key, intent, until } => {
-                probe!("a_reader_waited_for_an_intent");
+                probe!("reader_waited_for_intent");
                 settle(self, &key, &until, intent, waiter, WaitPolicy::Wait).await
             }
         }

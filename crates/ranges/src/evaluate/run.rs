@@ -41,7 +41,7 @@ pub async fn ingest(request: &Evaluation<'_>, IngestRequest { at, run }: IngestR
             return Ok(());
         }
         check_disk_space(request, &rows)?;
-        probe!("a_run_was_ingested");
+        probe!("run_ingested");
         let run = Run { at, writer, rows, resolves_intent: false };
         return propose_run(request, &ticket, run, holding(in_flight_write)).await;
     }
@@ -82,10 +82,10 @@ pub async fn prewrite(request: &Evaluation<'_>, prewrite: PrewriteRunRequest) ->
             &Intent { txn, at, anchor, attempt, sequence: 0, value, changes_key, run_last },
         );
         request.propose(&ticket, batch, holding(in_flight_write)).await?;
-        probe!("a_run_was_prewritten");
+        probe!("run_prewritten");
         return Ok(if is_pushed { RunOutcome::Pushed } else { RunOutcome::Accepted });
     }
-    probe!("a_run_was_declined");
+    probe!("run_declined");
     Ok(RunOutcome::Declined)
 }
 

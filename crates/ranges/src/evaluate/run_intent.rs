@@ -33,14 +33,14 @@ pub async fn resolve(request: &Evaluation<'_>, run: &RunIntent, commit_at: Optio
         mvcc::remove_intent(&mut batch, &run.first);
         return request.propose(&ticket, batch, held).await;
     };
-    probe!("a_run_was_resolved");
+    probe!("run_resolved");
     propose_run(request, &ticket, Run { at, writer: run.txn, rows, resolves_intent: true }, held).await
 }
 
 /// Replaces the run by an intent for each key. The caller repeats this until the index no longer has it.
 pub async fn expand(request: &Evaluation<'_>, run: &RunIntent) -> KvResult<()> {
     let Some(Seized { ticket, in_flight_write, intent, rows }) = seize(request, run).await? else { return Ok(()) };
-    probe!("a_run_was_expanded");
+    probe!("run_expanded");
     let mut batch = Batch::new();
     mvcc::expand_run(&mut batch, &intent, &rows);
     request.propose(&ticket, batch, holding(in_flight_write)).await

@@ -28,7 +28,7 @@ impl Evaluation<'_> {
         {
             return Ok(false);
         }
-        probe!("rows_were_locked_together");
+        probe!("rows_locked_together");
         let changed = match self.replica.recent_writes.changed_in(std::slice::from_ref(&span), at, Timestamp::MAX) {
             Some(changed) => changed,
             None => mvcc::changed_in(&self.latest(), &span, at, Timestamp::MAX).map_err(engine_error)?,

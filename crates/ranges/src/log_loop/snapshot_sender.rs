@@ -175,7 +175,7 @@ impl Transfer {
             turn
         };
         if turn > now {
-            probe!("a_snapshot_was_throttled");
+            probe!("snapshot_throttled");
             env.sleep(turn.since(now)).await;
         }
     }

@@ -128,7 +128,7 @@ async fn lock_tables(cx: &StatementContext, statement: &Ddl, snapshot: &mut Stat
 /// The catalog for the queries of a REPEATABLE READ transaction, which continue at its snapshot after a schema change.
 async fn shown_at_snapshot(
     cx: &StatementContext,
-    snapshot: txn::Stamp,
+    snapshot: txn::CatalogTimestamp,
     before: &Catalog,
     changed: &Catalog,
 ) -> SqlResult<Arc<Catalog>> {

@@ -12,7 +12,7 @@ use std::fmt;
 use catalog::SqlResult;
 use expr::Oid;
 use keyspace::{NodeId, TxnId};
-use txn::Stamp;
+use txn::CatalogTimestamp;
 
 use super::peers::{PeerRequest, PeerResponse};
 use super::{Server, registry};
@@ -29,7 +29,7 @@ pub(crate) struct SnapshotId {
 /// The properties of a snapshot that an importer checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SharedSnapshot {
-    pub stamp: Stamp,
+    pub stamp: CatalogTimestamp,
     pub database: Oid,
     pub is_serializable: bool,
     pub read_only: bool,

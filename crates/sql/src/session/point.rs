@@ -9,7 +9,7 @@ use bytes::Bytes;
 use catalog::{Catalog, Retry, SqlResult};
 use keyspace::Key;
 use keyspace::cluster_version::V6;
-use txn::Stamp;
+use txn::CatalogTimestamp;
 
 use crate::prepared::Planned;
 use crate::statement::{Execution, Request, StatementContext, snapshot};
@@ -48,7 +48,7 @@ async fn read(cx: &StatementContext, request: Request<'_>) -> SqlResult<Option<E
 enum Optimistic {
     Done(Execution),
     /// The statement must be planned under the catalog at this timestamp.
-    ReadAt(Stamp),
+    ReadAt(CatalogTimestamp),
 }
 
 /// Plans under the session's last catalog. The result is used only if that is still the catalog at the read timestamp.

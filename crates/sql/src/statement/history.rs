@@ -15,7 +15,7 @@ use expr::{Datum, EvalContext, NoEnvironment, SqlType};
 use keyspace::Timestamp;
 use planner::bind;
 use syntax::ast::SourceExpr;
-use txn::Stamp;
+use txn::CatalogTimestamp;
 
 use super::snapshot::{self, StatementSnapshot};
 use super::{Prefetched, Prepared, StatementContext, transaction};
@@ -31,10 +31,14 @@ pub async fn begin_prepared(cx: &StatementContext, prepared: &Prepared) -> SqlRe
 }
 
 /// The timestamp at which a statement is planned while no transaction is open.
-pub async fn planning_stamp(cx: &StatementContext, prepared: &Prepared, prefetches: bool) -> SqlResult<Stamp> {
+pub async fn planning_stamp(
+    cx: &StatementContext,
+    prepared: &Prepared,
+    prefetches: bool,
+) -> SqlResult<CatalogTimestamp> {
     let of_statement = timestamp_of(cx, clause_of(prepared)).await?;
     if let Some(at) = of_statement.or_else(|| cx.session.block(|block| block.modes.system_time).flatten()) {
-        return Ok(Stamp { at, catalog: Timestamp::ZERO, unsettled: true });
+        return Ok(CatalogTimestamp { at, catalog: Timestamp::ZERO, unsettled: true });
     }
     let table_lock_ends = cx.server().table_locks.ends();
     let stamp = cx.guard(cx.server().config.txn.stamp()).await?;

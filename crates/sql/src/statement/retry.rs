@@ -107,7 +107,7 @@ async fn as_conflict(cx: &StatementContext, violation: &SqlError) -> SqlError {
 
 /// Aborts the transaction, keeps the client's block if it has one, and backs off.
 async fn restart_transaction(cx: &StatementContext, origin: Origin, aborts: u32) -> SqlResult<()> {
-    env::probe!("transaction_started_over");
+    env::probe!("transaction_restarted");
     let session = &cx.session;
     cx.state().take_notices();
     cx.state().take_notifies();

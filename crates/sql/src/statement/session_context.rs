@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 
 use catalog::Catalog;
 use parking_lot::{Mutex, MutexGuard};
-use txn::{Stamp, Waits};
+use txn::{CatalogTimestamp, Waits};
 
 use super::Dispatch;
 use super::block::{Block, Open};
@@ -46,7 +46,7 @@ pub struct TransactionState {
 /// A timestamp that Parse has fetched, and that also serves the Execute which had already arrived.
 #[derive(Clone, Copy)]
 pub struct Prefetched {
-    pub stamp: Stamp,
+    pub stamp: CatalogTimestamp,
     /// [`TableLocks::ends`](crate::services::table_locks::TableLocks::ends) before the timestamp was fetched.
     pub table_lock_ends: u64,
 }

@@ -118,7 +118,7 @@ pub async fn catalog_of(cx: &StatementContext, open: &Open) -> SqlResult<Arc<Cat
     catalog_at(cx, open.txn.stamp()).await
 }
 
-pub async fn catalog_at(cx: &StatementContext, stamp: txn::Stamp) -> SqlResult<Arc<Catalog>> {
+pub async fn catalog_at(cx: &StatementContext, stamp: txn::CatalogTimestamp) -> SqlResult<Arc<Catalog>> {
     let held = cx.session.catalog();
     let catalog = cx.guard(cx.server().catalogs.at(stamp, held.as_ref())).await?;
     if !held.is_some_and(|held| Arc::ptr_eq(&held, &catalog)) {
@@ -153,7 +153,7 @@ pub(super) fn keep_restart_point(cx: &StatementContext) {
 
 /// Undoes the running top-level statement, and moves the transaction to a fresh timestamp. Its locks are kept.
 pub(super) async fn restart_statement(cx: &StatementContext, open: &Open) -> SqlResult<()> {
-    env::probe!("statement_ran_again");
+    env::probe!("statement_restarted");
     if !cx.state().may_retry_statement() {
         return Err(SqlError::new(
             sqlstate::SERIALIZATION_FAILURE,

@@ -139,7 +139,7 @@ impl Commit<'_> {
             let next = match self.round(&anchor, &mut work, &mut heartbeat_due).await {
                 Round::Committed(at) => return Ok(self.is_committed(at)),
                 Round::Done if work.is_staged => {
-                    hesitate!(env, "hesitated_before_telling", 0.005);
+                    hesitate!(env, "hesitated_before_responding", 0.005);
                     match self.refresh_late().await {
                         Ok(()) => return Ok(self.is_staged()),
                         Err(error) => Err(error),
@@ -298,7 +298,7 @@ impl Commit<'_> {
     /// After a rejection: fetches the next timestamp and returns the writes that have no intent yet, without
     /// validations or staging.
     async fn remaining_work(&mut self, mut work: Work, refused: KvError) -> TxnResult<Work> {
-        probe!("a_commit_kept_its_intents");
+        probe!("commit_kept_intents");
         if std::mem::take(&mut work.made_progress) {
             self.refusals = 0;
         }
@@ -358,7 +358,7 @@ impl Commit<'_> {
             if !asks_again {
                 return ((route, share, backoff), sent);
             }
-            probe!("read_committed_did_not_give_way_at_once");
+            probe!("read_committed_waited_before_abort");
             client.env.sleep(RETRY_INTERVAL).await;
         }
     }
@@ -386,7 +386,7 @@ impl Commit<'_> {
 
     /// Divides a share again after its range has changed. The record stays with its anchor, or is no longer staged.
     async fn divide_again(&self, anchor: &Key, share: Routed, work: &mut Work) -> TxnResult<()> {
-        probe!("a_share_was_divided_again");
+        probe!("prewrite_batch_rerouted");
         let (_, share, backoff) = share;
         let mut shares = match &share.run {
             Some(run) => self.divide_run(run, backoff).await?,
@@ -397,7 +397,7 @@ impl Commit<'_> {
         {
             // A copy that was staged before the split has validated everything, and the commit request finds its
             // timestamp.
-            probe!("a_split_made_two_rounds_of_one");
+            probe!("split_forced_two_rounds");
             work.is_staged = false;
         }
         work.shares.extend(shares);
@@ -440,11 +440,11 @@ impl Commit<'_> {
         let (anchor, may_be_committed) = (undecided.anchor.clone(), undecided.may_be_committed);
         match record(&self.core.client, self.core.id, &anchor, RecordOp::Abort).await {
             Ok(TxnState::Committed { at }) | Err(KvError::TxnCommitted { at }) => {
-                probe!("a_commit_was_told_by_its_record");
+                probe!("commit_outcome_read_from_record");
                 Ok(self.is_committed(at))
             }
             Ok(TxnState::Aborted) | Err(KvError::TxnAborted) => {
-                probe!("a_commit_was_killed");
+                probe!("commit_aborted_by_another");
                 Err(self.is_aborted(failure))
             }
             // No request was sent that could commit it, and none will be.
@@ -613,7 +613,7 @@ impl<'a> Heartbeats<'a> {
         let heartbeat = self.heartbeat.get_or_insert_with(|| {
             Box::pin(async move {
                 client.env.sleep(due.since(client.env.now())).await;
-                if buggify!(&client.env, "no_sign_of_life", 0.8) {
+                if buggify!(&client.env, "txn_heartbeat_skipped", 0.8) {
                     std::future::pending::<()>().await;
                 }
                 record(client, txn, anchor, RecordOp::Heartbeat).await

@@ -8,7 +8,7 @@ use keyspace::{Timestamp, TxnId};
 use parking_lot::Mutex;
 use rpc::cluster::IdKind;
 
-use crate::{Oracle, Stamp, TxnError, TxnResult};
+use crate::{CatalogTimestamp, Oracle, TxnError, TxnResult};
 
 /// An announced change that is not staged for this long is no longer waited for.
 const ANNOUNCEMENT: Duration = Duration::from_millis(500);
@@ -78,7 +78,7 @@ impl FakeOracle {
 }
 
 impl Oracle for FakeOracle {
-    fn fresh(&self) -> BoxFuture<'_, TxnResult<Stamp>> {
+    fn fresh(&self) -> BoxFuture<'_, TxnResult<CatalogTimestamp>> {
         Box::pin(async {
             let now = self.env.now();
             let mut state = self.state.lock();
@@ -88,7 +88,11 @@ impl Oracle for FakeOracle {
             }
             state.last += 1;
             state.announced.retain(|_, until| *until > now);
-            Ok(Stamp { at: Timestamp(state.last), catalog: state.catalog, unsettled: !state.announced.is_empty() })
+            Ok(CatalogTimestamp {
+                at: Timestamp(state.last),
+                catalog: state.catalog,
+                unsettled: !state.announced.is_empty(),
+            })
         })
     }
 
