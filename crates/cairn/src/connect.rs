@@ -20,7 +20,6 @@ use tokio_postgres::{AsyncMessage, Client};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 pub use self::http::HttpTarget;
-pub use self::parameters::split_host;
 pub use self::password::Passwords;
 pub use self::target::{CONNECTION_HEADING, ConnectionOptions, Target};
 pub use self::tls::TlsSettings;

@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use tokio_postgres::config::SslMode;
 
 use super::parameters::DEFAULT_PORT;
-use super::{CONNECTION_HEADING, Config, Endpoint, Target, connect, split_host};
+use super::{CONNECTION_HEADING, Config, Endpoint, Target, connect};
 use crate::Failure;
 
 /// The time in which a node must list the HTTP addresses. One without a quorum admits no session.
@@ -127,7 +127,8 @@ async fn log_in_if_asked(
             return Err(Failure::new(format!("the node at {address} requires a login; {advice}")));
         }
         let (passwords, user) = (&config.passwords, config.user());
-        let password = passwords.known(split_host(address).0, None, user).map_or_else(|| passwords.prompt(user), Ok)?;
+        let password =
+            passwords.known(conninfo::split_host(address).0, None, user).map_or_else(|| passwords.prompt(user), Ok)?;
         response = fetch(config, tls, address, path, Some(&format!("{user}:{password}"))).await?;
     }
     match response.code {
@@ -174,7 +175,7 @@ async fn open(config: &Config, tls: &ClientTls, address: &str) -> io::Result<(St
         return Ok((Stream::plain(socket), false));
     }
     let is_trusted = config.tls.verification != security::Verification::None || socket.peer_addr()?.ip().is_loopback();
-    match tls.connect(split_host(address).0, socket).await {
+    match tls.connect(conninfo::split_host(address).0, socket).await {
         Ok(stream) => Ok((stream, is_trusted || mode == SslMode::Require)),
         Err(error) if mode == SslMode::Require || certificate_error(&error).is_some() => Err(error),
         Err(_) => Ok((Stream::plain(TcpStream::connect(address).await?), false)),

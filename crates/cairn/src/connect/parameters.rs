@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use conninfo::split_host;
+
 use super::Endpoint;
 use crate::Failure;
 
@@ -48,61 +50,18 @@ pub struct Parameters {
 
 impl Parameters {
     pub fn parse(text: &str) -> Result<Parameters, Failure> {
-        let mut parameters = Parameters::default();
-        let parsed = match text.strip_prefix("postgresql://").or_else(|| text.strip_prefix("postgres://")) {
-            Some(url) => parameters.read_url(url),
-            None if text.split(',').all(is_host_and_port) => parameters.read_url(text),
-            None => parameters.read_assignments(text),
+        let url = conninfo::without_scheme(text).or_else(|| text.split(',').all(is_host_and_port).then_some(text));
+        let Some(pairs) = url.map_or_else(|| conninfo::parse(text), conninfo::parse_url) else {
+            let may_have_password = text.contains('@') || text.contains("password");
+            let subject = if may_have_password { "the argument".to_owned() } else { format!("{text:?}") };
+            let example = "postgresql://root@127.0.0.1:15432/cairn";
+            return Err(Failure::new(format!("{subject} is not a connection URL, as in {example}")));
         };
-        let may_have_password = text.contains('@') || text.contains("password");
-        let subject = if may_have_password { "the argument".to_owned() } else { format!("{text:?}") };
-        parsed.map(|()| parameters).ok_or_else(|| {
-            Failure::new(format!("{subject} is not a connection URL, as in postgresql://root@127.0.0.1:15432/cairn"))
-        })
-    }
-
-    fn read_url(&mut self, url: &str) -> Option<()> {
-        let (credentials, rest) = match url.find(['@', '/']) {
-            Some(at) if url[at..].starts_with('@') => (&url[..at], &url[at + 1..]),
-            _ => ("", url),
-        };
-        let (user, password) = credentials.split_once(':').unwrap_or((credentials, ""));
-        let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
-        let (endpoints, database) = rest.split_once('/').unwrap_or((rest, ""));
-        self.url_names_host = !endpoints.is_empty();
-        self.set_endpoints(&percent_decode(endpoints)?, URL_PORT);
-        for (name, value) in [("user", user), ("password", password), ("dbname", database)] {
-            self.set(name, percent_decode(value)?);
-        }
-        for assignment in query.split('&').filter(|assignment| !assignment.is_empty()) {
-            let (name, value) = assignment.split_once('=')?;
-            self.set(&percent_decode(name)?, percent_decode(value)?);
-        }
-        Some(())
-    }
-
-    /// A value may be in single quotes, and a backslash escapes the next character.
-    fn read_assignments(&mut self, text: &str) -> Option<()> {
-        let mut rest = text.trim_start();
-        while !rest.is_empty() {
-            let (name, tail) = rest.split_once('=')?;
-            let name = Some(name.trim_end()).filter(|name| name.chars().all(|c| c.is_ascii_lowercase() || c == '_'))?;
-            let tail = tail.trim_start();
-            let (is_quoted, mut characters) = (tail.starts_with('\''), tail.strip_prefix('\'').unwrap_or(tail).chars());
-            let mut value = String::new();
-            loop {
-                match characters.next() {
-                    Some('\\') => value.push(characters.next()?),
-                    Some('\'') if is_quoted => break,
-                    None if is_quoted => return None,
-                    Some(character) if is_quoted || !character.is_whitespace() => value.push(character),
-                    Some(_) | None => break,
-                }
-            }
-            self.set(name, value);
-            rest = characters.as_str().trim_start();
-        }
-        Some(())
+        let names_host =
+            |url: &str| conninfo::parse_url(url.split('?').next()?)?.into_iter().find(|(name, _)| name == "host");
+        let mut parameters = Parameters { url_names_host: url.and_then(names_host).is_some(), ..Parameters::default() };
+        pairs.into_iter().for_each(|(name, value)| parameters.set(&name, value));
+        Ok(parameters)
     }
 
     /// An empty value counts as missing.
@@ -136,7 +95,11 @@ impl Parameters {
         for (name, value) in DEFAULTS {
             self.default_to(name, value);
         }
-        self.default_to("port", if self.url_names_host { URL_PORT } else { DEFAULT_PORT });
+        self.default_to("port", self.default_port());
+    }
+
+    fn default_port(&self) -> &'static str {
+        if self.url_names_host { URL_PORT } else { DEFAULT_PORT }
     }
 
     pub fn get(&self, name: &str) -> Option<&str> {
@@ -160,7 +123,7 @@ impl Parameters {
             return Err(Failure::new("host and hostaddr have different numbers of entries"));
         }
         let endpoint = |index: usize| {
-            let port = element(&ports, if ports.len() == 1 { 0 } else { index }).unwrap_or(DEFAULT_PORT);
+            let port = element(&ports, if ports.len() == 1 { 0 } else { index }).unwrap_or(self.default_port());
             let (host, address) = (element(&hosts, index), element(&addresses, index));
             let parse = |text: &str| text.parse().map_err(|_| Failure::new(format!("{text:?} is not an IP address")));
             Ok::<_, Failure>(Endpoint {
@@ -186,23 +149,4 @@ fn element(list: &[String], index: usize) -> Option<&str> {
 
 fn is_host_and_port(text: &str) -> bool {
     !text.contains(['=', ' ']) && split_host(text).1.parse::<u16>().is_ok()
-}
-
-/// Splits `host:port` or `[address]:port`. The port may be missing, and then also the brackets.
-pub fn split_host(endpoint: &str) -> (&str, &str) {
-    match endpoint.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-        Some((address, rest)) => (address, rest.strip_prefix(':').unwrap_or(rest)),
-        None => endpoint.split_once(':').filter(|(_, port)| !port.contains(':')).unwrap_or((endpoint, "")),
-    }
-}
-
-fn percent_decode(text: &str) -> Option<String> {
-    let mut parts = text.split('%');
-    let mut bytes = parts.next()?.as_bytes().to_vec();
-    for part in parts {
-        let (code, rest) = part.split_at_checked(2)?;
-        bytes.push(u8::from_str_radix(code, 16).ok()?);
-        bytes.extend_from_slice(rest.as_bytes());
-    }
-    String::from_utf8(bytes).ok()
 }

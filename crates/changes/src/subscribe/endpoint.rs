@@ -10,8 +10,6 @@ use backup::ExternalDir;
 use catalog::{SqlError, SqlResult};
 use security::{ALPN_POSTGRESQL, ClientTls, Verification};
 
-use super::parse_conninfo;
-
 const SUPPORTED: [&str; 13] = [
     "host",
     "hostaddr",
@@ -75,7 +73,7 @@ impl Conninfo {
     pub fn parse(text: &str) -> SqlResult<Conninfo> {
         let syntax =
             |why: &str| SqlError::new(sqlstate::SYNTAX_ERROR, format!("invalid connection string syntax: {why}"));
-        let parameters = parse_conninfo(text).ok_or_else(|| syntax("expected a URL or name=value pairs"))?;
+        let parameters = conninfo::parse(text).ok_or_else(|| syntax("expected a URL or name=value pairs"))?;
         match parameters.iter().map(|(name, _)| name.as_str()).find(|name| !SUPPORTED.contains(name)) {
             Some(name) if UNSUPPORTED.iter().any(|prefix| name.starts_with(prefix)) => {
                 Err(SqlError::not_supported(format!("connection option \"{name}\"")))

@@ -9,7 +9,6 @@
 
 mod apply;
 mod connection;
-mod conninfo;
 mod endpoint;
 mod message;
 mod progress;
@@ -22,7 +21,6 @@ mod worker;
 use catalog::{Catalog, SubscriptionDescriptor};
 use jobs::NewJob;
 
-pub use self::conninfo::parse_conninfo;
 pub use self::endpoint::check_conninfo;
 pub use self::progress::Progress;
 pub use self::publisher::{PublishedTable, Publisher};

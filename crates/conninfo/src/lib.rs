@@ -3,14 +3,17 @@
 /// The parameters of a URL or of `name=value` pairs, in order. `None` if the text is neither.
 ///
 /// The hosts of a URL become the lists `host` and `port`, in which a missing port is empty.
-pub fn parse_conninfo(text: &str) -> Option<Vec<(String, String)>> {
-    match text.strip_prefix("postgresql://").or_else(|| text.strip_prefix("postgres://")) {
-        Some(url) => parse_url(url),
-        None => parse_assignments(text),
-    }
+pub fn parse(text: &str) -> Option<Vec<(String, String)>> {
+    without_scheme(text).map_or_else(|| parse_assignments(text), parse_url)
 }
 
-fn parse_url(url: &str) -> Option<Vec<(String, String)>> {
+/// The rest of a URL; `None` if the text is no URL.
+pub fn without_scheme(text: &str) -> Option<&str> {
+    text.strip_prefix("postgresql://").or_else(|| text.strip_prefix("postgres://"))
+}
+
+/// [`parse`] for a URL without its scheme.
+pub fn parse_url(url: &str) -> Option<Vec<(String, String)>> {
     let (credentials, rest) = match url.find(['@', '/']) {
         Some(at) if url[at..].starts_with('@') => (&url[..at], &url[at + 1..]),
         _ => ("", url),
@@ -27,10 +30,11 @@ fn parse_url(url: &str) -> Option<Vec<(String, String)>> {
     parts.chain(assignments).map(|pair| decode(pair?)).collect()
 }
 
-fn split_host(endpoint: &str) -> (&str, &str) {
+/// Splits `host:port` or `[address]:port`. The port may be missing, and then also the brackets.
+pub fn split_host(endpoint: &str) -> (&str, &str) {
     match endpoint.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         Some((address, rest)) => (address, rest.strip_prefix(':').unwrap_or(rest)),
-        None => endpoint.split_once(':').unwrap_or((endpoint, "")),
+        None => endpoint.split_once(':').filter(|(_, port)| !port.contains(':')).unwrap_or((endpoint, "")),
     }
 }
 
