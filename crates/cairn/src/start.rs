@@ -16,7 +16,6 @@ use security::{CertsDir, Security};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::Failure;
-use crate::connect::split_host;
 use crate::enrol::Enrolment;
 use reload::Reload;
 pub use settings::Arguments;
@@ -94,7 +93,7 @@ async fn obtain_certificate(token: Token, dir: &CertsDir, config: &NodeConfig, o
         return Err(Failure::new("--join-token needs --join with the address of the node that issued it"));
     };
     let addresses = addresses.iter().filter(|address| **address != own.rpc).cloned().collect();
-    let hosts = [&own.sql, &own.http, &own.rpc].map(|address| split_host(address).0.to_owned()).into();
+    let hosts = [&own.sql, &own.http, &own.rpc].map(|address| conninfo::split_host(address).0.to_owned()).into();
     tracing::info!("requesting a certificate with the join token");
     Enrolment { token, addresses, hosts, timeout: config.join_timeout }.run(dir).await
 }

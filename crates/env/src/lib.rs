@@ -79,6 +79,10 @@ pub trait Host: Send + Sync + 'static {
     /// Runs blocking `work` (an fsync, a flush) off the async threads. The simulator runs it in place,
     /// after a simulated delay.
     fn blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()>;
+    /// Like [`Host::blocking`], at [`Priority::Background`].
+    fn background(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
+        self.blocking(work)
+    }
     /// The time that an average worker thread of the runtime has spent running tasks, as opposed to parked. Zero if unknown.
     fn busy_time(&self) -> Duration {
         Duration::ZERO
@@ -91,6 +95,13 @@ pub trait Host: Send + Sync + 'static {
     fn moment(&self, _name: &'static str) -> bool {
         false
     }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Priority {
+    Normal,
+    /// For maintenance that no request waits for. It leaves most of a busy core to other threads.
+    Background,
 }
 
 /// The interval at which [`Env::timeout_unless`] polls its condition.
@@ -211,19 +222,26 @@ impl Env {
     }
 
     /// Hands blocking `work` to another thread at once, not on the first poll. The future yields its result.
-    pub fn blocking<T, F>(&self, work: F) -> impl Future<Output = T> + Send + use<T, F>
-    where
-        T: Send + 'static,
-        F: FnOnce() -> T + Send + 'static,
-    {
+    pub fn blocking<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> BoxFuture<'static, T> {
+        self.blocking_at(Priority::Normal, work)
+    }
+
+    pub fn blocking_at<T: Send + 'static>(
+        &self,
+        priority: Priority,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> BoxFuture<'static, T> {
         let (send, receive) = tokio::sync::oneshot::channel();
         let job = Box::new(move || {
             let _receiver_gone = send.send(work());
         });
-        let done = self.host.blocking(job);
-        async move {
+        let done = match priority {
+            Priority::Normal => self.host.blocking(job),
+            Priority::Background => self.host.background(job),
+        };
+        Box::pin(async move {
             done.await;
             receive.await.expect("the blocking work ran to its end")
-        }
+        })
     }
 }

@@ -13,6 +13,10 @@ use tokio::sync::Notify;
 
 use crate::{BoxFuture, Host, Mono, POLL_INTERVAL};
 
+/// Beside one busy thread, this leaves a seventh of the core.
+#[cfg(target_os = "linux")]
+const BACKGROUND_NICENESS: i32 = 8;
+
 /// Needs a tokio runtime around whatever calls it.
 #[derive(Debug)]
 pub struct Os {
@@ -103,5 +107,21 @@ impl Host for Os {
                 std::panic::resume_unwind(error.into_panic());
             }
         })
+    }
+
+    /// A thread cannot raise its priority again, so the work gets one of its own.
+    #[cfg(target_os = "linux")]
+    fn background(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
+        self.blocking(Box::new(move || {
+            let thread = std::thread::Builder::new().name("background".to_owned()).spawn(move || {
+                // SAFETY: the call takes only a number. On Linux it concerns only the calling thread.
+                unsafe { libc::nice(BACKGROUND_NICENESS) };
+                work();
+            });
+            thread
+                .expect("the system starts a thread for us")
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        }))
     }
 }

@@ -144,6 +144,8 @@ pub const PROBES_ELSEWHERE: &[&str] = &[
     "sabotage_reached",
     "statement_restarted",
     "transaction_restarted",
+    "statement_shuffled",
+    "shuffle_task_repeated",
 ];
 
 static HITS: [AtomicU64; PROBES.len()] = [const { AtomicU64::new(0) }; PROBES.len()];

@@ -28,7 +28,7 @@ pub async fn admin(request: &Evaluation<'_>, admin: AdminRequest) -> KvResult<Ad
             Ok(AdminReply::Done)
         }
         AdminRequest::Measure => {
-            let mvcc::Measured { bytes, versions, middle } = size::measure(request).await?;
+            let mvcc::Measured { bytes, versions, middle } = size::measure(request, env::Priority::Normal).await?;
             Ok(AdminReply::Measured { bytes, versions, middle })
         }
         AdminRequest::Checksum => checksum(request),

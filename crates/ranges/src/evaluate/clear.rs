@@ -9,6 +9,7 @@
 //! Each request clears one command's worth, so the caller sets the pace. It keeps no state, and finds the remaining
 //! versions again.
 
+use env::Priority;
 use keyspace::{Span, Timestamp};
 use rpc::KvResult;
 use rpc::range::AdminReply;
@@ -36,7 +37,7 @@ pub async fn clear(request: &Evaluation<'_>, span: &Span, threshold: Timestamp) 
         found if found.resume.is_none() || !may_delete_span => Ok(found),
         _ => mvcc::clear_versions_at_once(engine, &within, VERSIONS_PER_SPAN_DELETION),
     };
-    let found = remove(request, &ticket, search).await?;
+    let found = remove(request, &ticket, Priority::Normal, search).await?;
     if found.versions > 0 {
         env::probe!("unreachable_span_cleared");
     } else if !request.confirm(&ticket).await {

@@ -7,6 +7,7 @@
 //! A transaction that began at or below the threshold can no longer commit, so its record is removed too once no intent
 //! needs it.
 
+use env::Priority;
 use keyspace::{Span, Timestamp};
 use rpc::KvResult;
 use storage::{Batch, Operation, Snapshot};
@@ -68,7 +69,7 @@ pub async fn forecast(request: &Evaluation<'_>, threshold: Timestamp) -> KvResul
     while let Some(todo) = left {
         let snapshot = request.shared.engine.snapshot();
         let search = move || mvcc::collect_versions(&*snapshot, &todo, threshold, 1, VISITED_PER_COMMAND);
-        let found = request.shared.env.blocking(search).await.map_err(engine_error)?;
+        let found = request.shared.env.blocking_at(Priority::Background, search).await.map_err(engine_error)?;
         if found.versions > 0 {
             return Ok(None);
         }
@@ -138,7 +139,7 @@ async fn collect_some(
     let search = move |engine: &dyn Snapshot| {
         mvcc::collect_versions(engine, &span, threshold, VERSIONS_PER_COMMAND, VISITED_PER_COMMAND)
     };
-    let found = remove(request, ticket, search).await?;
+    let found = remove(request, ticket, Priority::Background, search).await?;
     collected.versions += found.versions;
     collected.left.add(&found);
     if found.versions > 0 {
@@ -152,11 +153,12 @@ async fn collect_some(
 pub async fn remove(
     request: &Evaluation<'_>,
     ticket: &Ticket,
+    priority: Priority,
     search: impl FnOnce(&dyn Snapshot) -> storage::Result<mvcc::Collected> + Send + 'static,
 ) -> KvResult<mvcc::Collected> {
     let _one_difference_at_a_time = request.shared.counting.lock().await;
     let snapshot = request.shared.engine.snapshot();
-    let mut found = request.shared.env.blocking(move || search(&*snapshot)).await.map_err(engine_error)?;
+    let mut found = request.shared.env.blocking_at(priority, move || search(&*snapshot)).await.map_err(engine_error)?;
     if found.versions > 0 {
         let batch = std::mem::take(&mut found.batch);
         // Replicas count the versions that a command names.

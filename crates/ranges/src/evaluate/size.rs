@@ -1,6 +1,7 @@
 //! Correcting the size of a range at its leader. [`crate::format::size`] explains the scheme.
 
 use bytes::Bytes;
+use env::Priority;
 use keyspace::RangeId;
 use mvcc::Measured;
 use rpc::KvResult;
@@ -13,7 +14,7 @@ use crate::input::Input;
 use crate::proposal::Held;
 use crate::replica::leadership::Ticket;
 
-pub async fn measure(request: &Evaluation<'_>) -> KvResult<Measured> {
+pub async fn measure(request: &Evaluation<'_>, priority: Priority) -> KvResult<Measured> {
     let (range, shared) = (request.replica.range, request.shared);
     let ticket = request.admit().await?;
     let span = request.replica.descriptor().span.clone();
@@ -21,7 +22,7 @@ pub async fn measure(request: &Evaluation<'_>) -> KvResult<Measured> {
     let snapshot = shared.engine.snapshot();
     let applied = state::applied(&*snapshot, range).map_err(engine_error)?;
     let count = move || mvcc::measure(&*snapshot, &span);
-    let measured = shared.env.blocking(count).await.map_err(engine_error)?;
+    let measured = shared.env.blocking_at(priority, count).await.map_err(engine_error)?;
     let difference = Counted {
         span: ticket.epoch.span,
         bytes: measured.bytes.cast_signed() - applied.bytes.cast_signed(),

@@ -39,7 +39,7 @@ impl Store {
 
     /// Measures the range and replicates its exact size.
     pub async fn measure(&self, range: RangeId) -> KvResult<Measured> {
-        size::measure(&Evaluation::local(&self.shared, range)?).await
+        size::measure(&Evaluation::local(&self.shared, range)?, env::Priority::Background).await
     }
 
     /// The load of a range since the last call.
