@@ -6,9 +6,12 @@
 //! The cache serves only [`Engine::seek_suffix`]. It knows the newest version of a key, or that the key has none, and a lookup of
 //! an older version goes to the engine. A write updates the rows that are cached and adds no others, so a row that is read,
 //! locked, validated and written again costs one seek in all.
+//!
+//! While the cache has much free space, a miss also caches the next rows. A step costs a small fraction of a seek, so a table that
+//! fits is cached after far fewer misses than it has rows.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use foldhash::fast::FixedState;
@@ -30,6 +33,10 @@ const OVERHEAD_BYTES: usize = 80;
 const DELETED_SPANS_MAX: usize = 8;
 /// A sweep ends with the shard in which it has visited this many rows.
 const SWEPT_ROWS_MAX: usize = 100_000;
+/// The entries that a miss reads ahead. If it caches less than a quarter of them, as many misses do not read ahead.
+const AHEAD_ENTRIES: u32 = 32;
+/// Keys that agree in this many bytes form a group. That is about one index.
+const GROUP_LEN: usize = 4;
 
 pub struct RowCache {
     engine: Arc<dyn Engine>,
@@ -37,21 +44,51 @@ pub struct RowCache {
     /// True once the engine has failed, after which the cache must fail too.
     failed: AtomicBool,
     next_sweep: AtomicUsize,
+    /// The count of writes that have ended.
+    writes_ended: AtomicU64,
+    /// The count of coming misses that do not read ahead.
+    plain_misses: AtomicU32,
 }
 
-/// A write can make a lookup's result stale before it is cached. So a result is cached only if no write was in progress
-/// when the lookup began and none has begun since. A cached row is updated before the engine is, so that a reader that has seen
+/// A write can make a lookup's result stale before it is cached. So a result is cached only if no write is in progress
+/// and none has ended since the lookup began. A cached row is updated before the engine is, so that a reader that has seen
 /// another part of the batch cannot find the old row. Finding a version early is harmless, since it is committed.
 struct Shard {
     rows: Cache<u64, Row, ByBytes, FixedState>,
     writes_open: u32,
-    writes_begun: u64,
+    /// [`RowCache::writes_ended`] after the last write to this shard.
+    last_write: u64,
+    /// A bit for the hash of each group of which a row has ever been cached.
+    groups: [u64; 16],
+    /// A key that is too short for a group has been cached.
+    has_short_keys: bool,
     /// Deleted spans whose rows may still be in `rows`. Their keys bypass the cache until the next sweep, because finding the
     /// rows takes too long for a write.
     deleted: Vec<(Bytes, Bytes)>,
 }
 
 impl Shard {
+    /// Caches the result of a lookup that began after `began` writes had ended, unless it may be stale.
+    fn insert(&mut self, hash: u64, row: Row, began: u64) {
+        if self.writes_open == 0 && self.last_write <= began {
+            match group_bit(row.prefix()) {
+                Some((word, bit)) => self.groups[word] |= bit,
+                None => self.has_short_keys = true,
+            }
+            self.rows.insert(hash, row);
+        }
+    }
+
+    /// False only if no row in `start..end` is cached.
+    fn may_have_rows(&self, start: &[u8], end: &[u8]) -> bool {
+        let group = group_bit(start).filter(|_| start.first_chunk::<GROUP_LEN>() == end.first_chunk());
+        group.is_none_or(|(word, bit)| self.groups[word] & bit != 0) || self.has_short_keys
+    }
+
+    fn has_much_space(&self) -> bool {
+        self.rows.weight() < self.rows.capacity() / 4 * 3
+    }
+
     fn is_deleted(&self, prefix: &[u8]) -> bool {
         self.deleted.iter().any(|(start, end)| overlaps(prefix, start, end))
     }
@@ -86,6 +123,12 @@ impl Shard {
 /// True if a version of the key `prefix` may be in `start..end`.
 fn overlaps(prefix: &[u8], start: &[u8], end: &[u8]) -> bool {
     prefix < end && (prefix >= start || start.starts_with(prefix))
+}
+
+/// The position of a key's group in [`Shard::groups`].
+fn group_bit(key: &[u8]) -> Option<(usize, u64)> {
+    let hash = RowCache::hash(key.first_chunk::<GROUP_LEN>()?);
+    Some((hash as usize / 64 % 16, 1 << (hash % 64)))
 }
 
 type Found = Option<([u8; SUFFIX_LEN], Bytes)>;
@@ -151,8 +194,10 @@ struct Open<'a> {
 
 impl Drop for Open<'_> {
     fn drop(&mut self) {
+        let ended = self.cache.writes_ended.fetch_add(1, Ordering::SeqCst) + 1;
         for at in (0..SHARDS).filter(|at| self.shards & (1 << at) != 0) {
-            self.cache.shards[at].lock().writes_open -= 1;
+            let shard = &mut *self.cache.shards[at].lock();
+            (shard.writes_open, shard.last_write) = (shard.writes_open - 1, shard.last_write.max(ended));
         }
     }
 }
@@ -169,10 +214,18 @@ impl RowCache {
                 .build()
                 .expect("the capacity is set");
             let rows = Cache::with_options(options, ByBytes, FixedState::default(), DefaultLifecycle::default());
-            Mutex::new(Shard { rows, writes_open: 0, writes_begun: 0, deleted: Vec::new() })
+            Mutex::new(Shard {
+                rows,
+                writes_open: 0,
+                last_write: 0,
+                groups: [0; 16],
+                has_short_keys: false,
+                deleted: Vec::new(),
+            })
         };
         let shards = (0..SHARDS).map(|_| shard()).collect();
-        RowCache { engine, shards, failed: AtomicBool::new(false), next_sweep: AtomicUsize::new(0) }
+        let (failed, next_sweep, writes_ended, plain_misses) = Default::default();
+        RowCache { engine, shards, failed, next_sweep, writes_ended, plain_misses }
     }
 
     fn hash(prefix: &[u8]) -> u64 {
@@ -197,16 +250,53 @@ impl RowCache {
         open
     }
 
-    /// Looks up the newest version, and caches it unless a write has begun in the shard meanwhile.
-    fn fill(&self, prefix: &[u8], hash: u64, writes_begun: u64) -> Result<Found> {
+    /// Looks up the newest version, and caches it.
+    fn fill(&self, prefix: &[u8], hash: u64) -> Result<Found> {
+        let began = self.writes_ended.load(Ordering::SeqCst);
         let newest = self.engine.seek_suffix(prefix, [0; SUFFIX_LEN])?;
-        if let Some(row) = Row::new(prefix, newest.as_ref().map(|(suffix, value)| (*suffix, &value[..]))) {
-            let mut shard = self.shards[RowCache::shard_of(hash)].lock();
-            if shard.writes_begun == writes_begun {
-                shard.rows.insert(hash, row);
-            }
+        let Some(row) = Row::new(prefix, newest.as_ref().map(|(suffix, value)| (*suffix, &value[..]))) else {
+            return Ok(newest);
+        };
+        let has_much_space = {
+            let shard = &mut *self.shards[RowCache::shard_of(hash)].lock();
+            shard.insert(hash, row, began);
+            shard.has_much_space()
+        };
+        let is_plain =
+            || self.plain_misses.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+        // An error in another row is left to a reader of that row.
+        if newest.is_some()
+            && has_much_space
+            && is_plain().is_err()
+            && self.read_ahead(prefix).unwrap_or(0) < AHEAD_ENTRIES / 4
+        {
+            self.plain_misses.store(AHEAD_ENTRIES, Ordering::Relaxed);
         }
         Ok(newest)
+    }
+
+    /// Caches the rows of its group that follow the key `after`, up to the first that is cached. Returns their count.
+    fn read_ahead(&self, after: &[u8]) -> Result<u32> {
+        let Some(group) = after.first_chunk::<GROUP_LEN>() else { return Ok(0) };
+        let (began, end) = (self.writes_ended.load(Ordering::SeqCst), [&group[..], &[u8::MAX]].concat());
+        let (snapshot, mut previous, mut count) = (self.engine.snapshot(), after.to_vec(), 0);
+        let mut iter = snapshot.iter(Family::Data, after, &end);
+        iter.seek(after)?;
+        for _ in 0..AHEAD_ENTRIES {
+            let entry = iter.valid().then(|| iter.key().split_last_chunk::<SUFFIX_LEN>());
+            let Some((prefix, suffix)) = entry.flatten() else { break };
+            if prefix != previous {
+                let hash = RowCache::hash(prefix);
+                let shard = &mut *self.shards[RowCache::shard_of(hash)].lock();
+                let row = Row::new(prefix, Some((*suffix, iter.value())));
+                let Some(row) = row.filter(|_| !shard.rows.contains_key(&hash)) else { break };
+                shard.insert(hash, row, began);
+                prefix.clone_into(&mut previous);
+                count += 1;
+            }
+            iter.next()?;
+        }
+        Ok(count)
     }
 
     fn watch<T>(&self, result: Result<T>) -> Result<T> {
@@ -223,7 +313,6 @@ impl<'a> Open<'a> {
         if self.shards & (1 << at) == 0 {
             self.shards |= 1 << at;
             shard.writes_open += 1;
-            shard.writes_begun += 1;
         }
         shard
     }
@@ -237,7 +326,11 @@ impl<'a> Open<'a> {
     fn delete_range(&mut self, start: &[u8], end: &[u8]) {
         let span = (Bytes::copy_from_slice(start), Bytes::copy_from_slice(end));
         for at in 0..SHARDS {
-            let deleted = &mut self.shard(at).deleted;
+            let shard = &mut *self.shard(at);
+            if !shard.may_have_rows(start, end) {
+                continue;
+            }
+            let deleted = &mut shard.deleted;
             match deleted.get_mut(DELETED_SPANS_MAX - 1) {
                 Some(last) => *last = (span.0.clone().min(last.0.clone()), span.1.clone().max(last.1.clone())),
                 None => deleted.push(span.clone()),
@@ -256,20 +349,20 @@ impl Engine for RowCache {
             return self.engine.seek_suffix(prefix, suffix);
         }
         let hash = RowCache::hash(prefix);
-        let writes_begun = {
+        let is_missing = {
             let shard = self.shards[RowCache::shard_of(hash)].lock();
             match shard.rows.get(&hash).filter(|row| row.prefix() == prefix).map(|row| (row.suffix(), row)) {
-                _ if shard.is_deleted(prefix) => None,
+                _ if shard.is_deleted(prefix) => false,
                 Some((None, _)) => return Ok(None),
                 Some((Some(newest), row)) if newest >= suffix => {
                     return Ok(Some((newest, Bytes::copy_from_slice(row.value()))));
                 }
-                Some(_too_new) => None,
-                None => (shard.writes_open == 0).then_some(shard.writes_begun),
+                Some(_too_new) => false,
+                None => true,
             }
         };
-        if let Some(writes_begun) = writes_begun {
-            let newest = self.fill(prefix, hash, writes_begun)?;
+        if is_missing {
+            let newest = self.fill(prefix, hash)?;
             if newest.as_ref().is_none_or(|(newest, _)| *newest >= suffix) {
                 return Ok(newest);
             }
@@ -441,6 +534,30 @@ mod tests {
         write(&batch);
         assert_eq!(seek(&cache, "row", 0), Some((30, "as long".into())));
         assert_eq!(disk.reads(), 1);
+    }
+
+    #[test]
+    fn a_miss_caches_the_newest_versions_of_the_next_rows() {
+        let (engine, cache) = cached(1 << 20);
+        let write = |engine: &dyn Engine, name: &str, suffix| {
+            engine.write(&put(name, suffix, name), Durability::Unlogged).unwrap()
+        };
+        for name in ["left 1", "left 2", "next 1"] {
+            write(&cache, name, 90);
+            write(&cache, name, 50);
+        }
+        assert_eq!(seek(&cache, "left 1", 0), Some((50, "left 1".into())));
+        ["left 2", "next 1"].into_iter().for_each(|name| write(&*engine, name, 10));
+        assert_eq!(seek(&cache, "left 2", 0), Some((50, "left 2".into())), "it was cached");
+        assert_eq!(seek(&cache, "next 1", 0), Some((10, "next 1".into())), "it is of another group");
+
+        let mut batch = Batch::new();
+        batch.delete_range(Family::Data, "left 2", "left 3");
+        batch.delete_range(Family::Data, "none 1", "none 2");
+        cache.write(&batch, Durability::Unlogged).unwrap();
+        assert_eq!(seek(&cache, "left 2", 0), None);
+        let to_sweep: usize = cache.shards.iter().map(|shard| shard.lock().deleted.len()).sum();
+        assert!(to_sweep <= 2, "only the shards with rows of the group are swept, not {to_sweep}");
     }
 
     #[test]

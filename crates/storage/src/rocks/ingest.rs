@@ -1,6 +1,8 @@
 //! Ingests a sorted batch as a table file, which spares its entries the memtable and the flush.
 
-use std::path::Path;
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 use rocksdb::{ErrorKind, IngestExternalFileOptions, Options, ReadOptions, ReadTier, SstFileWriter};
@@ -26,7 +28,7 @@ impl Inner {
         let Some(_turn) = self.ingesting.try_lock() else { return Ok(false) };
         let path = self.directory.lock().data().join(FILE_NAME);
         // After a crash the name may still be a link to a file of the database, which must not be overwritten.
-        if std::fs::remove_file(&path).is_err_and(|error| error.kind() != std::io::ErrorKind::NotFound) {
+        if std::fs::remove_file(&path).is_err_and(|error| error.kind() != io::ErrorKind::NotFound) {
             return Ok(false);
         }
         let is_ingested = match write_file(&path, batch) {
@@ -66,7 +68,31 @@ impl Inner {
     }
 }
 
-fn write_file(path: &Path, batch: &Batch) -> std::result::Result<(), rocksdb::Error> {
+/// RocksDB's writer evicts its file from the page cache, so that the first reads of new rows would wait for the disk. It
+/// therefore writes to memory, and the result is copied. Ingestion syncs the copy.
+fn write_file(path: &Path, batch: &Batch) -> io::Result<()> {
+    let Some((mut memory, name)) = memory_file() else { return write_table(path, batch).map_err(io::Error::other) };
+    write_table(&name, batch).map_err(io::Error::other)?;
+    io::copy(&mut memory, &mut File::create(path)?).map(drop)
+}
+
+/// An anonymous file in memory, and a name by which it can be opened.
+#[cfg(target_os = "linux")]
+fn memory_file() -> Option<(File, PathBuf)> {
+    use std::os::fd::FromRawFd;
+    // SAFETY: the name ends with a zero.
+    let descriptor = unsafe { libc::memfd_create(c"ingest".as_ptr(), libc::MFD_CLOEXEC) };
+    // SAFETY: the descriptor is open, and nothing else owns it.
+    let file = (descriptor >= 0).then(|| unsafe { File::from_raw_fd(descriptor) })?;
+    Some((file, PathBuf::from(format!("/proc/self/fd/{descriptor}")))).filter(|(_, name)| name.exists())
+}
+
+#[cfg(not(target_os = "linux"))]
+fn memory_file() -> Option<(File, PathBuf)> {
+    None
+}
+
+fn write_table(path: &Path, batch: &Batch) -> std::result::Result<(), rocksdb::Error> {
     let mut writer = SstFileWriter::create(&OPTIONS);
     writer.open(path)?;
     batch.operations().iter().map(entry).try_for_each(|(key, value)| writer.put(key, value))?;
