@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use env::{hesitate, probe};
+use keyspace::cluster_version::V7;
 use keyspace::{Block, PackedWrite, Timestamp, TxnId};
 use mvcc::Intent;
 use rpc::range::{IngestRequest, PrewriteRunRequest, RunOutcome};
@@ -12,7 +13,7 @@ use rpc::{KvError, KvResult};
 use storage::Batch;
 
 use super::{Evaluation, engine_error};
-use crate::format::command::{Body, Run};
+use crate::format::command::{Body, Run, expanded_len};
 use crate::input::Input;
 use crate::proposal::Held;
 use crate::replica::in_flight::InFlightWrite;
@@ -42,7 +43,7 @@ pub async fn ingest(request: &Evaluation<'_>, IngestRequest { at, run }: IngestR
         }
         check_disk_space(request, &rows)?;
         probe!("run_ingested");
-        let run = Run { at, writer, rows, resolves_intent: false };
+        let run = Run { at, writer, rows, resolves_intent: false, is_compressed: compresses_runs(request) };
         return propose_run(request, &ticket, run, holding(in_flight_write)).await;
     }
 }
@@ -113,8 +114,12 @@ pub(super) async fn propose_run(request: &Evaluation<'_>, ticket: &Ticket, run: 
     hesitate!(&shared.env, "hesitated_before_proposing", 0.002);
     let pending = Some(request.replica.empty_spans.begin_write(run.rows.keys().collect()));
     let encoded = Body::Run(run).encode(ticket.term, ticket.epoch);
-    let _turn = shared.admission.admit(&shared.env, encoded.len(), || shared.engine.is_behind()).await;
+    let _turn = shared.admission.admit(&shared.env, expanded_len(&encoded), || shared.engine.is_behind()).await;
     request.send_proposal(ticket, encoded, Held { pending, ..held }, Input::Propose).await
+}
+
+pub(super) fn compresses_runs(request: &Evaluation<'_>) -> bool {
+    request.shared.cluster_version() >= V7
 }
 
 pub(super) fn holding(in_flight_write: InFlightWrite) -> Held {

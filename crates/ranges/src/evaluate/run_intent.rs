@@ -8,7 +8,7 @@ use rpc::{KvError, KvResult};
 use storage::Batch;
 
 use super::resolve::INDEX_FOLLOWS;
-use super::run::{holding, propose_run};
+use super::run::{compresses_runs, holding, propose_run};
 use super::{Evaluation, engine_error};
 use crate::format::command::Run;
 use crate::proposal::Held;
@@ -34,7 +34,8 @@ pub async fn resolve(request: &Evaluation<'_>, run: &RunIntent, commit_at: Optio
         return request.propose(&ticket, batch, held).await;
     };
     probe!("run_resolved");
-    propose_run(request, &ticket, Run { at, writer: run.txn, rows, resolves_intent: true }, held).await
+    let run = Run { at, writer: run.txn, rows, resolves_intent: true, is_compressed: compresses_runs(request) };
+    propose_run(request, &ticket, run, held).await
 }
 
 /// Replaces the run by an intent for each key. The caller repeats this until the index no longer has it.

@@ -4,6 +4,7 @@
 //!   version 1 │ term 8 │ epoch 8+8 │ sequence 8 │ kind 1 │ body
 //!   writes:  (family and kind 1, key, value or end of a span)*
 //!   run:     timestamp 8 │ writer 8 │ resolves an intent 1 │ block
+//!            or, compressed: … │ length of the block 8 │ the block in LZ4
 //! ```
 //!
 //! The leader evaluates a request and replicates only its effects. A command also carries the term and epoch of its
@@ -71,6 +72,8 @@ pub struct Run {
     pub rows: Block,
     /// The intent at the first key, which holds the run, is removed.
     pub resolves_intent: bool,
+    /// How the command stores the rows. Since cluster version 7.
+    pub is_compressed: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,6 +91,12 @@ const GC_THRESHOLD: u8 = 5;
 const LOCKS: u8 = 6;
 const MERGE: u8 = 7;
 const RUN: u8 = 8;
+const COMPRESSED_RUN: u8 = 9;
+
+/// Where a compressed run has the length of its block.
+const BLOCK_LEN_AT: usize = HEADER_LEN + 8 + 8 + 1;
+/// LZ4 shrinks nothing by more than this factor.
+const COMPRESSION_MAX: usize = 256;
 
 impl Body {
     /// The bytes of a command whose sequence is set later ([`set_sequence`]).
@@ -140,11 +149,16 @@ impl Body {
                 step.put(&mut out);
             }
             Body::Run(run) => {
-                out.push(RUN);
+                out.push(if run.is_compressed { COMPRESSED_RUN } else { RUN });
                 put_u64(&mut out, run.at.0);
                 put_u64(&mut out, run.writer.0);
                 out.push(u8::from(run.resolves_intent));
-                put_bytes(&mut out, run.rows.bytes());
+                if run.is_compressed {
+                    put_u64(&mut out, run.rows.bytes().len() as u64);
+                    put_bytes(&mut out, &lz4_flex::block::compress(run.rows.bytes()));
+                } else {
+                    put_bytes(&mut out, run.rows.bytes());
+                }
             }
         }
         out
@@ -153,7 +167,7 @@ impl Body {
     fn size_hint(&self) -> usize {
         match self {
             Body::Writes(batch) => batch.bytes() + batch.operations().len() * 7,
-            Body::Run(run) => run.rows.bytes().len() + 128,
+            Body::Run(run) if !run.is_compressed => run.rows.bytes().len() + 128,
             _ => 128,
         }
     }
@@ -170,6 +184,14 @@ pub fn term_of(encoded: &[u8]) -> Option<u64> {
     match encoded.split_first_chunk::<9>() {
         Some(([VERSION, term @ ..], _)) => Some(u64::from_be_bytes(*term)),
         _ => None,
+    }
+}
+
+/// The size of an encoded command without compression, which is a measure of the work of applying it.
+pub fn expanded_len(encoded: &[u8]) -> usize {
+    match (encoded.get(HEADER_LEN - 1), encoded.get(BLOCK_LEN_AT..).and_then(<[u8]>::first_chunk)) {
+        (Some(&COMPRESSED_RUN), Some(len)) => (u64::from_be_bytes(*len) as usize).min(encoded.len() * COMPRESSION_MAX),
+        _ => encoded.len(),
     }
 }
 
@@ -199,7 +221,7 @@ impl Command {
             LOCKS => Body::Locks(reader.bytes()?),
             MEMBERS => Body::Members { descriptor: reader.descriptor()? },
             MERGE => Body::Merge(Step::read(&mut reader)?),
-            RUN => Body::Run(read_run(&mut reader)?),
+            kind @ (RUN | COMPRESSED_RUN) => Body::Run(read_run(&mut reader, kind == COMPRESSED_RUN)?),
             _ => return Err(reader.malformed("has an unknown kind")),
         };
         reader.end()?;
@@ -245,11 +267,16 @@ fn read_writes(reader: &mut Reader) -> Result<Batch> {
     Ok(batch)
 }
 
-fn read_run(reader: &mut Reader) -> Result<Run> {
+fn read_run(reader: &mut Reader, is_compressed: bool) -> Result<Run> {
     let (at, writer, resolves_intent) = (Timestamp(reader.u64()?), TxnId(reader.u64()?), reader.bool()?);
-    let rows =
-        Block::decode(reader.bytes()?).ok_or_else(|| reader.malformed("has a run that is not a sorted block"))?;
-    Ok(Run { at, writer, rows, resolves_intent })
+    let block = if is_compressed { decompress(reader.u64()?, &reader.bytes()?) } else { Some(reader.bytes()?) };
+    let rows = block.and_then(Block::decode).ok_or_else(|| reader.malformed("has a run that is not a sorted block"))?;
+    Ok(Run { at, writer, rows, resolves_intent, is_compressed })
+}
+
+fn decompress(len: u64, compressed: &[u8]) -> Option<Bytes> {
+    let len = usize::try_from(len).ok().filter(|len| *len <= compressed.len() * COMPRESSION_MAX)?;
+    lz4_flex::block::decompress(compressed, len).ok().filter(|block| block.len() == len).map(Bytes::from)
 }
 
 fn replicated_family(number: u8) -> Option<Family> {
@@ -284,13 +311,22 @@ mod tests {
             Body::GcThreshold(Timestamp(12)),
             Body::Members { descriptor },
             Body::Merge(Step::Cancel { attempt: 5 }),
-            Body::Run(Run {
-                at: Timestamp(8),
-                writer: TxnId(7),
-                rows: Block::of_keys(["a".into(), "b".into()].iter()).unwrap(),
-                resolves_intent: true,
-            }),
+            run(false),
+            run(true),
         ]
+    }
+
+    fn run(is_compressed: bool) -> Body {
+        let rows = Block::of_keys(["a", "b"].map(|letter| Key::from(letter.repeat(1000).as_bytes())).iter()).unwrap();
+        Body::Run(Run { at: Timestamp(8), writer: TxnId(7), rows, resolves_intent: true, is_compressed })
+    }
+
+    #[test]
+    fn a_compressed_run_counts_with_its_full_size() {
+        let mut encoded = run(true).encode(4, Epoch { config: 5, span: 6 });
+        assert!(encoded.len() < 200 && expanded_len(&encoded) > 2000);
+        encoded[BLOCK_LEN_AT] = 0x7f;
+        assert!(Command::decode(encoded.into()).is_err(), "an absurd length allocates nothing");
     }
 
     #[test]

@@ -3,12 +3,13 @@
 //!
 //! The list has every version of the range above its *horizon*. A new leader's horizon is its low-water mark, since a
 //! version above that timestamp is applied after it was fetched. Evicting a version raises the horizon to its timestamp.
+//! Of sorted runs it has only the spans, so a bulk load leaves it useful for the other tables of the range.
 //!
 //! While a change stream follows the range, the list also keeps the versions that the stream has not read yet (rule 41).
 
 use std::collections::VecDeque;
 
-use keyspace::{Key, Span, Timestamp};
+use keyspace::{Key, Span, Timestamp, index_prefix};
 use mvcc::VersionHead;
 use parking_lot::RwLock;
 use smallvec::SmallVec;
@@ -18,6 +19,9 @@ const CAPACITY: usize = 1024;
 
 /// Beyond this many entries a commit seeks its keys in the engine instead.
 const VISITED_MAX: usize = 256;
+
+/// The most indexes whose sorted runs are remembered.
+const RUNS_MAX: usize = 8;
 
 /// A stream that is more versions behind than this has to scan the range.
 const FOLLOWED_CAPACITY: usize = 1 << 16;
@@ -36,6 +40,8 @@ struct State {
     horizon: Timestamp,
     /// False until the horizon covers the versions of earlier leaders.
     is_complete: bool,
+    /// Spans in which versions up to a timestamp are missing.
+    runs: VecDeque<(Span, Timestamp)>,
     streams: Vec<Stream>,
 }
 
@@ -48,8 +54,11 @@ struct Stream {
 }
 
 impl State {
-    /// The versions above `from`. `None` if some are missing, or if more than `limit` entries would have to be searched.
-    fn above(&self, from: Timestamp, limit: usize) -> Option<impl Iterator<Item = &Write>> {
+    /// The versions above `from`. `None` if some are missing in `spans`, or if more than `limit` entries would have to be searched.
+    fn above(&self, from: Timestamp, spans: &[Span], limit: usize) -> Option<impl Iterator<Item = &Write> + use<'_>> {
+        if self.runs.iter().any(|(run, at)| *at > from && spans.iter().any(|span| span.overlaps(run))) {
+            return None;
+        }
         let beyond_limit = self.writes.len().checked_sub(limit + 1).map(|position| self.writes[position].highest);
         let is_known = self.is_complete && from >= self.horizon.max(beyond_limit.unwrap_or_default());
         let candidates = self.writes.iter().rev().take_while(move |write| write.highest > from);
@@ -90,6 +99,23 @@ impl RecentWrites {
         state.writes.push_back(Write { key: SmallVec::from_slice(key), head, highest });
     }
 
+    /// Records that `span` has gained a sorted run of versions.
+    pub fn note_run(&self, span: Span, at: Timestamp) {
+        let state = &mut *self.0.write();
+        let index = index_prefix(&span.start);
+        if let Some((known, highest)) = state.runs.iter_mut().find(|(known, _)| index_prefix(&known.start) == index) {
+            *known = Span::new(span.start.min(known.start.clone()), span.end.max(known.end.clone()));
+            *highest = at.max(*highest);
+            return;
+        }
+        if state.runs.len() == RUNS_MAX
+            && let Some((_, evicted)) = state.runs.pop_front()
+        {
+            state.horizon = state.horizon.max(evicted);
+        }
+        state.runs.push_back((span, at));
+    }
+
     /// Starts to answer. All versions that were not recorded must be at or below `horizon`.
     pub fn begin(&self, horizon: Timestamp) {
         self.raise_horizon(horizon);
@@ -117,7 +143,7 @@ impl RecentWrites {
     /// A version in `(from, to]` in one of `spans`, if there is one. The outer `None` means that the engine must be asked.
     pub fn changed_in(&self, spans: &[Span], from: Timestamp, to: Timestamp) -> Option<Option<(Key, VersionHead)>> {
         let state = self.0.read();
-        let mut between = state.above(from, CAPACITY)?.filter(|write| write.head.at <= to);
+        let mut between = state.above(from, spans, CAPACITY)?.filter(|write| write.head.at <= to);
         let changed = between.find(|write| spans.iter().any(|span| span.contains(&write.key)));
         Some(changed.map(|write| (Key::from(&write.key[..]), write.head)))
     }
@@ -125,7 +151,7 @@ impl RecentWrites {
     /// Calls `visit` with each version above `from`. Returns false instead if the engine must be asked.
     pub fn visit_above(&self, from: Timestamp, mut visit: impl FnMut(&[u8], VersionHead)) -> bool {
         let state = self.0.read();
-        let Some(writes) = state.above(from, VISITED_MAX) else { return false };
+        let Some(writes) = state.above(from, &[Span::all()], VISITED_MAX) else { return false };
         writes.for_each(|write| visit(&write.key, write.head));
         true
     }
@@ -152,7 +178,7 @@ impl RecentWrites {
             let span = spans.get(spans.partition_point(|span| span.end[..] <= write.key[..]));
             write.head.at <= at && span.is_some_and(|it| it.contains(&write.key))
         };
-        let candidates = state.above(after, FOLLOWED_CAPACITY)?;
+        let candidates = state.above(after, spans, FOLLOWED_CAPACITY)?;
         let mut keys: Vec<&[u8]> = candidates.filter(is_wanted).map(|write| &write.key[..]).collect();
         let is_complete = keys.len() <= limit;
         if !is_complete {
@@ -203,6 +229,17 @@ mod tests {
         );
         (0..FOLLOWED_CAPACITY + 1).for_each(|_| note(&recent, "x", 200));
         assert_eq!(recent.keys_changed(&spans, Timestamp(100), Timestamp(300), 3), None, "its size is bounded");
+    }
+
+    #[test]
+    fn a_run_hides_only_its_own_span() {
+        let recent = RecentWrites::default();
+        recent.begin(Timestamp(10));
+        recent.note_run(Span::new("x".into(), "z".into()), Timestamp(30));
+        assert_eq!(change(&recent, 20, 40), Some(None));
+        assert!(!recent.visit_above(Timestamp(20), |_, _| {}));
+        recent.note_run(Span::new("a".into(), "c".into()), Timestamp(35));
+        assert_eq!((change(&recent, 34, 40), change(&recent, 35, 40)), (None, Some(None)));
     }
 
     #[test]

@@ -24,7 +24,7 @@ use super::lifecycle::{self, Lifecycle};
 use super::peer::{Peer, content_bytes};
 use super::replicas::Replicas;
 use crate::consensus::{Committed, Content, Defect, MemberChange, begin_log};
-use crate::format::command::{Body, Command, MetadataChange, sets_metadata};
+use crate::format::command::{Body, Command, MetadataChange, expanded_len, sets_metadata};
 use crate::format::size::{COUNTED, Counted};
 use crate::format::state::{self, Applied, INITIAL_INDEX, INITIAL_TERM, Identity, Members};
 use crate::proposal::Completion;
@@ -263,7 +263,10 @@ fn done(replicas: &mut Replicas, range: RangeId, index: u64, term: u64, response
 fn take_for_one_turn(unapplied: &mut VecDeque<Committed>) -> Vec<Committed> {
     let mut bytes = 0;
     let last = unapplied.iter().position(|entry| {
-        bytes += content_bytes(&entry.content);
+        bytes += match &entry.content {
+            Content::Command(command) => expanded_len(command),
+            other => content_bytes(other),
+        };
         bytes >= BYTES_PER_TURN || asks_for_checksum(entry)
     });
     let entries = unapplied.drain(..last.map_or(unapplied.len(), |last| last + 1)).collect();

@@ -16,7 +16,7 @@ pub(super) fn apply_run(peer: &mut Peer, run: &Run, changes: &mut Changes) -> Re
     peer.applied.bytes += versions.bytes() as u64;
     peer.applied.versions += versions.operations().len() as u64;
     if peer.consensus.is_leader() {
-        peer.replica.recent_writes.raise_horizon(run.at);
+        peer.replica.recent_writes.note_run(run.rows.span(), run.at);
     }
     // Runs are ingested before the batch is written, so an earlier deletion in it would remove these versions.
     let deletes = |it: &Operation| it.family() == Family::Data && !matches!(it, Operation::Put { .. });
