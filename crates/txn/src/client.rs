@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use env::{Budget, Env};
+use env::{BoxFuture, Budget, Env};
 use keyspace::{Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
 use parking_lot::Mutex;
 use rpc::cluster::IdKind;
@@ -222,32 +222,36 @@ impl TxnClient {
     }
 
     /// Sends a request that concerns only `key` to the leader of its range, with the usual routing and retries.
-    pub async fn ask(&self, key: &Key, body: RangeBody) -> KvResult<RangeReply> {
-        let router = &self.shared.router;
-        let mut backoff = Backoff::new();
-        loop {
-            let route = router.route(key, &mut backoff).await?;
-            if let Sent::Reply(reply) = router.send(&route, &mut backoff, || body.clone()).await? {
-                return Ok(reply);
+    pub fn ask<'a>(&'a self, key: &'a Key, body: RangeBody) -> BoxFuture<'a, KvResult<RangeReply>> {
+        Box::pin(async move {
+            let router = &self.shared.router;
+            let mut backoff = Backoff::new();
+            loop {
+                let route = router.route(key, &mut backoff).await?;
+                if let Sent::Reply(reply) = router.send(&route, &mut backoff, || body.clone()).await? {
+                    return Ok(reply);
+                }
             }
-        }
+        })
     }
 
     /// The current descriptor of the range that holds `key`, from its leader.
-    pub async fn describe(&self, key: &Key) -> KvResult<RangeDescriptor> {
-        let router = &self.shared.router;
-        let mut backoff = Backoff::new();
-        loop {
-            let route = router.route(key, &mut backoff).await?;
-            let describe = || RangeBody::Admin(AdminRequest::Describe);
-            let Sent::Reply(reply) = router.send(&route, &mut backoff, describe).await? else { continue };
-            router.learn_reply(&reply);
-            if let RangeReply::Admin(AdminReply::Descriptors(now)) = reply
-                && let Some(found) = now.into_iter().find(|descriptor| descriptor.span.contains(key))
-            {
-                return Ok(found);
+    pub fn describe<'a>(&'a self, key: &'a Key) -> BoxFuture<'a, KvResult<RangeDescriptor>> {
+        Box::pin(async move {
+            let router = &self.shared.router;
+            let mut backoff = Backoff::new();
+            loop {
+                let route = router.route(key, &mut backoff).await?;
+                let describe = || RangeBody::Admin(AdminRequest::Describe);
+                let Sent::Reply(reply) = router.send(&route, &mut backoff, describe).await? else { continue };
+                router.learn_reply(&reply);
+                if let RangeReply::Admin(AdminReply::Descriptors(now)) = reply
+                    && let Some(found) = now.into_iter().find(|descriptor| descriptor.span.contains(key))
+                {
+                    return Ok(found);
+                }
             }
-        }
+        })
     }
 
     /// The span of a range, if it is in the range cache. For error messages.
@@ -256,30 +260,32 @@ impl TxnClient {
     }
 
     /// Splits the range that holds `at` there (`ALTER TABLE … SPLIT AT`).
-    pub async fn split_at(&self, at: Key) -> TxnResult<()> {
-        let router = &self.shared.router;
-        let mut backoff = Backoff::new();
-        loop {
-            let route = router.route(&at, &mut backoff).await?;
-            if route.span().start == at {
-                return Ok(());
+    pub fn split_at(&self, at: Key) -> BoxFuture<'_, TxnResult<()>> {
+        Box::pin(async move {
+            let router = &self.shared.router;
+            let mut backoff = Backoff::new();
+            loop {
+                let route = router.route(&at, &mut backoff).await?;
+                if route.span().start == at {
+                    return Ok(());
+                }
+                let right = self.shared.oracle.allocate_ids(IdKind::Range, 1).await?;
+                let replicas = route.descriptor.replicas.len() as u32;
+                let first = self.shared.oracle.allocate_ids(IdKind::Replica, replicas).await?;
+                let right_replicas: Vec<ReplicaId> = (first..first + u64::from(replicas)).map(ReplicaId).collect();
+                let split = || {
+                    RangeBody::Admin(AdminRequest::Split {
+                        at: at.clone(),
+                        right: keyspace::RangeId(right),
+                        right_replicas: right_replicas.clone(),
+                    })
+                };
+                if let Sent::Reply(reply) = router.send(&route, &mut backoff, split).await? {
+                    router.learn_reply(&reply);
+                    return Ok(());
+                }
             }
-            let right = self.shared.oracle.allocate_ids(IdKind::Range, 1).await?;
-            let replicas = route.descriptor.replicas.len() as u32;
-            let first = self.shared.oracle.allocate_ids(IdKind::Replica, replicas).await?;
-            let right_replicas: Vec<ReplicaId> = (first..first + u64::from(replicas)).map(ReplicaId).collect();
-            let split = || {
-                RangeBody::Admin(AdminRequest::Split {
-                    at: at.clone(),
-                    right: keyspace::RangeId(right),
-                    right_replicas: right_replicas.clone(),
-                })
-            };
-            if let Sent::Reply(reply) = router.send(&route, &mut backoff, split).await? {
-                router.learn_reply(&reply);
-                return Ok(());
-            }
-        }
+        })
     }
 
     /// Like [`TxnClient::split_at`], but the split is sticky: the ranges are not merged again when they are small.

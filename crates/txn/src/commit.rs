@@ -21,10 +21,11 @@
 //!
 //! Dropping the future does not stop a commit. An undecided transaction is then decided in the background.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use env::buggify;
+use env::{BoxFuture, buggify};
 use keyspace::{Key, Span, Timestamp};
 use parking_lot::Mutex;
 use rpc::KvError;
@@ -33,7 +34,7 @@ use rpc::range::{CommitRequest, LockTableId, LockedKey, Mutation, RangeBody, Ran
 use crate::buffer::{Batch, Write};
 use crate::route::{Route, Shardable};
 use crate::transaction::{Core, Phase};
-use crate::{CatalogTimestamp, Isolation, TxnError, TxnResult, release};
+use crate::{CatalogTimestamp, CommandId, Isolation, TxnError, TxnResult, release};
 
 mod ahead;
 mod one_range;
@@ -51,47 +52,52 @@ const ONE_ROUND_ATTEMPTS: u32 = 3;
 /// The size limit of one request, which keeps its log entry below [`env::Knobs::entry_bytes_max`].
 const REQUEST_BYTES_MAX: usize = 512 << 10;
 
-pub(crate) async fn commit(core: &Arc<Core>) -> TxnResult<Timestamp> {
-    let mut commit = {
-        let mut state = core.state.lock();
-        state.phase = Phase::Committing;
-        if let Some(version_key) = state.catalog_change.clone() {
-            let write = Write { value: Some(Bytes::new()), changes_key: false, must_be_absent: false };
-            state.put(version_key, write, None)?;
+/// See [`Commit::locked`].
+const MERGED_LOCKS_MIN: usize = 20_000;
+
+pub(crate) fn commit(core: &Arc<Core>) -> BoxFuture<'_, TxnResult<Timestamp>> {
+    Box::pin(async move {
+        let mut commit = {
+            let mut state = core.state.lock();
+            state.phase = Phase::Committing;
+            if let Some(version_key) = state.catalog_change.clone() {
+                let write = Write { value: Some(Bytes::new()), changes_key: false, must_be_absent: false };
+                state.put(version_key, write, None)?;
+            }
+            Commit {
+                core,
+                stamp: state.stamp,
+                snapshot: state.stamp.at.max(state.nested_timestamp),
+                is_behind: false,
+                attempt: 0,
+                refusals: 0,
+                request_bytes: if buggify!(&core.client.env, "one_key_fills_a_request", 0.1) {
+                    0
+                } else {
+                    REQUEST_BYTES_MAX
+                },
+                was_pushed: false,
+                version_key: state.catalog_change.clone(),
+                undecided: Mutex::new(None),
+                applied_in: None,
+                skipped_spans: Vec::new(),
+            }
+        };
+        let outcome = commit.run().await;
+        if outcome.is_err() && commit.was_pushed {
+            commit.note_pushing_ranges();
         }
-        Commit {
-            core,
-            stamp: state.stamp,
-            snapshot: state.stamp.at.max(state.nested_timestamp),
-            is_behind: false,
-            attempt: 0,
-            refusals: 0,
-            request_bytes: if buggify!(&core.client.env, "one_key_fills_a_request", 0.1) {
-                0
-            } else {
-                REQUEST_BYTES_MAX
-            },
-            was_pushed: false,
-            version_key: state.catalog_change.clone(),
-            undecided: Mutex::new(None),
-            applied_in: None,
-            skipped_spans: Vec::new(),
+        let wrote = !core.state.lock().buffer.is_empty();
+        let has_locks = commit.settle(&outcome);
+        if has_locks && !wrote {
+            // A NOWAIT request that follows the response must find the rows unlocked. Locks of written keys are released
+            // with their intents.
+            release::all(core).await;
+        } else if has_locks {
+            release::all_in_background(core);
         }
-    };
-    let outcome = commit.run().await;
-    if outcome.is_err() && commit.was_pushed {
-        commit.note_pushing_ranges();
-    }
-    let wrote = !core.state.lock().buffer.is_empty();
-    let has_locks = commit.settle(&outcome);
-    if has_locks && !wrote {
-        // A NOWAIT request that follows the response must find the rows unlocked. Locks of written keys are released
-        // with their intents.
-        release::all(core).await;
-    } else if has_locks {
-        release::all_in_background(core);
-    }
-    outcome
+        outcome
+    })
 }
 
 /// A commit in progress.
@@ -190,13 +196,15 @@ impl Commit<'_> {
     }
 
     /// Fetches the next commit timestamp and refreshes the reads to it. `refused` is why the previous one was rejected.
-    async fn move_on(&mut self, refused: Option<KvError>) -> TxnResult<()> {
-        self.fetch_timestamp(refused).await?;
-        if env::sabotage("refresh_after_staging") {
-            self.is_behind = false;
-            return Ok(());
-        }
-        self.catch_up().await
+    fn move_on(&mut self, refused: Option<KvError>) -> BoxFuture<'_, TxnResult<()>> {
+        Box::pin(async move {
+            self.fetch_timestamp(refused).await?;
+            if env::sabotage("refresh_after_staging") {
+                self.is_behind = false;
+                return Ok(());
+            }
+            self.catch_up().await
+        })
     }
 
     /// Only fetches the next commit timestamp. [`Commit::catch_up`] must run before the transaction is committed.
@@ -304,11 +312,23 @@ impl Commit<'_> {
     /// check against the snapshot covers it. Only READ COMMITTED has locks that are older than the snapshot.
     fn locked(&self) -> TxnResult<Vec<LockedKey>> {
         let state = self.core.state.lock();
-        let mut locked = Vec::new();
-        for lock in state.locks.counting() {
+        let (mut locks, mut locked) = (state.locks.counting().peekable(), Vec::new());
+        let Some(first) = locks.peek() else { return Ok(locked) };
+        let is_vouched_for = |lock: &LockedKey| {
             let is_older = self.core.isolation == Isolation::ReadCommitted && lock.seen < self.snapshot;
-            let is_vouched_for = lock.lock_table != LockTableId::NONE || !is_older;
-            if !is_vouched_for || !state.buffer.writes(&lock.key)? {
+            lock.lock_table != LockTableId::NONE || !is_older
+        };
+        // One pass over both lists is cheaper than many searches.
+        if state.locks.len() >= MERGED_LOCKS_MIN {
+            state.buffer.visit(&Span::new(first.key.clone(), Key::MAX), false, CommandId::MAX, |written| {
+                while let Some(lock) = locks.next_if(|lock| lock.key[..] <= *written.key) {
+                    locked.extend(Some(lock).filter(|lock| lock.key[..] != *written.key || !is_vouched_for(lock)));
+                }
+                if locks.peek().is_some() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            })?;
+        }
+        for lock in locks {
+            if !is_vouched_for(&lock) || !state.buffer.writes(&lock.key)? {
                 locked.push(lock);
             }
         }

@@ -7,6 +7,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use env::BoxFuture;
 use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::leader::Backoff;
 use rpc::range::{LockMode, LockSpec, LockWait, RangeBody, RangeReply, ReadOp};
@@ -34,8 +35,14 @@ pub struct LockHandle(Weak<Core>);
 
 impl Transaction {
     /// Locks `key`, which is never written. Returns true if it had to wait.
-    pub async fn hold(&self, key: &Key, mode: LockMode, wait: LockWait, keep: Keep) -> TxnResult<bool> {
-        self.core().hold(key, mode, wait, keep).await
+    pub fn hold<'a>(
+        &'a self,
+        key: &'a Key,
+        mode: LockMode,
+        wait: LockWait,
+        keep: Keep,
+    ) -> BoxFuture<'a, TxnResult<bool>> {
+        Box::pin(async move { self.core().hold(key, mode, wait, keep).await })
     }
 
     pub fn lock_handle(&self) -> LockHandle {

@@ -28,6 +28,7 @@
 //! | `buffer/`, `scratch.rs` | the write buffer, in memory and spilled |
 //! | `bulk.rs` | writes in batches, and inserts without locks |
 //! | `read.rs`, `scan.rs`, `read_ahead.rs` | point reads and scans |
+//! | `delegate.rs` | reads that other nodes make for a transaction |
 //! | `skip_locked.rs`, `sequence.rs` | job queues and sequences |
 //! | `export.rs`, `changes.rs` | all versions of a span, for backups and change streams |
 //! | `hold.rs` | locks on objects other than rows |
@@ -48,6 +49,7 @@ mod bulk;
 mod scratch;
 
 mod changes;
+mod delegate;
 mod export;
 mod lock_row;
 mod read;
@@ -81,6 +83,7 @@ pub use rpc::range::{
 };
 
 pub use client::{Isolation, TxnClient, TxnOptions};
+pub use delegate::DelegatedRead;
 pub use error::{Conflict, TxnError, TxnResult};
 pub use hold::{Keep, LockHandle, TxnSummary};
 pub use oracle::{CatalogTimestamp, Oracle, SchemaGuard};

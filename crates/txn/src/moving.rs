@@ -7,7 +7,7 @@
 //! * Under SERIALIZABLE, the read set. Each range raises its timestamp cache to the new timestamp and reports any
 //!   commit in between (rule 14).
 
-use env::probe;
+use env::{BoxFuture, probe};
 use keyspace::{Span, Timestamp};
 use rpc::KvError;
 use rpc::range::{RangeBody, RefreshRequest};
@@ -120,22 +120,24 @@ impl Core {
         Ok(())
     }
 
-    async fn refresh_spans(&self, spans: Vec<Span>, from: Timestamp, to: Timestamp) -> TxnResult<()> {
-        self.client.metrics.refreshes.inc();
-        let request =
-            |spans: &[Span]| RangeBody::Refresh(RefreshRequest { txn: self.id, spans: spans.to_vec(), from, to });
-        let responses = self.client.router.scatter(spans, request).await;
-        let failures = responses.into_iter().filter_map(|(_, response)| response.err());
-        // Prefer a conflict, which is final, to an unavailable range.
-        match failures.min_by_key(|error| !matches!(error, KvError::ReadChanged { .. })) {
-            None => Ok(()),
-            Some(error) => {
-                self.client.metrics.refreshes_failed.inc();
-                if let Some(slot) = &mut self.state.lock().slot {
-                    slot.aborted = true;
+    fn refresh_spans(&self, spans: Vec<Span>, from: Timestamp, to: Timestamp) -> BoxFuture<'_, TxnResult<()>> {
+        Box::pin(async move {
+            self.client.metrics.refreshes.inc();
+            let request =
+                |spans: &[Span]| RangeBody::Refresh(RefreshRequest { txn: self.id, spans: spans.to_vec(), from, to });
+            let responses = self.client.router.scatter(spans, request).await;
+            let failures = responses.into_iter().filter_map(|(_, response)| response.err());
+            // Prefer a conflict, which is final, to an unavailable range.
+            match failures.min_by_key(|error| !matches!(error, KvError::ReadChanged { .. })) {
+                None => Ok(()),
+                Some(error) => {
+                    self.client.metrics.refreshes_failed.inc();
+                    if let Some(slot) = &mut self.state.lock().slot {
+                        slot.aborted = true;
+                    }
+                    Err(error.into())
                 }
-                Err(error.into())
             }
-        }
+        })
     }
 }

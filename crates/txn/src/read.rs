@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use env::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::KvResult;
@@ -33,91 +34,95 @@ struct Found {
 }
 
 impl Core {
-    pub async fn get_many(
-        &self,
+    pub fn get_many<'a>(
+        &'a self,
         snapshot: Snapshot,
-        keys: &[Key],
+        keys: &'a [Key],
         lock: Option<LockSpec>,
         untracked: bool,
-    ) -> TxnResult<Vec<Option<Bytes>>> {
-        let lock = self.with_lock_timeout(lock)?;
-        let is_check = untracked && !self.read_only;
-        let mut values = vec![None; keys.len()];
-        let (mut at, own, ask) = self.read_buffer(keys, lock.is_some(), snapshot)?;
-        // A lock that finds no newer version is as good as a read at a fresh timestamp.
-        let mut is_fresh = is_check && lock.is_none() && !ask.is_empty();
-        if is_fresh {
-            at = self.fresh_timestamp_for_check().await?;
-        }
-        for tries in 1.. {
-            let found = match (&ask[..], lock) {
-                ([position], Some(lock)) if !untracked && self.may_queue_for(lock) => {
-                    let (value, newer) = self.lock_row(&keys[*position], at, lock).await?;
-                    Found {
-                        rows: value.map(|value| (*position, value)).into_iter().collect(),
-                        newer,
-                        ..Found::default()
+    ) -> BoxFuture<'a, TxnResult<Vec<Option<Bytes>>>> {
+        Box::pin(async move {
+            let lock = self.with_lock_timeout(lock)?;
+            let is_check = untracked && !self.read_only;
+            let mut values = vec![None; keys.len()];
+            let (mut at, own, ask) = self.read_buffer(keys, lock.is_some(), snapshot)?;
+            // A lock that finds no newer version is as good as a read at a fresh timestamp.
+            let mut is_fresh = is_check && lock.is_none() && !ask.is_empty();
+            if is_fresh {
+                at = self.fresh_timestamp_for_check().await?;
+            }
+            for tries in 1.. {
+                let found = match (&ask[..], lock) {
+                    ([position], Some(lock)) if !untracked && self.may_queue_for(lock) => {
+                        let (value, newer) = self.lock_row(&keys[*position], at, lock).await?;
+                        Found {
+                            rows: value.map(|value| (*position, value)).into_iter().collect(),
+                            newer,
+                            ..Found::default()
+                        }
+                    }
+                    _ => self.read_positions(keys, ask.clone(), at, lock).await?,
+                };
+                let all_known = found.rows.len() == ask.len() || lock.is_some_and(|lock| lock.absent_too);
+                let is_certain = found.newer.is_none() && (is_fresh || all_known);
+                if is_check && !is_certain && tries < CHECK_TRIES_MAX {
+                    at = self.fresh_timestamp_for_check().await?;
+                    is_fresh = true;
+                    continue;
+                }
+                if let Some(newer) = found.newer {
+                    return Err(self.newer_version(newer));
+                }
+                for (position, value) in found.rows {
+                    values[position] = Some(value);
+                }
+                break;
+            }
+            if self.isolation == Isolation::Serializable && !untracked && !self.read_only {
+                let mut state = self.state.lock();
+                let skips = lock.is_some_and(|lock| lock.wait == LockWait::SkipLocked);
+                // `own` is in the order of positions.
+                let is_own = |position: usize| own.binary_search_by_key(&position, |(mine, _)| *mine).is_ok();
+                for position in ask {
+                    if !is_own(position) && (!skips || values[position].is_some()) {
+                        state.reads.add_key(&keys[position]);
                     }
                 }
-                _ => self.read_positions(keys, ask.clone(), at, lock).await?,
-            };
-            let all_known = found.rows.len() == ask.len() || lock.is_some_and(|lock| lock.absent_too);
-            let is_certain = found.newer.is_none() && (is_fresh || all_known);
-            if is_check && !is_certain && tries < CHECK_TRIES_MAX {
-                at = self.fresh_timestamp_for_check().await?;
-                is_fresh = true;
-                continue;
             }
-            if let Some(newer) = found.newer {
-                return Err(self.newer_version(newer));
+            for (position, value) in own {
+                values[position] = value;
             }
-            for (position, value) in found.rows {
-                values[position] = Some(value);
-            }
-            break;
-        }
-        if self.isolation == Isolation::Serializable && !untracked && !self.read_only {
-            let mut state = self.state.lock();
-            let skips = lock.is_some_and(|lock| lock.wait == LockWait::SkipLocked);
-            // `own` is in the order of positions.
-            let is_own = |position: usize| own.binary_search_by_key(&position, |(mine, _)| *mine).is_ok();
-            for position in ask {
-                if !is_own(position) && (!skips || values[position].is_some()) {
-                    state.reads.add_key(&keys[position]);
-                }
-            }
-        }
-        for (position, value) in own {
-            values[position] = value;
-        }
-        Ok(values)
+            Ok(values)
+        })
     }
 
     /// The transaction that wrote each row, or `None` where the snapshot sees no row.
-    pub async fn writers(&self, snapshot: Snapshot, keys: &[Key]) -> TxnResult<Vec<Option<TxnId>>> {
-        let (at, own, ask) = self.read_buffer(keys, false, snapshot)?;
-        let mut wanted: Vec<Key> = ask.into_iter().map(|position| keys[position].clone()).collect();
-        wanted.sort_unstable();
-        wanted.dedup();
-        let request = |keys: &[Key]| {
-            let reads = keys.iter().map(|key| ReadOp::Writer { key: key.clone() }).collect();
-            RangeBody::Read(ReadRequest { bytes_max: usize::MAX, ..self.read_request(at, None, reads) })
-        };
-        let mut writers = BTreeMap::new();
-        for (_, response) in self.client.router.scatter(wanted, request).await {
-            let reply = match response? {
-                RangeReply::Read(reply) => reply,
-                other => return Err(unexpected(&other)),
+    pub fn writers<'a>(&'a self, snapshot: Snapshot, keys: &'a [Key]) -> BoxFuture<'a, TxnResult<Vec<Option<TxnId>>>> {
+        Box::pin(async move {
+            let (at, own, ask) = self.read_buffer(keys, false, snapshot)?;
+            let mut wanted: Vec<Key> = ask.into_iter().map(|position| keys[position].clone()).collect();
+            wanted.sort_unstable();
+            wanted.dedup();
+            let request = |keys: &[Key]| {
+                let reads = keys.iter().map(|key| ReadOp::Writer { key: key.clone() }).collect();
+                RangeBody::Read(ReadRequest { bytes_max: usize::MAX, ..self.read_request(at, None, reads) })
             };
-            self.note_waits(reply.waits);
-            let rows = reply.results.into_iter().flat_map(|result| result.rows);
-            writers.extend(rows.map(|row| (row.key, TxnId(row.at.0))));
-        }
-        let mut found: Vec<Option<TxnId>> = keys.iter().map(|key| writers.get(key).copied()).collect();
-        for (position, value) in own {
-            found[position] = value.map(|_| self.id);
-        }
-        Ok(found)
+            let mut writers = BTreeMap::new();
+            for (_, response) in self.client.router.scatter(wanted, request).await {
+                let reply = match response? {
+                    RangeReply::Read(reply) => reply,
+                    other => return Err(unexpected(&other)),
+                };
+                self.note_waits(reply.waits);
+                let rows = reply.results.into_iter().flat_map(|result| result.rows);
+                writers.extend(rows.map(|row| (row.key, TxnId(row.at.0))));
+            }
+            let mut found: Vec<Option<TxnId>> = keys.iter().map(|key| writers.get(key).copied()).collect();
+            for (position, value) in own {
+                found[position] = value.map(|_| self.id);
+            }
+            Ok(found)
+        })
     }
 
     /// Returns the read timestamp, the visible own writes, and the keys to request from ranges.
@@ -295,7 +300,7 @@ impl Core {
         (*requests, *total) = (*requests + 1, *total + bytes as u64);
     }
 
-    fn reader(&self) -> Option<TxnId> {
+    pub(crate) fn reader(&self) -> Option<TxnId> {
         if self.historic { self.reads_for } else { Some(self.id) }
     }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use env::BoxFuture;
 use keyspace::{Key, Span, TxnId};
 use rpc::range::{KeepLocksRequest, LockMode, RangeBody, ReleaseLocksRequest};
 
@@ -62,18 +63,20 @@ impl Shardable for (Key, LockMode) {
 }
 
 /// Releases all locks and queued lock requests of the transaction.
-pub(crate) async fn all(core: &Core) {
-    let touched = core.state.lock().locks.touched();
-    if touched.is_empty() {
-        return;
-    }
-    let request =
-        |_: &[_]| RangeBody::ReleaseLocks(ReleaseLocksRequest { txn: core.id, keys: None, weaken: Vec::new() });
-    for (spans, response) in core.client.router.scatter(touched, request).await {
-        if let Err(error) = response {
-            tracing::warn!(txn = %core.id, ?spans, %error, "locks could not be released");
+pub(crate) fn all(core: &Core) -> BoxFuture<'_, ()> {
+    Box::pin(async move {
+        let touched = core.state.lock().locks.touched();
+        if touched.is_empty() {
+            return;
         }
-    }
+        let request =
+            |_: &[_]| RangeBody::ReleaseLocks(ReleaseLocksRequest { txn: core.id, keys: None, weaken: Vec::new() });
+        for (spans, response) in core.client.router.scatter(touched, request).await {
+            if let Err(error) = response {
+                tracing::warn!(txn = %core.id, ?spans, %error, "locks could not be released");
+            }
+        }
+    })
 }
 
 pub(crate) fn all_in_background(core: &Arc<Core>) {

@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use env::BoxFuture;
 use keyspace::{Key, Span, Timestamp};
 use rpc::leader::Backoff;
 use rpc::range::{KeyValue, LockSpec, Newer, RangeReply, ReadOp, ReadReply, ScanOp};
@@ -110,37 +111,39 @@ impl Scan {
 
     // ---- asking ranges ----
 
-    async fn fetch(&mut self, left: Span) -> TxnResult<()> {
-        if self.core.state.lock().owned.contains_span(&left) {
-            // An owned span has only buffered rows.
-            self.covered = Some(left);
-            return Ok(());
-        }
-        let lock = self.core.with_lock_timeout(self.spec.lock)?;
-        let mut backoff = Backoff::new();
-        let mut tries = 0;
-        loop {
-            let route = next_range(&self.core, &left, self.spec.reverse, &mut backoff).await?;
-            let piece = route.span().intersection(&left);
-            self.forbid_program_over_own_writes(&piece)?;
-            if let Some(lock) = lock {
-                assert!(!lock.absent_too, "a scan locks the rows it returns");
-                self.core.ask_for_locks_in(piece.clone());
+    fn fetch(&mut self, left: Span) -> BoxFuture<'_, TxnResult<()>> {
+        Box::pin(async move {
+            if self.core.state.lock().owned.contains_span(&left) {
+                // An owned span has only buffered rows.
+                self.covered = Some(left);
+                return Ok(());
             }
-            let at = self.timestamp().await?;
-            let Some(reply) = self.page(route, &piece, &left, at, lock, &mut backoff).await? else { continue };
-            self.core.note_waits(reply.waits);
-            let newer = self.note_locks(&reply, at, lock, &piece)?;
-            if let Some(newer) = newer {
-                tries += 1;
-                if self.is_check() && tries < CHECK_TRIES_MAX {
-                    self.check_timestamp = None;
-                    continue;
+            let lock = self.core.with_lock_timeout(self.spec.lock)?;
+            let mut backoff = Backoff::new();
+            let mut tries = 0;
+            loop {
+                let route = next_range(&self.core, &left, self.spec.reverse, &mut backoff).await?;
+                let piece = route.span().intersection(&left);
+                self.forbid_program_over_own_writes(&piece)?;
+                if let Some(lock) = lock {
+                    assert!(!lock.absent_too, "a scan locks the rows it returns");
+                    self.core.ask_for_locks_in(piece.clone());
                 }
-                return Err(self.core.newer_version(newer));
+                let at = self.timestamp().await?;
+                let Some(reply) = self.page(route, &piece, &left, at, lock, &mut backoff).await? else { continue };
+                self.core.note_waits(reply.waits);
+                let newer = self.note_locks(&reply, at, lock, &piece)?;
+                if let Some(newer) = newer {
+                    tries += 1;
+                    if self.is_check() && tries < CHECK_TRIES_MAX {
+                        self.check_timestamp = None;
+                        continue;
+                    }
+                    return Err(self.core.newer_version(newer));
+                }
+                return self.take(reply, left, piece);
             }
-            return self.take(reply, left, piece);
-        }
+        })
     }
 
     /// Fetches one page from one range. `None` if the request must be routed again.

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use env::BoxFuture;
 use keyspace::{Key, Span, Timestamp};
 use rpc::leader::Backoff;
 use rpc::range::{Candidates, LockMode, RangeBody, RangeReply, ReadResult, ScanOp, SkipLockedRequest};
@@ -33,57 +34,71 @@ impl Transaction {
 
     /// Locks and returns the first available rows of `scan` in one range. The result's `resume` is the rest of the whole
     /// span. The transaction must not have written in the span.
-    pub async fn scan_skip_locked(&self, snapshot: Snapshot, scan: &ScanOp, mode: LockMode) -> TxnResult<ReadResult> {
-        let core = self.core();
-        let at = core.read_timestamp(&core.state.lock(), snapshot);
-        let mut backoff = Backoff::new();
-        loop {
-            let route = next_range(core, &scan.span, scan.reverse, &mut backoff).await?;
-            let piece = route.span().intersection(&scan.span);
-            core.begin_locking(&piece)?;
-            let request = || core.request(at, mode, Candidates::Scan(ScanOp { span: piece.clone(), ..scan.clone() }));
-            let Sent::Reply(reply) = core.client.router.send(&route, &mut backoff, request).await? else { continue };
-            let Some(ReadResult { rows, resume }) = core.note_granted(reply, at, mode)?.pop() else {
-                return Err(TxnError::Corrupt { what: "a reply to a scan has no result".to_owned() });
-            };
-            core.state.lock().locks.answered(&piece);
-            let rest = if scan.reverse {
-                Span::new(scan.span.start.clone(), resume.map_or(piece.start, |resume| resume.end))
-            } else {
-                Span::new(resume.map_or(piece.end, |resume| resume.start), scan.span.end.clone())
-            };
-            return Ok(ReadResult { rows, resume: (!rest.is_empty()).then_some(rest) });
-        }
+    pub fn scan_skip_locked<'a>(
+        &'a self,
+        snapshot: Snapshot,
+        scan: &'a ScanOp,
+        mode: LockMode,
+    ) -> BoxFuture<'a, TxnResult<ReadResult>> {
+        Box::pin(async move {
+            let core = self.core();
+            let at = core.read_timestamp(&core.state.lock(), snapshot);
+            let mut backoff = Backoff::new();
+            loop {
+                let route = next_range(core, &scan.span, scan.reverse, &mut backoff).await?;
+                let piece = route.span().intersection(&scan.span);
+                core.begin_locking(&piece)?;
+                let request =
+                    || core.request(at, mode, Candidates::Scan(ScanOp { span: piece.clone(), ..scan.clone() }));
+                let Sent::Reply(reply) = core.client.router.send(&route, &mut backoff, request).await? else {
+                    continue;
+                };
+                let Some(ReadResult { rows, resume }) = core.note_granted(reply, at, mode)?.pop() else {
+                    return Err(TxnError::Corrupt { what: "a reply to a scan has no result".to_owned() });
+                };
+                core.state.lock().locks.answered(&piece);
+                let rest = if scan.reverse {
+                    Span::new(scan.span.start.clone(), resume.map_or(piece.start, |resume| resume.end))
+                } else {
+                    Span::new(resume.map_or(piece.end, |resume| resume.start), scan.span.end.clone())
+                };
+                return Ok(ReadResult { rows, resume: (!rest.is_empty()).then_some(rest) });
+            }
+        })
     }
 
     /// Tries to lock rows that the statement has read, in order, until it has `rows_max`. Returns whether each was locked,
     /// for a prefix of `keys` that is not empty. The transaction must not have written these rows.
-    pub async fn lock_skip_locked(
-        &self,
+    pub fn lock_skip_locked<'a>(
+        &'a self,
         snapshot: Snapshot,
-        keys: &[Key],
+        keys: &'a [Key],
         mode: LockMode,
         rows_max: usize,
-    ) -> TxnResult<Vec<bool>> {
-        let core = self.core();
-        let at = core.read_timestamp(&core.state.lock(), snapshot);
-        let mut backoff = Backoff::new();
-        let Some(first) = keys.first() else { return Ok(Vec::new()) };
-        let needed = rows_max.clamp(1, keys.len());
-        loop {
-            let route = core.client.router.route(first, &mut backoff).await?;
-            let in_range = &keys[..keys.iter().take_while(|key| route.contains(key)).count()];
-            let Some(span) = hull(in_range.iter()).filter(|_| in_range.len() >= needed) else {
-                return core.lock_each_available(&keys[..needed], at, mode).await;
-            };
-            core.begin_locking(&span)?;
-            let request =
-                || core.request(at, mode, Candidates::Keys { keys: in_range.to_vec(), rows_max: needed as u64 });
-            let Sent::Reply(reply) = core.client.router.send(&route, &mut backoff, request).await? else { continue };
-            let results = core.note_granted(reply, at, mode)?;
-            core.state.lock().locks.answered(&span);
-            return Ok(results.iter().map(|result| !result.rows.is_empty()).collect());
-        }
+    ) -> BoxFuture<'a, TxnResult<Vec<bool>>> {
+        Box::pin(async move {
+            let core = self.core();
+            let at = core.read_timestamp(&core.state.lock(), snapshot);
+            let mut backoff = Backoff::new();
+            let Some(first) = keys.first() else { return Ok(Vec::new()) };
+            let needed = rows_max.clamp(1, keys.len());
+            loop {
+                let route = core.client.router.route(first, &mut backoff).await?;
+                let in_range = &keys[..keys.iter().take_while(|key| route.contains(key)).count()];
+                let Some(span) = hull(in_range.iter()).filter(|_| in_range.len() >= needed) else {
+                    return core.lock_each_available(&keys[..needed], at, mode).await;
+                };
+                core.begin_locking(&span)?;
+                let request =
+                    || core.request(at, mode, Candidates::Keys { keys: in_range.to_vec(), rows_max: needed as u64 });
+                let Sent::Reply(reply) = core.client.router.send(&route, &mut backoff, request).await? else {
+                    continue;
+                };
+                let results = core.note_granted(reply, at, mode)?;
+                core.state.lock().locks.answered(&span);
+                return Ok(results.iter().map(|result| !result.rows.is_empty()).collect());
+            }
+        })
     }
 }
 

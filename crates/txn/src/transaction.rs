@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use env::BoxFuture;
 use keyspace::{Key, Span, Timestamp, TxnId};
 use parking_lot::Mutex;
 use rpc::range::{LockMode, LockSpec, Waits};
@@ -452,23 +453,25 @@ impl Transaction {
 
     /// Discards the writes and releases the locks since the savepoint, in time proportional to their count. The savepoint
     /// stays valid, and reads stay in the read set (rule 23).
-    pub async fn rollback_to(&self, savepoint: Savepoint) -> TxnResult<()> {
-        self.core.refresh_locked_reads().await?;
-        let (undone, unanswered, round) = {
-            let mut state = self.core.state.lock();
-            state.reread = None;
-            state.boundaries.savepoints.split_off(&savepoint.0);
-            state.boundaries.savepoints.insert(savepoint.0);
-            let to = state.command;
-            state.buffer.undo(savepoint.0, to);
-            let round = state.next_command().0;
-            (state.locks.undo(savepoint.0), state.locks.take_unanswered(), round)
-        };
-        if let Some((within, known)) = unanswered {
-            release::others(&self.core.client, self.core.id, round, within, known).await?;
-        }
-        release::keys(&self.core.client, self.core.id, undone.released).await?;
-        release::weaken(&self.core.client, self.core.id, undone.weakened).await
+    pub fn rollback_to(&self, savepoint: Savepoint) -> BoxFuture<'_, TxnResult<()>> {
+        Box::pin(async move {
+            self.core.refresh_locked_reads().await?;
+            let (undone, unanswered, round) = {
+                let mut state = self.core.state.lock();
+                state.reread = None;
+                state.boundaries.savepoints.split_off(&savepoint.0);
+                state.boundaries.savepoints.insert(savepoint.0);
+                let to = state.command;
+                state.buffer.undo(savepoint.0, to);
+                let round = state.next_command().0;
+                (state.locks.undo(savepoint.0), state.locks.take_unanswered(), round)
+            };
+            if let Some((within, known)) = unanswered {
+                release::others(&self.core.client, self.core.id, round, within, known).await?;
+            }
+            release::keys(&self.core.client, self.core.id, undone.released).await?;
+            release::weaken(&self.core.client, self.core.id, undone.weakened).await
+        })
     }
 
     /// The time that statements have waited, and the count of their restarts.
@@ -493,9 +496,11 @@ impl Transaction {
     }
 
     /// Releases one lock early. Only for a transaction that holds locks on behalf of a session and writes nothing.
-    pub async fn release_lock(&self, key: &Key) -> TxnResult<()> {
-        self.core.state.lock().locks.forget(key);
-        release::keys(&self.core.client, self.core.id, vec![key.clone()]).await
+    pub fn release_lock<'a>(&'a self, key: &'a Key) -> BoxFuture<'a, TxnResult<()>> {
+        Box::pin(async move {
+            self.core.state.lock().locks.forget(key);
+            release::keys(&self.core.client, self.core.id, vec![key.clone()]).await
+        })
     }
 
     /// Marks the transaction as a catalog change. Its commit notifies the oracle first (rule 31) and sets `version_key` to

@@ -13,6 +13,7 @@
 //! After a failure, a note without a claim identifies the unreachable rows for cleanup.
 
 use bytes::Bytes;
+use env::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::cluster_version::V6;
 use keyspace::{Block, Key, Span, Timestamp};
@@ -54,19 +55,21 @@ impl TxnClient {
 
     /// Writes rows that no reader can reach yet, as versions at `at`. That timestamp must serve no other write to these
     /// rows. The call may be repeated.
-    pub async fn ingest(&self, at: Timestamp, rows: Block) -> TxnResult<()> {
-        let (router, mut backoff, mut left) = (&self.shared.router, Backoff::new(), vec![rows]);
-        while let Some(rows) = left.pop() {
-            for (route, rows) in self.shared.route_run(rows, &mut backoff).await? {
-                let request = || RangeBody::Ingest(IngestRequest { at, run: rows.bytes().clone() });
-                match router.send(&route, &mut backoff, request).await? {
-                    Sent::Reply(RangeReply::Ingested) => {}
-                    Sent::Reply(other) => return Err(unexpected(&other)),
-                    Sent::Rerouted => left.push(rows),
+    pub fn ingest(&self, at: Timestamp, rows: Block) -> BoxFuture<'_, TxnResult<()>> {
+        Box::pin(async move {
+            let (router, mut backoff, mut left) = (&self.shared.router, Backoff::new(), vec![rows]);
+            while let Some(rows) = left.pop() {
+                for (route, rows) in self.shared.route_run(rows, &mut backoff).await? {
+                    let request = || RangeBody::Ingest(IngestRequest { at, run: rows.bytes().clone() });
+                    match router.send(&route, &mut backoff, request).await? {
+                        Sent::Reply(RangeReply::Ingested) => {}
+                        Sent::Reply(other) => return Err(unexpected(&other)),
+                        Sent::Rerouted => left.push(rows),
+                    }
                 }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 }
 
@@ -78,9 +81,10 @@ impl Commit<'_> {
     /// Writes the owned spans that exceed one request.
     pub(super) async fn write_ahead(&mut self) -> TxnResult<()> {
         let spans = self.choose()?;
-        if spans.is_empty() {
-            return Ok(());
-        }
+        if spans.is_empty() { Ok(()) } else { Box::pin(self.write_spans_ahead(spans)).await }
+    }
+
+    async fn write_spans_ahead(&mut self, spans: Vec<(Span, AheadRows)>) -> TxnResult<()> {
         self.core.client.metrics.commits_ahead.inc();
         let note = |rows: &AheadRows| (rows.note.0.clone(), put(Some(rows.note.1.clone())));
         self.commit_separately(spans.iter().map(|(_, rows)| note(rows)).collect()).await?;

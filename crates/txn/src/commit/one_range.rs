@@ -1,5 +1,6 @@
 //! The one-range commit: one request, one round of consensus, no intents.
 
+use env::BoxFuture;
 use keyspace::{Key, Timestamp};
 use rpc::KvError;
 use rpc::leader::Backoff;
@@ -64,31 +65,33 @@ impl Commit<'_> {
     }
 
     /// A delayed copy could still commit, so a key is fenced before the failure is reported (rule 3).
-    async fn after_failure(&self, key: &Key, error: KvError) -> TxnResult<Timestamp> {
-        match error {
-            KvError::BelowGcThreshold { .. } | KvError::TooLarge { .. } | KvError::NotSupported { .. } => {
+    fn after_failure<'a>(&'a self, key: &'a Key, error: KvError) -> BoxFuture<'a, TxnResult<Timestamp>> {
+        Box::pin(async move {
+            match error {
+                KvError::BelowGcThreshold { .. } | KvError::TooLarge { .. } | KvError::NotSupported { .. } => {
+                    return Err(error.into());
+                }
+                // The router has already retried until its deadline.
+                KvError::Unavailable { .. } => return Err(TxnError::OutcomeUnknown { why: error.to_string() }),
+                _ => {}
+            }
+            if env::sabotage("tell_failure_at_once") {
                 return Err(error.into());
             }
-            // The router has already retried until its deadline.
-            KvError::Unavailable { .. } => return Err(TxnError::OutcomeUnknown { why: error.to_string() }),
-            _ => {}
-        }
-        if env::sabotage("tell_failure_at_once") {
-            return Err(error.into());
-        }
-        let request = |keys: &[Key]| {
-            RangeBody::CheckKeys(CheckKeysRequest { txn: self.core.id, at: self.stamp.at, keys: keys.to_vec() })
-        };
-        let mut responses = self.core.client.router.scatter(vec![key.clone()], request).await;
-        match responses.pop() {
-            Some((_, Ok(RangeReply::Checked(CheckKeysReply::Absent { .. })))) => {
-                env::probe!("one_range_commit_was_fenced");
-                Err(error.into())
+            let request = |keys: &[Key]| {
+                RangeBody::CheckKeys(CheckKeysRequest { txn: self.core.id, at: self.stamp.at, keys: keys.to_vec() })
+            };
+            let mut responses = self.core.client.router.scatter(vec![key.clone()], request).await;
+            match responses.pop() {
+                Some((_, Ok(RangeReply::Checked(CheckKeysReply::Absent { .. })))) => {
+                    env::probe!("one_range_commit_was_fenced");
+                    Err(error.into())
+                }
+                Some((_, Ok(RangeReply::Checked(CheckKeysReply::Committed { at })))) => Ok(at),
+                Some((_, Ok(other))) => Err(unexpected(&other)),
+                Some((_, Err(unknown))) => Err(TxnError::OutcomeUnknown { why: unknown.to_string() }),
+                None => Err(TxnError::OutcomeUnknown { why: error.to_string() }),
             }
-            Some((_, Ok(RangeReply::Checked(CheckKeysReply::Committed { at })))) => Ok(at),
-            Some((_, Ok(other))) => Err(unexpected(&other)),
-            Some((_, Err(unknown))) => Err(TxnError::OutcomeUnknown { why: unknown.to_string() }),
-            None => Err(TxnError::OutcomeUnknown { why: error.to_string() }),
-        }
+        })
     }
 }

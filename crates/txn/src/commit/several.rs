@@ -25,7 +25,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use env::{Mono, buggify, hesitate, moment, probe};
+use env::{BoxFuture, Mono, buggify, hesitate, moment, probe};
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::leader::Backoff;
@@ -121,57 +121,59 @@ enum Round {
 }
 
 impl Commit<'_> {
-    pub(super) async fn over_several_ranges(&mut self, anchor: Key) -> TxnResult<Timestamp> {
-        *self.undecided.get_mut() =
-            Some(Undecided { anchor: anchor.clone(), written: Vec::new(), may_be_committed: false });
-        let env = &self.core.client.env;
-        let mut heartbeat_due = env.now() + env.knobs().txn_heartbeat;
-        let mut kept = None;
-        loop {
-            self.attempt += 1;
-            let mut work = match kept.take() {
-                Some(work) => work,
-                None => match self.all_work(&anchor).await {
-                    Ok(work) => work,
-                    Err(error) => return self.abort(error).await,
-                },
-            };
-            let next = match self.round(&anchor, &mut work, &mut heartbeat_due).await {
-                Round::Committed(at) => return Ok(self.is_committed(at)),
-                Round::Done if work.is_staged => {
-                    hesitate!(env, "hesitated_before_responding", 0.005);
-                    match self.refresh_late().await {
-                        Ok(()) => return Ok(self.is_staged()),
-                        Err(error) => Err(error),
+    pub(super) fn over_several_ranges(&mut self, anchor: Key) -> BoxFuture<'_, TxnResult<Timestamp>> {
+        Box::pin(async move {
+            *self.undecided.get_mut() =
+                Some(Undecided { anchor: anchor.clone(), written: Vec::new(), may_be_committed: false });
+            let env = &self.core.client.env;
+            let mut heartbeat_due = env.now() + env.knobs().txn_heartbeat;
+            let mut kept = None;
+            loop {
+                self.attempt += 1;
+                let mut work = match kept.take() {
+                    Some(work) => work,
+                    None => match self.all_work(&anchor).await {
+                        Ok(work) => work,
+                        Err(error) => return self.abort(error).await,
+                    },
+                };
+                let next = match self.round(&anchor, &mut work, &mut heartbeat_due).await {
+                    Round::Committed(at) => return Ok(self.is_committed(at)),
+                    Round::Done if work.is_staged => {
+                        hesitate!(env, "hesitated_before_responding", 0.005);
+                        match self.refresh_late().await {
+                            Ok(()) => return Ok(self.is_staged()),
+                            Err(error) => Err(error),
+                        }
                     }
+                    Round::Done if work.is_pushed && !env::sabotage("write_under_reads") => {
+                        let pushed = KvError::Pushed { key: anchor.clone(), above: self.stamp.at };
+                        self.remaining_work(Work { is_pushed: false, ..work }, pushed).await.map(Some)
+                    }
+                    Round::Done if self.is_behind && !env::sabotage("decide_without_catching_up") => {
+                        Heartbeats::new(self.core, &anchor, &mut heartbeat_due)
+                            .beside(self.last_validations())
+                            .await
+                            .map(Some)
+                    }
+                    Round::Done => {
+                        hesitate!(env, "hesitated_before_the_decision", 0.005);
+                        return self.decide().await;
+                    }
+                    // A range may have rejected it because its session ended, while its record is not aborted yet (rule 3).
+                    Round::Aborted => Err(KvError::TxnAborted.into()),
+                    Round::Refused(refused) if work.is_staged && self.may_try_one_round() => {
+                        self.move_on(Some(refused)).await.map(|()| None)
+                    }
+                    Round::Refused(refused) => self.remaining_work(work, refused).await.map(Some),
+                    Round::Failed(error) => Err(error),
+                };
+                match next {
+                    Ok(next) => kept = next,
+                    Err(failure) => return self.abort(failure).await,
                 }
-                Round::Done if work.is_pushed && !env::sabotage("write_under_reads") => {
-                    let pushed = KvError::Pushed { key: anchor.clone(), above: self.stamp.at };
-                    self.remaining_work(Work { is_pushed: false, ..work }, pushed).await.map(Some)
-                }
-                Round::Done if self.is_behind && !env::sabotage("decide_without_catching_up") => {
-                    Heartbeats::new(self.core, &anchor, &mut heartbeat_due)
-                        .beside(self.last_validations())
-                        .await
-                        .map(Some)
-                }
-                Round::Done => {
-                    hesitate!(env, "hesitated_before_the_decision", 0.005);
-                    return self.decide().await;
-                }
-                // A range may have rejected it because its session ended, while its record is not aborted yet (rule 3).
-                Round::Aborted => Err(KvError::TxnAborted.into()),
-                Round::Refused(refused) if work.is_staged && self.may_try_one_round() => {
-                    self.move_on(Some(refused)).await.map(|()| None)
-                }
-                Round::Refused(refused) => self.remaining_work(work, refused).await.map(Some),
-                Round::Failed(error) => Err(error),
-            };
-            match next {
-                Ok(next) => kept = next,
-                Err(failure) => return self.abort(failure).await,
             }
-        }
+        })
     }
 
     // ---- prewrites ----

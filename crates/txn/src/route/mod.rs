@@ -150,26 +150,28 @@ impl Router {
         Ok(route)
     }
 
-    async fn ask_directory(&self, key: &Key, backoff: &mut Backoff) -> KvResult<()> {
-        loop {
-            let why = match self.directory.locate(key).await {
-                Ok((descriptor, leader)) if descriptor.span.contains(key) => {
-                    let epoch = descriptor.epoch;
-                    self.learn(descriptor, leader);
-                    if self.cached(key).is_some() {
-                        return Ok(());
+    fn ask_directory<'a>(&'a self, key: &'a Key, backoff: &'a mut Backoff) -> BoxFuture<'a, KvResult<()>> {
+        Box::pin(async move {
+            loop {
+                let why = match self.directory.locate(key).await {
+                    Ok((descriptor, leader)) if descriptor.span.contains(key) => {
+                        let epoch = descriptor.epoch;
+                        self.learn(descriptor, leader);
+                        if self.cached(key).is_some() {
+                            return Ok(());
+                        }
+                        // The cache has a newer descriptor of that range without this key, and the directory does not know
+                        // the key's new range yet.
+                        format!("the directory has not heard of a split and answers epoch {epoch} for {key}")
                     }
-                    // The cache has a newer descriptor of that range without this key, and the directory does not know
-                    // the key's new range yet.
-                    format!("the directory has not heard of a split and answers epoch {epoch} for {key}")
+                    Ok((descriptor, _)) => format!("the directory answered {} for {key}", descriptor.span),
+                    Err(error) => format!("the directory does not know where {key} is: {error}"),
+                };
+                if !backoff.pause(&self.env).await {
+                    return Err(KvError::Unavailable { range: RangeId(0), why });
                 }
-                Ok((descriptor, _)) => format!("the directory answered {} for {key}", descriptor.span),
-                Err(error) => format!("the directory does not know where {key} is: {error}"),
-            };
-            if !backoff.pause(&self.env).await {
-                return Err(KvError::Unavailable { range: RangeId(0), why });
             }
-        }
+        })
     }
 
     /// Caches a descriptor, unless the cache has a newer one of the same range or of a range that has subsumed it. A

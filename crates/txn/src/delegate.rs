@@ -1,0 +1,32 @@
+//! Reads that another task or node makes for a transaction (protocol.md, rule 51).
+
+use keyspace::{Span, Timestamp, TxnId};
+
+use crate::{Isolation, Snapshot, Transaction, TxnOptions};
+
+/// What the delegate needs in order to read as the transaction would.
+#[derive(Clone, Copy, Debug)]
+pub struct DelegatedRead {
+    pub at: Timestamp,
+    pub reader: Option<TxnId>,
+}
+
+impl DelegatedRead {
+    /// The options of the delegate's own transaction.
+    pub fn options(self) -> TxnOptions {
+        TxnOptions { as_of: Some(self.at), reads_for: self.reader, ..TxnOptions::default() }
+    }
+}
+
+impl Transaction {
+    /// Adds `spans` to the read set, for a delegate that reads them. The snapshot must see no own write in them, and the
+    /// transaction must do nothing else until the delegate has finished.
+    pub fn delegate_reads<'s>(&self, snapshot: Snapshot, spans: impl Iterator<Item = &'s Span>) -> DelegatedRead {
+        let core = self.core();
+        let state = &mut *core.state.lock();
+        if core.isolation == Isolation::Serializable && !core.read_only {
+            spans.for_each(|span| state.reads.add_span(span.clone()));
+        }
+        DelegatedRead { at: core.read_timestamp(state, snapshot), reader: core.reader() }
+    }
+}
