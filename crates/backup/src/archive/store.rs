@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catalog::{SqlError, SqlResult};
+use env::BoxFuture;
 use futures::TryStreamExt;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
@@ -51,12 +52,14 @@ impl Store {
     }
 
     /// `None` if the file does not exist.
-    pub async fn get(&self, file: &str) -> SqlResult<Option<Bytes>> {
-        match async { self.objects.get(&self.path(file)).await?.bytes().await }.await {
-            Ok(bytes) => Ok(Some(bytes)),
-            Err(Error::NotFound { .. }) => Ok(None),
-            Err(error) => Err(self.failed("read", file, &error)),
-        }
+    pub fn get<'a>(&'a self, file: &'a str) -> BoxFuture<'a, SqlResult<Option<Bytes>>> {
+        Box::pin(async move {
+            match async { self.objects.get(&self.path(file)).await?.bytes().await }.await {
+                Ok(bytes) => Ok(Some(bytes)),
+                Err(Error::NotFound { .. }) => Ok(None),
+                Err(error) => Err(self.failed("read", file, &error)),
+            }
+        })
     }
 
     pub(crate) async fn exists(&self, file: &str) -> bool {

@@ -10,6 +10,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use env::BoxFuture;
 use keyspace::{Timestamp, TxnId};
 use parking_lot::RwLock;
 use tokio::sync::Mutex;
@@ -103,23 +104,25 @@ impl CatalogCache {
         self.snapshots.read().iter().rev().find(|snapshot| snapshot.base() == version).cloned()
     }
 
-    async fn load(&self, reader: Reader<'_>, version: Timestamp) -> TxnResult<Arc<Catalog>> {
-        let _loading = self.loading.lock().await;
-        if let Some(snapshot) = self.cached(version) {
-            return Ok(snapshot);
-        }
-        let mut catalog = self.nearest(version);
-        let difference = reader.difference(&catalog).await?;
-        self.apply(difference, &mut catalog);
-        catalog.set_base(version);
-        let catalog = Arc::new(catalog);
-        let mut snapshots = self.snapshots.write();
-        let position = snapshots.partition_point(|snapshot| snapshot.base() < version);
-        snapshots.insert(position, catalog.clone());
-        if snapshots.len() > SNAPSHOTS_MAX {
-            snapshots.pop_front();
-        }
-        Ok(catalog)
+    fn load<'a>(&'a self, reader: Reader<'a>, version: Timestamp) -> BoxFuture<'a, TxnResult<Arc<Catalog>>> {
+        Box::pin(async move {
+            let _loading = self.loading.lock().await;
+            if let Some(snapshot) = self.cached(version) {
+                return Ok(snapshot);
+            }
+            let mut catalog = self.nearest(version);
+            let difference = reader.difference(&catalog).await?;
+            self.apply(difference, &mut catalog);
+            catalog.set_base(version);
+            let catalog = Arc::new(catalog);
+            let mut snapshots = self.snapshots.write();
+            let position = snapshots.partition_point(|snapshot| snapshot.base() < version);
+            snapshots.insert(position, catalog.clone());
+            if snapshots.len() > SNAPSHOTS_MAX {
+                snapshots.pop_front();
+            }
+            Ok(catalog)
+        })
     }
 
     /// The snapshot to start from: the newest one before `version`, or else the oldest.

@@ -54,7 +54,9 @@ impl TableUsage {
         let oid_of = |index: IndexId| table.index(index).map_or(NO_INDEX, |index| index.oid);
         match &scan.ranges {
             KeyRanges::All if table.primary().is_some_and(|primary| primary.id == scan.index) => count(NO_INDEX),
-            KeyRanges::Union(parts) => parts.iter().for_each(|part| count(oid_of(part.index))),
+            KeyRanges::Union(parts) | KeyRanges::Intersection(parts) => {
+                parts.iter().for_each(|part| count(oid_of(part.index)))
+            }
             KeyRanges::Inverted(search) => search.terms().iter().for_each(|term| count(oid_of(term.index))),
             _ => count(oid_of(scan.index)),
         }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catalog::{SqlError, SqlResult};
+use env::BoxFuture;
 use expr::Oid;
 use keyspace::{NodeId, TxnId};
 
@@ -15,7 +16,7 @@ use super::providers::{AdvisoryLockRow, OwnerRow, SessionView, TransactionRow, V
 use super::shared_snapshot::{SharedSnapshot, SnapshotId};
 use super::table_locks::Announcement;
 use super::waits::{self, WaitGraph};
-use super::{Server, SessionCounts, Signal, broadcast, monitoring};
+use super::{Server, SessionCounts, Signal, broadcast, monitoring, shuffle};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PeerRequest {
@@ -65,45 +66,50 @@ pub(crate) enum PeerResponse {
 
 impl Server {
     /// Handles a request that was sent with [`ClusterView::ask_sessions`](super::providers::ClusterView::ask_sessions).
-    pub async fn answer(self: &Arc<Self>, request: Bytes) -> Bytes {
-        if let [super::job::FORMAT, task @ ..] = &request[..] {
-            return self.run_backup_task(task).await;
-        }
-        if let [broadcast::FORMAT, message @ ..] = &request[..] {
-            self.receive_broadcast(message).await;
-            return Bytes::new();
-        }
-        if let [monitoring::FORMAT, message @ ..] = &request[..] {
-            return self.answer_monitoring(message);
-        }
-        let response = match PeerRequest::decode(&request) {
-            None => PeerResponse::Failed,
-            Some(PeerRequest::Announce(announcement)) => match self.enter_users(announcement).await {
-                Ok(()) => PeerResponse::Done,
-                Err(error) => {
-                    tracing::info!(%error, "a table lock of another node cannot be prepared yet");
-                    PeerResponse::Failed
+    pub fn answer(self: &Arc<Self>, request: Bytes) -> BoxFuture<'_, Bytes> {
+        Box::pin(async move {
+            if let [super::job::FORMAT, task @ ..] = &request[..] {
+                return self.run_backup_task(task).await;
+            }
+            if let [broadcast::FORMAT, message @ ..] = &request[..] {
+                self.receive_broadcast(message).await;
+                return Bytes::new();
+            }
+            if let [monitoring::FORMAT, message @ ..] = &request[..] {
+                return self.answer_monitoring(message);
+            }
+            if let [shuffle::FORMAT, message @ ..] = &request[..] {
+                return self.shuffle_workers.serve(message).await;
+            }
+            let response = match PeerRequest::decode(&request) {
+                None => PeerResponse::Failed,
+                Some(PeerRequest::Announce(announcement)) => match self.enter_users(announcement).await {
+                    Ok(()) => PeerResponse::Done,
+                    Err(error) => {
+                        tracing::info!(%error, "a table lock of another node cannot be prepared yet");
+                        PeerResponse::Failed
+                    }
+                },
+                Some(PeerRequest::Withdraw { owner, tables }) => {
+                    self.table_locks.withdraw(owner, &tables.into_iter().collect());
+                    PeerResponse::Done
                 }
-            },
-            Some(PeerRequest::Withdraw { owner, tables }) => {
-                self.table_locks.withdraw(owner, &tables.into_iter().collect());
-                PeerResponse::Done
-            }
-            Some(PeerRequest::Announced) => PeerResponse::Announced(self.table_locks.of_node(self.config.node)),
-            Some(PeerRequest::Transactions) => PeerResponse::Transactions(self.sessions.transactions()),
-            Some(PeerRequest::Owners) => PeerResponse::Owners(self.sessions.owners()),
-            Some(PeerRequest::AdvisoryLocks) => PeerResponse::AdvisoryLocks(self.sessions.advisory_locks()),
-            Some(PeerRequest::CountSessions { role, database }) => {
-                PeerResponse::SessionCounts(self.sessions.count(role, database))
-            }
-            Some(PeerRequest::UserOf(session)) => PeerResponse::User(self.sessions.user_of(session)),
-            Some(PeerRequest::Signal { session, signal }) => {
-                self.sessions.signal(session, signal);
-                PeerResponse::Done
-            }
-            Some(PeerRequest::Snapshot(id)) => PeerResponse::Snapshot(self.lend_snapshot(id)),
-        };
-        response.encode()
+                Some(PeerRequest::Announced) => PeerResponse::Announced(self.table_locks.of_node(self.config.node)),
+                Some(PeerRequest::Transactions) => PeerResponse::Transactions(self.sessions.transactions()),
+                Some(PeerRequest::Owners) => PeerResponse::Owners(self.sessions.owners()),
+                Some(PeerRequest::AdvisoryLocks) => PeerResponse::AdvisoryLocks(self.sessions.advisory_locks()),
+                Some(PeerRequest::CountSessions { role, database }) => {
+                    PeerResponse::SessionCounts(self.sessions.count(role, database))
+                }
+                Some(PeerRequest::UserOf(session)) => PeerResponse::User(self.sessions.user_of(session)),
+                Some(PeerRequest::Signal { session, signal }) => {
+                    self.sessions.signal(session, signal);
+                    PeerResponse::Done
+                }
+                Some(PeerRequest::Snapshot(id)) => PeerResponse::Snapshot(self.lend_snapshot(id)),
+            };
+            response.encode()
+        })
     }
 
     /// Sends a request to another node.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catalog::{SqlError, SqlResult};
+use env::BoxFuture;
 use expr::Oid;
 use planner::plan::Field;
 
@@ -22,8 +23,13 @@ use crate::statement::{Execution, Placement, Planned, Prepared, Request, ResultS
 
 impl Session {
     /// Parse. `param_types` may be shorter than the statement's parameters, and holds 0 for a type to infer.
-    pub async fn parse(&mut self, name: &str, text: &str, param_types: &[Oid]) -> SqlResult<()> {
-        self.prepare(name, text, param_types).await.map_err(|error| self.failed(error, text))
+    pub fn parse<'a>(
+        &'a mut self,
+        name: &'a str,
+        text: &'a str,
+        param_types: &'a [Oid],
+    ) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move { self.prepare(name, text, param_types).await.map_err(|error| self.failed(error, text)) })
     }
 
     async fn prepare(&mut self, name: &str, text: &str, param_types: &[Oid]) -> SqlResult<()> {
@@ -81,11 +87,19 @@ impl Session {
     }
 
     /// Execute: sends rows, then CommandComplete, EmptyQueryResponse or PortalSuspended. `max_rows` 0 means all.
-    pub async fn execute(&mut self, portal: &str, max_rows: u32, out: &mut dyn Output) -> SqlResult<()> {
-        self.context.state.cancel.start_statement();
-        let result = self.execute_portal(portal, if max_rows == 0 { usize::MAX } else { max_rows as usize }, out).await;
-        self.forget_lookahead();
-        result.map_err(|error| self.failed(error, &self.context.state.query()))
+    pub fn execute<'a>(
+        &'a mut self,
+        portal: &'a str,
+        max_rows: u32,
+        out: &'a mut dyn Output,
+    ) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            self.context.state.cancel.start_statement();
+            let result =
+                self.execute_portal(portal, if max_rows == 0 { usize::MAX } else { max_rows as usize }, out).await;
+            self.forget_lookahead();
+            result.map_err(|error| self.failed(error, &self.context.state.query()))
+        })
     }
 
     async fn execute_portal(&mut self, name: &str, rows_max: usize, out: &mut dyn Output) -> SqlResult<()> {
@@ -198,9 +212,11 @@ impl Session {
     }
 
     /// A message has failed: aborts the implicit transaction, or marks the explicit one as failed.
-    pub async fn fail(&mut self) {
-        self.forget_lookahead();
-        transaction::fail(&self.context).await;
+    pub fn fail(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.forget_lookahead();
+            transaction::fail(&self.context).await;
+        })
     }
 
     fn forget_lookahead(&mut self) {

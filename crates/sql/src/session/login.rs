@@ -6,6 +6,7 @@ use std::sync::Arc;
 use catalog::{
     Catalog, DatabaseDescriptor, Notice, Privileges, RoleDescriptor, Securable, Severity, SqlError, SqlResult,
 };
+use env::BoxFuture;
 
 use super::{Reported, Session};
 use crate::commands::Dispatcher;
@@ -36,38 +37,46 @@ pub const MAX_CONNECTIONS_LIMIT: usize = 262_143;
 
 impl Server {
     /// Opens a session. Fails for an unknown role or database, an invalid setting, or an exceeded connection limit.
-    pub async fn connect(self: &Arc<Server>, startup: Startup) -> SqlResult<Session> {
-        if self.is_refusing() {
-            return Err(fatal(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, "the node is being drained"))
-                .with_hint("Connect to another node of the cluster."));
-        }
-        let stamp = self.config.txn.oracle().fresh().await?;
-        let catalog = self.catalogs.at(stamp, None).await?;
-        let (role, found) = identify(&catalog, &startup).map_err(fatal)?;
-        let (mut settings, warnings) = self.settings_of(&startup, &catalog, role, found).map_err(fatal)?;
-        if !startup.is_job {
-            settings.set_cluster(self.cluster_values().await?);
-        }
-        let user = Identity { oid: role.oid, name: role.name.as_str().into() };
-        let database = Identity { oid: found.oid, name: found.name.as_str().into() };
-        let id = self.sessions.number();
-        let reported = settings.reported().map(|(_, _, value)| value).collect();
-        let generation = settings.generation();
-        let state = SessionState::new(id, user, database, startup.client_address, self.now_micros(), settings);
-        let state = Arc::new(state);
-        let cancel_key = self.config.env.random_u64() as u32;
-        for error in warnings {
-            state.notice(Notice { severity: "WARNING", error });
-        }
-        self.sessions.add(&state, cancel_key);
-        let context = Arc::new(SessionContext::new(self.clone(), state, catalog.clone(), &Dispatcher));
-        let reported = Reported { generation, values: reported };
-        let session =
-            Session { context, reported, sync_follows: false, execute_follows: false, cancel_key, tag: String::new() };
-        if !startup.is_job {
-            check_connection_limits(self, role, found).await.map_err(fatal)?;
-        }
-        Ok(session)
+    pub fn connect(self: &Arc<Server>, startup: Startup) -> BoxFuture<'_, SqlResult<Session>> {
+        Box::pin(async move {
+            if self.is_refusing() {
+                return Err(fatal(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, "the node is being drained"))
+                    .with_hint("Connect to another node of the cluster."));
+            }
+            let stamp = self.config.txn.oracle().fresh().await?;
+            let catalog = self.catalogs.at(stamp, None).await?;
+            let (role, found) = identify(&catalog, &startup).map_err(fatal)?;
+            let (mut settings, warnings) = self.settings_of(&startup, &catalog, role, found).map_err(fatal)?;
+            if !startup.is_job {
+                settings.set_cluster(self.cluster_values().await?);
+            }
+            let user = Identity { oid: role.oid, name: role.name.as_str().into() };
+            let database = Identity { oid: found.oid, name: found.name.as_str().into() };
+            let id = self.sessions.number();
+            let reported = settings.reported().map(|(_, _, value)| value).collect();
+            let generation = settings.generation();
+            let state = SessionState::new(id, user, database, startup.client_address, self.now_micros(), settings);
+            let state = Arc::new(state);
+            let cancel_key = self.config.env.random_u64() as u32;
+            for error in warnings {
+                state.notice(Notice { severity: "WARNING", error });
+            }
+            self.sessions.add(&state, cancel_key);
+            let context = Arc::new(SessionContext::new(self.clone(), state, catalog.clone(), &Dispatcher));
+            let reported = Reported { generation, values: reported };
+            let session = Session {
+                context,
+                reported,
+                sync_follows: false,
+                execute_follows: false,
+                cancel_key,
+                tag: String::new(),
+            };
+            if !startup.is_job {
+                check_connection_limits(self, role, found).await.map_err(fatal)?;
+            }
+            Ok(session)
+        })
     }
 
     /// Also returns warnings about stored settings that could not be applied.

@@ -23,6 +23,7 @@ use std::time::Duration;
 
 pub use catalog::Notice;
 use catalog::{SqlError, SqlResult};
+use env::BoxFuture;
 pub use syntax::ast::CopyFormat;
 
 pub use self::inspect::SizeEstimate;
@@ -124,9 +125,11 @@ impl Session {
     }
 
     /// Handles Terminate, or the loss of the connection.
-    pub async fn close(self) {
-        self.context.portals.close_all();
-        transaction::abort(&self.context).await;
+    pub fn close(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            self.context.portals.close_all();
+            transaction::abort(&self.context).await;
+        })
     }
 
     /// The last step for an error before the client gets it. `text` is the client's statement.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catalog::{Retry, SqlError, SqlResult};
-use env::Mono;
+use env::{BoxFuture, Mono};
 use syntax::ast::Utility;
 
 use super::{Mark, Output, Reported, Session};
@@ -20,16 +20,18 @@ const ALONE: Placement = Placement { is_alone: true, commits: true, in_message: 
 impl Session {
     /// Handles a Query message: its statements run in order, in one implicit transaction block. An error ends the message,
     /// and is returned instead of written to `out`.
-    pub async fn simple(&mut self, text: &str, out: &mut dyn Output) -> SqlResult<()> {
-        self.context.state.cancel.start_statement();
-        self.context.statements.remove("");
-        self.context.portals.close("");
-        let result = self.run_text(text, out).await.map_err(|error| self.failed(error, text));
-        if result.is_err() {
-            transaction::fail(&self.context).await;
-            self.report(out)?;
-        }
-        result
+    pub fn simple<'a>(&'a mut self, text: &'a str, out: &'a mut dyn Output) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            self.context.state.cancel.start_statement();
+            self.context.statements.remove("");
+            self.context.portals.close("");
+            let result = self.run_text(text, out).await.map_err(|error| self.failed(error, text));
+            if result.is_err() {
+                transaction::fail(&self.context).await;
+                self.report(out)?;
+            }
+            result
+        })
     }
 
     async fn run_text(&mut self, text: &str, out: &mut dyn Output) -> SqlResult<()> {

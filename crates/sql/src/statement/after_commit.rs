@@ -1,6 +1,7 @@
 //! Splits the ranges of new tables and indexes once their transaction has committed. A failure is only logged.
 
 use catalog::{Catalog, SqlError, SqlResult, Table};
+use env::BoxFuture;
 use keyspace::{IndexId, Key, Timestamp, TxnId};
 
 use crate::ddl::AfterCommit;
@@ -9,32 +10,35 @@ use crate::services::Server;
 /// Ranges are split further when their load calls for it.
 const SHARD_RANGES_PER_NODE: usize = 4;
 
-pub async fn run(server: &Server, steps: Vec<AfterCommit>) {
-    for step in steps {
-        match step {
-            AfterCommit::SplitAt(keys) => split_at(server, keys).await,
-            AfterCommit::SplitShards { table, index } => {
-                let ranges = ranges_for_shards(server).await;
-                match shard_split_keys(&table, index, ranges) {
-                    Ok(keys) => split_at(server, keys).await,
-                    Err(error) => not_split(&table, &error),
+pub fn run(server: &Server, steps: Vec<AfterCommit>) -> BoxFuture<'_, ()> {
+    Box::pin(async move {
+        for step in steps {
+            match step {
+                AfterCommit::SplitAt(keys) => split_at(server, keys).await,
+                AfterCommit::SplitShards { table, index } => {
+                    let ranges = ranges_for_shards(server).await;
+                    match shard_split_keys(&table, index, ranges) {
+                        Ok(keys) => split_at(server, keys).await,
+                        Err(error) => not_split(&table, &error),
+                    }
                 }
-            }
-            AfterCommit::SplitRowIds { table, ranges } => {
-                // Ids are made of the oracle's milliseconds: cut where the next few inserts will be.
-                let now_ms = server.config.env.wall_ms();
-                let starts = (1..ranges).map(|number| TxnId(Timestamp::new(now_ms + 15 + 5 * u64::from(number), 0).0));
-                let keys = starts.map(|start| {
-                    let format = executor::TableFormat::new(&table, &Catalog::default())?;
-                    format.primary().split_keys(&[executor::write::row_id(start, 0)])
-                });
-                match keys.collect::<SqlResult<Vec<_>>>() {
-                    Ok(keys) => split_at(server, keys.concat()).await,
-                    Err(error) => not_split(&table, &error),
+                AfterCommit::SplitRowIds { table, ranges } => {
+                    // Ids are made of the oracle's milliseconds: cut where the next few inserts will be.
+                    let now_ms = server.config.env.wall_ms();
+                    let starts =
+                        (1..ranges).map(|number| TxnId(Timestamp::new(now_ms + 15 + 5 * u64::from(number), 0).0));
+                    let keys = starts.map(|start| {
+                        let format = executor::TableFormat::new(&table, &Catalog::default())?;
+                        format.primary().split_keys(&[executor::write::row_id(start, 0)])
+                    });
+                    match keys.collect::<SqlResult<Vec<_>>>() {
+                        Ok(keys) => split_at(server, keys.concat()).await,
+                        Err(error) => not_split(&table, &error),
+                    }
                 }
             }
         }
-    }
+    })
 }
 
 fn not_split(table: &Table, error: &SqlError) {

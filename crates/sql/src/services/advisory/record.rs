@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use env::BoxFuture;
 use expr::Oid;
 use keyspace::encoding::{put_uint, take_uint};
 use keyspace::{IndexId, Key, NodeId, TableId, Timestamp};
@@ -81,22 +82,24 @@ pub(crate) struct Holder {
 }
 
 /// Adds `me` to the holders, or upgrades its mode. Returns false if another holder conflicts.
-pub(crate) async fn join(server: &Arc<Server>, name: LockName, me: Holder) -> SqlResult<bool> {
-    change(server, name, |holders| {
-        let others = holders.iter().filter(|holder| holder.began != me.began);
-        let mut conflicting = others.filter(|holder| !(holder.is_shared && me.is_shared));
-        if conflicting.next().is_some() {
-            return false;
-        }
-        holders.retain(|holder| holder.began != me.began);
-        holders.push(me);
-        true
+pub(crate) fn join(server: &Arc<Server>, name: LockName, me: Holder) -> BoxFuture<'_, SqlResult<bool>> {
+    Box::pin(async move {
+        change(server, name, |holders| {
+            let others = holders.iter().filter(|holder| holder.began != me.began);
+            let mut conflicting = others.filter(|holder| !(holder.is_shared && me.is_shared));
+            if conflicting.next().is_some() {
+                return false;
+            }
+            holders.retain(|holder| holder.began != me.began);
+            holders.push(me);
+            true
+        })
+        .await
     })
-    .await
 }
 
-pub(crate) async fn leave(server: &Arc<Server>, name: LockName, began: Timestamp) -> SqlResult<()> {
-    change(server, name, |holders| holders.retain(|holder| holder.began != began)).await
+pub(crate) fn leave(server: &Arc<Server>, name: LockName, began: Timestamp) -> BoxFuture<'_, SqlResult<()>> {
+    Box::pin(async move { change(server, name, |holders| holders.retain(|holder| holder.began != began)).await })
 }
 
 async fn change<T>(server: &Arc<Server>, name: LockName, change: impl Fn(&mut Vec<Holder>) -> T) -> SqlResult<T> {
