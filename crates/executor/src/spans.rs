@@ -1,5 +1,6 @@
 //! Evaluates the key ranges of a scan to spans of keys.
 
+mod combine;
 mod convert;
 mod entries;
 mod interval;
@@ -13,10 +14,10 @@ use smallvec::{SmallVec, smallvec};
 use self::convert::Position;
 pub use self::entries::Entries;
 use self::interval::Interval;
-use super::row_format::{IndexFormat, TableFormat, missing_index};
+use super::row_format::IndexFormat;
 use crate::Context;
 use catalog::SqlResult;
-use planner::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Scan, like_prefix};
+use planner::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Scan};
 
 /// The disjoint parts of an index that a scan reads.
 #[derive(Debug, PartialEq)]
@@ -49,7 +50,8 @@ pub async fn scan_targets(ctx: &Context, scan: &Scan, index: &IndexFormat, outer
     match &scan.ranges {
         KeyRanges::All => Ok(Targets::of_index(index)),
         KeyRanges::Some(ranges) => range_targets(ctx, index, ranges, outer).await,
-        KeyRanges::Union(scans) => Box::pin(union(ctx, &*table()?, scans)).await,
+        KeyRanges::Union(scans) => Box::pin(combine::union(ctx, &*table()?, scans)).await,
+        KeyRanges::Intersection(scans) => Box::pin(combine::intersection(ctx, &*table()?, scans)).await,
         KeyRanges::Inverted(search) => {
             let keys = Box::pin(inverted::candidates(ctx, &*table()?, search)).await?;
             Ok(keys.map_or_else(|| Targets::of_index(index), |keys| Targets::of(index, keys, Vec::new())))
@@ -62,7 +64,9 @@ pub async fn scan_targets(ctx: &Context, scan: &Scan, index: &IndexFormat, outer
 pub async fn targets(ctx: &Context, index: &IndexFormat, ranges: &KeyRanges, outer: &[Datum]) -> SqlResult<Targets> {
     match ranges {
         KeyRanges::Some(ranges) => range_targets(ctx, index, ranges, outer).await,
-        KeyRanges::All | KeyRanges::Union(_) | KeyRanges::Inverted(_) => Ok(Targets::of_index(index)),
+        KeyRanges::All | KeyRanges::Union(_) | KeyRanges::Intersection(_) | KeyRanges::Inverted(_) => {
+            Ok(Targets::of_index(index))
+        }
     }
 }
 
@@ -151,45 +155,6 @@ pub async fn bounds_of<'k>(
         }
     }
     Ok(Some((interval, column)))
-}
-
-/// The primary keys of the rows that the scans find.
-async fn union(ctx: &Context, table: &TableFormat, scans: &[Scan]) -> SqlResult<Targets> {
-    let whole_table = Targets::of_index(table.primary());
-    for scan in scans {
-        if reads_whole_index(ctx, &scan.ranges).await? {
-            return Ok(whole_table);
-        }
-    }
-    let (mut keys, mut held) = (Vec::new(), ctx.reservation());
-    for scan in scans {
-        let index = table.index(scan.index).ok_or_else(missing_index)?;
-        let locator = table.locator(index)?;
-        let mut entries = Entries::new(targets(ctx, index, &scan.ranges, &[]).await?, false);
-        while let Some(page) = entries.next(ctx).await? {
-            // Reading the whole table takes longer, but needs no memory.
-            if held.grow(page.iter().map(|(key, _)| size_of::<Key>() + key.len()).sum()).is_err() {
-                return Ok(whole_table);
-            }
-            for (entry, value) in page {
-                keys.push(locator.row_key(&entry, &value)?);
-            }
-        }
-    }
-    Ok(Targets::of(table.primary(), keys, Vec::new()))
-}
-
-/// Whether a range is bounded only by a LIKE pattern that begins with a wildcard.
-async fn reads_whole_index(ctx: &Context, ranges: &KeyRanges) -> SqlResult<bool> {
-    let KeyRanges::Some(ranges) = ranges else { return Ok(false) };
-    for range in ranges {
-        if let ([], [KeyBound::Like(pattern)]) = (&range.equal[..], &range.bounds[..])
-            && matches!(ctx.value(pattern, &[]).await?, Datum::Text(pattern) if like_prefix(&pattern).is_empty())
-        {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }
 
 /// Sorts the spans, and merges those that overlap or touch.

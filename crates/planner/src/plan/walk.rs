@@ -95,7 +95,9 @@ macro_rules! range_exprs {
                     }
                 }
             }
-            KeyRanges::Union(scans) => scans.into_iter().for_each(|scan| scan.ranges.$exprs($visit)),
+            KeyRanges::Union(scans) | KeyRanges::Intersection(scans) => {
+                scans.into_iter().for_each(|scan| scan.ranges.$exprs($visit))
+            }
             KeyRanges::Inverted(search) => each!($visit: search.$terms().into_iter().map(|term| &$($m)? term.operand)),
             KeyRanges::All => {}
         }

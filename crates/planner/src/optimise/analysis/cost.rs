@@ -117,6 +117,10 @@ impl Estimator<'_> {
             KeyRanges::Union(scans) => {
                 scans.iter().map(|scan| self.scan_cost(scan) + self.size_of_scan(scan).rows * LOOKUP_COST).sum()
             }
+            KeyRanges::Intersection(scans) => {
+                let share: f64 = scans.iter().map(|part| self.size_of_scan(part).rows / table_rows(scan)).product();
+                scans.iter().map(|part| self.scan_cost(part)).sum::<f64>() + share * table_rows(scan) * LOOKUP_COST
+            }
         }
     }
 

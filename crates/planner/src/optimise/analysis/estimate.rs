@@ -83,7 +83,7 @@ impl Estimator<'_> {
         let rows = match &scan.ranges {
             KeyRanges::Inverted(_) => INVERTED_ROWS,
             KeyRanges::Some(_) => self.size_of_scan(scan).rows * self.optional(scan.filter.as_ref()),
-            KeyRanges::All | KeyRanges::Union(_) => self.filtered_rows(table),
+            KeyRanges::All | KeyRanges::Union(_) | KeyRanges::Intersection(_) => self.filtered_rows(table),
         };
         scan.limit_hint.into_iter().chain(scan.rows_expected).fold(rows, |rows, limit| rows.min(limit as f64))
     }

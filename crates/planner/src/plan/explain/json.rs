@@ -70,6 +70,7 @@ pub(super) fn node(shown: &Shown<'_>, style: &ExplainStyle<'_>, relationship: Op
         object.push(("Actual Loops", Value::Count(actual.loops)));
         object.extend(actual.sizes(style).map(|(name, size)| (name, Value::Count(size))));
         object.extend((actual.is_reduced && style.timing).then_some(("Reduced at Ranges", Value::Flag(true))));
+        object.extend((actual.partitions > 0).then_some(("Shuffle Partitions", Value::Count(actual.partitions))));
     }
     for (name, texts) in &shown.details {
         let is_list = LISTS.contains(name);

@@ -20,12 +20,13 @@ pub(super) fn condition(scan: &Scan, outer: &[String]) -> String {
             }
             shown.join(" OR ")
         }
-        (KeyRanges::Union(scans), _) => {
+        (KeyRanges::Union(scans) | KeyRanges::Intersection(scans), _) => {
             let branch = |scan: &Scan| {
                 let name = scan.table.index(scan.index).map_or("?", |index| &index.name);
                 format!("{} using {name}", condition(scan, outer))
             };
-            scans.iter().map(branch).collect::<Vec<_>>().join(" OR ")
+            let word = if matches!(scan.ranges, KeyRanges::Union(_)) { " OR " } else { " AND " };
+            scans.iter().map(branch).collect::<Vec<_>>().join(word)
         }
         (KeyRanges::Inverted(search), _) => inverted(&scan.table, search),
         _ => String::new(),

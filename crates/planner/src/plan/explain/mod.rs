@@ -42,6 +42,8 @@ pub struct Actual {
     pub disk_bytes: usize,
     /// The node is a scan whose ranges did the first step of the aggregate or top-n above it.
     pub is_reduced: bool,
+    /// The number of tasks among which a shuffle has divided the node, or 0.
+    pub partitions: u64,
 }
 
 impl Actual {
@@ -286,7 +288,7 @@ impl Viewer {
     fn scan(&self, scan: &Scan, outer: &[String], details: &mut Vec<Detail>) -> Title {
         let names = self.table_columns(&scan.table, &scan.columns);
         let index = scan.table.index(scan.index);
-        if index.is_some() && matches!(scan.ranges, KeyRanges::Some(_) | KeyRanges::Union(_) | KeyRanges::Inverted(_)) {
+        if index.is_some() && !matches!(scan.ranges, KeyRanges::All) {
             details.push(("Index Cond", one(key_ranges::condition(scan, outer))));
         }
         details.extend(scan.filter.iter().map(|filter| ("Filter", one(expression(filter, &names)))));
@@ -299,6 +301,7 @@ impl Viewer {
         let (node, by) = match index {
             None => ("Seq Scan", None),
             Some(_) if matches!(scan.ranges, KeyRanges::Union(_)) => ("Index Union Scan", None),
+            Some(_) if matches!(scan.ranges, KeyRanges::Intersection(_)) => ("Index Intersection Scan", None),
             Some(_) if matches!(scan.ranges, KeyRanges::Inverted(_)) => ("Inverted Index Scan", None),
             Some(index) if is_primary && is_whole && (!scan.reverse || index.name.is_empty()) => ("Seq Scan", None),
             Some(index) if index.name.is_empty() => ("Row Id Scan", None),

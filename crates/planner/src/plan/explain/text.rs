@@ -28,6 +28,7 @@ fn node(shown: &Shown<'_>, style: &ExplainStyle<'_>, depth: usize, lines: &mut V
     if let Some(actual) = style.actual.and_then(|actual| actual(plan)) {
         lines.extend(actual.sizes(style).map(|(name, size)| format!("{inner}{name}: {size} kB")));
         lines.extend((actual.is_reduced && style.timing).then(|| format!("{inner}Reduced at Ranges: true")));
+        lines.extend((actual.partitions > 0).then(|| format!("{inner}Shuffle Partitions: {}", actual.partitions)));
     }
     for input in &shown.inputs {
         stacker::maybe_grow(64 << 10, 1 << 20, || node(input, style, depth + 1, lines));

@@ -1,8 +1,9 @@
 //! The cheapest access path for one scan.
 //!
 //! The paths are each index with the ranges that the conditions give it, the same for each OR among the conditions, for
-//! an OR the union of the best index of each alternative, and a search of the inverted indexes. An index that provides
-//! the required order saves a sort. If its entries lack a column, each row is also fetched by its primary key.
+//! an OR the union of the best index of each alternative, the intersection of two indexes, and a search of the inverted
+//! indexes. An index that provides the required order saves a sort. If its entries lack a column, each row is also fetched by
+//! its primary key.
 
 use catalog::{ColumnId, IndexDescriptor};
 use expr::Expr;
@@ -30,6 +31,9 @@ const PARTIAL_FRACTION_MAX: f64 = 0.1;
 
 /// Added for reading a whole index in no particular order under `enable_seqscan = off`.
 const AVOIDED_COST: f64 = 1e10;
+
+/// An intersection must save at least this much, because the estimate assumes that the columns are independent.
+const INTERSECTION_COST_MIN: f64 = 200.0;
 
 pub(super) struct Path {
     index: IndexId,
@@ -85,6 +89,7 @@ impl Search<'_> {
             paths.extend(indexes.iter().filter_map(|index| self.path(index, or.fit(&index.candidate, &index.sargs)?)));
             paths.extend(self.union_of(&or, &indexes));
         }
+        paths.extend(self.intersection(&indexes));
         if !inverted.is_empty()
             && let Some(search) = inverted::search_for(&inverted, self.conditions)
         {
@@ -170,22 +175,43 @@ impl Search<'_> {
     }
 
     fn union(&self, branches: Vec<(&IndexDescriptor, Vec<KeyRange>)>) -> Option<Path> {
-        let table = &self.table.scan.table;
-        let primary_key: Vec<ColumnId> = table.primary()?.columns.iter().map(|part| part.column).collect();
-        let (mut seeks, mut rows) = (0.0, 0.0);
-        let mut scans = Vec::with_capacity(branches.len());
-        for (index, ranges) in branches {
-            let size = self.size(index, &ranges);
-            seeks += size.seeks;
-            rows += size.rows;
-            scans.push(Scan {
-                index: index.id,
-                ranges: KeyRanges::Some(ranges),
-                statistics: self.table.scan.statistics.clone(),
-                ..Scan::new(table.clone(), primary_key.clone())
-            });
-        }
+        let sizes = branches.iter().map(|(index, ranges)| self.size(index, ranges));
+        let (seeks, rows) = sizes.fold((0.0, 0.0), |(seeks, rows), size| (seeks + size.seeks, rows + size.rows));
+        let scans = branches.into_iter().map(|(index, ranges)| self.key_scan(index, ranges)).collect::<Option<_>>()?;
         self.by_primary_keys(KeyRanges::Union(scans), seeks, rows)
+    }
+
+    /// The most selective secondary index, and the most selective one that serves other conditions.
+    fn intersection(&self, indexes: &[OrderedIndex<'_>]) -> Option<Path> {
+        let scan = self.table.scan;
+        if scan.statistics.is_none() || self.conditions.len() < 2 {
+            return None;
+        }
+        let primary = scan.table.primary()?.id;
+        let mut fits: Vec<(RangeSize, &IndexDescriptor, Fit)> = Vec::new();
+        for OrderedIndex { candidate: Candidate { index, .. }, sargs } in indexes {
+            let fit = Fit::of(&index.columns, sargs.iter());
+            if index.id != primary && !fit.is_whole() && !fit.consumed.is_empty() {
+                fits.push((self.size(index, &fit.ranges), index, fit));
+            }
+        }
+        fits.sort_by(|a, b| a.0.rows.total_cmp(&b.0.rows));
+        let mut fits = fits.into_iter();
+        let first = fits.next()?;
+        let second = fits.find(|(_, _, fit)| fit.consumed.iter().all(|number| !first.2.consumed.contains(number)))?;
+        let (seeks, entries) = (first.0.seeks + second.0.seeks, first.0.rows + second.0.rows);
+        let rows = (first.0.rows * second.0.rows / table_rows(scan)).max(1.0);
+        let scans = vec![self.key_scan(first.1, first.2.ranges)?, self.key_scan(second.1, second.2.ranges)?];
+        let path = self.by_primary_keys(KeyRanges::Intersection(scans), seeks, rows)?;
+        Some(Path { cost: path.cost + entries * 1.1 + INTERSECTION_COST_MIN, ..path })
+    }
+
+    /// A scan of an index that returns primary keys.
+    fn key_scan(&self, index: &IndexDescriptor, ranges: Vec<KeyRange>) -> Option<Scan> {
+        let Scan { table, statistics, .. } = self.table.scan;
+        let primary_key = table.primary()?.columns.iter().map(|part| part.column).collect();
+        let (ranges, statistics) = (KeyRanges::Some(ranges), statistics.clone());
+        Some(Scan { index: index.id, ranges, statistics, ..Scan::new(table.clone(), primary_key) })
     }
 
     /// A path that collects primary keys from other indexes first, and checks all conditions on the rows.

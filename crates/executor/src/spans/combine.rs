@@ -1,0 +1,80 @@
+//! Unions and intersections of index scans, as the primary keys of a superset of the wanted rows.
+//!
+//! Where the keys do not fit into memory, the result is a larger superset, and at worst the whole table.
+
+use catalog::SqlResult;
+use env::Reservation;
+use expr::Datum;
+use keyspace::Key;
+use planner::plan::{KeyBound, KeyRanges, Scan, like_prefix};
+
+use super::{Entries, Targets, targets};
+use crate::Context;
+use crate::row_format::{TableFormat, missing_index};
+
+pub(super) async fn union(ctx: &Context, table: &TableFormat, scans: &[Scan]) -> SqlResult<Targets> {
+    let whole_table = Targets::of_index(table.primary());
+    for scan in scans {
+        if reads_whole_index(ctx, &scan.ranges).await? {
+            return Ok(whole_table);
+        }
+    }
+    let (mut keys, mut held) = (Vec::new(), ctx.reservation());
+    for scan in scans {
+        let Some(found) = row_keys(ctx, table, scan, &mut held).await? else { return Ok(whole_table) };
+        keys.extend(found);
+    }
+    Ok(Targets::of(table.primary(), keys, Vec::new()))
+}
+
+pub(super) async fn intersection(ctx: &Context, table: &TableFormat, scans: &[Scan]) -> SqlResult<Targets> {
+    let (mut common, mut charges): (Option<Vec<Key>>, _) = (None, Vec::new());
+    for scan in scans {
+        if common.as_ref().is_some_and(Vec::is_empty) {
+            break;
+        }
+        let mut held = ctx.reservation();
+        let Some(mut keys) = row_keys(ctx, table, scan, &mut held).await? else { continue };
+        charges.push(held);
+        if let Some(earlier) = &common {
+            keys.retain(|key| earlier.binary_search(key).is_ok());
+        }
+        keys.sort_unstable();
+        common = Some(keys);
+    }
+    Ok(common.map_or_else(|| Targets::of_index(table.primary()), |keys| Targets::of(table.primary(), keys, Vec::new())))
+}
+
+/// The primary keys of the rows that the scan finds; `None` if they do not fit into memory.
+async fn row_keys(
+    ctx: &Context,
+    table: &TableFormat,
+    scan: &Scan,
+    held: &mut Reservation,
+) -> SqlResult<Option<Vec<Key>>> {
+    let index = table.index(scan.index).ok_or_else(missing_index)?;
+    let (locator, mut keys) = (table.locator(index)?, Vec::new());
+    let mut entries = Entries::new(targets(ctx, index, &scan.ranges, &[]).await?, false);
+    while let Some(page) = entries.next(ctx).await? {
+        if held.grow(page.iter().map(|(key, _)| size_of::<Key>() + key.len()).sum()).is_err() {
+            return Ok(None);
+        }
+        for (entry, value) in page {
+            keys.push(locator.row_key(&entry, &value)?);
+        }
+    }
+    Ok(Some(keys))
+}
+
+/// Whether a range is bounded only by a LIKE pattern that begins with a wildcard.
+async fn reads_whole_index(ctx: &Context, ranges: &KeyRanges) -> SqlResult<bool> {
+    let KeyRanges::Some(ranges) = ranges else { return Ok(false) };
+    for range in ranges {
+        if let ([], [KeyBound::Like(pattern)]) = (&range.equal[..], &range.bounds[..])
+            && matches!(ctx.value(pattern, &[]).await?, Datum::Text(pattern) if like_prefix(&pattern).is_empty())
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
