@@ -1,18 +1,19 @@
 //! What an operator inherits from the operators above it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use catalog::SqlResult;
 use expr::Row;
 use planner::plan::Plan;
 
-use crate::batch::{Batch, copy_batch};
-use crate::context::{Context, HeldRows};
+use crate::batch::Batch;
+use crate::context::Context;
 use crate::demand::Demand;
 use crate::operator::BoxOperator;
 use crate::profile::{Profile, Recorder};
 use crate::row_locks::OnNewer;
-use crate::spill::Meter;
+use crate::spill::{Meter, Spool};
 use crate::write::StatementWrites;
 
 /// The CTEs and working tables that a part of a plan may read, and the options of the statement. Cheap to clone.
@@ -62,6 +63,11 @@ impl Scope {
         self.profile.as_ref().map(|profile| profile.reduced_scan(plan))
     }
 
+    /// Records the rows of a node that the tasks of a shuffle have run.
+    pub(crate) fn record_shuffled(&self, plan: &Plan, partitions: usize, rows: u64, time: Duration) {
+        self.profile.iter().for_each(|profile| profile.shuffled(plan, partitions).record(rows, time));
+    }
+
     /// A scope in which `Node::WorkingTable { id }` reads `rows`.
     pub fn with_rows(&self, id: usize, rows: impl Into<Arc<Vec<Row>>>) -> Scope {
         self.with(id, Source::WorkingTable(rows.into()))
@@ -102,26 +108,25 @@ pub(crate) struct CteBuffer {
     operator: BoxOperator,
     /// The demand on `operator`, set by the reader that needs more rows than are buffered.
     demand: Demand,
-    rows: Option<HeldRows>,
+    rows: Spool,
     is_done: bool,
 }
 
 impl CteBuffer {
-    pub fn shared(operator: BoxOperator, demand: Demand) -> SharedCte {
-        Arc::new(tokio::sync::Mutex::new(CteBuffer { operator, demand, rows: None, is_done: false }))
+    pub fn shared(operator: BoxOperator, demand: Demand, meter: &Meter) -> SharedCte {
+        Arc::new(tokio::sync::Mutex::new(CteBuffer { operator, demand, rows: Spool::new(meter), is_done: false }))
     }
 
     /// The batch that starts at `position`, for a reader that needs `rows_needed` rows. Advances `position`.
     pub async fn read(&mut self, ctx: &Context, position: &mut usize, rows_needed: usize) -> SqlResult<Option<Batch>> {
         self.demand.set(rows_needed);
-        let rows = self.rows.get_or_insert_with(|| HeldRows::new(ctx));
-        while !self.is_done && rows.len() <= *position {
+        while !self.is_done && self.rows.len() <= *position {
             match self.operator.next(ctx).await? {
-                Some(batch) => rows.extend(batch.into_rows())?,
+                Some(batch) => self.rows.append(ctx, batch)?,
                 None => self.is_done = true,
             }
         }
-        Ok(copy_batch(rows.rows(), position))
+        self.rows.batch_at(position)
     }
 
     /// Runs the CTE to its end for its side effects, and discards the remaining rows.

@@ -4,6 +4,7 @@
 
 mod file;
 mod memory;
+mod spool;
 
 use std::sync::Arc;
 
@@ -12,6 +13,7 @@ use txn::Scratch;
 
 pub use self::file::{Run, RunWriter, SpillFile};
 pub use self::memory::{Meter, WorkMemory};
+pub use self::spool::{Spool, SpooledRow};
 
 /// Where a node's queries put temporary files, and how large these may be together.
 #[derive(Clone)]

@@ -38,7 +38,8 @@ impl With {
         let mut modifying = Vec::new();
         for cte in ctes.each() {
             let of_readers = Demand::adjustable();
-            let buffer = CteBuffer::shared(open_for(&cte.map(|cte| &cte.plan), &scope, &of_readers)?, of_readers);
+            let operator = open_for(&cte.map(|cte| &cte.plan), &scope, &of_readers)?;
+            let buffer = CteBuffer::shared(operator, of_readers, &scope.meter(plan));
             if modifies_rows(&cte.plan) {
                 modifying.push(buffer.clone());
             }

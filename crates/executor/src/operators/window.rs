@@ -1,27 +1,27 @@
 //! Window functions.
 //!
 //! Each call is an operator that sorts the rows by its partition and order keys, and appends its value to the rows of one
-//! partition at a time. The sort can spill; a partition must fit into memory.
+//! partition at a time. Both the sort and the partition can spill.
 
 mod frame;
 mod functions;
+mod partition;
 mod range_offset;
 mod sliding;
 
 use catalog::SqlResult;
-use expr::{Row, SortKey};
+use expr::{Datum, SortKey};
 use planner::plan::expression::{ascending, is_volatile};
 use planner::plan::{Node, WindowCall};
 
 use self::frame::Frames;
-use self::functions::Partition;
-use crate::batch::Rows;
+use self::functions::Functions;
+use self::partition::Partition;
 use crate::expressions::Evaluator;
-use crate::operator::BufferedInput;
 use crate::ordering::{RowOrder, Sorter};
 use crate::plan_ref::node_part;
-use crate::spill::{Meter, WorkMemory};
-use crate::{BATCH_ROWS, Batch, BoxOperator, Context, NextBatch, Operator, PlanRef, row_bytes};
+use crate::spill::{Meter, Spool};
+use crate::{Batch, BoxOperator, Context, NextBatch, Operator, PlanRef};
 
 /// The output is the input row followed by the values of the calls, in the order of the last call's window.
 pub fn open(mut input: BoxOperator, plan: &PlanRef, meter: &Meter) -> BoxOperator {
@@ -44,11 +44,9 @@ pub fn open(mut input: BoxOperator, plan: &PlanRef, meter: &Meter) -> BoxOperato
             has_keys: false,
             meter: meter.clone(),
         };
-        let by_partition = RowOrder::at(keys[..call.partition_by.len()].iter().zip(width..));
-        let input_rows = BufferedInput::new(Box::new(keyed));
-        let (first, output, memory) = (None, Rows::default(), None);
-        input =
-            Box::new(Window { input: input_rows, call, evaluator, width, by_partition, first, output, memory, meter });
+        let partition = Partition::new(&keys, call.partition_by.len(), width, &meter);
+        let (args, values) = (Spool::new(&meter), Spool::new(&meter));
+        input = Box::new(Window { input: keyed, call, evaluator, width, partition, args, values, position: 0 });
     }
     input
 }
@@ -102,62 +100,49 @@ impl Operator for Keyed {
 }
 
 struct Window {
-    input: BufferedInput,
+    input: Keyed,
     call: PlanRef<WindowCall>,
     evaluator: Evaluator,
     width: usize,
-    by_partition: RowOrder,
-    /// The first row of the next partition.
-    first: Option<Row>,
-    output: Rows,
-    memory: Option<WorkMemory>,
-    meter: Meter,
+    partition: Partition,
+    /// For each row of the partition: the arguments of an aggregate, and the value of the call.
+    args: Spool,
+    values: Spool,
+    /// The next row to return.
+    position: usize,
 }
 
 impl Window {
-    /// The rows of the next partition, with their keys; none at the end.
-    async fn read_partition(&mut self, ctx: &Context) -> SqlResult<Vec<Row>> {
-        let (mut rows, mut bytes): (Vec<Row>, usize) = (self.first.take().into_iter().collect(), 0);
-        while let Some(row) = self.input.next_row(ctx).await? {
-            if rows.first().is_some_and(|first| self.by_partition.compare(first, &row).is_ne()) {
-                self.first = Some(row);
-                break;
-            }
-            bytes += row_bytes(&row);
-            rows.push(row);
-            if rows.len().is_multiple_of(BATCH_ROWS / 8) {
-                self.memory.get_or_insert_with(|| WorkMemory::new(ctx, &self.meter)).require(bytes)?;
-            }
+    /// Returns false at the end of the input.
+    async fn next_partition(&mut self, ctx: &Context) -> SqlResult<bool> {
+        self.position = 0;
+        self.args.clear();
+        self.values.clear();
+        self.partition.read_next(ctx, &mut self.input).await?;
+        if self.partition.len() == 0 {
+            return Ok(false);
         }
-        Ok(rows)
+        let (call, partition) = (&*self.call, &self.partition);
+        let frames = Frames::new(ctx, call, partition).await?;
+        let functions = Functions { ctx, evaluator: self.evaluator, call, partition, frames };
+        functions.compute(&mut self.args, &mut self.values).await.map(|()| true)
     }
 
-    async fn compute(&mut self, ctx: &Context, mut rows: Vec<Row>, output: &mut Batch) -> SqlResult<()> {
-        let call = &*self.call;
-        let order_keys: Vec<Row> =
-            rows.iter_mut().map(|row| row.split_off(self.width + call.partition_by.len())).collect();
-        let frames = Frames::new(ctx, call, &order_keys).await?;
-        let values = Partition { ctx, evaluator: self.evaluator, call, rows: &rows, frames }.values().await?;
-        for (row, value) in rows.into_iter().zip(values) {
-            output.push(row.into_iter().take(self.width).chain([value]));
-        }
-        Ok(())
+    fn value(&self) -> SqlResult<Datum> {
+        Ok(self.values.row(self.position)?[0].clone())
     }
 }
 
 impl Operator for Window {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
-            if self.output.len() == 0 {
-                let mut output = Batch::default();
-                while !output.is_full()
-                    && let Some(rows) = Some(self.read_partition(ctx).await?).filter(|rows| !rows.is_empty())
-                {
-                    self.compute(ctx, rows, &mut output).await?;
-                }
-                self.output = output.into_iter();
+            ctx.yield_if_due().await?;
+            let mut output = Batch::default();
+            while !output.is_full() && (self.position < self.values.len() || self.next_partition(ctx).await?) {
+                output.push_parts(&[&self.partition.row(self.position)?[..self.width], &[self.value()?]]);
+                self.position += 1;
             }
-            Ok(self.output.next_batch(BATCH_ROWS))
+            Ok(output.non_empty())
         })
     }
 }

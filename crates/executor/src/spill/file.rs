@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::hash::BuildHasher;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use catalog::{SqlError, SqlResult};
@@ -30,7 +31,8 @@ struct Inner {
 struct Block {
     offset: u64,
     bytes: usize,
-    rows: usize,
+    /// Their positions in the run.
+    rows: Range<usize>,
     checksum: u64,
 }
 
@@ -77,38 +79,55 @@ impl RunWriter {
         rows::put_tuple(&mut self.block, row);
         self.run.width = row.len();
         self.rows += 1;
-        if self.block.len() >= BLOCK_BYTES { self.end_block() } else { Ok(()) }
+        if self.block.len() >= BLOCK_BYTES { self.flush() } else { Ok(()) }
     }
 
     pub fn finish(mut self) -> SqlResult<Run> {
-        if self.rows > 0 {
-            self.end_block()?;
-        }
-        Ok(self.run)
+        self.flush().map(|()| self.run)
     }
 
-    fn end_block(&mut self) -> SqlResult<()> {
-        let (offset, rows) = (self.run.file.write(&self.block)?, std::mem::take(&mut self.rows));
+    /// Ends the current block.
+    pub fn flush(&mut self) -> SqlResult<()> {
+        if self.rows == 0 {
+            return Ok(());
+        }
+        let (offset, first) = (self.run.file.write(&self.block)?, self.rows_written());
+        let rows = first..first + std::mem::take(&mut self.rows);
         self.run.blocks.push_back(Block { offset, bytes: self.block.len(), rows, checksum: checksum(&self.block) });
         self.block.clear();
         Ok(())
+    }
+
+    /// The number of rows in the blocks that have ended.
+    #[inline]
+    pub fn rows_written(&self) -> usize {
+        self.run.blocks.back().map_or(0, |block| block.rows.end)
+    }
+
+    /// The block that has the written row at `position`, and the position of its first row.
+    pub fn block_with(&self, position: usize) -> SqlResult<(usize, Batch)> {
+        let block = &self.run.blocks[self.run.blocks.partition_point(|block| block.rows.end <= position)];
+        Ok((block.rows.start, self.run.rows_of(block)?))
     }
 }
 
 impl Run {
     /// The rows of the next block; `None` at the end.
     pub fn read(&mut self) -> SqlResult<Option<Batch>> {
-        let Some(block) = self.blocks.pop_front() else { return Ok(None) };
+        self.blocks.pop_front().map(|block| self.rows_of(&block)).transpose()
+    }
+
+    fn rows_of(&self, block: &Block) -> SqlResult<Batch> {
         let bytes = self.file.0.lock().file.read(block.offset, block.bytes).map_err(|error| failure("read", &error))?;
         let damaged = || SqlError::new(sqlstate::DATA_CORRUPTED, "a temporary file is damaged");
         if checksum(&bytes) != block.checksum {
             return Err(damaged());
         }
-        let (mut batch, mut input) = (Batch::with_capacity(block.rows, self.width), &bytes[..]);
-        for _ in 0..block.rows {
+        let (mut batch, mut input) = (Batch::with_capacity(block.rows.len(), self.width), &bytes[..]);
+        for _ in block.rows.clone() {
             batch.try_push((0..self.width).map(|_| stored::take(&mut input))).map_err(|_| damaged())?;
         }
-        Ok(Some(batch))
+        Ok(batch)
     }
 }
 

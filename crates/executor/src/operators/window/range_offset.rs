@@ -3,14 +3,15 @@
 use std::ops::Range;
 
 use catalog::{SqlError, SqlResult};
-use expr::{CastMethod, Datum, Expr, Row, SortKey, SqlType, compare, operators};
+use expr::{CastMethod, Datum, Expr, SortKey, SqlType, compare, operators};
 
 use super::frame::Edge;
+use super::partition::Partition;
 use crate::Context;
 
 /// The values of a window's only ORDER BY key, in the type in which offsets are added to them.
-pub struct RangeKeys {
-    values: Vec<Datum>,
+pub struct RangeKeys<'p> {
+    partition: &'p Partition,
     ty: SqlType,
     descending: bool,
     not_null: Range<usize>,
@@ -25,44 +26,52 @@ enum Shifted {
     Indeterminate,
 }
 
-impl RangeKeys {
-    pub fn new(ctx: &Context, key: &SortKey, keys: &[Row]) -> SqlResult<RangeKeys> {
-        let values = keys.iter().map(|key| widened(ctx, &key[0])).collect::<SqlResult<Vec<_>>>()?;
-        let start = values.iter().take_while(|value| value.is_null()).count();
-        let end = start + values[start..].iter().take_while(|value| !value.is_null()).count();
-        let ty = values.get(start).map_or(key.expr.ty(), Datum::natural_type);
-        Ok(RangeKeys { values, ty, descending: key.descending, not_null: start..end })
+impl<'p> RangeKeys<'p> {
+    pub fn new(ctx: &Context, key: &SortKey, partition: &'p Partition) -> SqlResult<RangeKeys<'p>> {
+        let mut keys =
+            RangeKeys { partition, ty: key.expr.ty(), descending: key.descending, not_null: 0..partition.len() };
+        let boundary = keys.first_not(ctx, |value| value.is_null() == key.nulls_first)?;
+        keys.not_null = if key.nulls_first { boundary..partition.len() } else { 0..boundary };
+        if !keys.not_null.is_empty() {
+            keys.ty = keys.value(ctx, keys.not_null.start)?.natural_type();
+        }
+        Ok(keys)
     }
 
-    /// `None` if the key of `row` is NULL. Its frame then has the edges of its peer group.
-    pub fn edge(
-        &self,
-        ctx: &Context,
-        row: usize,
-        offset: &Datum,
-        is_preceding: bool,
-        edge: Edge,
-    ) -> SqlResult<Option<usize>> {
-        if self.values[row].is_null() {
-            return Ok(None);
+    /// If the key of `row` is NULL, its frame has the edges of its peer group.
+    pub fn edge(&self, ctx: &Context, row: usize, offset: &Datum, is_preceding: bool, edge: Edge) -> SqlResult<usize> {
+        if !self.not_null.contains(&row) {
+            return Ok(edge.of(&self.partition.peers(row)?));
         }
-        let bound = match shift(ctx, &self.values[row], &widened(ctx, offset)?, is_preceding != self.descending)? {
-            Shifted::Value(bound) => bound,
-            Shifted::Overflow => return Ok(Some(if is_preceding { self.not_null.start } else { self.not_null.end })),
-            Shifted::Indeterminate => return Ok(Some(edge.of(&self.numbers()))),
-        };
-        let before_edge = self.values[self.not_null.clone()].partition_point(|value| {
-            let order = if self.descending { compare(&bound, value, self.ty) } else { compare(value, &bound, self.ty) };
-            order.is_lt() || order.is_eq() && edge == Edge::End
-        });
-        Ok(Some(self.not_null.start + before_edge))
+        match shift(ctx, &self.value(ctx, row)?, &widened(ctx, offset)?, is_preceding != self.descending)? {
+            Shifted::Value(bound) => self.first_not(ctx, |value| {
+                let order =
+                    if self.descending { compare(&bound, value, self.ty) } else { compare(value, &bound, self.ty) };
+                order.is_lt() || order.is_eq() && edge == Edge::End
+            }),
+            Shifted::Overflow => Ok(if is_preceding { self.not_null.start } else { self.not_null.end }),
+            Shifted::Indeterminate => Ok(edge.of(&self.numbers(ctx)?)),
+        }
     }
 
     /// The rows whose key is neither NULL nor NaN, which sorts above all numbers.
-    fn numbers(&self) -> Range<usize> {
-        let Range { start, end } = self.not_null;
-        let boundary = start + self.values[start..end].partition_point(|value| is_nan(value) == self.descending);
-        if self.descending { boundary..end } else { start..boundary }
+    fn numbers(&self, ctx: &Context) -> SqlResult<Range<usize>> {
+        let boundary = self.first_not(ctx, |value| is_nan(value) == self.descending)?;
+        Ok(if self.descending { boundary..self.not_null.end } else { self.not_null.start..boundary })
+    }
+
+    /// The first of the rows `not_null` for whose key `is_before` does not hold, by binary search.
+    fn first_not(&self, ctx: &Context, is_before: impl Fn(&Datum) -> bool) -> SqlResult<usize> {
+        let Range { start: mut low, end: mut high } = self.not_null;
+        while low < high {
+            let middle = low.midpoint(high);
+            if is_before(&self.value(ctx, middle)?) { low = middle + 1 } else { high = middle }
+        }
+        Ok(low)
+    }
+
+    fn value(&self, ctx: &Context, row: usize) -> SqlResult<Datum> {
+        widened(ctx, &self.partition.order_key(row)?)
     }
 }
 

@@ -6,34 +6,47 @@
 use std::ops::Range;
 
 use catalog::SqlResult;
-use expr::{Accumulator, Datum, Row};
+use env::Reservation;
+use expr::{Accumulator, Datum};
 
+use super::functions::passing_args;
 use crate::Context;
+use crate::spill::Spool;
 
 pub struct Sliding<'a> {
     empty: Accumulator,
-    /// The arguments for each row; `None` for rows that FILTER removes.
-    args: &'a [Option<Row>],
+    args: &'a Spool,
     middle: usize,
     /// The states of the last 0, 1, 2, … rows before the middle.
     front: Vec<Accumulator>,
+    held: Reservation,
     /// The state of the rows from the middle to `end`.
     back: Accumulator,
     end: usize,
 }
 
 impl<'a> Sliding<'a> {
-    pub fn new(empty: Accumulator, args: &'a [Option<Row>]) -> Sliding<'a> {
-        Sliding { front: vec![empty.clone()], back: empty.clone(), empty, args, middle: 0, end: 0 }
+    pub fn new(ctx: &Context, empty: Accumulator, args: &'a Spool) -> Sliding<'a> {
+        Sliding {
+            front: vec![empty.clone()],
+            held: ctx.reservation(),
+            back: empty.clone(),
+            empty,
+            args,
+            middle: 0,
+            end: 0,
+        }
     }
 
     pub async fn value(&mut self, ctx: &Context, frame: Range<usize>) -> SqlResult<Datum> {
         if frame.start > self.middle || self.middle - frame.start >= self.front.len() || frame.end < self.end {
             self.restart(ctx, &frame).await?;
         }
-        for args in self.args[self.end..frame.end].iter().flatten() {
+        for row in self.end..frame.end {
             ctx.step().await?;
-            self.back.update(args, &ctx.eval())?;
+            if let Some(args) = passing_args(&self.args.row(row)?) {
+                self.back.update(args, &ctx.eval())?;
+            }
         }
         self.end = frame.end;
         let mut state = self.front[self.middle - frame.start].clone();
@@ -44,10 +57,12 @@ impl<'a> Sliding<'a> {
     /// Puts the middle at the end of `frame`.
     async fn restart(&mut self, ctx: &Context, frame: &Range<usize>) -> SqlResult<()> {
         self.front.truncate(1);
+        let bytes = (frame.len() + 1) * size_of::<Accumulator>();
+        self.held.grow(bytes.saturating_sub(self.held.bytes()))?;
         for row in frame.clone().rev() {
             ctx.step().await?;
             let mut state = self.empty.clone();
-            if let Some(args) = &self.args[row] {
+            if let Some(args) = passing_args(&self.args.row(row)?) {
                 state.update(args, &ctx.eval())?;
             }
             state.merge(self.front[self.front.len() - 1].clone())?;

@@ -1,0 +1,149 @@
+//! Rows that are appended and then read by position, as often as needed. They move to a file when memory runs out.
+
+use std::collections::VecDeque;
+use std::ops::Deref;
+use std::sync::Arc;
+
+use catalog::SqlResult;
+use expr::Datum;
+use parking_lot::Mutex;
+
+use super::{Meter, RunWriter, SpillFile, WorkMemory};
+use crate::{BATCH_ROWS, Batch, Context, datum_bytes};
+
+/// The budget is asked whenever the rows have grown by this much.
+const CHARGE_BYTES: usize = 8 << 10;
+
+/// This much of the file stays decoded, besides the last block that was read. It suffices for a binary search near the
+/// previous one.
+const CACHED_BYTES: usize = 2 << 20;
+
+pub struct Spool {
+    /// The first rows.
+    written: Option<RunWriter>,
+    /// The others, their size, and the part of it that is charged.
+    tail: Batch,
+    bytes: usize,
+    charged: usize,
+    memory: Option<WorkMemory>,
+    meter: Meter,
+    /// The most recently used first.
+    cache: Mutex<VecDeque<Cached>>,
+}
+
+/// A block of the file, with the position of its first row.
+struct Cached {
+    first: usize,
+    rows: Arc<Batch>,
+    bytes: usize,
+}
+
+pub enum SpooledRow<'s> {
+    InMemory(&'s [Datum]),
+    InBlock(Arc<Batch>, usize),
+}
+
+impl Deref for SpooledRow<'_> {
+    type Target = [Datum];
+
+    #[inline]
+    fn deref(&self) -> &[Datum] {
+        match self {
+            SpooledRow::InMemory(row) => row,
+            SpooledRow::InBlock(block, index) => block.row(*index),
+        }
+    }
+}
+
+impl Spool {
+    pub fn new(meter: &Meter) -> Spool {
+        let (tail, cache) = (Batch::default(), Mutex::default());
+        Spool { written: None, tail, bytes: 0, charged: 0, memory: None, meter: meter.clone(), cache }
+    }
+
+    pub fn len(&self) -> usize {
+        self.rows_written() + self.tail.len()
+    }
+
+    fn rows_written(&self) -> usize {
+        self.written.as_ref().map_or(0, RunWriter::rows_written)
+    }
+
+    pub fn push(&mut self, ctx: &Context, row: impl IntoIterator<Item = Datum>) -> SqlResult<()> {
+        self.tail.push(row.into_iter().inspect(|value| self.bytes += datum_bytes(value)));
+        self.charge(ctx)
+    }
+
+    pub fn append(&mut self, ctx: &Context, batch: Batch) -> SqlResult<()> {
+        self.bytes += batch.bytes();
+        self.tail.append(batch);
+        self.charge(ctx)
+    }
+
+    fn charge(&mut self, ctx: &Context) -> SqlResult<()> {
+        if self.bytes < self.charged + CHARGE_BYTES {
+            return Ok(());
+        }
+        let memory = self.memory.get_or_insert_with(|| WorkMemory::new(ctx, &self.meter));
+        if self.written.is_none() && memory.fits(self.bytes) {
+            self.charged = self.bytes;
+            return Ok(());
+        }
+        let written = match &mut self.written {
+            Some(written) => written,
+            None => self.written.insert(SpillFile::create(ctx, &self.meter)?.begin_run()),
+        };
+        std::mem::take(&mut self.tail).iter().try_for_each(|row| written.push(row))?;
+        (self.bytes, self.charged) = (0, 0);
+        memory.release();
+        written.flush()
+    }
+
+    #[inline]
+    pub fn row(&self, position: usize) -> SqlResult<SpooledRow<'_>> {
+        match position.checked_sub(self.rows_written()) {
+            Some(index) => Ok(SpooledRow::InMemory(self.tail.row(index))),
+            None => self.block_with(position).map(|(first, block)| SpooledRow::InBlock(block, position - first)),
+        }
+    }
+
+    /// Copies the next rows from `position` on, and advances it past them. `None` at the end.
+    pub fn batch_at(&self, position: &mut usize) -> SqlResult<Option<Batch>> {
+        let mut batch = Batch::default();
+        for row in (*position..self.len()).take(BATCH_ROWS) {
+            batch.push_parts(&[&self.row(row)?]);
+        }
+        *position += batch.len();
+        Ok(batch.non_empty())
+    }
+
+    fn block_with(&self, position: usize) -> SqlResult<(usize, Arc<Batch>)> {
+        let cache = &mut *self.cache.lock();
+        let found =
+            cache.iter().position(|cached| (cached.first..cached.first + cached.rows.len()).contains(&position));
+        let cached = match found.and_then(|index| cache.remove(index)) {
+            Some(cached) => cached,
+            None => {
+                let mut bytes = 0;
+                cache.retain(|cached| {
+                    bytes += cached.bytes;
+                    bytes <= CACHED_BYTES
+                });
+                let (first, rows) = self.written.as_ref().expect("the row was written").block_with(position)?;
+                Cached { first, bytes: rows.bytes(), rows: Arc::new(rows) }
+            }
+        };
+        let block = (cached.first, cached.rows.clone());
+        cache.push_front(cached);
+        Ok(block)
+    }
+
+    /// Removes all rows. A small allocation is kept for the next ones.
+    pub fn clear(&mut self) {
+        if self.memory.is_some() {
+            *self = Spool::new(&self.meter);
+        }
+        self.tail.truncate(0);
+        self.bytes = 0;
+    }
+}
