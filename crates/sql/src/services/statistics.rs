@@ -134,6 +134,7 @@ impl Server {
             memory: &memory,
             cancel: &cancel,
             pace: Pace::default(),
+            is_automatic: true,
         };
         let mut statistics = analysis.run(table, table.row_columns().collect()).await?;
         statistics.analyzed_at = entry.current().and_then(|earlier| earlier.analyzed_at);

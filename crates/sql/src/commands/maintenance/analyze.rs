@@ -43,6 +43,7 @@ pub async fn run(cx: &StatementContext, targets: &[MaintenanceTarget], options: 
         memory: &ctx.shared.memory,
         cancel: &ctx.shared.cancel,
         pace: Pace::default(),
+        is_automatic: false,
     };
     for (table, names) in work {
         cx.guard(analyze(cx, &analysis, &table, names, options)).await?;
