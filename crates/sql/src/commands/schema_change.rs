@@ -11,6 +11,7 @@ use keyspace::{IndexId, Key, NodeId};
 use parking_lot::Mutex;
 use planner::bind::Environment;
 use planner::plan::Plan;
+use planner::statistics::TableStatistics;
 use syntax::ast::{Access, Ddl, ObjectKind, SettingValue};
 use txn::Isolation;
 
@@ -234,6 +235,10 @@ impl DdlHost for Host<'_> {
             }
             Ok(root.changed().unwrap_or(rows))
         })
+    }
+
+    fn statistics<'a>(&'a self, table: &'a Table) -> BoxFuture<'a, SqlResult<Option<Arc<TableStatistics>>>> {
+        Box::pin(self.cx.server().stored_statistics(table))
     }
 
     fn restrict_to(&self, owner: Oid) -> Box<dyn Send> {

@@ -8,6 +8,7 @@ use expr::{Datum, Expr, Oid, Row, SqlType};
 use keyspace::{IndexId, Key, NodeId};
 use planner::bind::Environment;
 use planner::plan::Plan;
+use planner::statistics::TableStatistics;
 use syntax::ast::SettingValue;
 use txn::Transaction;
 
@@ -40,6 +41,9 @@ pub trait DdlHost: Send + Sync {
         plan: &'a Plan,
         each: &'a mut (dyn FnMut(Vec<Row>) -> SqlResult<()> + Send),
     ) -> BoxFuture<'a, SqlResult<u64>>;
+
+    /// The planner's statistics of a table, if it has any.
+    fn statistics<'a>(&'a self, table: &'a Table) -> BoxFuture<'a, SqlResult<Option<Arc<TableStatistics>>>>;
 
     /// The statement's execution context, reading from another catalog.
     fn executor_context(&self, catalog: &Arc<Catalog>) -> SqlResult<executor::Context>;

@@ -59,7 +59,10 @@ pub async fn run(
     let names: Vec<String> = fields.iter().map(|field| field.name.clone()).collect();
     let force = options.force_quote.flags("FORCE_QUOTE", &names)?;
     let mut writer = Writer { options, fields: &fields, force, form: Vec::new() };
-    let mut execution = execution::open(cx, &snapshot, invocation, Consumer::Portal { first: usize::MAX }).await?;
+    // No row can be taken back, so a statement that may restart must have finished before the first is sent.
+    let may_restart = invocation.planned.locks || invocation.planned.calls_volatile_routine;
+    let consumer = if may_restart { Consumer::Portal { first: usize::MAX } } else { Consumer::Draining };
+    let mut execution = execution::open(cx, &snapshot, invocation, consumer).await?;
     let (scope, out) = (cx.eval_scope(), client.begin_copy());
     let work = async {
         out.copy_out(options.format, fields.len())?;

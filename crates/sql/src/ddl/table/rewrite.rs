@@ -7,7 +7,8 @@
 use std::collections::BTreeMap;
 
 use catalog::{
-    CheckDescriptor, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, SqlError, SqlResult, Table, TableDescriptor,
+    CheckDescriptor, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, SqlError, SqlResult, Table,
+    TableDescriptor,
 };
 use expr::{CastMethod, Datum, Expr, Oid, SqlType};
 use keyspace::{IndexId, index_span};
@@ -58,7 +59,7 @@ pub async fn copy_rows(
         values.get(&column.id).cloned().or(kept).unwrap_or(Expr::Const { value: Datum::Null, ty: column.ty })
     };
     let exprs = new.visible_columns().map(value).collect();
-    let input = Box::new(scan(old, old.visible_columns()));
+    let input = Box::new(whole_scan(editor, old, old.visible_columns().collect()).await?);
     let rows = Plan::new(Node::Project { input, exprs }, new.visible_columns().map(field).collect());
     let plan = bind::load_rows(new, rows, None);
     load(editor, new, &plan).await.map(drop)
@@ -67,16 +68,30 @@ pub async fn copy_rows(
 /// Writes the entries of a new index of `table`, which is saved already.
 pub async fn build_index(editor: &mut Editor<'_>, table: &Table, index: IndexId) -> SqlResult<()> {
     editor.own_index(table.storage().expect("only a relation with rows builds an index"), index);
-    let plan = bind::load_rows(table, scan(table, table.row_columns()), Some(index));
-    load(editor, table, &plan).await.map(drop)
+    let is_part_of = |index: &IndexDescriptor, column: ColumnId| {
+        !index.is_plain() || index.include.contains(&column) || index.columns.iter().any(|part| part.column == column)
+    };
+    let indexes = || table.index(index).into_iter().chain(table.index(IndexId::PRIMARY));
+    let read: Vec<_> =
+        table.row_columns().filter(|column| indexes().any(|index| is_part_of(index, column.id))).collect();
+    let value = |column: &ColumnDescriptor| match read.iter().position(|read| read.id == column.id) {
+        Some(index) => Expr::Column { index, ty: column.ty },
+        None => Expr::Const { value: Datum::Null, ty: column.ty },
+    };
+    let exprs = table.row_columns().map(value).collect();
+    let rows = whole_scan(editor, table, read).await?.project(exprs);
+    load(editor, table, &bind::load_rows(table, rows, Some(index))).await.map(drop)
 }
 
 /// Stores the result of a query in a table that is saved already. Returns the row count.
-pub async fn load_query(editor: &mut Editor<'_>, table: &Table, query: Bound) -> SqlResult<u64> {
+pub async fn load_query(editor: &mut Editor<'_>, table: &Table, mut query: Bound) -> SqlResult<u64> {
     editor.catalog.authorize(&editor.path, &query.privileges)?;
+    let mut statistics = BTreeMap::new();
     for (source, how) in &query.tables {
         editor.cx.used.record(source, *how);
+        statistics.insert(source.oid, editor.cx.host.statistics(source).await?);
     }
+    query.plan.attach_statistics(&mut |source| statistics.get(&source.oid)?.clone());
     let plan = bind::load_rows(table, query.plan, None);
     let plan =
         optimise(plan, &mut Planning { slots: query.slots, cancellation: &|| editor.cx.host.check_cancellation() })?;
@@ -168,6 +183,16 @@ fn null_violation(editor: &Editor<'_>, table: &Table, column: &str) -> SqlError 
 
 fn field(column: &ColumnDescriptor) -> Field {
     Field { name: column.name.clone(), ty: column.ty, origin: None }
+}
+
+/// A scan that the ranges may run in columns, and in parallel.
+async fn whole_scan(editor: &Editor<'_>, table: &Table, columns: Vec<&ColumnDescriptor>) -> SqlResult<Plan> {
+    let (statistics, mut plan) = (editor.cx.host.statistics(table).await?, scan(table, columns.into_iter()));
+    if let Node::Scan(scan) = &mut plan.node {
+        scan.rows_read = statistics.as_ref().map_or(f64::INFINITY, |statistics| statistics.rows);
+        scan.statistics = statistics;
+    }
+    Ok(plan)
 }
 
 fn scan<'c>(table: &Table, columns: impl Iterator<Item = &'c ColumnDescriptor>) -> Plan {
