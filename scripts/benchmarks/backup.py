@@ -67,6 +67,11 @@ def run(comparison: Comparison) -> None:
         tool(programs / "pgbench", "-iq", "-I", "dtpg", "-s", str(comparison.options.backup_scale), server.dsn)
     with memory_growth(cairn, "  memory of a node"):
         comparison.duration("backup", back_up)
+    full = size_of(folder)
+    cairn.run("update pgbench_accounts set abalance = aid where aid % 100 = 0")
+    back_up(cairn)
+    print(f"{'  size of the backup':30}{f'{dump.stat().st_size / MIB:,.1f} MiB':>13}{f'{full / MIB:,.1f} MiB':>13}")
+    print(f"{'  increment after changing 1% of the rows':43}{f'{(size_of(folder) - full) / MIB:,.1f} MiB':>13}")
     with memory_growth(cairn, "  memory of a node"):
         comparison.duration("restore", restore)
     for server in comparison.servers:
@@ -74,8 +79,3 @@ def run(comparison: Comparison) -> None:
         contents = {subprocess.check_output([*query, dsn(server.ports[0], name)]) for name in ("bench", "restored")}
         if len(contents) > 1:
             comparison.record("restore", ["", "failed"], 0, f"{server.name}: THE ROWS DIFFER")
-    full = size_of(folder)
-    cairn.run("update pgbench_accounts set abalance = aid where aid % 100 = 0")
-    back_up(cairn)
-    print(f"{'  size of the backup':30}{f'{dump.stat().st_size / MIB:,.1f} MiB':>13}{f'{full / MIB:,.1f} MiB':>13}")
-    print(f"{'  increment after changing 1% of the rows':43}{f'{(size_of(folder) - full) / MIB:,.1f} MiB':>13}")
