@@ -224,6 +224,16 @@ pub struct Rows {
 }
 
 impl Rows {
+    /// How many of the next rows it takes to reach `bytes`, or all of them.
+    pub fn count_reaching(&self, bytes: usize) -> usize {
+        let mut sum = 0;
+        let reaches = |value: &Datum| {
+            sum += size_of::<Datum>() + value.heap_bytes();
+            sum >= bytes
+        };
+        self.values.as_slice().iter().position(reaches).map_or(self.len, |index| index / self.width + 1)
+    }
+
     /// Removes up to `rows_max` rows; `None` if none is left.
     pub fn next_batch(&mut self, rows_max: usize) -> Option<Batch> {
         let len = self.len.min(rows_max);
@@ -253,4 +263,17 @@ pub fn copy_batch(rows: &[Row], position: &mut usize) -> Option<Batch> {
     rows[*position..].iter().take(BATCH_ROWS).for_each(|row| batch.push_parts(&[row]));
     *position += batch.len();
     batch.non_empty()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shared_value_counts_once_for_each_row() {
+        let (mut batch, large) = (Batch::default(), Datum::text("x".repeat(1000)));
+        (0..10).for_each(|_| batch.push([Datum::Null, large.clone()]));
+        let rows = batch.into_iter();
+        assert_eq!([1, 2500, 1 << 20].map(|bytes| rows.count_reaching(bytes)), [1, 3, 10]);
+    }
 }

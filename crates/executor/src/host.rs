@@ -6,6 +6,7 @@ use catalog::{Catalog, ColumnId, SqlResult, TableDescriptor};
 use env::BoxFuture;
 use expr::{Datum, Environment, EvalContext, Expr, FunctionId, Oid, Row, SqlType};
 
+use crate::shuffle::Shuffling;
 use crate::write::TriggerCall;
 use crate::{Context, SpillSpace};
 
@@ -75,6 +76,11 @@ pub trait Host: Send + Sync {
 
     /// `None` if the node cannot write temporary files.
     fn spill_space(&self) -> Option<SpillSpace>;
+
+    /// `None` if the statement must not shuffle.
+    fn shuffling(&self) -> Option<Shuffling> {
+        None
+    }
 
     /// True if every node supports this cluster version.
     fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool>;

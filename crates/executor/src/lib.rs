@@ -47,7 +47,7 @@ pub use demand::Demand;
 pub use eval::may_wait;
 pub use host::Host;
 pub use operator::{BoxOperator, BufferedInput, NextBatch, Operator, collect};
-pub use operators::{ScanFragment, fragments, open, open_for};
+pub use operators::{ScanFragment, fragments, open, open_for, shuffle};
 pub use pace::Pace;
 pub use plan_ref::PlanRef;
 pub use point::{PointRead, PointUpdate};

@@ -52,6 +52,12 @@ impl Profile {
         Recorder { profile: self.clone(), plan: address(plan) }
     }
 
+    /// For a node that the tasks of a shuffle have run.
+    pub(crate) fn shuffled(&self, plan: &Plan, partitions: usize) -> Recorder {
+        self.update(address(plan), |actual, _| actual.partitions = partitions as u64);
+        Recorder { profile: self.clone(), plan: address(plan) }
+    }
+
     pub(crate) fn instrument(&self, plan: &Plan, operator: BoxOperator) -> BoxOperator {
         self.update(address(plan), |actual, _| actual.loops += 1);
         Box::new(Instrumented { recorder: Recorder { profile: self.clone(), plan: address(plan) }, operator })

@@ -30,7 +30,8 @@ use crate::operator::KeyFilters;
 use crate::spans::{Targets, scan_targets};
 use crate::{BATCH_ROWS, Batch, Context, Demand, NextBatch, Operator, PlanRef};
 
-pub use self::fragment::{FragmentScan, Wanted};
+pub use self::fragment::{FragmentScan, Part, Wanted, plan_fragment, wanted_columns};
+pub use self::push_down::{fragment_over, program_over, self_contained};
 pub use self::reader::{KeyedRow, Reader};
 pub use self::skip_locked::SkipLockedScan;
 
@@ -108,16 +109,11 @@ impl Scan {
     /// The ranges evaluate the filter if they can. Otherwise they send the columns that it needs.
     async fn open_fragment(&mut self, ctx: &Context) -> SqlResult<Option<FragmentScan>> {
         let (node, key_filters) = (&self.node, &self.key_filters);
-        let rows = |filter, is_wanted| Wanted {
-            filter,
-            key_filters,
-            reduction: Reduction::Rows { is_wanted },
-            is_small: false,
-        };
-        let is_wanted = node.columns.iter().map(|column| !node.filter_only.contains(column)).collect();
-        match FragmentScan::open(ctx, node, rows(node.filter.as_ref(), is_wanted)).await? {
+        let rows = |filter, reduction| Wanted { filter, key_filters, reduction, is_small: false };
+        match FragmentScan::open(ctx, node, rows(node.filter.as_ref(), wanted_columns(node))).await? {
             None if node.filter.is_some() => {
-                FragmentScan::open(ctx, node, rows(None, vec![true; node.columns.len()])).await
+                let all_columns = Reduction::Rows { is_wanted: vec![true; node.columns.len()] };
+                FragmentScan::open(ctx, node, rows(None, all_columns)).await
             }
             filtered => {
                 self.filter.take_if(|_| filtered.is_some());

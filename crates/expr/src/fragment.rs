@@ -2,28 +2,31 @@
 //! [blocks](crate::columnar) of a whole page.
 //!
 //! ```text
-//! fragment = FORMAT body(program) reduction key_filter…
+//! fragment = (FORMAT | PARTITIONED partition) body(program) reduction key_filter…
 //! result   = uint(rows that passed the filter) uint(tuples) tuple…
 //! ```
 //!
 //! A fragment travels in place of a [`Program`], and the range responds with one entry whose value is the result. The
 //! gateway reduces the results of all pages once more. Fragments need cluster version 5; key filters and
-//! [`Reduction::Rows`] need version 6.
+//! [`Reduction::Rows`] need version 6, and partitions version 7.
 
 mod best;
 mod groups;
 mod key_filter;
+mod partition;
 mod reducer;
 
 pub use self::key_filter::KeyFilter;
+pub use self::partition::Partition;
 pub use self::reducer::Reducer;
 use crate::program::Program;
 use crate::stored::{self, Malformed, take_count, take_u8};
 use crate::tree::codec;
 use crate::{Aggregate, AggregateKind, Datum, Expr, SortKey};
 
-/// The first byte, which no version of a program has.
+/// The first bytes, which no version of a program has.
 const FORMAT: u8 = 0x80;
+const PARTITIONED: u8 = 0x81;
 
 const AGGREGATE: u8 = 1;
 const TOP_N: u8 = 2;
@@ -35,6 +38,8 @@ pub struct Fragment {
     pub program: Program,
     /// Each with the position of its column. The program's filter sees only the rows that pass them.
     pub key_filters: Vec<(usize, KeyFilter)>,
+    /// Of the rows that pass the filter, only these are reduced.
+    pub partition: Option<Partition>,
     pub reduction: Reduction,
 }
 
@@ -72,7 +77,12 @@ impl Fragment {
     }
 
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = vec![FORMAT];
+        let mut out = vec![if self.partition.is_some() { PARTITIONED } else { FORMAT }];
+        if let Some(Partition { keys, number, count }) = &self.partition {
+            put_list(&mut out, keys, codec::put);
+            stored::put_uint(&mut out, u64::from(*number));
+            stored::put_uint(&mut out, u64::from(*count));
+        }
         stored::put_body(&mut out, &self.program.encode());
         match &self.reduction {
             Reduction::Aggregate { keys, calls } => {
@@ -99,8 +109,13 @@ impl Fragment {
 
     /// `None` if the bytes are not a fragment, but perhaps a program.
     pub fn decode(bytes: &[u8]) -> Result<Option<Fragment>, Malformed> {
-        let Some(mut input) = bytes.strip_prefix(&[FORMAT]) else { return Ok(None) };
+        let Some((format @ (&FORMAT | &PARTITIONED), mut input)) = bytes.split_first() else { return Ok(None) };
         let input = &mut input;
+        let mut partition = None;
+        if *format == PARTITIONED {
+            let keys = take_list(input, codec::take)?;
+            partition = Some(Partition { keys, number: take_number(input)?, count: take_number(input)? });
+        }
         let program = Program::decode(stored::take_body(input)?)?.ok_or(Malformed)?;
         let mut reduction = match take_u8(input)? {
             AGGREGATE => {
@@ -122,11 +137,12 @@ impl Fragment {
             _ => matches!(node, Expr::Param { .. } | Expr::Let { .. }),
         };
         if key_filters.iter().any(|(column, _)| *column >= program.layout.width)
+            || partition.iter().flat_map(|partition| &partition.keys).any(|key| key.any(&mut is_out_of_range))
             || reduction.exprs_mut().iter().any(|expr| expr.any(&mut is_out_of_range))
         {
             return Err(Malformed);
         }
-        Ok(Some(Fragment { program, key_filters, reduction }))
+        Ok(Some(Fragment { program, key_filters, partition, reduction }))
     }
 }
 

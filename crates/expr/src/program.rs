@@ -38,18 +38,27 @@ pub struct Program {
 /// A program and its row buffer.
 pub struct Runner {
     program: Program,
+    /// Decodes only the columns that the filter reads, if it leaves out any.
+    filter_layout: Option<Layout>,
     row: Row,
 }
 
 impl Runner {
     pub fn new(program: Program) -> Runner {
-        Runner { program, row: Row::new() }
+        let of_filter = |filter: &Expr| {
+            let is_read =
+                |position| filter.any(&mut |node| matches!(node, Expr::Column { index, .. } if *index == position));
+            let mut layout = program.layout.clone();
+            layout.value.retain(|(_, position, _)| is_read(*position));
+            (layout.value.len() < program.layout.value.len()).then_some(layout)
+        };
+        Runner { filter_layout: program.filter.as_ref().and_then(of_filter), program, row: Row::new() }
     }
 
     /// Appends the tuple of a row that passes the filter. Returns false if it does not pass.
     pub fn run(&mut self, key: &[u8], value: &[u8], out: &mut Vec<u8>) -> EvalResult<bool> {
         let program = &self.program;
-        program.layout.decode(key, value, &mut self.row)?;
+        self.filter_layout.as_ref().unwrap_or(&program.layout).decode(key, value, &mut self.row)?;
         if let Some(filter) = &program.filter {
             let context = EvalContext::new(&program.settings, &NoEnvironment)
                 .with_params(&program.params)
@@ -57,6 +66,9 @@ impl Runner {
             if filter.eval_bool(&self.row, &context)? != Some(true) {
                 return Ok(false);
             }
+        }
+        if self.filter_layout.is_some() {
+            program.layout.read_value(value, &mut self.row[..])?;
         }
         program.output.iter().for_each(|position| stored::put(out, &self.row[*position]));
         Ok(true)

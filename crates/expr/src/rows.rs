@@ -91,7 +91,7 @@ impl Layout {
         if self.value.is_empty() { Ok(()) } else { self.read_value(value, row) }
     }
 
-    fn read_value(&self, value: &[u8], row: &mut (impl Fields + ?Sized)) -> Result<(), Malformed> {
+    pub(crate) fn read_value(&self, value: &[u8], row: &mut (impl Fields + ?Sized)) -> Result<(), Malformed> {
         let mut rest = value.strip_prefix(&[VERSION]).ok_or(Malformed)?;
         let mut wanted = &self.value[..];
         while let [(wanted_id, position, default), later @ ..] = wanted {

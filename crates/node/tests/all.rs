@@ -12,3 +12,4 @@ mod host;
 mod local_cluster;
 mod processes;
 mod round_trips;
+mod shuffles;

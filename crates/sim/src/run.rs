@@ -134,10 +134,14 @@ impl Run {
     fn new(world: &World, options: &SimOptions) -> Run {
         let mut random = world.split_random();
         let clocks: Vec<ClockFaults> = (0..options.nodes).map(|_| draw_clocks(&mut random)).collect();
-        let cluster = SimCluster::new(world, draw_knobs(&mut random), &clocks);
-        let (bank, on_call) = (Bank::new(world, 9), OnCall::new(world, 3));
-        let drawn = Kind::draw(&mut random);
+        let (knobs, drawn) = (draw_knobs(&mut random), Kind::draw(&mut random));
         let kinds = options.workloads.as_ref().unwrap_or(&drawn);
+        if kinds.contains(&Kind::Bulk) {
+            // Its megabytes would otherwise make thousands of ranges, which are still splitting when the run ends.
+            knobs.range_bytes_max.set(knobs.range_bytes_max.get().max(1 << 20));
+        }
+        let cluster = SimCluster::new(world, knobs, &clocks);
+        let (bank, on_call) = (Bank::new(world, 9), OnCall::new(world, 3));
         let recorded: Vec<_> = kinds.iter().map(|kind| kind.prepare(world, &mut random)).collect();
         let mut split_keys = [bank.more_split_keys(), on_call.more_split_keys()].concat();
         split_keys.extend(recorded.iter().flat_map(|recorded| recorded.more_split_keys()));

@@ -19,7 +19,7 @@ use planner::plan::Node;
 use self::groups::{Finished, Groups};
 pub use self::transition::Transition;
 use super::project::input_column;
-use super::{open, reduction};
+use super::reduction;
 use crate::expressions::Evaluator;
 use crate::operator::KeyFilters;
 use crate::ordering::{RowOrder, Sorter};
@@ -56,15 +56,9 @@ struct Running {
 }
 
 impl Aggregation {
-    pub fn open(plan: &PlanRef, scope: &Scope) -> SqlResult<Aggregation> {
-        let input = Some(open(&plan.input(0), scope)?);
-        Ok(Aggregation {
-            plan: plan.clone(),
-            scope: scope.clone(),
-            input,
-            key_filters: KeyFilters::new(),
-            running: None,
-        })
+    pub fn over(plan: &PlanRef, input: BoxOperator, scope: &Scope) -> Aggregation {
+        let (plan, scope) = (plan.clone(), scope.clone());
+        Aggregation { plan, scope, input: Some(input), key_filters: KeyFilters::new(), running: None }
     }
 
     async fn start(&mut self, ctx: &Context, whole: BoxOperator) -> SqlResult<Running> {

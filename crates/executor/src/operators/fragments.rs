@@ -6,7 +6,8 @@ use keyspace::Span;
 use planner::plan::{Node, Scan};
 
 use super::limit::limit_count;
-use super::reduction;
+use super::shuffle::Stage;
+use super::{reduction, shuffled_stage};
 use crate::operator::KeyFilters;
 use crate::scan::Reader;
 use crate::spans::{Targets, targets};
@@ -22,8 +23,9 @@ pub struct ScanFragment {
 
 /// The scans of `plan`, in the order in which EXPLAIN shows them. The statement has `params` parameters. Nothing is read.
 pub async fn fragments(ctx: &Context, plan: &PlanRef, params: usize) -> SqlResult<Vec<ScanFragment>> {
-    let (mut found, mut pending) = (Vec::new(), vec![(plan.clone(), None)]);
-    while let Some((plan, reduction)) = pending.pop() {
+    let (mut found, mut pending) = (Vec::new(), vec![(plan.clone(), None, false)]);
+    while let Some((plan, reduction, is_limited)) = pending.pop() {
+        let shuffle = if is_limited { None } else { shuffle_of(ctx, &plan, reduction.is_some()).await? };
         if let Some(scan) = plan.try_map(|plan| plan.node.scan()) {
             let has_slot =
                 |expr: &Expr| expr.any(&mut |part| matches!(part, Expr::Param { index, .. } if *index >= params));
@@ -33,12 +35,27 @@ pub async fn fragments(ctx: &Context, plan: &PlanRef, params: usize) -> SqlResul
             });
         }
         let reduction = match plan.node {
+            _ if shuffle.is_some() => shuffle,
             Node::Project { .. } => reduction,
+            Node::Filter { .. } if Stage::of(&plan).is_some() => reduction,
             _ => reduction_below(ctx, &plan).await?,
         };
-        pending.extend((0..plan.node.input_list().len()).rev().map(|input| (plan.input(input), reduction)));
+        // Whether the consumer of the first input may stop early.
+        let is_limited = match plan.node {
+            Node::Limit { .. } => true,
+            Node::Sort { .. } | Node::Aggregate { .. } | Node::Window { .. } | Node::Distinct { .. } => false,
+            _ => is_limited,
+        };
+        let inputs = (0..plan.node.input_list().len()).rev();
+        pending.extend(inputs.map(|input| (plan.input(input), reduction, is_limited && input == 0)));
     }
     Ok(found)
+}
+
+/// The last step of the scans below `plan`, if that is shuffled. `is_reduced`: the tasks begin an aggregate or a top-n above it.
+async fn shuffle_of(ctx: &Context, plan: &PlanRef, is_reduced: bool) -> SqlResult<Option<&'static str>> {
+    let Some(stage) = (if is_reduced { Stage::of(plan) } else { shuffled_stage(plan) }) else { return Ok(None) };
+    Ok(stage.open(ctx, stage.all_rows(), &Scope::default()).await?.map(|_| stage.name()))
 }
 
 /// The first step of `plan` that the ranges of its input would do.

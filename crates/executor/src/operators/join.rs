@@ -96,6 +96,12 @@ impl Join {
         };
         let left = open_input(plan.input(0), &left_hint, demand)?;
         let right = open_input(plan.input(1), &right_hint, &Demand::default())?;
+        Ok(Join { left_hint, right_hint, ..Join::over(plan, left, right, scope, demand) })
+    }
+
+    pub fn over(plan: &PlanRef, left: BoxOperator, right: BoxOperator, scope: &Scope, demand: &Demand) -> Join {
+        let node = node_part!(plan, Node::Join(join) => join);
+        let keys = node.map(|join| join.equal.as_slice());
         let spec = JoinSpec {
             left_keys: keys.each().map(|key| key.map(|key| &key.left)).collect(),
             right_keys: keys.each().map(|key| key.map(|key| &key.right)).collect(),
@@ -104,7 +110,7 @@ impl Join {
             level: 0,
             node,
         };
-        Ok(Join { left_hint, right_hint, ..Join::new(spec, left, right, demand) })
+        Join::new(spec, left, right, demand)
     }
 
     fn new(spec: JoinSpec, left: BoxOperator, right: BoxOperator, demand: &Demand) -> Join {

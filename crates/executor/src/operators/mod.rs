@@ -21,6 +21,7 @@ mod reduction;
 mod sample;
 mod set_operation;
 mod set_rows;
+pub mod shuffle;
 mod sort;
 mod values;
 mod virtual_scan;
@@ -30,6 +31,7 @@ use catalog::SqlResult;
 use planner::plan::{self, Node, deeper};
 
 pub use self::fragments::{ScanFragment, fragments};
+use self::shuffle::{Adaptive, Stage};
 use crate::plan_ref::node_part;
 use crate::scan::Scan;
 use crate::{BoxOperator, Demand, PlanRef, Scope, write};
@@ -42,7 +44,26 @@ pub fn open(plan: &PlanRef, scope: &Scope) -> SqlResult<BoxOperator> {
 /// Like [`open`], for a consumer that may stop early.
 pub fn open_for(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOperator> {
     let operator = deeper(|| open_node(plan, scope, demand))?;
-    Ok(scope.measured(plan, operator))
+    let operator = scope.measured(plan, operator);
+    Ok(match shuffled_stage(plan) {
+        Some(stage) => Box::new(Adaptive::new(stage, operator, scope, demand)),
+        None => operator,
+    })
+}
+
+/// The stage that computes `plan`, unless the order of its rows matters or sending them would cost more than the shuffle saves.
+fn shuffled_stage(plan: &PlanRef) -> Option<Stage> {
+    let shrinks = |join: &plan::Join| plan.rows <= join.left.rows + join.right.rows;
+    Stage::of(plan).filter(|stage| !stage.is_ordered() && !matches!(&plan.node, Node::Join(join) if !shrinks(join)))
+}
+
+/// Opens the operator of a join or an aggregate over these inputs, in place of those of the plan.
+fn open_over(plan: &PlanRef, mut inputs: Vec<BoxOperator>) -> BoxOperator {
+    let (scope, first) = (&Scope::default(), inputs.remove(0));
+    match inputs.pop() {
+        Some(second) => Box::new(join::Join::over(plan, first, second, scope, &Demand::default())),
+        None => Box::new(aggregate::Aggregation::over(plan, first, scope)),
+    }
 }
 
 fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOperator> {
@@ -64,7 +85,7 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOpe
         Node::Join(_) => Box::new(join::Join::open(plan, scope, demand)?),
         Node::LookupJoin { kind, .. } => Box::new(lookup_join::LookupJoin::new(streamed()?, *kind, plan, demand)),
         Node::Apply(_) => apply::open(streamed()?, plan, scope, demand),
-        Node::Aggregate { .. } => Box::new(aggregate::Aggregation::open(plan, scope)?),
+        Node::Aggregate { .. } => Box::new(aggregate::Aggregation::over(plan, whole()?, scope)),
         Node::Window { .. } => window::open(whole()?, plan, &scope.meter(plan)),
         Node::Sort { .. } => Box::new(sort::Sort::open(plan, scope)?),
         Node::Limit { .. } => Box::new(limit::Limit::open(plan, scope, demand)?),

@@ -1,4 +1,4 @@
-//! Lets the ranges do the first step of an aggregate or a top-n whose input is a scan.
+//! Lets other nodes do the first step of an aggregate or a top-n: the ranges of a scan, or the tasks of a shuffle.
 
 use catalog::SqlResult;
 use expr::fragment::Reduction;
@@ -8,6 +8,7 @@ use planner::plan::expression::{is_volatile, substitute};
 use planner::plan::failure::can_fail;
 
 use super::project::{Project, input_column};
+use super::shuffle::Stage;
 use crate::operator::KeyFilters;
 use crate::plan_ref::node_part;
 use crate::profile::Recorder;
@@ -39,6 +40,9 @@ pub async fn partial_groups(
     let Some(source) = Source::of(plan.input(0)).filter(|_| shrinks && aggregates.iter().all(has_partial_form)) else {
         return Ok(None);
     };
+    if *ordered && source.stage.is_some() {
+        return Ok(None);
+    }
     let reduction = Reduction::Aggregate { keys: keys.clone(), calls: aggregates.clone() };
     source.open(ctx, reduction, key_filters, plan.rows <= FEW_TUPLES as f64, scope).await
 }
@@ -61,9 +65,10 @@ pub async fn first_rows(
     })
 }
 
-/// A large scan, and the projection above it if there is one.
+/// A large scan or a stage, and the projection above it if there is one.
 struct Source {
-    scan: PlanRef,
+    plan: PlanRef,
+    stage: Option<Stage>,
     projection: Option<PlanRef<Vec<Expr>>>,
 }
 
@@ -71,15 +76,14 @@ impl Source {
     /// The projection is skipped for most rows, so it must have no effect.
     fn of(plan: PlanRef) -> Option<Source> {
         let is_harmless = |expr: &Expr| !is_volatile(expr) && !expr.calls_routine();
-        let is_large_scan = |node: &Node| matches!(node, Node::Scan(scan) if scan.is_large());
-        match &plan.node {
-            Node::Project { input, exprs } if is_large_scan(&input.node) && exprs.iter().all(is_harmless) => {
-                let projection = Some(node_part!(plan, Node::Project { exprs, .. } => exprs));
-                Some(Source { scan: plan.input(0), projection })
-            }
-            node if is_large_scan(node) => Some(Source { scan: plan, projection: None }),
+        let projection = plan.try_map(|plan| match &plan.node {
+            Node::Project { exprs, .. } if exprs.iter().all(is_harmless) => Some(exprs),
             _ => None,
-        }
+        });
+        let plan = if projection.is_some() { plan.input(0) } else { plan };
+        let stage = Stage::of(&plan);
+        let is_large_scan = matches!(&plan.node, Node::Scan(scan) if scan.is_large());
+        (is_large_scan || stage.is_some()).then_some(Source { plan, stage, projection })
     }
 
     async fn open(
@@ -100,10 +104,13 @@ impl Source {
             }
             key_filters.retain_mut(|(column, _)| input_column(exprs, *column).map(|below| *column = below).is_some());
         }
-        let node = node_part!(self.scan, Node::Scan(scan) => scan);
+        if let Some(stage) = &self.stage {
+            return if key_filters.is_empty() { Box::pin(stage.open(ctx, reduction, scope)).await } else { Ok(None) };
+        }
+        let node = node_part!(self.plan, Node::Scan(scan) => scan);
         let wanted = Wanted { filter: node.filter.as_ref(), key_filters: &key_filters, reduction, is_small };
         let scan = FragmentScan::open(ctx, &node, wanted).await?;
-        Ok(scan.map(|scan| Box::new(Reduced { scan, figures: scope.reduced_scan(&self.scan) }) as BoxOperator))
+        Ok(scan.map(|scan| Box::new(Reduced { scan, figures: scope.reduced_scan(&self.plan) }) as BoxOperator))
     }
 }
 

@@ -12,14 +12,14 @@ use std::collections::VecDeque;
 use catalog::SqlResult;
 use env::Reservation;
 use expr::Expr;
-use expr::fragment::Reduction;
+use expr::fragment::{Fragment, Reduction};
 use keyspace::Span;
 use keyspace::cluster_version::{V5, V6};
 use planner::plan::{KeyRanges, Scan};
 use tokio::sync::oneshot;
 use txn::ScanSpec;
 
-use self::part::Part;
+pub use self::part::Part;
 use super::{Reader, push_down};
 use crate::operator::KeyFilters;
 use crate::spans::{Targets, scan_targets};
@@ -55,36 +55,53 @@ pub struct FragmentScan {
     rows_passed: u64,
 }
 
+/// The reduction that returns the columns which the consumer of the scan reads.
+pub fn wanted_columns(node: &Scan) -> Reduction {
+    Reduction::Rows { is_wanted: node.columns.iter().map(|column| !node.filter_only.contains(column)).collect() }
+}
+
+/// The fragment of a scan, and the spans of its parts. `None` if the ranges cannot run it, or if the scan is too short to gain
+/// from it.
+pub async fn plan_fragment(
+    ctx: &Context,
+    node: &PlanRef<Scan>,
+    wanted: Wanted<'_>,
+) -> SqlResult<Option<(Fragment, Vec<Vec<Span>>)>> {
+    let is_plain = node.is_large()
+        && matches!(node.ranges, KeyRanges::All | KeyRanges::Some(_))
+        && !(node.ordered && node.shards_read().is_some());
+    if !is_plain {
+        return Ok(None);
+    }
+    let (reader, host) = (Reader::new(ctx, node)?, &ctx.shared.host);
+    let fragment = |layout| push_down::fragment_over(wanted.filter, wanted.reduction, layout, ctx);
+    let Some(mut fragment) = reader.entry_layout().and_then(fragment) else { return Ok(None) };
+    let Targets::Spans(spans) = scan_targets(ctx, node, reader.index(), &[]).await? else { return Ok(None) };
+    if spans.iter().any(|span| ctx.txn().has_own_writes(ctx.snapshot(), span)) {
+        return Ok(None);
+    }
+    if host.is_version_active(V6).await {
+        fragment.key_filters = wanted.key_filters.clone();
+    } else if matches!(fragment.reduction, Reduction::Rows { .. }) || !host.is_version_active(V5).await {
+        return Ok(None);
+    }
+    let parts_max = if wanted.is_small { ctx.shared.env.knobs().scan_tasks.max(1) } else { usize::MAX };
+    Ok(Some((fragment, division::parts(node, reader.index(), spans, parts_max))))
+}
+
 impl FragmentScan {
-    /// `None` if the ranges cannot run the fragment, or if the scan is too short to gain from it.
+    /// `None` where [`plan_fragment`] has none.
     pub async fn open(ctx: &Context, node: &PlanRef<Scan>, wanted: Wanted<'_>) -> SqlResult<Option<FragmentScan>> {
-        let is_plain = node.is_large()
-            && matches!(node.ranges, KeyRanges::All | KeyRanges::Some(_))
-            && !(node.ordered && node.shards_read().is_some());
-        if !is_plain {
-            return Ok(None);
-        }
-        let (reader, host) = (Reader::new(ctx, node)?, &ctx.shared.host);
-        let fragment = |layout| push_down::fragment(wanted.filter, wanted.reduction, layout, ctx);
-        let Some(mut fragment) = reader.entry_layout().and_then(fragment) else { return Ok(None) };
-        let Targets::Spans(spans) = scan_targets(ctx, node, reader.index(), &[]).await? else { return Ok(None) };
-        if spans.iter().any(|span| ctx.txn().has_own_writes(ctx.snapshot(), span)) {
-            return Ok(None);
-        }
-        if host.is_version_active(V6).await {
-            fragment.key_filters = wanted.key_filters.clone();
-        } else if matches!(fragment.reduction, Reduction::Rows { .. }) || !host.is_version_active(V5).await {
-            return Ok(None);
-        }
+        let is_small = wanted.is_small;
+        let Some((fragment, parts)) = plan_fragment(ctx, node, wanted).await? else { return Ok(None) };
         let (program, tasks) = (Some(fragment.encode().into()), ctx.shared.env.knobs().scan_tasks.max(1));
-        let parts_max = if wanted.is_small { tasks } else { usize::MAX };
         Ok(Some(FragmentScan {
             spec: ScanSpec { reverse: node.reverse, program, ..ScanSpec::new(ctx.snapshot(), Span::default()) },
             width: fragment.width(),
             started: VecDeque::new(),
-            waiting: division::parts(node, reader.index(), spans, parts_max).into(),
+            waiting: parts.into(),
             // A consumer that needs only the first rows does not wait for the other parts.
-            tasks: if wanted.is_small { tasks } else { 1 },
+            tasks: if is_small { tasks } else { 1 },
             held: ctx.reservation(),
             is_new: true,
             rows_passed: 0,

@@ -19,12 +19,12 @@ const ORIGINAL_PROGRAM: u8 = 1;
 
 /// `None` if ranges cannot, or should not, evaluate the filter over entries of this layout.
 pub(super) async fn program(filter: &Expr, layout: &Layout, ctx: &Context) -> Option<Bytes> {
-    let bytes = unencoded(Some(filter), layout, ctx)?.encode();
+    let bytes = program_over(Some(filter), layout, ctx)?.encode();
     let is_known = bytes[0] == ORIGINAL_PROGRAM || ctx.shared.host.is_version_active(V5).await;
     is_known.then(|| bytes.into())
 }
 
-pub(super) fn fragment(
+pub fn fragment_over(
     filter: Option<&Expr>,
     mut reduction: Reduction,
     layout: &Layout,
@@ -33,10 +33,10 @@ pub(super) fn fragment(
     for expr in reduction.exprs_mut() {
         *expr = self_contained(expr, layout, ctx)?;
     }
-    Some(Fragment { program: unencoded(filter, layout, ctx)?, key_filters: Vec::new(), reduction })
+    Some(Fragment { program: program_over(filter, layout, ctx)?, key_filters: Vec::new(), partition: None, reduction })
 }
 
-fn unencoded(filter: Option<&Expr>, layout: &Layout, ctx: &Context) -> Option<Program> {
+pub fn program_over(filter: Option<&Expr>, layout: &Layout, ctx: &Context) -> Option<Program> {
     let shared = &ctx.shared;
     Some(Program {
         filter: match filter {
@@ -54,7 +54,7 @@ fn unencoded(filter: Option<&Expr>, layout: &Layout, ctx: &Context) -> Option<Pr
 
 /// A copy of the expression in which the parts that read no column are constants. The range then needs neither the
 /// statement's parameters nor its session, and does not compute them again for each row.
-fn self_contained(expr: &Expr, layout: &Layout, ctx: &Context) -> Option<Expr> {
+pub fn self_contained(expr: &Expr, layout: &Layout, ctx: &Context) -> Option<Expr> {
     let mut is_readable = true;
     columns(expr, &mut |column| is_readable &= column < layout.width);
     let mut expr = is_readable.then(|| expr.clone())?;

@@ -18,6 +18,15 @@ pub struct Block {
 }
 
 impl Block {
+    /// Of at most [`BLOCK_ROWS_MAX`] rows of this width.
+    pub fn of_rows<'r>(width: usize, rows: impl ExactSizeIterator<Item = &'r [Datum]>) -> Result<Block, Malformed> {
+        let layout = Layout { width, ..Layout::default() };
+        let mut builder = BlockBuilder { len: rows.len(), ..BlockBuilder::new(&layout) };
+        assert!(builder.len <= BLOCK_ROWS_MAX, "the rows fit into a block");
+        rows.for_each(|row| builder.columns.iter_mut().zip(row).for_each(|(column, value)| column.push(value)));
+        builder.finish()
+    }
+
     pub(crate) fn all_rows(&self) -> Vec<RowIndex> {
         (0..self.len as RowIndex).collect()
     }

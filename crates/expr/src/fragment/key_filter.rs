@@ -13,7 +13,7 @@ const BITS_PER_KEY: u64 = 128;
 const BITS_MAX: u64 = 1 << 22;
 
 /// 2^64 divided by the golden ratio.
-const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
+pub(super) const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// The keys' minimum and maximum, and a bitmap. If that has a bit for each value between them, the filter is exact.
 /// Otherwise its length is a power of two, and values are hashed. NULL never passes.

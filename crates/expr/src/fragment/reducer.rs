@@ -49,10 +49,13 @@ impl<'f> Reducer<'f> {
     }
 
     fn reduce(&mut self, eval: Evaluator<'_>, rows: &[RowIndex]) -> EvalResult<()> {
-        let rows = match &self.fragment.program.filter {
+        let mut rows = match &self.fragment.program.filter {
             Some(filter) => eval.filter(filter, rows)?,
             None => rows.to_vec(),
         };
+        if let Some(partition) = self.fragment.partition.as_ref().filter(|_| !rows.is_empty()) {
+            rows = partition.select(eval, &rows)?;
+        }
         self.passed += rows.len() as u64;
         match &mut self.state {
             _ if rows.is_empty() => Ok(()),

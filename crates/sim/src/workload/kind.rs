@@ -56,9 +56,9 @@ impl Kind {
     pub const WATCHED: [Kind; 6] =
         [Kind::Families, Kind::Notices, Kind::Queue, Kind::Sequence, Kind::Listen, Kind::Triggers];
 
-    /// Workloads that only some seeds have, each with its share of them. `Bulk` takes minutes, so it runs only if it is named.
+    /// Workloads that only some seeds have, each with its share of them. `Bulk` is rare because it is slow.
     const OCCASIONAL: &[(Kind, f64)] =
-        &[(Kind::Backups, 0.25), (Kind::Reports, 0.2), (Kind::Bulk, 0.0), (Kind::Feed, 0.2)];
+        &[(Kind::Backups, 0.25), (Kind::Reports, 0.2), (Kind::Bulk, 0.04), (Kind::Feed, 0.2)];
 
     /// Workloads that record a history.
     pub const ALL: [Kind; 9] = [

@@ -1,4 +1,4 @@
-//! Aggregates, joins and top-n queries that the ranges run as fragments, over a ledger of several ranges that transfers and
+//! Aggregates, joins and top-n queries that run as fragments and shuffles, over a ledger of several ranges that transfers and
 //! bulk statements change. The amounts must add up to zero, and each result must equal that of a scan that reads row by row.
 
 use super::recorder::Recorded;
@@ -32,6 +32,8 @@ const AUDIT: &str = "
             UNION ALL SELECT -1, account, sum(amount * id) FROM plain GROUP BY account
             UNION ALL SELECT 1, l.id, amount FROM ledger l JOIN accounts a ON a.id = account WHERE amount <> 0
             UNION ALL SELECT -1, l.id, amount FROM plain l JOIN accounts a ON a.id = account WHERE amount <> 0
+            UNION ALL SELECT 1, count(*), sum(a.amount * b.id) FROM ledger a JOIN ledger b ON a.id + 7 = b.id + 0
+            UNION ALL SELECT -1, count(*), sum(a.amount * b.id) FROM plain a JOIN plain b ON a.id + 7 = b.id
             UNION ALL (SELECT 1, id, amount FROM ledger ORDER BY amount, id LIMIT 3)
             UNION ALL (SELECT -1, id, amount FROM plain ORDER BY amount, id LIMIT 3))
         SELECT count(*) INTO differences FROM (SELECT FROM results GROUP BY account, value HAVING sum(way) <> 0) unequal;
@@ -48,7 +50,8 @@ fn next_statement(random: &mut Random) -> String {
             "INSERT INTO ledger SELECT id, id % 10, {amount} * (id % 2 * 2 - 1) FROM generate_series({first}, {first} + 99) id"
         ),
         3 => format!("DELETE FROM ledger WHERE id BETWEEN {first} AND {first} + 99"),
-        4..12 => AUDIT.to_owned(),
+        4..8 => AUDIT.to_owned(),
+        8..12 => format!("SET cairn.shuffle_rows = 0; {AUDIT}"),
         _ => format!(
             "UPDATE ledger SET amount = amount + {amount} * ((id = {to})::int - (id = {from})::int) WHERE id IN ({from}, {to})"
         ),

@@ -19,6 +19,7 @@ pub(crate) mod sequence;
 mod server;
 mod session_state;
 pub(crate) mod shared_snapshot;
+mod shuffle;
 mod statistics;
 pub(crate) mod table_locks;
 mod temporary;

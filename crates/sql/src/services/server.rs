@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use catalog::CatalogCache;
 use env::{Budget, Env, Mono};
+use executor::SpillSpace;
+use executor::shuffle::Workers;
 use executor::statistics::StatisticsCache;
 use keyspace::{NodeId, TableId, Timestamp};
 use parking_lot::Mutex;
@@ -49,6 +51,7 @@ pub struct Server {
     pub(crate) settings: ClusterSettings,
     /// The disk space for the temporary files of all queries.
     pub(crate) spill_quota: Budget,
+    pub(crate) shuffle_workers: Arc<Workers>,
     /// Microseconds since 2000.
     pub(crate) started_at: i64,
     /// The providers of cluster views, which `node` registers.
@@ -66,13 +69,16 @@ impl Server {
         let ids = IdPool::new(config.txn.clone());
         let sessions = Arc::new(Registry::new(config.node));
         let started_at = micros_since_2000(&config.env);
+        let spill_quota = Budget::new(config.env.knobs().spill_bytes_max);
+        let spill_space = config.txn.scratch().map(|scratch| SpillSpace { scratch, quota: spill_quota.clone() });
         Arc::new(Server {
             statistics: Arc::default(),
             statement_statistics: Arc::new(StatementStatistics::new(started_at)),
             usage: Arc::new(TableUsage::new(catalogs.clone())),
             errors: Mutex::default(),
             settings: ClusterSettings::default(),
-            spill_quota: Budget::new(config.env.knobs().spill_bytes_max),
+            spill_quota,
+            shuffle_workers: Workers::new(config.env.clone(), config.txn.clone(), config.memory.clone(), spill_space),
             started_at,
             config,
             catalogs,

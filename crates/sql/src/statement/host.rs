@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use catalog::{Catalog, ColumnId, IndexDescriptor, IndexState, SqlResult, TableDescriptor};
 use env::BoxFuture;
+use executor::shuffle::Shuffling;
 use executor::write::TriggerCall;
 use executor::{Context, Host, SpillSpace};
 use expr::{Datum, Environment, EvalContext, Expr, FunctionId, Oid, Row, SqlType};
@@ -180,6 +181,10 @@ impl Host for SessionHost {
     fn spill_space(&self) -> Option<SpillSpace> {
         let server = &self.functions.server;
         Some(SpillSpace { scratch: server.config.txn.scratch()?, quota: server.spill_quota.clone() })
+    }
+
+    fn shuffling(&self) -> Option<Shuffling> {
+        Some(self.functions.server.shuffling(self.functions.active.shuffle_rows?))
     }
 
     fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool> {

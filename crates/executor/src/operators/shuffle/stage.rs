@@ -1,0 +1,159 @@
+//! Recognises the parts of a plan that can be shuffled, and describes their tasks.
+
+use catalog::SqlResult;
+use expr::fragment::{Fragment, Partition, Reduction};
+use expr::rows::Layout;
+use expr::{Aggregate, Expr};
+use keyspace::Span;
+use keyspace::cluster_version::V7;
+use planner::plan::{Join, JoinKind, Node, Plan, Scan};
+
+use super::gather::{self, Gather};
+use super::proto::{self, task::Step};
+use crate::operator::KeyFilters;
+use crate::plan_ref::node_part;
+use crate::scan::{self, Wanted};
+use crate::{BoxOperator, Context, PlanRef, Scope};
+
+/// A join of two large scans or a grouping of one, and the filter above it if there is one.
+pub struct Stage {
+    top: PlanRef,
+    step: PlanRef,
+}
+
+/// The tasks of a stage, which differ only in their partition.
+pub(super) struct Tasks {
+    common: proto::Task,
+    inputs: Vec<(Fragment, Vec<Span>)>,
+    /// The number of values in a tuple of their results.
+    pub width: usize,
+}
+
+impl Stage {
+    pub fn of(top: &PlanRef) -> Option<Stage> {
+        let step = if let Node::Filter { input, .. } = &top.node { input } else { &**top };
+        let is_large_scan = |plan: &Plan| matches!(&plan.node, Node::Scan(scan) if scan.is_large());
+        let is_plain = |call: &Aggregate| call.user.is_none() && !call.distinct && call.order_by.is_empty();
+        let qualifies = match &step.node {
+            Node::Join(join) => !join.equal.is_empty() && is_large_scan(&join.left) && is_large_scan(&join.right),
+            Node::Aggregate { input, keys, grouping_sets: None, aggregates, ordered: false } => {
+                !keys.is_empty() && is_large_scan(input) && aggregates.iter().all(is_plain)
+            }
+            _ => false,
+        };
+        let step = || if matches!(top.node, Node::Filter { .. }) { top.input(0) } else { top.clone() };
+        qualifies.then(|| Stage { top: top.clone(), step: step() })
+    }
+
+    /// Whether the optimiser may rely on the order of the rows, which a shuffle does not keep.
+    pub fn is_ordered(&self) -> bool {
+        self.scans().any(|scan| scan.ordered)
+    }
+
+    /// The reduction that returns the rows as they are.
+    pub fn all_rows(&self) -> Reduction {
+        Reduction::Rows { is_wanted: vec![true; self.top.width()] }
+    }
+
+    /// The operator of the step, in the words of EXPLAIN (DISTRIBUTED).
+    pub fn name(&self) -> &'static str {
+        if matches!(self.step.node, Node::Join(_)) { "shuffle for join" } else { "shuffle for aggregate" }
+    }
+
+    /// An operator that returns the tuples of `reduction` over the stage's rows. `None` if the stage is too small, or if
+    /// other nodes cannot run it.
+    pub async fn open(&self, ctx: &Context, reduction: Reduction, scope: &Scope) -> SqlResult<Option<BoxOperator>> {
+        let Some(shuffling) = ctx.shared.host.shuffling().filter(|it| self.rows_held() >= it.rows_min as f64) else {
+            return Ok(None);
+        };
+        let nodes = gather::choose_nodes(&ctx.shared.env, &shuffling);
+        if nodes.is_empty() || !ctx.shared.host.is_version_active(V7).await {
+            return Ok(None);
+        }
+        let Some(tasks) = self.tasks(ctx, reduction).await? else { return Ok(None) };
+        let inputs = (0..tasks.inputs.len()).map(|input| self.step.input(input));
+        let plans = inputs.chain([self.step.clone(), self.top.clone()]).collect();
+        Ok(Some(Box::new(Gather::new(tasks, nodes, shuffling, plans, scope))))
+    }
+
+    fn scans(&self) -> impl Iterator<Item = PlanRef<Scan>> {
+        (0..self.step.node.input_list().len()).map(|input| node_part!(self.step.input(input), Node::Scan(scan) => scan))
+    }
+
+    /// The estimated size of the hash table that the gateway would build.
+    fn rows_held(&self) -> f64 {
+        if let Node::Join(join) = &self.step.node { join.right.rows } else { self.step.rows }
+    }
+
+    async fn tasks(&self, ctx: &Context, reduction: Reduction) -> SqlResult<Option<Tasks>> {
+        let filter = if let Node::Filter { condition, .. } = &self.top.node { Some(condition) } else { None };
+        let output = scan::fragment_over(filter, reduction, &row_of(self.top.width()), ctx);
+        let (Some(output), Some((step, keys))) = (output, self.step(ctx)) else { return Ok(None) };
+        let mut inputs = Vec::new();
+        for (node, keys) in self.scans().zip(keys) {
+            let (reduction, key_filters) = (scan::wanted_columns(&node), &KeyFilters::new());
+            let wanted = Wanted { filter: node.filter.as_ref(), key_filters, reduction, is_small: false };
+            let Some((mut fragment, parts)) = scan::plan_fragment(ctx, &node, wanted).await? else { return Ok(None) };
+            let keys = keys.into_iter().map(|key| scan::self_contained(key, &fragment.program.layout, ctx));
+            let Some(keys) = keys.collect() else { return Ok(None) };
+            fragment.partition = Some(Partition { keys, number: 0, count: 1 });
+            inputs.push((fragment, parts.concat()));
+        }
+        let memory_bytes = ctx.shared.memory.limit_bytes() as u64;
+        let common = proto::Task { memory_bytes, step: Some(step), output: output.encode(), ..proto::Task::default() };
+        Ok(Some(Tasks { common, inputs, width: output.width() }))
+    }
+
+    /// The step, and the partition keys of each input.
+    fn step(&self, ctx: &Context) -> Option<(Step, Vec<Vec<&Expr>>)> {
+        match &self.step.node {
+            Node::Join(join) => {
+                let (left, right) = join.equal.iter().map(|key| (&key.left, &key.right)).unzip();
+                Some((Step::Join(join_step(ctx, join)?), vec![left, right]))
+            }
+            Node::Aggregate { input, keys, aggregates, .. } => {
+                let calls = Reduction::Aggregate { keys: Vec::new(), calls: aggregates.clone() };
+                let grouping = scan::fragment_over(None, calls, &row_of(input.width()), ctx)?;
+                Some((Step::Grouping(grouping.encode()), vec![keys.iter().collect()]))
+            }
+            _ => unreachable!("a stage is a join or an aggregate"),
+        }
+    }
+}
+
+fn join_step(ctx: &Context, join: &Join) -> Option<proto::Join> {
+    let kind = match join.kind {
+        JoinKind::Inner => proto::JoinKind::Inner,
+        JoinKind::Left => proto::JoinKind::Left,
+        JoinKind::Right => proto::JoinKind::Right,
+        JoinKind::Full => proto::JoinKind::Full,
+        JoinKind::Semi => proto::JoinKind::Semi,
+        JoinKind::Anti => proto::JoinKind::Anti,
+    };
+    let condition = scan::program_over(join.condition.as_ref(), &row_of(join.left.width() + join.right.width()), ctx)?;
+    let sorted_key = join.equal.iter().position(|key| key.is_sorted).map(|key| key as u32);
+    Some(proto::Join { kind: kind.into(), condition: condition.encode(), sorted_key })
+}
+
+/// The layout of rows that an operator produces, which are not decoded from entries.
+fn row_of(width: usize) -> Layout {
+    Layout { width, ..Layout::default() }
+}
+
+impl Tasks {
+    /// Adds the inputs to the transaction's read set, and gives the tasks its timestamp.
+    pub fn delegate_reads(&mut self, ctx: &Context) {
+        let read = ctx.txn().delegate_reads(ctx.snapshot(), self.inputs.iter().flat_map(|(_, spans)| spans));
+        (self.common.timestamp, self.common.reader) = (read.at.0, read.reader.map(|txn| txn.0));
+    }
+
+    pub fn of_partition(&self, number: usize, count: usize) -> proto::Task {
+        let input = |(fragment, spans): &(Fragment, Vec<Span>)| {
+            let mut fragment = fragment.clone();
+            fragment.partition.iter_mut().for_each(|it| (it.number, it.count) = (number as u32, count as u32));
+            let spans = spans.iter().map(|span| proto::Span { start: span.start.to_vec(), end: span.end.to_vec() });
+            proto::Input { fragment: fragment.encode(), spans: spans.collect() }
+        };
+        proto::Task { inputs: self.inputs.iter().map(input).collect(), ..self.common.clone() }
+    }
+}

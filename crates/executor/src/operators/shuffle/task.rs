@@ -1,0 +1,189 @@
+//! Runs one partition of a shuffle. It needs neither the catalog nor a session.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use catalog::{SqlError, SqlResult};
+use env::Budget;
+use expr::columnar::{BLOCK_ROWS_MAX, Block};
+use expr::fragment::{Fragment, Reducer, Reduction};
+use expr::program::Program;
+use expr::stored::Malformed;
+use expr::{Expr, FunctionId, SqlType};
+use keyspace::{Span, Timestamp, TxnId};
+use planner::plan::{self, Field, JoinKey, JoinKind, Node, Plan};
+use tokio::sync::mpsc;
+use txn::{DelegatedRead, ScanSpec};
+
+use super::Workers;
+use super::host::TaskHost;
+use super::proto::response::Message;
+use super::proto::task::Step;
+use super::proto::{self, End, Task};
+use crate::operators::open_over;
+use crate::scan::Part;
+use crate::{BoxOperator, CancelToken, Context, NextBatch, Operator, PlanRef, Shared};
+
+/// The rows of a join may share one large value, and a block holds a copy of it for each of them.
+const BLOCK_BYTES: usize = 1 << 20;
+
+/// Sends the chunks of the task's result.
+pub(super) async fn run(
+    workers: &Workers,
+    task: Task,
+    memory: Budget,
+    chunks: &mpsc::Sender<SqlResult<Message>>,
+) -> SqlResult<End> {
+    let output = fragment(&task.output)?;
+    let read = DelegatedRead { at: Timestamp(task.timestamp), reader: task.reader.map(TxnId) };
+    let ctx = &context(workers, read, &output.program, memory).await?;
+    let inputs = task.inputs.iter().map(|input| Input::open(ctx, input)).collect::<SqlResult<Vec<Input>>>()?;
+    let plan = PlanRef::new(plan_of(task.step, &inputs)?);
+    if plan.width() != output.program.layout.width {
+        return Err(malformed(Malformed));
+    }
+    let counters: Vec<Arc<AtomicU64>> = inputs.iter().map(|input| input.rows.clone()).collect();
+    let mut step = open_over(&plan, inputs.into_iter().map(|input| Box::new(input) as BoxOperator).collect());
+    let (mut rows, mut reducer) = (0, Reducer::new(&output)?);
+    while let Some(batch) = step.next(ctx).await? {
+        rows += batch.len() as u64;
+        let mut rest = batch.into_iter();
+        while let Some(part) = rest.next_batch(rest.count_reaching(BLOCK_BYTES).min(BLOCK_ROWS_MAX)) {
+            reducer.add(&Block::of_rows(plan.width(), part.iter()).map_err(malformed)?)?;
+            if reducer.is_full() || part.bytes() >= BLOCK_BYTES {
+                send(std::mem::replace(&mut reducer, Reducer::new(&output)?), chunks).await?;
+            }
+        }
+    }
+    send(reducer, chunks).await?;
+    Ok(End { rows: counters.iter().map(|rows| rows.load(Relaxed)).chain([rows]).collect() })
+}
+
+async fn send(reducer: Reducer<'_>, chunks: &mpsc::Sender<SqlResult<Message>>) -> SqlResult<()> {
+    if let Some(chunk) = reducer.finish()? {
+        // The task is dropped once the receiver is gone.
+        let _receiver_is_gone = chunks.send(Ok(Message::Chunk(chunk))).await;
+    }
+    Ok(())
+}
+
+pub(super) fn malformed(_: Malformed) -> SqlError {
+    SqlError::new(sqlstate::INTERNAL_ERROR, "a message of a shuffle is malformed")
+}
+
+fn fragment(bytes: &[u8]) -> SqlResult<Fragment> {
+    Fragment::decode(bytes).and_then(|fragment| fragment.ok_or(Malformed)).map_err(malformed)
+}
+
+/// The settings and times of the statement are those of `program`.
+async fn context(workers: &Workers, read: DelegatedRead, program: &Program, memory: Budget) -> SqlResult<Context> {
+    let txn = workers.txn.begin(read.options()).await?;
+    let shared = Shared {
+        env: workers.env.clone(),
+        snapshot: Arc::new(txn.register(txn.snapshot())),
+        txn: Arc::new(txn),
+        catalog: Arc::default(),
+        memory,
+        cancel: CancelToken::new(),
+        host: Arc::new(TaskHost { settings: program.settings.clone(), spill_space: workers.spill_space.clone() }),
+        statement_time: program.statement_time,
+        transaction_time: program.transaction_time,
+        autocommit: false,
+        row_ids: Arc::default(),
+        deferred: None,
+        formats: Arc::default(),
+        write_plans: Arc::default(),
+        places: Default::default(),
+        pace: Arc::default(),
+    };
+    Ok(Context { shared: Arc::new(shared), params: Vec::new() })
+}
+
+/// The node of the step. Its inputs only tell their widths.
+fn plan_of(step: Option<Step>, inputs: &[Input]) -> SqlResult<Plan> {
+    let of_width = |node: Node, width: usize| Plan::new(node, vec![Field::unnamed(SqlType::UNKNOWN); width]);
+    let stand_in = |input: &Input| Box::new(of_width(Node::Values { rows: Vec::new() }, input.width));
+    Ok(match (step, inputs) {
+        (Some(Step::Join(join)), [left, right]) => {
+            let kind = match join.kind() {
+                proto::JoinKind::Inner => JoinKind::Inner,
+                proto::JoinKind::Left => JoinKind::Left,
+                proto::JoinKind::Right => JoinKind::Right,
+                proto::JoinKind::Full => JoinKind::Full,
+                proto::JoinKind::Semi => JoinKind::Semi,
+                proto::JoinKind::Anti => JoinKind::Anti,
+            };
+            let program = Program::decode(&join.condition).ok().flatten();
+            let program = program.filter(|program| program.layout.width == left.width + right.width);
+            let condition = program.ok_or_else(|| malformed(Malformed))?.filter;
+            // Only the optimiser and EXPLAIN read `equals`.
+            let key = |((left, right), number): ((&Expr, &Expr), u32)| JoinKey {
+                left: left.clone(),
+                right: right.clone(),
+                equals: FunctionId(0),
+                is_sorted: join.sorted_key == Some(number),
+            };
+            let equal = left.keys.iter().zip(&right.keys).zip(0..).map(key).collect();
+            let width = left.width + if kind.returns_right() { right.width } else { 0 };
+            of_width(
+                Node::Join(plan::Join { kind, left: stand_in(left), right: stand_in(right), equal, condition }),
+                width,
+            )
+        }
+        (Some(Step::Grouping(grouping)), [input]) => {
+            let grouping = fragment(&grouping)?;
+            let (Reduction::Aggregate { calls, .. }, true) =
+                (grouping.reduction, grouping.program.layout.width == input.width)
+            else {
+                return Err(malformed(Malformed));
+            };
+            let (keys, width) = (input.keys.clone(), input.keys.len() + calls.len());
+            let node = Node::Aggregate {
+                input: stand_in(input),
+                keys,
+                grouping_sets: None,
+                aggregates: calls,
+                ordered: false,
+            };
+            of_width(node, width)
+        }
+        _ => return Err(malformed(Malformed)),
+    })
+}
+
+/// The rows of one partition of a scan.
+struct Input {
+    part: Part,
+    keys: Vec<Expr>,
+    width: usize,
+    rows: Arc<AtomicU64>,
+}
+
+impl Input {
+    fn open(ctx: &Context, input: &proto::Input) -> SqlResult<Input> {
+        let fragment = fragment(&input.fragment)?;
+        let (width, keys) = (fragment.width(), fragment.partition.ok_or_else(|| malformed(Malformed))?.keys);
+        let program = Some(input.fragment.clone().into());
+        let spec = ScanSpec { program, ..ScanSpec::new(ctx.snapshot(), Span::default()) };
+        let spans = input.spans.iter().map(|span| Span::new(span.start[..].into(), span.end[..].into()));
+        let scans = spans.map(|span| ctx.txn().scan(ScanSpec { span, ..spec.clone() })).collect();
+        Ok(Input { part: Part::new(scans, width), keys, width, rows: Arc::default() })
+    }
+}
+
+impl Operator for Input {
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            loop {
+                ctx.yield_if_due().await?;
+                match self.part.take_batch()? {
+                    None if !self.part.has_ended() => self.part.read_page().await,
+                    batch => {
+                        self.rows.fetch_add(self.part.take_rows_passed(), Relaxed);
+                        return Ok(batch);
+                    }
+                }
+            }
+        })
+    }
+}
