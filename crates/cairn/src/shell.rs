@@ -189,6 +189,9 @@ impl Shell {
                 }
                 if !input.is_terminal() {
                     self.check_script()?;
+                } else if self.abort_reason.is_some() && std::mem::take(&mut statements).next().is_some() {
+                    // A pasted script arrives as one line.
+                    eprintln!("The remaining statements were not run.");
                 }
             }
         }
@@ -204,11 +207,11 @@ impl Shell {
         if !input.is_terminal() {
             return self.check_script();
         }
-        (self.has_failed, self.abort_reason) = (false, None);
         // Inside a transaction the query would take its snapshot, or fail.
         if self.mark.is_empty() && std::mem::take(&mut self.has_stale_names) {
             input.complete_with(self.names());
         }
+        (self.has_failed, self.abort_reason) = (false, None);
         Ok(())
     }
 
@@ -268,10 +271,9 @@ impl Shell {
             }
             Err(error) => {
                 let loss = Loss::during(sql, !std::mem::take(&mut self.mark).is_empty());
-                if loss == Loss::RolledBack {
-                    // On the new connection each remaining statement of the transaction would commit by itself.
-                    self.abort_reason = Some("the connection was lost inside a transaction");
-                }
+                // The new session has neither the transaction, which this statement may have been about to begin, nor
+                // the role and the settings that the remaining statements rely on.
+                self.abort_reason = Some("the connection was lost");
                 eprintln!("{error}\n{}", loss.explanation());
                 self.connect_again();
                 false

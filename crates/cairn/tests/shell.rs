@@ -173,6 +173,15 @@ fn scripts_include_files_switch_databases_and_stop() {
 }
 
 #[test]
+fn a_script_stops_when_its_connection_is_lost() {
+    let (_folder, node) = node();
+    let script = "select pg_terminate_backend(pg_backend_pid()); begin; select 'in another session';";
+    let (printed, errors) = shell(&node.url, &[], script);
+    assert!(!printed.contains("in another session"), "{printed}");
+    assert!(errors.contains("the connection was lost; the remaining statements were not run"), "{errors}");
+}
+
+#[test]
 fn objects_are_listed_described_and_completed() {
     let (_folder, node) = node();
     let schema = r#"create table "It's" (id int primary key, total numeric(5, 2) not null default 1 check (total > 0));
