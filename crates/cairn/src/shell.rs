@@ -67,6 +67,8 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     for path in &arguments.files {
         shell.read(&mut Input::file(path)?)?;
+        // As in psql, \q ends only the file that it is in.
+        shell.is_quitting = false;
     }
     shell.conclude()
 }

@@ -167,6 +167,8 @@ fn scripts_include_files_switch_databases_and_stop() {
     assert_eq!(printed, "current_database\npostgres\n");
     assert!(errors.contains("\\c failed; the remaining statements were not run"), "{errors}");
 
+    let twice = shell(&node.url, &["--format", "csv", "-f", &inner, "-f", &inner], "").0;
+    assert_eq!(twice, "current_database\ncairn\n".repeat(2));
     assert_eq!(shell(&node.url, &["--stop-on-error"], "select 1 / 0; select 2;").0, "");
     let endless = write("endless.sql", &format!("\\i {}/endless.sql", folder.path().display()));
     assert!(shell(&node.url, &["-f", &endless], "").1.contains("included too deeply"));

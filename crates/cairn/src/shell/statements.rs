@@ -66,11 +66,12 @@ impl Statements {
         !self.has_code && matches!(self.inside, Inside::Code)
     }
 
-    /// Removes the text that has been scanned. `None` if it has no statement.
+    /// Removes the text that has been scanned. `None` if it has no statement. An unterminated comment counts as one,
+    /// so that the server reports it.
     pub fn take(&mut self) -> Option<String> {
         let after = self.text.split_off(self.seen);
         let before = std::mem::replace(self, Statements { text: after, ..Statements::default() });
-        before.has_code.then_some(before.text)
+        (before.has_code || matches!(before.inside, Inside::Comment(_))).then_some(before.text)
     }
 
     /// Consumes the next token, and returns its length in bytes.
@@ -214,6 +215,7 @@ mod tests {
             assert_eq!(cut(text), [text]);
         }
         assert_eq!(cut("select 1; select 2;\nselect 3"), ["select 1;", "select 2;", "select 3…"]);
+        assert_eq!(cut("select 1; /* open\nselect 2;"), ["select 1;", "/* open\nselect 2;…"]);
         assert_eq!(cut("select 1;; -- done\n /* ; */ ;"), ["select 1;"]);
         for open in ["select 1", "select ';", "select 1 -- ;", "select /* ;", "select $a$ ; $a$", "select (1;"] {
             assert_eq!(cut(open), [format!("{open}…")]);
