@@ -71,6 +71,10 @@ select count(*) from t
     let back = format!("\\copy t from {file} csv header");
     let (said, wrong) = shell(&node.url, &["-c", &there, "-c", "delete from t", "-c", &back], "");
     assert_eq!((said.as_str(), wrong.as_str()), ("COPY 3\nDELETE 3\nCOPY 3\n", ""));
+
+    std::fs::write(file, "\\copy t from pstdin\n\\copy (select b from t where a = 4) to stdout\n")
+        .expect("it is written");
+    assert_eq!(shell(&node.url, &["-f", file], "4\tfour\n").0, "COPY 1\nfour\n");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The backslash commands.
 
+use std::io::Write;
 use std::path::Path;
 
 use clap::ValueEnum;
@@ -180,7 +181,8 @@ impl Shell {
     fn copy_file(&mut self, arguments: &str, input: &mut Input) -> Result<(), String> {
         let copy = FileCopy::parse(arguments)?;
         let (mut file, mut output) = (copy.input()?, copy.output()?);
-        self.execute_with(&copy.statement, file.as_mut().unwrap_or(input), Some(&mut *output));
+        let copy_to = output.as_mut().map(|output| output as &mut dyn Write);
+        self.execute_with(&copy.statement, file.as_mut().unwrap_or(input), copy_to);
         Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! The data of COPY, and psql's `\copy`, which has it in a file on this side.
 
 use std::fs::File;
-use std::io::{self, BufReader, BufWriter, Write};
+use std::io::{self, BufReader, BufWriter};
 
 use bytes::{BufMut, BytesMut};
 use postgres_protocol::message::frontend::{self, CopyData};
@@ -106,8 +106,11 @@ impl FileCopy {
         let is_input = word.eq_ignore_ascii_case("from");
         let after = after.trim_start();
         let (path, options) = match after.strip_prefix('\'') {
-            Some(quoted) => quoted.split_once('\'').ok_or_else(usage)?,
-            None => after.split_at(after.find(char::is_whitespace).unwrap_or(after.len())),
+            Some(quoted) => split_quoted(quoted).ok_or_else(usage)?,
+            None => {
+                let (path, options) = after.split_at(after.find(char::is_whitespace).unwrap_or(after.len()));
+                (path.to_owned(), options)
+            }
         };
         if path.is_empty() {
             return Err(usage());
@@ -117,11 +120,14 @@ impl FileCopy {
         }
         let place = if is_input { "STDIN" } else { "STDOUT" };
         let statement = format!("COPY {} {word} {place}{options}", before.trim());
-        Ok(FileCopy { statement, path: path.to_owned(), is_input })
+        Ok(FileCopy { statement, path, is_input })
     }
 
     /// The file it reads; nothing if its data come from where the statements do.
     pub fn input(&self) -> Result<Option<Input>, String> {
+        if self.is_input && self.path.eq_ignore_ascii_case("pstdin") {
+            return Ok(Some(Input::Standard));
+        }
         if !self.is_input || self.is_standard() {
             return Ok(None);
         }
@@ -129,17 +135,27 @@ impl FileCopy {
         Ok(Some(Input::Reader(Box::new(BufReader::new(file)))))
     }
 
-    pub fn output(&self) -> Result<Box<dyn Write>, String> {
+    /// The file it writes; nothing if any data go to standard output.
+    pub fn output(&self) -> Result<Option<BufWriter<File>>, String> {
         if self.is_input || self.is_standard() {
-            return Ok(Box::new(io::stdout()));
+            return Ok(None);
         }
         let file = File::create(&self.path).map_err(|error| format!("{}: {error}", self.path))?;
-        Ok(Box::new(BufWriter::new(file)))
+        Ok(Some(BufWriter::new(file)))
     }
 
     fn is_standard(&self) -> bool {
         ["stdin", "stdout", "pstdin", "pstdout"].contains(&self.path.to_ascii_lowercase().as_str())
     }
+}
+
+/// Splits the text after an opening quote into the string and the rest. A doubled quote stands for one.
+fn split_quoted(text: &str) -> Option<(String, &str)> {
+    let mut end = text.find('\'')?;
+    while text[end + 1..].starts_with('\'') {
+        end += 2 + text[end + 2..].find('\'')?;
+    }
+    Some((text[..end].replace("''", "'"), &text[end + 1..]))
 }
 
 /// At the first FROM or TO outside parentheses and quotes.
@@ -175,6 +191,7 @@ mod tests {
     fn a_file_takes_the_place_of_stdin_and_stdout() {
         for (arguments, statement, path) in [
             ("t from '/tmp/a b.csv' with (format csv)", "COPY t from STDIN with (format csv)", "/tmp/a b.csv"),
+            ("t to 'it''s' csv", "COPY t to STDOUT csv", "it's"),
             ("t (a, b) FROM x.txt", "COPY t (a, b) FROM STDIN", "x.txt"),
             ("(select ' to ' from t)to out csv header", "COPY (select ' to ' from t) to STDOUT csv header", "out"),
             ("\"from\" to out", "COPY \"from\" to STDOUT", "out"),

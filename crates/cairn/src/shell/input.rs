@@ -12,7 +12,12 @@ use super::completion::Names;
 use crate::Failure;
 
 pub enum Input {
-    Terminal { editor: Box<Editor<Names, DefaultHistory>>, history: Option<PathBuf> },
+    Terminal {
+        editor: Box<Editor<Names, DefaultHistory>>,
+        history: Option<PathBuf>,
+    },
+    /// Standard input without line editing. It has no buffer of its own, so several can take turns.
+    Standard,
     Reader(Box<dyn BufRead>),
 }
 
@@ -30,7 +35,7 @@ const BLOCK: u64 = 1 << 16;
 impl Input {
     pub fn standard() -> Result<Input, Failure> {
         if !std::io::stdin().is_terminal() {
-            return Ok(Input::Reader(Box::new(BufReader::new(std::io::stdin()))));
+            return Ok(Input::Standard);
         }
         let config = Config::builder().max_history_size(1000)?.completion_type(CompletionType::List).build();
         let mut editor = Editor::with_config(config)?;
@@ -46,7 +51,7 @@ impl Input {
     pub fn file(path: &Path) -> Result<Input, Failure> {
         const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
         if path == Path::new("-") {
-            return Ok(Input::Reader(Box::new(BufReader::new(std::io::stdin()))));
+            return Ok(Input::Standard);
         }
         let unreadable = |error| Failure::new(format!("cannot read {}: {error}", path.display()));
         let mut reader = BufReader::new(File::open(path).map_err(unreadable)?);
@@ -78,19 +83,19 @@ impl Input {
                 Err(ReadlineError::Eof) => Ok(Line::End),
                 Err(error) => Err(error.into()),
             },
-            Input::Reader(reader) => {
-                let mut line = Vec::new();
-                reader.read_until(b'\n', &mut line)?;
-                Ok(if line.is_empty() { Line::End } else { Line::Text(line) })
-            }
+            Input::Standard => read_line(std::io::stdin().lock()),
+            Input::Reader(reader) => read_line(reader),
         }
     }
 
     /// Bytes as they come.
     pub fn block(&mut self) -> Result<Line, Failure> {
-        let Input::Reader(reader) = self else { return self.line("") };
         let mut block = Vec::new();
-        reader.take(BLOCK).read_to_end(&mut block)?;
+        match self {
+            Input::Terminal { .. } => return self.line(""),
+            Input::Standard => std::io::stdin().take(BLOCK).read_to_end(&mut block)?,
+            Input::Reader(reader) => reader.take(BLOCK).read_to_end(&mut block)?,
+        };
         Ok(if block.is_empty() { Line::End } else { Line::Text(block) })
     }
 
@@ -109,4 +114,10 @@ impl Input {
             _ => Ok(()),
         }
     }
+}
+
+fn read_line(mut reader: impl BufRead) -> Result<Line, Failure> {
+    let mut line = Vec::new();
+    reader.read_until(b'\n', &mut line)?;
+    Ok(if line.is_empty() { Line::End } else { Line::Text(line) })
 }
