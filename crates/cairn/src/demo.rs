@@ -157,9 +157,7 @@ struct Folder(PathBuf);
 
 impl Folder {
     fn new() -> Result<Folder, Failure> {
-        let path = std::env::temp_dir().join(format!("cairn-demo-{}", std::process::id()));
-        std::fs::create_dir_all(&path)?;
-        Ok(Folder(path))
+        Ok(Folder(tempfile::Builder::new().prefix("cairn-demo-").tempdir()?.keep()))
     }
 }
 
