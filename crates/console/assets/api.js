@@ -24,6 +24,8 @@
 /** @typedef {{key: Key, ranges: number, range: number | null, leader: number | null}} Place */
 /** @typedef {{place: Place, rates: number[]}} Stripe */
 /** @typedef {{stripe: number | null, place: Place, rate: number}} HotKey */
+/** @typedef {{place: {key: Key}, rate: number}} KeyRate */
+/** @typedef {{hot_keys: KeyRate[], recent_rate: number}} HotKeys */
 /** @typedef {Columns & {stripes: Stripe[], hot_keys: HotKey[], recent_rate: number}} Heatmap */
 /**
  * @typedef {{id: number, database: string, schema: string, name: string, indexes: number, rows: number | null,
@@ -61,7 +63,7 @@
 /**
  * @typedef {{hello: {user: string | null, is_open: boolean}, login: {token: string}, logout: object, user: User,
  *   cluster: Cluster, throughput: Throughput, heatmap: Heatmap, tables: {rows: Table[]}, ranges: Ranges,
- *   view: {rows: unknown[]}, sql: Outcome}} Responses
+ *   hot_keys: HotKeys, view: {rows: unknown[]}, sql: Outcome}} Responses
  */
 /** @typedef {{statements: Statement, statement_plans: Plan, sessions: Session, jobs: Job, placement_log: Move}} Views */
 

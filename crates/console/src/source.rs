@@ -75,6 +75,8 @@ pub enum Call {
     Heatmap {
         seconds: u64,
     },
+    /// The hot keys of the heatmap, without the ranges that hold them.
+    HotKeys {},
     Tables {},
     /// One page of the ranges, in key order. `table` is an OID.
     Ranges {

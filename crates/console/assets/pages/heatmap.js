@@ -1,6 +1,6 @@
 // The load on the key space over time. Each stripe is the part of an index that one range holds.
 
-/** @import { Heatmap, HotKey, Statement, Stripe } from "../api.js" */
+/** @import { Heatmap, HotKeys, KeyRate, Statement, Stripe } from "../api.js" */
 /** @import { Context, Page } from "../route.js" */
 
 import { read, view } from "../api.js";
@@ -34,9 +34,9 @@ export async function heatmap(context) {
   };
 }
 
-/** @param {Heatmap} map @param {HotKey[]} keys */
+/** @param {HotKeys} map @param {KeyRate[]} keys */
 export function hotKeyList(map, keys) {
-  const item = (/** @type {HotKey} */ { place, rate }) => {
+  const item = (/** @type {KeyRate} */ { place, rate }) => {
     const share = Math.min(rate / map.recent_rate, 1);
     const detail = h("span.detail", {}, meter(share), muted(`${count(rate)}/s · ${percent(share)} of requests`));
     return h("li", {}, link(href("heatmap", { key: place.key.text }), keyLabel(place.key), detail));

@@ -1,6 +1,6 @@
 // The first page: is the cluster up, how busy is it, and what deserves a look.
 
-/** @import { Cluster, ClusterNode, Heatmap, Move, Placement, Session, Statement, Throughput } from "../api.js" */
+/** @import { Cluster, ClusterNode, HotKeys, Move, Placement, Session, Statement, Throughput } from "../api.js" */
 /** @import { Child } from "../dom.js" */
 /** @import { Context, Page } from "../route.js" */
 
@@ -23,12 +23,12 @@ const LONG_MS = 1000;
 export async function overview(context) {
   /** @type {<T>(load: () => Promise<T>) => Promise<T | null> | null} */
   const optional = (load) => context.user && load().catch(() => null);
-  const [cluster, throughput, statements, sessions, heatmap, moves] = await Promise.all([
+  const [cluster, throughput, statements, sessions, keys, moves] = await Promise.all([
     read("cluster"),
     read("throughput", period(context)),
     optional(() => view("statements")),
     optional(() => view("sessions")),
-    optional(() => read("heatmap", { seconds: 20 })),
+    optional(() => read("hot_keys")),
     optional(() => view("placement_log")),
   ]);
   return () => ({
@@ -38,10 +38,7 @@ export async function overview(context) {
       healthBanner(cluster, figures(cluster)),
       charts(context, throughput),
       nodes(cluster, throughput),
-      context.user && [
-        h("div.thirds", {}, topStatements(statements), waits(sessions), hotKeys(heatmap)),
-        changes(moves),
-      ],
+      context.user && [h("div.thirds", {}, topStatements(statements), waits(sessions), hotKeys(keys)), changes(moves)],
     ],
   });
 }
@@ -146,9 +143,9 @@ function topStatements(statements) {
   return summary("Statements by total time", "statements", statements && statementList(statements, LIST_LENGTH));
 }
 
-/** @param {Heatmap | null} heatmap */
-function hotKeys(heatmap) {
-  return summary("Hot keys", "heatmap", heatmap && hotKeyList(heatmap, heatmap.hot_keys.slice(0, LIST_LENGTH)));
+/** @param {HotKeys | null} keys */
+function hotKeys(keys) {
+  return summary("Hot keys", "heatmap", keys && hotKeyList(keys, keys.hot_keys.slice(0, LIST_LENGTH)));
 }
 
 /** @param {Session[] | null} sessions */

@@ -122,6 +122,7 @@ impl Pages {
             }
             Call::Throughput { seconds } => charts::throughput(node, seconds).await,
             Call::Heatmap { seconds } => charts::heatmap(node, role()?, seconds).await,
+            Call::HotKeys {} => charts::hot_keys(node, role()?).await,
             Call::Tables {} => tables::list(node, role()?).await,
             Call::Ranges { table, range, offset } => tables::ranges(node, role()?, table, range, offset).await,
             Call::View { name, queryid } => views::read(node, role()?, &name, queryid.as_deref()).await?,

@@ -9,6 +9,9 @@ use crate::Node;
 use crate::key_labels::KeyLabels;
 use crate::traffic::Totals;
 
+/// The time over which the rates of hot keys are averaged.
+const HOT_KEYS_SECONDS: u64 = 20;
+
 pub async fn throughput(node: &Node, seconds: u64) -> Value {
     let traffic = node.cluster_traffic().await;
     let columns = traffic.columns(seconds);
@@ -59,6 +62,16 @@ pub async fn heatmap(node: &Node, viewer: &Viewer, seconds: u64) -> Value {
         "hot_keys": hot_keys.collect::<Vec<_>>(),
         "recent_rate": rounded(heatmap.recent_rate),
     })
+}
+
+/// Unlike [`heatmap`] it does not fetch the list of all ranges.
+pub async fn hot_keys(node: &Node, viewer: &Viewer) -> Value {
+    let traffic = node.cluster_traffic().await;
+    let heatmap = traffic.heatmap(traffic.columns(HOT_KEYS_SECONDS));
+    let labels = KeyLabels::new(&viewer.catalog, Some(viewer.role));
+    let keys = heatmap.hot_keys.iter();
+    let keys = keys.map(|(key, rate)| json!({ "place": { "key": labels.json(key) }, "rate": rounded(*rate) }));
+    json!({ "hot_keys": keys.collect::<Vec<_>>(), "recent_rate": rounded(heatmap.recent_rate) })
 }
 
 fn rounded(number: f64) -> f64 {
