@@ -95,3 +95,16 @@ fn a_transaction_is_applied_once_or_skipped() {
     psql(to, &format!("ALTER SUBSCRIPTION s SKIP (lsn = '{}'); ALTER SUBSCRIPTION s ENABLE", lsn.trim()));
     wait_for(to, "TABLE t ORDER BY n; SELECT subskiplsn FROM pg_subscription", "1\n2\n4\n0/0\n");
 }
+
+#[test]
+fn a_partition_that_is_also_published_through_its_root_is_copied_once() {
+    let (publisher, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    let (from, to) = (&publisher.url, &operator.node.url);
+    let tables = "CREATE TABLE t (n int) PARTITION BY LIST (n); CREATE TABLE part PARTITION OF t DEFAULT";
+    psql(from, &format!("{tables}; INSERT INTO t VALUES (1); CREATE PUBLICATION leaf FOR TABLE part"));
+    psql(from, "CREATE PUBLICATION whole FOR TABLE t WITH (publish_via_partition_root)");
+    psql(to, tables);
+    psql(to, &format!("CREATE SUBSCRIPTION s CONNECTION '{from}' PUBLICATION leaf, whole"));
+    psql(from, "INSERT INTO t VALUES (2)");
+    wait_for(to, "TABLE t ORDER BY n", "1\n2\n");
+}

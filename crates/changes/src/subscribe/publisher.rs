@@ -79,15 +79,24 @@ impl Publisher {
             12.. => ("NULL", "a.attgenerated = ''"),
             _ => ("NULL", "true"),
         };
+        // If one publication has a partition and another its ancestor, the rows are sent only as the ancestor's.
+        let covered = match self.connection.version {
+            13.. => {
+                "SELECT p.relid::oid FROM published r, pg_partition_tree(r.oid) p WHERE r.relkind = 'p' AND p.level > 0"
+            }
+            _ => "0",
+        };
         let names = self.publications.iter().map(|name| escape_literal(name)).collect::<Vec<_>>().join(", ");
         let query = format!(
-            "SELECT t.schemaname, t.tablename, c.relkind, {filter}, to_json(ARRAY(
+            "WITH published AS (
+                 SELECT t.*, c.oid, c.relkind FROM pg_publication_tables t
+                 JOIN pg_namespace n ON n.nspname = t.schemaname
+                 JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = t.tablename
+                 WHERE t.pubname IN ({names}))
+             SELECT t.schemaname, t.tablename, t.relkind, {filter}, to_json(ARRAY(
                  SELECT a.attname::text FROM pg_attribute a
-                 WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped AND {is_published} ORDER BY a.attnum))
-             FROM pg_publication_tables t
-             JOIN pg_namespace n ON n.nspname = t.schemaname
-             JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = t.tablename
-             WHERE t.pubname IN ({names})"
+                 WHERE a.attrelid = t.oid AND a.attnum > 0 AND NOT a.attisdropped AND {is_published} ORDER BY a.attnum))
+             FROM published t WHERE t.oid NOT IN ({covered})"
         );
         let mut tables: BTreeMap<(String, String), PublishedTable> = BTreeMap::new();
         for row in self.query(&query, "receive list of replicated tables").await? {
