@@ -100,3 +100,16 @@ fn kafka_gets_the_changes_of_a_key_in_one_partition() {
     assert_eq!(records.lines().map(op).collect::<Value>(), json!(["r", "u", "d", null]));
     broker.wait().unwrap();
 }
+
+#[test]
+fn an_enum_literal_in_a_filter_follows_its_renamed_label() {
+    let operator = Operator::new();
+    let url = &operator.node.url;
+    psql(url, "CREATE TYPE mood AS ENUM ('calm', 'cross'); CREATE TABLE t (id int PRIMARY KEY, m mood)");
+    psql(url, "CREATE CHANGEFEED INTO 'file:moods' AS SELECT id, m FROM t WHERE m = 'cross'");
+    psql(url, "ALTER TYPE mood RENAME VALUE 'cross' TO 'angry'");
+    psql(url, "INSERT INTO t VALUES (1, 'calm'), (2, 'angry')");
+    let wait = "until grep -rh --include='*.ndjson' after external/moods; do sleep 0.1; [ $SECONDS -lt 120 ]; done";
+    let messages = operator.shell(wait).unwrap();
+    assert!(messages.contains(r#""after":{"id":2,"m":"angry"}"#) && !messages.contains("calm"), "{messages}");
+}

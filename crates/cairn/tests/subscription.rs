@@ -108,3 +108,21 @@ fn a_partition_that_is_also_published_through_its_root_is_copied_once() {
     psql(from, "INSERT INTO t VALUES (2)");
     wait_for(to, "TABLE t ORDER BY n", "1\n2\n");
 }
+
+#[test]
+fn a_subscription_logs_in_with_an_md5_password() {
+    let (publisher, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    let (from, to) = (&publisher.url, &operator.node.url);
+    psql(from, "SET password_encryption = md5; CREATE ROLE ann LOGIN REPLICATION PASSWORD 'secret'");
+    psql(from, "CREATE TABLE t AS SELECT 1 AS n; GRANT SELECT ON t TO ann; CREATE PUBLICATION p FOR TABLE t");
+    let rules = "VALUES ('host all ann 127.0.0.1/32 md5'), ('host all all 127.0.0.1/32 trust')";
+    psql(from, &format!("COPY ({rules}) TO '{}'; SELECT pg_reload_conf()", psql(from, "SHOW hba_file").trim()));
+    psql(to, "CREATE TABLE t (n int)");
+    let create = |password: &str| {
+        let url = from.replace("root@", &format!("ann:{password}@"));
+        format!("CREATE SUBSCRIPTION s CONNECTION '{url}' PUBLICATION p")
+    };
+    operator.fails_with(&format!("psql -Xc \"{}\"", create("wrong")), "password authentication failed");
+    psql(to, &create("secret"));
+    wait_for(to, "TABLE t", "1\n");
+}
