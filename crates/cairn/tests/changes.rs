@@ -113,3 +113,21 @@ fn an_enum_literal_in_a_filter_follows_its_renamed_label() {
     let messages = operator.shell(wait).unwrap();
     assert!(messages.contains(r#""after":{"id":2,"m":"angry"}"#) && !messages.contains("calm"), "{messages}");
 }
+
+#[test]
+fn a_swap_of_unique_values_is_published_as_an_update() {
+    let operator = Operator::new();
+    let url = &operator.node.url;
+    psql(url, "CREATE TABLE t (id int PRIMARY KEY, n int UNIQUE); INSERT INTO t VALUES (1, 1), (2, 2)");
+    psql(url, "CREATE PUBLICATION updates FOR TABLE t WITH (publish = 'update')");
+    psql(url, "CREATE PUBLICATION others FOR TABLE t WITH (publish = 'insert, delete')");
+    psql(url, "SELECT pg_create_logical_replication_slot('s', 'pgoutput')");
+    psql(url, "UPDATE t SET n = -n; UPDATE t SET n = 3 + n");
+    for (publication, expected) in [("updates", "BRDDIIC"), ("others", "")] {
+        let options = format!("'proto_version', '1', 'publication_names', '{publication}'");
+        let kinds = format!(
+            "SELECT chr(get_byte(data, 0)) FROM pg_logical_slot_peek_binary_changes('s', NULL, NULL, {options})"
+        );
+        assert_eq!(psql(url, &kinds).replace('\n', ""), expected);
+    }
+}

@@ -166,7 +166,7 @@ impl Run<'_> {
 
     async fn add_event(&mut self, Event { at, catalog, change }: Event) -> SqlResult<()> {
         match change {
-            Change::Row { table, old, new } => {
+            Change::Row { table, old, new, .. } => {
                 self.add(&catalog, table.oid, Operation::Write { old: old.as_ref(), new: new.as_ref() }, at).await?;
             }
             Change::Truncate(tables) => {

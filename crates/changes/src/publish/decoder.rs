@@ -119,7 +119,9 @@ impl Decoder {
     fn encode(&mut self, Event { at, catalog, change }: Event, batch: &mut Vec<Message>) -> SqlResult<()> {
         let message = |lsn, data| Message { lsn, xid: xid(at), data };
         let encoded = match change {
-            Change::Row { table, old, new } => self.plugin.row(&catalog, &table, old.as_ref(), new.as_ref())?,
+            Change::Row { table, old, new, is_split } => {
+                self.plugin.row(&catalog, &table, old.as_ref(), new.as_ref(), is_split)?
+            }
             Change::Truncate(tables) => self.plugin.truncate(&catalog, &tables)?,
             Change::Commit => {
                 self.position = Lsn::after(at);

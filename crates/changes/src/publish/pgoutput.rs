@@ -146,9 +146,11 @@ impl PgOutput {
         route: &Route,
         table: &Table,
         (old, new): (Option<&Row>, Option<&Row>),
+        is_split: bool,
         ctx: &EvalContext<'_>,
     ) -> SqlResult<Option<Vec<u8>>> {
         let action = match (old, new) {
+            _ if is_split => PublishedAction::Update,
             (None, _) => PublishedAction::Insert,
             (_, None) => PublishedAction::Delete,
             _ => PublishedAction::Update,
@@ -219,9 +221,16 @@ impl Plugin for PgOutput {
         message
     }
 
-    fn row(&mut self, catalog: &Catalog, table: &Table, old: Option<&Row>, new: Option<&Row>) -> SqlResult<Messages> {
+    fn row(
+        &mut self,
+        catalog: &Catalog,
+        table: &Table,
+        old: Option<&Row>,
+        new: Option<&Row>,
+        is_split: bool,
+    ) -> SqlResult<Messages> {
         let Some(route) = self.route(catalog, table)? else { return Ok(Vec::new()) };
-        let encode = |ctx: &EvalContext<'_>| self.row_message(&route, table, (old, new), ctx);
+        let encode = |ctx: &EvalContext<'_>| self.row_message(&route, table, (old, new), is_split, ctx);
         let Some(message) = self.style.with_context(catalog, table.database, encode)? else { return Ok(Vec::new()) };
         let mut messages = self.describe(catalog, &route)?;
         messages.push(message);

@@ -25,7 +25,15 @@ pub(super) trait Plugin: Send + Sync {
 
     fn commit(&self, at: Timestamp) -> Vec<u8>;
 
-    fn row(&mut self, catalog: &Catalog, table: &Table, old: Option<&Row>, new: Option<&Row>) -> SqlResult<Messages>;
+    /// With `is_split`, the delete or insert is one half of an update.
+    fn row(
+        &mut self,
+        catalog: &Catalog,
+        table: &Table,
+        old: Option<&Row>,
+        new: Option<&Row>,
+        is_split: bool,
+    ) -> SqlResult<Messages>;
 
     fn truncate(&mut self, catalog: &Catalog, tables: &[Table]) -> SqlResult<Messages>;
 }

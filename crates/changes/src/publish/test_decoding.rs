@@ -73,7 +73,14 @@ impl Plugin for TestDecoding {
         line.into_bytes()
     }
 
-    fn row(&mut self, catalog: &Catalog, table: &Table, old: Option<&Row>, new: Option<&Row>) -> SqlResult<Messages> {
+    fn row(
+        &mut self,
+        catalog: &Catalog,
+        table: &Table,
+        old: Option<&Row>,
+        new: Option<&Row>,
+        _is_split: bool,
+    ) -> SqlResult<Messages> {
         let change = self.style.with_context(catalog, self.database, |ctx| {
             let (key, whole) = (|row| tuple(table, row, true, ctx), |row| tuple(table, row, false, ctx));
             match (old, new) {

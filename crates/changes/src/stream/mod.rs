@@ -68,6 +68,8 @@ pub(crate) enum Change {
         table: Table,
         old: Option<Row>,
         new: Option<Row>,
+        /// True for the delete and the insert that replace a colliding update.
+        is_split: bool,
     },
     Commit,
 }

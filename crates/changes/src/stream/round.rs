@@ -179,6 +179,7 @@ impl Round {
                 (_, false) => return Ok(None),
             }
         }
-        Ok(Some(Change::Row { table: source.table.clone(), old, new }))
+        let is_split = matches!(record.step(), Step::Leave | Step::Arrive) && (old.is_none() || new.is_none());
+        Ok(Some(Change::Row { table: source.table.clone(), old, new, is_split }))
     }
 }
