@@ -131,3 +131,16 @@ fn a_swap_of_unique_values_is_published_as_an_update() {
         assert_eq!(psql(url, &kinds).replace('\n', ""), expected);
     }
 }
+
+#[test]
+fn a_feed_fails_when_its_creator_may_no_longer_write_files() {
+    let operator = Operator::new();
+    let url = &operator.node.url;
+    psql(
+        url,
+        "CREATE TABLE t (n int); CREATE ROLE ann LOGIN; GRANT SELECT ON t TO ann; GRANT pg_write_server_files TO ann",
+    );
+    operator.prints("psql -XU ann -c \"CREATE CHANGEFEED FOR TABLE t INTO 'file:t'\"", "job_id");
+    psql(url, "REVOKE pg_write_server_files FROM ann");
+    wait_for(url, "SELECT state FROM cairn.jobs WHERE kind = 'changefeed'", "failed\n");
+}

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use catalog::builtin::roles::WRITE_SERVER_FILES;
 use catalog::{Catalog, ColumnDescriptor, SqlError, SqlResult, StoredExpr, Table};
 use expr::{EvalContext, Expr, FunctionId, Oid, Row, SqlType};
 use keyspace::Timestamp;
@@ -45,6 +46,10 @@ impl Feed {
         let mut projections = Vec::new();
         for followed in &self.tables {
             let named = followed.readable(catalog, Oid(self.owner))?;
+            if !catalog.principal(named.database, Oid(self.owner)).has_privileges_of(WRITE_SERVER_FILES) {
+                let message = "the creator of the change feed lacks the privileges of the pg_write_server_files role";
+                return Err(SqlError::permission_denied(message));
+            }
             for table in catalog.partition_tree(named).into_iter().filter(|table| table.stores_rows()) {
                 projections.push(Projection::new(catalog, followed, named, table)?);
             }
