@@ -55,6 +55,7 @@ fn unsupported_objects_and_different_rows_stop_a_migration() {
     operator.prints(&format!("{migrate} --skip-unsupported"), "the checksums are equal: 1 row in 1 table");
     psql(&operator.node.url, "UPDATE t SET n = 2");
     operator.fails_with(&format!("{migrate} --cut-over"), r#"the checksums differ for "public"."t""#);
+    operator.fails_with(&format!("cairn migrate --from {} --cancel", source.url_of("template1")), "not the one");
     operator.prints(&format!("{migrate} --cancel"), "removed the subscription");
     assert_eq!(psql(&source.url, "INSERT INTO t VALUES (3); TABLE pg_replication_slots"), "");
 }

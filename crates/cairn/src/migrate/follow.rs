@@ -139,6 +139,20 @@ impl<'a> Replication<'a> {
         Ok(())
     }
 
+    /// Refuses another database than the one that Cairn follows, because the slot on that one would be left behind.
+    pub async fn cancel(&self) -> Result<(), Failure> {
+        let name = &self.name;
+        let traces = format!("{} UNION ALL SELECT 1 FROM pg_publication WHERE pubname = '{name}'", self.of_slot("1"));
+        let is_enabled = self.target.value(&of_subscription("subenabled")).await? == "t";
+        if is_enabled && self.source.peer.value(&traces).await?.is_empty() {
+            return Err(Failure::new(format!(
+                "the source has no slot or publication {name}, so it is not the one that Cairn follows. \
+                 To cancel anyway, first run ALTER SUBSCRIPTION {SUBSCRIPTION} DISABLE"
+            )));
+        }
+        self.remove().await
+    }
+
     /// The slot is dropped from here, because the nodes may be unable to reach the source.
     pub async fn remove(&self) -> Result<(), Failure> {
         let (source, alter) = (&self.source.peer, format!("ALTER SUBSCRIPTION {SUBSCRIPTION}"));

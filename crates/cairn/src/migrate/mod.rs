@@ -58,7 +58,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     crate::block_on(async {
         let (source, target) = (Source::connect(from).await?, Peer::connect(&to, "Cairn").await?);
         match Replication::find(&source, &target).await? {
-            Some(replication) if arguments.cancel => replication.remove().await,
+            Some(replication) if arguments.cancel => replication.cancel().await,
             None if arguments.cancel => Err(Failure::new("no migration into this database is running")),
             Some(_) if arguments.check => Err(Failure::new("a migration into this database is running already")),
             Some(replication) => proceed(&replication, &arguments).await,
