@@ -59,3 +59,13 @@ fn unsupported_objects_and_different_rows_stop_a_migration() {
     operator.prints(&format!("{migrate} --cancel"), "removed the subscription");
     assert_eq!(psql(&source.url, "INSERT INTO t VALUES (3); TABLE pg_replication_slots"), "");
 }
+
+#[test]
+fn comments_in_functions_and_backslashes_in_defaults_are_kept() {
+    let (source, operator) =
+        (Postgres::start(&["wal_level=logical", "standard_conforming_strings=off"]), Operator::new());
+    psql(&source.url, r"CREATE TABLE t (path text PRIMARY KEY DEFAULT E'a\\b')");
+    psql(&source.url, "CREATE FUNCTION f() RETURNS int LANGUAGE sql AS $$\n--\n-- Name: f\n--\nSELECT 1 $$");
+    operator.prints(&format!("cairn migrate --from {} --cut-over", source.url), "cut over");
+    assert_eq!(psql(&operator.node.url, "INSERT INTO t DEFAULT VALUES RETURNING path, f()"), "a\\b|1\n");
+}

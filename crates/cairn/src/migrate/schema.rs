@@ -18,6 +18,8 @@ pub fn dump(source: &Source, pg_dump: &Path) -> Result<String, Failure> {
         command.env_remove(name);
     }
     command.envs(source.password().map(|password| ("PGPASSWORD", password)));
+    // The dump quotes its literals according to this setting, and its own SET statements are skipped.
+    command.env("PGOPTIONS", "-c standard_conforming_strings=on");
     command.args(["--schema-only", "--no-subscriptions", "--no-tablespaces", "--no-password", "--encoding=UTF8"]);
     let output = command.arg("--dbname").arg(source.conninfo()).output().map_err(|error| {
         Failure::new(format!(
@@ -44,7 +46,15 @@ pub async fn restore(dump: &str, target: &Peer, report: &mut Report) -> Result<(
 /// The description and the statements of each entry. What precedes and follows them is for `psql` and the session.
 fn entries(dump: &str) -> impl Iterator<Item = (String, &str)> {
     let body = dump.rsplit_once("\n--\n-- PostgreSQL database dump complete").map_or(dump, |(body, _)| body);
-    body.split(ENTRY_HEADER).skip(1).map(|entry| {
+    // The body of a function may have a comment that begins like a header.
+    let is_header = |start: &usize| {
+        let line = body[*start + ENTRY_HEADER.len()..].lines().next().unwrap_or_default();
+        ["; Type: ", "; Schema: ", "; Owner: "].into_iter().all(|field| line.contains(field))
+    };
+    let starts: Vec<usize> = body.match_indices(ENTRY_HEADER).map(|(start, _)| start).filter(is_header).collect();
+    let ends: Vec<usize> = starts.iter().copied().skip(1).chain([body.len()]).collect();
+    starts.into_iter().zip(ends).map(move |(start, end)| {
+        let entry = &body[start + ENTRY_HEADER.len()..end];
         let (header, sql) = entry.split_once('\n').unwrap_or((entry, ""));
         let describe = || {
             let (name, rest) = header.rsplit_once("; Type: ")?;
