@@ -69,3 +69,14 @@ fn comments_in_functions_and_backslashes_in_defaults_are_kept() {
     operator.prints(&format!("cairn migrate --from {} --cut-over", source.url), "cut over");
     assert_eq!(psql(&operator.node.url, "INSERT INTO t DEFAULT VALUES RETURNING path, f()"), "a\\b|1\n");
 }
+
+#[test]
+fn the_check_names_the_settings_and_privileges_that_are_not_copied() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(&source.url, "CREATE ROLE app; ALTER ROLE app SET search_path = shop; CREATE SCHEMA shop AUTHORIZATION app");
+    psql(&source.url, "ALTER DATABASE postgres OWNER TO app; REVOKE CONNECT ON DATABASE postgres FROM PUBLIC");
+    let report = operator.shell(&format!("cairn migrate --from {} --check", source.url)).unwrap();
+    for note in ["search_path of role app", "the owner of the database, app,", "the privileges on the database"] {
+        assert!(report.contains(note), "{report}");
+    }
+}

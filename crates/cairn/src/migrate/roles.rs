@@ -34,6 +34,12 @@ pub async fn copy(source: &Source, target: &Peer, report: &mut Report) -> Result
             created.push(name);
         }
     }
+    let defaults = "SELECT rolname, split_part(unnest(rolconfig), '=', 1) FROM pg_roles";
+    for [name, setting] in source.peer.rows(defaults).await? {
+        if created.contains(&name) {
+            report.notes.push(format!("the default {setting} of role {name} is not copied"));
+        }
+    }
     let memberships = "SELECT pg_get_userbyid(roleid), pg_get_userbyid(member), admin_option FROM pg_auth_members";
     for [role, member, is_admin] in source.peer.rows(memberships).await? {
         let admin = if is_admin == "t" { " WITH ADMIN OPTION" } else { "" };

@@ -119,7 +119,11 @@ impl Source {
             "SELECT oid::regclass || ' has no key, and gets REPLICA IDENTITY FULL on the source' FROM {RELATIONS}
              WHERE {LACKS_IDENTITY}
              UNION ALL SELECT 'the default ' || unnest(setconfig) || ' is not copied' FROM pg_db_role_setting
-             WHERE setdatabase = (SELECT oid FROM pg_database WHERE datname = current_database())"
+             WHERE setdatabase = (SELECT oid FROM pg_database WHERE datname = current_database())
+             UNION ALL SELECT 'the owner of the database, ' || datdba::regrole || ', is not copied; use ALTER DATABASE'
+             FROM pg_database WHERE datname = current_database() AND datdba <> 10
+             UNION ALL SELECT 'the privileges on the database itself, ' || datacl::text || ', are not copied'
+             FROM pg_database WHERE datname = current_database() AND datacl IS NOT NULL"
         );
         report.notes.extend(self.peer.column(&notes).await?);
         let collation = "SELECT datcollate FROM pg_database WHERE datname = current_database()";
