@@ -21,13 +21,13 @@ pub async fn run(replication: &Replication<'_>, tables: &[String]) -> Result<(),
     let undo = format!("{alter} RESET default_transaction_read_only");
     source.run(&format!("{alter} SET default_transaction_read_only = on")).await?;
     if let Err(Failure(why)) = switch(replication).await {
-        let outcome = match source.run(&undo).await {
+        // The source may be within the read-only transaction of its snapshot.
+        let outcome = match source.run(&format!("ROLLBACK; {undo}")).await {
             Ok(()) => "New sessions can write to the source again".to_owned(),
             Err(_) => format!("The source is still read-only; {undo} ends that"),
         };
         return Err(Failure::new(format!("the cut-over has failed: {why}. {outcome}")));
     }
-    compare::take_snapshots(replication).await?;
     println!(
         "cut over: applications can write to Cairn now; writes stopped for {:.2} s",
         start.elapsed().as_secs_f32()
@@ -43,7 +43,8 @@ async fn switch(replication: &Replication<'_>) -> Result<(), Failure> {
         replication.catch_up().await
     };
     tokio::time::timeout(PAUSE_MAX, drain).await.map_err(|_| Failure::new("Cairn did not catch up in time"))??;
-    set_sequences(replication).await
+    set_sequences(replication).await?;
+    compare::take_snapshots(replication).await
 }
 
 /// A session that is open keeps the default with which it began.
