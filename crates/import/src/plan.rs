@@ -112,7 +112,10 @@ impl Plan {
             plan.notes.push(format!("skipped the lines above the header on line {last_skipped_line} (see --header)"));
         }
         let targets = match table {
-            Some(table) => match_columns(&headings, table, &mut plan.notes)?,
+            Some(table) => {
+                check_unnamed(&headings, &profiles, options.header, &mut plan.notes)?;
+                match_columns(&headings, table, &mut plan.notes)?
+            }
             None => new_columns(&headings, &profiles, &plan.format),
         };
         check_names(&targets, options, table.is_none())?;
@@ -212,6 +215,26 @@ fn new_columns(headings: &[String], profiles: &[Profile], format: &Format) -> Ve
         Some(Target { position, name, kind, sql_type })
     };
     headings.iter().enumerate().filter_map(target).collect()
+}
+
+/// Reports the fields that have values but no name, because no column of an existing table takes them.
+fn check_unnamed(
+    headings: &[String],
+    profiles: &[Profile],
+    header: Header,
+    notes: &mut Vec<String>,
+) -> Result<(), Error> {
+    for (position, (heading, profile)) in headings.iter().zip(profiles).enumerate() {
+        if !heading.is_empty() || profile.values == 0 {
+            continue;
+        }
+        let field = position + 1;
+        if header == Header::Absent {
+            return Err(Error::Unreadable(format!("field {field} has values, but the table has fewer columns")));
+        }
+        notes.push(format!("left out field {field}, which has no name in the header"));
+    }
+    Ok(())
 }
 
 fn match_columns(headings: &[String], table: &[TableColumn], notes: &mut Vec<String>) -> Result<Vec<Target>, Error> {

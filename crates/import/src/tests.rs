@@ -122,3 +122,13 @@ fn columns_of_a_table_are_matched_by_name() {
     assert_eq!(read("{\"id\":1,\"tag list\":[\"a\\\"\",null]}"), "id bigint|Tag list text[]\n1|{\"a\\\"\",NULL}");
     assert!(read("id,tags\n1,{a}\n").starts_with("the table has no column \"tags\""));
 }
+
+#[test]
+fn a_field_without_a_column_is_reported() {
+    let table = [TableColumn { name: "id".into(), kind: Kind::Integer, has_default: false, is_generated: false }];
+    let options = Options { header: Header::Absent, ..Options::default() };
+    assert!(read_with(b"1,a\n2,b\n", &options, Some(&table)).starts_with("field 2 has values"));
+    assert_eq!(read_with(b"1,\n2,\n", &options, Some(&table)), "id bigint\n1\n2");
+    let plan = with_source(b",id\na,1\n", |source| Plan::of(source, &Options::default(), Some(&table)).unwrap());
+    assert_eq!(plan.notes, ["left out field 1, which has no name in the header"]);
+}
