@@ -14,6 +14,7 @@ pub enum Kind {
     Boolean,
     Integer,
     Numeric,
+    Money,
     Date,
     Timestamp,
     TimestampTz,
@@ -30,6 +31,7 @@ impl Kind {
             Kind::Boolean => "boolean",
             Kind::Integer => "bigint",
             Kind::Numeric => "numeric",
+            Kind::Money => "money",
             Kind::Date => "date",
             Kind::Timestamp => "timestamp",
             Kind::TimestampTz => "timestamptz",
@@ -40,7 +42,7 @@ impl Kind {
     }
 
     pub(crate) fn is_number(self) -> bool {
-        matches!(self, Kind::Integer | Kind::Numeric)
+        matches!(self, Kind::Integer | Kind::Numeric | Kind::Money)
     }
 
     pub(crate) fn is_date(self) -> bool {
@@ -192,7 +194,9 @@ impl Column {
             _ if text.is_empty() => return Ok(None),
             (Kind::Array, Origin::Json) => serde_json::from_str(text).ok().map(|json| json_lines::array_literal(&json)),
             (Kind::Json | Kind::Array | Kind::Boolean, _) => Some(text.to_owned()),
-            (Kind::Integer | Kind::Numeric, origin) => self.number(text, origin),
+            // The server's own spelling, which an export has.
+            (Kind::Money, _) if text.trim_start_matches(['-', '(']).starts_with('$') => Some(text.to_owned()),
+            (Kind::Integer | Kind::Numeric | Kind::Money, origin) => self.number(text, origin),
             (Kind::Date | Kind::Timestamp | Kind::TimestampTz, _) => self.date(text),
         };
         converted.map(Some).ok_or_else(|| format!("{} is not {}", shown(text), self.expected()))

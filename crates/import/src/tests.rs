@@ -132,3 +132,12 @@ fn a_field_without_a_column_is_reported() {
     let plan = with_source(b",id\na,1\n", |source| Plan::of(source, &Options::default(), Some(&table)).unwrap());
     assert_eq!(plan.notes, ["left out field 1, which has no name in the header"]);
 }
+
+#[test]
+fn money_is_read_with_the_decimal_mark_of_the_file() {
+    let column = |name: &str, kind| TableColumn { name: name.into(), kind, has_default: false, is_generated: false };
+    let table = [column("id", Kind::Integer), column("paid", Kind::Money)];
+    let read = |text: &str| read_with(text.as_bytes(), &Options::default(), Some(&table));
+    assert_eq!(read("id;paid\n1;1,50\n"), "id bigint|paid money\n1|1.50");
+    assert_eq!(read("id,paid\n1,\"-$1,250.75\"\n"), "id bigint|paid money\n1|-$1,250.75");
+}

@@ -29,6 +29,7 @@ fn kind_of(type_name: &str) -> Kind {
         "bool" => Kind::Boolean,
         "int2" | "int4" | "int8" => Kind::Integer,
         "numeric" | "float4" | "float8" => Kind::Numeric,
+        "money" => Kind::Money,
         "date" => Kind::Date,
         "timestamp" => Kind::Timestamp,
         "timestamptz" => Kind::TimestampTz,
