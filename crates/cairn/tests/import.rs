@@ -63,3 +63,12 @@ sqlite3 a.db .dump | gzip > a.sql.gz; cairn import a.sql.gz 2>&1";
     let rows = format!("psql -XAtq -c 'INSERT INTO parent DEFAULT VALUES' -c '{query}'");
     operator.prints(&rows, concat!(r#"1|"a\n\r\\n'"|\x00ff|12.34|16"#, "\n10|\"none\"|||16\n"));
 }
+
+#[test]
+fn a_domain_over_a_domain_is_read_like_its_base_type() {
+    let operator = Operator::new();
+    let setup = "cairn sql -c 'CREATE DOMAIN a AS date; CREATE DOMAIN b AS a; CREATE TABLE t (day b)'
+        printf 'day\\n03/04/2025\\n' > t.csv";
+    operator.prints(setup, "CREATE TABLE");
+    operator.prints("cairn import t.csv --date-order day-first; cairn export - --table t", "2025-04-03");
+}

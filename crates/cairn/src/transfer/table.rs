@@ -4,12 +4,16 @@ use import::{Column, Kind, TableColumn};
 use postgres_protocol::escape::escape_identifier;
 use tokio_postgres::{Client, Error};
 
-/// A domain is read like its base type.
+/// A domain is read like its base type, which may be another domain.
 const COLUMNS: &str = "
-    SELECT a.attname::text, coalesce(b.typname, t.typname)::text, t.typcategory = 'A',
+    WITH RECURSIVE base(attnum, ty) AS (
+        SELECT attnum, atttypid FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped
+        UNION ALL
+        SELECT base.attnum, t.typbasetype FROM base JOIN pg_type t ON t.oid = base.ty WHERE t.typtype = 'd')
+    SELECT a.attname::text, t.typname::text, t.typcategory = 'A',
            a.atthasdef OR a.attidentity <> '', a.attgenerated <> ''
-    FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid LEFT JOIN pg_type b ON b.oid = t.typbasetype
-    WHERE a.attrelid = to_regclass($1) AND a.attnum > 0 AND NOT a.attisdropped
+    FROM base JOIN pg_type t ON t.oid = base.ty AND t.typtype <> 'd'
+    JOIN pg_attribute a ON a.attrelid = to_regclass($1) AND a.attnum = base.attnum
     ORDER BY a.attnum";
 
 /// `None` if the table does not exist. `table` is SQL.
