@@ -72,3 +72,13 @@ fn a_domain_over_a_domain_is_read_like_its_base_type() {
     operator.prints(setup, "CREATE TABLE");
     operator.prints("cairn import t.csv --date-order day-first; cairn export - --table t", "2025-04-03");
 }
+
+#[test]
+fn a_row_may_reference_a_later_row_of_the_file() {
+    let operator = Operator::new();
+    let setup = "cairn sql -c 'CREATE TABLE t (id int PRIMARY KEY, parent int REFERENCES t)'
+        printf 'id,parent\\n1,4\\n2,\\n3,9\\n4,\\n' > t.csv";
+    operator.prints(setup, "CREATE TABLE");
+    operator.fails_with("cairn import t.csv", "Key (parent)=(9)");
+    operator.prints("cairn import t.csv --skip-bad-rows bad.csv", "imported 3 rows");
+}

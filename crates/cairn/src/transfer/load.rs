@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::SinkExt;
 use import::{BadRow, Row, Source};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use tokio_postgres::error::DbError;
+use tokio_postgres::error::{DbError, SqlState};
 use tokio_postgres::{Client, Error};
 
 use super::bad_rows::BadRows;
@@ -29,6 +29,8 @@ pub struct Loader<'a> {
     copy: String,
     batch: Vec<Row>,
     batch_bytes: usize,
+    /// Rows that reference a missing row of their own table. That row may come later in the file.
+    postponed: Vec<(Row, BadRow)>,
     loaded: u64,
 }
 
@@ -42,7 +44,18 @@ impl<'a> Loader<'a> {
         let style = ProgressStyle::with_template("{bar:40} {percent:>3}% {bytes_per_sec} {eta}")?;
         let bar = ProgressBar::new(source.length()).with_style(style).with_finish(ProgressFinish::AndClear);
         let (bad_rows, copy, batch) = (bad_rows.map(BadRows::create).transpose()?, String::new(), Vec::new());
-        Ok(Loader { client, file, source, bad_rows, bar, copy, batch, batch_bytes: 0, loaded: 0 })
+        Ok(Loader {
+            client,
+            file,
+            source,
+            bad_rows,
+            bar,
+            copy,
+            batch,
+            batch_bytes: 0,
+            postponed: Vec::new(),
+            loaded: 0,
+        })
     }
 
     pub fn unreadable(&self, error: impl std::fmt::Display) -> Failure {
@@ -62,17 +75,40 @@ impl<'a> Loader<'a> {
             }
             Err(row) => self.reject(&row)?,
         }
-        if self.batch_bytes >= BATCH_BYTES { self.flush().await } else { Ok(()) }
+        if self.batch_bytes >= BATCH_BYTES { self.send().await } else { Ok(()) }
+    }
+
+    /// Sends the batch, and retries the postponed rows for as long as that loads any of them.
+    pub async fn flush(&mut self) -> Result<(), Failure> {
+        self.send().await?;
+        while !self.postponed.is_empty() {
+            let loaded = self.loaded;
+            // In reverse order, a chain of references to later rows needs only one pass.
+            self.batch = std::mem::take(&mut self.postponed).into_iter().rev().map(|(row, _)| row).collect();
+            self.send().await?;
+            if self.loaded == loaded {
+                let mut orphans = std::mem::take(&mut self.postponed);
+                orphans.sort_by_key(|(row, _)| row.line);
+                orphans.iter().try_for_each(|(_, bad)| self.reject(bad))?;
+            }
+        }
+        Ok(())
     }
 
     /// Sends the batch. One that fails is halved until the bad rows are single.
-    pub async fn flush(&mut self) -> Result<(), Failure> {
+    async fn send(&mut self) -> Result<(), Failure> {
         let batch = std::mem::take(&mut self.batch);
         let mut pending = vec![&batch[..]];
         while let Some(rows) = pending.pop().filter(|rows| !rows.is_empty()) {
             match (self.copy_or_roll_back(rows).await, rows) {
                 (Ok(count), _) => self.loaded += count,
-                (Err(ref error), [row]) if let Some(error) = about_a_row(error) => self.reject(&bad_row(row, error))?,
+                (Err(ref error), [row]) if let Some(error) = about_a_row(error) => {
+                    if references_own_table(error) {
+                        self.postponed.push((row.clone(), bad_row(row, error)));
+                    } else {
+                        self.reject(&bad_row(row, error))?;
+                    }
+                }
                 (Err(error), _) if about_a_row(&error).is_some() => {
                     let (first, second) = rows.split_at(rows.len() / 2);
                     pending.extend([second, first]);
@@ -128,6 +164,12 @@ impl<'a> Loader<'a> {
 /// A data exception, a violated constraint, or an exception that a trigger has raised.
 fn about_a_row(error: &Error) -> Option<&DbError> {
     error.as_db_error().filter(|error| ["22", "23", "P0"].iter().any(|class| error.code().code().starts_with(class)))
+}
+
+/// True for the violation of a foreign key from a table to itself. Only the detail names the referenced table.
+fn references_own_table(error: &DbError) -> bool {
+    let (Some(table), Some(detail)) = (error.table(), error.detail()) else { return false };
+    *error.code() == SqlState::FOREIGN_KEY_VIOLATION && detail.ends_with(&format!("in table \"{table}\"."))
 }
 
 fn bad_row(row: &Row, error: &DbError) -> BadRow {
