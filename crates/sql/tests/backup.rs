@@ -221,6 +221,19 @@ fn a_table_is_restored_beside_the_original_or_into_another_cluster() {
 }
 
 #[test]
+fn a_table_is_not_restored_under_a_domain_with_another_condition() {
+    support::block_on(async {
+        let (mut source, mut target) = two_clusters().await;
+        source.run("CREATE DOMAIN amount AS int CHECK (VALUE > 0); CREATE TABLE paid (a amount)").await;
+        source.run("BACKUP TO 'file:a'").await;
+        target.run("CREATE DOMAIN amount AS int CHECK (VALUE > 5)").await;
+        assert!(target.fails("RESTORE TABLE paid FROM 'file:a'").await.starts_with("42804"));
+        target.run("DROP DOMAIN amount; CREATE DOMAIN amount AS int CHECK (VALUE > 0)").await;
+        target.run("RESTORE TABLE paid FROM 'file:a'").await;
+    });
+}
+
+#[test]
 fn every_moment_between_backups_can_be_restored() {
     support::block_on(async {
         let (mut cluster, _) = two_clusters().await;

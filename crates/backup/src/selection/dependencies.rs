@@ -1,14 +1,16 @@
 //! Finds the types, functions, sequences and other objects that a restored table uses. They are matched by schema and
 //! name, because the backup may come from another cluster, and must still fit the table's rows and expressions.
 
+use std::collections::BTreeMap;
+
 use catalog::{
-    Descriptor, DescriptorKind, EnumLabel, ObjectId, RoutineDescriptor, SqlError, SqlResult, TableDescriptor,
-    TypeDefinition,
+    Descriptor, DescriptorKind, EnumLabel, FIRST_USER_OID, ObjectId, RoutineDescriptor, SqlError, SqlResult,
+    StoredExpr, TableDescriptor, TypeDefinition,
 };
 use expr::{Oid, SqlType};
 
 use super::describe;
-use super::oids::Renumbering;
+use super::oids::{Renumbering, defining_object, mentions, translate};
 
 const RESTORE_THE_DATABASE: &str = "Create it as it was, or restore the whole database under a new name.";
 
@@ -89,7 +91,10 @@ fn namesakes(oids: &Renumbering<'_>, old: &Descriptor, database: Oid) -> Vec<Des
 /// True if values and expressions that were made for `wanted` are valid under `existing`.
 fn fits(wanted: &Descriptor, existing: &Descriptor) -> bool {
     match (wanted, existing) {
-        (Descriptor::Type(wanted), Descriptor::Type(existing)) => type_fits(&wanted.kind, &existing.kind),
+        (Descriptor::Type(old), Descriptor::Type(new)) => {
+            let held_then = conditions(wanted);
+            type_fits(&old.kind, &new.kind) && conditions(existing).iter().all(|it| held_then.contains(it))
+        }
         (Descriptor::Relation(wanted), Descriptor::Relation(existing)) => {
             wanted.kind_name() == existing.kind_name() && columns(existing).starts_with(&columns(wanted))
         }
@@ -99,6 +104,16 @@ fn fits(wanted: &Descriptor, existing: &Descriptor) -> bool {
         }
         _ => signature(wanted) == signature(existing),
     }
+}
+
+/// The conditions of a domain. All user-defined objects in them get the same OID, because theirs differ between databases.
+fn conditions(descriptor: &Descriptor) -> Vec<StoredExpr> {
+    let objects = mentions(descriptor).into_iter().map(|oid| defining_object(oid).0);
+    let blanks: BTreeMap<u32, u32> =
+        objects.filter(|oid| *oid >= FIRST_USER_OID).map(|oid| (oid, FIRST_USER_OID)).collect();
+    let Descriptor::Type(ty) = descriptor.remapped(&mut |oid| translate(&blanks, oid)) else { return Vec::new() };
+    let TypeDefinition::Domain(domain) = &ty.kind else { return Vec::new() };
+    domain.checks.iter().map(|check| check.condition.clone()).collect()
 }
 
 fn columns(table: &TableDescriptor) -> Vec<(u32, SqlType)> {
@@ -113,10 +128,7 @@ fn type_fits(wanted: &TypeDefinition, existing: &TypeDefinition) -> bool {
             wanted.iter().all(is_kept)
         }
         (TypeDefinition::Domain(wanted), TypeDefinition::Domain(existing)) => {
-            let held_then = |check: &catalog::CheckDescriptor| wanted.checks.iter().any(|it| it.name == check.name);
-            wanted.base == existing.base
-                && wanted.not_null >= existing.not_null
-                && existing.checks.iter().all(held_then)
+            wanted.base == existing.base && wanted.not_null >= existing.not_null
         }
         (TypeDefinition::Range(wanted), TypeDefinition::Range(existing)) => wanted.subtype == existing.subtype,
         _ => false,
