@@ -116,9 +116,14 @@ fn database_of(statement: &Statement) -> Option<String> {
     Some(name.trim().trim_matches('`').replace("``", "`").to_lowercase())
 }
 
-/// True for a database or a table in which the other system keeps its own state.
-fn is_internal(database: Option<&str>, table: &str) -> bool {
-    database.is_some_and(|name| SYSTEM_DATABASES.contains(&name)) || table.starts_with("sqlite_")
+/// True for a database in which MySQL keeps its own state.
+fn is_system_database(database: Option<&str>) -> bool {
+    database.is_some_and(|name| SYSTEM_DATABASES.contains(&name))
+}
+
+/// True for a table in which SQLite keeps its own state.
+fn is_system_table(dialect: Dialect, table: &str) -> bool {
+    dialect == Dialect::Sqlite && table.starts_with("sqlite_")
 }
 
 fn is_null(value: &Literal, nulls: &[String]) -> bool {

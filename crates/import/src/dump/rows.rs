@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::insert::{Insert, InsertedRow, Literal};
 use super::statements::Statements;
 use super::table::{Destination, DumpTable};
-use super::{Dump, database_of, is_internal, is_null};
+use super::{Dump, database_of, is_null, is_system_database, is_system_table};
 use crate::{BadRow, Error, Row};
 
 /// The table and the columns that a row has values for.
@@ -56,9 +56,9 @@ impl<'a> DumpRows<'a> {
             let Some(statement) = self.statements.next()? else { return Ok(None) };
             match statement.keywords().first().map(String::as_str) {
                 Some("USE") => (self.database, self.shapes) = (database_of(&statement), BTreeMap::new()),
-                Some("INSERT" | "REPLACE") if !is_internal(self.database.as_deref(), "") => {
+                Some("INSERT" | "REPLACE") if !is_system_database(self.database.as_deref()) => {
                     let insert = Insert::parse(statement, self.dump.dialect)?;
-                    self.insert = (!is_internal(None, &insert.table)).then_some((insert, None));
+                    self.insert = (!is_system_table(self.dump.dialect, &insert.table)).then_some((insert, None));
                 }
                 _ => {}
             }

@@ -9,7 +9,7 @@ use super::insert::{Insert, InsertedRow, Literal};
 use super::statements::Statement;
 use super::table::{DumpTable, Step};
 use super::types::Contents;
-use super::{Dialect, Dump, database_of, is_internal};
+use super::{Dialect, Dump, database_of, is_system_database, is_system_table};
 use crate::Error;
 use crate::error::shown;
 
@@ -43,7 +43,7 @@ impl Survey<'_> {
         let understood = match words[..] {
             ["USE", ..] => database_of(&statement).map(|name| self.database = Some(name)),
             ["SET", ..] => self.set(&words[1..]),
-            _ if is_internal(self.database.as_deref(), "") => Some(()),
+            _ if is_system_database(self.database.as_deref()) => Some(()),
             ["INSERT" | "REPLACE", ..] => return self.add_rows(Insert::parse(statement, self.dump.dialect)?),
             ["BEGIN" | "START", ..] => self.track("COMMIT", true),
             ["COMMIT", ..] => self.track("COMMIT", false),
@@ -95,7 +95,7 @@ impl Survey<'_> {
             .map_err(|why| Error::Unreadable(format!("line {}: {why}", statement.line)))?;
         let name = definition.name_after(&kind).ok_or_else(|| unsupported(statement))?;
         let understood = match (words[0], words[1], kind.as_str()) {
-            _ if kind == "table" && is_internal(None, &name) => Some(()),
+            _ if kind == "table" && is_system_table(self.dump.dialect, &name) => Some(()),
             ("CREATE", "TABLE", _) => self.create_table(&definition),
             ("ALTER", "TABLE", _) => {
                 let position = self.position(&name);
@@ -153,7 +153,7 @@ impl Survey<'_> {
     }
 
     fn add_rows(&mut self, mut insert: Insert) -> Result<(), Error> {
-        let position = (!is_internal(None, &insert.table)).then(|| self.position(&insert.table));
+        let position = (!is_system_table(self.dump.dialect, &insert.table)).then(|| self.position(&insert.table));
         let mut columns: Option<Vec<Option<usize>>> = None;
         while let Some(InsertedRow { values, .. }) = insert.next_row()? {
             let Some(position) = position else {

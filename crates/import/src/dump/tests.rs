@@ -98,3 +98,9 @@ fn an_incomplete_or_unknown_dump_is_refused() {
     assert!(read(SQLITE.replace("'many'", "1 + 1")).starts_with("line 5: an INSERT may have only constants"));
     assert!(read("CREATE TABLE t (n int);").contains("--dialect"));
 }
+
+#[test]
+fn only_sqlite_reserves_the_prefix_of_its_tables() {
+    let dump = "-- MySQL dump\nCREATE TABLE sqlite_files (n int);\nINSERT INTO sqlite_files VALUES (4);";
+    assert_eq!(read(dump), "CREATE TABLE sqlite_files (n integer)\n4");
+}
