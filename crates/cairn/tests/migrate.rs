@@ -80,3 +80,29 @@ fn the_check_names_the_settings_and_privileges_that_are_not_copied() {
         assert!(report.contains(note), "{report}");
     }
 }
+
+#[test]
+fn an_interrupted_cut_over_lets_the_source_write_again() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(&source.url, "CREATE TABLE t (id serial PRIMARY KEY)");
+    operator.prints(&format!("cairn migrate --from {}", source.url), "Cairn follows the source");
+    // The cut-over waits for the sessions of the source to end, which a stopped one cannot.
+    let mut sleeper = Command::new("psql").args(["-Xqc", "SELECT pg_sleep(600)", &source.url]).spawn().unwrap();
+    let sleeping = "FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+    wait_for(&source.url, &format!("SELECT count(*) {sleeping}"), "1\n");
+    let script = format!(
+        r#"backend=$(psql -XAtc "SELECT pid {sleeping}" {url})
+        kill -STOP $backend
+        trap 'kill -CONT $backend' EXIT
+        set -m # or the command ignores SIGINT
+        cairn migrate --from {url} --cut-over 2>&1 &
+        while kill -0 $! && [ "$(psql -XAtc 'SHOW default_transaction_read_only' {url})" != on ]; do sleep 0.1; done
+        kill -INT $! || true
+        ! wait $!"#,
+        url = source.url
+    );
+    operator.prints(&script, "New sessions can write to the source again");
+    assert_eq!(psql(&source.url, "INSERT INTO t DEFAULT VALUES RETURNING id"), "1\n");
+    sleeper.kill().unwrap();
+    sleeper.wait().unwrap();
+}

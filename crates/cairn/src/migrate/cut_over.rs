@@ -19,8 +19,11 @@ pub async fn run(replication: &Replication<'_>, tables: &[String]) -> Result<(),
     let (start, alter) =
         (Instant::now(), format!("ALTER DATABASE {}", escape_identifier(replication.source.config.database())));
     let undo = format!("{alter} RESET default_transaction_read_only");
-    source.run(&format!("{alter} SET default_transaction_read_only = on")).await?;
-    if let Err(Failure(why)) = switch(replication).await {
+    let stop_writes_and_switch = async {
+        source.run(&format!("{alter} SET default_transaction_read_only = on")).await?;
+        switch(replication).await
+    };
+    if let Err(Failure(why)) = unless_interrupted(stop_writes_and_switch).await {
         // The source may be within the read-only transaction of its snapshot.
         let outcome = match source.run(&format!("ROLLBACK; {undo}")).await {
             Ok(()) => "New sessions can write to the source again".to_owned(),
@@ -33,8 +36,17 @@ pub async fn run(replication: &Replication<'_>, tables: &[String]) -> Result<(),
         start.elapsed().as_secs_f32()
     );
     println!("the source stays read-only until: {undo}");
-    compare::compare_snapshots(replication, tables).await?;
-    replication.remove().await
+    unless_interrupted(compare::compare_snapshots(replication, tables)).await?;
+    unless_interrupted(replication.remove()).await
+}
+
+/// Turns Ctrl-C into a failure. Once this has run, the signal no longer ends the process.
+async fn unless_interrupted(step: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+    tokio::select! {
+        biased;
+        Ok(()) = tokio::signal::ctrl_c() => Err(Failure::new("interrupted")),
+        outcome = step => outcome,
+    }
 }
 
 async fn switch(replication: &Replication<'_>) -> Result<(), Failure> {
