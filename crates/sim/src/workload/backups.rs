@@ -16,6 +16,7 @@ use txn::IdKind;
 
 use super::Shift;
 use super::recorder::Recorded;
+use super::rows::is_injected_damage;
 use super::sql_client::SqlClient;
 use crate::gateway::{Gateway, Gateways};
 use crate::world::spawn;
@@ -90,6 +91,9 @@ impl Backups {
         let result = gateway.run(execute(server, database.to_owned(), text.to_owned())).await?;
         match &result {
             Ok(()) => self.state.lock().acknowledged += 1,
+            Err(error) if is_injected_damage(&self.world, &error.to_string()) => {}
+            // Only the history of a job is protected. A fault can delay any other statement beyond the GC TTL.
+            Err(error) if error.state() == "72000" && text != BACKUP && !text.starts_with("RESTORE") => {}
             Err(error) if VIOLATIONS.iter().any(|class| error.state().starts_with(class)) => {
                 self.world.violation("backups", format!("{error} in: {text}"));
             }

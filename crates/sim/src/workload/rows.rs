@@ -114,10 +114,15 @@ pub(super) fn check_failure(world: &World, invariant: &'static str, error: &TxnE
     );
     let has_its_cause = match error {
         TxnError::DiskFull { .. } => world.had(Fault::LowDisk),
-        TxnError::Corrupt { what } => world.had(Fault::BadBlock) && what.contains("simulated"),
+        TxnError::Corrupt { what } => is_injected_damage(world, what),
         _ => false,
     };
     if !is_everyday && !has_its_cause {
         world.violation(invariant, error.to_string());
     }
+}
+
+/// A bad block reaches a client if no other replica can take over.
+pub(super) fn is_injected_damage(world: &World, message: &str) -> bool {
+    world.had(Fault::BadBlock) && message.contains("simulated")
 }

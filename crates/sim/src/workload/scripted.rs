@@ -11,6 +11,7 @@ use txn::IdKind;
 
 use super::Shift;
 use super::recorder::Recorded;
+use super::rows::is_injected_damage;
 use super::sql_client::SqlClient;
 use crate::gateway::{Gateway, Gateways};
 use crate::world::spawn;
@@ -54,6 +55,7 @@ impl Scripted {
         client.session.close().await;
         match &result {
             Ok(()) => self.state.lock().acknowledged += 1,
+            Err(error) if is_injected_damage(&self.world, &error.to_string()) => {}
             Err(error) if error.state().starts_with("XX") || error.state().starts_with("P0") => {
                 self.world.violation(self.script.name, format!("{error} in: {text}"));
             }
