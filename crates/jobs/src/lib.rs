@@ -24,7 +24,7 @@ mod store;
 mod tests;
 
 pub use job::{Job, JobError, JobState, Lease, NewJob};
-pub use protection::{ProtectedTimestamps, Protection, protection_owner};
+pub use protection::{ProtectedTimestamps, Protection, lasting_protection_owner, protection_owner};
 pub use runner::{JobKind, Runner, is_transient};
 pub use store::{Control, JobUpdate, Jobs};
 

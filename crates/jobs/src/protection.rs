@@ -1,10 +1,13 @@
 //! Protected timestamps: durable holds on the GC threshold, each with an owner and an expiry.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use catalog::SqlResult;
 use keyspace::Timestamp;
+
+use crate::Jobs;
 
 /// `node` implements it with requests to the leader of the system range.
 #[async_trait]
@@ -26,7 +29,34 @@ pub struct Protection {
     pub expires: Timestamp,
 }
 
-/// The name under which a job holds its protection.
+const JOB_PREFIX: &str = "job ";
+
+/// The name under which a job holds its protection until it ends.
 pub fn protection_owner(job: u64) -> String {
-    format!("job {job}")
+    format!("{JOB_PREFIX}{job}")
+}
+
+/// The name of a protection that outlasts its job, such as the history for the next incremental backup.
+pub fn lasting_protection_owner(job: u64) -> String {
+    format!("after job {job}")
+}
+
+impl Jobs {
+    /// Releases the protections of jobs that have ended. A lease does not fence a protection, so the delayed request of a node
+    /// that has lost the job can renew one after the job has released it.
+    pub async fn release_stale_protections(&self, protections: &dyn ProtectedTimestamps) -> SqlResult<()> {
+        // A job exists before its protection, so the protections are listed first.
+        let mut owners: BTreeSet<String> = protections.list().await?.into_iter().map(|it| it.owner).collect();
+        owners.retain(|owner| owner.starts_with(JOB_PREFIX));
+        if owners.is_empty() {
+            return Ok(());
+        }
+        for job in self.active().await?.0 {
+            owners.remove(&protection_owner(job.id));
+        }
+        for owner in owners {
+            protections.release(&owner).await?;
+        }
+        Ok(())
+    }
 }

@@ -56,12 +56,13 @@ impl Jobs {
         Jobs { env, client, wake: Arc::default() }
     }
 
-    /// Runs a transaction again for as long as it fails with a conflict, up to a limit.
+    /// Runs a transaction again for as long as it fails with a conflict or outlives its snapshot, up to a limit.
     pub async fn retry<T, F: Future<Output = SqlResult<T>>>(&self, attempt: impl Fn() -> F) -> SqlResult<T> {
-        let is_conflict =
-            |error: &SqlError| matches!(error.state(), sqlstate::SERIALIZATION_FAILURE | sqlstate::DEADLOCK_DETECTED);
+        use sqlstate::{DEADLOCK_DETECTED, SERIALIZATION_FAILURE, SNAPSHOT_TOO_OLD};
+        let may_pass =
+            |error: &SqlError| matches!(error.state(), SERIALIZATION_FAILURE | DEADLOCK_DETECTED | SNAPSHOT_TOO_OLD);
         for attempts in 1..ATTEMPTS_MAX {
-            if let Some(outcome) = Some(attempt().await).filter(|outcome| !outcome.as_ref().is_err_and(is_conflict)) {
+            if let Some(outcome) = Some(attempt().await).filter(|outcome| !outcome.as_ref().is_err_and(may_pass)) {
                 return outcome;
             }
             self.env.sleep(Duration::from_millis(self.env.random_below(u64::from(attempts) * 10))).await;
@@ -112,6 +113,10 @@ impl Jobs {
     /// # Errors
     /// 42704 if there is no such job.
     pub async fn get(&self, id: u64) -> SqlResult<Job> {
+        self.retry(|| self.try_get(id)).await
+    }
+
+    async fn try_get(&self, id: u64) -> SqlResult<Job> {
         let txn = self.begin_read().await?;
         let rows = txn.get(txn.snapshot(), &[Index::Active.key(id), Index::Finished.key(id)], None).await?;
         txn.commit().await?;
@@ -128,7 +133,7 @@ impl Jobs {
 
     /// The unfinished jobs, and the time at which they were read.
     pub async fn active(&self) -> SqlResult<(Vec<Job>, u64)> {
-        self.read(Index::Active.span()).await
+        self.retry(|| self.read(Index::Active.span())).await
     }
 
     async fn read(&self, span: Span) -> SqlResult<(Vec<Job>, u64)> {

@@ -11,7 +11,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use txn::fake;
 
-use crate::{Control, Job, JobKind, JobState, Jobs, NewJob, Runner};
+use crate::{Control, Job, JobKind, JobState, Jobs, NewJob, ProtectedTimestamps, Protection, Runner};
+use crate::{lasting_protection_owner, protection_owner};
 
 const STEPS: u8 = 20;
 
@@ -124,4 +125,43 @@ async fn failed_canceled_and_abandoned_jobs_are_reverted() {
         assert!(counter.jobs.details(id).await.unwrap().is_empty());
     }
     assert_eq!(counter.log.lock().iter().filter(|line| *line == "reverted").count(), 3);
+}
+
+/// The owners of the protections.
+struct Owners(Mutex<Vec<String>>);
+
+#[async_trait]
+impl ProtectedTimestamps for Owners {
+    async fn protect(&self, owner: &str, _at: Timestamp, _ttl: Duration) -> SqlResult<()> {
+        self.0.lock().push(owner.to_owned());
+        Ok(())
+    }
+
+    async fn release(&self, owner: &str) -> SqlResult<()> {
+        self.0.lock().retain(|it| it != owner);
+        Ok(())
+    }
+
+    async fn list(&self) -> SqlResult<Vec<Protection>> {
+        Ok(self.0.lock().iter().map(|owner| Protection { owner: owner.clone(), expires: Timestamp::MAX }).collect())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_protection_of_a_job_that_has_ended_is_stale() {
+    let counter = Counter::new();
+    let _node = counter.start_node(1);
+    let (ended, paused) = (counter.create(NewJob::default()).await.id, counter.create(NewJob::default()).await.id);
+    counter.jobs.control(paused, Control::Pause).await.unwrap();
+    counter.jobs.wait(ended).await.unwrap();
+    let kept = [protection_owner(paused), lasting_protection_owner(ended), "slot 1".to_owned()];
+    let owners = Owners(Mutex::new([&kept[..], &[protection_owner(ended)]].concat()));
+    counter.jobs.release_stale_protections(&owners).await.unwrap();
+    assert_eq!(*owners.0.lock(), kept);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transaction_that_outlives_its_snapshot_is_retried() {
+    let outcomes = Mutex::new(vec![Ok(()), Err(SqlError::new(sqlstate::SNAPSHOT_TOO_OLD, "snapshot too old"))]);
+    Counter::new().jobs.retry(|| std::future::ready(outcomes.lock().pop().unwrap())).await.unwrap();
 }

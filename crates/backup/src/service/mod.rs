@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::{CatalogCache, SqlError, SqlResult};
 use env::Env;
-use jobs::{Job, JobState, Jobs, Lease, NewJob, ProtectedTimestamps, protection_owner};
+use jobs::{Job, JobState, Jobs, Lease, NewJob, ProtectedTimestamps, lasting_protection_owner, protection_owner};
 use keyspace::{Key, NodeId, Timestamp};
 use prost::Message;
 use txn::TxnClient;
@@ -122,19 +122,20 @@ impl Service {
 
     async fn finish(&self, lease: Lease, finish: &FinishBackup) -> SqlResult<Job> {
         self.jobs.update(lease, |_| {}).await?;
-        let (owner, hold) = (protection_owner(lease.job), Duration::from_millis(finish.hold_ms));
-        if hold.is_zero() || !self.try_protect(lease, Timestamp(finish.at), hold).await? {
-            self.protections.release(&owner).await?;
+        if finish.hold_ms > 0 {
+            let hold = Duration::from_millis(finish.hold_ms);
+            self.try_protect(&lasting_protection_owner(lease.job), Timestamp(finish.at), hold).await?;
         }
+        self.protections.release(&protection_owner(lease.job)).await?;
         if let Some(previous) = finish.previous_job {
-            self.protections.release(&protection_owner(previous)).await?;
+            self.protections.release(&lasting_protection_owner(previous)).await?;
         }
         self.jobs.update(lease, |update| update.succeed(&finish.result)).await
     }
 
     /// False if the GC threshold has passed `at`.
-    async fn try_protect(&self, lease: Lease, at: Timestamp, ttl: Duration) -> SqlResult<bool> {
-        match self.protections.protect(&protection_owner(lease.job), at, ttl).await {
+    async fn try_protect(&self, owner: &str, at: Timestamp, ttl: Duration) -> SqlResult<bool> {
+        match self.protections.protect(owner, at, ttl).await {
             Err(error) if error.state() == sqlstate::SNAPSHOT_TOO_OLD => Ok(false),
             protected => protected.map(|()| true),
         }

@@ -18,11 +18,8 @@ const PROTECTION_TTL: Duration = Duration::from_secs(48 * 3600);
 impl Service {
     pub(super) async fn plan_backup(&self, lease: Lease, request: &PlanBackup) -> SqlResult<BackupPlan> {
         self.jobs.update(lease, |_| {}).await?;
-        let at = request.as_of.map_or(self.txn.stamp().await?.at, Timestamp);
-        let since = match request.previous_at.map(Timestamp).filter(|previous| *previous < at) {
-            Some(previous) if self.try_protect(lease, previous, PROTECTION_TTL).await? => previous,
-            _ => self.protections.protect(&protection_owner(lease.job), at, PROTECTION_TTL).await.map(|()| at)?,
-        };
+        let protect = || self.protect_interval(lease, request);
+        let (since, at) = if request.as_of.is_some() { protect().await? } else { self.jobs.retry(protect).await? };
         let parent = request.parent.clone().filter(|_| since < at);
         let layers = self.layers(since, at, parent.is_some()).await?;
         let mut ranges = self.peers.ranges().await?;
@@ -38,6 +35,15 @@ impl Service {
             files: Vec::new(),
         };
         Ok(BackupPlan { manifest, total_bytes: tasks.iter().map(|task| task.bytes).sum(), tasks })
+    }
+
+    /// Returns the timestamps from which and up to which the backup has history.
+    async fn protect_interval(&self, lease: Lease, request: &PlanBackup) -> SqlResult<(Timestamp, Timestamp)> {
+        let (owner, at) = (protection_owner(lease.job), request.as_of.map_or(self.txn.stamp().await?.at, Timestamp));
+        match request.previous_at.map(Timestamp).filter(|previous| *previous < at) {
+            Some(previous) if self.try_protect(&owner, previous, PROTECTION_TTL).await? => Ok((previous, at)),
+            _ => self.protections.protect(&owner, at, PROTECTION_TTL).await.map(|()| (at, at)),
+        }
     }
 
     async fn layers(&self, since: Timestamp, at: Timestamp, is_increment: bool) -> SqlResult<Vec<(Layer, Vec<Span>)>> {

@@ -27,6 +27,7 @@ impl Server {
         let runner = Runner::new(service.jobs.clone(), self.config.node, kinds);
         self.config.env.spawn("jobs", runner.run(stopping.clone()));
         self.spawn_until("replication slots", stopping.clone(), changes::publish::maintain(service.changes.clone()));
+        self.spawn_until("stale protections", stopping.clone(), self.clone().keep_releasing_stale_protections());
         self.spawn_until("row ttl", stopping, async move { ttl.maintain().await });
     }
 

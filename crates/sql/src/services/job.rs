@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use backup::{ExternalDir, Peers, RangeInfo};
 use bytes::Bytes;
 use catalog::{SqlError, SqlResult};
-use jobs::{Control, Job, Jobs, ProtectedTimestamps, protection_owner};
+use jobs::{Control, Job, Jobs, ProtectedTimestamps, lasting_protection_owner, protection_owner};
 use keyspace::cluster_version::V6;
 use keyspace::{NodeId, Timestamp};
 
@@ -16,6 +17,8 @@ use super::providers::ClusterView;
 
 /// The first byte of a backup task from another node.
 pub(crate) const FORMAT: u8 = 30;
+
+const STALE_PROTECTIONS_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The parts that `node` provides.
 pub struct JobsConfig {
@@ -71,7 +74,7 @@ impl JobService {
         let protections = if jobs.is_empty() { Vec::new() } else { self.protections.list().await? };
         let ends: BTreeMap<String, Timestamp> = protections.into_iter().map(|it| (it.owner, it.expires)).collect();
         let with_end = |job: Job| {
-            let end = ends.get(&protection_owner(job.id)).copied();
+            let end = ends.get(&protection_owner(job.id)).or(ends.get(&lasting_protection_owner(job.id))).copied();
             (job, end)
         };
         Ok(jobs.into_iter().map(with_end).collect())
@@ -80,7 +83,7 @@ impl JobService {
     /// Canceling a finished job releases the history that it still protects.
     pub(crate) async fn control(&self, id: u64, control: Control) -> SqlResult<()> {
         if control == Control::Cancel && self.jobs.get(id).await?.is_finished() {
-            let owner = protection_owner(id);
+            let owner = lasting_protection_owner(id);
             if self.protections.list().await?.iter().any(|protection| protection.owner == owner) {
                 return self.protections.release(&owner).await;
             }
@@ -90,6 +93,16 @@ impl JobService {
 }
 
 impl Server {
+    pub(crate) async fn keep_releasing_stale_protections(self: Arc<Self>) {
+        loop {
+            self.config.env.sleep(STALE_PROTECTIONS_INTERVAL).await;
+            let Ok(service) = self.job_service().await else { continue };
+            if let Err(error) = service.jobs.release_stale_protections(&*service.protections).await {
+                tracing::debug!(%error, "could not release the protections of finished jobs");
+            }
+        }
+    }
+
     /// Where `file:` URLs lead, once the jobs have started.
     pub fn external_dir(&self) -> Option<&ExternalDir> {
         self.views().jobs.get()?.backup.external_dir.as_ref()
