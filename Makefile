@@ -10,7 +10,7 @@ CACHE := $(or $(CAIRN_BUILD_CACHE),$(if $(XDG_CACHE_HOME),$(XDG_CACHE_HOME)/cair
 export CARGO_TARGET_DIR ?= $(CACHE)/target
 
 # Sets ROCKSDB_LIB_DIR if the shared library can be had; otherwise cargo builds RocksDB itself.
-PREPARE := scripts/setup; lib=$$(scripts/rocksdb || true); if [ -n "$$lib" ]; then export ROCKSDB_LIB_DIR="$$lib" ROCKSDB_STATIC=1; fi;
+PREPARE = scripts/setup; lib=$$(scripts/rocksdb $(ROCKSDB_OPTIONS) || true); if [ -n "$$lib" ]; then export ROCKSDB_LIB_DIR="$$lib" ROCKSDB_STATIC=1; fi;
 
 TESTBED = $(PREPARE) cargo build --release --bin cairn --bin testbed; . scripts/install.sh; \
 	{ need_program ip iproute2 && need_program nft nftables && need_program strace; } || true; \
@@ -30,9 +30,9 @@ build: ## the release binary, ~/.cache/cairn/target/release/cairn
 package: ## a stripped archive and a .deb, in ~/.cache/cairn/target/package
 	@$(PREPARE) cargo build --release --bin cairn && scripts/package
 
-# The development profile builds in less than half the time of the release profile.
+demo: ROCKSDB_OPTIONS := --quick
 demo: ## three nodes with a shop under traffic, the web console and a SQL shell
-	@$(PREPARE) cargo build --bin cairn && "$(CARGO_TARGET_DIR)/debug/cairn" demo
+	@$(PREPARE) cargo build --profile demo --bin cairn && "$(CARGO_TARGET_DIR)/demo/cairn" demo
 
 test: ## all tests that CI runs, or some: TESTS="-p txn"
 	@$(PREPARE) scripts/test $(TESTS)
