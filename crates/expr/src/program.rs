@@ -6,7 +6,7 @@
 
 use crate::context::Settings;
 use crate::keys::KeyColumn;
-use crate::rows::{self, Layout};
+use crate::rows::{self, Fields, Layout};
 use crate::stored::{self, Malformed, take_count, take_u8};
 use crate::tree::codec;
 use crate::{
@@ -35,30 +35,51 @@ pub struct Program {
     pub settings: Settings,
 }
 
-/// A program and its row buffer.
+/// A program and its row buffers.
 pub struct Runner {
     program: Program,
-    /// Decodes only the columns that the filter reads, if it leaves out any.
-    filter_layout: Option<Layout>,
+    /// Decodes the key, and the columns of the value that the filter reads.
+    filter_layout: Layout,
     row: Row,
+    /// For each column, where it is in the current value, as counted from its end. `None` if `row` has the column.
+    stored_at: Vec<Option<(usize, usize)>>,
+}
+
+/// Notes where stored columns are, so that they can be copied without being decoded.
+struct Located<'r> {
+    row: &'r mut Row,
+    stored_at: &'r mut [Option<(usize, usize)>],
+}
+
+impl Fields for Located<'_> {
+    #[inline]
+    fn set(&mut self, position: usize, value: Datum) {
+        (self.row[position], self.stored_at[position]) = (value, None);
+    }
+
+    #[inline]
+    fn take(&mut self, position: usize, input: &mut &[u8]) -> Result<(), Malformed> {
+        let before = input.len();
+        stored::skip(input).map(|()| self.stored_at[position] = Some((before, input.len())))
+    }
 }
 
 impl Runner {
     pub fn new(program: Program) -> Runner {
-        let of_filter = |filter: &Expr| {
-            let is_read =
-                |position| filter.any(&mut |node| matches!(node, Expr::Column { index, .. } if *index == position));
-            let mut layout = program.layout.clone();
-            layout.value.retain(|(_, position, _)| is_read(*position));
-            (layout.value.len() < program.layout.value.len()).then_some(layout)
+        let is_read = |position: usize| {
+            let mut reads = |node: &Expr| matches!(node, Expr::Column { index, .. } if *index == position);
+            program.filter.as_ref().is_some_and(|filter| filter.any(&mut reads))
         };
-        Runner { filter_layout: program.filter.as_ref().and_then(of_filter), program, row: Row::new() }
+        let mut filter_layout = program.layout.clone();
+        filter_layout.value.retain(|(_, position, _)| is_read(*position));
+        let width = program.layout.width;
+        Runner { filter_layout, program, row: vec![Datum::Null; width], stored_at: vec![None; width] }
     }
 
     /// Appends the tuple of a row that passes the filter. Returns false if it does not pass.
     pub fn run(&mut self, key: &[u8], value: &[u8], out: &mut Vec<u8>) -> EvalResult<bool> {
         let program = &self.program;
-        self.filter_layout.as_ref().unwrap_or(&program.layout).decode(key, value, &mut self.row)?;
+        self.filter_layout.read(key, value, &mut self.row[..])?;
         if let Some(filter) = &program.filter {
             let context = EvalContext::new(&program.settings, &NoEnvironment)
                 .with_params(&program.params)
@@ -67,10 +88,15 @@ impl Runner {
                 return Ok(false);
             }
         }
-        if self.filter_layout.is_some() {
-            program.layout.read_value(value, &mut self.row[..])?;
+        if !program.layout.value.is_empty() {
+            program.layout.read_value(value, &mut Located { row: &mut self.row, stored_at: &mut self.stored_at })?;
         }
-        program.output.iter().for_each(|position| stored::put(out, &self.row[*position]));
+        for position in &program.output {
+            match self.stored_at[*position] {
+                Some((start, end)) => out.extend_from_slice(&value[value.len() - start..value.len() - end]),
+                None => stored::put(out, &self.row[*position]),
+            }
+        }
         Ok(true)
     }
 }
