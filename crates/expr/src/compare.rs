@@ -24,10 +24,18 @@ pub fn compare(a: &Datum, b: &Datum, ty: SqlType) -> Ordering {
 /// The part of a string that comparison sees: char(n) ignores trailing blanks, and citext ignores case.
 pub(crate) fn comparable_text(text: &str, ty: SqlType) -> Cow<'_, str> {
     match ty.base() {
-        SqlType::BPCHAR => text.trim_end_matches(' ').into(),
+        SqlType::BPCHAR => without_padding(text).into(),
         SqlType::CITEXT => crate::letter_case::lower(text).into(),
         _ => text.into(),
     }
+}
+
+/// Padding is often long, so it is skipped a word at a time.
+fn without_padding(mut text: &str) -> &str {
+    while let Some(shorter) = text.strip_suffix("        ") {
+        text = shorter;
+    }
+    text.trim_end_matches(' ')
 }
 
 pub(crate) fn compare_floats(a: f64, b: f64) -> Ordering {
