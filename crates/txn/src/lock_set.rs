@@ -248,6 +248,21 @@ impl LockSet {
         (table != LockTableId::NONE).then_some((table, grant.seen))
     }
 
+    /// [`LockSet::table_of`] for ascending keys. It needs no search for the key that follows the previous one in a run.
+    pub fn tables(&self) -> impl FnMut(&[u8]) -> Option<(LockTableId, Timestamp)> {
+        let mut next: Option<(&Run, usize)> = None;
+        move |key| {
+            let is_next =
+                |(run, at): &(&Run, usize)| *at < run.keys.entries().len() && run.keys.entries().key(*at) == key;
+            let found =
+                next.filter(is_next).or_else(|| self.run_of(key).map(|it| (it, it.keys.entries().count_below(key))));
+            let Some((run, position)) = found else { return self.table_of(key) };
+            next = Some((run, position + 1));
+            let table = run.grant.table_to_be_found();
+            (table != LockTableId::NONE).then_some((table, run.grant.seen))
+        }
+    }
+
     /// The timestamp up to which the key's versions are known, if it was locked by a statement that read the latest
     /// data.
     pub fn seen_latest(&self, key: &Key) -> Option<Timestamp> {

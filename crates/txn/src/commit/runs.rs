@@ -96,8 +96,9 @@ impl Commit<'_> {
         let state = self.core.state.lock();
         let (mut keys, mut unchanged_since, mut lock_table) = (0, self.snapshot, LockTableId::NONE);
         let bytes_max = 2 * self.core.client.env.knobs().entry_bytes_max;
+        let mut table_of = state.locks.tables();
         let (rows, rest) = pack(&state.buffer, &span, bytes_max, |key, _| {
-            let lock = state.locks.table_of(key);
+            let lock = table_of(key);
             if keys == keys_max || lock.is_some_and(|(table, _)| ![LockTableId::NONE, table].contains(&lock_table)) {
                 return Packing::Stop;
             }
