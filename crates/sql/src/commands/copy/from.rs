@@ -189,6 +189,10 @@ impl Input<'_, '_> {
 
     /// Replaces the fields of each line by the values of `exprs`.
     async fn compute(&mut self, exprs: &[expr::Expr], lines: &mut [Row]) -> SqlResult<()> {
+        let is_field = |(position, expr): (usize, &expr::Expr)| matches!(expr, expr::Expr::Param { index, .. } if *index == position);
+        if lines[0].len() == exprs.len() && exprs.iter().enumerate().all(is_field) {
+            return Ok(());
+        }
         let may_wait = exprs.iter().any(executor::may_wait);
         if may_wait {
             self.ctx.shared.host.expect_evaluations(&mut exprs.iter(), lines.len(), &self.ctx.eval());

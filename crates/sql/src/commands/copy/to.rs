@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use expr::{EvalContext, Row};
+use expr::{Datum, EvalContext};
 
 use super::columns::copied_columns;
 use super::options::Options;
@@ -72,8 +72,8 @@ pub async fn run(
             cx.state().progress(|shown| *shown = Some(progress.clone()));
             let Some(rows) = execution.next(executor::BATCH_ROWS).await? else { break };
             let eval = scope.eval();
-            for row in rows {
-                writer.put(&mut piece.data, &row, &eval)?;
+            for row in rows.iter() {
+                writer.put(&mut piece.data, row, &eval)?;
                 piece.end_message();
                 progress.rows += 1;
                 if piece.data.len() >= PIECE_BYTES {
@@ -173,7 +173,7 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn put(&mut self, out: &mut Vec<u8>, row: &Row, eval: &EvalContext<'_>) -> SqlResult<()> {
+    fn put(&mut self, out: &mut Vec<u8>, row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<()> {
         match self.options.format {
             CopyFormat::Binary => self.put_binary(out, row, eval),
             _ => {
@@ -184,7 +184,7 @@ impl Writer<'_> {
         }
     }
 
-    fn put_line(&mut self, out: &mut Vec<u8>, row: &Row, eval: &EvalContext<'_>) {
+    fn put_line(&mut self, out: &mut Vec<u8>, row: &[Datum], eval: &EvalContext<'_>) {
         let form = &mut self.form;
         for (at, (field, value)) in self.fields.iter().zip(row).enumerate() {
             if at > 0 {
@@ -204,7 +204,7 @@ impl Writer<'_> {
         out.push(b'\n');
     }
 
-    fn put_binary(&self, out: &mut Vec<u8>, row: &Row, eval: &EvalContext<'_>) -> SqlResult<()> {
+    fn put_binary(&self, out: &mut Vec<u8>, row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<()> {
         out.extend_from_slice(&binary::column_count(self.fields.len())?.to_be_bytes());
         for (field, value) in self.fields.iter().zip(row) {
             if value.is_null() {
