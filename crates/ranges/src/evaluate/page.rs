@@ -4,7 +4,7 @@ mod fragment;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use env::probe;
 use expr::EvalError;
 use expr::fragment::Fragment;
@@ -258,6 +258,34 @@ fn skips(request: &Evaluation<'_>, read: &ReadRequest, key: &Key) -> Result<bool
 pub struct RowFilter {
     pushed: Option<Pushed>,
     tuple: Vec<u8>,
+    values: Values,
+}
+
+/// Copies the values of a response into shared buffers, which is cheaper than an allocation for each.
+#[derive(Default)]
+struct Values {
+    buffer: BytesMut,
+    total_bytes: usize,
+}
+
+impl Values {
+    /// A value that is kept keeps this much memory alive.
+    const BUFFER_BYTES_MAX: usize = 8 << 10;
+
+    #[inline]
+    fn copy(&mut self, value: &[u8]) -> Bytes {
+        let earlier_bytes = self.total_bytes;
+        self.total_bytes += value.len();
+        if self.buffer.capacity() < value.len() {
+            let bytes = (2 * earlier_bytes).min(Values::BUFFER_BYTES_MAX);
+            if bytes < 8 * value.len() {
+                return Bytes::copy_from_slice(value);
+            }
+            self.buffer = BytesMut::with_capacity(bytes);
+        }
+        self.buffer.extend_from_slice(value);
+        self.buffer.split().freeze()
+    }
 }
 
 enum Pushed {
@@ -274,7 +302,8 @@ impl RowFilter {
     }
 
     pub fn new(program: Option<&Bytes>) -> KvResult<RowFilter> {
-        Ok(RowFilter { pushed: program.map(|bytes| Pushed::decode(bytes)).transpose()?, tuple: Vec::new() })
+        let pushed = program.map(|bytes| Pushed::decode(bytes)).transpose()?;
+        Ok(RowFilter { pushed, tuple: Vec::new(), values: Values::default() })
     }
 
     pub fn is_present(&self) -> bool {
@@ -284,13 +313,13 @@ impl RowFilter {
     /// The value to return for a row, or `None` if the program filters it out. A fragment returns no row by itself.
     pub fn pass(&mut self, key: &[u8], value: &[u8]) -> KvResult<Option<Bytes>> {
         let runner = match &mut self.pushed {
-            None => return Ok(Some(Bytes::copy_from_slice(value))),
+            None => return Ok(Some(self.values.copy(value))),
             Some(Pushed::Fragment(_)) => return Ok(None),
             Some(Pushed::Program(runner)) => runner,
         };
         self.tuple.clear();
         let passes = runner.run(key, value, &mut self.tuple).map_err(evaluation_error)?;
-        Ok(passes.then(|| Bytes::copy_from_slice(&self.tuple)))
+        Ok(passes.then(|| self.values.copy(&self.tuple)))
     }
 }
 
