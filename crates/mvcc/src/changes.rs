@@ -2,10 +2,9 @@
 
 use bytes::Bytes;
 use keyspace::{Key, Span, Timestamp};
-use storage::{Family, Iter, Snapshot};
+use storage::{Family, Iter, Snapshot, entries_end};
 
 use crate::Result;
-use crate::bounds::entries_end;
 use crate::export::{VERSION_OVERHEAD, VISITED_FACTOR, skip_key};
 use crate::version::{HEADER_LEN, data_key, decode_head, split_data_key};
 

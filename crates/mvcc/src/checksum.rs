@@ -2,9 +2,8 @@
 //! that uncollected garbage does not matter, and the intents and records of undecided transactions.
 
 use keyspace::{Span, Timestamp};
-use storage::{Family, Snapshot};
+use storage::{Family, Snapshot, entries_end};
 
-use crate::bounds::entries_end;
 use crate::version::{decode_head, split_data_key};
 use crate::{Intents, Record, Result, records};
 

@@ -2,10 +2,9 @@
 
 use bytes::Bytes;
 use keyspace::{Key, Span, Timestamp};
-use storage::{Family, Iter, Snapshot};
+use storage::{Family, Iter, Snapshot, after_entries, entries_end};
 
 use crate::Result;
-use crate::bounds::{after_entries, entries_end};
 use crate::version::{HEADER_LEN, data_key, decode_head, split_data_key};
 
 /// The bytes that a version counts for besides its key and value.

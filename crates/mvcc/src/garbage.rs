@@ -4,9 +4,8 @@
 //! unless that is a deletion. The state that readers see does not change.
 
 use keyspace::{Key, Span, Timestamp};
-use storage::{Batch, Family, Snapshot};
+use storage::{Batch, Family, Snapshot, after_entries, entries_end};
 
-use crate::bounds::{after_entries, entries_end};
 use crate::record::{record_key, records_from};
 use crate::version::{decode_head, split_data_key};
 use crate::{Record, Result, remove_record};

@@ -24,7 +24,7 @@
 //! ## Bounds
 //! Stored keys are prefix-free and not empty (see `keyspace`), so the versions of a key are adjacent. A bound of a span
 //! is a key, a prefix of keys, the end of a prefix, or the successor of a key. Since `key ++ 00` sorts *among* the
-//! versions of `key`, bounds need converting: see `bounds.rs`.
+//! versions of `key`, bounds need converting: see [`storage::entries_end`].
 //!
 //! ## Guarantees
 //! Everything that is read back is checked: a wrong version byte, unknown flag or short value is
@@ -33,7 +33,6 @@
 //! [`Snapshot`]: storage::Snapshot
 //! [`Batch`]: storage::Batch
 
-mod bounds;
 mod changes;
 mod checksum;
 mod codec;
@@ -60,7 +59,7 @@ pub use intent::{Intent, Intents, get_intent, intents_of, put_intent, remove_int
 pub use read::{changed_in, get, is_vacant, key_changed_since, newest, version_by_writer};
 pub use record::{Record, get_record, put_record, records, remove_record};
 pub use run::{admits_run, expand_run, run_versions};
-pub use scan::{Direction, Limits, Row, Scan, Visit, scan, scan_parts};
+pub use scan::{Direction, Limits, Row, Visit, scan, scan_parts};
 pub use size::{Measured, approximate_bytes, highest_timestamp, measure, row_at};
 pub use storage::{Error, Result};
 pub use transfer::{Cursor, clear_span, export_chunk, import_chunk};

@@ -2,9 +2,8 @@
 
 use bytes::Bytes;
 use keyspace::{Key, Span, Timestamp, TxnId};
-use storage::{Family, SUFFIX_LEN, Snapshot};
+use storage::{Family, SUFFIX_LEN, Snapshot, after_entries, entries_end};
 
-use crate::bounds::{after_entries, entries_end};
 use crate::version::{HEADER_LEN, data_key, decode_head, split_data_key, suffix, suffix_timestamp};
 use crate::{Result, Version, VersionHead};
 

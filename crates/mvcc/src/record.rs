@@ -2,9 +2,8 @@
 //! transaction's anchor key.
 
 use keyspace::{Key, Span, Timestamp, TxnId};
-use storage::{Batch, Family, Snapshot};
+use storage::{Batch, Family, Snapshot, entries_end};
 
-use crate::bounds::entries_end;
 use crate::codec::{Reader, put_bytes};
 use crate::{Error, Result};
 

@@ -2,9 +2,8 @@
 
 use bytes::Bytes;
 use keyspace::{Block, PackedWrite, Timestamp, TxnId};
-use storage::{Batch, Family, SUFFIX_LEN, Snapshot};
+use storage::{Batch, Family, SUFFIX_LEN, Snapshot, after_entries};
 
-use crate::bounds::after_entries;
 use crate::version::{HEADER_LEN, append_version, decode_head, split_data_key, suffix};
 use crate::{Intent, Result, put_intent};
 

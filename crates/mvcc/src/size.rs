@@ -1,9 +1,8 @@
 //! The size of a span, its split key, and its highest timestamp.
 
 use keyspace::{Key, Span, Timestamp, row_boundary};
-use storage::{Engine, Family, Snapshot};
+use storage::{Engine, Family, Snapshot, entries_end};
 
-use crate::bounds::entries_end;
 use crate::version::split_data_key;
 use crate::{Intents, Record, Result, records};
 

@@ -5,9 +5,8 @@
 
 use bytes::Bytes;
 use keyspace::Span;
-use storage::{Batch, Family, Snapshot};
+use storage::{Batch, Family, Snapshot, entries_end};
 
-use crate::bounds::entries_end;
 use crate::codec::{Reader, put_bytes};
 use crate::record::split_record_key;
 use crate::version::split_data_key;

@@ -1,12 +1,13 @@
 //! Random histories against a model that keeps every version in a list.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use keyspace::{Key, Span, Timestamp, TxnId};
 use mvcc::{Cursor, Direction, Error, Intent, Limits, Record, Visit};
 use proptest::prelude::*;
-use storage::{Batch, Durability, Engine, Family, MemoryDisk, MemoryEngine};
+use storage::{Batch, CachedEngine, Durability, Engine, Family, Latest, MemoryDisk, MemoryEngine};
 
 /// By key, then by timestamp; `None` is a deletion.
 type Model = BTreeMap<Key, BTreeMap<u64, Option<u8>>>;
@@ -79,6 +80,33 @@ fn scan(engine: &MemoryEngine, span: &Span, at: u64, direction: Direction, rows:
 }
 
 proptest! {
+    /// There are enough keys for a scan to give up on the cache when their newest versions are too new.
+    #[test]
+    fn cached_scans_agree_with_the_model(
+        histories in prop::collection::vec(history(), 1..6),
+        scans in prop::collection::vec((bound(), bound(), 0..42_u64, 0..9_u64, any::<bool>()), 1..8),
+    ) {
+        let in_part = |part: usize, key: &Key| Key::from([&[part as u8 + 1], &key[..]].concat());
+        let parts = histories.iter().enumerate();
+        let model: Model = parts.flat_map(|(part, it)| it.iter().map(move |(key, it)| (in_part(part, key), it.clone()))).collect();
+        let engine = CachedEngine::new(Arc::new(engine_of(&model)), 1 << 20, 0);
+        for (start, end, at, rows, is_forward) in scans {
+            let bound = |part, key: &Key| if key.is_empty() { Key::from(&[part as u8 + 1][..]) } else { in_part(part, key) };
+            let span = Span::new(bound(0, &start), bound(histories.len() - 1, &end));
+            let (mut found, mut rest) = (Vec::new(), Some(span.clone()));
+            let direction = if is_forward { Direction::Forward } else { Direction::Reverse };
+            while let Some(left) = rest {
+                let visit = |row: mvcc::Row<'_>| {
+                    found.insert(if is_forward { found.len() } else { 0 }, (Key::from(row.key), row.at.0, row.value[0]));
+                    Ok::<_, Error>(Visit::Take { bytes: 1 })
+                };
+                let limits = Limits { rows, bytes: 0 };
+                rest = mvcc::scan(&Latest::new(&engine), &left, Timestamp(at), direction, limits, visit).unwrap();
+            }
+            prop_assert_eq!(found, visible(&model, &span, at));
+        }
+    }
+
     #[test]
     fn reads_agree_with_the_model(model in history(), span in span(), at in 0..42_u64, page in 1..4_u64) {
         let engine = engine_of(&model);

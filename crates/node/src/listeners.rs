@@ -153,7 +153,7 @@ impl Listeners {
         let front = Front::new(env.clone(), gateway, security.clone(), limits);
         env.spawn("sql", accept_clients(sql, env.clone(), front.clone(), listening.subscribe()));
 
-        let (engine, home) = open_store(disk, config.cache_bytes / 8 * 3, &env).await?;
+        let (engine, home) = open_store(disk, config.cache_bytes / 16 * 3, &env).await?;
 
         let network = GrpcNetwork::new(scheduler(&env), security.clone());
         let answering = network.listen(peers::authenticated(rpc, env.clone(), security));

@@ -170,8 +170,8 @@ impl SimCluster {
             formation,
             locality: zone.unwrap_or_default(),
             external_dir: Some(self.inner.external_dir.clone()),
-            // Not the default, which depends on the machine.
-            cache_bytes: 64 << 20,
+            // In the proportion of a real node, so that seeds have no cache, a tiny one or a large one.
+            cache_bytes: 4 * self.inner.knobs.column_cache_bytes,
             ..NodeConfig::default()
         }
     }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
-use storage::{Engine, Family, Result, RocksEngine, RocksOptions, RowCache, SUFFIX_LEN, StoreDirectory};
+use storage::{CachedEngine, Engine, Family, Result, RocksEngine, RocksOptions, SUFFIX_LEN, StoreDirectory};
 
 const LOOKUPS: usize = 400_000;
 const ROUNDS: usize = 8;
@@ -20,7 +20,7 @@ fn main() -> Result<()> {
     let engine = RocksEngine::open(StoreDirectory::open(&directory)?, &RocksOptions::default())?;
     let keys = row_keys(&engine)?;
     println!("{} rows", keys.len());
-    let cached = RowCache::new(Arc::new(engine.clone()), 192 << 20);
+    let cached = CachedEngine::new(Arc::new(engine.clone()), 192 << 20, 24 << 20);
     let mut random = 88_172_645_463_325_252_u64;
     for round in 1..=ROUNDS {
         let mut measure = |engine: &dyn Engine| -> Result<u128> {

@@ -1,8 +1,9 @@
 //! The contract of the storage engine; `lib.rs` states its guarantees.
 
 use bytes::Bytes;
+use keyspace::Span;
 
-use crate::{Batch, LogStore, Result};
+use crate::{Batch, LeafReader, LogStore, Result, SpanCache};
 
 /// Bytes at the end of each key in [`Family::Data`] that tell the versions of one key apart.
 pub const SUFFIX_LEN: usize = 8;
@@ -43,6 +44,11 @@ pub trait Engine: Send + Sync + 'static {
 
     /// Like [`Snapshot::seek_suffix`] on the current state, which for one lookup is cheaper than a snapshot.
     fn seek_suffix(&self, prefix: &[u8], suffix: [u8; SUFFIX_LEN]) -> Result<Option<([u8; SUFFIX_LEN], Bytes)>>;
+
+    /// The cache through which [`Latest`](crate::Latest) scans, if the engine has one.
+    fn span_cache(&self) -> Option<&SpanCache> {
+        None
+    }
 
     /// Drops cached iterators, which pin obsolete files and memtables, and cached rows that are deleted. Call it about once
     /// a second.
@@ -139,6 +145,11 @@ pub trait Snapshot: Send + Sync {
 
     /// An iterator over `start..end` that is not yet positioned: `seek` first.
     fn iter(&self, family: Family, start: &[u8], end: &[u8]) -> Box<dyn Iter + '_>;
+
+    /// The newest versions of the keys of `span` in [`Family::Data`], if this view may read them from a cache.
+    fn leaves<'s>(&'s self, _span: &'s Span) -> Option<LeafReader<'s>> {
+        None
+    }
 }
 
 /// An iterator within fixed bounds. After a positioning call, `key` and `value` may be used if [`Iter::valid`] is true.

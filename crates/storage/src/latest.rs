@@ -3,21 +3,33 @@
 use std::sync::OnceLock;
 
 use bytes::Bytes;
+use keyspace::Span;
 
-use crate::{Engine, Family, Iter, Result, SUFFIX_LEN, Snapshot};
+use crate::{Engine, Family, Iter, LeafReader, Result, SUFFIX_LEN, Snapshot, SpanCache};
 
-/// A view in which each lookup sees the state at the time of that lookup, and may be served by the row cache. Iterators
+/// A view in which each lookup sees the state at the time of that lookup, and may be served by a cache. Iterators
 /// share a snapshot that is taken when the first one is created.
 ///
 /// It is **not** consistent across calls. It suits a caller that has excluded writers from the keys that it reads.
 pub struct Latest<'e> {
     engine: &'e dyn Engine,
-    snapshot: OnceLock<Box<dyn Snapshot>>,
+    /// With the count of writes that had ended before it was taken.
+    snapshot: OnceLock<(u64, Box<dyn Snapshot>)>,
 }
 
 impl<'e> Latest<'e> {
     pub fn new(engine: &'e dyn Engine) -> Latest<'e> {
         Latest { engine, snapshot: OnceLock::new() }
+    }
+
+    /// The count of writes that the iterators are sure to include.
+    pub(crate) fn writes_seen(&self) -> u64 {
+        self.snapshot().0
+    }
+
+    fn snapshot(&self) -> &(u64, Box<dyn Snapshot>) {
+        let engine = self.engine;
+        self.snapshot.get_or_init(|| (engine.span_cache().map_or(0, SpanCache::writes_ended), engine.snapshot()))
     }
 }
 
@@ -31,6 +43,10 @@ impl Snapshot for Latest<'_> {
     }
 
     fn iter(&self, family: Family, start: &[u8], end: &[u8]) -> Box<dyn Iter + '_> {
-        self.snapshot.get_or_init(|| self.engine.snapshot()).iter(family, start, end)
+        self.snapshot().1.iter(family, start, end)
+    }
+
+    fn leaves<'s>(&'s self, span: &'s Span) -> Option<LeafReader<'s>> {
+        Some(LeafReader::new(self.engine.span_cache()?, self, span))
     }
 }

@@ -23,6 +23,8 @@
 //! Only this crate names RocksDB.
 
 mod batch;
+mod bounds;
+mod cache;
 mod engine;
 mod error;
 mod latest;
@@ -32,9 +34,10 @@ mod machine;
 pub mod memory;
 mod raftlog;
 pub mod rocks;
-mod row_cache;
 
 pub use batch::{Batch, Operation};
+pub use bounds::{after_entries, entries_end};
+pub use cache::{CachedEngine, Leaf, LeafReader, Newest, SpanCache};
 pub use engine::{DiskUsage, Durability, Engine, Family, FreeSpace, Iter, SUFFIX_LEN, Snapshot};
 pub use error::{Error, Result};
 pub use latest::Latest;
@@ -43,4 +46,3 @@ pub use machine::default_cache_bytes;
 pub use memory::{MemoryDisk, MemoryEngine};
 pub use raftlog::RaftLog;
 pub use rocks::{Identity, Member, RocksEngine, RocksOptions, StoreDirectory, allow_migration};
-pub use row_cache::RowCache;

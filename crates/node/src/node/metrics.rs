@@ -117,6 +117,9 @@ fn expose_storage(engine: &dyn Engine, out: &mut Exposition) {
         let help = "1 while writes are postponed because flushes or compactions lag";
         out.gauge("rocksdb_write_stall", help, u8::from(engine.is_stalled()));
     }
+    if let Some(cache) = engine.span_cache() {
+        out.gauge("span_cache_bytes", "Memory of the cached spans of rows", cache.bytes());
+    }
     let sum = |property| Family::ALL.iter().map(|family| engine.property(*family, property)).sum::<Option<u64>>();
     let summed = OF_FAMILIES.map(|(name, help, property)| (name, help, sum(property)));
     let shared = OF_DATABASE.map(|(name, help, property)| (name, help, engine.property(Family::Data, property)));

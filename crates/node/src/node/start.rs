@@ -11,7 +11,7 @@ use rpc::cluster::NodeInfo;
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use rpc::{Network, Transport};
 use sql::session::{Server, ServerConfig};
-use storage::{Engine, RowCache};
+use storage::{CachedEngine, Engine};
 use tokio::sync::watch;
 use txn::TxnClient;
 
@@ -60,7 +60,8 @@ impl Node {
         home: Arc<dyn Home>,
         transport: Arc<dyn Transport>,
     ) -> Result<Node, NodeError> {
-        let engine: Arc<dyn Engine> = Arc::new(RowCache::new(engine, config.cache_bytes / 8 * 3));
+        let engine: Arc<dyn Engine> =
+            Arc::new(CachedEngine::new(engine, config.cache_bytes / 2, config.cache_bytes / 16));
         let version = load_version(&*engine)?;
         if version > 0 {
             version::check(config.versions, version).map_err(NodeError::Config)?;

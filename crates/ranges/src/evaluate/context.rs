@@ -60,7 +60,7 @@ impl<'a> Evaluation<'a> {
         Ok(Evaluation { shared, replica, from: shared.node, epoch })
     }
 
-    /// The engine's current state, through the row cache. Only garbage collection can change what a request reads once it has
+    /// The engine's current state, through its caches. Only garbage collection can change what a request reads once it has
     /// waited for writers, so the GC threshold must be checked after reading.
     pub fn latest(&self) -> Latest<'a> {
         Latest::new(&*self.shared.engine)

@@ -153,7 +153,6 @@ fn narrow(
     program: &mut RowFilter,
 ) -> KvResult<Span> {
     let empty = request.replica.empty_spans.view(ticket);
-    let snapshot = request.shared.engine.snapshot();
     let limits = Limits { rows: scan.rows_max, bytes: read.bytes_max };
     let mut visited = 0;
     let visit = |row: Row<'_>| {
@@ -170,7 +169,7 @@ fn narrow(
             Ok(None) | Err(_) => Ok(Visit::Drop),
         }
     };
-    let rest = scan_occupied(&empty, &*snapshot, &scan.span, read.at, direction(scan), limits, visit)?;
+    let rest = scan_occupied(&empty, &request.latest(), &scan.span, read.at, direction(scan), limits, visit)?;
     Ok(match rest {
         None => scan.span.clone(),
         Some(rest) if scan.reverse => Span::new(rest.end, scan.span.end.clone()),

@@ -77,7 +77,7 @@ impl Locker<'_> {
         let shared = self.request.shared;
         let mut program = RowFilter::new(scan.program.as_ref())?;
         let empty = self.request.replica.empty_spans.view(ticket);
-        let snapshot = shared.engine.snapshot();
+        let latest = self.request.latest();
         let (mut rows, mut visited) = (Vec::new(), 0);
         let visit = |row: Row<'_>| {
             if visited >= VISITED_BYTES_MAX {
@@ -98,7 +98,7 @@ impl Locker<'_> {
         };
         let limits = Limits { rows: scan.rows_max, bytes: shared.env.knobs().scan_page_bytes };
         // The newest versions: a row that was changed above the timestamp is skipped in any case.
-        let resume = scan_occupied(&empty, &*snapshot, &scan.span, Timestamp::MAX, direction(scan), limits, visit)?;
+        let resume = scan_occupied(&empty, &latest, &scan.span, Timestamp::MAX, direction(scan), limits, visit)?;
         Ok(ReadResult { rows, resume })
     }
 

@@ -4,7 +4,7 @@
 //! the entries of `k` sort on both sides of its successor `k ++ 00`. So an end bound that may be a successor is widened
 //! to include all entries of `k`, and the reader compares each key with the true bound.
 
-use storage::SUFFIX_LEN;
+use crate::SUFFIX_LEN;
 
 /// The end bound for the entries of keys below `end`. It may include a few more.
 pub fn entries_end(end: &[u8]) -> Vec<u8> {

@@ -1,0 +1,153 @@
+//! The unit of the span cache: the newest version of every key in a small span.
+
+use std::ops::Range;
+
+use keyspace::{Key, Span};
+
+use crate::SUFFIX_LEN;
+
+/// The size up to which a leaf is loaded, or joined with its neighbour.
+pub(super) const LEAF_BYTES: usize = 8 << 10;
+
+/// The newest version of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Newest<'a> {
+    pub key: &'a [u8],
+    pub suffix: [u8; SUFFIX_LEN],
+    pub value: &'a [u8],
+}
+
+impl Newest<'_> {
+    pub(super) fn bytes(&self) -> usize {
+        self.key.len() + SUFFIX_LEN + self.value.len()
+    }
+}
+
+/// A key of the span that is not in the leaf has no version.
+#[derive(Clone, Debug, Default)]
+pub struct Leaf {
+    pub(super) span: Span,
+    /// Each entry is a key, a suffix and a value. Replaced entries leave gaps.
+    data: Vec<u8>,
+    /// In key order.
+    slots: Vec<Slot>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Slot {
+    offset: u32,
+    key_len: u32,
+    len: u32,
+}
+
+impl Leaf {
+    /// A leaf without spare capacity, of entries in key order.
+    pub(super) fn of<'e>(span: Span, entries: impl Iterator<Item = Newest<'e>> + Clone) -> Leaf {
+        let (count, bytes) = entries.clone().fold((0, 0), |(count, bytes), entry| (count + 1, bytes + entry.bytes()));
+        let mut leaf = Leaf { span, data: Vec::with_capacity(bytes), slots: Vec::with_capacity(count) };
+        entries.for_each(|entry| leaf.push(entry));
+        leaf
+    }
+
+    /// A copy of the entries without spare capacity.
+    pub(super) fn copy_for(&self, span: Span) -> Leaf {
+        Leaf { span, data: self.data.clone(), slots: self.slots.clone() }
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.data.clear();
+        self.slots.clear();
+    }
+
+    pub fn span(&self) -> &Span {
+        &self.span
+    }
+
+    #[inline]
+    pub fn entry(&self, position: usize) -> Newest<'_> {
+        let Slot { offset, key_len, len } = self.slots[position];
+        let (key, rest) = self.data[offset as usize..][..len as usize].split_at(key_len as usize);
+        let (suffix, value) = rest.split_first_chunk().expect("an entry has a suffix");
+        Newest { key, suffix: *suffix, value }
+    }
+
+    /// The positions of the keys in `span`.
+    pub fn within(&self, span: &Span) -> Range<usize> {
+        let count_below = |bound: &Key| self.search(bound).unwrap_or_else(|position| position);
+        let start = if span.start <= self.span.start { 0 } else { count_below(&span.start) };
+        start..if span.end >= self.span.end { self.slots.len() } else { count_below(&span.end) }
+    }
+
+    pub(super) fn entries(&self) -> impl Iterator<Item = Newest<'_>> + Clone {
+        (0..self.slots.len()).map(|position| self.entry(position))
+    }
+
+    pub(super) fn find(&self, key: &[u8]) -> Option<Newest<'_>> {
+        self.search(key).ok().map(|position| self.entry(position))
+    }
+
+    /// The position of `key`, or else the one at which it belongs.
+    pub(super) fn search(&self, key: &[u8]) -> Result<usize, usize> {
+        self.slots.binary_search_by(|slot| self.data[slot.offset as usize..][..slot.key_len as usize].cmp(key))
+    }
+
+    /// The size of the entries and of the gaps between them.
+    pub(super) fn data_bytes(&self) -> usize {
+        self.data.len()
+    }
+
+    pub(super) fn heap_bytes(&self) -> usize {
+        self.data.capacity() + self.slots.capacity() * size_of::<Slot>() + self.span.start.len() + self.span.end.len()
+    }
+
+    /// Adds an entry above all others.
+    #[inline]
+    pub(super) fn push(&mut self, entry: Newest<'_>) {
+        let slot = self.append(entry);
+        self.slots.push(slot);
+    }
+
+    /// Replaces or inserts an entry at the position that [`Leaf::search`] has returned.
+    pub(super) fn put(&mut self, position: Result<usize, usize>, entry: Newest<'_>) {
+        if let Some(slot) = position.ok().map(|at| &mut self.slots[at]).filter(|it| entry.bytes() <= it.len as usize) {
+            let stored = &mut self.data[slot.offset as usize..][entry.key.len()..entry.bytes()];
+            stored[..SUFFIX_LEN].copy_from_slice(&entry.suffix);
+            stored[SUFFIX_LEN..].copy_from_slice(entry.value);
+            slot.len = entry.bytes() as u32;
+            return;
+        }
+        if self.data.spare_capacity_mut().len() < entry.bytes() {
+            // Doubling would waste half of the cache.
+            self.data.reserve_exact(entry.bytes() + self.data.len() / 4);
+        }
+        let slot = self.append(entry);
+        match position {
+            Ok(position) => self.slots[position] = slot,
+            Err(position) => self.slots.insert(position, slot),
+        }
+    }
+
+    /// Closes the gaps. If the entries exceed [`LEAF_BYTES`], their upper half moves to the leaf that is returned.
+    pub(super) fn repack(&mut self) -> Option<Leaf> {
+        let (count, bytes) = (self.slots.len(), self.entries().map(|entry| entry.bytes()).sum::<usize>());
+        if count < 2 || bytes <= LEAF_BYTES {
+            *self = Leaf::of(self.span.clone(), self.entries());
+            return None;
+        }
+        let middle = Key::from(self.entry(count / 2).key);
+        let upper = Leaf::of(Span::new(middle.clone(), self.span.end.clone()), self.entries().skip(count / 2));
+        *self = Leaf::of(Span::new(self.span.start.clone(), middle), self.entries().take(count / 2));
+        Some(upper)
+    }
+
+    #[inline]
+    fn append(&mut self, entry: Newest<'_>) -> Slot {
+        let narrow = |number: usize| u32::try_from(number).expect("a leaf is smaller than 4 GiB");
+        let slot =
+            Slot { offset: narrow(self.data.len()), key_len: narrow(entry.key.len()), len: narrow(entry.bytes()) };
+        self.data.extend_from_slice(entry.key);
+        self.data.extend_from_slice(&entry.suffix);
+        self.data.extend_from_slice(entry.value);
+        slot
+    }
+}

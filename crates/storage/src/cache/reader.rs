@@ -1,0 +1,135 @@
+//! Reads a span leaf by leaf, and loads the leaves that the span cache lacks.
+
+use std::sync::Arc;
+
+use keyspace::{Key, Span};
+
+use super::leaf::{LEAF_BYTES, Leaf, Newest};
+use super::spans::SpanCache;
+use crate::bounds::{after_entries, entries_end};
+use crate::{Error, Family, Iter, Latest, Result, SUFFIX_LEN, Snapshot};
+
+/// Steps over the versions of one key before a seek is cheaper.
+const STEPS_MAX: usize = 8;
+
+/// The leaves of one span. Each includes all writes that ended before the reader's [`Latest`] was created.
+pub struct LeafReader<'l> {
+    cache: &'l SpanCache,
+    latest: &'l Latest<'l>,
+    span: &'l Span,
+    iter: Option<Box<dyn Iter + 'l>>,
+    /// The key at whose newest version the last load has left `iter`.
+    position: Option<Key>,
+    /// The leaf that is being loaded, which keeps its capacity.
+    scratch: Leaf,
+    /// True if a loaded leaf could not be cached.
+    pub(super) was_refused: bool,
+}
+
+impl<'l> LeafReader<'l> {
+    pub(crate) fn new(cache: &'l SpanCache, latest: &'l Latest<'l>, span: &'l Span) -> LeafReader<'l> {
+        LeafReader { cache, latest, span, iter: None, position: None, scratch: Leaf::default(), was_refused: false }
+    }
+
+    /// The leaf that contains `key`, which must be in the span.
+    pub fn at(&mut self, key: &[u8]) -> Result<Arc<Leaf>> {
+        let end = {
+            let leaves = self.cache.leaves();
+            if let Some(leaf) = leaves.at(key) {
+                return Ok(leaf.clone());
+            }
+            leaves.start_above(key).map_or(&self.span.end, |next| next.min(&self.span.end)).clone()
+        };
+        self.load(key, &end, LEAF_BYTES)
+    }
+
+    /// The leaf that contains the keys just below `end`, which must be above the start of the span and not above its end.
+    pub fn below(&mut self, end: &Key) -> Result<Arc<Leaf>> {
+        let lowest = match self.cache.leaves().below(end) {
+            Some(leaf) if leaf.span.end >= *end => return Ok(leaf.clone()),
+            Some(leaf) => (&leaf.span.end).max(&self.span.start).clone(),
+            None => self.span.start.clone(),
+        };
+        let start = self.step_back(lowest, end)?;
+        self.load(&start, end, usize::MAX)
+    }
+
+    /// The key from which the entries up to `end` make about a leaf, or else `lowest`.
+    fn step_back(&mut self, lowest: Key, end: &Key) -> Result<Key> {
+        self.position = None;
+        let iter = open(&mut self.iter, self.latest, self.span);
+        iter.seek_for_prev(&entries_end(end))?;
+        if iter.valid() && *newest(iter)?.key >= **end {
+            // The bound was widened in vain.
+            iter.seek_for_prev(end)?;
+        }
+        let mut bytes = 0;
+        while iter.valid() {
+            let entry = newest(iter)?;
+            bytes += entry.bytes();
+            if *entry.key <= *lowest {
+                break;
+            } else if bytes >= LEAF_BYTES {
+                return Ok(entry.key.into());
+            }
+            iter.prev()?;
+        }
+        Ok(lowest)
+    }
+
+    /// Loads the keys from `start` to `end`, or fewer, but at least one, if they exceed `bytes_max`.
+    fn load(&mut self, start: &[u8], end: &[u8], bytes_max: usize) -> Result<Arc<Leaf>> {
+        let (iter, scratch) = (open(&mut self.iter, self.latest, self.span), &mut self.scratch);
+        if self.position.take().is_none_or(|position| *position != *start) {
+            iter.seek(start)?;
+        }
+        scratch.clear();
+        let mut passed = Vec::new();
+        while iter.valid() {
+            let entry = newest(iter)?;
+            if entry.key >= end {
+                break;
+            }
+            if entry.key >= start {
+                if scratch.data_bytes() > 0 && scratch.data_bytes() + entry.bytes() > bytes_max {
+                    self.position = Some(entry.key.into());
+                    break;
+                }
+                scratch.push(entry);
+            }
+            entry.key.clone_into(&mut passed);
+            skip_versions(iter, &passed)?;
+        }
+        // The bounds are copied, because they may be slices of a large request.
+        let span = Span::new(start.into(), self.position.clone().unwrap_or_else(|| end.into()));
+        let leaf = Arc::new(scratch.copy_for(span));
+        self.was_refused |= !self.cache.insert(leaf.clone(), self.latest.writes_seen());
+        Ok(leaf)
+    }
+}
+
+fn open<'i, 'l>(
+    iter: &'i mut Option<Box<dyn Iter + 'l>>,
+    latest: &'l Latest<'l>,
+    span: &Span,
+) -> &'i mut (dyn Iter + 'l) {
+    &mut **iter.get_or_insert_with(|| latest.iter(Family::Data, &span.start, &entries_end(&span.end)))
+}
+
+#[inline]
+fn newest<'i>(iter: &'i dyn Iter) -> Result<Newest<'i>> {
+    match iter.key().split_last_chunk::<SUFFIX_LEN>() {
+        Some((key, suffix)) if !key.is_empty() => Ok(Newest { key, suffix: *suffix, value: iter.value() }),
+        _ => Err(Error::Corrupt("a key in the data is too short".to_owned())),
+    }
+}
+
+fn skip_versions(iter: &mut dyn Iter, key: &[u8]) -> Result<()> {
+    for _ in 0..STEPS_MAX {
+        iter.next()?;
+        if !iter.valid() || iter.key().split_last_chunk::<SUFFIX_LEN>().is_none_or(|(next, _)| next != key) {
+            return Ok(());
+        }
+    }
+    iter.seek(&after_entries(key))
+}

@@ -1,0 +1,194 @@
+use proptest::prelude::*;
+
+use super::*;
+use crate::{MemoryDisk, MemoryEngine};
+
+/// The bytes for the span cache and for the row cache: each alone, and both too small.
+const SIZES: [(usize, usize); 3] = [(1 << 20, 0), (0, 1 << 20), (40 << 10, 20 << 10)];
+
+fn cached(disk: &MemoryDisk, (span_bytes, row_bytes): (usize, usize)) -> CachedEngine {
+    CachedEngine::new(Arc::new(MemoryEngine::open(disk)), span_bytes, row_bytes)
+}
+
+/// Each hundred rows are an index.
+fn key(row: u16) -> Key {
+    let mut key = Vec::new();
+    keyspace::encoding::put_uint(&mut key, 1000);
+    keyspace::encoding::put_uint(&mut key, u64::from(row / 100));
+    key.extend(row.to_be_bytes());
+    key.into()
+}
+
+fn version(row: u16, suffix: u64) -> Vec<u8> {
+    [&key(row)[..], &suffix.to_be_bytes()].concat()
+}
+
+fn put(rows: impl IntoIterator<Item = u16>, suffix: u64, bytes: usize) -> Batch {
+    let mut batch = Batch::new();
+    rows.into_iter().for_each(|row| batch.put(Family::Data, version(row, suffix), vec![bytes as u8; bytes]));
+    batch
+}
+
+fn write(engine: &dyn Engine, batch: &Batch) {
+    engine.write(batch, Durability::Unlogged).unwrap();
+}
+
+fn seek(engine: &dyn Engine, row: u16, suffix: u64) -> Found {
+    engine.seek_suffix(&key(row), suffix.to_be_bytes()).unwrap()
+}
+
+fn scan(cache: &CachedEngine, span: &Span, is_forward: bool) -> Vec<(Key, Found)> {
+    let (latest, mut left, mut rows) = (Latest::new(cache), span.clone(), Vec::new());
+    let mut reader = latest.leaves(span).unwrap();
+    while !left.is_empty() {
+        let leaf = if is_forward { reader.at(&left.start) } else { reader.below(&left.end) }.unwrap();
+        let entries = leaf.within(&left).map(|position| leaf.entry(position));
+        rows.extend(entries.map(|it| (Key::from(it.key), Some((it.suffix, Bytes::copy_from_slice(it.value))))));
+        if is_forward { left.start = leaf.span().end.clone() } else { left.end = leaf.span().start.clone() }
+    }
+    rows.sort();
+    rows
+}
+
+#[derive(Clone, Debug)]
+enum Step {
+    Write(Batch),
+    Ingest(Batch),
+    Seek(u16, u64),
+    Scan(Span, bool),
+    LetGo,
+}
+
+const ROWS: u16 = 200;
+
+fn step() -> impl Strategy<Value = Step> {
+    // A suffix that begins with a zero would sort below the successor of its key.
+    let (row, suffix) = (|| 0..ROWS, || u64::MAX - 14..=u64::MAX);
+    let bound = move || prop_oneof![row().prop_map(key), row().prop_map(|row| key(row).successor())];
+    let bytes = prop_oneof![20 => 0..600_usize, 1 => Just(9000), 1 => Just(70_000)];
+    let puts = (row(), 1..40_usize, 1..4_usize, suffix(), bytes).prop_map(|(first, count, gap, suffix, bytes)| {
+        put((first..ROWS).step_by(gap).take(if bytes > 600 { 1 } else { count }), suffix, bytes)
+    });
+    let deletes = (row(), 1..20_u16, suffix()).prop_map(|(first, count, suffix)| {
+        let mut batch = Batch::new();
+        (first..first + count).for_each(|row| batch.delete(Family::Data, version(row, suffix)));
+        batch
+    });
+    let cleared = (row(), 1..30_u16, suffix()).prop_map(|(first, count, suffix)| {
+        let mut batch = Batch::new();
+        batch.delete_range(Family::Data, version(first, suffix), key(first + count));
+        batch
+    });
+    prop_oneof![
+        6 => puts.clone().prop_map(Step::Write),
+        2 => puts.prop_map(Step::Ingest),
+        2 => deletes.prop_map(Step::Write),
+        1 => cleared.prop_map(Step::Write),
+        5 => (row(), suffix()).prop_map(|(row, suffix)| Step::Seek(row, suffix)),
+        5 => (bound(), bound(), any::<bool>())
+            .prop_map(|(a, b, is_forward)| Step::Scan(Span::new(a.clone().min(b.clone()), a.max(b)), is_forward)),
+        1 => Just(Step::LetGo),
+    ]
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(100))]
+
+    #[test]
+    fn reads_agree_with_the_engine(steps in prop::collection::vec(step(), 1..80), sizes in prop::sample::select(&SIZES[..])) {
+        let cache = cached(&MemoryDisk::new(), sizes);
+        for step in steps {
+            match step {
+                Step::Write(batch) => write(&cache, &batch),
+                Step::Ingest(batch) => cache.ingest(&batch).unwrap(),
+                Step::LetGo => cache.let_go(),
+                Step::Seek(row, suffix) => prop_assert!(seek(&cache, row, suffix) == seek(&*cache.engine, row, suffix)),
+                Step::Scan(span, is_forward) => {
+                    let rows = (0..ROWS).filter(|row| span.contains(&key(*row)));
+                    let newest = rows.map(|row| (key(row), seek(&*cache.engine, row, 0)));
+                    prop_assert!(newest.filter(|(_, found)| found.is_some()).eq(scan(&cache, &span, is_forward)));
+                }
+            }
+            prop_assert!(cache.spans.bytes() <= sizes.0);
+        }
+        prop_assert!((0..ROWS).all(|row| seek(&cache, row, 0) == seek(&*cache.engine, row, 0)));
+    }
+}
+
+#[test]
+fn a_cached_row_follows_its_writes_without_another_lookup() {
+    for sizes in SIZES {
+        let disk = MemoryDisk::new();
+        let cache = cached(&disk, sizes);
+        write(&cache, &put([1], 60, 5));
+        (0..2).for_each(|_| drop(seek(&cache, 1, 0)));
+        let (reads, mut batch) = (disk.reads(), put([1], 50, 8));
+        batch.append(put([1], 30, 7));
+        batch.append(put([1], 45, 9));
+        batch.delete(Family::Data, version(1, 50));
+        batch.delete_range(Family::Data, key(300), key(301));
+        write(&cache, &batch);
+        assert_eq!(seek(&cache, 1, 0), Some((30_u64.to_be_bytes(), vec![7; 7].into())));
+        assert_eq!(disk.reads(), reads, "{sizes:?}");
+    }
+}
+
+#[test]
+fn a_load_does_not_fill_the_cache() {
+    let cache = cached(&MemoryDisk::new(), SIZES[0]);
+    assert_eq!(scan(&cache, &Span::all(), true), []);
+    cache.ingest(&put(0..1000, 1, 100)).unwrap();
+    assert_eq!(cache.spans.bytes(), 0);
+}
+
+#[test]
+fn a_long_scan_leaves_the_hot_rows_cached() {
+    let cache = cached(&MemoryDisk::new(), (100 << 10, 0));
+    write(&cache, &put(0..5000, u64::MAX, 200));
+    (0..2).for_each(|_| drop(seek(&cache, 0, 0)));
+    assert_eq!(scan(&cache, &Span::new(key(100), Key::MAX), true).len(), 4900);
+    assert_eq!([0, 200].map(|row| cache.has_cached(&key(row))), [true, false]);
+}
+
+#[test]
+fn a_leaf_that_a_write_has_overtaken_is_not_cached() {
+    let cache = cached(&MemoryDisk::new(), SIZES[0]);
+    let (latest, span) = (Latest::new(&cache), Span::new(key(0), key(50)));
+    latest.writes_seen();
+    write(&cache, &put([1], 9, 1));
+    let open = cache.spans.write(&put([101], 9, 1));
+    latest.leaves(&span).unwrap().at(&span.start).unwrap();
+    scan(&cache, &Span::new(key(100), key(150)), true);
+    drop(open);
+    assert_eq!(cache.spans.bytes(), 0);
+}
+
+/// A reader that has seen one part of a batch finds the rest, under concurrent reads and writes of the same row.
+#[test]
+fn a_row_is_never_older_than_what_was_seen_before_it() {
+    const WRITES: u64 = 10_000;
+    for sizes in SIZES {
+        let cache = cached(&MemoryDisk::new(), sizes);
+        let write = |number: u64| {
+            let mut batch = put([1], u64::MAX - number, 5);
+            batch.put(Family::Txns, "seen", number.to_be_bytes().to_vec());
+            // This drops the leaf, so that loads race with writes.
+            batch.delete_range(Family::Data, key(2), key(2 + u16::from(number.is_multiple_of(4))));
+            write(&cache, &batch);
+        };
+        let read = || {
+            let seen = cache.get(Family::Txns, b"seen").unwrap().expect("it is written first");
+            let seen = u64::from_be_bytes(seen[..].try_into().unwrap());
+            let found = u64::MAX - u64::from_be_bytes(seek(&cache, 1, 0).expect("the row exists").0);
+            assert!(found >= seen, "{seen} was seen, then {found}");
+            seen
+        };
+        write(0);
+        std::thread::scope(|scope| {
+            scope.spawn(|| (1..=WRITES).for_each(write));
+            for _ in 0..3 {
+                scope.spawn(|| while read() < WRITES {});
+            }
+        });
+    }
+}
