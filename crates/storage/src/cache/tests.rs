@@ -1,3 +1,5 @@
+//! The cached engine against the engine behind it, and what each cache keeps.
+
 use proptest::prelude::*;
 
 use super::*;
