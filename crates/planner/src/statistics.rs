@@ -1,7 +1,7 @@
 //! What ANALYZE has learned about a table.
 //!
 //! Statistics only guide the choice among equivalent plans. They are stored by the table's storage id, outside the catalog
-//! version, so a refresh is no schema change and a rewritten table starts without any.
+//! version, so a refresh is no schema change and a truncated table starts without any.
 
 mod encoding;
 mod summary;

@@ -241,6 +241,18 @@ impl DdlHost for Host<'_> {
         Box::pin(self.cx.server().stored_statistics(table))
     }
 
+    fn inherit_statistics<'a>(
+        &'a self,
+        old: &'a Table,
+        new: &'a Table,
+        rows: u64,
+        changed: Vec<catalog::ColumnId>,
+    ) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(
+            async move { self.cx.server().inherit_statistics(old, new, rows, &changed, self.ctx.txn().id()).await },
+        )
+    }
+
     fn restrict_to(&self, owner: Oid) -> Box<dyn Send> {
         Box::new(self.cx.restrict_to(owner))
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, Notice, RoutineDescriptor, SearchPath, SqlResult, StandardBody, Table, UsedTables};
+use catalog::{Catalog, ColumnId, Notice, RoutineDescriptor, SearchPath, SqlResult, StandardBody, Table, UsedTables};
 use env::BoxFuture;
 use expr::{Datum, Expr, Oid, Row, SqlType};
 use keyspace::{IndexId, Key, NodeId};
@@ -44,6 +44,15 @@ pub trait DdlHost: Send + Sync {
 
     /// The planner's statistics of a table, if it has any.
     fn statistics<'a>(&'a self, table: &'a Table) -> BoxFuture<'a, SqlResult<Option<Arc<TableStatistics>>>>;
+
+    /// Gives `new` the statistics of `old`, from which it has copied `rows` rows, except those of the `changed` columns.
+    fn inherit_statistics<'a>(
+        &'a self,
+        old: &'a Table,
+        new: &'a Table,
+        rows: u64,
+        changed: Vec<ColumnId>,
+    ) -> BoxFuture<'a, SqlResult<()>>;
 
     /// The statement's execution context, reading from another catalog.
     fn executor_context(&self, catalog: &Arc<Catalog>) -> SqlResult<executor::Context>;

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use catalog::cluster_version::V5;
-use catalog::{Catalog, SqlResult, Table, TableDescriptor};
+use catalog::{Catalog, ColumnId, SqlResult, Table, TableDescriptor};
 use executor::statistics::{Analysis, StatisticsEntry};
 use executor::{CancelToken, Pace};
 use keyspace::{Key, TableId, TxnId};
@@ -62,6 +62,31 @@ impl Server {
         entry.set(Arc::new(statistics));
         if !table.is_temporary() {
             self.store(entry.storage, Some(value)).await?;
+        }
+        Ok(())
+    }
+
+    /// Keeps the statistics of a table that `writer` has rewritten, except those of the `changed` columns.
+    pub(crate) async fn inherit_statistics(
+        self: &Arc<Server>,
+        old: &Table,
+        new: &Table,
+        rows: u64,
+        changed: &[ColumnId],
+        writer: TxnId,
+    ) -> SqlResult<()> {
+        let Some(earlier) = self.stored_statistics(old).await?.filter(|earlier| earlier.rows > 0.0) else {
+            return Ok(());
+        };
+        let mut statistics = TableStatistics::clone(&earlier);
+        (statistics.rows, statistics.bytes) = (rows as f64, earlier.bytes / earlier.rows * rows as f64);
+        statistics.columns.retain(|known| !changed.contains(&known.column));
+        // A column without statistics calls for an automatic ANALYZE, as if all rows had changed.
+        let is_complete = new.visible_columns().all(|column| statistics.column(column).is_some());
+        let changes = self.statistics.get(old).filter(|_| is_complete).map_or(rows, |(_, changes)| changes);
+        self.publish_statistics(new, statistics).await?;
+        if let Some(entry) = self.statistics.entry_of(new) {
+            entry.count_changes(changes, writer);
         }
         Ok(())
     }

@@ -61,8 +61,8 @@ pub async fn copy_rows(
     let exprs = new.visible_columns().map(value).collect();
     let input = Box::new(whole_scan(editor, old, old.visible_columns().collect()).await?);
     let rows = Plan::new(Node::Project { input, exprs }, new.visible_columns().map(field).collect());
-    let plan = bind::load_rows(new, rows, None);
-    load(editor, new, &plan).await.map(drop)
+    let copied = load(editor, new, &bind::load_rows(new, rows, None)).await?;
+    editor.cx.host.inherit_statistics(old, new, copied, values.keys().copied().collect()).await
 }
 
 /// Writes the entries of a new index of `table`, which is saved already.
