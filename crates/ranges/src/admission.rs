@@ -6,10 +6,11 @@
 //!
 //! Only the leader's engine is checked. Followers slow a load down by acknowledging late.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use env::Env;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 /// Entries from this size on are large.
 const LARGE_BYTES: usize = 64 << 10;
@@ -18,12 +19,20 @@ const IN_FLIGHT_BYTES: usize = 2 << 20;
 /// The longest wait for the engine. A request that times out is sent again, which would add to the load.
 const TIMEOUT: Duration = Duration::from_millis(250);
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
+/// The most [prepared runs](crate::proposal::PreparedRun) on one node. Each takes three times the memory of its rows.
+const PREPARED_RUNS_MAX: usize = 4;
 
-pub struct Admission(Semaphore);
+pub struct Admission {
+    in_flight: Semaphore,
+    prepared_runs: Arc<Semaphore>,
+}
 
 impl Default for Admission {
     fn default() -> Admission {
-        Admission(Semaphore::new(IN_FLIGHT_BYTES))
+        Admission {
+            in_flight: Semaphore::new(IN_FLIGHT_BYTES),
+            prepared_runs: Arc::new(Semaphore::new(PREPARED_RUNS_MAX)),
+        }
     }
 }
 
@@ -33,12 +42,16 @@ impl Admission {
         if bytes < LARGE_BYTES {
             return None;
         }
-        let turn = self.0.acquire_many(bytes.min(IN_FLIGHT_BYTES) as u32).await.expect("it is never closed");
+        let turn = self.in_flight.acquire_many(bytes.min(IN_FLIGHT_BYTES) as u32).await.expect("it is never closed");
         let until = env.now() + TIMEOUT;
         while is_behind() && env.now() < until {
             env.sleep(CHECK_INTERVAL).await;
         }
         Some(turn)
+    }
+
+    pub fn may_prepare_run(&self) -> Option<OwnedSemaphorePermit> {
+        self.prepared_runs.clone().try_acquire_owned().ok()
     }
 }
 

@@ -8,8 +8,10 @@ use std::sync::Arc;
 
 use keyspace::{Epoch, RangeId, TxnId};
 use rpc::{KvError, KvResult};
-use tokio::sync::oneshot;
+use storage::SortedBatch;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
+use crate::format::command::Run;
 use crate::replica::Replica;
 use crate::replica::empty_spans::PendingWrite;
 use crate::replica::in_flight::InFlightWrite;
@@ -42,12 +44,21 @@ pub struct Held {
     pub ends: Option<(Arc<Replica>, TxnId)>,
     /// Keeps scans from remembering the written keys as empty.
     pub pending: Option<PendingWrite>,
+    pub prepared: Option<Box<PreparedRun>>,
+}
+
+/// What the proposer of a run has computed, so that the log loop need not do it when it applies the entry.
+#[derive(Debug)]
+pub struct PreparedRun {
+    pub run: Run,
+    pub versions: SortedBatch,
+    pub _permit: OwnedSemaphorePermit,
 }
 
 impl Completion {
     /// The entry is applied.
     pub fn applied(self) {
-        let Held { in_flight_write, latch, ends, pending } = self.held;
+        let Held { in_flight_write, latch, ends, pending, prepared: _ } = self.held;
         drop(pending);
         drop(in_flight_write);
         drop(latch);

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use keyspace::Span;
 
-use crate::{Batch, LeafReader, LogStore, Result, SpanCache};
+use crate::{Batch, LeafReader, LogStore, Result, SortedBatch, SpanCache};
 
 /// Bytes at the end of each key in [`Family::Data`] that tell the versions of one key apart.
 pub const SUFFIX_LEN: usize = 8;
@@ -64,10 +64,15 @@ pub trait Engine: Send + Sync + 'static {
     /// writes to a column family may wait for a sync.
     fn write(&self, batch: &Batch, durability: Durability) -> Result<()>;
 
-    /// Like an unlogged [`Engine::write`] of puts to [`Family::Data`] in key order. A large batch may become a file at once.
-    /// It then waits for syncs, and survives a crash that loses earlier writes.
-    fn ingest(&self, batch: &Batch) -> Result<()> {
-        self.write(batch, Durability::Unlogged)
+    /// Like an unlogged [`Engine::write`]. A large batch may become a file at once. It then waits for syncs, and survives a
+    /// crash that loses earlier writes.
+    fn ingest(&self, sorted: &SortedBatch) -> Result<()> {
+        self.write(sorted.batch(), Durability::Unlogged)
+    }
+
+    /// Does most of the work of a later [`Engine::ingest`], without any effect on the store. It may block.
+    fn prepare(&self, sorted: SortedBatch) -> SortedBatch {
+        sorted
     }
 
     /// Makes all logged batches written before this call durable. One fsync.

@@ -34,6 +34,7 @@ mod machine;
 pub mod memory;
 mod raftlog;
 pub mod rocks;
+mod sorted;
 
 pub use batch::{Batch, Operation};
 pub use bounds::{after_entries, entries_end};
@@ -46,3 +47,4 @@ pub use machine::default_cache_bytes;
 pub use memory::{MemoryDisk, MemoryEngine};
 pub use raftlog::RaftLog;
 pub use rocks::{Identity, Member, RocksEngine, RocksOptions, StoreDirectory, allow_migration};
+pub use sorted::SortedBatch;

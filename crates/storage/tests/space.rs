@@ -60,3 +60,17 @@ fn space_is_reclaimed_automatically() {
     }
     panic!("of {full} bytes there are still {}", size());
 }
+
+#[test]
+fn only_compactions_run_at_a_lower_priority() {
+    let folder = tempfile::tempdir().unwrap();
+    let _engine = filled(folder.path());
+    // The name is in parentheses, and the niceness is the 17th field after it.
+    let niceness_of = |name: &str| -> Vec<i32> {
+        let threads = std::fs::read_dir("/proc/self/task").unwrap();
+        let stats = threads.filter_map(|thread| std::fs::read_to_string(thread.ok()?.path().join("stat")).ok());
+        stats.filter_map(|stat| stat.split_once(&format!("({name}) "))?.1.split(' ').nth(16)?.parse().ok()).collect()
+    };
+    let flushes = niceness_of("rocksdb:high")[0];
+    assert_eq!(niceness_of("rocksdb:low"), [(flushes + 5).min(19); 2]);
+}

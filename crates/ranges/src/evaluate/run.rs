@@ -15,7 +15,7 @@ use storage::Batch;
 use super::{Evaluation, engine_error};
 use crate::format::command::{Body, Run, expanded_len};
 use crate::input::Input;
-use crate::proposal::Held;
+use crate::proposal::{Held, PreparedRun};
 use crate::replica::in_flight::InFlightWrite;
 use crate::replica::leadership::Ticket;
 
@@ -113,9 +113,18 @@ pub(super) async fn propose_run(request: &Evaluation<'_>, ticket: &Ticket, run: 
     let shared = request.shared;
     hesitate!(&shared.env, "hesitated_before_proposing", 0.002);
     let pending = Some(request.replica.empty_spans.begin_write(run.rows.keys().collect()));
-    let encoded = Body::Run(run).encode(ticket.term, ticket.epoch);
+    let (term, epoch, engine) = (ticket.term, ticket.epoch, shared.engine.clone());
+    let permit = shared.admission.may_prepare_run();
+    let encode = move || {
+        let prepared = permit.map(|permit| {
+            let versions = engine.prepare(mvcc::run_versions(&run.rows, run.at, run.writer).into());
+            Box::new(PreparedRun { run: run.clone(), versions, _permit: permit })
+        });
+        (Body::Run(run).encode(term, epoch), prepared)
+    };
+    let (encoded, prepared) = shared.env.blocking(encode).await;
     let _turn = shared.admission.admit(&shared.env, expanded_len(&encoded), || shared.engine.is_behind()).await;
-    request.send_proposal(ticket, encoded, Held { pending, ..held }, Input::Propose).await
+    request.send_proposal(ticket, encoded, Held { pending, prepared, ..held }, Input::Propose).await
 }
 
 pub(super) fn compresses_runs(request: &Evaluation<'_>) -> bool {

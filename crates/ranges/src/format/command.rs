@@ -205,10 +205,7 @@ pub fn sets_metadata(encoded: &[u8], name: &[u8]) -> bool {
 impl Command {
     pub fn decode(bytes: Bytes) -> Result<Command> {
         let mut reader = Reader::new("a command", bytes);
-        reader.version(VERSION)?;
-        let term = reader.u64()?;
-        let epoch = Epoch { config: reader.u64()?, span: reader.u64()? };
-        let sequence = reader.u64()?;
+        let (term, epoch, sequence) = read_header(&mut reader)?;
         let body = match reader.u8()? {
             WRITES => Body::Writes(read_writes(&mut reader)?),
             METADATA => Body::Metadata { name: reader.bytes()?, change: read_metadata_change(&mut reader)? },
@@ -227,6 +224,18 @@ impl Command {
         reader.end()?;
         Ok(Command { term, epoch, sequence, body })
     }
+
+    /// Decodes only the header, for a caller that has kept the body which it encoded.
+    pub fn with_body(bytes: Bytes, body: Body) -> Result<Command> {
+        let (term, epoch, sequence) = read_header(&mut Reader::new("a command", bytes))?;
+        Ok(Command { term, epoch, sequence, body })
+    }
+}
+
+/// The term, the epoch and the sequence number.
+fn read_header(reader: &mut Reader) -> Result<(u64, Epoch, u64)> {
+    reader.version(VERSION)?;
+    Ok((reader.u64()?, Epoch { config: reader.u64()?, span: reader.u64()? }, reader.u64()?))
 }
 
 fn put_writes(out: &mut Vec<u8>, batch: &Batch) {

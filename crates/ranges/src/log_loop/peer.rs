@@ -18,7 +18,7 @@ use crate::format::command;
 use crate::format::merging::Merging;
 use crate::format::state::{Applied, Identity, Installing};
 use crate::peer_message::PeerMessage;
-use crate::proposal::{Completion, Proposal};
+use crate::proposal::{Completion, PreparedRun, Proposal};
 use crate::replica::Replica;
 
 pub struct Peer {
@@ -376,6 +376,12 @@ impl Peer {
             completion.failed(KvError::Ambiguous { range: self.replica.range });
         }
         None
+    }
+
+    /// Takes what the proposer of this entry has prepared, if it was proposed here.
+    pub fn take_prepared_run(&mut self, index: u64, term: u64) -> Option<Box<PreparedRun>> {
+        let position = self.in_flight.binary_search_by_key(&index, |proposed| proposed.index).ok()?;
+        Some(&mut self.in_flight[position]).filter(|proposed| proposed.term == term)?.completion.held.prepared.take()
     }
 
     // ---- standing ----

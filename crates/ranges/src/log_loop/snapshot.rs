@@ -300,12 +300,12 @@ fn copy_chunks(engine: &dyn Engine, installing: &Installing) -> storage::Result<
             if !std::mem::replace(&mut is_flushed, true) {
                 engine.flush()?;
             }
-            engine.ingest(&std::mem::take(&mut run))?;
+            engine.ingest(&std::mem::take(&mut run).into())?;
         }
         if engine.is_stalled() {
             // Writes do not wait by themselves, so the memtables would grow without a limit.
             engine.flush()?;
         }
     }
-    engine.ingest(&run)
+    engine.ingest(&run.into())
 }

@@ -21,7 +21,10 @@ pub use self::leaf::{Leaf, Newest};
 pub use self::reader::LeafReader;
 use self::rows::RowCache;
 pub use self::spans::SpanCache;
-use crate::{Batch, DiskUsage, Durability, Engine, Family, FreeSpace, Latest, LogStore, Result, SUFFIX_LEN, Snapshot};
+use crate::{
+    Batch, DiskUsage, Durability, Engine, Family, FreeSpace, Latest, LogStore, Result, SUFFIX_LEN, Snapshot,
+    SortedBatch,
+};
 
 /// While leaves displace others, or cannot be cached, one lookup in this many loads a leaf.
 const MISSES_PER_LEAF: u32 = 16;
@@ -138,9 +141,13 @@ impl Engine for CachedEngine {
         self.engine.write(batch, durability).inspect_err(|_| self.failed.store(true, Ordering::Release))
     }
 
-    fn ingest(&self, batch: &Batch) -> Result<()> {
-        let _open = (self.spans.ingest(batch), self.rows.ingest(batch));
-        self.engine.ingest(batch).inspect_err(|_| self.failed.store(true, Ordering::Release))
+    fn ingest(&self, sorted: &SortedBatch) -> Result<()> {
+        let _open = (self.spans.ingest(sorted.batch()), self.rows.ingest(sorted.batch()));
+        self.engine.ingest(sorted).inspect_err(|_| self.failed.store(true, Ordering::Release))
+    }
+
+    fn prepare(&self, sorted: SortedBatch) -> SortedBatch {
+        self.engine.prepare(sorted)
     }
 
     fn sync(&self) -> Result<()> {

@@ -102,7 +102,7 @@ proptest! {
         for step in steps {
             match step {
                 Step::Write(batch) => write(&cache, &batch),
-                Step::Ingest(batch) => cache.ingest(&batch).unwrap(),
+                Step::Ingest(batch) => cache.ingest(&batch.into()).unwrap(),
                 Step::LetGo => cache.let_go(),
                 Step::Seek(row, suffix) => prop_assert!(seek(&cache, row, suffix) == seek(&*cache.engine, row, suffix)),
                 Step::Scan(span, is_forward) => {
@@ -139,7 +139,7 @@ fn a_cached_row_follows_its_writes_without_another_lookup() {
 fn a_load_does_not_fill_the_cache() {
     let cache = cached(&MemoryDisk::new(), SIZES[0]);
     assert_eq!(scan(&cache, &Span::all(), true), []);
-    cache.ingest(&put(0..1000, 1, 100)).unwrap();
+    cache.ingest(&put(0..1000, 1, 100).into()).unwrap();
     assert_eq!(cache.spans.bytes(), 0);
 }
 

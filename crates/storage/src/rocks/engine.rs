@@ -1,6 +1,7 @@
 //! The open store.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,7 +21,7 @@ use crate::log::{Position, SegmentedLog};
 use crate::machine::DiskReads;
 use crate::{
     Batch, DiskUsage, Durability, Engine, Error, Family, FreeSpace, LogEntry, LogState, LogStore, Operation, Result,
-    SUFFIX_LEN, Snapshot,
+    SUFFIX_LEN, Snapshot, SortedBatch,
 };
 
 /// A handle; clones share the database, which closes with the last of them and their snapshots.
@@ -36,8 +37,8 @@ pub(super) struct Inner {
     pub(super) log: Log,
     pub(super) poison: Poison,
     deleted_spans: Mutex<DeletedSpans>,
-    /// Held while a file is written for ingestion.
-    pub(super) ingesting: Mutex<()>,
+    /// Numbers the files that are written for ingestion.
+    pub(super) files_written: AtomicU64,
     disk_reads: DiskReads,
     // Last, so that it is dropped last: the directory is ours until the database is closed.
     pub(super) directory: Mutex<StoreDirectory>,
@@ -118,10 +119,13 @@ impl Engine for RocksEngine {
         }
     }
 
-    fn ingest(&self, batch: &Batch) -> Result<()> {
+    fn ingest(&self, sorted: &SortedBatch) -> Result<()> {
         self.inner.poison.check()?;
-        // A file that overlaps others adds to the backlog of level 0.
-        if !self.is_behind() && self.inner.ingest(batch)? { Ok(()) } else { self.write(batch, Durability::Unlogged) }
+        if self.inner.ingest(sorted)? { Ok(()) } else { self.write(sorted.batch(), Durability::Unlogged) }
+    }
+
+    fn prepare(&self, sorted: SortedBatch) -> SortedBatch {
+        self.inner.prepare(sorted)
     }
 
     fn sync(&self) -> Result<()> {
@@ -241,17 +245,8 @@ impl LogStore for Inner {
 
 impl Inner {
     pub(super) fn new(db: DB, log: Log, directory: StoreDirectory) -> Inner {
-        let (cursors, poison, deleted_spans, disk_reads) = Default::default();
-        Inner {
-            cursors,
-            db,
-            log,
-            poison,
-            deleted_spans,
-            disk_reads,
-            ingesting: Mutex::new(()),
-            directory: Mutex::new(directory),
-        }
+        let (cursors, poison, deleted_spans, disk_reads, files_written) = Default::default();
+        Inner { cursors, db, log, poison, deleted_spans, disk_reads, files_written, directory: Mutex::new(directory) }
     }
 
     /// Closes the database, and keeps the directory locked.
@@ -312,7 +307,7 @@ impl Inner {
         self.check_background()
     }
 
-    fn has_backlog(&self, limit: &Backlog) -> bool {
+    pub(super) fn has_backlog(&self, limit: &Backlog) -> bool {
         self.all_families().any(|family| {
             let count = |property| self.db.property_int_value_cf(family, property).ok().flatten().unwrap_or(0);
             count("rocksdb.num-immutable-mem-table") >= limit.memtables

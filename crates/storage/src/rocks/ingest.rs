@@ -4,44 +4,59 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
+use std::sync::atomic::Ordering;
 
 use rocksdb::{ErrorKind, IngestExternalFileOptions, Options, ReadOptions, ReadTier, SstFileWriter};
 
 use super::engine::Inner;
-use super::options::data_file_options;
-use crate::{Batch, Family, Operation, Result};
+use super::options::{BEHIND, data_file_options};
+use crate::sorted::TemporaryFile;
+use crate::{Batch, Family, Operation, Result, SortedBatch};
 
 /// A smaller batch is not worth a file and its syncs.
 const BYTES_MIN: usize = 1 << 20;
 
-/// The file that is being written, in RocksDB's directory.
-const FILE_NAME: &str = "ingest.tmp";
+/// The files to ingest are in RocksDB's directory, under names that it ignores.
+const FILE_PREFIX: &str = "ingest";
 
 static OPTIONS: LazyLock<Options> = LazyLock::new(data_file_options);
 
+/// Removes the names that a crash has left. One may still be a link to a file of the database, and must not be written to.
+pub(super) fn remove_leftovers(data: &Path) -> io::Result<()> {
+    for entry in std::fs::read_dir(data)? {
+        let entry = entry?;
+        if entry.file_name().to_string_lossy().starts_with(FILE_PREFIX) {
+            std::fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(())
+}
+
 impl Inner {
+    pub(super) fn prepare(&self, SortedBatch { batch, file }: SortedBatch) -> SortedBatch {
+        let file = file.or_else(|| self.is_worth_a_file(&batch).then(|| self.write_file(&batch)).flatten());
+        SortedBatch { batch, file }
+    }
+
     /// Returns false if the batch must be written to the memtable instead. It never waits for a flush.
-    pub(super) fn ingest(&self, batch: &Batch) -> Result<bool> {
-        if batch.bytes() < BYTES_MIN || self.overlaps_memtables(batch) {
-            return Ok(false);
+    pub(super) fn ingest(&self, SortedBatch { batch, file }: &SortedBatch) -> Result<bool> {
+        match file {
+            _ if !self.is_worth_a_file(batch) => Ok(false),
+            Some(file) => self.add_file(file.path()),
+            None => self.write_file(batch).map_or(Ok(false), |file| self.add_file(file.path())),
         }
-        let Some(_turn) = self.ingesting.try_lock() else { return Ok(false) };
-        let path = self.directory.lock().data().join(FILE_NAME);
-        // After a crash the name may still be a link to a file of the database, which must not be overwritten.
-        if std::fs::remove_file(&path).is_err_and(|error| error.kind() != io::ErrorKind::NotFound) {
-            return Ok(false);
-        }
-        let is_ingested = match write_file(&path, batch) {
-            Ok(()) => self.add_file(&path)?,
-            Err(error) => {
-                tracing::warn!(%error, "could not write a file to ingest");
-                false
-            }
-        };
-        if !is_ingested {
-            let _removed_next_time = std::fs::remove_file(&path);
-        }
-        Ok(is_ingested)
+    }
+
+    fn is_worth_a_file(&self, batch: &Batch) -> bool {
+        // A file that overlaps others adds to the backlog of level 0.
+        batch.bytes() >= BYTES_MIN && !self.has_backlog(&BEHIND) && !self.overlaps_memtables(batch)
+    }
+
+    fn write_file(&self, batch: &Batch) -> Option<TemporaryFile> {
+        let name = format!("{FILE_PREFIX}-{}.tmp", self.files_written.fetch_add(1, Ordering::Relaxed));
+        let file = TemporaryFile(self.directory.lock().data().join(name));
+        let written = write_synced(file.path(), batch);
+        written.inspect_err(|error| tracing::warn!(%error, "could not write a file to ingest")).ok().map(|()| file)
     }
 
     fn overlaps_memtables(&self, batch: &Batch) -> bool {
@@ -69,11 +84,13 @@ impl Inner {
 }
 
 /// RocksDB's writer evicts its file from the page cache, so that the first reads of new rows would wait for the disk. It
-/// therefore writes to memory, and the result is copied. Ingestion syncs the copy.
-fn write_file(path: &Path, batch: &Batch) -> io::Result<()> {
+/// therefore writes to memory, and the result is copied.
+fn write_synced(path: &Path, batch: &Batch) -> io::Result<()> {
     let Some((mut memory, name)) = memory_file() else { return write_table(path, batch).map_err(io::Error::other) };
     write_table(&name, batch).map_err(io::Error::other)?;
-    io::copy(&mut memory, &mut File::create(path)?).map(drop)
+    let mut file = File::create_new(path)?;
+    io::copy(&mut memory, &mut file)?;
+    file.sync_all()
 }
 
 /// An anonymous file in memory, and a name by which it can be opened.

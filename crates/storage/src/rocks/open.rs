@@ -10,8 +10,10 @@ use std::path::Path;
 
 use rocksdb::DB;
 
+use super::compaction_threads;
 use super::directory::{Format, StoreDirectory};
 use super::engine::{Inner, Log, RocksEngine, applied_position, write_state};
+use super::ingest::remove_leftovers;
 use super::legacy::LegacyLog;
 use super::legacy::synced::{self, Synced};
 use super::log_directory::LogDirectory;
@@ -95,10 +97,12 @@ impl RocksEngine {
 /// Also returns whether synced writes are missing.
 fn open(directory: StoreDirectory, options: &RocksOptions, on_loss: OnLoss) -> Result<(Inner, bool)> {
     directory.check_data()?;
+    compaction_threads::start(options);
     let (db, log, has_loss) = match directory.format() {
         Format::LogInRocksDb => open_legacy(&directory, options, on_loss)?,
         Format::SegmentedLog => open_segments(&directory, options, on_loss)?,
     };
+    remove_leftovers(&directory.data()).map_err(|error| io_failed(&directory.data(), &error))?;
     Ok((Inner::new(db, log, directory), has_loss))
 }
 

@@ -17,7 +17,7 @@ use env::{buggify, moment, probe};
 use keyspace::{Key, RangeId, ReplicaId, Timestamp};
 use rpc::KvError;
 use rpc::range::RangeDescriptor;
-use storage::{Batch, Durability, Family, Operation, RaftLog, SUFFIX_LEN};
+use storage::{Batch, Durability, Family, Operation, RaftLog, SUFFIX_LEN, SortedBatch};
 
 use super::election;
 use super::lifecycle::{self, Lifecycle};
@@ -84,7 +84,7 @@ pub enum Effect {
 struct Changes {
     batch: Batch,
     /// Sorted versions, which are ingested before the batch is written.
-    runs: Vec<Batch>,
+    runs: Vec<SortedBatch>,
     /// The initial log state of ranges that splits create.
     logs: Batch,
     effects: Vec<Effect>,
@@ -181,7 +181,7 @@ impl Applier {
             }
         }
         for run in &runs {
-            replicas.flushes.note_applied(run.bytes() as u64);
+            replicas.flushes.note_applied(run.batch().bytes() as u64);
             replicas.shared.engine.ingest(run)?;
         }
         if !batch.is_empty() {
@@ -328,10 +328,13 @@ fn apply_entry(
         Content::Command(bytes) => (None, bytes),
         Content::Members { change, command } => (Some(change), command),
     };
-    let command = match bytes.is_empty() {
-        true => None,
-        false => Some(Command::decode(bytes.clone()).map_err(|error| Defect::Unreadable(error.to_string()))?),
+    let (run, versions) = peer.take_prepared_run(entry.index, entry.term).map(|it| (it.run, it.versions)).unzip();
+    let command = match run {
+        _ if bytes.is_empty() => None,
+        Some(run) => Some(Command::with_body(bytes.clone(), Body::Run(run))),
+        None => Some(Command::decode(bytes.clone())),
     };
+    let command = command.transpose().map_err(|error| Defect::Unreadable(error.to_string()))?;
     let refusal = command.as_ref().and_then(|command| refusal(peer, entry, command));
     if let Some(change) = change {
         return apply_members(peer, entry, change, command.filter(|_| refusal.is_none()), refusal, changes);
@@ -345,7 +348,7 @@ fn apply_entry(
     }
     match command.body {
         Body::Writes(writes) => apply_writes(peer, writes, changes)?,
-        Body::Run(run) => run::apply_run(peer, &run, changes)?,
+        Body::Run(run) => run::apply_run(peer, &run, versions, changes)?,
         Body::Locks(part) => peer.note_left_locks(entry.index, part),
         Body::Metadata { name, change } => apply_metadata(engine, peer, &name, change, changes)?,
         Body::Split { at, right, right_replicas } => {

@@ -1,0 +1,27 @@
+//! The threads on which RocksDB compacts, at a lower priority than statements.
+
+use std::sync::Once;
+
+use super::options::RocksOptions;
+
+/// Beside one busy thread, this leaves a quarter of the core. RocksDB offers only the lowest priority, at which compactions
+/// starve under load until writes stall.
+const NICENESS: i32 = 5;
+
+/// Starts the pool that all databases of the process share. RocksDB would otherwise start it at the normal priority.
+pub(super) fn start(options: &RocksOptions) {
+    static STARTED: Once = Once::new();
+    // RocksDB keeps a quarter of the jobs for flushes.
+    let threads = (options.background_jobs - (options.background_jobs / 4).max(1)).max(1);
+    let start_pool = move || {
+        // SAFETY: the call takes only a number. On Linux it concerns only the calling thread.
+        unsafe { libc::nice(NICENESS) };
+        rocksdb::Env::new().map(|mut env| env.set_low_priority_background_threads(threads))
+    };
+    // Threads inherit the priority of the one that starts them, which cannot raise its own again.
+    STARTED.call_once(|| {
+        if let Ok(thread) = std::thread::Builder::new().spawn(start_pool) {
+            let _else_at_normal_priority = thread.join();
+        }
+    });
+}

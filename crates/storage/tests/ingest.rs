@@ -1,0 +1,62 @@
+//! Sorted batches that RocksDB takes as files.
+
+use std::path::Path;
+
+use storage::{Batch, Durability, Engine, Family, Identity, RocksEngine, RocksOptions, SortedBatch, StoreDirectory};
+
+const ENTRIES: u64 = 10_000;
+
+fn open(path: &Path) -> RocksEngine {
+    let mut directory = StoreDirectory::open(path).unwrap();
+    directory.set_identity(Identity { token: 1, member: None }).unwrap();
+    RocksEngine::open(directory, &RocksOptions::default()).unwrap()
+}
+
+fn key(table: u8, number: u64) -> Vec<u8> {
+    [&[table][..], &number.to_be_bytes(), &[0; 8]].concat()
+}
+
+fn sorted(table: u8) -> SortedBatch {
+    let mut batch = Batch::new();
+    (0..ENTRIES).for_each(|number| batch.put(Family::Data, key(table, 2 * number), vec![table; 200]));
+    batch.into()
+}
+
+fn count(engine: &dyn Engine, table: u8) -> u64 {
+    (0..2 * ENTRIES).filter(|number| engine.get(Family::Data, &key(table, *number)).unwrap().is_some()).count() as u64
+}
+
+fn temporary_files(path: &Path) -> usize {
+    let names = std::fs::read_dir(path.join("data")).unwrap().map(|entry| entry.unwrap().path());
+    names.filter(|name| name.extension().is_some_and(|extension| extension == "tmp")).count()
+}
+
+#[test]
+fn a_prepared_batch_has_no_effect_until_it_is_ingested() {
+    let folder = tempfile::tempdir().unwrap();
+    let engine = open(folder.path());
+    let [ingested, dropped, crashed] = [1, 2, 3].map(|table| engine.prepare(sorted(table)));
+    assert_eq!((temporary_files(folder.path()), count(&engine, 1)), (3, 0));
+    engine.ingest(&ingested).unwrap();
+    engine.ingest(&sorted(4)).unwrap();
+    assert_eq!(engine.property(Family::Data, "rocksdb.num-entries-active-mem-table"), Some(0));
+    drop((ingested, dropped));
+    std::mem::forget(crashed);
+    assert_eq!(temporary_files(folder.path()), 1);
+    drop(engine);
+    let engine = open(folder.path());
+    assert_eq!([1, 2, 3, 4].map(|table| count(&engine, table)), [ENTRIES, 0, 0, ENTRIES]);
+    assert_eq!(temporary_files(folder.path()), 0);
+}
+
+#[test]
+fn a_write_between_preparation_and_ingestion_is_kept() {
+    let folder = tempfile::tempdir().unwrap();
+    let engine = open(folder.path());
+    let (prepared, mut batch) = (engine.prepare(sorted(1)), Batch::new());
+    batch.put(Family::Data, key(1, 7), vec![7]);
+    engine.write(&batch, Durability::Unlogged).unwrap();
+    engine.ingest(&prepared).unwrap();
+    drop(prepared);
+    assert_eq!((count(&engine, 1), temporary_files(folder.path())), (ENTRIES + 1, 0));
+}
