@@ -4,35 +4,34 @@
 //! are written in batches to the transaction's write buffer, which spills, so memory does not grow with the number of
 //! lines.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use expr::{Oid, Row};
+use expr::{Oid, Row, SqlType};
 
+use super::batches::{Batches, ParsedLines};
 use super::columns::{Column, copied_columns};
 use super::csv::Forced;
 use super::options::Options;
 use super::rows::RowReader;
 use crate::commands::maintenance::require_rows;
 use crate::monitor::proto::Progress;
-use crate::statement::{Output, Prepared, Request, ResultWriter, StatementContext};
+use crate::statement::{Prepared, Request, ResultWriter, StatementContext};
 use crate::statement::{execution, snapshot, transaction};
 use catalog::{Catalog, RelationKind, SqlError, SqlResult, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use executor::write::{Modification, Subplans};
-use executor::{BATCH_ROWS, Context, PlanRef, Scope};
+use executor::{Context, PlanRef, Scope};
 use planner::plan::Node;
 use syntax::ast::{
-    Alias, AssignTarget, CopySource, CopyStatement, Expr, ExprKind, Insert, ObjectName, QueryBody, Select, Statement,
-    TableRef, Target,
+    Alias, AssignTarget, CopyFormat, CopySource, CopyStatement, Expr, ExprKind, Insert, ObjectName, QueryBody, Select,
+    Statement, TableRef, Target,
 };
-
-/// A batch of wide lines ends at about this size.
-const BATCH_BYTES: usize = 1 << 20;
 
 /// Returns the number of rows.
 pub async fn run(
     cx: &StatementContext,
     copy: &CopyStatement,
-    options: &Options,
+    options: Options,
     within: &Prepared,
     client: &mut ResultWriter<'_>,
 ) -> SqlResult<u64> {
@@ -64,23 +63,35 @@ pub async fn run(
     let out = client.begin_copy();
     let work = async {
         out.copy_in(options.format, columns.len()).await?;
-        let reader = RowReader::new(options, forced, table.name.clone(), columns);
-        let progress = Progress { command: "COPY FROM".to_owned(), table: table.oid.0, ..Progress::default() };
-        let mut input = Input { reader, plan: plan.input(0), ctx: ctx.clone(), out, is_over: false, progress };
+        let mut input = Input::new(plan.input(0), ctx.clone(), &columns, options.format);
+        let reader = RowReader::new(Arc::new(options), forced, table.name.clone(), columns);
+        let mut batches = Batches::new(cx.env(), out, reader, cx.eval_scope());
+        let mut progress = Progress { command: "COPY FROM".to_owned(), table: table.oid.0, ..Progress::default() };
         let node = plan.try_map(|plan| if let Node::Modify(node) = &plan.node { Some(&**node) } else { None });
         let node = node.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "COPY was not planned as an INSERT"))?;
         let mut modification =
             Modification::begin(&ctx, node, Subplans::new(&Scope::default(), executor::open_for)).await?;
-        let mut first_line = 1;
         loop {
-            cx.state().progress(|shown| *shown = Some(input.progress.clone()));
-            let Some(rows) = input.next().await? else { break };
-            modification.write(&ctx, rows).await.map_err(|error| input.reader.since_line(first_line, error))?;
-            first_line = input.reader.line() + 1;
+            cx.state().progress(|shown| *shown = Some(progress.clone()));
+            ctx.yield_if_due().await?;
+            let Some(ParsedLines { rows: lines, numbers }) = batches.next().await? else { break };
+            let count = lines.len() as u64;
+            let rows = input.rows_of(lines).await?;
+            progress.bytes = batches.bytes_received;
+            progress.rows += rows.len() as u64;
+            progress.rows_excluded += count - rows.len() as u64;
+            modification.write(&ctx, rows).await.map_err(|error| in_lines(error, &table, numbers))?;
         }
         modification.finish(&ctx).await
     };
     cx.guard(work).await
+}
+
+/// Rows are written in batches, so an error can be in any of their lines.
+fn in_lines(error: SqlError, table: &Table, numbers: RangeInclusive<u64>) -> SqlError {
+    let (first, last) = numbers.into_inner();
+    let lines = if first == last { format!("line {last}") } else { format!("lines {first} to {last}") };
+    error.in_context(format!("COPY {}, {lines}", table.name))
 }
 
 fn check_target(cx: &StatementContext, catalog: &Catalog, table: &Table) -> SqlResult<()> {
@@ -132,59 +143,40 @@ fn insert(name: &ObjectName, columns: &[Column], filter: Option<&Expr>) -> State
     }))
 }
 
-/// Turns the client's data into the input rows of the INSERT.
-struct Input<'a, 'o> {
-    reader: RowReader<'o>,
+/// Turns the fields of lines into the input rows of the INSERT.
+struct Input {
     /// Computes the row to insert from the parameters, which are the fields of one line.
     plan: PlanRef,
+    /// The same as expressions, if the plan does nothing else.
+    exprs: Option<Arc<[expr::Expr]>>,
     ctx: Context,
-    out: &'a mut dyn Output,
-    is_over: bool,
-    progress: Progress,
 }
 
-impl Input<'_, '_> {
-    /// The rows of the next lines, without those that the WHERE clause rejects. `None` at the end.
-    async fn next(&mut self) -> SqlResult<Option<Vec<Row>>> {
-        self.ctx.yield_if_due().await?;
-        let mut lines = self.read_lines().await?;
-        if lines.is_empty() {
-            return Ok(None);
-        }
-        let (plan, count) = (self.plan.clone(), lines.len());
-        let rows = match &plan.node {
-            Node::Values { rows } if rows.len() == 1 => {
-                self.compute(&rows[0], &mut lines).await?;
-                lines
-            }
-            _ => self.run_plan(lines).await?,
+/// The field, if `expr` only applies the length or precision that the field's input function has applied already.
+fn fitted_field<'e>(expr: &'e expr::Expr, columns: &[Column]) -> Option<&'e expr::Expr> {
+    let expr::Expr::Cast { arg, ty, .. } = expr else { return None };
+    let expr::Expr::Param { index, .. } = **arg else { return None };
+    let fitted = [SqlType::VARCHAR, SqlType::BPCHAR, SqlType::NUMERIC, SqlType::TIMESTAMP, SqlType::TIMESTAMPTZ];
+    (columns.get(index)?.ty == *ty && fitted.contains(&ty.base())).then_some(arg)
+}
+
+impl Input {
+    fn new(plan: PlanRef, ctx: Context, columns: &[Column], format: CopyFormat) -> Input {
+        let simplify =
+            |expr| fitted_field(expr, columns).filter(|_| format != CopyFormat::Binary).unwrap_or(expr).clone();
+        let exprs = match &plan.node {
+            Node::Values { rows } if rows.len() == 1 => Some(rows[0].iter().map(simplify).collect()),
+            _ => None,
         };
-        self.progress.rows += rows.len() as u64;
-        self.progress.rows_excluded += (count - rows.len()) as u64;
-        Ok(Some(rows))
+        Input { plan, exprs, ctx }
     }
 
-    /// The fields of a batch of lines.
-    async fn read_lines(&mut self) -> SqlResult<Vec<Row>> {
-        let (mut lines, mut bytes) = (Vec::with_capacity(BATCH_ROWS), 0);
-        while lines.len() < BATCH_ROWS {
-            match self.reader.next(&self.ctx.eval())? {
-                Some(fields) => lines.push(fields),
-                None if self.is_over || bytes >= BATCH_BYTES && !lines.is_empty() => break,
-                None => match self.out.copy_data().await? {
-                    Some(data) => {
-                        bytes += data.len();
-                        self.reader.feed(&data)?;
-                    }
-                    None => {
-                        self.reader.finish()?;
-                        self.is_over = true;
-                    }
-                },
-            }
+    /// Leaves out the lines that the WHERE clause rejects.
+    async fn rows_of(&mut self, mut lines: Vec<Row>) -> SqlResult<Vec<Row>> {
+        match self.exprs.clone() {
+            Some(exprs) => self.compute(&exprs, &mut lines).await.map(|()| lines),
+            None => self.run_plan(lines).await,
         }
-        self.progress.bytes += bytes as u64;
-        Ok(lines)
     }
 
     /// Replaces the fields of each line by the values of `exprs`.

@@ -17,8 +17,8 @@ enum Ending {
     CrLf,
 }
 
-pub(crate) struct Lines<'a> {
-    converter: &'a Converter,
+pub(crate) struct Lines {
+    converter: Converter,
     /// The bytes of an incomplete character at the end of the last message.
     undecoded: Vec<u8>,
     /// Why the data after `buffer` could not be converted. It is reported when the line that has it is reached.
@@ -52,8 +52,8 @@ enum Step {
     Undecided,
 }
 
-impl<'a> Lines<'a> {
-    pub fn new(csv: Option<(u8, u8)>, converter: &'a Converter) -> Lines<'a> {
+impl Lines {
+    pub fn new(csv: Option<(u8, u8)>, converter: Converter) -> Lines {
         Lines {
             converter,
             undecoded: Vec::new(),
@@ -210,7 +210,7 @@ mod tests {
     fn read(csv: Option<(u8, u8)>, encoding: &str, data: &[u8]) -> Vec<String> {
         let converter = Encoding::named(encoding).unwrap().converter().unwrap();
         let in_pieces = |size: usize| {
-            let (mut lines, mut out) = (Lines::new(csv, &converter), Vec::new());
+            let (mut lines, mut out) = (Lines::new(csv, converter), Vec::new());
             for piece in data.chunks(size).map(Some).chain([None]) {
                 match piece {
                     Some(piece) => lines.feed(piece).unwrap(),

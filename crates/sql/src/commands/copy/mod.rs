@@ -3,8 +3,10 @@
 //! * [`options`] validates the options.
 //! * [`text`], [`csv`] and [`binary`] split and join the fields of the three formats.
 //! * [`lines`] and [`rows`] turn the client's bytes into lines, and those into rows of values.
+//! * [`batches`] receives the bytes, and parses the next rows while the last ones are written.
 //! * [`from`] and [`to`] run the statement.
 
+mod batches;
 mod binary;
 mod columns;
 mod csv;
@@ -35,7 +37,7 @@ pub async fn run(
         .ok_or_else(|| SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "cannot COPY to/from client in a function"))?;
     let options = options::Options::check(copy, cx.eval_scope().eval().environment.client_encoding().encoding())?;
     let count = match copy.from {
-        true => Box::pin(from::run(cx, copy, &options, within, client)).await?,
+        true => Box::pin(from::run(cx, copy, options, within, client)).await?,
         false => Box::pin(to::run(cx, copy, &options, within, client)).await?,
     };
     Ok(Execution::done(format!("COPY {count}")))

@@ -1,5 +1,7 @@
 //! Turns the client's data into rows of values for the copied columns.
 
+use std::sync::Arc;
+
 use expr::encoding::utf8_text;
 use expr::{Datum, EvalContext, Row};
 
@@ -11,29 +13,30 @@ use super::{Fields, bad_format, binary, csv, text};
 use catalog::{SqlError, SqlResult};
 use syntax::ast::{CopyFormat, CopyHeader};
 
-pub(crate) struct RowReader<'o> {
-    source: Source<'o>,
-    parser: RowParser<'o>,
+pub(crate) struct RowReader {
+    source: Source,
+    parser: RowParser,
     /// The next line names the columns.
     awaits_header: bool,
     /// No more data will be fed.
     is_complete: bool,
 }
 
-enum Source<'o> {
-    Lines(Lines<'o>),
+enum Source {
+    Lines(Lines),
     Binary(binary::Reader),
 }
 
-impl<'o> RowReader<'o> {
-    pub fn new(options: &'o Options, forced: Forced, relation: String, columns: Vec<Column>) -> RowReader<'o> {
+impl RowReader {
+    pub fn new(options: Arc<Options>, forced: Forced, relation: String, columns: Vec<Column>) -> RowReader {
         let source = match options.format {
-            CopyFormat::Text => Source::Lines(Lines::new(None, &options.converter)),
-            CopyFormat::Csv => Source::Lines(Lines::new(Some((options.quote, options.escape)), &options.converter)),
+            CopyFormat::Text => Source::Lines(Lines::new(None, options.converter)),
+            CopyFormat::Csv => Source::Lines(Lines::new(Some((options.quote, options.escape)), options.converter)),
             CopyFormat::Binary => Source::Binary(binary::Reader::default()),
         };
+        let awaits_header = options.header != CopyHeader::No;
         let parser = RowParser { options, forced, relation, columns, fields: Fields::default(), line: 0 };
-        RowReader { source, parser, awaits_header: options.header != CopyHeader::No, is_complete: false }
+        RowReader { source, parser, awaits_header, is_complete: false }
     }
 
     pub fn feed(&mut self, data: &[u8]) -> SqlResult<()> {
@@ -56,13 +59,6 @@ impl<'o> RowReader<'o> {
     /// The number of the last line that was read.
     pub fn line(&self) -> u64 {
         self.parser.line
-    }
-
-    /// Adds the lines from `first` on to the context of an error. Rows are written in batches, so it can be any of them.
-    pub fn since_line(&self, first: u64, error: SqlError) -> SqlError {
-        let RowParser { relation, line, .. } = &self.parser;
-        let lines = if first == *line { format!("line {line}") } else { format!("lines {first} to {line}") };
-        error.in_context(format!("COPY {relation}, {lines}"))
     }
 
     /// The values of the next row; `None` until more is fed, and after the last.
@@ -94,8 +90,9 @@ impl<'o> RowReader<'o> {
                     return parser.text_row(line, eval).map(Some);
                 }
                 if parser.options.header == CopyHeader::Match {
-                    let checked =
-                        parser.split(line).and_then(|()| check_header(parser.options, &parser.columns, &parser.fields));
+                    let checked = parser
+                        .split(line)
+                        .and_then(|()| check_header(&parser.options, &parser.columns, &parser.fields));
                     checked.map_err(|error| parser.in_line(error, line))?;
                 }
             },
@@ -104,8 +101,8 @@ impl<'o> RowReader<'o> {
 }
 
 /// Makes a row of one line, or of one binary tuple.
-struct RowParser<'o> {
-    options: &'o Options,
+struct RowParser {
+    options: Arc<Options>,
     forced: Forced,
     relation: String,
     columns: Vec<Column>,
@@ -114,12 +111,12 @@ struct RowParser<'o> {
     line: u64,
 }
 
-impl RowParser<'_> {
+impl RowParser {
     fn split(&mut self, line: &[u8]) -> SqlResult<()> {
         match self.options.format {
             // A table without columns has empty lines.
             _ if self.columns.is_empty() && line.is_empty() => self.fields.clear(),
-            CopyFormat::Csv => csv::split(line, self.options, &self.forced, &mut self.fields)?,
+            CopyFormat::Csv => csv::split(line, &self.options, &self.forced, &mut self.fields)?,
             _ => text::split(line, self.options.delimiter, &self.options.null, &mut self.fields)?,
         }
         Ok(())

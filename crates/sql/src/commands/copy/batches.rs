@@ -1,0 +1,170 @@
+//! Receives the data of COPY FROM, and parses it into batches of rows.
+//!
+//! While the statement writes the batches of one piece of the data, another thread parses the next piece. An error is reported
+//! after the batches that precede it, so the outcome does not depend on that overlap or on the size of the client's messages.
+
+use std::collections::VecDeque;
+use std::mem::take;
+use std::ops::RangeInclusive;
+
+use bytes::Bytes;
+use catalog::{SqlError, SqlResult};
+use env::{BoxFuture, Env};
+use executor::BATCH_ROWS;
+use expr::Row;
+use futures::future::{poll_immediate, ready};
+
+use super::rows::RowReader;
+use crate::functions::EvalScope;
+use crate::statement::Output;
+
+/// A batch of wide lines ends at about this size.
+const BATCH_BYTES: usize = 1 << 20;
+
+/// A piece consists of the messages that have arrived, up to about this size.
+const PIECE_BYTES: usize = 256 << 10;
+
+/// Parsing pauses after the batch that reaches this many values, because a single message may be huge.
+const PIECE_VALUES: usize = 32 << 10;
+
+pub(super) struct ParsedLines {
+    /// The fields of each line.
+    pub rows: Vec<Row>,
+    pub numbers: RangeInclusive<u64>,
+}
+
+pub(super) struct Batches<'a> {
+    env: &'a Env,
+    client: &'a mut dyn Output,
+    parsed: VecDeque<ParsedLines>,
+    /// `None` once all data is parsed.
+    parser: Option<BoxFuture<'static, Box<Parser>>>,
+    /// It follows the parsed batches.
+    failure: Option<SqlError>,
+    pub bytes_received: u64,
+}
+
+impl<'a> Batches<'a> {
+    pub fn new(env: &'a Env, client: &'a mut dyn Output, reader: RowReader, scope: EvalScope) -> Batches<'a> {
+        let parser = Box::new(Parser {
+            reader,
+            scope,
+            received: Vec::new(),
+            end: None,
+            state: State::NeedsData,
+            rows: Vec::new(),
+            bytes: 0,
+            first_line: 1,
+            parsed: Vec::new(),
+        });
+        let parser: Option<BoxFuture<'static, _>> = Some(Box::pin(ready(parser)));
+        Batches { env, client, parsed: VecDeque::new(), parser, failure: None, bytes_received: 0 }
+    }
+
+    /// `None` at the end.
+    pub async fn next(&mut self) -> SqlResult<Option<ParsedLines>> {
+        while self.parsed.is_empty() {
+            let Some(parser) = self.parser.take() else { return self.failure.take().map_or(Ok(None), Err) };
+            let mut parser = parser.await;
+            self.parsed = take(&mut parser.parsed).into();
+            match parser.state {
+                State::Ended(outcome) => {
+                    self.failure = outcome.err();
+                    continue;
+                }
+                State::NeedsData => self.receive(&mut parser).await,
+                State::Paused => {}
+            }
+            self.parser = Some(match self.parsed.is_empty() {
+                true => Box::pin(ready(parser.parse())),
+                false => self.env.blocking(|| parser.parse()),
+            });
+        }
+        Ok(self.parsed.pop_front())
+    }
+
+    /// Waits for the client only if there is nothing else to do.
+    async fn receive(&mut self, parser: &mut Parser) {
+        let mut bytes = 0;
+        while bytes < PIECE_BYTES && parser.end.is_none() {
+            let message = self.client.copy_data();
+            let may_wait = self.parsed.is_empty() && parser.received.is_empty();
+            match if may_wait { Some(message.await) } else { poll_immediate(message).await } {
+                Some(Ok(Some(data))) => {
+                    self.bytes_received += data.len() as u64;
+                    bytes += data.len() + size_of::<Bytes>();
+                    parser.received.push(data);
+                }
+                Some(end) => parser.end = Some(end.map(drop)),
+                None => break,
+            }
+        }
+    }
+}
+
+enum State {
+    NeedsData,
+    Paused,
+    Ended(SqlResult<()>),
+}
+
+struct Parser {
+    reader: RowReader,
+    scope: EvalScope,
+    /// The messages that the reader has not seen yet.
+    received: Vec<Bytes>,
+    /// How the client has ended its data.
+    end: Option<SqlResult<()>>,
+    state: State,
+    /// The batch that is being filled, the bytes that were read for it, and its first line.
+    rows: Vec<Row>,
+    bytes: usize,
+    first_line: u64,
+    parsed: Vec<ParsedLines>,
+}
+
+impl Parser {
+    fn parse(mut self: Box<Parser>) -> Box<Parser> {
+        self.state = self.parse_piece().unwrap_or_else(|error| State::Ended(Err(error)));
+        self
+    }
+
+    fn parse_piece(&mut self) -> SqlResult<State> {
+        for data in self.received.drain(..) {
+            self.bytes += data.len();
+            self.reader.feed(&data)?;
+        }
+        if matches!((&self.state, &self.end), (State::NeedsData, Some(Ok(())))) {
+            self.reader.finish()?;
+        }
+        let mut values = 0;
+        while self.fill_batch()? {
+            values += BATCH_ROWS * self.rows[0].len().max(1);
+            self.close_batch();
+            if values >= PIECE_VALUES {
+                return Ok(State::Paused);
+            }
+        }
+        let has_ended = self.end.take().transpose()?.is_some();
+        if !self.rows.is_empty() && (has_ended || self.bytes >= BATCH_BYTES) {
+            self.close_batch();
+        }
+        Ok(if has_ended { State::Ended(Ok(())) } else { State::NeedsData })
+    }
+
+    /// Returns false if the data runs out first.
+    fn fill_batch(&mut self) -> SqlResult<bool> {
+        let eval = self.scope.eval();
+        while self.rows.len() < BATCH_ROWS {
+            let Some(fields) = self.reader.next(&eval)? else { return Ok(false) };
+            self.rows.push(fields);
+        }
+        Ok(true)
+    }
+
+    fn close_batch(&mut self) {
+        let numbers = self.first_line..=self.reader.line();
+        (self.first_line, self.bytes) = (numbers.end() + 1, 0);
+        self.parsed.push(ParsedLines { rows: take(&mut self.rows), numbers });
+    }
+}
