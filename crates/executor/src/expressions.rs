@@ -10,7 +10,6 @@ use std::ops::Range;
 use catalog::SqlResult;
 use expr::{Datum, Expr, Row, SortKey};
 use planner::plan::{Node, deeper};
-use smallvec::SmallVec;
 
 use self::sorted_lists::with_sorted_lists;
 use crate::batch::Batch;
@@ -79,8 +78,8 @@ impl Evaluator {
         output: &mut Batch,
     ) -> SqlResult<()> {
         *output = Batch::with_capacity(input.len(), exprs.len());
-        if let Some(columns) = plain_columns(exprs) {
-            input.iter().for_each(|row| output.push(columns.iter().map(|column| row[*column].clone())));
+        if exprs.iter().all(|expr| matches!(expr.as_expr(), Expr::Column { .. } | Expr::Const { .. })) {
+            input.iter().for_each(|row| output.push(exprs.iter().map(|expr| copy_of(expr.as_expr(), row))));
             return Ok(());
         }
         for mut chunk in chunks(input.len()) {
@@ -101,9 +100,13 @@ impl Evaluator {
     }
 }
 
-/// The columns that the expressions are, if none computes anything.
-fn plain_columns<E: AsExpr>(exprs: &[E]) -> Option<SmallVec<[usize; 8]>> {
-    exprs.iter().map(|expr| if let Expr::Column { index, .. } = expr.as_expr() { Some(*index) } else { None }).collect()
+#[inline]
+fn copy_of(expr: &Expr, row: &[Datum]) -> Datum {
+    match expr {
+        Expr::Column { index, .. } => row[*index].clone(),
+        Expr::Const { value, .. } => value.clone(),
+        _ => unreachable!("the expression computes nothing"),
+    }
 }
 
 /// Divides the rows of a batch into the runs between two checks for cancellation.

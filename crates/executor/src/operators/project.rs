@@ -46,6 +46,10 @@ impl Operator for Project {
             self.error.raise()?;
             let Some(input) = self.input.next(ctx, self.demand.rows()).await? else { return Ok(None) };
             ctx.step().await?;
+            let exprs = self.projection.exprs();
+            if exprs.len() == input.width() && (0..exprs.len()).all(|at| input_column(exprs, at) == Some(at)) {
+                return Ok(input.non_empty());
+            }
             let mut output = Batch::default();
             let outcome = self.projection.apply(ctx, &input, &mut output).await;
             self.error.batch(output, outcome)
