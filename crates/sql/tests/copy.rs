@@ -54,19 +54,21 @@ fn the_size_of_the_messages_changes_neither_rows_nor_errors() {
     block_on(async {
         let mut session = connect(&server(Vec::new()).await).await;
         for size in [7, 5000, usize::MAX] {
-            run(&mut session, "CREATE TABLE t (a int CHECK (a > 0), b numeric(3, 1), c char(9))").await.unwrap();
+            let begin = "BEGIN; CREATE TABLE t (a int CHECK (a > 0), b numeric(3, 1), c char(9)); SAVEPOINT empty";
+            run(&mut session, begin).await.unwrap();
             for (data, context) in [
                 (data(12_000, 12_300), "COPY t, lines 11265 to 12288"),
                 (data(12_300, 12_000), "COPY t, line 12000, column b: \"x\""),
             ] {
                 let error = copy_in_pieces(&mut session, &data, size).await.unwrap_err();
                 assert_eq!(error.0.context.as_deref(), Some(context), "messages of {size} bytes");
+                run(&mut session, "ROLLBACK TO empty").await.unwrap();
             }
             copy_in_pieces(&mut session, data(0, 0).trim_end(), size).await.unwrap();
             let totals = "SELECT concat_ws(' ', count(*), sum(a), sum(b), sum(octet_length(c))) FROM t";
             let totals = run(&mut session, totals).await.unwrap().rows;
             assert_eq!(totals, [[Some("20000 200010000 26000.0 180000".to_owned())]], "messages of {size} bytes");
-            run(&mut session, "DROP TABLE t").await.unwrap();
+            run(&mut session, "ROLLBACK").await.unwrap();
         }
     });
 }
