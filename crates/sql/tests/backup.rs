@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use backup::ExternalDir;
+use backup::protocol::{BackupPlan, Call, PlanBackup, Request, Start, Started};
 use env::Env;
-use jobs::{ProtectedTimestamps, Protection};
+use jobs::{Lease, ProtectedTimestamps, Protection};
 use keyspace::{NodeId, Timestamp};
 use parking_lot::Mutex;
+use prost::Message;
 use sql::services::job::JobsConfig;
 use sql::session::{Server, Session, Startup};
 use sql::{SqlError, SqlResult};
@@ -96,6 +98,18 @@ impl Cluster {
 
     async fn now(&self) -> Timestamp {
         self.txn.stamp().await.unwrap().at
+    }
+
+    /// Sends a request as the command line does.
+    async fn call<M: Message + Default>(&mut self, lease: Lease, call: Call) -> M {
+        let (request, mut answer) = (Request { lease, call: Some(call) }, support::Answer::default());
+        self.session.parse("", "BACKUP PROTOCOL $1", &[]).await.unwrap();
+        self.session.bind("", "", vec![Some(request.encode_to_vec().into())], &[1]).await.unwrap();
+        self.session.execute("", 0, &mut answer).await.unwrap();
+        self.session.sync(&mut answer).await.unwrap();
+        let hex = answer.rows[0][0].as_deref().unwrap();
+        let bytes = (2..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap());
+        M::decode(&bytes.collect::<Vec<u8>>()[..]).unwrap()
     }
 
     async fn backups(&mut self) -> Vec<String> {
@@ -281,6 +295,20 @@ fn only_the_latest_backup_holds_history_and_a_backup_without_history_is_full() {
         cluster.run("BACKUP TO 'file:a' WITH (hold = '0')").await;
         assert_eq!(cluster.backups().await, ["full", "incremental", "full"]);
         assert_eq!(cluster.run(holders).await, "");
+    });
+}
+
+#[test]
+fn a_second_plan_of_a_job_keeps_the_history_of_the_first() {
+    support::block_on(async {
+        let (mut cluster, _) = two_clusters().await;
+        let started: Started = cluster.call(Lease::default(), Call::Start(Start::default())).await;
+        let (lease, plan) = (started.job.lease(), Call::PlanBackup(PlanBackup::default()));
+        let first: BackupPlan = cluster.call(lease, plan.clone()).await;
+        let second: BackupPlan = cluster.call(lease, plan).await;
+        assert!(first.manifest.at < second.manifest.at);
+        let holds: Vec<Timestamp> = cluster.protections.holds.lock().values().copied().collect();
+        assert_eq!(holds, [Timestamp(first.manifest.at)]);
     });
 }
 

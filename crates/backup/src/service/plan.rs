@@ -5,19 +5,19 @@ use std::time::Duration;
 
 use catalog::SqlResult;
 use catalog::rows::descriptor_span;
-use jobs::{Lease, protection_owner};
+use jobs::{Job, JobUpdate, Lease, protection_owner};
 use keyspace::{IndexId, Span, TableId, Timestamp, index_span};
+use prost::Message;
 
 use super::{RangeInfo, Service};
 use crate::archive::{Layer, Manifest};
-use crate::protocol::{BackupPlan, KeySpan, PlanBackup, Task};
+use crate::protocol::{self, BackupPlan, KeySpan, PlanBackup, Task};
 
 /// A backup that takes longer than this, including its pauses, may lose its history and fail.
 const PROTECTION_TTL: Duration = Duration::from_secs(48 * 3600);
 
 impl Service {
     pub(super) async fn plan_backup(&self, lease: Lease, request: &PlanBackup) -> SqlResult<BackupPlan> {
-        self.jobs.update(lease, |_| {}).await?;
         let protect = || self.protect_interval(lease, request);
         let (since, at) = if request.as_of.is_some() { protect().await? } else { self.jobs.retry(protect).await? };
         let parent = request.parent.clone().filter(|_| since < at);
@@ -38,12 +38,37 @@ impl Service {
     }
 
     /// Returns the timestamps from which and up to which the backup has history.
+    ///
+    /// A deposed runner or a repeated request may plan the same job too, and either plan may be the one that is resumed. A
+    /// protection replaces the job's earlier one, so all of them protect the timestamp in the job's checkpoint. That changes
+    /// only if it could not be protected.
     async fn protect_interval(&self, lease: Lease, request: &PlanBackup) -> SqlResult<(Timestamp, Timestamp)> {
         let (owner, at) = (protection_owner(lease.job), request.as_of.map_or(self.txn.stamp().await?.at, Timestamp));
-        match request.previous_at.map(Timestamp).filter(|previous| *previous < at) {
-            Some(previous) if self.try_protect(&owner, previous, PROTECTION_TTL).await? => Ok((previous, at)),
-            _ => self.protections.protect(&owner, at, PROTECTION_TTL).await.map(|()| (at, at)),
+        let (previous, mut lost) =
+            (request.previous_at.map(Timestamp).filter(|previous| *previous < at), Timestamp::ZERO);
+        loop {
+            let wanted = previous.filter(|previous| *previous > lost).unwrap_or(at);
+            let floor = self.agree_on_floor(lease, wanted, lost).await?;
+            match self.protections.protect(&owner, floor, PROTECTION_TTL).await {
+                Err(error) if error.state() == sqlstate::SNAPSHOT_TOO_OLD && floor < at => lost = floor,
+                Err(error) => return Err(error),
+                Ok(()) => {
+                    let at = at.max(floor);
+                    return Ok((previous.filter(|previous| *previous >= floor).unwrap_or(at), at));
+                }
+            }
         }
+    }
+
+    /// The timestamp in the job's checkpoint. It becomes `wanted` unless it is above `lost`.
+    async fn agree_on_floor(&self, lease: Lease, wanted: Timestamp, lost: Timestamp) -> SqlResult<Timestamp> {
+        let floor_of = |job: &Job| protocol::decode(job.checkpoint.clone()).map(Timestamp);
+        let record = |update: &mut JobUpdate| {
+            if floor_of(&update.job).is_ok_and(|floor| floor <= lost) {
+                update.job.checkpoint = wanted.0.encode_to_vec().into();
+            }
+        };
+        floor_of(&self.jobs.update(lease, record).await?)
     }
 
     async fn layers(&self, since: Timestamp, at: Timestamp, is_increment: bool) -> SqlResult<Vec<(Layer, Vec<Span>)>> {
