@@ -27,8 +27,8 @@ setup: ## install what is missing
 build: ## the release binary, ~/.cache/cairn/target/release/cairn
 	@$(PREPARE) cargo build --release --bin cairn --bin testbed
 
-package: ## a stripped archive and a .deb, in ~/.cache/cairn/target/package
-	@$(PREPARE) cargo build --release --bin cairn && scripts/package
+package: ## a stripped archive and a .deb, in ~/.cache/cairn/target/package; profile-guided unless PGO=off
+	@$(PREPARE) $(if $(filter off,$(PGO)),cargo build --release --bin cairn,scripts/pgo) && scripts/package
 
 demo: ROCKSDB_OPTIONS := --quick
 demo: ## three nodes with a shop under traffic, the web console and a SQL shell

@@ -111,8 +111,20 @@ pub fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, 
 /// Everything that must be durable already is.
 pub fn end(code: i32) -> ! {
     let _may_be_closed = std::io::stdout().flush();
+    #[cfg(profile_generate)]
+    write_profile();
     // SAFETY: it does not return, and nothing else is asked of it.
     unsafe { libc::_exit(code) }
+}
+
+/// Does the work of the exit handler of an instrumented build (scripts/pgo).
+#[cfg(profile_generate)]
+fn write_profile() {
+    // SAFETY: LLVM's profiler runtime defines it with this signature.
+    unsafe extern "C" {
+        safe fn __llvm_profile_write_file() -> libc::c_int;
+    }
+    __llvm_profile_write_file();
 }
 
 /// Makes `cairn status | head` exit quietly, as other commands do. SIGPIPE must stay ignored, because a TLS write to a
