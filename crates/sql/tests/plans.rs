@@ -165,6 +165,42 @@ fn temporary_files_are_limited_and_their_space_is_reused() {
     });
 }
 
+/// The kilobytes that a query with one spilling operator writes to temporary files.
+async fn disk_usage(session: &mut Session, query: &str) -> usize {
+    let lines = rows(session, &format!("EXPLAIN ANALYZE {query}")).await;
+    let usage = lines.iter().flatten().flatten().find_map(|line| line.split_once("Disk Usage: ")).unwrap().1;
+    usage.split(|it: char| !it.is_ascii_digit()).next().unwrap().parse().unwrap()
+}
+
+#[test]
+fn a_few_more_runs_than_one_merge_takes_do_not_double_the_temporary_files() {
+    block_on(async {
+        let mut session = connect(&server(Vec::new()).await).await;
+        run(&mut session, "SET statement_memory = '64kB'").await.unwrap();
+        // Each batch of 1,024 rows becomes a run.
+        let sort = |runs: usize| format!("SELECT n FROM generate_series(1, {runs} * 1024) AS n ORDER BY n DESC");
+        let (one_pass, more) = (disk_usage(&mut session, &sort(60)).await, disk_usage(&mut session, &sort(70)).await);
+        assert!((one_pass * 72 / 60..one_pass * 3 / 2).contains(&more), "{one_pass} and {more} kB");
+        let descending: Rows = (1..=70 * 1024).rev().map(|n| vec![Some(n.to_string())]).collect();
+        assert!(rows(&mut session, &sort(70)).await == descending);
+    });
+}
+
+#[test]
+fn a_spilled_group_key_is_written_only_as_a_column_and_for_sorting() {
+    block_on(async {
+        let mut session = connect(&server(Vec::new()).await).await;
+        run(&mut session, "SET statement_memory = '1MB'").await.unwrap();
+        let texts = "SELECT lpad((n % 5000)::text, 1000, 'x') AS s FROM generate_series(1, 10000) AS n OFFSET 0";
+        let groups = format!("SELECT s, count(*) AS n FROM ({texts}) AS texts GROUP BY s");
+        let kilobytes = disk_usage(&mut session, &groups).await;
+        assert!(kilobytes < 20_000, "{kilobytes} kB");
+        let totals =
+            rows(&mut session, &format!("SELECT count(*) FILTER (WHERE n = 2) FROM ({groups}) AS groups")).await;
+        assert_eq!(totals, [[Some("5000".to_owned())]]);
+    });
+}
+
 // ---- prepared statements ----
 
 /// Queries, and for each of their parameters some values. What is not a number is quoted where it stands in the text.

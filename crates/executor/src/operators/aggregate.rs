@@ -50,9 +50,11 @@ struct Running {
     finished: Finished,
     memory: WorkMemory,
     meter: Meter,
-    /// Input rows of `input_width` columns, followed by their keys and their encoded key.
+    /// Input rows of `input_width` columns, followed by `spilled_keys` keys and their encoded key.
     overflow: Option<Sorter>,
     input_width: usize,
+    /// All keys, or none if they are columns of the input.
+    spilled_keys: usize,
 }
 
 impl Aggregation {
@@ -79,7 +81,9 @@ impl Aggregation {
                 }
             }
         }
+        let are_columns = grouping_sets.is_none() && keys.iter().all(|key| matches!(key, Expr::Column { .. }));
         Ok(Running {
+            spilled_keys: if are_columns || partial.is_some() { 0 } else { groups.key_width() },
             keys_at: partial.as_ref().map(|_| 0),
             input_width: if partial.is_some() { plan.width() } else { plan.input(0).width() },
             input: Some(partial.unwrap_or(whole)),
@@ -110,9 +114,10 @@ impl Running {
             let Some(input) = &mut self.input else {
                 self.memory.release();
                 let Some(overflow) = self.overflow.take() else { return Ok(None) };
-                let sorted = Box::pin(overflow.finish(ctx, self.input_width + self.groups.key_width())).await?;
+                let sorted = Box::pin(overflow.finish(ctx, self.input_width + self.spilled_keys)).await?;
                 self.input = Some(Box::new(sorted));
-                (self.keys_at, self.is_ordered) = (Some(self.input_width), true);
+                self.keys_at = if self.spilled_keys > 0 { Some(self.input_width) } else { self.keys_at };
+                self.is_ordered = true;
                 continue;
             };
             match input.next(ctx).await? {
@@ -139,7 +144,7 @@ impl Running {
         if self.is_ordered {
             self.finished = self.groups.take_all_but_last();
         } else if self.overflow.is_none() && !self.keys.is_empty() && !self.memory.fits(self.groups.bytes()) {
-            let order = RowOrder::by_column(self.input_width + self.groups.key_width(), SqlType::BYTEA);
+            let order = RowOrder::by_column(self.input_width + self.spilled_keys, SqlType::BYTEA);
             self.overflow = Some(Sorter::new(ctx, order, &self.meter));
         }
         Ok(())
@@ -147,7 +152,7 @@ impl Running {
 
     async fn add(&mut self, ctx: &Context, rows: &Batch, keys: &Batch) -> SqlResult<()> {
         let mut of_new_groups = self.overflow.as_ref().map(|_| Batch::default());
-        self.groups.add(ctx, rows, keys, of_new_groups.as_mut()).await?;
+        self.groups.add(ctx, rows, keys, of_new_groups.as_mut().map(|rows| (rows, self.spilled_keys))).await?;
         match (&mut self.overflow, of_new_groups) {
             (Some(overflow), Some(rows)) => Box::pin(overflow.push(ctx, rows)).await,
             _ => Ok(()),

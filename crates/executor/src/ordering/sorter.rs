@@ -124,11 +124,12 @@ impl Sorter {
         Ok(())
     }
 
-    /// Merges neighbouring runs, which keeps equal rows in their order.
+    /// Merges no more runs than it takes to leave [`RUNS_MAX`]. They are neighbours, which keeps equal rows in their order.
     async fn merge_runs(&mut self, ctx: &Context, file: &SpillFile) -> SqlResult<()> {
         let mut runs = std::mem::take(&mut self.runs).into_iter();
-        while runs.len() > 0 {
-            let mut merge = Merge::new(self.order.clone(), runs.by_ref().take(RUNS_MAX).collect())?;
+        while runs.len() > 1 && self.runs.len() + runs.len() > RUNS_MAX {
+            let count = (self.runs.len() + runs.len() - RUNS_MAX + 1).min(RUNS_MAX);
+            let mut merge = Merge::new(self.order.clone(), runs.by_ref().take(count).collect())?;
             let mut merged = file.begin_run();
             while let Some(batch) = merge.next(BATCH_ROWS, usize::MAX)?.non_empty() {
                 ctx.yield_if_due().await?;
@@ -136,6 +137,7 @@ impl Sorter {
             }
             self.runs.push(merged.finish()?);
         }
+        self.runs.extend(runs);
         Ok(())
     }
 }

@@ -105,13 +105,13 @@ impl Groups {
     }
 
     /// Adds rows to the groups of their keys. With `rejected` no group is created: a row that needs one is appended there,
-    /// followed by its key and its encoded key.
+    /// followed by that many of its keys and its encoded key.
     pub async fn add(
         &mut self,
         ctx: &Context,
         rows: &Batch,
         keys: &Batch,
-        mut rejected: Option<&mut Batch>,
+        mut rejected: Option<(&mut Batch, usize)>,
     ) -> SqlResult<()> {
         let mut members = Vec::new();
         for chunk in chunks(rows.len()) {
@@ -121,9 +121,11 @@ impl Groups {
                 match &mut rejected {
                     _ if self.index.width() == 0 => members.push((row, 0)),
                     None => members.push((row, self.group_of(ctx, keys.row(row))?)),
-                    Some(rejected) => match self.index.find(keys.row(row)) {
+                    Some((rejected, count)) => match self.index.find(keys.row(row)) {
                         Some(group) => members.push((row, group)),
-                        None => rejected.push_parts(&[rows.row(row), keys.row(row), &[self.index.last_key()]]),
+                        None => {
+                            rejected.push_parts(&[rows.row(row), &keys.row(row)[..*count], &[self.index.last_key()]])
+                        }
                     },
                 }
             }
