@@ -4,8 +4,8 @@ use std::sync::Once;
 
 use super::options::RocksOptions;
 
-/// Beside one busy thread, this leaves a quarter of the core. RocksDB offers only the lowest priority, at which compactions
-/// starve under load until writes stall.
+/// Beside one busy thread, this leaves a quarter of the core. RocksDB offers only the lowest priority, which would leave
+/// compactions less than 2% of it.
 const NICENESS: i32 = 5;
 
 /// Starts the pool that all databases of the process share. RocksDB would otherwise start it at the normal priority.

@@ -1,7 +1,7 @@
 //! Receives the data of COPY FROM, and parses it into batches of rows.
 //!
 //! While the statement writes the batches of one piece of the data, another thread parses the next piece. An error is reported
-//! after the batches that precede it, so the outcome does not depend on that overlap or on the size of the client's messages.
+//! after the batches that precede it, as if parsing and writing took turns.
 
 use std::collections::VecDeque;
 use std::mem::take;
