@@ -200,6 +200,26 @@ async fn a_replica_that_sleeps_through_its_removal_is_told() {
     assert!(cluster.replica(removed, 2).is_none());
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_later_leader_tells_a_sleeping_replica_of_its_removal() {
+    let cluster = Cluster::new(69, 3, |knobs| knobs.sleep_ticks = 20);
+    let middle = Key::from("m");
+    let ranges = [(2, Span::new(Key::MIN, middle.clone())), (3, Span::new(middle, Key::MAX))];
+    cluster.bootstrap_ranges(3, &ranges).await;
+    let client = cluster.client();
+    client.put("a", "1").await.unwrap();
+    client.put("z", "1").await.unwrap();
+    let [removed, successor] = others(cluster.leader("a").await);
+    sleep(Duration::from_secs(20)).await;
+    cluster.isolate(removed, true);
+    client.admin("a", change(vec![], vec![ReplicaId(200 + removed)])).await.unwrap();
+    client.admin("a", AdminRequest::TransferLeader { to: NodeId(successor) }).await.unwrap();
+    cluster::until("the transfer", || cluster.elected(successor, RANGE).is_some()).await;
+    cluster.isolate(removed, false);
+    sleep(Duration::from_secs(30)).await;
+    assert!(cluster.replica(removed, RANGE).is_none());
+}
+
 /// The replaced replica is gone, and the others lose power before the change is durable. In their state it is still a
 /// voter.
 #[tokio::test(start_paused = true)]

@@ -126,9 +126,8 @@ impl Lifecycle {
         let Some(peer) = replicas.peers.get_mut(&range) else { return };
         peer.replica.leadership.pause();
         peer.replica.set_merging(peer.identity.merging.clone());
-        if peer.consensus.is_leader() {
-            self.removals.note_change(&peer.replica.descriptor(), &peer.identity.descriptor, replicas.ticks);
-        }
+        // Followers note it too, because the leader may change before the removed replica has heard.
+        self.removals.note_change(&peer.replica.descriptor(), &peer.identity.descriptor, replicas.ticks);
         peer.replica.set_descriptor(peer.identity.descriptor.clone());
         replicas.shared.reindex(&peer.replica);
         peer.note_caught_up(silence);
