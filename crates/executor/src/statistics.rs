@@ -1,6 +1,7 @@
 //! Collects the statistics of tables, and keeps them in the node's memory.
 
 mod cache;
+mod pages;
 mod sample;
 
 pub use self::cache::{StatisticsCache, StatisticsEntry};

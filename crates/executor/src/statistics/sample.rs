@@ -8,8 +8,9 @@ use env::{Budget, Env, Priority};
 use expr::{Datum, Row};
 use keyspace::Key;
 use planner::statistics::{ColumnStatistics, TableStatistics, summarise};
-use txn::{ScanSpec, Snapshot, Transaction};
+use txn::{Snapshot, Transaction};
 
+use super::pages::Pages;
 use crate::row_format::{TableFormat, malformed};
 use crate::{BATCH_ROWS, CancelToken, Pace, row_bytes};
 
@@ -79,12 +80,13 @@ impl Analysis<'_> {
     /// Reads the whole table, and keeps a reservoir of `size` rows.
     async fn count(&self, format: &TableFormat, size: usize) -> SqlResult<Census> {
         let mut census = Census::default();
-        let mut scan = self.txn.scan(ScanSpec::new(self.snapshot, format.primary().span()));
+        let tasks = if self.is_automatic { 1 } else { self.env.knobs().scan_tasks };
+        let mut pages = Pages::new(self.env, self.txn, self.snapshot, format.primary().span(), tasks);
         let value_bytes_max = self.memory.limit_bytes() / 8 / size.max(1);
         loop {
             self.pace.yield_if_due(self.env, self.cancel).await?;
             let began = self.env.now();
-            let page = scan.next_page().await?;
+            let page = pages.next().await?;
             if page.is_empty() {
                 return Ok(census);
             }
