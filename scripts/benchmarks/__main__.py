@@ -14,7 +14,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
-from . import backup, servers, tpch, workloads
+from . import backup, growth, servers, tpch, workloads
 from .comparison import Comparison
 
 DEFAULT_GROUPS: dict[str, Callable[[Comparison], None]] = {
@@ -31,16 +31,19 @@ GROUPS = {
     "tpcc": workloads.tpcc,
     "tpch": tpch.run,
     "backup": backup.run,
+    "growth-transactions": growth.transactions,
+    "growth-queries": growth.queries,
 }
 
 
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="scripts/bench", description=__doc__)
-    groups_help = f"any of {', '.join(GROUPS)}; by default all but the last four"
+    groups_help = f"any of {', '.join(GROUPS)}; by default the first six"
     parser.add_argument("groups", nargs="*", default=list(DEFAULT_GROUPS), metavar="GROUP", help=groups_help)
     parser.add_argument("--cairn", required=True, help="the release binary")
     parser.add_argument("--postgres", type=Path, required=True, help="the directory of initdb and pg_ctl")
     parser.add_argument("--nodes", type=int, choices=(1, 3), default=1)
+    parser.add_argument("--cache", default="1GiB", help="the cache of each Cairn node")
     parser.add_argument("--seconds", type=int, default=8, help="length of one round")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--interval", type=int, default=60, help="seconds in each fifth of queue-endurance")
@@ -65,7 +68,7 @@ def main() -> int:
         work = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         work.chmod(0o755)
         postgres = stack.enter_context(servers.postgres(options.postgres, options.nodes, options.port + 90, work))
-        cairn = stack.enter_context(servers.cairn(options.cairn, options.nodes, options.port, work))
+        cairn = stack.enter_context(servers.cairn(options.cairn, options.nodes, options.cache, options.port, work))
         version = str(postgres.run("show server_version")[0][0]).split()[0]
         print(f"{f'{options.nodes} node(s)':26}{f'PostgreSQL {version}':>17}{'Cairn':>13}{'ratio':>8}")
         comparison = Comparison(postgres, cairn, options, work)

@@ -58,12 +58,12 @@ class Server:
 
 
 @contextmanager
-def cairn(binary: str, nodes: int, base: int, work: Path) -> Iterator[Server]:
+def cairn(binary: str, nodes: int, cache: str, base: int, work: Path) -> Iterator[Server]:
     ports = [base + 10 * node for node in range(nodes)]
     pids = []
     with ExitStack() as stack:
         for port in ports:
-            command = [binary, "start", "--data", str(work / f"cairn{port}"), "--cache", "1GiB"]
+            command = [binary, "start", "--data", str(work / f"cairn{port}"), "--cache", cache]
             for offset, flag in enumerate(("--sql-addr", "--rpc-addr", "--http-addr")):
                 command += [flag, f"127.0.0.1:{port + offset}"]
             if port != base:
