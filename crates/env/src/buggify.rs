@@ -36,6 +36,7 @@ pub const BUGGIFIED: &[&str] = &[
     "hesitated_in_refresh",
     "hesitated_with_a_snapshot",
     "commit_takes_two_rounds",
+    "commit_is_not_colocated",
     "txn_heartbeat_skipped",
     "one_key_fills_a_request",
     "commit_index_withheld",

@@ -94,6 +94,7 @@ pub const PROBES: &[&str] = &[
     "reader_waited_for_reservation",
     "prewrite_batch_rerouted",
     "split_forced_two_rounds",
+    "colocated_commit_refused",
     "aborted_an_expired_transaction",
     "intent_of_older_attempt_ignored",
     "intent_below_gc_threshold",

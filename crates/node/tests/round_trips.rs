@@ -45,6 +45,36 @@ async fn lock(txn: &Transaction, name: &str) -> TxnResult<Bytes> {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_single_node_commits_over_ranges_without_intents() {
+    let options = ClusterOptions { nodes: 1, disk: Disk::Memory, knobs: Knobs::default() };
+    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
+    let (client, metrics) = (cluster.node(0).txn(), cluster.node(0).env().metrics());
+    for name in ["b", "c"] {
+        client.split_at(key(name)).await.unwrap();
+    }
+    let first = begin(client).await;
+    ["a", "b", "c"].into_iter().for_each(|name| put(&first, name, "old"));
+    first.commit().await.unwrap();
+    let counts = || ["txn_commits_colocated", "txn_intents", "txn_retries_pushed"].map(|name| metrics.counted(name));
+    let [commits, intents, pushes] = counts();
+
+    // It only locks the third range, and a reader of the second pushes it.
+    let writer = begin(client).await;
+    lock(&writer, "c").await.unwrap();
+    ["a", "b"].into_iter().for_each(|name| put(&writer, name, "new"));
+    let reader = begin(client).await;
+    reader.get(reader.snapshot(), &[key("b")], None).await.unwrap();
+    assert!(writer.commit().await.unwrap() > reader.stamp().at);
+    assert_eq!(counts(), [commits + 1, intents, pushes + 1]);
+
+    let (later, began) = (begin(client).await, Instant::now());
+    for (name, value) in [("a", "new"), ("b", "new"), ("c", "old")] {
+        assert_eq!(lock(&later, name).await.unwrap(), value);
+    }
+    assert!(began.elapsed() < Duration::from_millis(50), "the locks were released");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_restart_after_a_lock_wait_sends_no_request() {
     let mut cluster = three_nodes().await;
     let waiter = begin(cluster.node(2).txn()).await;

@@ -11,7 +11,10 @@ use crate::proposal::Proposal;
 /// An event for the log loop.
 pub enum Input {
     Propose(Proposal),
-    /// Proposes a split. The range serves nothing until it is applied.
+    /// Proposes one command in each of several ranges, so that all take effect or none. In the latter case each fails with
+    /// [`KvError::Refused`](rpc::KvError::Refused).
+    ProposeTogether(Vec<Proposal>),
+    /// Proposes a split, or another command that changes the epoch. The range serves nothing until it is applied.
     ProposeSplit(Proposal),
     /// Proposes to freeze the range for a merge, unless it has locks.
     ProposeFreeze(Proposal),

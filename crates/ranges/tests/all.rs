@@ -4,6 +4,7 @@
 
 mod clearing;
 mod cluster;
+mod colocated;
 mod contention;
 mod damage;
 mod export;

@@ -77,6 +77,7 @@ pub enum RangeBody {
         key: Key,
     },
     Changes(ChangesRequest),
+    CommitColocated(ColocatedRequest),
 }
 
 #[derive(Clone, Debug)]
@@ -439,6 +440,22 @@ pub struct Writes {
 /// A retry waits for the first attempt, finds the transaction's own versions, and returns `Committed` again (rule 7).
 #[derive(Clone, Debug)]
 pub struct CommitRequest {
+    pub writes: Writes,
+}
+
+/// All of a transaction in several ranges whose sole voter is the sender's own node: final versions with one write to the
+/// node's log (rule 52). It is addressed to the first of them, and never crosses the network.
+///
+/// [`KvError::Refused`](crate::KvError::Refused) means that the ranges are not as described, and that nothing was written.
+#[derive(Clone, Debug)]
+pub struct ColocatedRequest {
+    pub parts: Vec<ColocatedPart>,
+}
+
+#[derive(Clone, Debug)]
+pub struct ColocatedPart {
+    pub range: RangeId,
+    pub epoch: Epoch,
     pub writes: Writes,
 }
 

@@ -60,6 +60,14 @@ pub enum Fault {
 }
 
 impl Fault {
+    /// True if the fault makes sense in a cluster of one node.
+    pub(crate) fn fits_one_node(self) -> bool {
+        use Fault::*;
+        let is_of_the_disk = matches!(self, SlowDisk | StalledDisk | FailedSync | FullDisk | LowDisk);
+        is_of_the_disk
+            || matches!(self, Crash | CrashAll | Pause | ClockStep | Split | Merge | Ambush | Starve | Restart)
+    }
+
     /// From which the next one is drawn.
     pub const ALL: [Fault; 36] = [
         Fault::Crash,

@@ -430,6 +430,7 @@ fn name_of(request: &Request) -> &'static str {
             RangeBody::ReleaseLocks(_) => "ReleaseLocks",
             RangeBody::KeepLocks(_) => "KeepLocks",
             RangeBody::CommitOneRange(_) => "CommitOneRange",
+            RangeBody::CommitColocated(_) => "CommitColocated",
             RangeBody::Prewrite(_) => "Prewrite",
             RangeBody::Record(_) => "Record",
             RangeBody::Resolve(_) => "Resolve",

@@ -41,9 +41,13 @@ impl SimOptions {
         let (first_nodes, nodes) = match seed % 16 {
             0 | 8 => (4, 4),
             4 | 12 => (3, 5),
+            6 => (1, 1),
             10 => (1, 3),
             _ => (3, 3),
         };
+        if nodes == 1 {
+            faults.retain(|fault| fault.fits_one_node());
+        }
         // Where there are more nodes than a range has replicas, they move.
         if nodes > 3 {
             faults.extend([Fault::MoveReplica; 5]);
@@ -139,6 +143,8 @@ impl Run {
         if kinds.contains(&Kind::Bulk) {
             // Its megabytes would otherwise make thousands of ranges, which are still splitting when the run ends.
             knobs.range_bytes_max.set(knobs.range_bytes_max.get().max(1 << 20));
+            // At the lowest rates, one node would need minutes to send them.
+            knobs.snapshot_rate.set(knobs.snapshot_rate.get().max(4 << 20));
         }
         let cluster = SimCluster::new(world, knobs, &clocks);
         let (bank, on_call) = (Bank::new(world, 9), OnCall::new(world, 3));
@@ -463,7 +469,9 @@ impl Run {
             catalog_changes: self.catalog.changes(),
             numbers: self.oracle.numbers(),
             commits_one_range: counted("txn_commits_one_range"),
-            commits_over_ranges: counted("txn_commits_one_round") + counted("txn_commits_two_rounds"),
+            commits_over_ranges: counted("txn_commits_colocated")
+                + counted("txn_commits_one_round")
+                + counted("txn_commits_two_rounds"),
             refreshes: counted("txn_refreshes"),
             pushes: counted("txn_retries_pushed") + counted("txn_retries_newer_version"),
         }

@@ -1,7 +1,15 @@
 //! A few seeds of the whole cluster, each twice. `CAIRN_SEEDS=100..200` runs others; `CAIRN_LOG=sim=trace,info` shows what
 //! happens.
 
-use sim::{SimOptions, simulate_twice};
+use sim::{SimOptions, simulate, simulate_twice};
+
+#[test]
+fn a_single_node_is_clean() {
+    let options = SimOptions::new(6);
+    assert_eq!(options.nodes, 1);
+    let report = simulate(&options);
+    assert!(report.is_clean() && report.too_thin().is_none(), "{report}");
+}
 
 #[test]
 fn seeds_are_clean_and_repeatable() {

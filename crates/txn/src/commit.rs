@@ -3,6 +3,7 @@
 //! ```text
 //!   no writes                  no log entry; locks are validated and released
 //!   all keys in one range      one request: final versions, no intents, no record           one_range.rs
+//!   ranges only on this node   the same, with one write to the node's log                   colocated.rs
 //!   several ranges             parallel prewrites, the record, the acknowledgement,         several.rs
 //!                              and then intent resolution in the background
 //!   large owned spans          separate transactions, before any of the above               ahead.rs
@@ -30,6 +31,7 @@ use keyspace::{Key, Span, Timestamp};
 use parking_lot::Mutex;
 use rpc::KvError;
 use rpc::range::{CommitRequest, LockTableId, LockedKey, Mutation, RangeBody, RangeReply, Writes};
+use smallvec::SmallVec;
 
 use crate::buffer::{Batch, Write};
 use crate::route::{Route, Shardable};
@@ -37,6 +39,7 @@ use crate::transaction::{Core, Phase};
 use crate::{CatalogTimestamp, CommandId, Isolation, TxnError, TxnResult, release};
 
 mod ahead;
+mod colocated;
 mod one_range;
 mod runs;
 mod several;
@@ -79,7 +82,7 @@ pub(crate) fn commit(core: &Arc<Core>) -> BoxFuture<'_, TxnResult<Timestamp>> {
                 was_pushed: false,
                 version_key: state.catalog_change.clone(),
                 undecided: Mutex::new(None),
-                applied_in: None,
+                applied_in: SmallVec::new(),
                 skipped_spans: Vec::new(),
             }
         };
@@ -122,8 +125,8 @@ struct Commit<'a> {
     version_key: Option<Key>,
     /// Set while a request with an unknown outcome is outstanding, or intents may exist.
     undecided: Mutex<Option<several::Undecided>>,
-    /// The range of a one-range commit, which has also released the transaction's locks there.
-    applied_in: Option<Arc<Route>>,
+    /// The ranges in which a commit without intents has written, and thereby released the transaction's locks.
+    applied_in: SmallVec<[Arc<Route>; 1]>,
     /// Spans whose buffered writes were written ahead or are not needed, in key order.
     skipped_spans: Vec<Span>,
 }
@@ -149,6 +152,14 @@ impl Commit<'_> {
             metrics.commits_one_range.inc();
             return Ok(at);
         }
+        if rest.is_none()
+            && self.attempt == 0
+            && self.may_be_colocated(&anchor)
+            && let Some(at) = self.colocated(&anchor).await?
+        {
+            metrics.commits_colocated.inc();
+            return Ok(at);
+        }
         self.over_several_ranges(anchor).await
     }
 
@@ -157,9 +168,9 @@ impl Commit<'_> {
         let has_locks = {
             let mut state = self.core.state.lock();
             state.phase = Phase::Over;
-            match &self.applied_in {
-                Some(range) => !state.locks.touches_only(range.span()),
-                None => !state.locks.is_empty(),
+            match &self.applied_in[..] {
+                [] => !state.locks.is_empty(),
+                ranges => !state.locks.touches_only(ranges.iter().map(|range| range.span())),
             }
         };
         match outcome {

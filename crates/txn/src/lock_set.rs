@@ -331,8 +331,8 @@ impl LockSet {
         self.within(&Span::all()).filter_map(|(key, grants)| Some((key, strongest(grants)?))).collect()
     }
 
-    pub fn touches_only(&self, range: &Span) -> bool {
-        self.asked.iter().all(|asked| range.contains_span(asked))
+    pub fn touches_only<'s>(&self, ranges: impl Iterator<Item = &'s Span> + Clone) -> bool {
+        self.asked.iter().all(|asked| ranges.clone().any(|range| range.contains_span(asked)))
     }
 
     /// The spans whose ranges may have locks of this transaction, ordered and disjoint.

@@ -729,6 +729,13 @@ impl Consensus {
         voters.len() == 1 && voters.contains(self.raft.raft.id)
     }
 
+    /// True if this leader accepts a command of that size now, and needs no other replica to commit it.
+    pub fn commits_alone(&self, bytes: usize) -> bool {
+        let raft = &self.raft.raft;
+        let has_space = (raft.uncommitted_size() + bytes) as u64 <= UNCOMMITTED_BYTES_MAX;
+        self.is_sole_voter() && !raft.has_pending_conf() && !self.is_transferring() && has_space
+    }
+
     pub fn is_joint(&self) -> bool {
         !self.raft.raft.prs().conf().to_conf_state().voters_outgoing.is_empty()
     }

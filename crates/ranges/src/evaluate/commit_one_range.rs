@@ -4,8 +4,8 @@ use env::{hesitate, probe};
 use keyspace::Timestamp;
 use rpc::range::{CommitRequest, Writes};
 use rpc::{KvError, KvResult};
-use storage::Batch;
 
+use super::writes::versions;
 use super::{Evaluation, WaitPolicy};
 use crate::proposal::Held;
 use crate::replica::leadership::Ticket;
@@ -57,17 +57,7 @@ pub async fn commit(request: &Evaluation<'_>, commit: CommitRequest) -> KvResult
             }
             Err(error) => return Err(request.refuse(in_flight_write, error)),
         }
-        let mut batch = Batch::new();
-        for mutation in &writes.mutations {
-            mvcc::put_version(
-                &mut batch,
-                &mutation.key,
-                writes.at,
-                writes.txn,
-                mutation.value.as_deref(),
-                mutation.changes_key,
-            );
-        }
+        let batch = versions(&writes);
         if batch.is_empty() {
             // Only locks are validated. Those that were held stay until they are released, and those that were
             // reacquired are released at once.

@@ -232,6 +232,14 @@ impl<'a> Evaluation<'a> {
             drop(held.in_flight_write.take());
         }
         hesitate!(&self.shared.env, "hesitated_before_proposing", 0.002);
+        let encoded = self.encode_writes(ticket, writes, &mut held)?;
+        let shared = self.shared;
+        let _turn = shared.admission.admit(&shared.env, encoded.len(), || shared.engine.is_behind()).await;
+        self.send_proposal(ticket, encoded, held, Input::Propose).await
+    }
+
+    /// The command for `writes`. From now on, and while `held` lives, scans do not take their keys for absent.
+    pub fn encode_writes(&self, ticket: &Ticket, writes: Batch, held: &mut Held) -> KvResult<Vec<u8>> {
         let rows = mvcc::written_rows(&writes);
         held.pending = (!rows.is_empty()).then(|| self.replica.empty_spans.begin_write(rows));
         let encoded = Body::Writes(writes).encode(ticket.term, ticket.epoch);
@@ -239,9 +247,7 @@ impl<'a> Evaluation<'a> {
         if encoded.len() > bytes_max {
             return Err(KvError::TooLarge { bytes: encoded.len() });
         }
-        let shared = self.shared;
-        let _turn = shared.admission.admit(&shared.env, encoded.len(), || shared.engine.is_behind()).await;
-        self.send_proposal(ticket, encoded, held, Input::Propose).await
+        Ok(encoded)
     }
 
     pub async fn send_proposal(

@@ -34,7 +34,7 @@ pub async fn carry_out(request: &Evaluation<'_>, step: MergeStep) -> KvResult<Ad
         MergeStep::Thaw { epoch, attempt } => thaw(request, epoch, attempt).await,
         MergeStep::Forget { attempt } => {
             let ticket = request.admit().await?;
-            match propose(request, &ticket, Step::Forget { attempt }, Input::Propose).await {
+            match propose(request, &ticket, Step::Forget { attempt }, Input::ProposeSplit).await {
                 // The attempt has already been cleaned up.
                 Err(KvError::Refused { .. }) | Ok(()) => Ok(AdminReply::Done),
                 Err(error) => Err(error),

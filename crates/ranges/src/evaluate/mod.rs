@@ -15,6 +15,7 @@ mod changes;
 mod check_keys;
 mod clear;
 mod close;
+mod commit_colocated;
 mod commit_one_range;
 pub mod consistency;
 mod context;
@@ -126,6 +127,9 @@ async fn dispatch(request: Evaluation<'_>, body: RangeBody) -> RangeResponse {
         RangeBody::KeepLocks(keep) => release::keep(&request, keep).await.map(|()| RangeReply::Released),
         RangeBody::CommitOneRange(commit) => {
             commit_one_range::commit(&request, commit).await.map(|at| RangeReply::Committed { at })
+        }
+        RangeBody::CommitColocated(commit) => {
+            commit_colocated::commit(&request, commit).await.map(|at| RangeReply::Committed { at })
         }
         RangeBody::Prewrite(prewrite) => prewrite::prewrite(&request, prewrite).await.map(|()| RangeReply::Prewritten),
         RangeBody::Record(record) => record::record(&request, record).await.map(RangeReply::Record),

@@ -1,4 +1,4 @@
-//! The steps that prewrites and one-range commits share: becoming the only writer of their keys, and validating the
+//! The steps that prewrites, one-range and colocated commits share: becoming the only writer of their keys, and validating the
 //! commit timestamp.
 //!
 //! ```text
@@ -16,11 +16,11 @@ use keyspace::{Key, Timestamp, TxnId};
 use rpc::range::{LockMode, LockTableId, LockedKey, Mutation, Writes};
 use rpc::{KvError, KvResult};
 use smallvec::{SmallVec, smallvec};
-use storage::Snapshot;
+use storage::{Batch, Snapshot};
 
 use super::lock::BRIEF_WAIT;
 use super::{Evaluation, WaitPolicy, engine_error, recovery};
-use crate::replica::in_flight::InFlightWrite;
+use crate::replica::in_flight::{InFlightWrite, Waiting};
 use crate::replica::locks::{OwnLocks, Taken};
 use crate::replica::timestamp_cache::Read;
 
@@ -40,6 +40,15 @@ pub struct Cleared {
     revocations: u64,
     /// True if the writer took no locks.
     is_unlocked: bool,
+}
+
+/// The result of registering a write.
+pub enum Registration {
+    Done(InFlightWrite),
+    /// Another write is in flight. The caller must wait for it, and start over.
+    Blocked(Waiting),
+    /// Locks or intents have changed since the keys were locked. The caller must start over.
+    Outdated,
 }
 
 impl Evaluation<'_> {
@@ -213,13 +222,20 @@ impl Evaluation<'_> {
     /// # Errors
     /// `TxnAborted` if the transaction's session ended while it was taking its locks.
     pub async fn register_write(&self, writes: &Writes, cleared: Cleared) -> KvResult<Option<InFlightWrite>> {
+        match self.try_register_write(writes, cleared)? {
+            Registration::Done(in_flight_write) => return Ok(Some(in_flight_write)),
+            Registration::Blocked(waiting) => self.await_writer(waiting).await,
+            Registration::Outdated => {}
+        }
+        Ok(None)
+    }
+
+    /// Like [`Evaluation::register_write`], but leaves any wait to the caller.
+    pub fn try_register_write(&self, writes: &Writes, cleared: Cleared) -> KvResult<Registration> {
         let key = |mutation: &Mutation| (mutation.key.clone(), mutation.changes_key || mutation.value.is_none());
         let keys = writes.mutations.iter().map(key).collect();
         let in_flight_write = match self.replica.in_flight.register_write(writes.txn, writes.at, keys, self.many()) {
-            Err(waiting) => {
-                self.await_writer(waiting).await;
-                return Ok(None);
-            }
+            Err(waiting) => return Ok(Registration::Blocked(waiting)),
             Ok(in_flight_write) => in_flight_write,
         };
         // Our locks may have been revoked and granted to a transaction that checked for in-flight writes before ours
@@ -228,11 +244,11 @@ impl Evaluation<'_> {
             return Err(KvError::TxnAborted);
         }
         if self.replica.locks.revocations() != cleared.revocations {
-            return Ok(None);
+            return Ok(Registration::Outdated);
         }
         if cleared.is_unlocked && !self.is_unlocked(writes) && !env::sabotage("write_what_others_have_locked") {
             probe!("locked_during_bulk_write");
-            return Ok(None);
+            return Ok(Registration::Outdated);
         }
         // Conversely, a previous holder of such a lock may have a write in flight.
         let late = writes.locked.iter().find_map(|locked| {
@@ -240,11 +256,12 @@ impl Evaluation<'_> {
         });
         if let Some(waiting) = late {
             probe!("in_flight_write_under_lost_lock");
-            drop(in_flight_write);
-            self.await_writer(waiting).await;
-            return Ok(None);
+            return Ok(Registration::Blocked(waiting));
         }
-        Ok(self.is_clear(writes, &in_flight_write).then_some(in_flight_write))
+        Ok(match self.is_clear(writes, &in_flight_write) {
+            true => Registration::Done(in_flight_write),
+            false => Registration::Outdated,
+        })
     }
 
     fn is_clear(&self, writes: &Writes, in_flight_write: &InFlightWrite) -> bool {
@@ -427,6 +444,15 @@ impl Evaluation<'_> {
         let written = writes.mutations.iter().map(|mutation| &mutation.key);
         self.check_keys_inside(written.chain(writes.locked.iter().map(|locked| &locked.key)))
     }
+}
+
+/// The final versions of a commit without intents.
+pub fn versions(writes: &Writes) -> Batch {
+    let mut batch = Batch::new();
+    for Mutation { key, value, changes_key, .. } in &writes.mutations {
+        mvcc::put_version(&mut batch, key, writes.at, writes.txn, value.as_deref(), *changes_key);
+    }
+    batch
 }
 
 /// See [`Evaluation::many`].

@@ -26,6 +26,7 @@
 
 mod apply;
 mod catch_up;
+mod colocated;
 mod early;
 mod election;
 mod flushes;
@@ -60,6 +61,7 @@ use crate::input::Input;
 use crate::proposal::Proposal;
 use crate::shared::{HOUSEKEEPING_TICKS, Shared};
 use apply::Applier;
+use colocated::Colocated;
 use lifecycle::Lifecycle;
 pub use lifecycle::waiting_identity;
 use messages::Router;
@@ -78,6 +80,7 @@ pub struct LogLoop {
     inbox: mpsc::UnboundedReceiver<Input>,
     replicas: Replicas,
     lifecycle: Lifecycle,
+    colocated: Colocated,
     applier: Applier,
     stepper: Stepper,
     sleeper: Sleeper,
@@ -108,6 +111,7 @@ impl LogLoop {
             ticker: Ticker::new(shared.timing(), now),
             replicas: Replicas::new(shared),
             lifecycle: Lifecycle::default(),
+            colocated: Colocated::default(),
             applier: Applier::default(),
             stepper: Stepper::new(now),
             sleeper: Sleeper::new(incarnation),
@@ -245,6 +249,7 @@ impl LogLoop {
     fn take(&mut self, input: Input) {
         match input {
             Input::Propose(proposal) => self.propose(proposal, Peer::propose),
+            Input::ProposeTogether(group) => self.colocated.add(group),
             Input::ProposeSplit(proposal) => self.propose(proposal, Peer::propose_and_pause),
             Input::ProposeFreeze(proposal) => self.propose(proposal, Peer::propose_freeze),
             Input::ProposeMembers { proposal, steps } => {
@@ -332,8 +337,8 @@ impl LogLoop {
     }
 
     fn turn(&mut self) -> Turn<'_> {
-        let Self { replicas, lifecycle, applier, stepper, transfers, .. } = self;
-        Turn { replicas, lifecycle, applier, stepper, transfers }
+        let Self { replicas, lifecycle, colocated, applier, stepper, transfers, .. } = self;
+        Turn { replicas, lifecycle, colocated, applier, stepper, transfers }
     }
 
     fn router(&mut self) -> Router<'_> {

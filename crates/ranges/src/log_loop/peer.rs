@@ -253,14 +253,29 @@ impl Peer {
         self.queue.push(proposal);
     }
 
-    /// Proposes the queued commands in one step, except for those whose term or epoch has changed.
     pub fn propose_queued(&mut self) {
-        if self.queue.is_empty() {
-            return;
+        if !self.queue.is_empty() {
+            let queue = std::mem::take(&mut self.queue);
+            self.propose_all(queue.into_iter());
         }
-        let mut commands = Vec::with_capacity(self.queue.len());
-        let mut proposed = Vec::with_capacity(self.queue.len());
-        for proposal in std::mem::take(&mut self.queue) {
+    }
+
+    /// Proposes a command ahead of the queued ones.
+    pub fn propose_now(&mut self, proposal: Proposal) {
+        self.propose_all(std::iter::once(proposal));
+    }
+
+    /// True if [`Peer::propose_now`] would append the command, and it would take effect as soon as it is durable here. An
+    /// earlier entry that changes the epoch either pauses the range or changes its members.
+    pub fn is_sure_to_apply(&self, proposal: &Proposal) -> bool {
+        self.obstacle(proposal.term, proposal.epoch).is_none() && self.consensus.commits_alone(proposal.encoded.len())
+    }
+
+    /// Proposes commands in one step, except for those whose term or epoch has changed.
+    fn propose_all(&mut self, proposals: impl ExactSizeIterator<Item = Proposal>) {
+        let mut commands = Vec::with_capacity(proposals.len());
+        let mut proposed = Vec::with_capacity(proposals.len());
+        for proposal in proposals {
             let Proposal { term, epoch, mut encoded, completion, .. } = proposal;
             if let Some(error) = self.obstacle(term, epoch) {
                 match error {
@@ -302,8 +317,7 @@ impl Peer {
     pub fn propose_and_pause(&mut self, proposal: Proposal) {
         self.propose_queued();
         let before = self.consensus.last_index();
-        self.queue.push(proposal);
-        self.propose_queued();
+        self.propose_now(proposal);
         let last = self.consensus.last_index();
         if last > before && !env::sabotage("apply_under_another_epoch") {
             self.pause_until(last);

@@ -5,6 +5,7 @@ use keyspace::{RangeId, ReplicaId};
 use storage::{Batch, Durability};
 
 use super::apply::Applier;
+use super::colocated::Colocated;
 use super::lifecycle::Lifecycle;
 use super::replicas::Replicas;
 use super::snapshot_sender::Transfers;
@@ -20,6 +21,7 @@ const FOLLOWER_APPLY_ENTRIES: usize = 32;
 pub struct Turn<'l> {
     pub replicas: &'l mut Replicas,
     pub lifecycle: &'l mut Lifecycle,
+    pub colocated: &'l mut Colocated,
     pub applier: &'l mut Applier,
     pub stepper: &'l mut Stepper,
     pub transfers: &'l mut Transfers,
@@ -30,9 +32,11 @@ impl Turn<'_> {
         let mut log = Batch::new();
         // Read before any message of this turn is sent, because leases start here.
         let now = self.replicas.shared.env.now();
+        self.colocated.propose(self.replicas);
         for range in std::mem::take(&mut self.replicas.dirty) {
             self.poll(range, now, &mut log);
         }
+        self.colocated.check_polled(self.replicas)?;
         let has_truncated = truncate::truncate_logs(self.replicas, &mut log)?;
         if !log.is_empty() {
             self.replicas.shared.engine.write(&log, Durability::Logged)?;

@@ -290,6 +290,11 @@ impl Cluster {
         self.nodes[&NodeId(node)].disk.set_faults(Faults { corrupt_read: Some(1), ..Faults::default() });
     }
 
+    /// The node's sync with this number fails, counted from 1 from now on. `None` cancels that.
+    pub fn fail_sync(&self, node: u64, number: Option<u64>) {
+        self.nodes[&NodeId(node)].disk.set_faults(Faults { fail_sync: number, ..Faults::default() });
+    }
+
     /// Sets the duration of the node's background disk work, until it is restarted.
     pub fn slow_down(&self, node: u64, to: Duration) {
         self.nodes[&NodeId(node)].host.as_ref().expect("it runs").set_blocking_time(to);

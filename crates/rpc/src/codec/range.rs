@@ -32,6 +32,7 @@ wire_enum!(RangeBody {
     16 => LockRow(request),
     17 => FreshGet { key },
     24 => Changes(request),
+    25 => CommitColocated(request),
 });
 wire_enum!(RangeReply {
     1 => Read(reply),
@@ -124,6 +125,8 @@ wire_struct!(Mutation { key, value, changes_key, must_be_absent, lock_table, see
 wire_struct!(LockedKey { key, mode, seen, lock_table });
 wire_struct!(Writes { txn, at, snapshot, mutations, locked, attempt });
 wire_struct!(CommitRequest { writes });
+wire_struct!(ColocatedRequest { parts });
+wire_struct!(ColocatedPart { range, epoch, writes });
 wire_struct!(PrewriteRequest { writes, anchor, stage });
 wire_struct!(StageRecord { keys });
 

@@ -39,7 +39,7 @@ impl Commit<'_> {
             };
             match router.send(&route, &mut backoff, request).await {
                 Ok(Sent::Reply(RangeReply::Committed { at })) => {
-                    self.applied_in = Some(route);
+                    self.applied_in.push(route);
                     return Ok(Some(at));
                 }
                 Err(KvError::TxnCommitted { at }) => return Ok(Some(at)),
@@ -65,7 +65,7 @@ impl Commit<'_> {
     }
 
     /// A delayed copy could still commit, so a key is fenced before the failure is reported (rule 3).
-    fn after_failure<'a>(&'a self, key: &'a Key, error: KvError) -> BoxFuture<'a, TxnResult<Timestamp>> {
+    pub(super) fn after_failure<'a>(&'a self, key: &'a Key, error: KvError) -> BoxFuture<'a, TxnResult<Timestamp>> {
         Box::pin(async move {
             match error {
                 KvError::BelowGcThreshold { .. } | KvError::TooLarge { .. } | KvError::NotSupported { .. } => {

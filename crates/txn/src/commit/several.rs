@@ -83,9 +83,9 @@ const IN_DOUBT: &str = "a commit over several ranges is in doubt until it is dec
 
 /// One request's share of the writes.
 #[derive(Default)]
-struct Share {
-    mutations: Vec<Mutation>,
-    locked: Vec<LockedKey>,
+pub(super) struct Share {
+    pub mutations: Vec<Mutation>,
+    pub locked: Vec<LockedKey>,
     stage: Option<StageRecord>,
     /// A share with a run has nothing else.
     run: Option<RunShare>,
@@ -366,7 +366,7 @@ impl Commit<'_> {
     }
 
     /// Divides the work into one share per range.
-    async fn divide(
+    pub(super) async fn divide(
         &self,
         mutations: Vec<Mutation>,
         locked: Vec<LockedKey>,

@@ -303,6 +303,9 @@ impl Fake {
     }
 
     async fn range(&self, node: NodeId, request: RangeRequest) -> RangeResponse {
+        if matches!(request.body, RangeBody::CommitColocated(_)) {
+            return Err(KvError::Refused { why: "the ranges of the fake share no log".to_owned() });
+        }
         let mut place = Place { fake: self, txn: None, key: None };
         let mut waits_until = None;
         loop {

@@ -249,13 +249,25 @@ impl Router {
         route.descriptor.replicas.iter().any(|replica| replica.node == self.node) && route.leader() != Some(self.node)
     }
 
+    /// True if the range's only replica is on this node.
+    pub fn is_only_here(&self, route: &Route) -> bool {
+        matches!(route.descriptor.replicas[..], [only] if only.node == self.node)
+    }
+
+    /// Sends a request to this node's replica, once.
+    pub async fn call_here(&self, route: &Route, body: RangeBody) -> KvResult<RangeReply> {
+        let (range, epoch) = (route.descriptor.id, route.descriptor.epoch);
+        match self.network.call(self.node, Request::Range(RangeRequest { range, epoch, body })).await {
+            Ok(Response::Range(response)) => response,
+            Ok(Response::Cluster(_)) => Err(KvError::NotSupported { what: "unexpected kind of response".to_owned() }),
+            Err(error) => Err(KvError::Unavailable { range, why: error.to_string() }),
+        }
+    }
+
     /// Tries a follower read on this node. `None` means that the caller must ask the leader.
     pub async fn read_here(&self, route: &Route, read: FollowerReadRequest) -> Option<ReadReply> {
-        let descriptor = &route.descriptor;
-        let body = RangeBody::FollowerRead(read);
-        let request = RangeRequest { range: descriptor.id, epoch: descriptor.epoch, body };
-        match self.network.call(self.node, Request::Range(request)).await {
-            Ok(Response::Range(Ok(RangeReply::Read(reply)))) => Some(reply),
+        match self.call_here(route, RangeBody::FollowerRead(read)).await {
+            Ok(RangeReply::Read(reply)) => Some(reply),
             _ => None,
         }
     }
