@@ -1,4 +1,4 @@
-"""Cairn against itself with ten times the data. A ratio of 1 means the same rate of transactions, or the same time for a row."""
+"""Cairn against itself with ten times the data. A ratio of 1 means the same time for a transaction, or for a row."""
 
 import time
 
