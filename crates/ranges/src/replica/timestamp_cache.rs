@@ -7,6 +7,7 @@
 //!   timestamp, also on eviction (rule 13).
 //! * **Bounded size.** Entries are kept in two generations. When the young one is full, the old one is evicted and its
 //!   highest timestamp becomes the low-water mark for all keys. Eviction never lowers a result.
+//! * **Reads in the future** are pinned. In the low-water mark, one would push every writer until the timestamps reach it.
 //! * **A new leader** does not know earlier reads, and starts with a fresh timestamp as its low-water mark (rule 15).
 //!
 //! Points are the hot path: one short lock, and no allocation. They are kept by the hash of their key, since a collision
@@ -50,17 +51,24 @@ impl Read {
 
 #[derive(Debug)]
 pub struct TimestampCache {
-    points: [Mutex<Generations<Points>>; SHARDS],
+    points: [Mutex<Shard>; SHARDS],
     spans: Mutex<Generations<Segments>>,
     hasher: FixedState,
+}
+
+#[derive(Debug)]
+struct Shard {
+    evictable: Generations<Points>,
+    pinned: Points,
 }
 
 impl TimestampCache {
     /// Holds about `entries` points and spans exactly.
     pub fn new(entries: usize) -> TimestampCache {
         let per_shard = (entries / SHARDS / 2).max(1);
+        let shard = |_| Mutex::new(Shard { evictable: Generations::new(per_shard), pinned: Points::default() });
         TimestampCache {
-            points: std::array::from_fn(|_| Mutex::new(Generations::new(per_shard))),
+            points: std::array::from_fn(shard),
             spans: Mutex::new(Generations::new((entries / 2).max(1))),
             hasher: FixedState::default(),
         }
@@ -69,7 +77,15 @@ impl TimestampCache {
     /// Records a read of `key`. It ends with the fence that orders it before the check for in-flight writes.
     pub fn raise_point(&self, key: &Key, read: Read) {
         let hash = self.hasher.hash_one(key);
-        self.shard(hash).lock().raise(|points| points.raise(hash, read), read);
+        self.shard(hash).lock().evictable.raise(|points| points.raise(hash, read), read);
+        fence(Ordering::SeqCst);
+    }
+
+    /// Like [`TimestampCache::raise_point`] for a timestamp that has not been issued yet. The entry is never evicted, so this
+    /// is for a fixed set of keys.
+    pub fn raise_pinned(&self, key: &Key, at: Timestamp) {
+        let hash = self.hasher.hash_one(key);
+        self.shard(hash).lock().pinned.raise(hash, Read { at, reader: None });
         fence(Ordering::SeqCst);
     }
 
@@ -94,7 +110,12 @@ impl TimestampCache {
         }
         fence(Ordering::SeqCst);
         let hash = self.hasher.hash_one(key);
-        let point = self.shard(hash).lock().obstacle(at, writer, |points| points.get(hash));
+        let point = {
+            let shard = self.shard(hash).lock();
+            let pinned =
+                Some(shard.pinned.get(hash)).filter(|read| read.at > Timestamp::ZERO && read.forbids(at, writer));
+            shard.evictable.obstacle(at, writer, |points| points.get(hash)).max(pinned.map(|read| read.at))
+        };
         point.max(self.spans.lock().obstacle(at, writer, |segments| segments.get(key)))
     }
 
@@ -102,28 +123,30 @@ impl TimestampCache {
     /// fence.
     pub fn is_below(&self, at: Timestamp) -> bool {
         fence(Ordering::SeqCst);
-        self.points.iter().all(|shard| shard.lock().is_below(at)) && self.spans.lock().is_below(at)
+        let is_below =
+            |shard: &Shard| shard.evictable.is_below(at) && shard.pinned.0.iter().all(|(_, read)| read.at < at);
+        self.points.iter().all(|shard| is_below(&shard.lock())) && self.spans.lock().is_below(at)
     }
 
     /// Forbids all writes at or below `at`. It ends with a fence.
     pub fn raise_low_water(&self, at: Timestamp) {
         let read = Read { at, reader: None };
         for shard in &self.points {
-            shard.lock().raise_low_water(read);
+            shard.lock().evictable.raise_low_water(read);
         }
         self.spans.lock().raise_low_water(read);
         fence(Ordering::SeqCst);
     }
 
-    /// Frees all entries. Their timestamps move into the low-water marks, so no answer gets lower.
+    /// Frees all entries that are not pinned. Their timestamps move into the low-water marks, so no answer gets lower.
     pub fn collapse(&self) {
         for shard in &self.points {
-            shard.lock().collapse();
+            shard.lock().evictable.collapse();
         }
         self.spans.lock().collapse();
     }
 
-    fn shard(&self, hash: u64) -> &Mutex<Generations<Points>> {
+    fn shard(&self, hash: u64) -> &Mutex<Shard> {
         &self.points[(hash >> 32) as usize % SHARDS] // the table within a shard goes by other bits
     }
 }
@@ -363,11 +386,23 @@ mod tests {
         cache.raise_point(&"a".into(), Read { at: Timestamp(20), reader: None });
         cache.raise(&Span::new("m".into(), "p".into()), Read { at: Timestamp(10), reader: None });
         cache.collapse();
-        assert!(cache.points.iter().all(|shard| shard.lock().young.0.capacity() == 0));
+        assert!(cache.points.iter().all(|shard| shard.lock().evictable.young.0.capacity() == 0));
         assert_eq!(cache.spans.lock().young.len(), 0);
         assert_eq!(cache.obstacle(&"a".into(), Timestamp(20), writer), Some(Timestamp(20)));
         assert!(cache.obstacle(&"n".into(), Timestamp(10), writer) >= Some(Timestamp(10)));
         assert_eq!(cache.obstacle(&"a".into(), Timestamp(21), writer), None);
+    }
+
+    #[test]
+    fn a_read_in_the_future_pushes_only_writers_of_its_key() {
+        let (cache, writer) = (TimestampCache::new(16), TxnId(1));
+        let keys = || (0..200).map(|number| Key::from(format!("{number}").as_str()));
+        cache.raise_pinned(&"version".into(), Timestamp(1000));
+        keys().for_each(|key| cache.raise_point(&key, Read { at: Timestamp(10), reader: None }));
+        cache.collapse();
+        assert!(keys().all(|key| cache.obstacle(&key, Timestamp(11), writer).is_none()));
+        assert_eq!(cache.obstacle(&"version".into(), Timestamp(1000), writer), Some(Timestamp(1000)));
+        assert_eq!([1000, 1001].map(|at| cache.is_below(Timestamp(at))), [false, true]);
     }
 
     #[test]

@@ -16,7 +16,6 @@ use crate::format::command::{Body, MetadataChange};
 use crate::format::state;
 use crate::input::Input;
 use crate::proposal::{Completion, Held, Proposal};
-use crate::replica::timestamp_cache::Read;
 use crate::shared::stopping;
 
 /// The current state of a key at its leader.
@@ -85,7 +84,7 @@ impl Store {
             return Err(replica.not_leader());
         }
         if let Some(at) = raise_to {
-            replica.cache.raise_point(key, Read { at, reader: None });
+            replica.cache.raise_pinned(key, at);
         }
         let env = &self.shared.env;
         let in_flight_write =
