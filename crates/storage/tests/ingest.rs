@@ -60,3 +60,35 @@ fn a_write_between_preparation_and_ingestion_is_kept() {
     drop(prepared);
     assert_eq!((count(&engine, 1), temporary_files(folder.path())), (ENTRIES + 1, 0));
 }
+
+#[test]
+fn a_long_scan_reads_its_snapshot_without_filling_the_block_cache() {
+    let folder = tempfile::tempdir().unwrap();
+    let engine = open(folder.path());
+    engine.ingest(&sorted(1)).unwrap();
+    let (snapshot, mut later) = (engine.snapshot(), Batch::new());
+    later.delete_range(Family::Data, key(1, 0), key(2, 0));
+    engine.write(&later, Durability::Unlogged).unwrap();
+    let mut iter = snapshot.iter(Family::Data, &key(1, 0), &key(1, 2 * ENTRIES - 2));
+    iter.seek(&key(1, 0)).unwrap();
+    for number in 0..ENTRIES - 1 {
+        assert_eq!(iter.key(), key(1, 2 * number));
+        iter.next().unwrap();
+    }
+    assert!(!iter.valid());
+    assert!(engine.property(Family::Data, "rocksdb.block-cache-usage").unwrap() < 256 << 10);
+}
+
+#[test]
+fn a_file_that_is_ingested_beside_a_snapshot_is_not_rewritten() {
+    let folder = tempfile::tempdir().unwrap();
+    let engine = open(folder.path());
+    let version = || engine.property(Family::Data, "rocksdb.current-super-version-number");
+    let snapshot = engine.snapshot();
+    engine.ingest(&sorted(1)).unwrap();
+    let ingested = version();
+    drop(snapshot);
+    let jobs = ["rocksdb.compaction-pending", "rocksdb.num-running-compactions"];
+    assert_eq!(jobs.map(|name| engine.property(Family::Data, name)), [Some(0); 2]);
+    assert_eq!(version(), ingested);
+}

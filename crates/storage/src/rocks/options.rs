@@ -149,6 +149,9 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
     table.set_whole_key_filtering(family != Family::Data);
 
     let mut cf = common_options(options);
+    if family == Family::Data {
+        cf = cf.get_options_from_string(DELAY_BOTTOMMOST_REWRITES).expect("RocksDB knows the option");
+    }
     cf.set_level_compaction_dynamic_level_bytes(true);
     cf.set_compression_type(match family {
         Family::Intents => DBCompressionType::None, // written once, gone soon
@@ -174,6 +177,10 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
     cf.set_block_based_table_factory(&table);
     cf
 }
+
+/// RocksDB rewrites each file of the last level whose entries have sequence numbers, as those of an ingested file do. That
+/// would repeat every load, and frees little, because no version is overwritten. The delay is in seconds.
+const DELAY_BOTTOMMOST_REWRITES: &str = "bottommost_file_compaction_delay=86400";
 
 /// A file with too many deletions among this many consecutive entries is compacted soon. Frequently updated rows have
 /// fewer, since each new version is an entry too.

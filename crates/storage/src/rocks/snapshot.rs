@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use keyspace::Span;
 use parking_lot::Mutex;
 use rocksdb::{DB, DBRawIteratorWithThreadMode, ReadOptions, SnapshotWithThreadMode};
 
@@ -11,6 +12,10 @@ use super::engine::Inner;
 use crate::{Family, Iter, Result, SUFFIX_LEN, Snapshot};
 
 type Cursor<'a> = DBRawIteratorWithThreadMode<'a, DB>;
+
+/// An iterator that has stepped over this much adds no further blocks to the block cache. A long scan would displace the
+/// blocks of lookups, and duplicate the span cache.
+const CACHED_BYTES_MAX: usize = 64 << 10;
 
 // The `'static` lifetimes never leave this struct: the iterator and the snapshot borrow from the database that `inner`
 // keeps alive. The fields are dropped in order: iterator, snapshot, database.
@@ -39,6 +44,15 @@ impl RocksSnapshot {
         // SAFETY: the cursor is dropped first of all fields, while `inner` lives.
         unsafe { VersionCursor::new(&self.inner, read_options(&self.snapshot)) }
     }
+
+    fn cursor(&self, family: Family, span: &Span, fills_cache: bool) -> Cursor<'_> {
+        let mut options = read_options(&self.snapshot);
+        options.set_total_order_seek(true);
+        options.set_iterate_lower_bound(&span.start[..]);
+        options.set_iterate_upper_bound(&span.end[..]);
+        options.fill_cache(fills_cache);
+        self.inner.db.raw_iterator_cf_opt(self.inner.family(family), options)
+    }
 }
 
 fn read_options(snapshot: &SnapshotWithThreadMode<'_, DB>) -> ReadOptions {
@@ -60,26 +74,35 @@ impl Snapshot for RocksSnapshot {
     }
 
     fn iter(&self, family: Family, start: &[u8], end: &[u8]) -> Box<dyn Iter + '_> {
-        let mut options = read_options(&self.snapshot);
-        options.set_total_order_seek(true);
-        options.set_iterate_lower_bound(start);
-        options.set_iterate_upper_bound(end);
-        let is_empty = start >= end;
-        let cursor = self.inner.db.raw_iterator_cf_opt(self.inner.family(family), options);
-        Box::new(RocksIter { snapshot: self, cursor, entry: None, is_empty })
+        let span = Span { start: start.into(), end: end.into() };
+        let (cursor, is_empty) = (self.cursor(family, &span, true), start >= end);
+        Box::new(RocksIter { snapshot: self, family, span, cursor, entry: None, is_empty, cached_bytes: Some(0) })
     }
 }
 
 struct RocksIter<'s> {
     snapshot: &'s RocksSnapshot,
+    family: Family,
+    span: Span,
     cursor: Cursor<'s>,
     /// The cursor's key and value, which are asked for several times at each position. They are valid until it moves.
     entry: Option<(&'s [u8], &'s [u8])>,
     /// True if the bounds are empty or inverted. RocksDB is not called then.
     is_empty: bool,
+    /// The size of the entries that `next` has passed. `None` once the cursor no longer fills the block cache.
+    cached_bytes: Option<usize>,
 }
 
 impl RocksIter<'_> {
+    /// Continues at the current entry with a cursor that does not fill the block cache.
+    #[cold]
+    fn bypass_cache(&mut self) -> Result<()> {
+        let key = self.key().to_vec();
+        (self.entry, self.cached_bytes) = (None, None);
+        self.cursor = self.snapshot.cursor(self.family, &self.span, false);
+        self.seek(&key)
+    }
+
     fn position(&mut self, step: impl FnOnce(&mut Cursor<'_>)) -> Result<()> {
         self.entry = None;
         let inner = &self.snapshot.inner;
@@ -89,7 +112,7 @@ impl RocksIter<'_> {
         }
         step(&mut self.cursor);
         if let Some((key, value)) = self.cursor.item() {
-            // SAFETY: RocksDB keeps both until the cursor moves or is dropped. It moves only here, after `entry` is reset,
+            // SAFETY: RocksDB keeps both until the cursor moves or is dropped. Both happen only after `entry` is reset,
             // and they are lent out only for borrows of `self`.
             self.entry = Some(unsafe { (&*std::ptr::from_ref(key), &*std::ptr::from_ref(value)) });
             return Ok(());
@@ -108,6 +131,12 @@ impl Iter for RocksIter<'_> {
     }
 
     fn next(&mut self) -> Result<()> {
+        if let (Some(bytes), Some((key, value))) = (&mut self.cached_bytes, self.entry) {
+            *bytes += key.len() + value.len();
+            if *bytes > CACHED_BYTES_MAX {
+                self.bypass_cache()?;
+            }
+        }
         self.position(|cursor| cursor.next())
     }
 
