@@ -16,6 +16,7 @@ pub const BUGGIFIED: &[&str] = &[
     "locks_are_lost",
     "fast_path_declined",
     "reads_from_disk",
+    "short_scan_reads_ahead",
     "flush_is_due",
     "merge_ends_early",
     "few_keys_are_many",

@@ -16,7 +16,7 @@ pub struct NodeConfig {
     pub formation: Formation,
     /// How long a process without a cluster looks for one before it exits.
     pub join_timeout: Duration,
-    /// The size of the data cache: three eighths for rows, as much for blocks of files, and a quarter for columns.
+    /// The size of the data cache: half for spans of rows, a quarter for columns, the rest for single rows and blocks of files.
     pub cache_bytes: usize,
     /// The memory budget of all statements together.
     pub statement_memory_bytes: usize,

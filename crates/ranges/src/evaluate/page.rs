@@ -15,6 +15,7 @@ use rpc::range::{KeyValue, LockSpec, LockWait, ReadOp, ReadRequest, ReadResult, 
 use rpc::{KvError, KvResult};
 use storage::Snapshot;
 
+use super::prefetch::read_ahead;
 use super::{Evaluation, engine_error};
 use crate::replica::empty_spans::View;
 
@@ -113,6 +114,9 @@ impl<'p> Page<'p> {
         };
         let rest = scan_occupied(&self.empty, self.snapshot, &narrowed, self.read.at, direction(scan), limits, visit)?;
         let mut resume = rest_of(scan, &narrowed, rest);
+        if let Some(rest) = resume.as_ref().filter(|_| !scan.reverse) {
+            read_ahead(request, visited, rest);
+        }
         let from_versions = rows.len();
         for row in from_intents.into_iter().filter(|row| resume.as_ref().is_none_or(|rest| !rest.contains(&row.key))) {
             rows.extend(program.pass(&row.key, &row.value)?.map(|value| KeyValue { value, ..row }));

@@ -1,13 +1,14 @@
-//! Loads the blocks that a read needs on a thread that may block, while the data does not fit into memory.
+//! Loads what reads need on a thread that may block.
 //!
 //! Evaluation reads the engine synchronously, on a worker of the runtime. A worker that waits for the disk serves no other
-//! session, and a node would have only as many disk reads in flight as it has cores.
+//! session, and a node would have only as many disk reads in flight as it has cores. And a scan that runs in a single task, like
+//! that of an UPDATE, would spend half of its time on loading rows while other cores are idle.
 
 use env::buggify;
-use keyspace::Timestamp;
+use keyspace::{Span, Timestamp};
 use mvcc::{Limits, Row, Visit};
 use rpc::range::{ReadOp, ReadRequest};
-use storage::{Engine, Latest};
+use storage::{Engine, Latest, Snapshot};
 
 use super::Evaluation;
 use super::page::direction;
@@ -15,6 +16,13 @@ use super::page::direction;
 /// The bytes of rows that are loaded for one scan, which is about what one page visits.
 const SCAN_BYTES_MAX: usize = 1 << 20;
 
+/// A scan whose page has visited this much will probably continue.
+const LONG_SCAN_BYTES: usize = SCAN_BYTES_MAX / 4;
+
+/// The leaves of the span cache that are loaded ahead of a scan, which is about four pages.
+const LEAVES_AHEAD: usize = 512;
+
+/// Loads the blocks of a read, while the data does not fit into memory.
 pub async fn prefetch(request: &Evaluation<'_>, read: &ReadRequest) {
     let (engine, env) = (&request.shared.engine, &request.shared.env);
     if !engine.reads_from_disk() && !buggify!(env, "reads_from_disk", 0.01) {
@@ -27,6 +35,24 @@ pub async fn prefetch(request: &Evaluation<'_>, read: &ReadRequest) {
     }
     let (engine, at) = (engine.clone(), read.at);
     let _evaluation_reports_errors = env.blocking(move || load(&*engine, &missing, at)).await;
+}
+
+/// Begins to cache the start of `rest`, where a scan will continue whose page has visited so many bytes. A range does that for
+/// one scan at a time.
+pub fn read_ahead(request: &Evaluation<'_>, visited: usize, rest: &Span) {
+    let (engine, env) = (&request.shared.engine, &request.shared.env);
+    if visited < LONG_SCAN_BYTES && !buggify!(env, "short_scan_reads_ahead", 0.1) {
+        return;
+    }
+    let Ok(turn) = request.replica.reading_ahead.clone().try_lock_owned() else { return };
+    let (engine, rest) = (engine.clone(), rest.clone());
+    let loading = env.blocking(move || {
+        Latest::new(&*engine).leaves(&rest).map(|mut leaves| leaves.read_ahead(rest.start.clone(), LEAVES_AHEAD))
+    });
+    env.spawn("read ahead", async move {
+        let _evaluation_reports_errors = loading.await;
+        drop(turn);
+    });
 }
 
 fn load(engine: &dyn Engine, reads: &[ReadOp], at: Timestamp) -> storage::Result<()> {

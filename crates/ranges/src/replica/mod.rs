@@ -75,6 +75,8 @@ pub struct Replica {
     pub comparisons: Comparisons,
     pub closed: ClosedPast,
     pub(crate) stale_flag: StaleFlag,
+    /// Locked while rows are loaded ahead of a scan.
+    pub(crate) reading_ahead: Arc<tokio::sync::Mutex<()>>,
     descriptor: RwLock<Arc<RangeDescriptor>>,
     gc_threshold: AtomicU64,
     applied: AtomicU64,
@@ -114,6 +116,7 @@ impl Replica {
             comparisons: Comparisons::default(),
             closed: ClosedPast::default(),
             stale_flag,
+            reading_ahead: Arc::default(),
             descriptor: RwLock::new(Arc::new(identity.descriptor.clone())),
             gc_threshold: AtomicU64::new(identity.gc_threshold.0),
             applied: AtomicU64::new(0),

@@ -6,8 +6,11 @@ use keyspace::{Key, Span};
 
 use crate::SUFFIX_LEN;
 
-/// The size up to which a leaf is loaded, or joined with its neighbour.
-pub(super) const LEAF_BYTES: usize = 8 << 10;
+/// The size up to which a leaf is loaded, or joined with its neighbour. With its spare capacity it takes 8 KiB.
+pub(super) const LEAF_BYTES: usize = 7_680;
+
+/// A new leaf has this fraction of its size to spare, so that the first rows that grow do not make it move.
+const SPARE_DIVISOR: usize = 16;
 
 /// The newest version of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,18 +43,24 @@ struct Slot {
     len: u32,
 }
 
+fn room_for(bytes: usize) -> Vec<u8> {
+    Vec::with_capacity(bytes + bytes / SPARE_DIVISOR)
+}
+
 impl Leaf {
-    /// A leaf without spare capacity, of entries in key order.
+    /// A leaf of entries in key order.
     pub(super) fn of<'e>(span: Span, entries: impl Iterator<Item = Newest<'e>> + Clone) -> Leaf {
         let (count, bytes) = entries.clone().fold((0, 0), |(count, bytes), entry| (count + 1, bytes + entry.bytes()));
-        let mut leaf = Leaf { span, data: Vec::with_capacity(bytes), slots: Vec::with_capacity(count) };
+        let mut leaf = Leaf { span, data: room_for(bytes), slots: Vec::with_capacity(count) };
         entries.for_each(|entry| leaf.push(entry));
         leaf
     }
 
-    /// A copy of the entries without spare capacity.
+    /// A copy of the entries.
     pub(super) fn copy_for(&self, span: Span) -> Leaf {
-        Leaf { span, data: self.data.clone(), slots: self.slots.clone() }
+        let mut data = room_for(self.data.len());
+        data.extend_from_slice(&self.data);
+        Leaf { span, data, slots: self.slots.clone() }
     }
 
     pub(super) fn clear(&mut self) {

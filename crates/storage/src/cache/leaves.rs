@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU8, Ordering};
 
 use keyspace::{Key, Span};
 
@@ -43,14 +43,15 @@ struct Cached {
     leaf: Arc<Leaf>,
     queue: Queue,
     ticket: u64,
-    was_read: AtomicBool,
+    /// The reads that it still needs to stay in the cache when it reaches the end of its queue.
+    reads_needed: AtomicU8,
 }
 
 impl Cached {
     fn read(&self) -> &Arc<Leaf> {
         // A store would move the cache line between the cores that read a hot leaf.
-        if !self.was_read.load(Ordering::Relaxed) {
-            self.was_read.store(true, Ordering::Relaxed);
+        if let Some(fewer) = self.reads_needed.load(Ordering::Relaxed).checked_sub(1) {
+            self.reads_needed.store(fewer, Ordering::Relaxed);
         }
         &self.leaf
     }
@@ -67,6 +68,13 @@ pub(super) enum NewKeys {
     DropLeaf,
 }
 
+/// Why a leaf was loaded. The first read of one that was read ahead is no sign that it is hot.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Load {
+    OnDemand,
+    Ahead,
+}
+
 impl Leaves {
     pub fn new(capacity: usize) -> Leaves {
         Leaves { by_start: BTreeMap::new(), queues: BTreeMap::new(), last_ticket: 0, bytes: [0; 2], capacity }
@@ -80,6 +88,11 @@ impl Leaves {
         self.bytes() < self.capacity - self.capacity / 16
     }
 
+    /// The most leaves that are sure to survive until a scan reaches them.
+    pub fn ahead_max(&self) -> usize {
+        self.capacity / PROBATION_DIVISOR / 4 / LEAF_BYTES
+    }
+
     // ---- reading ----
 
     /// The leaf whose span contains `key`.
@@ -91,6 +104,11 @@ impl Leaves {
     pub fn below(&self, end: &[u8]) -> Option<&Arc<Leaf>> {
         let (_, cached) = self.by_start.range::<[u8], _>((Unbounded, Excluded(end))).next_back()?;
         Some(if *cached.leaf.span.end >= *end { cached.read() } else { &cached.leaf })
+    }
+
+    /// The end of the last leaf that starts below `key`.
+    pub fn end_below(&self, key: &[u8]) -> Option<&Key> {
+        self.by_start.range::<[u8], _>((Unbounded, Excluded(key))).next_back().map(|(_, cached)| &cached.leaf.span.end)
     }
 
     /// The start of the first leaf above `key`.
@@ -111,7 +129,7 @@ impl Leaves {
     // ---- changing ----
 
     /// Returns false if the leaf is too large, or overlaps another.
-    pub fn insert(&mut self, mut leaf: Arc<Leaf>) -> bool {
+    pub fn insert(&mut self, mut leaf: Arc<Leaf>, load: Load) -> bool {
         if leaf.data_bytes() > LEAF_BYTES_MAX || self.last_overlapping(&leaf.span).is_some() {
             return false;
         }
@@ -123,7 +141,7 @@ impl Leaves {
             let span = Span::new(leaf.span.start.clone(), next.leaf.span.end.clone());
             (leaf, queue) = (Arc::new(Leaf::of(span, leaf.entries().chain(next.leaf.entries()))), next.queue);
         }
-        self.enqueue(leaf, queue);
+        self.enqueue(leaf, queue, load);
         self.evict();
         true
     }
@@ -151,7 +169,7 @@ impl Leaves {
             let start = start.clone();
             self.remove(&start);
         } else if let Some(upper) = upper {
-            self.enqueue(Arc::new(upper), queue);
+            self.enqueue(Arc::new(upper), queue, Load::OnDemand);
         }
         self.evict();
     }
@@ -186,12 +204,13 @@ impl Leaves {
         (cached.leaf.span.end > span.start).then(|| start.clone())
     }
 
-    fn enqueue(&mut self, leaf: Arc<Leaf>, queue: Queue) {
+    fn enqueue(&mut self, leaf: Arc<Leaf>, queue: Queue, load: Load) {
         self.last_ticket += 1;
         self.bytes[queue as usize] += weight(&leaf);
         let (start, ticket) = (leaf.span.start.clone(), self.last_ticket);
         self.queues.insert((queue, ticket), start.clone());
-        self.by_start.insert(start, Cached { leaf, queue, ticket, was_read: AtomicBool::new(false) });
+        let reads_needed = AtomicU8::new(if load == Load::Ahead { 2 } else { 1 });
+        self.by_start.insert(start, Cached { leaf, queue, ticket, reads_needed });
     }
 
     fn remove(&mut self, start: &Key) -> Cached {
@@ -208,9 +227,9 @@ impl Leaves {
             let queue = if spares_probation { Queue::Main } else { Queue::Probation };
             let (_, oldest) = self.queues.range((queue, 0)..).next().expect("the queue exceeds its share");
             let cached = self.remove(&oldest.clone());
-            if chances > 0 && cached.was_read.into_inner() {
+            if chances > 0 && cached.reads_needed.into_inner() == 0 {
                 chances -= 1;
-                self.enqueue(cached.leaf, Queue::Main);
+                self.enqueue(cached.leaf, Queue::Main, Load::OnDemand);
             }
         }
     }

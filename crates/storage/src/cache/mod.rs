@@ -84,11 +84,13 @@ impl CachedEngine {
 
     /// Loads a key with those that follow it in its index. An error may be in another row, and is left to a reader of that row.
     fn load_leaf(&self, key: &[u8], index: &[u8]) -> Option<Arc<Leaf>> {
-        let (latest, span) = (Latest::new(self), Span::new(key.into(), Key::from(index).prefix_end()));
+        let (latest, span) = (Latest::new(self), Span::new(index.into(), Key::from(index).prefix_end()));
         let mut reader = LeafReader::new(&self.spans, &latest, &span);
         let leaf = reader.at(key).ok();
-        if leaf.is_none() || reader.was_refused || !self.spans.leaves().has_free_space() {
-            self.row_misses.store(MISSES_PER_LEAF - 1, Ordering::Relaxed);
+        let has_free_space = self.spans.leaves().has_free_space();
+        match &leaf {
+            Some(leaf) if has_free_space && !reader.was_refused => drop(reader.read_around(leaf)),
+            _ => self.row_misses.store(MISSES_PER_LEAF - 1, Ordering::Relaxed),
         }
         leaf
     }

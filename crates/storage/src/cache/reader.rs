@@ -5,12 +5,16 @@ use std::sync::Arc;
 use keyspace::{Key, Span};
 
 use super::leaf::{LEAF_BYTES, Leaf, Newest};
+use super::leaves::{Leaves, Load};
 use super::spans::SpanCache;
 use crate::bounds::{after_entries, entries_end};
 use crate::{Error, Family, Iter, Latest, Result, SUFFIX_LEN, Snapshot};
 
 /// Steps over the versions of one key before a seek is cheaper.
 const STEPS_MAX: usize = 8;
+
+/// The further leaves that a lookup loads while the cache has free space.
+const NEIGHBOURS: usize = 3;
 
 /// The leaves of one span. Each includes all writes that ended before the reader's [`Latest`] was created.
 pub struct LeafReader<'l> {
@@ -38,9 +42,46 @@ impl<'l> LeafReader<'l> {
             if let Some(leaf) = leaves.at(key) {
                 return Ok(leaf.clone());
             }
-            leaves.start_above(key).map_or(&self.span.end, |next| next.min(&self.span.end)).clone()
+            self.end_of_gap(&leaves, key)
         };
-        self.load(key, &end, LEAF_BYTES)
+        self.load(key, &end, LEAF_BYTES, Load::OnDemand)
+    }
+
+    /// Loads the missing ones among the next `count` leaves from `key` on, until one cannot be cached. Returns how many it
+    /// has loaded.
+    pub fn read_ahead(&mut self, mut key: Key, count: usize) -> Result<usize> {
+        let (count, mut loaded) = (count.min(self.cache.leaves().ahead_max()), 0);
+        for _ in 0..count {
+            if key >= self.span.end || self.was_refused {
+                break;
+            }
+            let leaves = self.cache.leaves();
+            if let Some(end) = leaves.end_of(&key) {
+                key = end.clone();
+                continue;
+            }
+            let end = self.end_of_gap(&leaves, &key);
+            drop(leaves);
+            key = self.load(&key, &end, LEAF_BYTES, Load::Ahead)?.span.end.clone();
+            loaded += 1;
+        }
+        Ok(loaded)
+    }
+
+    /// Loads leaves after `leaf`. If that reaches cached ones, the keys around are in use, and the gap before it is filled too.
+    /// Lookups would otherwise need a miss for every halving of each gap.
+    pub(super) fn read_around(&mut self, leaf: &Leaf) -> Result<()> {
+        if self.read_ahead(leaf.span.end.clone(), NEIGHBOURS)? < NEIGHBOURS {
+            let gap = self.cache.leaves().end_below(&leaf.span.start).cloned();
+            if let Some(gap) = gap.filter(|gap| *gap > self.span.start) {
+                self.read_ahead(gap, NEIGHBOURS + 1)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn end_of_gap(&self, leaves: &Leaves, key: &[u8]) -> Key {
+        leaves.start_above(key).map_or(&self.span.end, |next| next.min(&self.span.end)).clone()
     }
 
     /// The leaf that contains the keys just below `end`, which must be above the start of the span and not above its end.
@@ -51,7 +92,7 @@ impl<'l> LeafReader<'l> {
             None => self.span.start.clone(),
         };
         let start = self.step_back(lowest, end)?;
-        self.load(&start, end, usize::MAX)
+        self.load(&start, end, usize::MAX, Load::OnDemand)
     }
 
     /// The key from which the entries up to `end` make about a leaf, or else `lowest`.
@@ -78,7 +119,7 @@ impl<'l> LeafReader<'l> {
     }
 
     /// Loads the keys from `start` to `end`, or fewer, but at least one, if they exceed `bytes_max`.
-    fn load(&mut self, start: &[u8], end: &[u8], bytes_max: usize) -> Result<Arc<Leaf>> {
+    fn load(&mut self, start: &[u8], end: &[u8], bytes_max: usize, load: Load) -> Result<Arc<Leaf>> {
         let (iter, scratch) = (open(&mut self.iter, self.latest, self.span), &mut self.scratch);
         if self.position.take().is_none_or(|position| *position != *start) {
             iter.seek(start)?;
@@ -103,7 +144,7 @@ impl<'l> LeafReader<'l> {
         // The bounds are copied, because they may be slices of a large request.
         let span = Span::new(start.into(), self.position.clone().unwrap_or_else(|| end.into()));
         let leaf = Arc::new(scratch.copy_for(span));
-        self.was_refused |= !self.cache.insert(leaf.clone(), self.latest.writes_seen());
+        self.was_refused |= !self.cache.insert(leaf.clone(), load, self.latest.writes_seen());
         Ok(leaf)
     }
 }

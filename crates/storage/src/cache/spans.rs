@@ -13,7 +13,7 @@ use keyspace::{Key, Span, index_prefix};
 use parking_lot::{RwLock, RwLockReadGuard};
 
 use super::leaf::{Leaf, Newest};
-use super::leaves::{Leaves, NewKeys};
+use super::leaves::{Leaves, Load, NewKeys};
 use crate::{Batch, Family, Operation, SUFFIX_LEN};
 
 /// Writes are tracked for this many groups of indexes.
@@ -103,10 +103,11 @@ impl SpanCache {
     }
 
     /// Caches a leaf from a snapshot that includes `writes_seen`. Returns false if it may be stale, or is not wanted.
-    pub(super) fn insert(&self, leaf: Arc<Leaf>, writes_seen: u64) -> bool {
+    pub(super) fn insert(&self, leaf: Arc<Leaf>, load: Load, writes_seen: u64) -> bool {
         let mut writes = Groups::of_span(&leaf.span).numbers().map(|group| &self.writes[group]);
         let mut leaves = self.leaves.write();
-        writes.all(|it| it.open.load(SeqCst) == 0 && it.last_end.load(SeqCst) <= writes_seen) && leaves.insert(leaf)
+        writes.all(|it| it.open.load(SeqCst) == 0 && it.last_end.load(SeqCst) <= writes_seen)
+            && leaves.insert(leaf, load)
     }
 
     /// Applies a batch that is about to be written to the engine.

@@ -152,6 +152,34 @@ fn a_long_scan_leaves_the_hot_rows_cached() {
     assert_eq!([0, 200].map(|row| cache.has_cached(&key(row))), [true, false]);
 }
 
+/// Rows of 4,000 bytes take a leaf each.
+#[test]
+fn a_lookup_loads_the_following_rows_and_closes_gaps() {
+    let cache = cached(&MemoryDisk::new(), SIZES[0]);
+    write(&cache, &put(0..100, u64::MAX, 4000));
+    let cached_after = |row: u16| {
+        seek(&cache, row, 0);
+        (0..100).filter(|row| cache.has_cached(&key(*row))).collect::<Vec<u16>>()
+    };
+    assert_eq!(cached_after(10), [10, 11, 12, 13]);
+    assert_eq!(cached_after(19), [10, 11, 12, 13, 19, 20, 21, 22]);
+    assert_eq!(cached_after(17), Vec::from_iter(10..23));
+}
+
+#[test]
+fn a_long_scan_that_reads_ahead_leaves_the_hot_rows_cached() {
+    let cache = cached(&MemoryDisk::new(), SIZES[0]);
+    write(&cache, &put(0..1000, u64::MAX, 4000));
+    (0..2).for_each(|_| drop(seek(&cache, 0, 0)));
+    let (latest, span) = (Latest::new(&cache), Span::new(key(100), key(1000)));
+    let mut reader = latest.leaves(&span).unwrap();
+    for row in (100..1000).step_by(5) {
+        assert_eq!(reader.read_ahead(key(row), 5).unwrap(), 5);
+        (row..row + 5).for_each(|row| drop(reader.at(&key(row))));
+    }
+    assert_eq!([0, 200].map(|row| cache.has_cached(&key(row))), [true, false]);
+}
+
 #[test]
 fn a_leaf_that_a_write_has_overtaken_is_not_cached() {
     let cache = cached(&MemoryDisk::new(), SIZES[0]);
