@@ -1,4 +1,6 @@
-//! The size of a span, its split key, and its highest timestamp.
+//! The size of a span, its split keys, and its highest timestamp.
+
+use std::cmp::Reverse;
 
 use keyspace::{Key, Span, Timestamp, row_boundary};
 use storage::{Engine, Family, Snapshot, entries_end};
@@ -6,8 +8,11 @@ use storage::{Engine, Family, Snapshot, entries_end};
 use crate::version::split_data_key;
 use crate::{Intents, Record, Result, records};
 
-/// Samples kept while looking for the middle.
+/// Samples kept while looking for split keys.
 const SAMPLES_MAX: usize = 512;
+
+/// The most parts that one measurement divides a span into. Each has at least eight samples.
+const PARTS_MAX: u64 = 32;
 
 /// The approximate size of a span's versions and intents. It is cheap, and misses recent writes.
 pub fn approximate_bytes(engine: &dyn Engine, span: &Span) -> Result<u64> {
@@ -22,8 +27,29 @@ pub struct Measured {
     /// The bytes of all versions, including their keys. Intents are not counted.
     pub bytes: u64,
     pub versions: u64,
-    /// A split key between two rows that gives halves of similar size. `None` if there are fewer than two rows.
-    pub middle: Option<Key>,
+    /// A sample of the keys between two rows, each with the bytes before it.
+    boundaries: Vec<(u64, Key)>,
+}
+
+impl Measured {
+    /// A split key that gives halves of similar size. `None` if there are fewer than two rows.
+    pub fn middle(&self) -> Option<Key> {
+        self.split_keys(self.bytes / 2).into_iter().next()
+    }
+
+    /// The keys at which to halve the span again and again, until its parts have about `bytes_max` at most. Each comes before
+    /// those that halve its two sides.
+    pub fn split_keys(&self, bytes_max: u64) -> Vec<Key> {
+        let parts = self.bytes.div_ceil(bytes_max.max(1)).clamp(1, PARTS_MAX).next_power_of_two();
+        let mut numbers: Vec<u64> = (1..parts).collect();
+        numbers.sort_by_key(|number| Reverse(number.trailing_zeros()));
+        let mut keys = Vec::new();
+        for bytes in numbers.into_iter().map(|number| self.bytes * number / parts) {
+            let nearest = self.boundaries.iter().min_by_key(|(before, _)| before.abs_diff(bytes));
+            keys.extend(nearest.map(|(_, key)| key.clone()).filter(|key| !keys.contains(key)));
+        }
+        keys
+    }
 }
 
 /// Reads the whole span.
@@ -54,7 +80,7 @@ pub fn measure(snapshot: &dyn Snapshot, span: &Span) -> Result<Measured> {
         }
         iter.next()?;
     }
-    measured.middle = samples.nearest(measured.bytes / 2);
+    measured.boundaries = samples.kept;
     Ok(measured)
 }
 
@@ -127,9 +153,5 @@ impl Samples {
             });
             self.stride *= 2;
         }
-    }
-
-    fn nearest(self, middle: u64) -> Option<Key> {
-        self.kept.into_iter().min_by_key(|(before, _)| before.abs_diff(middle)).map(|(_, key)| key)
     }
 }

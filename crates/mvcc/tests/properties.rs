@@ -205,7 +205,7 @@ proptest! {
         let keys: BTreeSet<&Key> = model.iter().filter(|(key, versions)| span.contains(key) && !versions.is_empty()).map(|(key, _)| key).collect();
         let engine = engine_of(&model);
         let measured = mvcc::measure(&*engine.snapshot(), &span).unwrap();
-        match measured.middle {
+        match measured.middle() {
             // A key, or the table or index that begins with one.
             Some(cut) => {
                 prop_assert!(keys.iter().any(|key| **key >= cut && key.starts_with(&cut)) && keys.iter().any(|key| **key < cut));

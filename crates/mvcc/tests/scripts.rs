@@ -215,7 +215,7 @@ fn run(engine: &dyn Engine, command: &Command) -> Outcome {
             return remove(engine, span(Some(from), Some(to)), clear, out);
         }
         Command::Split(from, to) => {
-            let key = mvcc::measure(snapshot, &span(from.as_deref(), to.as_deref()))?.middle;
+            let key = mvcc::measure(snapshot, &span(from.as_deref(), to.as_deref()))?.middle();
             writeln!(out, "{}", key.map_or("nowhere".to_owned(), |key| key.to_string()))?;
         }
         Command::Copy(bytes) => return copy(snapshot, *bytes),

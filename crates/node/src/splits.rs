@@ -1,7 +1,7 @@
 //! Splits the ranges that this node leads when they are too large or too busy. The system range is never split.
 //!
-//! * **By size**: above `Knobs::range_bytes_max`, at the middle row. The size is exact, because the leader measures a
-//!   range after each split (`ranges/format/size.rs`) and again before it splits it.
+//! * **By size**: above `Knobs::range_bytes_max`, into equal parts below that. The size is exact, because the leader measures
+//!   a range after each split (`ranges/format/size.rs`) and again before it splits it.
 //! * **By load**: above `Knobs::range_load_max` keys per second for `Knobs::range_load_seconds`, at a key that halves
 //!   the sampled load (`ranges/replica/load.rs`). This needs another voter that could lead one side, since two ranges
 //!   on one node are no faster than one. For the same reason a range is not split while its load comes from its leader's own
@@ -149,21 +149,17 @@ impl Splits {
         if seen.stuck_bytes.is_some_and(|stuck| bytes < stuck / 100 * (100 + STUCK_GROWTH_PERCENT)) {
             return Ok(());
         }
-        let measured = self.store.measure(range).await?;
-        if measured.bytes <= self.env.knobs().range_bytes_max.get() {
-            return Ok(());
+        let (measured, limit) = (self.store.measure(range).await?, self.env.knobs().range_bytes_max.get());
+        let keys = measured.split_keys(limit);
+        if keys.is_empty() && measured.bytes > limit {
+            probe!("large_range_has_one_row");
+            seen.stuck_bytes = Some(measured.bytes);
         }
-        match measured.middle {
-            None => {
-                probe!("large_range_has_one_row");
-                seen.stuck_bytes = Some(measured.bytes);
+        for at in keys {
+            if !self.split(range, at, format!("it has {} bytes, more than {limit}", measured.bytes)).await {
+                break;
             }
-            Some(at) => {
-                let limit = self.env.knobs().range_bytes_max.get();
-                if self.split(range, at, format!("it has {} bytes, more than {limit}", measured.bytes)).await {
-                    probe!("split_by_size");
-                }
-            }
+            probe!("split_by_size");
         }
         Ok(())
     }

@@ -28,8 +28,8 @@ pub async fn admin(request: &Evaluation<'_>, admin: AdminRequest) -> KvResult<Ad
             Ok(AdminReply::Done)
         }
         AdminRequest::Measure => {
-            let mvcc::Measured { bytes, versions, middle } = size::measure(request, env::Priority::Normal).await?;
-            Ok(AdminReply::Measured { bytes, versions, middle })
+            let measured = size::measure(request, env::Priority::Normal).await?;
+            Ok(AdminReply::Measured { bytes: measured.bytes, versions: measured.versions, middle: measured.middle() })
         }
         AdminRequest::Checksum => checksum(request),
         AdminRequest::Clear { span, threshold } => clear::clear(request, &span, threshold).await,
