@@ -133,11 +133,14 @@ impl Window {
     /// Seeks the lowest limit that keeps the processors busy. `utilization` is between 0 and 1.
     fn next_limit(&self, limit: usize, utilization: f64) -> usize {
         let abort_rate = self.aborted as f64 / self.ended.max(1) as f64;
-        if utilization > 0.75 && abort_rate > 0.15 && self.aborted >= 4 {
-            (limit.min(self.most_running) * 3 / 4).max(LIMIT_MIN)
-        } else if utilization < 0.4 || limit > 2 * self.most_running {
+        // A higher limit gains only what the idle processors could do, and loses what aborts.
+        let bearable = 0.7 * (1.0 - utilization);
+        if utilization > 0.4 && abort_rate > bearable.max(0.15) && self.aborted >= 4 {
+            let quarters = if abort_rate > 0.4 { 2 } else { 3 };
+            (limit.min(self.most_running) * quarters / 4).max(LIMIT_MIN)
+        } else if utilization < 0.25 || limit > 2 * self.most_running {
             UNLIMITED
-        } else if utilization < 0.6 || abort_rate < 0.04 {
+        } else if utilization <= 0.4 || abort_rate < (bearable / 2.0).max(0.04) {
             limit + limit.div_ceil(8)
         } else {
             limit
@@ -176,16 +179,19 @@ mod tests {
     }
 
     #[test]
-    fn only_aborts_on_a_saturated_node_lower_the_limit() {
-        assert_eq!(window(64, 100, 50).next_limit(UNLIMITED, 0.9), 48);
+    fn only_aborts_on_a_busy_node_lower_the_limit() {
+        assert_eq!(window(64, 100, 20).next_limit(UNLIMITED, 0.9), 48);
+        assert_eq!(window(64, 100, 50).next_limit(UNLIMITED, 0.6), 32);
         assert_eq!(window(2, 100, 50).next_limit(2, 0.9), LIMIT_MIN);
-        assert_eq!(window(64, 100, 50).next_limit(UNLIMITED, 0.5), UNLIMITED);
+        assert_eq!(window(64, 100, 20).next_limit(UNLIMITED, 0.6), UNLIMITED);
+        assert_eq!(window(64, 100, 90).next_limit(UNLIMITED, 0.3), UNLIMITED);
         assert_eq!(window(64, 100, 0).next_limit(UNLIMITED, 1.0), UNLIMITED);
     }
 
     #[test]
     fn the_limit_rises_when_processors_idle_or_aborts_stop() {
-        assert_eq!(window(4, 100, 50).next_limit(4, 0.5), 5);
+        assert_eq!(window(4, 100, 50).next_limit(4, 0.3), 5);
+        assert_eq!(window(4, 100, 10).next_limit(4, 0.5), 5);
         assert_eq!(window(4, 100, 0).next_limit(4, 0.9), 5);
         assert_eq!(window(4, 100, 10).next_limit(4, 0.9), 4);
         assert_eq!(window(4, 100, 50).next_limit(4, 0.1), UNLIMITED);
