@@ -11,7 +11,7 @@ use std::sync::Arc;
 use env::Budget;
 use txn::Scratch;
 
-pub use self::file::{Run, RunWriter, SpillFile};
+pub use self::file::{BLOCK_BYTES, Run, RunWriter, SpillFile};
 pub use self::memory::{Meter, WorkMemory};
 pub use self::spool::{Spool, SpooledRow};
 

@@ -186,6 +186,37 @@ fn a_few_more_runs_than_one_merge_takes_do_not_double_the_temporary_files() {
     });
 }
 
+/// Rows of a kilobyte, so that few of them fill the memory.
+fn wide_rows(count: usize) -> String {
+    format!("(SELECT n, lpad(n::text, 1000) AS s FROM generate_series(1, {count}) AS n OFFSET 0)")
+}
+
+#[test]
+fn a_sort_with_the_memory_to_merge_many_runs_writes_its_rows_once() {
+    block_on(async {
+        let mut session = connect(&server(Vec::new()).await).await;
+        run(&mut session, "SET statement_memory = '4MB'").await.unwrap();
+        let sort =
+            format!("SELECT count(s) FROM (SELECT s FROM {} AS a ORDER BY n DESC OFFSET 0) AS b", wide_rows(190_000));
+        let kilobytes = disk_usage(&mut session, &sort).await;
+        assert!((185_000..195_000).contains(&kilobytes), "{kilobytes} kB");
+    });
+}
+
+#[test]
+fn a_join_with_the_memory_for_many_partitions_writes_its_rows_once() {
+    block_on(async {
+        let mut session = connect(&server(Vec::new()).await).await;
+        run(&mut session, "SET statement_memory = '4MB'").await.unwrap();
+        let rows_of_side = wide_rows(80_000);
+        let join =
+            format!("SELECT count(a.s), count(b.s) FROM {rows_of_side} AS a JOIN {rows_of_side} AS b ON a.n = b.n + 1");
+        let kilobytes = disk_usage(&mut session, &join).await;
+        assert!((155_000..165_000).contains(&kilobytes), "{kilobytes} kB");
+        assert_eq!(rows(&mut session, &join).await, [[Some("79999".to_owned()), Some("79999".to_owned())]]);
+    });
+}
+
 #[test]
 fn a_spilled_group_key_is_written_only_as_a_column_and_for_sorting() {
     block_on(async {

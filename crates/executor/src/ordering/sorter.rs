@@ -7,10 +7,11 @@ use super::{RowOrder, merge_sort};
 use crate::spill::{Meter, Run, SpillFile, WorkMemory};
 use crate::{BATCH_ROWS, Batch, Context, NextBatch, Operator};
 
-/// The most runs that are merged at once. Each has a block in memory.
-const RUNS_MAX: usize = 64;
+/// The limits of the number of runs that are merged at once. Each has a block in memory, so between them the memory decides.
+const FAN_IN_MIN: usize = 64;
+const FAN_IN_MAX: usize = 1024;
 
-/// The abbreviated key of a row, and its index.
+/// The abbreviated key of a row, and the index of the row or of its cursor.
 type Entry = (u64, usize);
 
 pub struct Sorter {
@@ -24,6 +25,8 @@ pub struct Sorter {
     meter: Meter,
     file: Option<SpillFile>,
     runs: Vec<Run>,
+    /// About the most memory that the rows of one block take.
+    block_bytes: usize,
 }
 
 /// The output of a sort.
@@ -36,7 +39,7 @@ pub struct Sorted {
 
 enum Source {
     Memory { rows: Batch, entries: std::vec::IntoIter<Entry>, memory: WorkMemory },
-    Runs(Merge),
+    Runs { merge: Merge, _memory: WorkMemory },
 }
 
 impl Sorter {
@@ -51,6 +54,7 @@ impl Sorter {
             meter: meter.clone(),
             file: None,
             runs: Vec::new(),
+            block_bytes: 1,
         }
     }
 
@@ -80,10 +84,13 @@ impl Sorter {
             None => Source::Memory { entries: self.sort(ctx).await?.into_iter(), rows: self.rows, memory: self.memory },
             Some(file) => {
                 self.spill(ctx).await?;
-                while self.runs.len() > RUNS_MAX {
-                    self.merge_runs(ctx, &file).await?;
+                let wanted = self.runs.len().min(self.memory.share() / self.block_bytes).min(FAN_IN_MAX);
+                let is_granted = wanted > FAN_IN_MIN && self.memory.fits(wanted * self.block_bytes);
+                let fan_in = if is_granted { wanted } else { FAN_IN_MIN };
+                while self.runs.len() > fan_in {
+                    self.merge_runs(ctx, &file, fan_in).await?;
                 }
-                Source::Runs(Merge::new(self.order, self.runs)?)
+                Source::Runs { merge: Merge::new(self.order, self.runs)?, _memory: self.memory }
             }
         };
         Ok(Sorted { source, width, remaining: self.limit })
@@ -118,17 +125,19 @@ impl Sorter {
             ctx.step().await?;
             run.push(self.rows.row(index))?;
         }
-        self.runs.push(run.finish()?);
+        let run = run.finish()?;
+        self.block_bytes = self.block_bytes.max(self.bytes / run.blocks().max(1));
+        self.runs.push(run);
         (self.bytes, self.rows) = (0, Batch::default());
         self.memory.release();
         Ok(())
     }
 
-    /// Merges no more runs than it takes to leave [`RUNS_MAX`]. They are neighbours, which keeps equal rows in their order.
-    async fn merge_runs(&mut self, ctx: &Context, file: &SpillFile) -> SqlResult<()> {
+    /// Merges no more runs than it takes to leave `fan_in`. They are neighbours, which keeps equal rows in their order.
+    async fn merge_runs(&mut self, ctx: &Context, file: &SpillFile, fan_in: usize) -> SqlResult<()> {
         let mut runs = std::mem::take(&mut self.runs).into_iter();
-        while runs.len() > 1 && self.runs.len() + runs.len() > RUNS_MAX {
-            let count = (self.runs.len() + runs.len() - RUNS_MAX + 1).min(RUNS_MAX);
+        while runs.len() > 1 && self.runs.len() + runs.len() > fan_in {
+            let count = (self.runs.len() + runs.len() - fan_in + 1).min(fan_in);
             let mut merge = Merge::new(self.order.clone(), runs.by_ref().take(count).collect())?;
             let mut merged = file.begin_run();
             while let Some(batch) = merge.next(BATCH_ROWS, usize::MAX)?.non_empty() {
@@ -148,7 +157,7 @@ impl Operator for Sorted {
             ctx.yield_if_due().await?;
             let rows_max = self.remaining.min(BATCH_ROWS);
             let batch = match &mut self.source {
-                Source::Runs(merge) => merge.next(rows_max, self.width)?,
+                Source::Runs { merge, .. } => merge.next(rows_max, self.width)?,
                 Source::Memory { rows, entries, memory } => {
                     let mut batch = Batch::with_capacity(rows_max.min(entries.len()), self.width);
                     // The consumer charges the rows that it keeps.
@@ -167,8 +176,8 @@ impl Operator for Sorted {
 struct Merge {
     order: RowOrder,
     cursors: Vec<Cursor>,
-    /// The indexes of the cursors that have a row, with that of the smallest row last.
-    queue: Vec<usize>,
+    /// The cursors that have a row, with that of the smallest row last.
+    queue: Vec<Entry>,
 }
 
 struct Cursor {
@@ -192,15 +201,17 @@ impl Merge {
             (cursor.block, cursor.position) = (block, 0);
         }
         let row = |index: usize| self.cursors[index].block.row(self.cursors[index].position);
-        let is_later = |other: &usize| self.order.compare(row(*other), row(index)).then(other.cmp(&index)).is_gt();
-        self.queue.insert(self.queue.partition_point(is_later), index);
+        let key = self.order.abbreviation(row(index));
+        let compare_rows = |other: usize| self.order.compare(row(other), row(index)).then(other.cmp(&index));
+        let is_later = |other: &Entry| other.0.cmp(&key).then_with(|| compare_rows(other.1)).is_gt();
+        self.queue.insert(self.queue.partition_point(is_later), (key, index));
         Ok(())
     }
 
     fn next(&mut self, rows_max: usize, width: usize) -> SqlResult<Batch> {
         let mut batch = Batch::default();
         while batch.len() < rows_max
-            && let Some(index) = self.queue.pop()
+            && let Some((_, index)) = self.queue.pop()
         {
             let cursor = &mut self.cursors[index];
             batch.push(cursor.block.take_row(cursor.position).take(width));

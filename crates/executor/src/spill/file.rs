@@ -16,8 +16,8 @@ use txn::ScratchFile;
 use super::Meter;
 use crate::{Batch, Context, NextBatch, Operator};
 
-/// A block ends with the row that makes it this large.
-const BLOCK_BYTES: usize = 16 << 10;
+/// A block ends with the row that makes it this large. Its buffer then seldom grows beyond 16 KiB.
+pub const BLOCK_BYTES: usize = 15 << 10;
 
 #[derive(Clone)]
 pub struct SpillFile(Arc<Mutex<Inner>>);
@@ -76,6 +76,10 @@ impl SpillFile {
 
 impl RunWriter {
     pub fn push(&mut self, row: &[Datum]) -> SqlResult<()> {
+        if self.block.capacity() == 0 {
+            // Doubling from here reaches a power of two.
+            self.block.reserve_exact(256);
+        }
         rows::put_tuple(&mut self.block, row);
         self.run.width = row.len();
         self.rows += 1;
@@ -112,6 +116,10 @@ impl RunWriter {
 }
 
 impl Run {
+    pub fn blocks(&self) -> usize {
+        self.blocks.len()
+    }
+
     /// The rows of the next block; `None` at the end.
     pub fn read(&mut self) -> SqlResult<Option<Batch>> {
         self.blocks.pop_front().map(|block| self.rows_of(&block)).transpose()

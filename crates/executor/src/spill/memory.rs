@@ -45,12 +45,16 @@ impl WorkMemory {
         WorkMemory { budget: ctx.shared.memory.clone(), held: ctx.reservation(), meter: meter.clone() }
     }
 
-    /// Charges the operator for `bytes` in all, or returns false if it should spill. It may take half of what the other
-    /// operators of the statement have left, so that those which start later still find some.
-    pub fn fits(&mut self, bytes: usize) -> bool {
+    /// The operator may take half of what the others of the statement have left, so that those which start later still find some.
+    pub fn share(&self) -> usize {
         let others = self.budget.used_bytes().saturating_sub(self.held.bytes());
+        self.budget.limit_bytes().saturating_sub(others) / 2
+    }
+
+    /// Charges the operator for `bytes` in all, or returns false if it should spill.
+    pub fn fits(&mut self, bytes: usize) -> bool {
         self.meter.note_memory(bytes);
-        bytes <= self.budget.limit_bytes().saturating_sub(others) / 2 && self.require(bytes).is_ok()
+        bytes <= self.share() && self.require(bytes).is_ok()
     }
 
     /// Charges the operator for `bytes` in all, for rows that it cannot spill.

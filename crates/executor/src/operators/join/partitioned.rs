@@ -14,10 +14,12 @@ use planner::plan::{JoinKind, Node};
 use super::{Join, JoinSpec};
 use crate::operator::BufferedInput;
 use crate::ordering::{RowOrder, Sorter};
-use crate::spill::{Run, RunWriter, SpillFile};
+use crate::spill::{BLOCK_BYTES, Run, RunWriter, SpillFile, WorkMemory};
 use crate::{BATCH_ROWS, Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 
-const PARTITIONS: usize = 32;
+/// The limits of the number of partitions. Each has a block in memory, so between them the estimated rows and the memory decide.
+const PARTITIONS_MIN: usize = 32;
+const PARTITIONS_MAX: usize = 1024;
 
 /// Rows that so many divisions have not separated have the same key. They must fit into memory.
 pub const LEVELS_MAX: u64 = 4;
@@ -31,7 +33,9 @@ pub async fn join(
     right: &mut dyn Operator,
 ) -> SqlResult<BoxOperator> {
     let file = SpillFile::create(ctx, &spec.meter)?;
-    let (mut rights, mut read) = (Partitioner::new(spec, &spec.right_keys, &file), read.into_iter());
+    let mut memory = WorkMemory::new(ctx, &spec.meter);
+    let count = partitions(spec, read.len(), &mut memory);
+    let (mut rights, mut read) = (Partitioner::new(spec, &spec.right_keys, &file, count), read.into_iter());
     while let Some(batch) = read.next_batch(BATCH_ROWS) {
         rights.add(ctx, &batch).await?;
     }
@@ -39,8 +43,9 @@ pub async fn join(
     while let Some(batch) = right.next(ctx).await? {
         rights.add(ctx, &batch).await?;
     }
+    let rights = rights.finish()?;
     let restores_order = spec.level == 0 && keeps_order(spec);
-    let (mut lefts, mut numbers) = (Partitioner::new(spec, &spec.left_keys, &file), 0..);
+    let (mut lefts, mut numbers) = (Partitioner::new(spec, &spec.left_keys, &file, count), 0..);
     while let Some(mut batch) = left.next(ctx, usize::MAX).await? {
         if restores_order {
             let column = numbers.by_ref().take(batch.len()).map(|number| vec![Datum::Int8(number)]).collect();
@@ -48,7 +53,8 @@ pub async fn join(
         }
         lefts.add(ctx, &batch).await?;
     }
-    let pairs = lefts.finish()?.into_iter().zip(rights.finish()?).collect();
+    let pairs = lefts.finish()?.into_iter().zip(rights).collect();
+    drop(memory);
     let mut joined = PairwiseJoin { spec: JoinSpec { level: spec.level + 1, ..spec.clone() }, pairs, current: None };
     if !restores_order {
         return Ok(Box::new(joined));
@@ -59,6 +65,13 @@ pub async fn join(
         sorter.push(ctx, batch).await?;
     }
     Ok(Box::new(sorter.finish(ctx, width).await?))
+}
+
+/// Enough partitions that each has half of the right rows that have filled the memory, so that none is divided again.
+fn partitions(spec: &JoinSpec, rows_in_memory: usize, memory: &mut WorkMemory) -> usize {
+    let estimate = if spec.level == 0 { (2.0 * spec.node.right.rows / rows_in_memory as f64) as usize } else { 0 };
+    let wanted = estimate.min(memory.share() / 2 / BLOCK_BYTES).min(PARTITIONS_MAX);
+    if wanted > PARTITIONS_MIN && memory.fits(wanted * BLOCK_BYTES) { wanted } else { PARTITIONS_MIN }
 }
 
 /// Whether the optimiser may have removed a sort above the join, because the left input has the order.
@@ -74,8 +87,8 @@ struct Partitioner<'s> {
 }
 
 impl<'s> Partitioner<'s> {
-    fn new(spec: &'s JoinSpec, keys: &'s [PlanRef<Expr>], file: &SpillFile) -> Partitioner<'s> {
-        Partitioner { spec, keys, runs: (0..PARTITIONS).map(|_| file.begin_run()).collect() }
+    fn new(spec: &'s JoinSpec, keys: &'s [PlanRef<Expr>], file: &SpillFile, count: usize) -> Partitioner<'s> {
+        Partitioner { spec, keys, runs: (0..count).map(|_| file.begin_run()).collect() }
     }
 
     async fn add(&mut self, ctx: &Context, rows: &Batch) -> SqlResult<()> {
@@ -84,7 +97,8 @@ impl<'s> Partitioner<'s> {
         let (types, hasher, mut encoded) = (self.spec.key_types(), FixedState::with_seed(self.spec.level), Vec::new());
         rows.iter().zip(keys.iter()).try_for_each(|(row, key)| {
             put_key(&mut encoded, &types, key);
-            self.runs[hasher.hash_one(&encoded) as usize % PARTITIONS].push(row)
+            let partition = hasher.hash_one(&encoded) as usize % self.runs.len();
+            self.runs[partition].push(row)
         })
     }
 
