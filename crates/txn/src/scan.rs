@@ -109,6 +109,19 @@ impl Scan {
         Ok(Vec::new())
     }
 
+    /// Adds the unread part of the span to the read set. Another task may then continue a scan without locks while the
+    /// transaction goes on. Otherwise a refresh could miss a page that is in flight.
+    pub fn track_rest(&self) {
+        let state = &mut *self.core.state.lock();
+        if let Some(left) = self.left.as_ref().filter(|left| self.is_tracked() && !state.owned.contains_span(left)) {
+            state.reads.add_span(left.clone());
+        }
+    }
+
+    fn is_tracked(&self) -> bool {
+        self.core.isolation == Isolation::Serializable && !self.spec.untracked && !self.core.read_only
+    }
+
     // ---- asking ranges ----
 
     fn fetch(&mut self, left: Span) -> BoxFuture<'_, TxnResult<()>> {
@@ -257,7 +270,7 @@ impl Scan {
             Span::new(covered.end.clone(), left.end)
         };
         self.left = (!rest.is_empty()).then_some(rest);
-        if self.core.isolation == Isolation::Serializable && !self.spec.untracked && !self.core.read_only {
+        if self.is_tracked() {
             self.core.state.lock().reads.add_span(covered.clone());
         }
         self.fetched = result.rows.into();

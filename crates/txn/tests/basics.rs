@@ -112,6 +112,25 @@ async fn write_skew_is_refused() {
     assert!(matches!(two.commit().await, Err(TxnError::Serialization { .. })));
 }
 
+/// Write skew, in which one of the reads is still to come.
+#[tokio::test(start_paused = true)]
+async fn a_refresh_covers_the_tracked_rest_of_a_scan() {
+    for is_tracked in [false, true] {
+        let client = fake::cluster(fake::env(), [key("m")]);
+        let one = client.begin(TxnOptions::default()).await.unwrap();
+        let two = client.begin(TxnOptions::default()).await.unwrap();
+        let scan = one.scan(ScanSpec::new(one.snapshot(), Span::new(key("a"), key("c"))));
+        if is_tracked {
+            scan.track_rest();
+        }
+        assert_eq!(get(&two, "z", None).await.unwrap(), None);
+        put(&two, "b", "2");
+        two.commit().await.unwrap();
+        put(&one, "z", "1");
+        assert_eq!(matches!(one.commit().await, Err(TxnError::Serialization { .. })), is_tracked);
+    }
+}
+
 /// What is long past is read on the reader's own node, also while its range has no leader.
 #[tokio::test(start_paused = true)]
 async fn historical_reads_use_the_local_follower() {

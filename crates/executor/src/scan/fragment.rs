@@ -1,11 +1,11 @@
 //! A scan that the ranges run as a fragment: they filter its rows in columns, and may aggregate them or keep a top-n.
 //!
 //! A large scan is divided into parts, which are read by tasks of their own so that they use several cores and nodes. The
-//! results are returned in the order of the scan all the same. The tasks run in rounds, and none is left when `next`
-//! returns: a request that overlapped the transaction's other work could miss a refresh of its reads.
+//! results are returned in the order of the scan all the same. The tasks also run while the consumer works.
 
 mod division;
 mod part;
+mod prefetch;
 
 use std::collections::VecDeque;
 
@@ -16,10 +16,10 @@ use expr::fragment::{Fragment, Reduction};
 use keyspace::Span;
 use keyspace::cluster_version::{V5, V6};
 use planner::plan::{KeyRanges, Scan};
-use tokio::sync::oneshot;
 use txn::ScanSpec;
 
 pub use self::part::Part;
+use self::prefetch::Prefetch;
 use super::{Reader, push_down};
 use crate::operator::KeyFilters;
 use crate::spans::{Targets, scan_targets};
@@ -28,6 +28,9 @@ use crate::{Batch, Context, PlanRef};
 /// A part stops reading ahead at this much, or at this fraction of the statement's memory.
 const AHEAD_BYTES_MAX: usize = 8 << 20;
 const AHEAD_MEMORY_DIVISOR: usize = 32;
+
+/// The pages that are read without tasks, so that a consumer that needs only the first rows costs little.
+const INLINE_PAGES: usize = 2;
 
 /// What the ranges are to do with the rows of a scan.
 pub struct Wanted<'w> {
@@ -40,18 +43,16 @@ pub struct Wanted<'w> {
 
 pub struct FragmentScan {
     node: PlanRef<Scan>,
-    /// Of every request, without its span.
-    spec: ScanSpec,
-    width: usize,
-    /// In the order of the scan: the parts that have been started, and the spans of the others.
-    started: VecDeque<Part>,
-    waiting: VecDeque<Vec<Span>>,
-    /// The most parts that the next round reads.
-    tasks: usize,
+    /// In the order of the scan: the rest of a page, the parts that tasks are reading, and the other parts.
+    batches: VecDeque<Batch>,
+    started: VecDeque<Prefetch>,
+    waiting: VecDeque<Part>,
+    /// The pages that are still to be read before any task starts.
+    inline_pages: usize,
     held: Reservation,
-    /// No round has been read yet.
+    /// Nothing has been read yet.
     is_new: bool,
-    /// The rows that have passed the filter in the last rounds.
+    /// The rows that have passed the filter lately.
     rows_passed: u64,
 }
 
@@ -94,14 +95,21 @@ impl FragmentScan {
     pub async fn open(ctx: &Context, node: &PlanRef<Scan>, wanted: Wanted<'_>) -> SqlResult<Option<FragmentScan>> {
         let is_small = wanted.is_small;
         let Some((fragment, parts)) = plan_fragment(ctx, node, wanted).await? else { return Ok(None) };
-        let (program, tasks) = (Some(fragment.encode().into()), ctx.shared.env.knobs().scan_tasks.max(1));
+        let program = Some(fragment.encode().into());
+        let spec = ScanSpec { reverse: node.reverse, program, ..ScanSpec::new(ctx.snapshot(), Span::default()) };
+        let part = |spans: Vec<Span>| {
+            let scans = spans.into_iter().map(|span| ctx.txn().scan(ScanSpec { span, ..spec.clone() }));
+            Part::new(scans.collect(), fragment.width())
+        };
         Ok(Some(FragmentScan {
-            spec: ScanSpec { reverse: node.reverse, program, ..ScanSpec::new(ctx.snapshot(), Span::default()) },
-            width: fragment.width(),
+            inline_pages: match (is_small, parts.len()) {
+                (false, _) => INLINE_PAGES,
+                (true, 1) => usize::MAX,
+                (true, _) => 0,
+            },
+            batches: VecDeque::new(),
             started: VecDeque::new(),
-            waiting: parts.into(),
-            // A consumer that needs only the first rows does not wait for the other parts.
-            tasks: if is_small { tasks } else { 1 },
+            waiting: parts.into_iter().map(part).collect(),
             held: ctx.reservation(),
             is_new: true,
             rows_passed: 0,
@@ -113,18 +121,23 @@ impl FragmentScan {
     pub async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Batch>> {
         loop {
             ctx.yield_if_due().await?;
-            while let Some(first) = self.started.front_mut() {
-                match first.take_batch()? {
-                    Some(batch) => return Ok(Some(batch)),
-                    None if first.has_ended() => drop(self.started.pop_front()),
-                    None => break,
-                }
+            if let Some(batch) = self.batches.pop_front() {
+                return Ok(Some(batch));
             }
-            self.held.clear();
-            if self.started.is_empty() && self.waiting.is_empty() {
-                return Ok(None);
+            self.start_tasks(ctx);
+            let page = match (self.started.front_mut(), self.waiting.front_mut()) {
+                (Some(first), _) => first.next().await?,
+                (None, Some(first)) => first.next().await?,
+                (None, None) => return Ok(None),
+            };
+            let rows = page.as_ref().map_or(0, |page| page.rows_passed);
+            ctx.shared.host.count_reads(&self.node, u64::from(std::mem::take(&mut self.is_new)), rows);
+            self.rows_passed += rows;
+            match page {
+                Some(page) => (self.batches, self.inline_pages) = (page.batches, self.inline_pages.saturating_sub(1)),
+                None if self.started.is_empty() => drop(self.waiting.pop_front()),
+                None => drop(self.started.pop_front()),
             }
-            self.read_round(ctx).await;
         }
     }
 
@@ -133,46 +146,18 @@ impl FragmentScan {
         std::mem::take(&mut self.rows_passed)
     }
 
-    /// Reads at least a page of the first part.
-    async fn read_round(&mut self, ctx: &Context) {
-        while self.started.len() < self.tasks
-            && let Some(spans) = self.waiting.pop_front()
+    /// Charges the statement for the queued pages. Further parts start only if it has the memory.
+    fn start_tasks(&mut self, ctx: &Context) {
+        self.held.clear();
+        let has_memory = self.held.grow(self.started.iter().map(Prefetch::bytes).sum()).is_ok();
+        let (env, memory) = (&ctx.shared.env, &ctx.shared.memory);
+        let bytes_max = (memory.limit_bytes() / AHEAD_MEMORY_DIVISOR).clamp(1, AHEAD_BYTES_MAX);
+        while has_memory
+            && self.inline_pages == 0
+            && self.started.len() < env.knobs().scan_tasks
+            && let Some(part) = self.waiting.pop_front()
         {
-            let scans = spans.into_iter().map(|span| ctx.txn().scan(ScanSpec { span, ..self.spec.clone() }));
-            self.started.push_back(Part::new(scans.collect(), self.width));
-        }
-        let bytes_max = (ctx.shared.memory.limit_bytes() / AHEAD_MEMORY_DIVISOR).clamp(1, AHEAD_BYTES_MAX);
-        let hungry = self.started.iter_mut().take(self.tasks).filter(|part| part.needs_more(bytes_max));
-        match &mut hungry.collect::<Vec<&mut Part>>()[..] {
-            [only] => only.read_page().await,
-            parts => read_in_parallel(ctx, parts, bytes_max).await,
-        }
-        let rows = self.started.iter_mut().map(Part::take_rows_passed).sum();
-        ctx.shared.host.count_reads(&self.node, u64::from(std::mem::take(&mut self.is_new)), rows);
-        self.rows_passed += rows;
-        let has_memory = self.held.grow(self.started.iter().map(Part::bytes).sum()).is_ok();
-        self.tasks = if has_memory { ctx.shared.env.knobs().scan_tasks.max(1) } else { 1 };
-    }
-}
-
-/// The tasks stop as soon as this future is dropped, which is how a statement is cancelled.
-async fn read_in_parallel(ctx: &Context, parts: &mut [&mut Part], bytes_max: usize) {
-    let spawn = |slot: &mut &mut Part| {
-        let (mut part, (mut sender, receiver)) = (std::mem::replace(*slot, Part::lost()), oneshot::channel());
-        ctx.shared.env.spawn("scan fragment", async move {
-            tokio::select! {
-                biased;
-                () = sender.closed() => return,
-                () = part.read_up_to(bytes_max) => {}
-            }
-            let _consumer_is_gone = sender.send(part);
-        });
-        receiver
-    };
-    let receivers: Vec<oneshot::Receiver<Part>> = parts.iter_mut().map(spawn).collect();
-    for (slot, receiver) in parts.iter_mut().zip(receivers) {
-        if let Ok(part) = receiver.await {
-            **slot = part;
+            self.started.push_back(Prefetch::start(env, part, bytes_max));
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Runs one partition of a shuffle. It needs neither the catalog nor a session.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -22,7 +23,7 @@ use super::proto::task::Step;
 use super::proto::{self, End, Task};
 use crate::operators::open_over;
 use crate::scan::Part;
-use crate::{BoxOperator, CancelToken, Context, NextBatch, Operator, PlanRef, Shared};
+use crate::{Batch, BoxOperator, CancelToken, Context, NextBatch, Operator, PlanRef, Shared};
 
 /// The rows of a join may share one large value, and a block holds a copy of it for each of them.
 const BLOCK_BYTES: usize = 1 << 20;
@@ -154,6 +155,7 @@ fn plan_of(step: Option<Step>, inputs: &[Input]) -> SqlResult<Plan> {
 /// The rows of one partition of a scan.
 struct Input {
     part: Part,
+    batches: VecDeque<Batch>,
     keys: Vec<Expr>,
     width: usize,
     rows: Arc<AtomicU64>,
@@ -167,7 +169,7 @@ impl Input {
         let spec = ScanSpec { program, ..ScanSpec::new(ctx.snapshot(), Span::default()) };
         let spans = input.spans.iter().map(|span| Span::new(span.start[..].into(), span.end[..].into()));
         let scans = spans.map(|span| ctx.txn().scan(ScanSpec { span, ..spec.clone() })).collect();
-        Ok(Input { part: Part::new(scans, width), keys, width, rows: Arc::default() })
+        Ok(Input { part: Part::new(scans, width), batches: VecDeque::new(), keys, width, rows: Arc::default() })
     }
 }
 
@@ -176,13 +178,12 @@ impl Operator for Input {
         NextBatch::new(async move {
             loop {
                 ctx.yield_if_due().await?;
-                match self.part.take_batch()? {
-                    None if !self.part.has_ended() => self.part.read_page().await,
-                    batch => {
-                        self.rows.fetch_add(self.part.take_rows_passed(), Relaxed);
-                        return Ok(batch);
-                    }
+                if let Some(batch) = self.batches.pop_front() {
+                    return Ok(Some(batch));
                 }
+                let Some(page) = self.part.next().await? else { return Ok(None) };
+                self.rows.fetch_add(page.rows_passed, Relaxed);
+                self.batches = page.batches;
             }
         })
     }
