@@ -46,7 +46,7 @@ pub fn run_versions(run: &Block, at: Timestamp, writer: TxnId) -> Batch {
         append_version(&mut all, writer, write.value, write.changes_key || write.value.is_none());
         lengths.push((key.len() + SUFFIX_LEN, all.len() - value_start));
     }
-    let (mut all, mut batch) = (Bytes::from(all), Batch::new());
+    let (mut all, mut batch) = (Bytes::from(all), Batch::with_capacity(lengths.len()));
     for (key, value) in lengths {
         batch.put(Family::Data, all.split_to(key), all.split_to(value));
     }

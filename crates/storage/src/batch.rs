@@ -65,6 +65,11 @@ impl Batch {
         Batch::default()
     }
 
+    pub fn with_capacity(operations: usize) -> Batch {
+        Batch { operations: Vec::with_capacity(operations), ..Batch::default() }
+    }
+
+    #[inline]
     pub fn put(&mut self, family: Family, key: impl Into<Bytes>, value: impl Into<Bytes>) {
         let (key, value) = (key.into(), value.into());
         self.bytes += key.len() + value.len();
