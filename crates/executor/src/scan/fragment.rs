@@ -10,7 +10,6 @@ mod prefetch;
 use std::collections::VecDeque;
 
 use catalog::SqlResult;
-use env::Reservation;
 use expr::Expr;
 use expr::fragment::{Fragment, Reduction};
 use keyspace::Span;
@@ -28,6 +27,9 @@ use crate::{Batch, Context, PlanRef};
 /// A part stops reading ahead at this much, or at this fraction of the statement's memory.
 const AHEAD_BYTES_MAX: usize = 8 << 20;
 const AHEAD_MEMORY_DIVISOR: usize = 32;
+
+/// The free memory that it takes to start a task: about two pages.
+const SPARE_BYTES_MIN: usize = 4 << 20;
 
 /// The pages that are read without tasks, so that a consumer that needs only the first rows costs little.
 const INLINE_PAGES: usize = 2;
@@ -49,7 +51,6 @@ pub struct FragmentScan {
     waiting: VecDeque<Part>,
     /// The pages that are still to be read before any task starts.
     inline_pages: usize,
-    held: Reservation,
     /// Nothing has been read yet.
     is_new: bool,
     /// The rows that have passed the filter lately.
@@ -110,7 +111,6 @@ impl FragmentScan {
             batches: VecDeque::new(),
             started: VecDeque::new(),
             waiting: parts.into_iter().map(part).collect(),
-            held: ctx.reservation(),
             is_new: true,
             rows_passed: 0,
             node: node.clone(),
@@ -146,18 +146,16 @@ impl FragmentScan {
         std::mem::take(&mut self.rows_passed)
     }
 
-    /// Charges the statement for the queued pages. Further parts start only if it has the memory.
+    /// Without memory to spare, the parts are read in turn by the consumer's task.
     fn start_tasks(&mut self, ctx: &Context) {
-        self.held.clear();
-        let has_memory = self.held.grow(self.started.iter().map(Prefetch::bytes).sum()).is_ok();
         let (env, memory) = (&ctx.shared.env, &ctx.shared.memory);
         let bytes_max = (memory.limit_bytes() / AHEAD_MEMORY_DIVISOR).clamp(1, AHEAD_BYTES_MAX);
-        while has_memory
-            && self.inline_pages == 0
+        while self.inline_pages == 0
             && self.started.len() < env.knobs().scan_tasks
+            && memory.used_bytes() + SPARE_BYTES_MIN <= memory.limit_bytes()
             && let Some(part) = self.waiting.pop_front()
         {
-            self.started.push_back(Prefetch::start(env, part, bytes_max));
+            self.started.push_back(Prefetch::start(env, part, memory.clone(), bytes_max as u32));
         }
     }
 }

@@ -325,7 +325,9 @@ impl Execution {
 
     async fn pull(&mut self, wanted: usize) -> SqlResult<Option<Vec<Row>>> {
         let changes_rows = self.changes_rows();
-        let Some(Running { root, ctx, demand }) = self.running.as_deref_mut() else { return Ok(None) };
+        // After an error or a cancellation the operators are dropped, which stops their tasks.
+        let Some(mut running) = self.running.take() else { return Ok(None) };
+        let Running { root, ctx, demand } = &mut *running;
         if let Some(demand) = demand {
             demand.set(wanted);
         }
@@ -336,11 +338,9 @@ impl Execution {
             // The root does not count changed rows if it only projects the RETURNING list of a nested write.
             Some(batch) if changes_rows => self.count += batch.len() as u64,
             Some(_) => {}
-            None => {
-                self.count = root.changed().unwrap_or(self.count);
-                self.running = None;
-            }
+            None => self.count = root.changed().unwrap_or(self.count),
         }
+        self.running = Some(running).filter(|_| batch.is_some());
         Ok(batch.map(|batch| batch.into_rows()))
     }
 }

@@ -3,31 +3,34 @@
 use std::sync::Arc;
 
 use catalog::{SqlError, SqlResult};
-use env::Env;
-use tokio::sync::{Semaphore, mpsc};
+use env::{Budget, Env, Reservation};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::part::{Page, Part};
 
 /// The task stops when this is dropped, which is how a statement is cancelled.
-pub struct Prefetch {
-    pages: mpsc::UnboundedReceiver<SqlResult<Option<Page>>>,
-    /// A permit for each byte that may still be queued.
-    room: Arc<Semaphore>,
-    bytes_max: usize,
+pub struct Prefetch(mpsc::UnboundedReceiver<SqlResult<Option<Queued>>>);
+
+/// A page with its shares of the statement's memory and of the queue.
+struct Queued {
+    page: Page,
+    _held: Reservation,
+    _room: OwnedSemaphorePermit,
 }
 
 impl Prefetch {
-    /// The task pauses when it has queued `bytes_max`, and has read one more page.
-    pub fn start(env: &Env, mut part: Part, bytes_max: usize) -> Prefetch {
+    /// The task queues up to `bytes_max`. A page for which `memory` has no room waits until the queue is empty.
+    pub fn start(env: &Env, mut part: Part, memory: Budget, bytes_max: u32) -> Prefetch {
         part.track_rest();
-        let ((sender, pages), room) = (mpsc::unbounded_channel(), Arc::new(Semaphore::new(bytes_max)));
-        let prefetch = Prefetch { pages, room: room.clone(), bytes_max };
+        let ((sender, receiver), room) = (mpsc::unbounded_channel(), Arc::new(Semaphore::new(bytes_max as usize)));
         env.spawn("scan fragment", async move {
             let read = async {
                 while let Some(page) = part.next().await? {
-                    let bytes = u32::try_from(page.bytes.min(bytes_max)).expect("a queue is smaller than 4 GiB");
-                    room.acquire_many(bytes).await.expect("it is never closed").forget();
-                    let _consumer_is_gone = sender.send(Ok(Some(page)));
+                    let mut held = memory.reservation();
+                    let bytes = u32::try_from(page.bytes).ok().filter(|_| held.grow(page.bytes).is_ok());
+                    let room = room.clone().acquire_many_owned(bytes.map_or(bytes_max, |bytes| bytes.min(bytes_max)));
+                    let queued = Queued { page, _held: held, _room: room.await.expect("it is never closed") };
+                    let _consumer_is_gone = sender.send(Ok(Some(queued)));
                     // A range on this node responds without suspending the task.
                     tokio::task::yield_now().await;
                 }
@@ -39,19 +42,12 @@ impl Prefetch {
                 end = read => drop(sender.send(end)),
             }
         });
-        prefetch
-    }
-
-    /// The memory of the queued pages.
-    pub fn bytes(&self) -> usize {
-        self.bytes_max - self.room.available_permits()
+        Prefetch(receiver)
     }
 
     /// `None` at the end.
     pub async fn next(&mut self) -> SqlResult<Option<Page>> {
         let lost = || SqlError::new(sqlstate::INTERNAL_ERROR, "the task of a scan ended without a result");
-        let page = self.pages.recv().await.ok_or_else(lost)??;
-        self.room.add_permits(page.as_ref().map_or(0, |page| page.bytes.min(self.bytes_max)));
-        Ok(page)
+        Ok(self.0.recv().await.ok_or_else(lost)??.map(|queued| queued.page))
     }
 }
