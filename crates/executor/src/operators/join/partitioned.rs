@@ -17,9 +17,9 @@ use crate::ordering::{RowOrder, Sorter};
 use crate::spill::{BLOCK_BYTES, Run, RunWriter, SpillFile, WorkMemory};
 use crate::{BATCH_ROWS, Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 
-/// The limits of the number of partitions. Each has a block in memory, so between them the estimated rows and the memory decide.
+/// The limits of the number of partitions. Each has a block in memory, so between them the memory decides.
 const PARTITIONS_MIN: usize = 32;
-const PARTITIONS_MAX: usize = 1024;
+const PARTITIONS_MAX: usize = 256;
 
 /// Rows that so many divisions have not separated have the same key. They must fit into memory.
 pub const LEVELS_MAX: u64 = 4;
@@ -34,7 +34,8 @@ pub async fn join(
 ) -> SqlResult<BoxOperator> {
     let file = SpillFile::create(ctx, &spec.meter)?;
     let mut memory = WorkMemory::new(ctx, &spec.meter);
-    let count = partitions(spec, read.len(), &mut memory);
+    let wanted = (memory.share() / 2 / BLOCK_BYTES).min(PARTITIONS_MAX);
+    let count = if wanted > PARTITIONS_MIN && memory.fits(wanted * BLOCK_BYTES) { wanted } else { PARTITIONS_MIN };
     let (mut rights, mut read) = (Partitioner::new(spec, &spec.right_keys, &file, count), read.into_iter());
     while let Some(batch) = read.next_batch(BATCH_ROWS) {
         rights.add(ctx, &batch).await?;
@@ -65,13 +66,6 @@ pub async fn join(
         sorter.push(ctx, batch).await?;
     }
     Ok(Box::new(sorter.finish(ctx, width).await?))
-}
-
-/// Enough partitions that each has half of the right rows that have filled the memory, so that none is divided again.
-fn partitions(spec: &JoinSpec, rows_in_memory: usize, memory: &mut WorkMemory) -> usize {
-    let estimate = if spec.level == 0 { (2.0 * spec.node.right.rows / rows_in_memory as f64) as usize } else { 0 };
-    let wanted = estimate.min(memory.share() / 2 / BLOCK_BYTES).min(PARTITIONS_MAX);
-    if wanted > PARTITIONS_MIN && memory.fits(wanted * BLOCK_BYTES) { wanted } else { PARTITIONS_MIN }
 }
 
 /// Whether the optimiser may have removed a sort above the join, because the left input has the order.
