@@ -25,7 +25,7 @@ QUERIES: dict[str, tuple[str, Callable[[int], int]]] = {
 
 
 def transactions(c: Comparison) -> None:
-    """pgbench at --scale and at ten times that. Unmeasured reads, half a second for each unit of scale, warm the caches."""
+    """pgbench at --scale and at ten times that. Reads warm the caches for half a second per unit of scale."""
     cairn, seconds = c.servers[1], c.options.seconds * c.options.rounds
     rates = []
     for scale in (c.options.scale, FACTOR * c.options.scale):
