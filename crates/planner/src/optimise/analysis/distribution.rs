@@ -57,7 +57,7 @@ impl ColumnStatistics {
 }
 
 /// A number, or a time in microseconds. Time zones are ignored.
-fn scalar(value: &Datum) -> Option<f64> {
+pub(super) fn scalar(value: &Datum) -> Option<f64> {
     Some(match value {
         Datum::Int2(value) => f64::from(*value),
         Datum::Int4(value) => f64::from(*value),
@@ -66,6 +66,7 @@ fn scalar(value: &Datum) -> Option<f64> {
         Datum::Float8(value) => *value,
         Datum::Numeric(value) => value.to_f64_lossy(),
         Datum::Date(days) => f64::from(*days) * MICROS_PER_DAY,
+        Datum::Interval(length) => length.comparison_micros() as f64,
         _ => return None,
     })
 }

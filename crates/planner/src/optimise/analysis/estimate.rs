@@ -4,9 +4,10 @@ use expr::{Datum, Expr, SqlType};
 
 use super::indexes::{TableScan, is_key};
 use super::sargs::plain_column;
-use super::selectivity::{Estimator, FUNCTION_ROWS, UNKNOWN_COUNT, VIRTUAL_ROWS, table_rows};
+use super::selectivity::{Estimator, UNKNOWN_COUNT, VIRTUAL_ROWS, table_rows};
+use super::set_functions::{ROWS_IN_FROM, ROWS_IN_SELECT, rows_of_calls};
 use crate::plan::expression::columns;
-use crate::plan::{ApplyKind, Join, JoinKind, KeyRanges, Node, Plan, SetKind, deeper};
+use crate::plan::{ApplyKind, Join, JoinKind, KeyRanges, Node, Plan, SetExpr, SetKind, deeper};
 
 /// The rows that a search of inverted indexes is assumed to find. If it finds too many, the executor reads the table.
 pub const INVERTED_ROWS: f64 = 20.0;
@@ -30,13 +31,16 @@ impl Estimator<'_> {
             Node::Values { rows } => rows.len() as f64,
             Node::Scan(scan) => self.scan_rows(TableScan { scan, ids: &plan.ids }).max(1.0),
             Node::VirtualScan { filter, .. } => (VIRTUAL_ROWS * self.optional(filter.as_ref())).max(1.0),
-            Node::FunctionScan { .. } | Node::CteScan { .. } => FUNCTION_ROWS,
+            Node::FunctionScan { calls, .. } => rows_of_calls(calls, ROWS_IN_FROM),
+            Node::CteScan { id } => self.sources.cte_rows(*id),
             Node::Filter { input, condition } => (rows(input) * self.selectivity(condition)).max(1.0),
             Node::Project { input, .. }
             | Node::Barrier { input }
             | Node::Window { input, .. }
             | Node::LockRows { input, .. } => rows(input),
-            Node::ProjectSet { input, .. } => rows(input) * 10.0,
+            Node::ProjectSet { input, exprs } => {
+                rows(input) * rows_of_calls(exprs.iter().filter_map(SetExpr::call), ROWS_IN_SELECT)
+            }
             Node::Join(join) => self.join_rows(join, rows(&join.left), rows(&join.right)),
             Node::LookupJoin { input, kind, scan, condition } => {
                 let (outer, each) = (rows(input), self.scan_rows(TableScan { scan, ids: &plan.ids }));

@@ -9,6 +9,7 @@ pub mod indexes;
 pub mod nulls;
 pub mod sargs;
 pub mod selectivity;
+mod set_functions;
 pub mod sides;
 pub mod simplify;
 pub mod slots;

@@ -3,6 +3,7 @@
 //! A condition on an analysed column is looked up in its statistics. Any other gets a constant that depends on its shape.
 //! Conditions are assumed to be independent, except the two bounds of one column and the columns of one join key.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catalog::ColumnId;
@@ -11,13 +12,14 @@ use smallvec::SmallVec;
 
 use super::indexes::{TableScan, is_key};
 use super::sargs::{conditions_of, is_scan_constant, without_widening};
+use super::set_functions::{ROWS_IN_FROM, rows_of_calls};
 use crate::plan::{KeyBound, KeyMatch, Node, Plan, Scan, deeper, like_prefix};
 use crate::statistics::{ColumnStatistics, TableStatistics};
 
-/// The assumed size of a table without statistics, of a system view, and of the result of a function or a CTE.
+/// The assumed size of a table without statistics, of a system view, and of a CTE in a plan without statistics.
 const TABLE_ROWS: f64 = 10_000.0;
 pub const VIRTUAL_ROWS: f64 = 500.0;
-pub const FUNCTION_ROWS: f64 = 1000.0;
+const CTE_ROWS: f64 = 1000.0;
 
 /// The selectivities of conditions without statistics.
 pub const EQUALITY: f64 = 0.005;
@@ -48,9 +50,19 @@ pub struct Estimator<'e> {
     pub eval: &'e EvalContext<'e>,
 }
 
-/// By column id, the table column that it comes from. Empty if no table of the plan has statistics.
+/// Where the columns and the CTE rows of a plan come from. Empty if no table of the plan has statistics.
 #[derive(Clone, Default)]
-pub struct Sources(Vec<Option<Source>>);
+pub struct Sources {
+    /// By column id.
+    columns: Vec<Option<Source>>,
+    ctes: BTreeMap<usize, CteSource>,
+}
+
+#[derive(Clone)]
+struct CteSource {
+    rows: f64,
+    columns: Vec<Option<Source>>,
+}
 
 #[derive(Clone)]
 struct Source {
@@ -75,21 +87,34 @@ pub fn column_statistics(scan: &Scan, column: ColumnId) -> Option<&ColumnStatist
 }
 
 impl Sources {
-    pub fn of(plan: &Plan) -> Sources {
+    pub fn of(plan: &Plan, eval: &EvalContext<'_>) -> Sources {
         let mut sources = Sources::default();
         if plan.nodes().any(|node| node.scan().is_some_and(|scan| scan.statistics.is_some())) {
-            sources.add(plan);
+            sources.add(plan, eval);
         }
         sources
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.columns.is_empty()
     }
 
-    fn add(&mut self, plan: &Plan) {
-        plan.node.input_list().into_iter().for_each(|input| deeper(|| self.add(input)));
+    pub fn cte_rows(&self, id: usize) -> f64 {
+        self.ctes.get(&id).map_or(CTE_ROWS, |cte| cte.rows)
+    }
+
+    fn add(&mut self, plan: &Plan, eval: &EvalContext<'_>) {
+        let ctes = if let Node::With { ctes, .. } = &plan.node { &ctes[..] } else { &[] };
+        for (number, input) in plan.node.input_list().into_iter().enumerate() {
+            deeper(|| self.add(input, eval));
+            if let Some(cte) = ctes.get(number) {
+                let rows = Estimator { sources: self, eval }.rows(input);
+                let columns = input.outputs().iter().map(|column| self.of_expr(&column.expr()).cloned()).collect();
+                self.ctes.insert(cte.id, CteSource { rows, columns });
+            }
+        }
         match &plan.node {
+            Node::CteScan { id } => self.add_cte_scan(*id, &plan.ids),
             Node::Scan(scan) => self.add_scan(scan, &plan.ids),
             Node::Project { exprs, .. } | Node::Aggregate { keys: exprs, .. } => {
                 plan.ids.iter().zip(exprs).for_each(|(id, expr)| self.define(*id, expr));
@@ -97,8 +122,18 @@ impl Sources {
             Node::Append(append) => self.add_append(&append.inputs, &plan.ids),
             Node::Values { rows } => self.add_unique(&plan.ids, rows.len() as f64),
             Node::VirtualScan { .. } => self.add_unique(&plan.ids, VIRTUAL_ROWS),
-            Node::FunctionScan { .. } => self.add_unique(&plan.ids, FUNCTION_ROWS),
+            Node::FunctionScan { calls, .. } => self.add_unique(&plan.ids, rows_of_calls(calls, ROWS_IN_FROM)),
             _ => {}
+        }
+    }
+
+    /// The first reader of a CTE shares its column ids, which have their sources already.
+    fn add_cte_scan(&mut self, cte: usize, ids: &[usize]) {
+        let columns = self.ctes.get(&cte).map(|cte| cte.columns.clone()).unwrap_or_default();
+        for (id, source) in ids.iter().zip(columns) {
+            if let Some(source) = source.filter(|_| self.columns.get(*id).is_none_or(Option::is_none)) {
+                self.set(*id, Source { scan: ids[0], ..source });
+            }
         }
     }
 
@@ -152,20 +187,20 @@ impl Sources {
 
     /// Records that a column has only one value, because a condition of its scan says so.
     pub fn fix(&mut self, id: usize) {
-        if let Some(Some(source)) = self.0.get_mut(id) {
+        if let Some(Some(source)) = self.columns.get_mut(id) {
             source.distinct = 1.0;
         }
     }
 
     fn set(&mut self, id: usize, source: Source) {
-        self.0.resize(self.0.len().max(id + 1), None);
-        self.0[id] = Some(source);
+        self.columns.resize(self.columns.len().max(id + 1), None);
+        self.columns[id] = Some(source);
     }
 
     /// Casts among numbers, among times and among strings are looked through. They seldom change the distribution.
     fn of_expr(&self, expr: &Expr) -> Option<&Source> {
         match without_widening(expr) {
-            Expr::Column { index, .. } => self.0.get(*index)?.as_ref(),
+            Expr::Column { index, .. } => self.columns.get(*index)?.as_ref(),
             Expr::Cast { arg, ty, .. } if arg.ty().category() == ty.category() && is_scalar(ty.category()) => {
                 self.of_expr(arg)
             }

@@ -68,7 +68,7 @@ fn simplify(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
 
 /// Traces columns to their tables. It runs again once decorrelation has added columns.
 fn find_statistics(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
-    cx.sources = Sources::of(plan);
+    cx.sources = Sources::of(plan, &cx.hints.eval);
     Ok(())
 }
 
