@@ -93,6 +93,13 @@ impl Reservation {
         self.bytes
     }
 
+    /// Releases up to `bytes`.
+    pub fn shrink(&mut self, bytes: usize) {
+        let bytes = bytes.min(self.bytes);
+        self.bytes -= bytes;
+        self.budget.give_back(bytes);
+    }
+
     /// Releases all bytes after a spill. The reservation stays usable.
     pub fn clear(&mut self) {
         self.budget.give_back(std::mem::take(&mut self.bytes));
@@ -121,6 +128,8 @@ mod tests {
         assert_eq!((node.used_bytes(), statement.used_bytes()), (50, 50));
         let mut other = node.child(100).reservation();
         assert!(other.grow(51).is_err_and(|error| error.is_shared));
+        held.shrink(30);
+        assert_eq!((held.bytes(), node.used_bytes()), (20, 20));
         drop(held);
         assert_eq!(node.used_bytes(), 0);
     }

@@ -6,10 +6,13 @@ mod sorter;
 use std::cmp::Ordering;
 
 use catalog::SqlResult;
-use expr::{Datum, Row, SortKey, SqlType, compare};
+use expr::{Datum, SortKey, SqlType, compare};
 
 pub use self::sorter::{Sorted, Sorter};
-use crate::context::Context;
+use crate::{Batch, Context};
+
+/// The abbreviated key of a row, and the index of the row or of its cursor.
+pub type Entry = (u64, usize);
 
 /// Compares rows by some of their columns.
 #[derive(Clone)]
@@ -45,6 +48,12 @@ impl RowOrder {
         RowOrder(vec![ColumnOrder { position, ty, descending: false, nulls_first: false }])
     }
 
+    /// This order, with its ties broken by `next`.
+    pub fn then(mut self, next: RowOrder) -> RowOrder {
+        self.0.extend(next.0);
+        self
+    }
+
     pub fn compare(&self, a: &[Datum], b: &[Datum]) -> Ordering {
         let mut columns = self.0.iter().map(|column| column.compare(&a[column.position], &b[column.position]));
         columns.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
@@ -55,9 +64,11 @@ impl RowOrder {
         self.0.first().map_or(0, |column| column.abbreviation(&row[column.position]))
     }
 
-    /// Sorts `(key, item)` pairs by key. The sort is stable and can be cancelled.
-    pub async fn sort<T: Send>(&self, ctx: &Context, entries: Vec<(Row, T)>) -> SqlResult<Vec<(Row, T)>> {
-        merge_sort::sorted(ctx, entries, |(a, _), (b, _)| self.compare(a, b)).await
+    /// An entry for each row, in order. The sort is stable and can be cancelled.
+    pub async fn sort(&self, ctx: &Context, rows: &Batch) -> SqlResult<Vec<Entry>> {
+        let entries = (0..rows.len()).map(|index| (self.abbreviation(rows.row(index)), index)).collect();
+        let compare = |a: &Entry, b: &Entry| a.0.cmp(&b.0).then_with(|| self.compare(rows.row(a.1), rows.row(b.1)));
+        merge_sort::sorted(ctx, entries, compare).await
     }
 }
 

@@ -114,6 +114,11 @@ impl KeyIndex {
     pub fn clear(&mut self) {
         *self = KeyIndex::new(std::mem::take(&mut self.types));
     }
+
+    /// Moves the keys out, and leaves an empty index.
+    pub fn take(&mut self) -> KeyIndex {
+        std::mem::replace(self, KeyIndex::new(self.types.clone()))
+    }
 }
 
 #[cfg(test)]

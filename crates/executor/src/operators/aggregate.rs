@@ -2,13 +2,16 @@
 //!
 //! Groups are kept in a hash table. If the rows of each group are adjacent, all but the last group are returned after each
 //! batch. Otherwise the table is returned at the end; once it fills the memory, rows of new groups are sorted by key, and
-//! are then aggregated as adjacent rows.
+//! are then aggregated as adjacent rows. If the states in a full table still grow, as that of `array_agg` does, its groups are
+//! [suspended] and their further rows are sorted too. A single group spills the [arguments] of DISTINCT and ORDER BY.
 //!
 //! Without keys there is exactly one group, even for an empty input. Grouping sets are computed in one pass: a row joins one
 //! group of each set, with NULL for the keys that the set omits and the set's number as a further key.
 
+mod arguments;
 mod groups;
 mod state;
+mod suspended;
 mod transition;
 
 use catalog::SqlResult;
@@ -73,11 +76,11 @@ impl Aggregation {
         let types = keys.iter().map(Expr::ty).chain(grouping_sets.iter().map(|_| SqlType::INT8)).collect();
         let mut groups = Groups::new(ctx, types, keys.len(), calls, evaluator, partial.is_some());
         match &*grouping_sets {
-            None if keys.is_empty() => groups.create(ctx, &[])?,
+            None if keys.is_empty() => groups.create(&[])?,
             None => {}
             Some(sets) => {
                 for (number, _) in sets.iter().enumerate().filter(|(_, set)| set.is_empty()) {
-                    groups.create(ctx, &key_in_set(&vec![Datum::Null; keys.len()], number, &[]).collect::<Vec<_>>())?;
+                    groups.create(&key_in_set(&vec![Datum::Null; keys.len()], number, &[]).collect::<Vec<_>>())?;
                 }
             }
         }
@@ -112,8 +115,14 @@ impl Running {
                 return Ok(Some(batch));
             }
             let Some(input) = &mut self.input else {
-                self.memory.release();
-                let Some(overflow) = self.overflow.take() else { return Ok(None) };
+                if !self.groups.has_suspended() {
+                    self.memory.release();
+                }
+                let Some(overflow) = self.overflow.take() else {
+                    let Some(rest) = self.groups.take_suspended() else { return Ok(None) };
+                    self.finished = rest;
+                    continue;
+                };
                 let sorted = Box::pin(overflow.finish(ctx, self.input_width + self.spilled_keys)).await?;
                 self.input = Some(Box::new(sorted));
                 self.keys_at = if self.spilled_keys > 0 { Some(self.input_width) } else { self.keys_at };
@@ -128,7 +137,7 @@ impl Running {
     }
 
     async fn add_batch(&mut self, ctx: &Context, rows: &Batch) -> SqlResult<()> {
-        let sets = self.grouping_sets.clone();
+        let (sets, state_bytes) = (self.grouping_sets.clone(), self.groups.state_bytes());
         match (self.keys_at, &*sets) {
             (Some(at), _) => self.add(ctx, rows, &rows.columns(at..at + self.groups.key_width())).await?,
             (None, None) => self.add(ctx, rows, &self.evaluator.batch(ctx, &self.keys, rows).await?).await?,
@@ -143,7 +152,20 @@ impl Running {
         }
         if self.is_ordered {
             self.finished = self.groups.take_all_but_last();
-        } else if self.overflow.is_none() && !self.keys.is_empty() && !self.memory.fits(self.groups.bytes()) {
+        }
+        self.limit_memory(ctx, self.groups.state_bytes() > state_bytes).await
+    }
+
+    async fn limit_memory(&mut self, ctx: &Context, have_states_grown: bool) -> SqlResult<()> {
+        if self.is_ordered || self.keys.is_empty() {
+            if have_states_grown && !self.groups.fits(&mut WorkMemory::new(ctx, &self.meter)) {
+                Box::pin(self.groups.spill_arguments(ctx, &self.meter)).await?;
+            }
+        } else if self.overflow.is_some() {
+            if have_states_grown {
+                self.groups.suspend(ctx);
+            }
+        } else if !self.groups.fits(&mut self.memory) {
             let order = RowOrder::by_column(self.input_width + self.spilled_keys, SqlType::BYTEA);
             self.overflow = Some(Sorter::new(ctx, order, &self.meter));
         }

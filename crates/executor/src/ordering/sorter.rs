@@ -3,7 +3,8 @@
 use catalog::SqlResult;
 use expr::Row;
 
-use super::{RowOrder, merge_sort};
+use super::{Entry, RowOrder};
+use crate::batch::BATCH_BYTES;
 use crate::spill::{Meter, Run, SpillFile, WorkMemory};
 use crate::{BATCH_ROWS, Batch, Context, NextBatch, Operator};
 
@@ -11,8 +12,8 @@ use crate::{BATCH_ROWS, Batch, Context, NextBatch, Operator};
 const FAN_IN_MIN: usize = 64;
 const FAN_IN_MAX: usize = 1024;
 
-/// The abbreviated key of a row, and the index of the row or of its cursor.
-type Entry = (u64, usize);
+/// The most memory that the blocks of a merge take if the statement has none to spare. With long rows, it lowers the fan-in.
+const UNCHARGED_BYTES_MAX: usize = 8 << 20;
 
 pub struct Sorter {
     order: RowOrder,
@@ -85,8 +86,9 @@ impl Sorter {
             Some(file) => {
                 self.spill(ctx).await?;
                 let wanted = self.runs.len().min(self.memory.share() / self.block_bytes).min(FAN_IN_MAX);
-                let is_granted = wanted > FAN_IN_MIN && self.memory.fits(wanted * self.block_bytes);
-                let fan_in = if is_granted { wanted } else { FAN_IN_MIN };
+                let fan_in_min = (UNCHARGED_BYTES_MAX / self.block_bytes).clamp(2, FAN_IN_MIN);
+                let is_granted = wanted > fan_in_min && self.memory.fits(wanted * self.block_bytes);
+                let fan_in = if is_granted { wanted } else { fan_in_min };
                 while self.runs.len() > fan_in {
                     self.merge_runs(ctx, &file, fan_in).await?;
                 }
@@ -98,10 +100,7 @@ impl Sorter {
 
     /// The first `limit` of the rows in memory.
     async fn sort(&self, ctx: &Context) -> SqlResult<Vec<Entry>> {
-        let (order, rows) = (&self.order, &self.rows);
-        let entries = (0..rows.len()).map(|index| (order.abbreviation(rows.row(index)), index)).collect();
-        let compare = |a: &Entry, b: &Entry| a.0.cmp(&b.0).then_with(|| order.compare(rows.row(a.1), rows.row(b.1)));
-        let mut entries = merge_sort::sorted(ctx, entries, compare).await?;
+        let mut entries = self.order.sort(ctx, &self.rows).await?;
         entries.truncate(self.limit);
         Ok(entries)
     }
@@ -209,12 +208,13 @@ impl Merge {
     }
 
     fn next(&mut self, rows_max: usize, width: usize) -> SqlResult<Batch> {
-        let mut batch = Batch::default();
+        let (mut batch, mut bytes) = (Batch::default(), 0);
         while batch.len() < rows_max
+            && bytes < BATCH_BYTES
             && let Some((_, index)) = self.queue.pop()
         {
             let cursor = &mut self.cursors[index];
-            batch.push(cursor.block.take_row(cursor.position).take(width));
+            batch.push(cursor.block.take_row(cursor.position).take(width).inspect(|it| bytes += it.heap_bytes()));
             cursor.position += 1;
             self.enqueue(index)?;
         }

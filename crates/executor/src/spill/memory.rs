@@ -53,25 +53,26 @@ impl WorkMemory {
 
     /// Charges the operator for `bytes` in all, or returns false if it should spill.
     pub fn fits(&mut self, bytes: usize) -> bool {
-        self.meter.note_memory(bytes);
-        bytes <= self.share() && self.require(bytes).is_ok()
+        self.fits_beside(bytes, 0)
+    }
+
+    /// Like [`WorkMemory::fits`], for an operator that has also `reserved` some bytes by itself.
+    pub fn fits_beside(&mut self, bytes: usize, reserved: usize) -> bool {
+        self.meter.note_memory(bytes + reserved);
+        // The share is already smaller by half of them.
+        bytes + reserved / 2 <= self.share() && self.require(bytes).is_ok()
     }
 
     /// Charges the operator for `bytes` in all, for rows that it cannot spill.
     pub fn require(&mut self, bytes: usize) -> SqlResult<()> {
         self.meter.note_memory(bytes);
-        if bytes < self.held.bytes() {
-            self.held.clear();
-        }
+        self.held.shrink(self.held.bytes().saturating_sub(bytes));
         Ok(self.held.grow(bytes - self.held.bytes())?)
     }
 
     /// Reduces the charge to the share of `left` rows among `rows`.
     pub fn scale(&mut self, left: usize, rows: usize) {
-        let bytes = self.held.bytes() / rows.max(1) * left;
-        self.held.clear();
-        // Another statement may take the bytes in between. The rows are in memory either way.
-        let _exceeded = self.held.grow(bytes);
+        self.held.shrink(self.held.bytes() - self.held.bytes() / rows.max(1) * left);
     }
 
     pub fn release(&mut self) {

@@ -134,6 +134,13 @@ impl Accumulator {
         Ok(Accumulator { state, argument: arguments[0], result })
     }
 
+    /// Tells an ordered-set aggregate how many rows will follow whose last argument is not NULL. Others need not know.
+    pub fn expect_values(&mut self, count: usize) {
+        if let State::OrderedSet(set) = &mut self.state {
+            set.expect_values(count);
+        }
+    }
+
     /// Accumulates the arguments of one row.
     pub fn update(&mut self, args: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<()> {
         let first = args.first().unwrap_or(&Datum::Null);
@@ -144,7 +151,7 @@ impl Accumulator {
                 elements.push(first.clone());
             }
             State::Document(document) => document.add(args, ctx)?,
-            State::OrderedSet(set) => set.add(args),
+            State::OrderedSet(set) => set.add(args, self.result),
             _ if first.is_null() => {}
             State::Fold { value: value @ Datum::Null, .. } => *value = first.clone(),
             State::Fold { value, transition } => {
@@ -376,7 +383,6 @@ impl Accumulator {
             State::Text { text } => text.as_ref().map_or(0, String::len),
             State::Bytes { bytes } => bytes.as_ref().map_or(0, Vec::len),
             State::Array { bytes, .. } | State::Collected { bytes, .. } => *bytes,
-            State::OrderedSet(set) => set.bytes(),
             State::Document(document) => document.bytes(),
             State::Extreme { best, .. } => best.heap_bytes(),
             _ => 0,

@@ -9,8 +9,10 @@ use expr::{Aggregate, Datum, SqlType};
 
 use super::Transition;
 use super::state::AggregateState;
+use super::suspended::Suspended;
 use crate::batch::Rows;
 use crate::expressions::{Evaluator, chunks};
+use crate::spill::{Meter, WorkMemory};
 use crate::{BATCH_ROWS, Batch, Context, PlanRef, datum_bytes};
 
 pub struct Groups {
@@ -21,13 +23,15 @@ pub struct Groups {
     keys: Batch,
     /// The leading columns of a key that are part of the output.
     shown_keys: usize,
-    key_bytes: usize,
+    /// The memory of the keys, and of the states before their first row.
+    fixed_bytes: usize,
     /// The state with which each call begins; empty before the first group.
     initial: Vec<Transition>,
     /// One for each call, group after group.
     states: Vec<AggregateState>,
-    /// What the states have allocated. It cannot be spilled.
+    /// What the states have allocated.
     held: Reservation,
+    suspended: Option<Box<Suspended>>,
 }
 
 /// How a row changes the states of its group.
@@ -70,10 +74,11 @@ impl Groups {
             index,
             keys,
             shown_keys,
-            key_bytes: 0,
+            fixed_bytes: 0,
             initial: Vec::new(),
             states: Vec::new(),
             held,
+            suspended: None,
         }
     }
 
@@ -81,27 +86,66 @@ impl Groups {
         self.index.width()
     }
 
-    pub fn bytes(&self) -> usize {
-        self.index.bytes() + self.key_bytes + self.states.len() * size_of::<AggregateState>()
+    /// Charges the table to `memory`, or returns false if it should not grow further.
+    pub fn fits(&self, memory: &mut WorkMemory) -> bool {
+        memory.fits_beside(self.index.bytes() + self.fixed_bytes, self.held.bytes())
+    }
+
+    /// What the states have allocated.
+    pub fn state_bytes(&self) -> usize {
+        self.held.bytes()
     }
 
     /// Makes sure that a group exists, even if no row joins it.
-    pub fn create(&mut self, ctx: &Context, key: &[Datum]) -> SqlResult<()> {
-        self.group_of(ctx, key).map(drop)
+    pub fn create(&mut self, key: &[Datum]) -> SqlResult<()> {
+        self.group_of(key).map(drop)
     }
 
-    fn group_of(&mut self, ctx: &Context, key: &[Datum]) -> SqlResult<usize> {
+    fn group_of(&mut self, key: &[Datum]) -> SqlResult<usize> {
         let (group, is_new) = self.index.insert(key);
-        if is_new {
-            self.keys.push_parts(&[key]);
-            self.key_bytes += key.iter().map(datum_bytes).sum::<usize>();
-            if self.initial.is_empty() {
-                self.initial = self.calls.iter().map(Transition::new).collect::<SqlResult<_>>()?;
-            }
-            let calls = self.calls.iter().zip(&self.initial);
-            self.states.extend(calls.map(|(call, initial)| AggregateState::new(ctx, call, initial.clone())));
+        if !is_new {
+            return Ok(group);
         }
+        let states = self.states_of(group);
+        if let Some(key) = self.suspended.as_mut().and_then(|suspended| suspended.resume(key, &mut self.states)) {
+            self.keys.push_parts(&[key]);
+            self.held.grow(self.states[states].iter().map(AggregateState::bytes).sum())?;
+            return Ok(group);
+        }
+        if self.initial.is_empty() {
+            self.initial = self.calls.iter().map(Transition::new).collect::<SqlResult<_>>()?;
+        }
+        self.keys.push_parts(&[key]);
+        let calls = self.calls.iter().zip(&self.initial);
+        self.states.extend(calls.map(|(call, initial)| AggregateState::new(call, initial.clone())));
+        let states = self.states[states].iter().map(AggregateState::fixed_bytes);
+        self.fixed_bytes += key.iter().map(datum_bytes).chain(states).sum::<usize>();
         Ok(group)
+    }
+
+    /// Sets all groups aside. Each continues when a group with its key is next created.
+    pub fn suspend(&mut self, ctx: &Context) {
+        let (keys, states) = (std::mem::take(&mut self.keys), std::mem::take(&mut self.states));
+        let held = std::mem::replace(&mut self.held, ctx.reservation());
+        self.suspended = Some(Box::new(Suspended::new(self.index.take(), keys, states, held)));
+    }
+
+    pub fn has_suspended(&self) -> bool {
+        self.suspended.is_some()
+    }
+
+    /// Ends the suspended groups that have not continued.
+    pub fn take_suspended(&mut self) -> Option<Finished> {
+        let (keys, states) = self.suspended.take()?.into_rest();
+        Some(Finished { keys: keys.into_iter(), states: states.into_iter() })
+    }
+
+    /// Spills the arguments that DISTINCT and ORDER BY have kept. Each state gets a file, so this is for few groups.
+    pub async fn spill_arguments(&mut self, ctx: &Context, meter: &Meter) -> SqlResult<()> {
+        for (call, state) in self.calls.iter().cycle().zip(&mut self.states) {
+            state.spill(ctx, call, meter, &mut self.held).await?;
+        }
+        Ok(())
     }
 
     /// Adds rows to the groups of their keys. With `rejected` no group is created: a row that needs one is appended there,
@@ -120,7 +164,7 @@ impl Groups {
             for row in chunk {
                 match &mut rejected {
                     _ if self.index.width() == 0 => members.push((row, 0)),
-                    None => members.push((row, self.group_of(ctx, keys.row(row))?)),
+                    None => members.push((row, self.group_of(keys.row(row))?)),
                     Some((rejected, count)) => match self.index.find(keys.row(row)) {
                         Some(group) => members.push((row, group)),
                         None => {
@@ -168,9 +212,13 @@ impl Groups {
     }
 
     pub fn take_all(&mut self) -> Finished {
-        self.index.clear();
-        self.key_bytes = 0;
         self.held.clear();
+        self.take_groups()
+    }
+
+    fn take_groups(&mut self) -> Finished {
+        self.index.clear();
+        self.fixed_bytes = 0;
         Finished {
             keys: std::mem::take(&mut self.keys).into_iter(),
             states: std::mem::take(&mut self.states).into_iter(),
@@ -182,7 +230,8 @@ impl Groups {
         let Some(last) = self.keys.len().checked_sub(1).filter(|last| *last > 0) else { return Finished::default() };
         let (key, states) = (self.keys.row(last).to_vec(), self.states.split_off(self.states_of(last).start));
         self.keys.truncate(last);
-        let finished = self.take_all();
+        self.held.shrink(self.held.bytes().saturating_sub(states.iter().map(AggregateState::bytes).sum()));
+        let finished = self.take_groups();
         self.index.insert(&key);
         self.keys.push(key);
         self.states = states;

@@ -2,26 +2,32 @@
 
 use catalog::SqlResult;
 use env::Reservation;
-use expr::{Accumulator, Aggregate, Datum, Expr, Row};
+use expr::{Accumulator, Aggregate, Datum};
 
 use super::Transition;
+use super::arguments::Arguments;
+use crate::Context;
 use crate::expressions::Evaluator;
-use crate::hash_key::KeySet;
-use crate::ordering::RowOrder;
-use crate::{Context, row_bytes};
+use crate::spill::Meter;
 
 pub struct AggregateState {
     transition: Transition,
-    /// For DISTINCT: the arguments seen so far.
-    seen: Option<Box<KeySet>>,
-    /// For ORDER BY: the sort key and the arguments of each row, which are accumulated at the end.
-    unsorted: Vec<(Row, Row)>,
+    arguments: Option<Box<Arguments>>,
 }
 
 impl AggregateState {
-    pub fn new(ctx: &Context, call: &Aggregate, transition: Transition) -> AggregateState {
-        let seen = call.distinct.then(|| Box::new(KeySet::new(ctx, call.args.iter().map(Expr::ty))));
-        AggregateState { transition, seen, unsorted: Vec::new() }
+    pub fn new(call: &Aggregate, transition: Transition) -> AggregateState {
+        AggregateState { transition, arguments: Arguments::of(call) }
+    }
+
+    /// The memory of a state without rows.
+    pub fn fixed_bytes(&self) -> usize {
+        size_of::<AggregateState>() + self.arguments.as_deref().map_or(0, size_of_val)
+    }
+
+    /// The memory that its rows have added.
+    pub fn bytes(&self) -> usize {
+        self.transition.bytes() + self.arguments.as_deref().map_or(0, Arguments::bytes)
     }
 
     /// The state of a built-in aggregate.
@@ -45,30 +51,38 @@ impl AggregateState {
         {
             return Ok(());
         }
-        let args = evaluator.row(ctx, &call.args, row).await?;
-        if let Some(seen) = &mut self.seen
-            && !seen.insert(&args)?
-        {
+        let (args, before) = (evaluator.row(ctx, &call.args, row).await?, self.bytes());
+        if self.arguments.as_mut().is_some_and(|arguments| !arguments.admits(&args)) {
             return Ok(());
         }
-        if call.order_by.is_empty() {
-            let before = self.transition.bytes();
-            self.transition.update(ctx, &args).await?;
-            held.grow(self.transition.bytes().saturating_sub(before))?;
-        } else {
-            let key = evaluator.row(ctx, &call.order_by, row).await?;
-            held.grow(row_bytes(&key) + row_bytes(&args))?;
-            self.unsorted.push((key, args));
+        match self.arguments.as_mut().filter(|arguments| arguments.are_postponed(call)) {
+            Some(arguments) => arguments.keep(args, evaluator.row(ctx, &call.order_by, row).await?),
+            None => self.transition.update(ctx, &args).await?,
         }
+        match self.bytes().saturating_sub(before) {
+            0 => Ok(()),
+            grown => Ok(held.grow(grown)?),
+        }
+    }
+
+    /// See [`Arguments::spill`].
+    pub async fn spill(
+        &mut self,
+        ctx: &Context,
+        call: &Aggregate,
+        meter: &Meter,
+        held: &mut Reservation,
+    ) -> SqlResult<()> {
+        let Some(arguments) = &mut self.arguments else { return Ok(()) };
+        let before = arguments.bytes();
+        arguments.spill(ctx, call, meter).await?;
+        held.shrink(before - arguments.bytes());
         Ok(())
     }
 
     pub async fn finish(mut self, ctx: &Context, call: &Aggregate) -> SqlResult<Datum> {
-        if !self.unsorted.is_empty() {
-            for (_, args) in RowOrder::new(&call.order_by).sort(ctx, self.unsorted).await? {
-                ctx.step().await?;
-                self.transition.update(ctx, &args).await?;
-            }
+        if let Some(arguments) = self.arguments {
+            arguments.finish(ctx, call, &mut self.transition).await?;
         }
         self.transition.finish(ctx).await
     }

@@ -1,4 +1,4 @@
-//! Counts the distinct values of a large input after a DISTINCT, which can spill to disk. An aggregate's own set cannot.
+//! Counts the distinct values of a large input after a DISTINCT, whose one hash table is cheaper than a set for each group.
 //!
 //! `SELECT k, count(DISTINCT x) FROM t GROUP BY k` becomes `SELECT k, count(x) FROM (SELECT DISTINCT k, x FROM t) GROUP BY k`.
 
