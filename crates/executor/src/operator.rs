@@ -107,6 +107,12 @@ impl BufferedInput {
         Ok(self.buffered.next_batch(rows_max))
     }
 
+    /// Makes `rows` the next to be read. The current batch must have been consumed.
+    pub fn put_back(&mut self, rows: Batch) {
+        debug_assert!(self.is_drained());
+        self.buffered = rows.into_iter();
+    }
+
     /// Buffers one more batch, which later reads return; `None` at the end.
     pub async fn read_ahead(&mut self, ctx: &Context) -> SqlResult<Option<&Batch>> {
         let Some(batch) = self.operator.next(ctx).await? else { return Ok(None) };

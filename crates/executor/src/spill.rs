@@ -13,7 +13,7 @@ use txn::Scratch;
 
 pub use self::file::{BLOCK_BYTES, Run, RunWriter, SpillFile};
 pub use self::memory::{Meter, WorkMemory};
-pub use self::spool::{Spool, SpooledRow};
+pub use self::spool::{LastBlock, Spool, SpooledRow};
 
 /// Where a node's queries put temporary files, and how large these may be together.
 #[derive(Clone)]

@@ -2,19 +2,24 @@
 //!
 //! All hold right rows in memory and stream the left input. A hash join pairs a left row with the right rows that have
 //! the same key, a nested-loop join with all of them. A merge join is a hash join that holds a [section](merge) at a time.
+//! Right rows that do not fit are [partitioned], or else [spooled].
 
 mod key_filters;
 mod merge;
 mod partitioned;
+mod probe;
+mod spooled;
 mod table;
 
-use catalog::{SqlError, SqlResult};
+use catalog::SqlResult;
 use expr::fragment::KeyFilter;
 use expr::{Datum, Expr, Row, SqlType};
 use planner::plan::{self, JoinKind, Node};
 
 use self::key_filters::{KeyCollector, read_left_ahead};
-use self::merge::Sections;
+use self::merge::{Section, Sections};
+use self::probe::Probe;
+use self::spooled::SpooledTable;
 use self::table::JoinTable;
 use super::key_hint::{HINTED_KEYS_MAX, KeyHint};
 use super::{open_for, virtual_scan};
@@ -57,24 +62,16 @@ enum State {
     NotStarted,
     InMemory { table: Box<JoinTable>, memory: WorkMemory, sections: Option<Box<Sections>> },
     Partitioned(BoxOperator),
+    Spooled(Box<SpooledTable>),
     Done,
 }
 
-/// The left rows that are being joined.
-#[derive(Default)]
-struct Probe {
-    rows: Batch,
-    /// The keys of the rows before the first whose key fails, and that error.
-    keys: Batch,
-    failure: Option<SqlError>,
-    position: usize,
-    /// The rows before this one have all their matches in memory.
-    end: usize,
-    /// For the row at `position`, once it has been looked up: its next candidate, and whether one has matched.
-    current: Option<(Option<usize>, bool)>,
-}
-
 impl JoinSpec {
+    /// True if right rows without a match are returned.
+    fn returns_unmatched(&self) -> bool {
+        matches!(self.node.kind, JoinKind::Right | JoinKind::Full)
+    }
+
     fn key_types(&self) -> Vec<SqlType> {
         self.right_keys.iter().map(|key| key.ty()).collect()
     }
@@ -146,26 +143,27 @@ impl Join {
         }
         let mut memory = WorkMemory::new(ctx, &spec.meter);
         if let Some(mut sections) = Sections::of(spec) {
-            let table = Box::new(sections.read(ctx, spec, &mut *self.right, &mut memory).await?);
-            return Ok(State::InMemory { table, memory, sections: Some(Box::new(sections)) });
+            return match sections.read(ctx, spec, &mut *self.right, &mut memory).await? {
+                Section::Whole(table) => {
+                    Ok(State::InMemory { table: Box::new(table), memory, sections: Some(Box::new(sections)) })
+                }
+                Section::Partial(read) => {
+                    drop(memory);
+                    Box::pin(self.spill(ctx, read)).await
+                }
+            };
         }
-        let mut table = JoinTable::new(spec.key_types(), matches!(spec.node.kind, JoinKind::Right | JoinKind::Full));
+        let mut table = JoinTable::new(spec.key_types(), spec.returns_unmatched());
         let mut collector = if is_whole_input { KeyCollector::for_left(&spec.node) } else { KeyCollector::default() };
         while let Some(batch) = self.right.next(ctx).await? {
-            let can_partition = !spec.right_keys.is_empty() && spec.level < partitioned::LEVELS_MAX;
             // One batch is always accepted, so that a partition of that size needs no further division.
             let is_first = table.rows().is_empty();
             let keys = spec.evaluator.batch(ctx, &spec.right_keys, &batch).await?;
             table.append(batch, &keys);
             collector.add(&keys);
-            if !can_partition {
-                memory.require(table.bytes())?;
-            } else if !memory.fits(table.bytes()) && !is_first {
+            if !memory.fits(table.bytes()) && !is_first {
                 drop((memory, collector));
-                let joined = partitioned::join(ctx, spec, &mut self.left, table.into_rows(), &mut *self.right);
-                let joined = Box::pin(joined).await?;
-                self.left_memory = None;
-                return Ok(State::Partitioned(joined));
+                return Box::pin(self.spill(ctx, table.into_rows())).await;
             }
         }
         table.finish(ctx).await?;
@@ -178,19 +176,50 @@ impl Join {
         Ok(State::InMemory { table: Box::new(table), memory, sections: None })
     }
 
+    /// Continues with temporary files. The rows `read` of the right input have been consumed.
+    async fn spill(&mut self, ctx: &Context, read: Batch) -> SqlResult<State> {
+        let (spec, right) = (&self.spec, &mut *self.right);
+        if spec.right_keys.is_empty() || spec.level == partitioned::LEVELS_MAX {
+            return Ok(State::Spooled(Box::new(SpooledTable::read(ctx, spec, read, right).await?)));
+        }
+        let mut probe = std::mem::take(&mut self.probe);
+        self.left.put_back(probe.rows.split_off(probe.position));
+        let joined = partitioned::join(ctx, spec, &mut self.left, read, right).await?;
+        self.left_memory = None;
+        Ok(State::Partitioned(joined))
+    }
+
+    /// Joins some rows of the probe, or reads the next section for them.
+    async fn advance(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
+        let (spec, probe, condition) = (&self.spec, &mut self.probe, &mut self.condition);
+        let (table, memory, sections) = match &mut self.state {
+            State::InMemory { table, memory, sections } => (&mut **table, memory, sections),
+            State::Spooled(table) => {
+                return Box::pin(probe.join(ctx, &spec.node, probe.keys.len(), &mut **table, condition, output)).await;
+            }
+            _ => unreachable!("only a table is probed"),
+        };
+        let end = sections.as_ref().map_or(probe.keys.len(), |sections| sections.served(&probe.keys));
+        let Some(sections) = sections.as_mut().filter(|_| probe.position >= end) else {
+            return probe.join(ctx, &spec.node, end, table, condition, output).await;
+        };
+        match sections.read(ctx, spec, &mut *self.right, memory).await? {
+            Section::Whole(next) => *table = next,
+            Section::Partial(read) => {
+                // Frees the last section.
+                self.state = State::Done;
+                self.state = Box::pin(self.spill(ctx, read)).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Joins left rows until the batch is full or the demand is met.
     async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
-        let State::InMemory { table, memory, sections } = &mut self.state else { return Ok(()) };
-        let (spec, probe) = (&self.spec, &mut self.probe);
-        while !output.is_full() {
+        while !output.is_full() && matches!(self.state, State::InMemory { .. } | State::Spooled(_)) {
+            let (spec, probe) = (&self.spec, &mut self.probe);
             if probe.position < probe.keys.len() {
-                probe.end = sections.as_ref().map_or(probe.keys.len(), |sections| sections.served(&probe.keys));
-                match sections {
-                    Some(sections) if probe.position >= probe.end => {
-                        **table = sections.read(ctx, spec, &mut *self.right, memory).await?;
-                    }
-                    _ => probe.join(ctx, &spec.node, table, &mut self.condition, output).await?,
-                }
+                self.advance(ctx, output).await?;
                 continue;
             }
             probe.failure.take().map_or(Ok(()), Err)?;
@@ -200,46 +229,7 @@ impl Join {
             let Some(rows) = self.left.next(ctx, usize::MAX).await? else { break };
             let mut keys = Batch::default();
             let failure = spec.evaluator.extend(ctx, &spec.left_keys, &rows, &mut keys).await.err();
-            *probe = Probe { rows, keys, failure, position: 0, end: 0, current: None };
-        }
-        Ok(())
-    }
-}
-
-impl Probe {
-    /// Joins rows until the output is full or none is left.
-    async fn join(
-        &mut self,
-        ctx: &Context,
-        node: &plan::Join,
-        table: &mut JoinTable,
-        condition: &mut JoinCondition,
-        output: &mut Batch,
-    ) -> SqlResult<()> {
-        let (kind, left_width) = (node.kind, node.left.width());
-        while self.position < self.end && !output.is_full() {
-            ctx.step().await?;
-            let (left, carried) = self.rows.row(self.position).split_at(left_width);
-            let (next, has_match) =
-                self.current.get_or_insert_with(|| (table.first_candidate(self.keys.row(self.position)), false));
-            if let Some(candidate) = *next {
-                *next = table.candidate_after(candidate);
-                if condition.is_absent() || condition.holds(ctx, left, table.rows().row(candidate)).await? {
-                    *has_match = true;
-                    table.mark_returned(candidate);
-                    match kind.returns_right() {
-                        true => output.push_parts(&[left, table.rows().row(candidate), carried]),
-                        false => *next = None,
-                    }
-                }
-            }
-            if next.is_none() {
-                if let Some(nulls) = padding(kind, *has_match, node.right.width()) {
-                    let nulls = std::iter::repeat_n(Datum::Null, nulls);
-                    output.push(left.iter().cloned().chain(nulls).chain(carried.iter().cloned()));
-                }
-                (self.position, self.current) = (self.position + 1, None);
-            }
+            *probe = Probe { rows, keys, failure, position: 0, current: None };
         }
         Ok(())
     }
@@ -266,6 +256,7 @@ impl Operator for Join {
             let outcome = self.fill(ctx, &mut output).await;
             let batch = match (self.error.batch(output, outcome)?, &mut self.state) {
                 (None, State::InMemory { table, .. }) => table.unmatched(self.spec.node.left.width()),
+                (None, State::Spooled(table)) => table.unmatched(self.spec.node.left.width())?,
                 (None, State::Partitioned(joined)) => joined.next(ctx).await?,
                 (batch, _) => batch,
             };

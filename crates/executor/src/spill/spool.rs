@@ -9,6 +9,7 @@ use expr::Datum;
 use parking_lot::Mutex;
 
 use super::{Meter, RunWriter, SpillFile, WorkMemory};
+use crate::batch::BATCH_BYTES;
 use crate::{BATCH_ROWS, Batch, Context, datum_bytes};
 
 /// The budget is asked whenever the rows have grown by this much.
@@ -18,6 +19,7 @@ const CHARGE_BYTES: usize = 8 << 10;
 /// previous one.
 const CACHED_BYTES: usize = 2 << 20;
 
+#[derive(Default)]
 pub struct Spool {
     /// The first rows.
     written: Option<RunWriter>,
@@ -38,6 +40,10 @@ struct Cached {
     bytes: usize,
 }
 
+/// The block that one reader has used last, with the position of its first row.
+#[derive(Default)]
+pub struct LastBlock(Option<(usize, Arc<Batch>)>);
+
 pub enum SpooledRow<'s> {
     InMemory(&'s [Datum]),
     InBlock(Arc<Batch>, usize),
@@ -57,8 +63,16 @@ impl Deref for SpooledRow<'_> {
 
 impl Spool {
     pub fn new(meter: &Meter) -> Spool {
-        let (tail, cache) = (Batch::default(), Mutex::default());
-        Spool { written: None, tail, bytes: 0, charged: 0, memory: None, meter: meter.clone(), cache }
+        Spool { meter: meter.clone(), ..Spool::default() }
+    }
+
+    /// Rows that stay in memory, and that the caller accounts for.
+    pub fn in_memory(rows: Batch) -> Spool {
+        Spool { tail: rows, ..Spool::default() }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
     }
 
     pub fn len(&self) -> usize {
@@ -107,16 +121,31 @@ impl Spool {
         }
     }
 
+    /// Like [`Spool::row`], but faster for a reader that asks for neighbouring rows.
+    #[inline]
+    pub fn row_near<'r>(&'r self, position: usize, last: &'r mut LastBlock) -> SqlResult<&'r [Datum]> {
+        if let Some(index) = position.checked_sub(self.rows_written()) {
+            return Ok(self.tail.row(index));
+        }
+        let known = last.0.take().filter(|(first, rows)| (*first..first + rows.len()).contains(&position));
+        let (first, rows) = last.0.insert(known.map_or_else(|| self.block_with(position), Ok)?);
+        Ok(rows.row(position - *first))
+    }
+
     /// Copies the next rows from `position` on, and advances it past them. `None` at the end.
     pub fn batch_at(&self, position: &mut usize) -> SqlResult<Option<Batch>> {
-        let mut batch = Batch::default();
+        let (mut batch, mut bytes, mut last) = (Batch::default(), 0, LastBlock::default());
         for row in (*position..self.len()).take(BATCH_ROWS) {
-            batch.push_parts(&[&self.row(row)?]);
+            batch.push(self.row_near(row, &mut last)?.iter().inspect(|value| bytes += value.heap_bytes()).cloned());
+            if bytes >= BATCH_BYTES {
+                break;
+            }
         }
         *position += batch.len();
         Ok(batch.non_empty())
     }
 
+    /// The block that has the written row at `position`, and the position of its first row.
     fn block_with(&self, position: usize) -> SqlResult<(usize, Arc<Batch>)> {
         let cache = &mut *self.cache.lock();
         let found =

@@ -1,7 +1,8 @@
 //! The right input of a merge join.
 //!
 //! Both inputs ascend by one of the keys, so only the right rows around the current left row need to be in memory. They are
-//! read in sections that end between two values of that key, and each section is joined like a whole input.
+//! read in sections that end between two values of that key, and each section is joined like a whole input. From a section
+//! that does not fit into memory on, the join is a partitioned hash join.
 
 use catalog::SqlResult;
 use expr::{Datum, SqlType, compare};
@@ -19,10 +20,16 @@ pub struct Sections {
     next: (Batch, Batch),
 }
 
+pub enum Section {
+    Whole(JoinTable),
+    /// The rows that have been read of a section that is too large.
+    Partial(Batch),
+}
+
 impl Sections {
-    /// `None` for a join whose inputs are not sorted.
+    /// `None` for a join whose inputs are not sorted, or are partitions.
     pub fn of(spec: &JoinSpec) -> Option<Sections> {
-        let key = spec.node.equal.iter().position(|key| key.is_sorted)?;
+        let key = spec.node.equal.iter().position(|key| key.is_sorted).filter(|_| spec.level == 0)?;
         Some(Sections { key, ty: spec.right_keys[key].ty(), next: Default::default() })
     }
 
@@ -41,7 +48,7 @@ impl Sections {
         spec: &JoinSpec,
         right: &mut dyn Operator,
         memory: &mut WorkMemory,
-    ) -> SqlResult<JoinTable> {
+    ) -> SqlResult<Section> {
         let (mut table, (rows, keys)) = (JoinTable::new(spec.key_types(), false), std::mem::take(&mut self.next));
         table.append(rows, &keys);
         while self.next.0.is_empty()
@@ -54,9 +61,11 @@ impl Sections {
                 self.next = (rows.split_off(complete), keys.split_off(complete));
             }
             table.append(rows, &keys);
-            memory.require(table.bytes())?;
+            if !memory.fits(table.bytes()) && complete == 0 {
+                return Ok(Section::Partial(table.into_rows()));
+            }
         }
         table.finish(ctx).await?;
-        Ok(table)
+        Ok(Section::Whole(table))
     }
 }

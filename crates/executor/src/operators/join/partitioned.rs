@@ -9,7 +9,7 @@ use catalog::SqlResult;
 use expr::key_index::put_key;
 use expr::{Datum, Expr, SqlType};
 use foldhash::quality::FixedState;
-use planner::plan::{JoinKind, Node};
+use planner::plan::Node;
 
 use super::{Join, JoinSpec};
 use crate::operator::BufferedInput;
@@ -21,7 +21,7 @@ use crate::{BATCH_ROWS, Batch, BoxOperator, Context, Demand, NextBatch, Operator
 const PARTITIONS_MIN: usize = 32;
 const PARTITIONS_MAX: usize = 256;
 
-/// Rows that so many divisions have not separated have the same key. They must fit into memory.
+/// Rows that so many divisions have not separated have the same key. They are [spooled](super::spooled).
 pub const LEVELS_MAX: u64 = 4;
 
 /// Joins the inputs, of which the rows `read` of the right one have been consumed.
@@ -71,7 +71,7 @@ pub async fn join(
 /// Whether the optimiser may have removed a sort above the join, because the left input has the order.
 fn keeps_order(spec: &JoinSpec) -> bool {
     let has_order = |node: &Node| matches!(node, Node::Sort { .. }) || node.scan().is_some_and(|scan| scan.ordered);
-    !matches!(spec.node.kind, JoinKind::Right | JoinKind::Full) && spec.node.left.nodes().any(has_order)
+    !spec.returns_unmatched() && spec.node.left.nodes().any(has_order)
 }
 
 struct Partitioner<'s> {

@@ -9,6 +9,7 @@ use expr::{Datum, SqlType};
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 
+use super::probe::Candidates;
 use crate::hash_key::has_null;
 use crate::{BATCH_ROWS, Batch, Context};
 
@@ -126,8 +127,22 @@ impl JoinTable {
         Ok(())
     }
 
+    /// The next rows that matched no left row, null-extended on the left.
+    pub fn unmatched(&mut self, left_width: usize) -> Option<Batch> {
+        let (returned, mut batch) = (self.returned.as_ref()?, Batch::default());
+        while !batch.is_full() && self.unmatched_from < returned.len() {
+            if !returned[self.unmatched_from] {
+                batch.push(std::iter::repeat_n(Datum::Null, left_width).chain(self.rows.take_row(self.unmatched_from)));
+            }
+            self.unmatched_from += 1;
+        }
+        batch.non_empty()
+    }
+}
+
+impl Candidates for JoinTable {
     #[inline]
-    pub fn first_candidate(&mut self, key: &[Datum]) -> Option<usize> {
+    fn first_candidate(&mut self, key: &[Datum]) -> Option<usize> {
         match &mut self.index {
             Index::General { keys, chains } => keys.find(key).map(|chain| chains[chain].0),
             Index::Dense { min, firsts } => {
@@ -142,24 +157,17 @@ impl JoinTable {
         }
     }
 
-    pub fn candidate_after(&self, row: usize) -> Option<usize> {
+    fn candidate_after(&self, row: usize) -> Option<usize> {
         Some(self.next[row]).filter(|next| *next != NONE)
     }
 
-    pub fn mark_returned(&mut self, row: usize) {
-        self.returned.iter_mut().for_each(|returned| returned[row] = true);
+    #[inline]
+    fn values(&mut self, row: usize) -> SqlResult<Option<&[Datum]>> {
+        Ok(Some(self.rows.row(row)))
     }
 
-    /// The next rows that matched no left row, null-extended on the left.
-    pub fn unmatched(&mut self, left_width: usize) -> Option<Batch> {
-        let (returned, mut batch) = (self.returned.as_ref()?, Batch::default());
-        while !batch.is_full() && self.unmatched_from < returned.len() {
-            if !returned[self.unmatched_from] {
-                batch.push(std::iter::repeat_n(Datum::Null, left_width).chain(self.rows.take_row(self.unmatched_from)));
-            }
-            self.unmatched_from += 1;
-        }
-        batch.non_empty()
+    fn mark_returned(&mut self, row: usize) {
+        self.returned.iter_mut().for_each(|returned| returned[row] = true);
     }
 }
 
