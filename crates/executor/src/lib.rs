@@ -56,4 +56,4 @@ pub use row_format::{Formats, TableFormat};
 pub use row_locks::{OnNewer, rechecks_all};
 pub use row_places::RowPlaces;
 pub use scope::Scope;
-pub use spill::SpillSpace;
+pub use spill::{SpillSpace, Spool};

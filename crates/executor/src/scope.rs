@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catalog::SqlResult;
-use expr::Row;
 use planner::plan::Plan;
 
 use crate::batch::Batch;
@@ -33,7 +32,7 @@ struct Binding {
 
 enum Source {
     Cte(SharedCte),
-    WorkingTable(Arc<Vec<Row>>),
+    WorkingTable(Arc<Spool>),
 }
 
 pub(crate) type SharedCte = Arc<tokio::sync::Mutex<CteBuffer>>;
@@ -69,8 +68,8 @@ impl Scope {
     }
 
     /// A scope in which `Node::WorkingTable { id }` reads `rows`.
-    pub fn with_rows(&self, id: usize, rows: impl Into<Arc<Vec<Row>>>) -> Scope {
-        self.with(id, Source::WorkingTable(rows.into()))
+    pub fn with_rows(&self, id: usize, rows: Arc<Spool>) -> Scope {
+        self.with(id, Source::WorkingTable(rows))
     }
 
     pub(crate) fn with_cte(&self, id: usize, cte: SharedCte) -> Scope {
@@ -94,7 +93,7 @@ impl Scope {
         found.expect("a plan reads only CTEs that are in scope")
     }
 
-    pub(crate) fn working_table(&self, id: usize) -> Arc<Vec<Row>> {
+    pub(crate) fn working_table(&self, id: usize) -> Arc<Spool> {
         let found = self.sources(id).find_map(|source| match source {
             Source::WorkingTable(rows) => Some(rows.clone()),
             Source::Cte(_) => None,

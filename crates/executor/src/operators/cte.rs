@@ -8,11 +8,10 @@ use catalog::SqlResult;
 use planner::plan::{Node, Plan};
 
 use super::open_for;
-use crate::batch::copy_batch;
 use crate::plan_ref::node_part;
 use crate::scope::{CteBuffer, SharedCte};
 use crate::write::StatementWrites;
-use crate::{BoxOperator, Context, Demand, HeldRows, NextBatch, Operator, PlanRef, Scope, collect};
+use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope, Spool};
 
 pub struct With {
     body: BoxOperator,
@@ -22,7 +21,7 @@ pub struct With {
     writes: Option<StatementWrites>,
     demand: Demand,
     /// The rest of the body's rows, if it ran ahead of the consumer, and the position of the next one.
-    ahead: Option<(HeldRows, usize)>,
+    ahead: Option<(Box<Spool>, usize)>,
 }
 
 impl With {
@@ -74,11 +73,14 @@ impl Operator for With {
         NextBatch::new(async move {
             // A consumer that may stop early must not leave writes undone.
             if !self.modifying.is_empty() && self.demand.rows() < usize::MAX {
-                self.ahead = Some((collect(&mut *self.body, ctx).await?, 0));
+                let (rows, _) = self.ahead.insert(Default::default());
+                while let Some(batch) = self.body.next(ctx).await? {
+                    rows.append(ctx, batch)?;
+                }
                 self.finish_writes(ctx).await?;
             }
-            if let Some((held, position)) = &mut self.ahead {
-                return Ok(copy_batch(held.rows(), position));
+            if let Some((rows, position)) = &mut self.ahead {
+                return rows.batch_at(position);
             }
             let batch = self.body.next(ctx).await?;
             if batch.is_none() {

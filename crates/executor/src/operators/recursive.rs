@@ -2,12 +2,9 @@
 
 use std::sync::Arc;
 
-use env::Reservation;
-use expr::Row;
-
 use super::open_for;
-use crate::batch::copy_batch;
 use crate::hash_key::KeySet;
+use crate::spill::{Meter, Spool};
 use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
 pub struct Recursive {
@@ -18,9 +15,8 @@ pub struct Recursive {
     /// The current iteration; `None` at the end.
     iteration: Option<BoxOperator>,
     /// The output of the current iteration, which is the working table of the next one.
-    produced: Vec<Row>,
-    /// The charges for `produced` and for the working table.
-    held: [Option<Reservation>; 2],
+    produced: Spool,
+    meter: Meter,
     is_distinct: bool,
     seen: Option<KeySet>,
 }
@@ -35,14 +31,15 @@ impl Recursive {
         demand: &Demand,
     ) -> Recursive {
         let (step, scope, demand) = (plan.input(1), scope.clone(), demand.clone());
+        let meter = scope.meter(plan);
         Recursive {
             id,
             step,
             scope,
             demand,
             iteration: Some(base),
-            produced: Vec::new(),
-            held: [None, None],
+            produced: Spool::new(&meter),
+            meter,
             is_distinct,
             seen: None,
         }
@@ -57,8 +54,8 @@ impl Operator for Recursive {
                 let Some(mut batch) = iteration.next(ctx).await? else {
                     self.iteration = None;
                     if !self.produced.is_empty() {
-                        self.held = [None, self.held[0].take()];
-                        let scope = self.scope.with_rows(self.id, std::mem::take(&mut self.produced));
+                        let produced = std::mem::replace(&mut self.produced, Spool::new(&self.meter));
+                        let scope = self.scope.with_rows(self.id, Arc::new(produced));
                         self.iteration = Some(open_for(&self.step, &scope, &self.demand)?);
                     }
                     continue;
@@ -68,9 +65,7 @@ impl Operator for Recursive {
                     batch = batch.try_filter(|row| seen.insert(row))?;
                 }
                 if !batch.is_empty() {
-                    let bytes = batch.bytes() + batch.len() * size_of::<Row>();
-                    self.held[0].get_or_insert_with(|| ctx.reservation()).grow(bytes)?;
-                    self.produced.extend(batch.iter().map(<[_]>::to_vec));
+                    self.produced.append(ctx, batch.clone())?;
                     return Ok(Some(batch));
                 }
             }
@@ -81,18 +76,18 @@ impl Operator for Recursive {
 
 /// Reads rows that an enclosing operator has materialised.
 pub struct WorkingTable {
-    rows: Arc<Vec<Row>>,
+    rows: Arc<Spool>,
     position: usize,
 }
 
 impl WorkingTable {
-    pub fn new(rows: Arc<Vec<Row>>) -> WorkingTable {
+    pub fn new(rows: Arc<Spool>) -> WorkingTable {
         WorkingTable { rows, position: 0 }
     }
 }
 
 impl Operator for WorkingTable {
     fn next<'a>(&'a mut self, _ctx: &'a Context) -> NextBatch<'a> {
-        NextBatch::new(async move { Ok(copy_batch(&self.rows, &mut self.position)) })
+        NextBatch::new(async move { self.rows.batch_at(&mut self.position) })
     }
 }

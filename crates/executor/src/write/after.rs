@@ -3,6 +3,8 @@
 //! It runs in rounds when the statement ends. Referential actions write rows, whose events form the next round, so
 //! cascades proceed breadth first as in PostgreSQL. Statements inside a trigger have queues of their own.
 
+mod rows;
+
 use std::sync::Arc;
 
 use catalog::{SqlResult, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
@@ -10,6 +12,7 @@ use env::Reservation;
 use expr::{Oid, Row};
 use keyspace::Key;
 
+use self::rows::QueuedRows;
 use super::change::Change;
 use super::deferred::{Constraint, Work};
 use super::exclusion;
@@ -17,7 +20,7 @@ use super::foreign_key::ReferentialQueue;
 use super::plan::WritePlan;
 use super::trigger::{Firing, TransitionTable, TriggerNumbers};
 use super::writer::Writer;
-use crate::{Context, row_bytes};
+use crate::{Context, Spool};
 
 /// The AFTER queue that the parts of a statement with data-modifying CTEs share. By default each part has its own.
 #[derive(Clone, Default)]
@@ -57,6 +60,7 @@ pub(super) struct AfterQueue {
     pub foreign_keys: ReferentialQueue,
     rechecks: Vec<Recheck>,
     rows: Vec<RowEvent>,
+    queued_rows: QueuedRows,
     statements: Vec<StatementEvent>,
     memory: Option<Reservation>,
 }
@@ -68,12 +72,14 @@ struct Recheck {
     row_keys: Vec<Key>,
 }
 
+/// Consecutive changes that fire the same triggers.
 struct RowEvent {
     plan: Arc<WritePlan>,
     event: TriggerEvent,
     triggers: TriggerNumbers,
-    old: Option<Row>,
-    new: Option<Row>,
+    changes: usize,
+    /// The widths of the old and the new row of each, if it has them.
+    widths: [Option<usize>; 2],
     /// Set once the transition tables that its triggers read are closed.
     tables: Option<Transition>,
 }
@@ -81,8 +87,8 @@ struct RowEvent {
 /// The rows of the transition tables; `None` for one that no trigger references.
 #[derive(Clone)]
 struct Transition {
-    old: Option<Arc<Vec<Row>>>,
-    new: Option<Arc<Vec<Row>>>,
+    old: Option<Arc<Spool>>,
+    new: Option<Arc<Spool>>,
 }
 
 /// One kind of write to one table. All commands of a statement share it until it is closed or its triggers fire.
@@ -105,7 +111,7 @@ impl StatementEvent {
 
 impl Transition {
     fn named_by(&self, trigger: &TriggerDescriptor) -> Vec<TransitionTable> {
-        let table = |(name, rows): (&Option<String>, &Option<Arc<Vec<Row>>>)| {
+        let table = |(name, rows): (&Option<String>, &Option<Arc<Spool>>)| {
             Some(TransitionTable { name: name.clone()?, rows: rows.clone()? })
         };
         [(&trigger.old_table, &self.old), (&trigger.new_table, &self.new)].into_iter().filter_map(table).collect()
@@ -163,15 +169,25 @@ impl AfterQueue {
             let firing = Firing { plan, event, old: change.old.as_ref(), new: change.new.as_ref() };
             let triggers = firing.select(ctx, TriggerTiming::After, &writer.assigned).await?;
             if !triggers.is_empty() {
-                self.charge(
-                    ctx,
-                    size_of::<RowEvent>() + change.old.iter().chain(&change.new).map(row_bytes).sum::<usize>(),
-                )?;
-                let (old, new) = (change.old.clone(), change.new.clone());
-                self.rows.push(RowEvent { plan: plan.clone(), event, triggers, old, new, tables: None });
+                self.queue_row_event(ctx, change, triggers)?;
             }
         }
         Ok(())
+    }
+
+    fn queue_row_event(&mut self, ctx: &Context, change: &Change, triggers: TriggerNumbers) -> SqlResult<()> {
+        let (event, rows) = (change.event(), [change.old.as_ref(), change.new.as_ref()]);
+        rows.into_iter().flatten().try_for_each(|row| self.queued_rows.push(ctx, row))?;
+        let widths = rows.map(|row| row.map(Row::len));
+        if let Some(last) = self.rows.last_mut().filter(|last| last.tables.is_none())
+            && Arc::ptr_eq(&last.plan, &change.plan)
+            && (last.event, last.widths, &last.triggers) == (event, widths, &triggers)
+        {
+            last.changes += 1;
+            return Ok(());
+        }
+        self.rows.push(RowEvent { plan: change.plan.clone(), event, triggers, changes: 1, widths, tables: None });
+        self.charge(ctx, size_of::<RowEvent>())
     }
 
     /// Adds the rows of a change to the transition tables of the table that the command names.
@@ -180,16 +196,14 @@ impl AfterQueue {
         let Some(statement) = self.statements.iter_mut().find(|it| it.is_open_for(root.table.oid, event)) else {
             return Ok(());
         };
-        let mut bytes = 0;
         for (table, row) in [(&mut statement.tables.old, &change.old), (&mut statement.tables.new, &change.new)] {
             if let (Some(table), Some(row)) = (table, row) {
                 let mut row = change.plan.to_ancestor(root, row.clone());
                 row.truncate(root.visible);
-                bytes += row_bytes(&row);
-                Arc::make_mut(table).push(row);
+                Arc::get_mut(table).expect("an open transition table has no readers").push(ctx, row)?;
             }
         }
-        self.charge(ctx, bytes)
+        Ok(())
     }
 
     pub fn recheck_later(
@@ -219,7 +233,7 @@ impl AfterQueue {
     }
 
     async fn run_round(&mut self, ctx: &Context) -> SqlResult<()> {
-        let mut rows = std::mem::take(&mut self.rows);
+        let (mut rows, mut queued_rows) = (std::mem::take(&mut self.rows), std::mem::take(&mut self.queued_rows));
         self.statements.iter_mut().for_each(|statement| statement.is_postponed = false);
         // Checks wait for the last action, unless a trigger would otherwise see rows that violate them.
         let has_triggers = !rows.is_empty() || !self.statements.is_empty();
@@ -232,8 +246,13 @@ impl AfterQueue {
         self.foreign_keys.check_references(ctx, references).await?;
         self.close_transition_tables(&mut rows);
         for row in rows {
-            row.fire(ctx).await?;
+            for _ in 0..row.changes {
+                ctx.step().await?;
+                let [old, new] = row.widths.map(|width| width.map(|width| queued_rows.pop(width)).transpose());
+                row.fire(ctx, old?, new?).await?;
+            }
         }
+        drop(queued_rows);
         let statements: Vec<_> = self.statements.extract_if(.., |statement| !statement.is_postponed).collect();
         for statement in statements {
             for number in &statement.triggers {
@@ -280,10 +299,10 @@ impl RowEvent {
         triggers.any(|trigger| trigger.old_table.is_some() || trigger.new_table.is_some())
     }
 
-    /// Calls its triggers, or hands those that are deferred to the transaction.
-    async fn fire(self, ctx: &Context) -> SqlResult<()> {
-        let RowEvent { plan, event, triggers, old, new, tables } = self;
-        for number in triggers {
+    /// Calls its triggers for one change, or hands those that are deferred to the transaction.
+    async fn fire(&self, ctx: &Context, old: Option<Row>, new: Option<Row>) -> SqlResult<()> {
+        let (plan, event, tables) = (&self.plan, self.event, &self.tables);
+        for &number in &self.triggers {
             let trigger = &plan.table.triggers[number];
             let constraint = Constraint::of_trigger(&plan.table, trigger);
             if let Some(deferred) = constraint.deferred_in(ctx) {
@@ -292,7 +311,7 @@ impl RowEvent {
                 continue;
             }
             let tables = tables.as_ref().map(|tables| tables.named_by(trigger)).unwrap_or_default();
-            Firing { plan: &plan, event, old: old.as_ref(), new: new.as_ref() }.call(ctx, number, &tables).await?;
+            Firing { plan, event, old: old.as_ref(), new: new.as_ref() }.call(ctx, number, &tables).await?;
         }
         Ok(())
     }

@@ -303,8 +303,7 @@ impl Upsert<'_> {
             ConflictAction::UpdateByQuery { query, .. } => query,
             _ => unreachable!("the action was matched above"),
         });
-        let input = Arc::new(input);
-        for mut values in self.subplans.run(ctx, &query, input.clone()).await? {
+        for mut values in self.subplans.run(ctx, &query, &input).await? {
             let Datum::Int8(ordinal) = values.remove(0) else { unreachable!("the ordinal comes first") };
             let old = &input[positions[&(ordinal as usize)]][..self.writer.root.width];
             updated.insert(ordinal as usize, assign(old, columns.iter().copied(), values));

@@ -317,7 +317,7 @@ impl Modification {
     async fn violated_view(&self, ctx: &Context, rows: &[Row]) -> SqlResult<Option<&str>> {
         for (number, ViewCheck { view, .. }) in self.node.view_checks.iter().enumerate() {
             let query = self.node.map(|node| &node.view_checks[number].visible);
-            if self.subplans.run(ctx, &query, rows.to_vec()).await?.len() < rows.len() {
+            if self.subplans.run(ctx, &query, rows).await?.len() < rows.len() {
                 return Ok(Some(view));
             }
         }

@@ -3,8 +3,6 @@
 //! A batch is checked with one run of each policy, before its keys are checked for uniqueness. Referential actions are
 //! exempt, as in PostgreSQL.
 
-use std::sync::Arc;
-
 use catalog::{SqlError, SqlResult};
 use expr::Row;
 use planner::plan::Modify;
@@ -28,13 +26,12 @@ impl Policies {
 
     /// 42501 unless all rows pass. They have the layout of the table that the statement names.
     pub async fn check(&self, ctx: &Context, kind: CheckedRow, rows: Vec<Row>) -> SqlResult<()> {
-        let rows = Arc::new(rows);
         for (number, check) in self.node.policy_checks.iter().enumerate() {
             if check.row != kind || rows.is_empty() {
                 continue;
             }
             let query = self.node.map(|node| &node.policy_checks[number].passing);
-            if self.subplans.run(ctx, &query, rows.clone()).await?.len() < rows.len() {
+            if self.subplans.run(ctx, &query, &rows).await?.len() < rows.len() {
                 return Err(violation(check, &self.node.table.name));
             }
         }

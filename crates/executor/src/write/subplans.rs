@@ -6,7 +6,7 @@ use catalog::SqlResult;
 use expr::Row;
 use planner::plan::write::RowQuery;
 
-use crate::{BoxOperator, Context, Demand, PlanRef, Scope};
+use crate::{Batch, BoxOperator, Context, Demand, PlanRef, Scope, Spool};
 
 /// Opens the operators of a plan.
 pub type Opener = fn(&PlanRef, &Scope, &Demand) -> SqlResult<BoxOperator>;
@@ -27,13 +27,10 @@ impl Subplans {
     }
 
     /// The result of `query` for these rows.
-    pub(super) async fn run(
-        &self,
-        ctx: &Context,
-        query: &PlanRef<RowQuery>,
-        rows: impl Into<Arc<Vec<Row>>>,
-    ) -> SqlResult<Vec<Row>> {
-        let scope = self.scope.with_rows(query.id, rows);
+    pub(super) async fn run(&self, ctx: &Context, query: &PlanRef<RowQuery>, rows: &[Row]) -> SqlResult<Vec<Row>> {
+        let mut input = Batch::default();
+        rows.iter().for_each(|row| input.push_parts(&[row]));
+        let scope = self.scope.with_rows(query.id, Arc::new(Spool::in_memory(input)));
         let mut operator = (self.opener)(&query.map(|query| &*query.plan), &scope, &Demand::default())?;
         let mut result = Vec::new();
         while let Some(batch) = operator.next(ctx).await? {

@@ -32,7 +32,7 @@ pub struct StatementContext {
     /// Shared by nested statements, so that a loop of short ones yields too.
     pub(super) pace: Option<Arc<executor::Pace>>,
     /// The rows of a trigger's transition tables, in the order of [`Prepared::with_relations`](super::Prepared::with_relations).
-    pub(super) transition_tables: Option<Arc<[Arc<Vec<expr::Row>>]>>,
+    pub(super) transition_tables: Option<Arc<[Arc<executor::Spool>]>>,
 }
 
 pub(super) struct Caller {

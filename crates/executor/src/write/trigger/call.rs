@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use catalog::Table;
-use expr::{Datum, Oid, Row};
+use expr::{Datum, Oid};
+
+use crate::Spool;
 
 /// One firing of a trigger: PostgreSQL's `TriggerData`.
 ///
@@ -34,5 +36,5 @@ pub struct TriggerCall<'a> {
 #[derive(Clone)]
 pub struct TransitionTable {
     pub name: String,
-    pub rows: Arc<Vec<Row>>,
+    pub rows: Arc<Spool>,
 }

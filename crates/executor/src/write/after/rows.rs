@@ -1,0 +1,37 @@
+//! The old and new rows that queued AFTER triggers will get. They move to temporary files when memory runs out.
+
+use catalog::SqlResult;
+use expr::Row;
+
+use crate::{Context, Spool};
+
+/// For each width, a queue of rows.
+#[derive(Default)]
+pub struct QueuedRows(Vec<Queue>);
+
+struct Queue {
+    width: usize,
+    rows: Spool,
+    next: usize,
+}
+
+impl QueuedRows {
+    pub fn push(&mut self, ctx: &Context, row: &Row) -> SqlResult<()> {
+        self.queue(row.len()).rows.push(ctx, row.iter().cloned())
+    }
+
+    /// The oldest row of this width, which must exist.
+    pub fn pop(&mut self, width: usize) -> SqlResult<Row> {
+        let queue = self.queue(width);
+        queue.next += 1;
+        Ok(queue.rows.row(queue.next - 1)?.to_vec())
+    }
+
+    fn queue(&mut self, width: usize) -> &mut Queue {
+        let index = self.0.iter().position(|queue| queue.width == width).unwrap_or_else(|| {
+            self.0.push(Queue { width, rows: Spool::default(), next: 0 });
+            self.0.len() - 1
+        });
+        &mut self.0[index]
+    }
+}
