@@ -14,7 +14,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
-from . import backup, growth, servers, tpch, workloads
+from . import backup, growth, large, servers, tpch, workloads
 from .comparison import Comparison
 
 DEFAULT_GROUPS: dict[str, Callable[[Comparison], None]] = {
@@ -33,6 +33,9 @@ GROUPS = {
     "backup": backup.run,
     "growth-transactions": growth.transactions,
     "growth-queries": growth.queries,
+    "spill": large.spill,
+    "large-copy": large.copy,
+    "distribution": large.distribution,
 }
 
 

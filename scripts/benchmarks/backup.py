@@ -1,41 +1,13 @@
 """Backup and restore of pgbench's tables, against `pg_dump -Fc` and `pg_restore`. Scale 70 is 1 GiB in PostgreSQL."""
 
 import subprocess
-import threading
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 from .comparison import Comparison
+from .memory import MIB, memory_growth
 from .servers import Server, dsn
 
-MIB = 1 << 20
 CONTENTS = "select count(*), sum(aid::bigint * bid + abalance) from pgbench_accounts"
-
-
-def resident_bytes(pid: int) -> int:
-    lines = Path(f"/proc/{pid}/status").read_text().splitlines()
-    return next(int(line.split()[1]) for line in lines if line.startswith("RssAnon:")) * 1024
-
-
-@contextmanager
-def memory_growth(server: Server, name: str) -> Iterator[None]:
-    """Prints the most that any node has grown during the block."""
-    before = {pid: resident_bytes(pid) for pid in server.pids}
-    growth, done = [0], threading.Event()
-
-    def sample() -> None:
-        while not done.wait(0.02):
-            growth.append(max(resident_bytes(pid) - start for pid, start in before.items()))
-
-    sampler = threading.Thread(target=sample)
-    sampler.start()
-    try:
-        yield
-    finally:
-        done.set()
-        sampler.join()
-    print(f"{name:43}{f'+{max(growth) / MIB:,.0f} MiB':>13}")
 
 
 def size_of(folder: Path) -> int:
