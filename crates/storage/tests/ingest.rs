@@ -92,3 +92,16 @@ fn a_file_that_is_ingested_beside_a_snapshot_is_not_rewritten() {
     assert_eq!(jobs.map(|name| engine.property(Family::Data, name)), [Some(0); 2]);
     assert_eq!(version(), ingested);
 }
+
+#[test]
+fn a_batch_among_stored_rows_adds_no_file_to_level_0() {
+    let folder = tempfile::tempdir().unwrap();
+    let (engine, mut among) = (open(folder.path()), Batch::new());
+    engine.ingest(&sorted(1)).unwrap();
+    (0..ENTRIES).for_each(|number| among.put(Family::Data, key(1, 2 * number + 1), vec![7; 200]));
+    engine.ingest(&engine.prepare(among.into())).unwrap();
+    assert_eq!(
+        (engine.property(Family::Data, "rocksdb.num-files-at-level0"), count(&engine, 1)),
+        (Some(0), 2 * ENTRIES)
+    );
+}

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::sync::atomic::Ordering;
 
-use rocksdb::{ErrorKind, IngestExternalFileOptions, Options, ReadOptions, ReadTier, SstFileWriter};
+use rocksdb::{ErrorKind, IngestExternalFileOptions, Options, Range, ReadOptions, ReadTier, SstFileWriter};
 
 use super::engine::Inner;
 use super::options::{BEHIND, data_file_options};
@@ -15,6 +15,10 @@ use crate::{Batch, Family, Operation, Result, SortedBatch};
 
 /// A smaller batch is not worth a file and its syncs.
 const BYTES_MIN: usize = 1 << 20;
+
+/// A file that overlaps stored rows goes to level 0, where every fourth one makes RocksDB rewrite those rows. A memtable
+/// collects many such batches in one file. This much is allowed for the blocks at the ends of a vacant span.
+const OVERLAP_BYTES_MAX: u64 = 32 << 10;
 
 /// The files to ingest are in RocksDB's directory, under names that it ignores.
 const FILE_PREFIX: &str = "ingest";
@@ -48,8 +52,13 @@ impl Inner {
     }
 
     fn is_worth_a_file(&self, batch: &Batch) -> bool {
-        // A file that overlaps others adds to the backlog of level 0.
-        batch.bytes() >= BYTES_MIN && !self.has_backlog(&BEHIND) && !self.overlaps_memtables(batch)
+        let operations = batch.operations();
+        if batch.bytes() < BYTES_MIN || self.has_backlog(&BEHIND) {
+            return false;
+        }
+        let (first, last) = (entry(&operations[0]).0, entry(&operations[operations.len() - 1]).0);
+        let stored = self.db.get_approximate_sizes_cf(self.family(Family::Data), &[Range::new(first, last)]);
+        stored[0] <= OVERLAP_BYTES_MAX && !self.overlaps_memtables(first, last)
     }
 
     fn write_file(&self, batch: &Batch) -> Option<TemporaryFile> {
@@ -59,9 +68,7 @@ impl Inner {
         written.inspect_err(|error| tracing::warn!(%error, "could not write a file to ingest")).ok().map(|()| file)
     }
 
-    fn overlaps_memtables(&self, batch: &Batch) -> bool {
-        let operations = batch.operations();
-        let (first, last) = (entry(&operations[0]).0, entry(&operations[operations.len() - 1]).0);
+    fn overlaps_memtables(&self, first: &[u8], last: &[u8]) -> bool {
         let mut options = ReadOptions::default();
         options.set_read_tier(ReadTier::Memtable);
         options.set_total_order_seek(true);
