@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use crate::{Key, Span};
+use crate::{Key, Span, compare_keys};
 
 const WORD: usize = 4;
 
@@ -54,16 +54,20 @@ impl Block {
         let block = Block { bytes, data_len };
         let (entries, mut previous) = (block.entries(), &[][..]);
         for position in 0..entries.len() {
-            let (key, _) = entries.try_get(position).filter(|(key, _)| previous < *key)?;
+            let (key, _) = entries.try_get(position).filter(|(key, _)| compare_keys(previous, key).is_lt())?;
             previous = key;
         }
         (!entries.is_empty()).then_some(block)
     }
 
-    /// A block of ascending keys without values. `None` if there are none.
-    pub fn of_keys<'k>(keys: impl Iterator<Item = &'k Key>) -> Option<Block> {
+    /// A block of keys without values. `None` if there are none, or unless they strictly ascend or strictly descend.
+    pub fn of_monotonic_keys<'k>(keys: impl DoubleEndedIterator<Item = &'k Key> + Clone) -> Option<Block> {
         let mut builder = BlockBuilder::default();
-        keys.for_each(|key| builder.push(key, |_| {}));
+        if keys.clone().is_sorted_by(|a, b| a < b) {
+            keys.for_each(|key| builder.push(key, |_| {}));
+        } else if keys.clone().is_sorted_by(|a, b| a > b) {
+            keys.rev().for_each(|key| builder.push(key, |_| {}));
+        }
         builder.finish()
     }
 
@@ -95,7 +99,10 @@ impl Block {
     /// The keys at these positions. They share the block's memory.
     pub fn keys_at(&self, positions: Range<usize>) -> impl Iterator<Item = Key> {
         let entries = self.entries();
-        positions.map(move |position| Key::new(self.bytes.slice_ref(entries.key(position))))
+        positions.map(move |position| {
+            let key = entries.key(position);
+            Key::inline(key, 0).unwrap_or_else(|| Key::new(self.bytes.slice_ref(key)))
+        })
     }
 
     pub fn keys(&self) -> impl Iterator<Item = Key> {
@@ -156,7 +163,7 @@ impl<'a> Entries<'a> {
         let (mut low, mut high) = (0, self.len());
         while low < high {
             let middle = low.midpoint(high);
-            if self.key(middle) < key { low = middle + 1 } else { high = middle }
+            if compare_keys(self.key(middle), key).is_lt() { low = middle + 1 } else { high = middle }
         }
         low
     }
@@ -240,6 +247,14 @@ mod tests {
         assert_eq!(["a", "cd", "g"].map(|key| whole.entries().find(key.as_bytes())), [None, Some(&b"dc"[..]), None]);
         assert_eq!(whole.clone().split(b"cd"), (block(&["ab"]), block(&["cd", "ef"])));
         assert_eq!(whole.clone().split(b"z"), (Some(whole), None));
+    }
+
+    #[test]
+    fn only_keys_in_a_strict_order_make_a_block() {
+        let keys_of = |keys: [&str; 3]| Some(Block::of_monotonic_keys(keys.map(Key::from).iter())?.keys().collect());
+        let sorted = Some(["a", "b", "c"].map(Key::from).to_vec());
+        let orders = [["a", "b", "c"], ["c", "b", "a"], ["a", "c", "b"], ["a", "a", "b"]];
+        assert_eq!(orders.map(keys_of), [sorted.clone(), sorted, None, None]);
     }
 
     #[test]

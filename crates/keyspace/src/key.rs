@@ -19,7 +19,11 @@ pub struct Key(Repr);
 
 #[derive(Clone)]
 enum Repr {
-    Inline { len: u8, bytes: [u8; INLINE_MAX] },
+    /// The bytes after `len` are zero.
+    Inline {
+        len: u8,
+        bytes: [u8; INLINE_MAX],
+    },
     Shared(Bytes),
 }
 
@@ -30,7 +34,11 @@ impl Key {
     /// Not above any key.
     pub const MIN: Key = Key(Repr::Inline { len: 0, bytes: [0; INLINE_MAX] });
     /// Above every key (keys begin with a length byte of at most 8).
-    pub const MAX: Key = Key(Repr::Inline { len: 1, bytes: [0xff; INLINE_MAX] });
+    pub const MAX: Key = {
+        let mut bytes = [0; INLINE_MAX];
+        bytes[0] = 0xff;
+        Key(Repr::Inline { len: 1, bytes })
+    };
 
     pub fn new(bytes: impl Into<Bytes>) -> Key {
         let bytes = bytes.into();
@@ -39,7 +47,7 @@ impl Key {
 
     /// `start` followed by zeros, if that is short enough.
     #[inline]
-    fn inline(start: &[u8], zeros: usize) -> Option<Key> {
+    pub(crate) fn inline(start: &[u8], zeros: usize) -> Option<Key> {
         let len = Some(start.len() + zeros).filter(|len| *len <= INLINE_MAX)?;
         let mut bytes = [0; INLINE_MAX];
         bytes[..start.len()].copy_from_slice(start);
@@ -104,7 +112,12 @@ impl Borrow<[u8]> for Key {
 impl PartialEq for Key {
     #[inline]
     fn eq(&self, other: &Key) -> bool {
-        **self == **other
+        match (&self.0, &other.0) {
+            (Repr::Inline { len, bytes }, Repr::Inline { len: other_len, bytes: other }) => {
+                len == other_len && bytes == other
+            }
+            _ => **self == **other,
+        }
     }
 }
 
@@ -120,8 +133,32 @@ impl PartialOrd for Key {
 impl Ord for Key {
     #[inline]
     fn cmp(&self, other: &Key) -> Ordering {
-        (**self).cmp(&**other)
+        let (Repr::Inline { len, bytes }, Repr::Inline { len: other_len, bytes: other }) = (&self.0, &other.0) else {
+            return compare_keys(self, other);
+        };
+        let words_at = |offset| word_at(bytes, offset).cmp(&word_at(other, offset));
+        words_at(0).then_with(|| words_at(WORD)).then_with(|| words_at(INLINE_MAX - WORD)).then(len.cmp(other_len))
     }
+}
+
+const WORD: usize = size_of::<u64>();
+
+#[inline]
+fn word_at(bytes: &[u8], offset: usize) -> u64 {
+    u64::from_be_bytes(*bytes[offset..].first_chunk().expect("the word is within the key"))
+}
+
+/// The order of slices. Keys mostly differ within a few words, which take less time than a call of `memcmp`.
+#[inline]
+pub fn compare_keys(a: &[u8], b: &[u8]) -> Ordering {
+    let Some(last) = a.len().min(b.len()).checked_sub(WORD) else { return a.iter().cmp(b) };
+    let mut offset = 0;
+    while offset < last && word_at(a, offset) == word_at(b, offset) {
+        offset += WORD;
+    }
+    // The last word may overlap equal ones.
+    let offset = offset.min(last);
+    word_at(a, offset).cmp(&word_at(b, offset)).then(a.len().cmp(&b.len()))
 }
 
 impl Hash for Key {
@@ -224,8 +261,9 @@ impl Span {
         self.start >= self.end
     }
 
+    #[inline]
     pub fn contains(&self, key: &[u8]) -> bool {
-        *self.start <= *key && *key < *self.end
+        compare_keys(&self.start, key).is_le() && compare_keys(key, &self.end).is_lt()
     }
 
     pub fn contains_span(&self, other: &Span) -> bool {
@@ -306,6 +344,18 @@ mod tests {
             assert!(key < next && next < Key::MAX && next[..] == bytes && next.to_bytes() == bytes);
             assert_eq!([Key::new(bytes.clone()), Key::from(&bytes[..])], [Key::from(bytes), next.clone()]);
             key = next;
+        }
+    }
+
+    #[test]
+    fn keys_of_all_lengths_compare_like_slices() {
+        let with_byte = |len: usize, at: usize, byte: u8| (0..len).map(|it| if it == at { byte } else { 0 }).collect();
+        let lengths = (0..INLINE_MAX + 2 * WORD).flat_map(|len| (0..=len).map(move |at| (len, at)));
+        let all = lengths.flat_map(|(len, at)| [1, 0xff].map(|byte| -> Vec<u8> { with_byte(len, at, byte) }));
+        let keys: Vec<Key> = all.map(Key::from).chain([Key::MIN, Key::MAX]).collect();
+        for (a, b) in keys.iter().flat_map(|a| keys.iter().map(move |b| (a, b))) {
+            let order = a[..].cmp(&b[..]);
+            assert_eq!((a.cmp(b), compare_keys(a, b), a == b), (order, order, order.is_eq()), "{a} and {b}");
         }
     }
 

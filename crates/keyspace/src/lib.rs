@@ -25,7 +25,7 @@ mod timestamp;
 
 pub use block::{Block, BlockBuilder, Entries};
 pub use ids::{Epoch, IndexId, NodeId, RangeId, ReplicaId, TableId};
-pub use key::{Key, Span, index_prefix, index_span, row_boundary, table_span};
+pub use key::{Key, Span, compare_keys, index_prefix, index_span, row_boundary, table_span};
 pub use locality::{Constraint, Constraints, Locality, PlacementRules};
 pub use packed_write::PackedWrite;
 pub use timestamp::{Timestamp, TxnId};

@@ -6,7 +6,7 @@
 //! continuously. Finally it records where it *requested* locks, so that queued requests and grants with lost responses
 //! are released at the end.
 //!
-//! The locks of a large page of a scan are kept together as a *run*, until one of them changes.
+//! The locks of many ordered keys of one response are kept together as a *run*, until one of them changes.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -134,19 +134,18 @@ impl LockSet {
         (!spans.is_empty() && known.len() <= KEPT_MAX).then_some((spans, known))
     }
 
-    /// Records the locks of a scan's page, whose keys are in either order. Returns a key whose earlier grant was lost.
+    /// Records the locks of a response. They can make a run if their keys ascend or descend. Returns a key whose earlier grant was lost.
     pub fn grant_page<'k>(
         &mut self,
-        mut keys: impl DoubleEndedIterator<Item = &'k Key> + ExactSizeIterator + Clone,
+        mut keys: impl DoubleEndedIterator<Item = &'k Key> + Clone,
         mode: LockMode,
         seen: Timestamp,
         since: CommandId,
         table: LockTableId,
     ) -> Option<&'k Key> {
-        let run = match keys.len() {
+        let run = match keys.clone().count() {
             ..RUN_KEYS_MIN => None,
-            _ if keys.clone().next() < keys.clone().next_back() => Block::of_keys(keys.clone()),
-            _ => Block::of_keys(keys.clone().rev()),
+            _ => Block::of_monotonic_keys(keys.clone()),
         };
         let Some(run) = run.filter(|run| self.is_unlocked(&run.span())) else {
             return keys.find(|key| !self.grant(key, mode, seen, since, table));

@@ -242,17 +242,15 @@ impl Core {
             done += reply.results.len();
             self.note_waits(reply.waits);
             let seen = self.note_newer(&mut found.newer, &reply, at);
-            for (position, result) in ask.iter().zip(reply.results) {
-                let row = result.rows.into_iter().next();
-                if let Some(lock) = lock.filter(|lock| row.is_some() || lock.absent_too) {
-                    let mut state = self.state.lock();
-                    let since = state.command;
-                    let key = &keys[*position];
-                    if !state.locks.grant(key, lock.mode, seen, since, reply.lock_table) {
-                        return Err(TxnError::serialization(Conflict::LockLost, Some(key.clone()), None));
-                    }
+            if let Some(lock) = lock {
+                let locked = ask.iter().zip(&reply.results).filter(|(_, it)| lock.absent_too || !it.rows.is_empty());
+                let (locked, state) = (locked.map(|(position, _)| &keys[*position]), &mut *self.state.lock());
+                if let Some(lost) = state.locks.grant_page(locked, lock.mode, seen, state.command, reply.lock_table) {
+                    return Err(TxnError::serialization(Conflict::LockLost, Some(lost.clone()), None));
                 }
-                if let Some(row) = row {
+            }
+            for (position, result) in ask.iter().zip(reply.results) {
+                if let Some(row) = result.rows.into_iter().next() {
                     found.rows.push((*position, row.value));
                 }
             }

@@ -6,6 +6,7 @@ use rpc::range::{KeyValue, LockMode, LockSpec, LockWait, Newer, ReadOp, ReadRequ
 use rpc::{KvError, KvResult};
 
 use super::page::Narrowed;
+use super::run_locks::KeySource;
 use super::{Evaluation, WaitPolicy, engine_error, recovery};
 
 /// Locks the rows of a response, and checks that they have no newer versions.
@@ -25,6 +26,9 @@ impl<'l> Locking<'l> {
     }
 
     pub async fn lock_all(&mut self, reads: &[Narrowed<'_>], results: &mut [ReadResult]) -> KvResult<()> {
+        if self.lock_gets_together(reads, results)? {
+            return Ok(());
+        }
         for (Narrowed { op, .. }, result) in reads.iter().zip(results) {
             match op {
                 ReadOp::Get { key, .. } if result.rows.is_empty() && self.lock.absent_too => {
@@ -36,8 +40,21 @@ impl<'l> Locking<'l> {
         Ok(())
     }
 
+    fn lock_gets_together(&self, reads: &[Narrowed<'_>], results: &[ReadResult]) -> KvResult<bool> {
+        let wanted = reads.iter().zip(results).filter(|(_, result)| self.lock.absent_too || !result.rows.is_empty());
+        let keys = wanted.map(|(read, _)| &read.span.start);
+        Ok(reads.iter().all(|read| matches!(read.op, ReadOp::Get { .. }))
+            && self.request.lock_together(self.txn, self.lock, keys, self.read.at, KeySource::Gets)?)
+    }
+
     async fn lock_rows(&mut self, rows: &mut Vec<KeyValue>) -> KvResult<()> {
-        if self.request.lock_together(self.txn, self.lock, rows, self.read.at)? {
+        if self.request.lock_together(
+            self.txn,
+            self.lock,
+            rows.iter().map(|row| &row.key),
+            self.read.at,
+            KeySource::Scan,
+        )? {
             return Ok(());
         }
         let mut kept = Vec::with_capacity(rows.len());

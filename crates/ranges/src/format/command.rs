@@ -326,7 +326,8 @@ mod tests {
     }
 
     fn run(is_compressed: bool) -> Body {
-        let rows = Block::of_keys(["a", "b"].map(|letter| Key::from(letter.repeat(1000).as_bytes())).iter()).unwrap();
+        let rows = Block::of_monotonic_keys(["a", "b"].map(|letter| Key::from(letter.repeat(1000).as_bytes())).iter())
+            .unwrap();
         Body::Run(Run { at: Timestamp(8), writer: TxnId(7), rows, resolves_intent: true, is_compressed })
     }
 

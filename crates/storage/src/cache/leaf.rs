@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use keyspace::{Key, Span};
+use keyspace::{Key, Span, compare_keys};
 
 use crate::SUFFIX_LEN;
 
@@ -97,7 +97,8 @@ impl Leaf {
 
     /// The position of `key`, or else the one at which it belongs.
     pub(super) fn search(&self, key: &[u8]) -> Result<usize, usize> {
-        self.slots.binary_search_by(|slot| self.data[slot.offset as usize..][..slot.key_len as usize].cmp(key))
+        self.slots
+            .binary_search_by(|slot| compare_keys(&self.data[slot.offset as usize..][..slot.key_len as usize], key))
     }
 
     /// The size of the entries and of the gaps between them.

@@ -4,7 +4,7 @@
 //! end of that queue. A scan of a table that does not fit therefore displaces little besides its own leaves.
 
 use std::collections::BTreeMap;
-use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -122,8 +122,10 @@ impl Leaves {
     }
 
     fn covering(&self, key: &[u8]) -> Option<&Cached> {
-        let (_, cached) = self.by_start.range::<[u8], _>((Unbounded, Included(key))).next_back()?;
-        (*key < *cached.leaf.span.end).then_some(cached)
+        // Keys compare faster than slices.
+        let key = Key::from(key);
+        let (_, cached) = self.by_start.range::<Key, _>(..=&key).next_back()?;
+        (key < cached.leaf.span.end).then_some(cached)
     }
 
     // ---- changing ----
@@ -149,7 +151,7 @@ impl Leaves {
     /// Applies puts of versions to the leaf that contains the first key, if one does. The other keys must be in its span.
     pub fn put<'v>(&mut self, mut versions: impl Iterator<Item = Newest<'v>>, new_keys: NewKeys) {
         let Some(first) = versions.next() else { return };
-        let before = self.by_start.range_mut::<[u8], _>((Unbounded, Included(first.key))).next_back();
+        let before = self.by_start.range_mut(..=Key::from(first.key)).next_back();
         let Some((start, cached)) = before.filter(|(_, cached)| *first.key < *cached.leaf.span.end) else { return };
         let (queue, old_weight) = (cached.queue, weight(&cached.leaf));
         // A scan that is reading the leaf keeps its copy.
