@@ -139,7 +139,7 @@ impl Service {
     /// For a whole cluster, once its initial objects are locked: checks that it is still empty, and makes sure that the
     /// restored OIDs are never allocated.
     async fn take_over(&self, empty: &Catalog, restored: &Restored) -> SqlResult<()> {
-        if self.catalogs.at(self.txn.stamp().await?, None).await?.base() != empty.base() {
+        if self.catalogs.latest(None).await?.base() != empty.base() {
             return Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED));
         }
         let last_allocated = self.txn.oracle().allocate_ids(IdKind::Oid, 1).await?;

@@ -14,7 +14,7 @@ use env::BoxFuture;
 use keyspace::{Timestamp, TxnId};
 use parking_lot::RwLock;
 use tokio::sync::Mutex;
-use txn::{CatalogTimestamp, TxnClient, TxnResult};
+use txn::{CatalogTimestamp, TxnClient, TxnError, TxnResult};
 
 use super::convert::{Converter, convert};
 use super::reader::{Difference, Reader};
@@ -23,6 +23,9 @@ use crate::snapshot::Catalog;
 
 /// The number of snapshots that are kept, for transactions that began before the last few changes.
 const SNAPSHOTS_MAX: usize = 8;
+
+/// How many timestamps [`CatalogCache::latest`] tries.
+const ATTEMPTS_MAX: u32 = 5;
 
 pub struct CatalogCache {
     client: TxnClient,
@@ -52,6 +55,18 @@ impl CatalogCache {
     /// The catalog at `stamp`, with the temporary objects and uncommitted changes in `held`, which the caller used last.
     pub async fn at(&self, stamp: CatalogTimestamp, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
         self.at_for(stamp, held, None).await
+    }
+
+    /// Like [`CatalogCache::at`], at a fresh timestamp. No transaction protects that timestamp from garbage collection, so a
+    /// read that was delayed beyond it is repeated at a later one.
+    pub async fn latest(&self, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
+        let mut attempts = 1;
+        loop {
+            match self.at(self.client.stamp().await?, held).await {
+                Err(TxnError::SnapshotTooOld { .. }) if attempts < ATTEMPTS_MAX => attempts += 1,
+                outcome => return outcome,
+            }
+        }
     }
 
     /// Like [`CatalogCache::at`], for a transaction that is committing. It must not wait for its own catalog change.

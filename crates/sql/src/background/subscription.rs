@@ -66,7 +66,7 @@ impl SubscriptionJobs {
     }
 
     async fn catalog(&self) -> SqlResult<Arc<Catalog>> {
-        Ok(self.server.catalogs.at(self.server.config.txn.stamp().await?, None).await?)
+        Ok(self.server.catalogs.latest(None).await?)
     }
 
     /// The leader of the system range always has the newest catalog loaded.

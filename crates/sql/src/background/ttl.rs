@@ -67,7 +67,7 @@ impl TtlJobs {
     }
 
     async fn catalog(&self) -> SqlResult<Arc<Catalog>> {
-        Ok(self.server.catalogs.at(self.server.config.txn.stamp().await?, None).await?)
+        Ok(self.server.catalogs.latest(None).await?)
     }
 
     /// Deletes in the order of the column. A batch that fails, as for a foreign key, does not stop the later ones.

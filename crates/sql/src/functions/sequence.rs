@@ -123,8 +123,7 @@ impl Functions {
         if ctx.txn().is_fresh(ctx.snapshot()) {
             return Ok(self.catalog.clone());
         }
-        let stamp = self.server.config.txn.stamp().await?;
-        let now = Box::pin(self.server.catalogs.at(stamp, Some(&self.catalog))).await?;
+        let now = Box::pin(self.server.catalogs.latest(Some(&self.catalog))).await?;
         // An old snapshot may still use a sequence that has been dropped.
         Ok(if now.table(oid).is_some() { now } else { self.catalog.clone() })
     }

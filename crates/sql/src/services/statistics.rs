@@ -128,7 +128,7 @@ impl Server {
     async fn refresh_statistics(&self) -> TxnResult<()> {
         let (used, idle): (Vec<_>, Vec<_>) = self.statistics.entries().into_iter().partition(|entry| entry.take_use());
         self.load(&used).await?;
-        let catalog = self.catalogs.at(self.config.txn.stamp().await?, None).await?;
+        let catalog = self.catalogs.latest(None).await?;
         for entry in &used {
             // The changes of an open transaction would not be seen yet.
             let must_wait = |writer| self.config.txn.may_hold_locks(writer) || entry.is_too_early(self.now_micros());

@@ -56,7 +56,7 @@ async fn plan_with_newer(
         snapshot::reload(cx, snapshot).await?;
         return request.plan(cx, &snapshot.catalog);
     }
-    let current = cx.guard(current_catalog(cx.server(), &snapshot.catalog)).await?;
+    let current = cx.guard(cx.server().catalogs.latest(Some(&snapshot.catalog))).await?;
     request.plan(cx, &current)?;
     let extended = cx.guard(extend(cx.server(), &snapshot.open, &snapshot.catalog, &current)).await?;
     let invocation = request.plan(cx, &extended).map_err(|error| {
@@ -76,7 +76,7 @@ pub async fn include_for_command(cx: &StatementContext, prepared: &Prepared) -> 
     let Some(open) = cx.session.open().filter(|open| !open.txn.is_historic()) else { return Ok(()) };
     Box::pin(async move {
         let catalog = snapshot::catalog_of(cx, &open).await?;
-        let current = cx.guard(current_catalog(cx.server(), &catalog)).await?;
+        let current = cx.guard(cx.server().catalogs.latest(Some(&catalog))).await?;
         if current.base() != catalog.base() {
             cx.session.set_catalog(Some(cx.guard(extend(cx.server(), &open, &catalog, &current)).await?));
         }
@@ -98,11 +98,6 @@ fn names_tables(prepared: &Prepared) -> bool {
         ),
         _ => false,
     }
-}
-
-/// The newest catalog, with the transaction's own changes in `held`.
-async fn current_catalog(server: &Server, held: &Arc<Catalog>) -> TxnResult<Arc<Catalog>> {
-    server.catalogs.at(server.config.txn.stamp().await?, Some(held)).await
 }
 
 async fn extend(server: &Server, open: &Open, held: &Catalog, current: &Catalog) -> TxnResult<Arc<Catalog>> {

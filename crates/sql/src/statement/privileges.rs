@@ -43,7 +43,7 @@ impl StatementContext {
     /// The catalog as it is now, with the transaction's own changes. It does not begin a transaction.
     pub async fn latest_catalog(&self) -> SqlResult<Arc<Catalog>> {
         let (server, held) = (self.server(), self.session.catalog());
-        self.guard(async { server.catalogs.at(server.config.txn.stamp().await?, held.as_ref()).await }).await
+        self.guard(server.catalogs.latest(held.as_ref())).await
     }
 }
 
@@ -59,7 +59,7 @@ pub(super) async fn make_current(cx: &StatementContext, open: &Open, catalog: Ar
     if catalog.is_superuser(role) && server.catalogs.newest().is_some_and(|newest| newest.is_superuser(role)) {
         return Ok(catalog);
     }
-    let now = Box::pin(cx.guard(async { server.catalogs.at(server.config.txn.stamp().await?, None).await })).await?;
+    let now = Box::pin(cx.guard(server.catalogs.latest(None))).await?;
     let Some(current) = catalog.with_privileges_of(&now).map(Arc::new) else { return Ok(catalog) };
     cx.session.set_catalog(Some(current.clone()));
     Ok(current)

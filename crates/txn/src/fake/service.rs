@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use env::{BoxFuture, Env};
-use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, TxnId};
+use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
 use parking_lot::Mutex;
 use rpc::cluster::{ClusterReply, ClusterRequest};
 use rpc::range::{
@@ -50,6 +50,8 @@ pub enum Fault {
     RepeatAfter(Duration),
     /// It is held up before it arrives.
     Delay(Duration),
+    /// It arrives after garbage collection has passed its timestamp.
+    TooOld,
 }
 
 /// A whole cluster.
@@ -253,6 +255,9 @@ impl Fake {
                     let _again = this.range(to, request).await;
                 });
                 Ok(Response::Range(answer))
+            }
+            Some(Fault::TooOld) => {
+                Ok(Response::Range(Err(KvError::BelowGcThreshold { at: Timestamp::ZERO, threshold: Timestamp::MAX })))
             }
             Some(Fault::Delay(pause)) => {
                 self.env.sleep(pause).await;
