@@ -285,7 +285,7 @@ impl Scan {
         if self.spec.program.is_none() {
             return Ok(());
         }
-        let state = self.core.state.lock();
+        let mut state = self.core.state.lock();
         if state.buffer.page(piece, false, self.snapshot.get().command, 1)?.entries.is_empty() {
             return Ok(());
         }
@@ -298,7 +298,7 @@ impl Scan {
     fn merge(&mut self) -> TxnResult<Vec<KeyValue>> {
         let covered = self.covered.take().expect("there is something to merge");
         let own = {
-            let state = self.core.state.lock();
+            let mut state = self.core.state.lock();
             let rows_max = OWN_ROWS_MAX.min(usize::try_from(self.rows_left).unwrap_or(OWN_ROWS_MAX)).max(1);
             state.buffer.page(&covered, self.spec.reverse, self.snapshot.get().command, rows_max)?
         };

@@ -4,7 +4,7 @@ use std::collections::btree_map;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use keyspace::{Key, PackedWrite, Span};
+use keyspace::{Key, PackedWrite, Span, compare_keys};
 use smallvec::SmallVec;
 
 use super::run::RunCursor;
@@ -79,10 +79,16 @@ impl Buffer {
         if span.is_empty() {
             return Ok(());
         }
+        assert!(!self.needs_backlog(span, below), "the backlog is sorted before it is visited");
         let mut merge = Merge::new(self, span, reverse)?;
-        let is_within = |key: &[u8]| if reverse { *key >= *span.start } else { *key < *span.end };
+        let is_within = |key: &[u8]| {
+            if reverse { compare_keys(key, &span.start).is_ge() } else { compare_keys(key, &span.end).is_lt() }
+        };
         while merge.queue.last().is_some_and(|next| is_within(merge.sources[*next].key())) {
             let count = merge.load_next()?;
+            if count == 1 && !reverse && merge.visit_block(&span.end, below, &mut visitor).is_break() {
+                break;
+            }
             if merge.combine(count, below).is_some_and(|written| visitor(written).is_break()) {
                 break;
             }
@@ -112,7 +118,7 @@ impl<'a> Merge<'a> {
     fn enqueue(&mut self, source: usize) {
         let (sources, reverse) = (&self.sources, self.reverse);
         let comes_later = |other: &usize| {
-            let order = sources[*other].key().cmp(sources[source].key());
+            let order = compare_keys(sources[*other].key(), sources[source].key());
             (if reverse { order.reverse() } else { order }).then(other.cmp(&source)).is_gt()
         };
         // In a sorted load one source keeps the lead.
@@ -127,7 +133,7 @@ impl<'a> Merge<'a> {
     #[inline]
     fn load_next(&mut self) -> TxnResult<usize> {
         let (next, others) = self.queue.split_last().expect("a source has a key left");
-        let is_equal = |other: &&usize| self.sources[**other].key() == self.sources[*next].key();
+        let is_equal = |other: &&usize| compare_keys(self.sources[**other].key(), self.sources[*next].key()).is_eq();
         let count = 1 + others.iter().rev().take_while(is_equal).count();
         for source in self.queue.iter().rev().take(count) {
             if let Source::Run(cursor) = &mut self.sources[*source] {
@@ -135,6 +141,32 @@ impl<'a> Merge<'a> {
             }
         }
         Ok(count)
+    }
+
+    /// A shortcut for a run that has the next key by itself. If it keeps the lead to the end of its block, this visits all those
+    /// keys but the last, without comparisons.
+    fn visit_block(
+        &mut self,
+        end: &[u8],
+        below: CommandId,
+        visitor: &mut impl FnMut(Written<'_>) -> ControlFlow<()>,
+    ) -> ControlFlow<()> {
+        let (next, others) = self.queue.split_last().expect("a source has a key left");
+        let Source::Run(cursor) = &self.sources[*next] else { return ControlFlow::Continue(()) };
+        let ends_before = |bound: &[u8]| compare_keys(cursor.last_key_of_block(), bound).is_lt();
+        if others.last().is_none_or(|other| ends_before(self.sources[*other].key()))
+            && ends_before(end)
+            && let Source::Run(cursor) = &mut self.sources[*next]
+        {
+            for (key, versions) in cursor.skip_to_last_of_block() {
+                let visible = versions.filter(|it| it.command < below && self.buffer.counts(it.command));
+                if let Some(write) = visible.map(|version| version.write).reduce(|earlier, later| over(later, earlier))
+                {
+                    visitor(Written { key, write, shared: None })?;
+                }
+            }
+        }
+        ControlFlow::Continue(())
     }
 
     /// Combines the versions of the next key. `None` if none of them is visible.
@@ -171,12 +203,20 @@ impl<'a> Merge<'a> {
     }
 }
 
-/// Combines a write with the earlier ones, as [`Write::over`] does.
 #[inline]
 fn add<'a>(combined: &mut Option<Written<'a>>, mut later: Written<'a>) {
     if let Some(earlier) = combined {
-        later.write.changes_key |= earlier.write.changes_key;
-        later.write.must_be_absent = earlier.write.must_be_absent;
+        later.write = over(later.write, earlier.write);
     }
     *combined = Some(later);
+}
+
+/// Combines a write with an earlier one, as [`Write::over`] does.
+#[inline]
+fn over<'a>(later: PackedWrite<'a>, earlier: PackedWrite<'_>) -> PackedWrite<'a> {
+    PackedWrite {
+        changes_key: later.changes_key | earlier.changes_key,
+        must_be_absent: earlier.must_be_absent,
+        ..later
+    }
 }

@@ -3,10 +3,12 @@
 //! It is an ordered map from keys to versions. A key has one version for each command that wrote it, as long as a snapshot
 //! or a savepoint can tell that version from the next. The commit sends the newest version of each key.
 //!
-//! Keys that a large transaction writes in ascending order go to a [`tail`] instead. At a size limit the tails and the map are
-//! spilled as sorted [`run`]s and start empty, so a transaction can write more than fits in memory. Reads merge the runs, the
-//! tails and the map, which is newest. Entries of runs never change: a rollback records an interval of commands to ignore.
+//! Keys that a large transaction writes in ascending order go to a [`tail`] instead, and the others of a large statement to the
+//! [`backlog`]. At a size limit all these are spilled as sorted [`run`]s and start empty, so a transaction can write more than fits
+//! in memory. Reads merge the runs, the tails, the map and the backlog, from old to new. Entries of runs never change: a rollback
+//! records an interval of commands to ignore.
 
+mod backlog;
 mod filter;
 mod merge;
 mod run;
@@ -21,6 +23,7 @@ use env::{Budget, Reservation};
 use keyspace::{Key, PackedWrite, Span};
 use smallvec::SmallVec;
 
+use self::backlog::Backlog;
 use self::run::{PackedVersion, Run};
 use self::tail::Tail;
 use crate::scratch::Scratch;
@@ -37,6 +40,10 @@ pub(crate) struct Write {
 }
 
 impl Write {
+    fn copy_of(PackedWrite { value, changes_key, must_be_absent, .. }: PackedWrite<'_>) -> Write {
+        Write { value: value.map(Bytes::copy_from_slice), changes_key, must_be_absent }
+    }
+
     /// Combines this write with an earlier one to the same key.
     fn over(mut self, earlier: &Write) -> Write {
         self.changes_key |= earlier.changes_key;
@@ -100,6 +107,11 @@ pub(crate) struct Buffer {
     tail_bytes: usize,
     /// The size of `keys` from which tails begin.
     tail_keys_min: usize,
+    /// Never empty.
+    backlog: Option<Box<Backlog>>,
+    /// The last command with writes that no tail took, their count, and the count from which a backlog begins.
+    unordered: (CommandId, usize),
+    backlog_writes_min: usize,
     /// The commands in `runs` and `tails` that were rolled back, as ordered, disjoint, inclusive intervals.
     undone: Vec<(CommandId, CommandId)>,
 }
@@ -126,17 +138,25 @@ impl Buffer {
             tails: Vec::new(),
             tail_bytes: 0,
             tail_keys_min: tail::KEYS_MIN,
+            backlog: None,
+            unordered: Default::default(),
+            backlog_writes_min: backlog::WRITES_MIN,
             undone: Vec::new(),
         }
     }
 
     pub fn is_empty(&self) -> bool {
-        self.keys.is_empty() && self.runs.is_empty() && self.tails.is_empty()
+        self.keys.is_empty() && self.runs.is_empty() && self.tails.is_empty() && self.backlog.is_none()
     }
 
     /// The memory in use, in bytes.
     pub fn bytes(&self) -> usize {
-        self.bytes + self.tail_bytes + self.runs.iter().map(Run::bytes).sum::<usize>()
+        self.unspilled_bytes() + self.runs.iter().map(Run::bytes).sum::<usize>()
+    }
+
+    #[inline]
+    fn unspilled_bytes(&self) -> usize {
+        self.bytes + self.tail_bytes + self.backlog.as_deref().map_or(0, Backlog::bytes)
     }
 
     pub fn runs(&self) -> usize {
@@ -154,12 +174,13 @@ impl Buffer {
         author: CommandId,
         boundaries: &Boundaries,
     ) -> TxnResult<()> {
+        self.sort_backlog()?;
         if write.must_be_absent && self.get(&key, CommandId::MAX)?.flatten().is_some() {
             return Err(TxnError::KeyExists { key });
         }
         self.spill_if_full(version_bytes(&key, &write))?;
         if !self.append(&key, write.packed(), command, author) {
-            self.insert(key, Version { command, author, write }, boundaries);
+            self.insert(key, Version { command, author, write }, Some(boundaries));
         }
         Ok(())
     }
@@ -174,16 +195,18 @@ impl Buffer {
         author: CommandId,
         boundaries: &Boundaries,
     ) -> TxnResult<()> {
+        if self.backlog.as_ref().is_some_and(|backlog| (backlog.command, backlog.author) != (command, author)) {
+            self.sort_backlog()?;
+        }
         self.spill_if_full(key.len() + write.bytes() + VERSION_BYTES)?;
-        if !self.append(key, write, command, author) {
-            let PackedWrite { value, changes_key, must_be_absent, .. } = write;
-            let write = Write { value: value.map(Bytes::copy_from_slice), changes_key, must_be_absent };
-            self.insert(key.into(), Version { command, author, write }, boundaries);
+        if !self.append(key, write, command, author) && !self.postpone(key, write, command, author) {
+            self.insert(key.into(), Version { command, author, write: Write::copy_of(write) }, Some(boundaries));
         }
         Ok(())
     }
 
-    fn insert(&mut self, key: Key, Version { command, author, write }: Version, boundaries: &Boundaries) {
+    /// Without `boundaries`, all older versions are kept.
+    fn insert(&mut self, key: Key, Version { command, author, write }: Version, boundaries: Option<&Boundaries>) {
         let versions = self.keys.entry(key.clone()).or_default();
         let write = match versions.last() {
             Some(last) => write.over(&last.write),
@@ -198,7 +221,7 @@ impl Buffer {
             _ => {
                 assert!(versions.last().is_none_or(|last| last.command < command), "command ids only grow");
                 while let [.., older, newer] = &mut versions[..]
-                    && !boundaries.separates(older.command, newer.command)
+                    && boundaries.is_some_and(|boundaries| !boundaries.separates(older.command, newer.command))
                 {
                     newer.author = older.author;
                     let discarded = versions.remove(versions.len() - 2);
@@ -237,10 +260,10 @@ impl Buffer {
 
     /// Spills the buffer if `bytes` more would exceed its limit.
     fn spill_if_full(&mut self, bytes: usize) -> TxnResult<()> {
-        let wanted = self.bytes + self.tail_bytes + bytes;
+        let wanted = self.unspilled_bytes().saturating_add(bytes);
         let fits = wanted <= self.limit_bytes && self.reserve(wanted).is_ok();
         // A single write is in memory already, whatever its size; the next one spills it.
-        if fits || self.keys.is_empty() && self.tails.is_empty() {
+        if fits || self.keys.is_empty() && self.tails.is_empty() && self.backlog.is_none() {
             return Ok(());
         }
         let Some(scratch) = self.scratch.clone() else {
@@ -263,7 +286,7 @@ impl Buffer {
     }
 
     fn spill(&mut self, scratch: &dyn Scratch) -> TxnResult<()> {
-        tracing::debug!(bytes = self.bytes + self.tail_bytes, "spilling a write buffer");
+        tracing::debug!(bytes = self.unspilled_bytes(), "spilling a write buffer");
         for Tail { mut run, .. } in self.tails.drain(..) {
             run.seal();
             self.runs.push(run);
@@ -277,6 +300,8 @@ impl Buffer {
         self.journal.clear();
         self.stale_entries = 0;
         self.bytes = 0;
+        self.runs.extend(self.backlog.as_ref().map(|backlog| backlog.spill(scratch)).transpose()?);
+        self.backlog = None;
         if let Some(reserved) = &mut self.reserved {
             reserved.clear();
         }
@@ -295,6 +320,7 @@ impl Buffer {
 
     /// Forgets every write at or above `from`, the running command being `to`.
     pub fn undo(&mut self, from: CommandId, to: CommandId) {
+        self.backlog.take_if(|backlog| backlog.command >= from);
         while let Some((_, key)) = self.journal.pop_if(|(command, _)| *command >= from) {
             let Some(versions) = self.keys.get_mut(&key) else { continue };
             while versions.last().is_some_and(|version| version.command >= from) {
@@ -324,7 +350,11 @@ impl Buffer {
             return false;
         }
         let in_runs = self.all_runs().any(|run| run.overlaps(span));
-        in_runs || self.keys.range::<Key, _>(&span.start..&span.end).next().is_some()
+        in_runs || self.keys.range::<Key, _>(&span.start..&span.end).next().is_some() || self.needs_backlog(span, below)
+    }
+
+    fn needs_backlog(&self, span: &Span, below: CommandId) -> bool {
+        self.backlog.as_ref().is_some_and(|backlog| backlog.may_show(span, below))
     }
 
     /// True if any write has a command below `below`. It is cheap, so that a statement's own writes do not slow its
@@ -332,18 +362,28 @@ impl Buffer {
     pub fn shows_anything(&self, below: CommandId) -> bool {
         self.journal.first().is_some_and(|(command, _)| *command < below)
             || self.all_runs().any(|run| run.first_command < below)
+            || self.backlog.as_ref().is_some_and(|backlog| backlog.command < below)
     }
 
     pub fn writes(&self, key: &[u8]) -> TxnResult<bool> {
-        Ok(self.in_map(key, CommandId::MAX).is_some() || self.in_runs(key, CommandId::MAX, |_| ())?.is_some())
+        Ok(self.in_backlog(key, CommandId::MAX).is_some()
+            || self.in_map(key, CommandId::MAX).is_some()
+            || self.in_runs(key, CommandId::MAX, |_| ())?.is_some())
     }
 
     /// The newest own write of `key` below `below`: `Some(None)` is a delete.
     pub fn get(&self, key: &[u8], below: CommandId) -> TxnResult<Option<Option<Bytes>>> {
+        if let Some(write) = self.in_backlog(key, below) {
+            return Ok(Some(Write::copy_of(write).value));
+        }
         match self.in_map(key, below) {
             Some(write) => Ok(Some(write.value.clone())),
             None => self.in_runs(key, below, |write| write.value.map(Bytes::copy_from_slice)),
         }
+    }
+
+    fn in_backlog(&self, key: &[u8], below: CommandId) -> Option<PackedWrite<'_>> {
+        self.backlog.as_ref().filter(|backlog| backlog.command < below)?.get(key)
     }
 
     fn in_map(&self, key: &[u8], below: CommandId) -> Option<&Write> {
@@ -375,14 +415,18 @@ impl Buffer {
             }
         }
         let first = self.keys.get(key).and_then(|versions| versions.iter().find(|version| version.command >= since));
-        Ok(first.map(|version| version.author))
+        let in_backlog = || self.backlog.as_ref().filter(|it| it.command >= since && it.get(key).is_some());
+        Ok(first.map(|version| version.author).or_else(|| Some(in_backlog()?.author)))
     }
 
     /// Own writes in `span` that are visible below `below`, at most `rows_max` of them.
-    pub fn page(&self, span: &Span, reverse: bool, below: CommandId, rows_max: usize) -> TxnResult<OwnPage> {
+    pub fn page(&mut self, span: &Span, reverse: bool, below: CommandId, rows_max: usize) -> TxnResult<OwnPage> {
         let mut page = OwnPage::default();
         if !self.may_show(span, below) {
             return Ok(page);
+        }
+        if self.needs_backlog(span, below) {
+            self.sort_backlog()?;
         }
         self.visit(span, reverse, below, |written| {
             if page.entries.len() < rows_max {

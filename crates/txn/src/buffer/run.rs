@@ -266,6 +266,20 @@ impl<'a> RunCursor<'a> {
         Versions(self.entries().get(self.position).1)
     }
 
+    #[inline]
+    pub fn last_key_of_block(&self) -> &[u8] {
+        let entries = self.entries();
+        entries.key(entries.len() - 1)
+    }
+
+    /// Moves to the last entry of the block, and returns those that it has passed.
+    pub fn skip_to_last_of_block(&mut self) -> impl Iterator<Item = (&[u8], Versions<'_>)> {
+        let passed = self.position..self.entries().len() - 1;
+        self.position = passed.end;
+        let entries = self.entries();
+        passed.map(move |position| entries.get(position)).map(|(key, versions)| (key, Versions(versions)))
+    }
+
     /// Returns false at the end of the run.
     #[inline]
     pub fn next(&mut self) -> bool {

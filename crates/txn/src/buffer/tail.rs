@@ -2,7 +2,7 @@
 //!
 //! Loads and scanning updates write nearly all their rows that way. Appending needs no search and no allocation.
 
-use keyspace::{Key, PackedWrite, Span, index_prefix};
+use keyspace::{Key, PackedWrite, compare_keys, index_prefix};
 
 use super::Buffer;
 use super::run::{PackedVersion, Run};
@@ -24,7 +24,7 @@ impl Buffer {
     #[inline]
     pub(super) fn append(&mut self, key: &[u8], write: PackedWrite<'_>, command: CommandId, author: CommandId) -> bool {
         let tail = match self.tails.iter().position(|tail| key.starts_with(&tail.prefix)) {
-            Some(tail) if self.tails[tail].run.last_key() < key => tail,
+            Some(tail) if compare_keys(self.tails[tail].run.last_key(), key).is_lt() => tail,
             None if self.begin_tail(key) => self.tails.len() - 1,
             _ => return false,
         };
@@ -35,11 +35,15 @@ impl Buffer {
         true
     }
 
+    pub(super) fn is_large(&self) -> bool {
+        self.keys.len() >= self.tail_keys_min || !self.runs.is_empty()
+    }
+
     fn begin_tail(&mut self, key: &[u8]) -> bool {
-        let is_large = self.keys.len() >= self.tail_keys_min || !self.runs.is_empty();
-        let Some(prefix) = index_prefix(key).filter(|_| is_large && self.tails.len() < TAILS_MAX) else { return false };
-        let above = Span::new(key.into(), Key::from(prefix).prefix_end());
-        if self.keys.range::<Key, _>(&above.start..&above.end).next().is_some() {
+        let Some(prefix) = index_prefix(key).filter(|_| self.is_large() && self.tails.len() < TAILS_MAX) else {
+            return false;
+        };
+        if self.keys.range(Key::from(key)..).next().is_some_and(|(above, _)| above.starts_with(prefix)) {
             return false;
         }
         let run = Run::new();

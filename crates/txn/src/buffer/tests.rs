@@ -11,6 +11,8 @@ enum Act {
         key: u8,
         value: Option<u8>,
     },
+    /// Writes of a batch, which may go to the backlog.
+    PutPacked(Vec<(u8, Option<u8>)>),
     NextStatement,
     /// Back to the command so many before the running one.
     Undo {
@@ -21,6 +23,7 @@ enum Act {
 fn acts() -> impl Strategy<Value = Vec<Act>> {
     let act = prop_oneof![
         8 => (0..24_u8, proptest::option::weighted(0.8, any::<u8>())).prop_map(|(key, value)| Act::Put { key, value }),
+        3 => proptest::collection::vec((0..24_u8, any::<Option<u8>>()), 1..12).prop_map(Act::PutPacked),
         3 => Just(Act::NextStatement),
         1 => (0..4_u64).prop_map(|back| Act::Undo { back }),
     ];
@@ -29,9 +32,13 @@ fn acts() -> impl Strategy<Value = Vec<Act>> {
 
 /// Buffers a write and keeps every earlier version.
 fn put(buffer: &mut Buffer, key: Key, write: Write, command: CommandId) -> TxnResult<()> {
+    buffer.put(key, write, command, command, &all_boundaries(command))
+}
+
+fn all_boundaries(command: CommandId) -> Boundaries {
     let mut boundaries = Boundaries::new();
     boundaries.savepoints.extend((1..=command.0).map(CommandId));
-    buffer.put(key, write, command, command, &boundaries)
+    boundaries
 }
 
 fn key(number: u8) -> Key {
@@ -51,7 +58,18 @@ fn model_get(model: &Model, number: u8, below: CommandId) -> Option<Option<Bytes
     newest.map(|(_, _, written)| written.map(value))
 }
 
-fn check(buffer: &Buffer, model: &Model, below: CommandId, span: &Span) -> Result<(), TestCaseError> {
+fn check_lookups(buffer: &Buffer, model: &Model, below: CommandId) -> Result<(), TestCaseError> {
+    for number in 0..24 {
+        prop_assert_eq!(buffer.get(&key(number), below).unwrap(), model_get(model, number, below));
+        prop_assert_eq!(buffer.writes(&key(number)).unwrap(), model.iter().any(|(_, key, _)| *key == number));
+        let first = model.iter().find(|(command, key, _)| *key == number && *command >= below);
+        prop_assert_eq!(buffer.first_author_since(&key(number), below).unwrap(), first.map(|(command, ..)| *command));
+    }
+    Ok(())
+}
+
+fn check(buffer: &mut Buffer, model: &Model, below: CommandId, span: &Span) -> Result<(), TestCaseError> {
+    check_lookups(buffer, model, below)?;
     let expected: Vec<_> = (0..24)
         .filter(|number| span.contains(&key(*number)))
         .filter_map(|number| Some((key(number), model_get(model, number, below)?)))
@@ -71,9 +89,6 @@ fn check(buffer: &Buffer, model: &Model, below: CommandId, span: &Span) -> Resul
             prop_assert_eq!(&found, &expected);
         }
     }
-    for number in 0..24 {
-        prop_assert_eq!(buffer.get(&key(number), below).unwrap(), model_get(model, number, below));
-    }
     if !expected.is_empty() {
         prop_assert!(buffer.may_show(span, below));
     }
@@ -85,6 +100,7 @@ proptest! {
     fn reads_as_a_list_of_writes_would(filled in proptest::collection::btree_set(0..24_u8, 0..4), acts in acts(), limit in prop_oneof![Just(1 << 20), 250..3000_usize], from in 0..24_u8, to in 0..26_u8, tail_keys_min in prop_oneof![0..3_usize, Just(usize::MAX)]) {
         let mut buffer = Buffer::new(limit, Some(Arc::new(MemoryScratch::default())), None);
         buffer.tail_keys_min = tail_keys_min;
+        buffer.backlog_writes_min = 1;
         let mut now = CommandId(1);
         let first = |number: &u8| (key(*number), Write { value: Some(value(7)), changes_key: false, must_be_absent: false });
         buffer.fill(filled.iter().map(first).collect(), now).unwrap();
@@ -96,6 +112,14 @@ proptest! {
                     put(&mut buffer, key(number), write, now).unwrap();
                     model.push((now, number, written));
                 }
+                Act::PutPacked(writes) => {
+                    for (number, written) in writes {
+                        let write = Write { value: written.map(value), changes_key: false, must_be_absent: false };
+                        buffer.put_packed(&key(number), write.packed(), now, now, &all_boundaries(now)).unwrap();
+                        model.push((now, number, written));
+                    }
+                    [now, CommandId::MAX].into_iter().try_for_each(|below| check_lookups(&buffer, &model, below))?;
+                }
                 Act::NextStatement => now = CommandId(now.0 + 1),
                 Act::Undo { back } => {
                     let from = CommandId(now.0.saturating_sub(back).max(1));
@@ -106,9 +130,9 @@ proptest! {
             }
         }
         let span = Span::new(key(from.min(to)), key(from.max(to)));
-        for below in [CommandId::MAX, now, CommandId(now.0.saturating_sub(2))] {
-            check(&buffer, &model, below, &Span::all())?;
-            check(&buffer, &model, below, &span)?;
+        for below in [CommandId(now.0.saturating_sub(2)), now, CommandId::MAX] {
+            check(&mut buffer, &model, below, &span)?;
+            check(&mut buffer, &model, below, &Span::all())?;
         }
         let mut batch = Batch::new(usize::MAX);
         let rest = buffer.fill_batch(&Span::all(), &mut batch, |key, write| (key, write)).unwrap();
@@ -171,4 +195,18 @@ fn a_full_buffer_without_scratch_space_fails() {
     let mut spills = Buffer::new(1 << 30, Some(Arc::new(MemoryScratch::default())), Some(&budget));
     assert_eq!(fill(&mut spills), Ok(20_000));
     assert!((1..8).contains(&spills.runs()) && spills.bytes() < 2 << 20);
+}
+
+#[test]
+fn unordered_writes_of_a_large_statement_are_packed_and_then_sorted() {
+    let mut buffer = Buffer::new(1 << 20, Some(Arc::new(MemoryScratch::default())), None);
+    // They differ only after the bytes that the sort abbreviates.
+    let long_key = |number: u32| Key::from([&key(0)[..], &[0; 16], &number.to_be_bytes()].concat());
+    let (command, write) = (CommandId(1), write(Some("v"), false, false));
+    for number in (0..10_000).map(|number| number * 7919 % 10_000) {
+        buffer.put_packed(&long_key(number), write.packed(), command, command, &Boundaries::new()).unwrap();
+    }
+    assert_eq!(buffer.runs(), 0, "the map would have spilled twice");
+    let page = buffer.page(&Span::all(), false, CommandId::MAX, usize::MAX).unwrap();
+    assert!(page.entries.into_iter().map(|(key, _)| key).eq((0..10_000).map(long_key)));
 }
