@@ -1,18 +1,20 @@
 //! Verification of stored rows at the statement's snapshot: CHECK TABLE, and the validation of new constraints.
 //!
 //! Rows are read in batches, and each batch looks up its index entries and its parents. An index that has all entries of
-//! all rows has no other entry if the counts agree. Memory is therefore bounded by one page of a scan.
+//! all rows has no other entry if the counts agree. CHECK TABLE therefore holds only one page of a scan.
 
 mod values;
 
 use bytes::Bytes;
 use catalog::{ForeignKeyDescriptor, IndexState, SqlError, SqlResult, Table};
-use expr::{Datum, Row, Volatility};
+use expr::key_index::KeyIndex;
+use expr::{Datum, Row, SqlType, Volatility, stored};
 use keyspace::Key;
 use txn::{KeyValue, ScanSpec};
 
 use self::values::fits;
 use crate::row_format::{IndexFormat, decode_row};
+use crate::spill::{Meter, WorkMemory};
 use crate::write::{
     ExclusionRead, ForeignKey, IndexPlan, NamedKey, WritePlan, check_exclusion, is_constraint_violation,
 };
@@ -22,8 +24,19 @@ use crate::{BATCH_ROWS, Context};
 pub async fn validate_foreign_key(ctx: &Context, table: &Table, key: &ForeignKeyDescriptor) -> SqlResult<()> {
     let key = ForeignKey::new(ctx, table, key)?;
     let mut scan = Entries::of(ctx, key.child.format.primary());
-    while let Some(rows) = scan.next_rows(ctx, key.child.format.row_layout()?).await? {
+    // Many rows have the same parent. Their values are compared as stored, because the parent may have another collation.
+    let (mut seen, mut memory) = (KeyIndex::new(vec![SqlType::BYTEA]), WorkMemory::new(ctx, &Meter::default()));
+    let mut encoded = Vec::new();
+    while let Some(mut rows) = scan.next_rows(ctx, key.child.format.row_layout()?).await? {
+        rows.retain(|row| {
+            encoded.clear();
+            key.child.columns.iter().for_each(|column| stored::put(&mut encoded, &row[*column]));
+            seen.insert([&Datum::Bytea(encoded[..].into())]).1
+        });
         key.validate_rows(ctx, &rows).await?;
+        if !memory.fits(seen.bytes()) {
+            seen.clear();
+        }
     }
     Ok(())
 }
