@@ -166,10 +166,8 @@ impl<'r> Tuples<'r> {
             return if self.input.is_empty() { Ok(None) } else { Err(Malformed) };
         }
         let count = self.left.min(count_max);
-        let mut values = Vec::with_capacity(count * width);
-        for _ in 0..count * width {
-            values.push(stored::take(&mut self.input)?);
-        }
+        let mut values = Vec::new();
+        stored::take_many(&mut self.input, count * width, &mut values)?;
         self.left -= count;
         Ok(Some((count, values)))
     }

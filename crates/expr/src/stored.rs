@@ -138,12 +138,41 @@ pub fn take(input: &mut &[u8]) -> Result<Datum, Malformed> {
     })
 }
 
+/// Appends the next `count` values to `out`.
+pub fn take_many(input: &mut &[u8], count: usize, out: &mut Vec<Datum>) -> Result<(), Malformed> {
+    // This builds the value in place. `push` would copy it from the stack, and stall until its parts have been stored there.
+    #[inline(always)]
+    fn append<T>(out: &mut Vec<Datum>, content: T, variant: impl FnMut(T) -> Datum) {
+        out.extend(std::iter::once(content).map(variant));
+    }
+    out.reserve(count);
+    for _ in 0..count {
+        let whole = *input;
+        match take_u8(input)? {
+            tag::NULL => append(out, (), |()| Datum::Null),
+            tag::INT4 => append(out, narrow(take_int(input)?)?, Datum::Int4),
+            tag::INT8 => append(out, take_int(input)?, Datum::Int8),
+            tag::TEXT => append(out, take_text(input)?.into(), Datum::Text),
+            _ => {
+                *input = whole;
+                out.push(take_nested(input, 0)?);
+            }
+        }
+    }
+    Ok(())
+}
+
+#[inline]
+fn take_text<'i>(input: &mut &'i [u8]) -> Result<&'i str, Malformed> {
+    std::str::from_utf8(take_body(input)?).map_err(|_| Malformed)
+}
+
 /// The text that one encoded value is, without a copy; `None` for NULL. Any other value is an error.
 #[inline]
 pub(crate) fn as_text(mut value: &[u8]) -> Result<Option<&str>, Malformed> {
     match take_u8(&mut value)? {
         tag::NULL => Ok(None),
-        tag::TEXT => std::str::from_utf8(take_body(&mut value)?).map(Some).map_err(|_| Malformed),
+        tag::TEXT => take_text(&mut value).map(Some),
         _ => Err(Malformed),
     }
 }
@@ -191,7 +220,7 @@ fn take_nested(input: &mut &[u8], depth: u32) -> Result<Datum, Malformed> {
         tag::NUMERIC_NAN => Datum::Numeric(Numeric::NAN),
         tag::NUMERIC_INFINITY => Datum::Numeric(Numeric::INFINITY),
         tag::NUMERIC_NEG_INFINITY => Datum::Numeric(Numeric::NEG_INFINITY),
-        tag::TEXT => Datum::Text(Arc::from(std::str::from_utf8(take_body(input)?).map_err(|_| Malformed)?)),
+        tag::TEXT => Datum::Text(take_text(input)?.into()),
         tag::BYTEA => Datum::Bytea(take_body(input)?.into()),
         tag::DATE => Datum::Date(narrow(take_int(input)?)?),
         tag::TIME => Datum::Time(take_int(input)?),

@@ -84,9 +84,8 @@ impl Reader {
         };
         let mut values = Vec::with_capacity(entries.len() * layout.width);
         for (key, value) in &entries {
-            let mut tuple = &value[..];
             let decoded = match is_pushed {
-                true => (0..layout.width).try_for_each(|_| stored::take(&mut tuple).map(|value| values.push(value))),
+                true => stored::take_many(&mut &value[..], layout.width, &mut values),
                 false => layout.append(key, value, &mut values),
             };
             decoded.map_err(|_| malformed(key))?;

@@ -131,11 +131,9 @@ impl Run {
         if checksum(&bytes) != block.checksum {
             return Err(damaged());
         }
-        let (mut batch, mut input) = (Batch::with_capacity(block.rows.len(), self.width), &bytes[..]);
-        for _ in block.rows.clone() {
-            batch.try_push((0..self.width).map(|_| stored::take(&mut input))).map_err(|_| damaged())?;
-        }
-        Ok(batch)
+        let mut values = Vec::new();
+        stored::take_many(&mut &bytes[..], block.rows.len() * self.width, &mut values).map_err(|_| damaged())?;
+        Ok(Batch::from_values(values, block.rows.len()))
     }
 }
 
