@@ -170,3 +170,44 @@ fn a_million_rows_in_one_transaction() {
     let counted = ask(&mut Wire::session(&node.sql), "select count(*) from t");
     assert_eq!(counted.as_deref(), Some("0"));
 }
+
+#[test]
+fn a_large_update_through_a_join_locks_exactly_its_rows() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let node = Node::start(&folder.path().join("node"), &[]);
+    let (mut large, mut small) = (Wire::session(&node.sql), Wire::session(&node.sql));
+    ask(
+        &mut large,
+        "create table t (a int primary key, v int); insert into t select g, 0 from generate_series(1, 6000) g",
+    );
+    let update = "update t set v = v + 1 from generate_series(2, 6000, 2) g where a = g";
+    let unlocked = "select count(*) from (select from t for update skip locked) free";
+
+    ask(&mut large, &format!("begin; savepoint before; {update}"));
+    assert_eq!(ask(&mut small, unlocked).as_deref(), Some("3000"));
+    ask(&mut large, "rollback to before");
+    wait_for(&mut small, unlocked, "6000");
+    ask(&mut large, "rollback");
+
+    ask(&mut large, "begin isolation level repeatable read; select count(*) from t");
+    ask(&mut small, "update t set v = 7 where a = 3000");
+    assert_eq!(large.query(update).state(), "40001");
+}
+
+#[test]
+fn statements_and_write_buffers_share_the_memory_of_the_node() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let node = Node::start(&folder.path().join("node"), &["--sql-memory", "16MiB"]);
+    let (mut large, mut small) = (Wire::session(&node.sql), Wire::session(&node.sql));
+    let rows = |megabytes: u32| format!("(select lpad(g::text, 1000) s from generate_series(1, {megabytes}000) g) r");
+    let hold = |megabytes| format!("select length(string_agg(s, '')) from {}", rows(megabytes));
+    ask(&mut large, "create table t (s text)");
+
+    ask(&mut large, &format!("begin; insert into t select s from {}", rows(5)));
+    assert_eq!(small.query(&hold(14)).state(), "53200");
+    ask(&mut large, "rollback");
+
+    // The sort would fit, but spills to leave memory for others.
+    ask(&mut large, &format!("begin; declare c no scroll cursor for select s from {} order by s; fetch c", rows(13)));
+    assert_eq!(ask(&mut small, &hold(8)).as_deref(), Some("8000000"));
+}

@@ -187,7 +187,7 @@ impl From<EvalError> for SqlError {
 impl From<env::BudgetExceeded> for SqlError {
     fn from(error: env::BudgetExceeded) -> SqlError {
         let hint = match error.is_shared {
-            true => "Other statements hold memory too: run it when they are done, or make it smaller.",
+            true => "All statements of the node share this memory. Retry when others are done, or raise --sql-memory.",
             false => "Make the statement smaller, or raise statement_memory.",
         };
         SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(error.to_string()).with_hint(hint)

@@ -49,6 +49,12 @@ impl Budget {
         self.0.limit_bytes
     }
 
+    /// The most that can be charged now, to this budget and its parent.
+    pub fn available_bytes(&self) -> usize {
+        let of_parent = self.0.parent.as_ref().map_or(usize::MAX, Budget::available_bytes);
+        self.limit_bytes().saturating_sub(self.used_bytes()).min(of_parent)
+    }
+
     /// An empty reservation, to grow as memory is taken.
     pub fn reservation(&self) -> Reservation {
         Reservation { budget: self.clone(), bytes: 0 }
@@ -126,6 +132,7 @@ mod tests {
         let own = BudgetExceeded { wanted_bytes: 20, limit_bytes: 60, is_shared: false };
         assert_eq!(held.grow(20), Err(own));
         assert_eq!((node.used_bytes(), statement.used_bytes()), (50, 50));
+        assert_eq!((statement.available_bytes(), node.child(100).available_bytes()), (10, 50));
         let mut other = node.child(100).reservation();
         assert!(other.grow(51).is_err_and(|error| error.is_shared));
         held.shrink(30);

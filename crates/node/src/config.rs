@@ -18,8 +18,8 @@ pub struct NodeConfig {
     pub join_timeout: Duration,
     /// The size of the data cache: half for spans of rows, a quarter for columns, the rest for single rows and blocks of files.
     pub cache_bytes: usize,
-    /// The memory budget of all statements together.
-    pub statement_memory_bytes: usize,
+    /// The memory budget of all statements and write buffers together.
+    pub sql_memory_bytes: usize,
     /// Shown to clients behind `server_version`.
     pub version: String,
     /// The cluster versions that this build supports. Tests use it to simulate other builds.
@@ -74,7 +74,7 @@ impl Default for NodeConfig {
             formation: Formation::Alone,
             join_timeout: Duration::from_secs(60),
             cache_bytes: storage::default_cache_bytes(),
-            statement_memory_bytes: 1 << 30,
+            sql_memory_bytes: 1536 << 20,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             versions: VERSIONS,
             external_dir: None,

@@ -95,6 +95,9 @@ pub struct Arguments {
     /// memory, or of the container's limit]
     #[arg(long, env = "CAIRN_CACHE", value_name = "SIZE", value_parser = parse_size)]
     cache: Option<u64>,
+    /// Memory for all statements and uncommitted writes together, beyond which they use temporary files [default: 1536MiB]
+    #[arg(long, env = "CAIRN_SQL_MEMORY", value_name = "SIZE", value_parser = parse_size)]
+    sql_memory: Option<u64>,
     /// Below this much free disk space (at most a sixteenth of the disk) the node sheds leadership, and new rows are
     /// accepted only where most replicas have free space. 0 disables the check [default: 256MiB]
     #[arg(long, env = "CAIRN_DISK_RESERVE", value_name = "SIZE", value_parser = parse_reserve)]
@@ -157,6 +160,7 @@ pub struct File {
     max_connections: Option<usize>,
     join_timeout: Option<u64>,
     cache: Option<String>,
+    sql_memory: Option<String>,
     disk_reserve: Option<String>,
     range_bytes_max: Option<String>,
     range_load_max: Option<u64>,
@@ -172,6 +176,9 @@ impl File {
         toml::from_str(&text).map_err(|error| Failure::new(format!("{}: {}", path.display(), error.message())))
     }
 }
+
+/// With less, ordinary statements would fail.
+const SQL_MEMORY_MIN: u64 = 16 << 20;
 
 pub struct Settings {
     pub disk: Disk,
@@ -220,7 +227,13 @@ impl Settings {
         let locality = arguments.locality.or(in_file).unwrap_or_default();
         let in_file = file.cache.as_deref().map(parse_size).transpose().map_err(Failure::new)?;
         let cache = arguments.cache.or(in_file);
+        let in_file = file.sql_memory.as_deref().map(parse_size).transpose().map_err(Failure::new)?;
+        let sql_memory = arguments.sql_memory.or(in_file).unwrap_or(defaults.sql_memory_bytes as u64);
+        if sql_memory < SQL_MEMORY_MIN {
+            return Err(Failure::new(format!("--sql-memory must be at least {}MiB", SQL_MEMORY_MIN >> 20)));
+        }
         let config = NodeConfig {
+            sql_memory_bytes: usize::try_from(sql_memory).unwrap_or(usize::MAX),
             locality,
             formation,
             join_timeout: (arguments.join_timeout.or(file.join_timeout))

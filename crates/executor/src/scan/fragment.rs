@@ -24,7 +24,7 @@ use crate::operator::KeyFilters;
 use crate::spans::{Targets, scan_targets};
 use crate::{Batch, Context, PlanRef};
 
-/// A part stops reading ahead at this much, or at this fraction of the statement's memory.
+/// A part stops reading ahead at this much, or at this fraction of the statement's free memory.
 const AHEAD_BYTES_MAX: usize = 8 << 20;
 const AHEAD_MEMORY_DIVISOR: usize = 32;
 
@@ -149,10 +149,10 @@ impl FragmentScan {
     /// Without memory to spare, the parts are read in turn by the consumer's task.
     fn start_tasks(&mut self, ctx: &Context) {
         let (env, memory) = (&ctx.shared.env, &ctx.shared.memory);
-        let bytes_max = (memory.limit_bytes() / AHEAD_MEMORY_DIVISOR).clamp(1, AHEAD_BYTES_MAX);
+        let bytes_max = (memory.available_bytes() / AHEAD_MEMORY_DIVISOR).clamp(1, AHEAD_BYTES_MAX);
         while self.inline_pages == 0
             && self.started.len() < env.knobs().scan_tasks
-            && memory.used_bytes() + SPARE_BYTES_MIN <= memory.limit_bytes()
+            && memory.available_bytes() >= SPARE_BYTES_MIN
             && let Some(part) = self.waiting.pop_front()
         {
             self.started.push_back(Prefetch::start(env, part, memory.clone(), bytes_max as u32));

@@ -45,10 +45,9 @@ impl WorkMemory {
         WorkMemory { budget: ctx.shared.memory.clone(), held: ctx.reservation(), meter: meter.clone() }
     }
 
-    /// The operator may take half of what the others of the statement have left, so that those which start later still find some.
+    /// The operator may take half of what others have left to the statement and the node, so that those which start later still find some.
     pub fn share(&self) -> usize {
-        let others = self.budget.used_bytes().saturating_sub(self.held.bytes());
-        self.budget.limit_bytes().saturating_sub(others) / 2
+        (self.budget.available_bytes() + self.held.bytes()) / 2
     }
 
     /// Charges the operator for `bytes` in all, or returns false if it should spill.

@@ -60,7 +60,7 @@ impl Analysis<'_> {
         let size = columns.iter().map(|column| target(column) * ROWS_PER_TARGET).max().unwrap_or(0);
         let mut census = self.count(&format, size).await?;
         let row_bytes = (census.bytes / census.rows.max(1)) as usize + VALUE_OVERHEAD * (columns.len() + 1);
-        self.thin_out(&mut census.sample, (self.memory.limit_bytes() / 4 / row_bytes).max(1));
+        self.thin_out(&mut census.sample, (self.memory.available_bytes() / 4 / row_bytes).max(1));
         census.sample.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
         Ok(TableStatistics {
             table: table.oid,
@@ -82,7 +82,7 @@ impl Analysis<'_> {
         let mut census = Census::default();
         let tasks = if self.is_automatic { 1 } else { self.env.knobs().scan_tasks };
         let mut pages = Pages::new(self.env, self.txn, self.snapshot, format.primary().span(), tasks);
-        let value_bytes_max = self.memory.limit_bytes() / 8 / size.max(1);
+        let value_bytes_max = self.memory.available_bytes() / 8 / size.max(1);
         loop {
             self.pace.yield_if_due(self.env, self.cancel).await?;
             let began = self.env.now();

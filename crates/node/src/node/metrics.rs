@@ -103,8 +103,12 @@ fn expose_sessions(sql: &Server, out: &mut Exposition) {
     out.gauges("sql_sessions", "Open sessions, by `state` as in pg_stat_activity", "state", load.sessions);
     let age = load.oldest_transaction.as_secs_f64();
     out.gauge("sql_oldest_transaction_seconds", "Age of the oldest open transaction", age);
-    out.gauge("sql_memory_bytes", "Memory that running statements hold", load.memory_bytes);
-    out.gauge("sql_memory_limit_bytes", "Memory that all statements together may hold", load.memory_bytes_max);
+    out.gauge("sql_memory_bytes", "Memory that running statements and uncommitted writes hold", load.memory_bytes);
+    out.gauge(
+        "sql_memory_limit_bytes",
+        "Memory that all statements and uncommitted writes together may hold",
+        load.memory_bytes_max,
+    );
     out.gauge("sql_spilled_bytes", "Size of the temporary files of running statements", load.spilled_bytes);
 }
 

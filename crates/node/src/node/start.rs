@@ -34,8 +34,8 @@ use crate::traffic::Traffic;
 use crate::view::ClusterSight;
 use crate::{Home, NodeConfig, NodeError};
 
-/// The write buffers of all transactions of a node together hold as much as this many full ones before they spill.
-const FULL_WRITE_BUFFERS: usize = 8;
+/// The write buffers of all transactions spill when they hold this fraction of the SQL memory.
+const WRITE_BUFFERS_DIVISOR: usize = 3;
 
 /// What the steps of a start share.
 struct Parts {
@@ -214,9 +214,10 @@ impl Parts {
         );
         let directory = ClusterDirectory { store: store.clone(), placement: placement.clone() };
         let oracle = Arc::new(ClusterOracle(placement.clone()));
+        let memory = Budget::new(config.sql_memory_bytes);
         let txn = TxnClient::new(env.clone(), place.node, network.clone(), oracle, Arc::new(directory))
             .with_scratch(home.scratch())
-            .with_budget(Budget::new(FULL_WRITE_BUFFERS.saturating_mul(env.knobs().write_buffer_bytes)));
+            .with_budget(memory.child(config.sql_memory_bytes / WRITE_BUFFERS_DIVISOR));
         let outside = Arc::new(StoreClusterAccess::new(env.clone(), network.clone(), placement.clone(), txn.clone()));
         store.connect(outside.clone());
         let sql = Server::new(ServerConfig {
@@ -224,7 +225,7 @@ impl Parts {
             node: place.node,
             txn: txn.clone(),
             version: config.version.clone(),
-            memory: Budget::new(config.statement_memory_bytes),
+            memory,
         });
         let contact = Arc::new(Contact::new(*version));
         let merges = Merges {
