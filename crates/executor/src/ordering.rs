@@ -88,11 +88,22 @@ impl ColumnOrder {
             Datum::Int2(number) => of_integer((*number).into()),
             Datum::Int4(number) | Datum::Date(number) => of_integer((*number).into()),
             Datum::Int8(number) | Datum::Timestamp(number) | Datum::TimestampTz(number) => of_integer(*number),
+            Datum::Float4(number) => of_float((*number).into()),
+            Datum::Float8(number) => of_float(*number),
             Datum::Text(text) if is_bytewise() => of_bytes(text.as_bytes()),
             Datum::Bytea(bytes) => of_bytes(bytes),
             _ => 1,
         };
         if self.descending { !ascending } else { ascending }
+    }
+}
+
+/// The two zeros are equal, and so are all NaNs, which sort last.
+fn of_float(number: f64) -> u64 {
+    match number {
+        _ if number.is_nan() => u64::MAX,
+        _ if number < 0.0 => !number.to_bits(),
+        _ => number.to_bits() | 1 << 63,
     }
 }
 

@@ -158,16 +158,14 @@ impl Running {
 
     async fn limit_memory(&mut self, ctx: &Context, have_states_grown: bool) -> SqlResult<()> {
         if self.is_ordered || self.keys.is_empty() {
-            if have_states_grown && !self.groups.fits(&mut WorkMemory::new(ctx, &self.meter)) {
-                Box::pin(self.groups.spill_arguments(ctx, &self.meter)).await?;
-            }
-        } else if self.overflow.is_some() {
-            if have_states_grown {
-                self.groups.suspend(ctx);
-            }
-        } else if !self.groups.fits(&mut self.memory) {
+            return self.groups.limit_arguments(ctx, &self.meter).await;
+        }
+        if self.overflow.is_none() && !self.groups.fits(&mut self.memory) {
             let order = RowOrder::by_column(self.input_width + self.spilled_keys, SqlType::BYTEA);
             self.overflow = Some(Sorter::new(ctx, order, &self.meter));
+        }
+        if self.overflow.is_some() && have_states_grown {
+            self.groups.suspend(ctx);
         }
         Ok(())
     }

@@ -73,7 +73,7 @@ impl Sorter {
         if self.rows.len() >= self.limit.saturating_mul(2).max(BATCH_ROWS) {
             self.trim(ctx).await?;
         }
-        if !self.memory.fits(self.bytes) && !self.rows.is_empty() {
+        if !self.memory.fits(self.bytes) {
             self.spill(ctx).await?;
         }
         Ok(())
@@ -115,7 +115,11 @@ impl Sorter {
         Ok(())
     }
 
-    async fn spill(&mut self, ctx: &Context) -> SqlResult<()> {
+    /// Writes the rows in memory as a run.
+    pub async fn spill(&mut self, ctx: &Context) -> SqlResult<()> {
+        if self.rows.is_empty() {
+            return Ok(());
+        }
         let mut run = match &self.file {
             Some(file) => file.begin_run(),
             None => self.file.insert(SpillFile::create(ctx, &self.meter)?).begin_run(),

@@ -31,7 +31,6 @@ impl Arguments {
             .then(|| Box::new(Arguments { seen, kept: Batch::default(), kept_bytes: 0, values: 0, sorter: None }))
     }
 
-    /// The memory outside the sorter, which charges its own.
     pub fn bytes(&self) -> usize {
         self.seen.as_ref().map_or(0, KeyIndex::bytes) + self.kept_bytes
     }
@@ -59,11 +58,12 @@ impl Arguments {
             .push(args.into_iter().chain(sort_keys).chain(encoded).inspect(|it| self.kept_bytes += datum_bytes(it)));
     }
 
-    /// Hands the kept rows to a sorter.
+    /// Writes the kept rows as a sorted run.
     pub async fn spill(&mut self, ctx: &Context, call: &Aggregate, meter: &Meter) -> SqlResult<()> {
         self.kept_bytes = 0;
         let sorter = self.sorter.get_or_insert_with(|| Box::new(Sorter::new(ctx, order_of(call), meter)));
-        sorter.push(ctx, std::mem::take(&mut self.kept)).await
+        sorter.push(ctx, std::mem::take(&mut self.kept)).await?;
+        sorter.spill(ctx).await
     }
 
     /// Accumulates the kept arguments in their order.

@@ -31,6 +31,8 @@ pub struct Groups {
     states: Vec<AggregateState>,
     /// What the states have allocated.
     held: Reservation,
+    /// The part of that which the last spill of arguments has left.
+    unspillable_bytes: usize,
     suspended: Option<Box<Suspended>>,
 }
 
@@ -78,6 +80,7 @@ impl Groups {
             initial: Vec::new(),
             states: Vec::new(),
             held,
+            unspillable_bytes: 0,
             suspended: None,
         }
     }
@@ -140,11 +143,16 @@ impl Groups {
         Some(Finished { keys: keys.into_iter(), states: states.into_iter() })
     }
 
-    /// Spills the arguments that DISTINCT and ORDER BY have kept. Each state gets a file, so this is for few groups.
-    pub async fn spill_arguments(&mut self, ctx: &Context, meter: &Meter) -> SqlResult<()> {
-        for (call, state) in self.calls.iter().cycle().zip(&mut self.states) {
-            state.spill(ctx, call, meter, &mut self.held).await?;
+    /// Spills the arguments that DISTINCT and ORDER BY have kept, if they exceed their share of the memory. Each state gets a
+    /// file, so this is for few groups.
+    pub async fn limit_arguments(&mut self, ctx: &Context, meter: &Meter) -> SqlResult<()> {
+        if WorkMemory::new(ctx, meter).fits_beside(0, self.held.bytes() - self.unspillable_bytes) {
+            return Ok(());
         }
+        for (call, state) in self.calls.iter().cycle().zip(&mut self.states) {
+            Box::pin(state.spill(ctx, call, meter, &mut self.held)).await?;
+        }
+        self.unspillable_bytes = self.held.bytes();
         Ok(())
     }
 
@@ -218,7 +226,7 @@ impl Groups {
 
     fn take_groups(&mut self) -> Finished {
         self.index.clear();
-        self.fixed_bytes = 0;
+        (self.fixed_bytes, self.unspillable_bytes) = (0, 0);
         Finished {
             keys: std::mem::take(&mut self.keys).into_iter(),
             states: std::mem::take(&mut self.states).into_iter(),
