@@ -34,6 +34,10 @@ pub struct Leaf {
     data: Vec<u8>,
     /// In key order.
     slots: Vec<Slot>,
+    /// The length of the prefix that all keys of the span share.
+    shared: usize,
+    /// For each slot, the bytes of its key after that prefix. Most steps of a search thus miss no cache line.
+    abbreviations: Vec<u32>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -41,6 +45,13 @@ struct Slot {
     offset: u32,
     key_len: u32,
     len: u32,
+}
+
+#[inline]
+fn abbreviate(key: &[u8], shared: usize) -> u32 {
+    let rest = key.get(shared..).unwrap_or_default();
+    let padded = || std::array::from_fn(|index| rest.get(index).copied().unwrap_or(0));
+    u32::from_be_bytes(rest.first_chunk().copied().unwrap_or_else(padded))
 }
 
 fn room_for(bytes: usize) -> Vec<u8> {
@@ -51,16 +62,27 @@ impl Leaf {
     /// A leaf of entries in key order.
     pub(super) fn of<'e>(span: Span, entries: impl Iterator<Item = Newest<'e>> + Clone) -> Leaf {
         let (count, bytes) = entries.clone().fold((0, 0), |(count, bytes), entry| (count + 1, bytes + entry.bytes()));
-        let mut leaf = Leaf { span, data: room_for(bytes), slots: Vec::with_capacity(count) };
+        let mut leaf = Leaf { span, data: room_for(bytes), slots: Vec::with_capacity(count), ..Leaf::default() };
         entries.for_each(|entry| leaf.push(entry));
-        leaf
+        leaf.abbreviated()
     }
 
     /// A copy of the entries.
     pub(super) fn copy_for(&self, span: Span) -> Leaf {
         let mut data = room_for(self.data.len());
         data.extend_from_slice(&self.data);
-        Leaf { span, data, slots: self.slots.clone() }
+        Leaf { span, data, slots: self.slots.clone(), ..Leaf::default() }.abbreviated()
+    }
+
+    fn abbreviated(mut self) -> Leaf {
+        self.shared = self.span.start.iter().zip(self.span.end.iter()).take_while(|(a, b)| a == b).count();
+        self.abbreviations = self.slots.iter().map(|slot| abbreviate(self.key(slot), self.shared)).collect();
+        self
+    }
+
+    #[inline]
+    fn key(&self, slot: &Slot) -> &[u8] {
+        &self.data[slot.offset as usize..][..slot.key_len as usize]
     }
 
     pub(super) fn clear(&mut self) {
@@ -97,8 +119,14 @@ impl Leaf {
 
     /// The position of `key`, or else the one at which it belongs.
     pub(super) fn search(&self, key: &[u8]) -> Result<usize, usize> {
-        self.slots
-            .binary_search_by(|slot| compare_keys(&self.data[slot.offset as usize..][..slot.key_len as usize], key))
+        let mut ties = 0..self.slots.len();
+        if key.starts_with(&self.span.start[..self.shared]) {
+            let wanted = abbreviate(key, self.shared);
+            ties.start = self.abbreviations.partition_point(|own| *own < wanted);
+            ties.end = ties.start + self.abbreviations[ties.start..].iter().take_while(|own| **own == wanted).count();
+        }
+        let found = self.slots[ties.clone()].binary_search_by(|slot| compare_keys(self.key(slot), key));
+        found.map(|position| ties.start + position).map_err(|position| ties.start + position)
     }
 
     /// The size of the entries and of the gaps between them.
@@ -107,10 +135,13 @@ impl Leaf {
     }
 
     pub(super) fn heap_bytes(&self) -> usize {
-        self.data.capacity() + self.slots.capacity() * size_of::<Slot>() + self.span.start.len() + self.span.end.len()
+        self.data.capacity()
+            + self.slots.capacity() * size_of::<(Slot, u32)>()
+            + self.span.start.len()
+            + self.span.end.len()
     }
 
-    /// Adds an entry above all others.
+    /// Adds an entry above all others. Only a [copy](Leaf::copy_for) of the result can be searched.
     #[inline]
     pub(super) fn push(&mut self, entry: Newest<'_>) {
         let slot = self.append(entry);
@@ -133,7 +164,10 @@ impl Leaf {
         let slot = self.append(entry);
         match position {
             Ok(position) => self.slots[position] = slot,
-            Err(position) => self.slots.insert(position, slot),
+            Err(position) => {
+                self.slots.insert(position, slot);
+                self.abbreviations.insert(position, abbreviate(entry.key, self.shared));
+            }
         }
     }
 
