@@ -160,10 +160,15 @@ impl<'a> Entries<'a> {
 
     /// The count of keys below `key`.
     pub fn count_below(self, key: &[u8]) -> usize {
+        self.partition_point(|own| compare_keys(own, key).is_lt())
+    }
+
+    /// The count of leading keys for which `is_before` holds. It must hold for no key after those.
+    pub fn partition_point(self, is_before: impl Fn(&[u8]) -> bool) -> usize {
         let (mut low, mut high) = (0, self.len());
         while low < high {
             let middle = low.midpoint(high);
-            if compare_keys(self.key(middle), key).is_lt() { low = middle + 1 } else { high = middle }
+            if is_before(self.key(middle)) { low = middle + 1 } else { high = middle }
         }
         low
     }

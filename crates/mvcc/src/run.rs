@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use keyspace::{Block, PackedWrite, Timestamp, TxnId};
-use storage::{Batch, Family, SUFFIX_LEN, Snapshot, after_entries};
+use storage::{Batch, Family, SUFFIX_LEN, Snapshot, SortedBatch, after_entries};
 
 use crate::version::{HEADER_LEN, append_version, decode_head, split_data_key, suffix};
 use crate::{Intent, Result, put_intent};
@@ -33,22 +33,16 @@ pub fn admits_run(snapshot: &dyn Snapshot, run: &Block, since: Timestamp) -> Res
     Ok(true)
 }
 
-/// The versions of a run, in key order. They share one allocation.
-pub fn run_versions(run: &Block, at: Timestamp, writer: TxnId) -> Batch {
-    let entries = run.entries();
-    let mut all = Vec::with_capacity(run.bytes().len() + entries.len() * (SUFFIX_LEN + HEADER_LEN));
-    let mut lengths = Vec::with_capacity(entries.len());
+/// The versions of a run, in key order.
+pub fn run_versions(run: &Block, at: Timestamp, writer: TxnId) -> SortedBatch {
+    let (entries, mut stored_key) = (run.entries(), Vec::new());
+    let mut batch = SortedBatch::with_capacity(run.bytes().len() + entries.len() * (SUFFIX_LEN + HEADER_LEN));
     for (key, write) in entries.iter() {
-        let write = PackedWrite::decode(write);
-        all.extend_from_slice(key);
-        all.extend_from_slice(&suffix(at));
-        let value_start = all.len();
-        append_version(&mut all, writer, write.value, write.changes_key || write.value.is_none());
-        lengths.push((key.len() + SUFFIX_LEN, all.len() - value_start));
-    }
-    let (mut all, mut batch) = (Bytes::from(all), Batch::with_capacity(lengths.len()));
-    for (key, value) in lengths {
-        batch.put(Family::Data, all.split_to(key), all.split_to(value));
+        let PackedWrite { value, changes_key, .. } = PackedWrite::decode(write);
+        stored_key.clear();
+        stored_key.extend_from_slice(key);
+        stored_key.extend_from_slice(&suffix(at));
+        batch.put(&stored_key, |out| append_version(out, writer, value, changes_key || value.is_none()));
     }
     batch
 }

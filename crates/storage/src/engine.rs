@@ -67,7 +67,7 @@ pub trait Engine: Send + Sync + 'static {
     /// Like an unlogged [`Engine::write`]. A large batch may become a file at once. It then waits for syncs, and survives a
     /// crash that loses earlier writes.
     fn ingest(&self, sorted: &SortedBatch) -> Result<()> {
-        self.write(sorted.batch(), Durability::Unlogged)
+        self.write(&sorted.to_batch(), Durability::Unlogged)
     }
 
     /// Does most of the work of a later [`Engine::ingest`], without any effect on the store. It may block.

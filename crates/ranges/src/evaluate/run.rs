@@ -112,12 +112,12 @@ async fn is_uncontended(request: &Evaluation<'_>, prewrite: &PrewriteRunRequest,
 pub(super) async fn propose_run(request: &Evaluation<'_>, ticket: &Ticket, run: Run, held: Held) -> KvResult<()> {
     let shared = request.shared;
     hesitate!(&shared.env, "hesitated_before_proposing", 0.002);
-    let pending = Some(request.replica.empty_spans.begin_write(run.rows.keys().collect()));
+    let pending = Some(request.replica.empty_spans.begin_run(run.rows.clone()));
     let (term, epoch, engine) = (ticket.term, ticket.epoch, shared.engine.clone());
     let permit = shared.admission.may_prepare_run();
     let encode = move || {
         let prepared = permit.map(|permit| {
-            let versions = engine.prepare(mvcc::run_versions(&run.rows, run.at, run.writer).into());
+            let versions = engine.prepare(mvcc::run_versions(&run.rows, run.at, run.writer));
             Box::new(PreparedRun { run: run.clone(), versions, _permit: permit })
         });
         (Body::Run(run).encode(term, epoch), prepared)

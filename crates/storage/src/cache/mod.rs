@@ -144,7 +144,7 @@ impl Engine for CachedEngine {
     }
 
     fn ingest(&self, sorted: &SortedBatch) -> Result<()> {
-        let _open = (self.spans.ingest(sorted.batch()), self.rows.ingest(sorted.batch()));
+        let _open = (self.spans.ingest(sorted), self.rows.ingest(sorted));
         self.engine.ingest(sorted).inspect_err(|_| self.failed.store(true, Ordering::Release))
     }
 

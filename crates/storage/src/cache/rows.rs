@@ -12,7 +12,7 @@ use quick_cache::unsync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
 use super::{Found, Lookup};
-use crate::{Batch, Engine, Family, Operation, Result, SUFFIX_LEN};
+use crate::{Batch, Engine, Family, Operation, Result, SUFFIX_LEN, SortedBatch};
 
 /// The top six bits of a hash select the shard.
 const SHARDS: usize = 64;
@@ -22,6 +22,8 @@ const ROW_BYTES_MAX: usize = 4096;
 const OVERHEAD_BYTES: usize = 80;
 /// A shard remembers this many deleted spans, and widens the last one for more.
 const DELETED_SPANS_MAX: usize = 8;
+/// A larger sorted batch invalidates its whole span.
+const KEYWISE_BYTES_MAX: usize = 256 << 10;
 /// A sweep ends with the shard in which it has visited this many rows.
 const SWEPT_ROWS_MAX: usize = 100_000;
 /// Keys that agree in this many bytes form a group. That is about one index.
@@ -227,17 +229,15 @@ impl RowCache {
     }
 
     /// Like [`RowCache::write`] for puts in key order.
-    pub fn ingest(&self, batch: &Batch) -> Open<'_> {
-        match batch.operations() {
+    pub fn ingest(&self, batch: &SortedBatch) -> Open<'_> {
+        match batch.bounds() {
             // One check of the span is cheaper than one of each key.
-            [Operation::Put { key: first, .. }, between @ .., Operation::Put { key: last, .. }]
-                if between.len() > 4096 =>
-            {
+            Some((first, last)) if batch.bytes() > KEYWISE_BYTES_MAX => {
                 let mut open = Open { cache: self, shards: 0 };
                 open.delete_range(first, last);
                 open
             }
-            _ => self.write(batch),
+            _ => self.write(&batch.to_batch()),
         }
     }
 

@@ -14,7 +14,7 @@ use parking_lot::{RwLock, RwLockReadGuard};
 
 use super::leaf::{Leaf, Newest};
 use super::leaves::{Leaves, Load, NewKeys};
-use crate::{Batch, Family, Operation, SUFFIX_LEN};
+use crate::{Batch, Family, Operation, SUFFIX_LEN, SortedBatch};
 
 /// Writes are tracked for this many groups of indexes.
 const GROUPS: usize = 64;
@@ -133,18 +133,19 @@ impl SpanCache {
     }
 
     /// Like [`SpanCache::write`] for puts in key order. New keys are not cached, so that a load does not fill the cache.
-    pub(super) fn ingest(&self, batch: &Batch) -> OpenWrite<'_> {
+    pub(super) fn ingest(&self, batch: &SortedBatch) -> OpenWrite<'_> {
         let mut open = OpenWrite { cache: self, groups: Groups::default() };
-        let mut rest = batch.operations();
-        if let Some((first, last)) = rest.first().zip(rest.last()) {
-            open.include(Groups::of_span(&Span::new(key_of(first).into(), Key::from(key_of(last)).successor())));
+        if let Some((first, last)) = batch.bounds() {
+            let [first, last] = [first, last].map(|key| Key::from(&key[..key.len().saturating_sub(SUFFIX_LEN)]));
+            open.include(Groups::of_span(&Span::new(first, last.successor())));
         }
-        while let Some(first) = rest.first().map(key_of) {
-            let mut leaves = self.leaves.write();
+        let (entries, mut next) = (batch.entries(), 0);
+        let version = |position| split_version(entries.get(position)).expect("only versions are ingested");
+        while next < entries.len() {
+            let (first, mut leaves) = (version(next).key, self.leaves.write());
             let Some(bound) = leaves.end_of(first).or_else(|| leaves.start_above(first)) else { break };
-            let alike;
-            (alike, rest) = rest.split_at(rest.partition_point(|operation| *key_of(operation) < **bound).max(1));
-            leaves.put(alike.iter().filter_map(version_of), NewKeys::DropLeaf);
+            let end = entries.partition_point(|key| key[..key.len() - SUFFIX_LEN] < **bound).max(next + 1);
+            leaves.put((std::mem::replace(&mut next, end)..end).map(version), NewKeys::DropLeaf);
         }
         open
     }
@@ -152,14 +153,14 @@ impl SpanCache {
 
 /// The version that an operation puts or deletes.
 fn version_of(operation: &Operation) -> Option<Newest<'_>> {
-    let (key, value) = match operation {
-        Operation::Put { key, value, .. } => (key, &value[..]),
-        Operation::Delete { key, .. } => (key, &[][..]),
-        Operation::DeleteRange { .. } => return None,
-    };
-    key.split_last_chunk::<SUFFIX_LEN>().map(|(key, suffix)| Newest { key, suffix: *suffix, value })
+    match operation {
+        Operation::Put { key, value, .. } => split_version((key, value)),
+        Operation::Delete { key, .. } => split_version((key, &[])),
+        Operation::DeleteRange { .. } => None,
+    }
 }
 
-fn key_of(operation: &Operation) -> &[u8] {
-    version_of(operation).expect("only versions are ingested").key
+#[inline]
+fn split_version<'e>((key, value): (&'e [u8], &'e [u8])) -> Option<Newest<'e>> {
+    key.split_last_chunk::<SUFFIX_LEN>().map(|(key, suffix)| Newest { key, suffix: *suffix, value })
 }

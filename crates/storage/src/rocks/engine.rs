@@ -121,7 +121,7 @@ impl Engine for RocksEngine {
 
     fn ingest(&self, sorted: &SortedBatch) -> Result<()> {
         self.inner.poison.check()?;
-        if self.inner.ingest(sorted)? { Ok(()) } else { self.write(sorted.batch(), Durability::Unlogged) }
+        self.inner.ingest(sorted)
     }
 
     fn prepare(&self, sorted: SortedBatch) -> SortedBatch {
@@ -375,7 +375,7 @@ pub(super) fn write_state(db: &DB, batch: &Batch, position: Option<Position>) ->
     write_memtables(db, translated)
 }
 
-fn write_memtables(db: &DB, batch: WriteBatch) -> RocksResult<()> {
+pub(super) fn write_memtables(db: &DB, batch: WriteBatch) -> RocksResult<()> {
     let mut options = WriteOptions::default();
     options.disable_wal(true);
     db.write_opt(batch, &options)

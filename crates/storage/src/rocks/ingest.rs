@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::sync::atomic::Ordering;
 
-use rocksdb::{ErrorKind, IngestExternalFileOptions, Options, Range, ReadOptions, ReadTier, SstFileWriter};
+use rocksdb::{ErrorKind, IngestExternalFileOptions, Options, Range, ReadOptions, ReadTier, SstFileWriter, WriteBatch};
 
-use super::engine::Inner;
+use super::engine::{Inner, write_memtables};
 use super::options::{BEHIND, data_file_options};
 use crate::sorted::TemporaryFile;
-use crate::{Batch, Family, Operation, Result, SortedBatch};
+use crate::{Family, Result, SortedBatch};
 
 /// A smaller batch is not worth a file and its syncs.
 const BYTES_MIN: usize = 1 << 20;
@@ -37,31 +37,35 @@ pub(super) fn remove_leftovers(data: &Path) -> io::Result<()> {
 }
 
 impl Inner {
-    pub(super) fn prepare(&self, SortedBatch { batch, file }: SortedBatch) -> SortedBatch {
-        let file = file.or_else(|| self.is_worth_a_file(&batch).then(|| self.write_file(&batch)).flatten());
-        SortedBatch { batch, file }
+    pub(super) fn prepare(&self, mut batch: SortedBatch) -> SortedBatch {
+        if batch.file.is_none() && self.is_worth_a_file(&batch) {
+            batch.file = self.write_file(&batch);
+        }
+        batch
     }
 
-    /// Returns false if the batch must be written to the memtable instead. It never waits for a flush.
-    pub(super) fn ingest(&self, SortedBatch { batch, file }: &SortedBatch) -> Result<bool> {
-        match file {
-            _ if !self.is_worth_a_file(batch) => Ok(false),
-            Some(file) => self.add_file(file.path()),
-            None => self.write_file(batch).map_or(Ok(false), |file| self.add_file(file.path())),
+    /// Writes to the memtable if a file does not pay, or would have to wait for a flush.
+    pub(super) fn ingest(&self, batch: &SortedBatch) -> Result<()> {
+        let is_added = match &batch.file {
+            _ if !self.is_worth_a_file(batch) => false,
+            Some(file) => self.add_file(file.path())?,
+            None => self.write_file(batch).map_or(Ok(false), |file| self.add_file(file.path()))?,
+        };
+        if is_added {
+            return Ok(());
         }
+        let (family, mut puts) = (self.family(Family::Data), WriteBatch::default());
+        batch.entries().iter().for_each(|(key, value)| puts.put_cf(family, key, value));
+        write_memtables(&self.db, puts).map_err(|error| self.poison.write_failed(&error))
     }
 
-    fn is_worth_a_file(&self, batch: &Batch) -> bool {
-        let operations = batch.operations();
-        if batch.bytes() < BYTES_MIN || self.has_backlog(&BEHIND) {
-            return false;
-        }
-        let (first, last) = (entry(&operations[0]).0, entry(&operations[operations.len() - 1]).0);
+    fn is_worth_a_file(&self, batch: &SortedBatch) -> bool {
+        let Some((first, last)) = batch.bounds().filter(|_| batch.bytes() >= BYTES_MIN) else { return false };
         let stored = self.db.get_approximate_sizes_cf(self.family(Family::Data), &[Range::new(first, last)]);
-        stored[0] <= OVERLAP_BYTES_MAX && !self.overlaps_memtables(first, last)
+        stored[0] <= OVERLAP_BYTES_MAX && !self.has_backlog(&BEHIND) && !self.overlaps_memtables(first, last)
     }
 
-    fn write_file(&self, batch: &Batch) -> Option<TemporaryFile> {
+    fn write_file(&self, batch: &SortedBatch) -> Option<TemporaryFile> {
         let name = format!("{FILE_PREFIX}-{}.tmp", self.files_written.fetch_add(1, Ordering::Relaxed));
         let file = TemporaryFile(self.directory.lock().data().join(name));
         let written = write_synced(file.path(), batch);
@@ -92,7 +96,7 @@ impl Inner {
 
 /// RocksDB's writer evicts its file from the page cache, so that the first reads of new rows would wait for the disk. It
 /// therefore writes to memory, and the result is copied.
-fn write_synced(path: &Path, batch: &Batch) -> io::Result<()> {
+fn write_synced(path: &Path, batch: &SortedBatch) -> io::Result<()> {
     let Some((mut memory, name)) = memory_file() else { return write_table(path, batch).map_err(io::Error::other) };
     write_table(&name, batch).map_err(io::Error::other)?;
     let mut file = File::create_new(path)?;
@@ -116,16 +120,9 @@ fn memory_file() -> Option<(File, PathBuf)> {
     None
 }
 
-fn write_table(path: &Path, batch: &Batch) -> std::result::Result<(), rocksdb::Error> {
+fn write_table(path: &Path, batch: &SortedBatch) -> std::result::Result<(), rocksdb::Error> {
     let mut writer = SstFileWriter::create(&OPTIONS);
     writer.open(path)?;
-    batch.operations().iter().map(entry).try_for_each(|(key, value)| writer.put(key, value))?;
+    batch.entries().iter().try_for_each(|(key, value)| writer.put(key, value))?;
     writer.finish()
-}
-
-fn entry(operation: &Operation) -> (&[u8], &[u8]) {
-    match operation {
-        Operation::Put { family: Family::Data, key, value } => (key, value),
-        _ => unreachable!("only versions are ingested"),
-    }
 }

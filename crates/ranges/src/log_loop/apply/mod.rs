@@ -181,7 +181,7 @@ impl Applier {
             }
         }
         for run in &runs {
-            replicas.flushes.note_applied(run.batch().bytes() as u64);
+            replicas.flushes.note_applied(run.bytes() as u64);
             replicas.shared.engine.ingest(run)?;
         }
         if !batch.is_empty() {

@@ -18,16 +18,16 @@ pub(super) fn apply_run(
     if !span.contains(&first) || !span.contains(&run.rows.last_key()) {
         return Err(Defect::Unreadable("a command writes outside of its range".to_owned()));
     }
-    let versions = versions.unwrap_or_else(|| mvcc::run_versions(&run.rows, run.at, run.writer).into());
-    peer.applied.bytes += versions.batch().bytes() as u64;
-    peer.applied.versions += versions.batch().operations().len() as u64;
+    let versions = versions.unwrap_or_else(|| mvcc::run_versions(&run.rows, run.at, run.writer));
+    peer.applied.bytes += versions.bytes() as u64;
+    peer.applied.versions += versions.entries().len() as u64;
     if peer.consensus.is_leader() {
         peer.replica.recent_writes.note_run(run.rows.span(), run.at);
     }
     // Runs are ingested before the batch is written, so an earlier deletion in it would remove these versions.
     let deletes = |it: &Operation| it.family() == Family::Data && !matches!(it, Operation::Put { .. });
     if changes.batch.operations().iter().any(deletes) {
-        changes.batch.append(versions.into_batch());
+        changes.batch.append(versions.to_batch());
     } else {
         changes.runs.push(versions);
     }

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use keyspace::{Key, Span, Timestamp};
+use keyspace::{Block, Key, Span, Timestamp};
 use mvcc::DeletedRun;
 use parking_lot::Mutex;
 
@@ -42,7 +42,21 @@ struct State {
     scans: BTreeMap<u64, Vec<Keys>>,
 }
 
-type Keys = Arc<[Key]>;
+#[derive(Clone, Debug)]
+enum Keys {
+    Listed(Arc<[Key]>),
+    Run(Block),
+}
+
+impl Keys {
+    fn remove_from(&self, segments: &mut Arc<Vec<Segment>>) {
+        match self {
+            _ if segments.is_empty() => {}
+            Keys::Listed(keys) => keys.iter().for_each(|key| remove_key(segments, key)),
+            Keys::Run(rows) => rows.keys().for_each(|key| remove_key(segments, &key)),
+        }
+    }
+}
 
 #[derive(Clone, Debug)]
 struct Segment {
@@ -74,10 +88,18 @@ struct Registration<'c> {
 impl EmptySpans {
     /// Rows are about to be written at `keys`.
     pub fn begin_write(self: &Arc<Self>, keys: Vec<Key>) -> PendingWrite {
-        let keys: Keys = keys.into();
+        self.begin(Keys::Listed(keys.into()))
+    }
+
+    /// Like [`EmptySpans::begin_write`] for the keys of a sorted run.
+    pub fn begin_run(self: &Arc<Self>, rows: Block) -> PendingWrite {
+        self.begin(Keys::Run(rows))
+    }
+
+    fn begin(self: &Arc<Self>, keys: Keys) -> PendingWrite {
         let state = &mut *self.state.lock();
         if !env::sabotage("write_into_empty_spans") {
-            remove_keys(&mut state.segments, &keys);
+            keys.remove_from(&mut state.segments);
         }
         state.scans.values_mut().for_each(|missed| missed.push(keys.clone()));
         let id = state.next_id();
@@ -134,7 +156,7 @@ impl View<'_> {
         merge_neighbours(segments);
         evict(segments);
         for keys in &state.scans[&view.id] {
-            remove_keys(&mut state.segments, keys);
+            keys.remove_from(&mut state.segments);
         }
     }
 }
@@ -195,25 +217,23 @@ fn merge_neighbours(segments: &mut Vec<Segment>) {
     });
 }
 
-/// Splits the segments that contain one of `keys`. A side without deleted keys is dropped, so that rows appended beside a
+/// Splits the segment that contains `key`. A side without deleted keys is dropped, so that rows appended beside a
 /// run leave no fragments.
-fn remove_keys(segments: &mut Arc<Vec<Segment>>, keys: &[Key]) {
-    for key in keys {
-        let position = segments.partition_point(|segment| segment.run.span.end <= *key);
-        let Some(Segment { run, oldest }) = segments.get(position).filter(|next| next.run.span.contains(key)).cloned()
-        else {
-            continue;
-        };
-        let sides = [Span::new(run.span.start.clone(), key.clone()), Span::new(key.successor(), run.span.end.clone())];
-        let keys = if run.deleted.contains(key) { run.keys.div_ceil(2) } else { run.keys };
-        let side = |span: Span| {
-            let run = DeletedRun { deleted: run.deleted.intersection(&span), span, since: run.since, keys };
-            (!run.deleted.is_empty()).then_some(Segment { run, oldest })
-        };
-        let segments = Arc::make_mut(segments);
-        segments.splice(position..=position, sides.into_iter().filter_map(side));
-        evict(segments);
-    }
+fn remove_key(segments: &mut Arc<Vec<Segment>>, key: &Key) {
+    let position = segments.partition_point(|segment| segment.run.span.end <= *key);
+    let Some(Segment { run, oldest }) = segments.get(position).filter(|next| next.run.span.contains(key)).cloned()
+    else {
+        return;
+    };
+    let sides = [Span::new(run.span.start.clone(), key.clone()), Span::new(key.successor(), run.span.end.clone())];
+    let keys = if run.deleted.contains(key) { run.keys.div_ceil(2) } else { run.keys };
+    let side = |span: Span| {
+        let run = DeletedRun { deleted: run.deleted.intersection(&span), span, since: run.since, keys };
+        (!run.deleted.is_empty()).then_some(Segment { run, oldest })
+    };
+    let segments = Arc::make_mut(segments);
+    segments.splice(position..=position, sides.into_iter().filter_map(side));
+    evict(segments);
 }
 
 fn evict(segments: &mut Vec<Segment>) {
