@@ -38,7 +38,7 @@ pub struct Program {
 /// A program and its row buffers.
 pub struct Runner {
     program: Program,
-    /// Decodes the key, and the columns of the value that the filter reads.
+    /// Decodes the columns that the filter reads, with the whole key if one of them is in it.
     filter_layout: Layout,
     row: Row,
     /// For each column, where it is in the current value, as counted from its end. `None` if `row` has the column.
@@ -72,6 +72,9 @@ impl Runner {
         };
         let mut filter_layout = program.layout.clone();
         filter_layout.value.retain(|(_, position, _)| is_read(*position));
+        if !filter_layout.key.iter().any(|(_, position)| position.is_some_and(is_read)) {
+            filter_layout.key.clear();
+        }
         let width = program.layout.width;
         Runner { filter_layout, program, row: vec![Datum::Null; width], stored_at: vec![None; width] }
     }
@@ -88,8 +91,11 @@ impl Runner {
                 return Ok(false);
             }
         }
-        if !program.layout.value.is_empty() {
-            program.layout.read_value(value, &mut Located { row: &mut self.row, stored_at: &mut self.stored_at })?;
+        let mut located = Located { row: &mut self.row, stored_at: &mut self.stored_at };
+        if self.filter_layout.key.is_empty() {
+            program.layout.read(key, value, &mut located)?;
+        } else if !program.layout.value.is_empty() {
+            program.layout.read_value(value, &mut located)?;
         }
         for position in &program.output {
             match self.stored_at[*position] {

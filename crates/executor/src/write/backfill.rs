@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use catalog::{SqlResult, Table};
 use expr::Row;
-use keyspace::{IndexId, Key, PackedWrite, Span};
+use keyspace::{IndexId, Key, Span};
 use txn::{LockMode, ScanSpec};
 
 use super::encoded::{Encoded, EncodedEntry};
@@ -83,10 +83,7 @@ pub(super) async fn add_to_index(
     if !are_free {
         check_unique(ctx, index, &bytes, &claims).await?;
     }
-    let writes = entries.iter().map(|(entry, _)| {
-        (bytes.get(&entry.key), PackedWrite { value: Some(bytes.get(&entry.value)), ..PackedWrite::default() })
-    });
-    ctx.txn().put_batch(ctx.snapshot(), writes)?;
+    ctx.txn().put_batch(ctx.snapshot(), entries.iter().map(|(entry, _)| bytes.insertion(entry)))?;
     if index.exclusion.is_some() {
         for row in rows {
             check_exclusion(ctx, index, row, ExclusionRead::Snapshot).await?;

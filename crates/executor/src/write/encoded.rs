@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use catalog::SqlResult;
 use expr::Datum;
+use keyspace::PackedWrite;
 
 use super::index::Entry;
 use crate::row_format::IndexFormat;
@@ -31,6 +32,12 @@ impl Encoded {
     #[inline]
     pub fn get(&self, extent: &Extent) -> &[u8] {
         &self.0[extent.clone()]
+    }
+
+    /// The key of an entry, and the write that adds it.
+    #[inline]
+    pub fn insertion(&self, entry: &EncodedEntry) -> (&[u8], PackedWrite<'_>) {
+        (self.get(&entry.key), PackedWrite { value: Some(self.get(&entry.value)), ..PackedWrite::default() })
     }
 
     pub fn add(&mut self, bytes: &[u8]) -> Extent {

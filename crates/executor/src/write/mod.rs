@@ -11,6 +11,7 @@ mod change;
 mod conflict;
 mod constraints;
 mod deferred;
+mod direct;
 mod encoded;
 mod exclusion;
 mod foreign_key;

@@ -13,6 +13,7 @@ use super::backfill::{Build, add_to_index};
 use super::change::Change;
 use super::conflict::Upsert;
 use super::constraints::is_constraint_violation;
+use super::direct;
 use super::plan::{WritePlan, may_run_statements};
 use super::policy::Policies;
 use super::store::StoreOptions;
@@ -56,7 +57,12 @@ impl Operator for Modify {
                 self.state = State::Running(modification);
             }
             let State::Running(modification) = &mut self.state else { return Ok(None) };
-            while let Some(rows) = self.input.next(ctx, &modification.writer.root).await? {
+            while let Some(batch) = self.input.next(ctx).await? {
+                if self.input.is_final() && direct::try_write(ctx, &self.node, &modification.writer, &batch)? {
+                    modification.count += batch.len() as u64;
+                    continue;
+                }
+                let rows = self.input.lock(ctx, &modification.writer.root, batch).await?;
                 if let Some(returned) = modification.process(ctx, rows).await?.non_empty() {
                     return Ok(Some(returned));
                 }

@@ -15,7 +15,7 @@ use super::subplans::Subplans;
 use crate::plan_ref::node_part;
 use crate::row_locks::{OnNewer, RowLocks};
 use crate::scan::Scan;
-use crate::{BoxOperator, Context, Demand, PlanRef};
+use crate::{Batch, BoxOperator, Context, Demand, PlanRef};
 
 /// A row of a `Modify` node's input.
 pub(super) struct InputRow {
@@ -58,14 +58,24 @@ impl Input {
         Ok(Input { node: node.clone(), operator, locks, may_repeat_rows })
     }
 
-    /// The next rows, perhaps none; `None` at the end. Rows that the statement may reach again have their keys.
-    pub async fn next(&mut self, ctx: &Context, root: &Arc<WritePlan>) -> SqlResult<Option<Vec<InputRow>>> {
+    /// The next rows; `None` at the end.
+    pub async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Batch>> {
         let Some(batch) = self.operator.next(ctx).await? else {
             return self.locks.as_mut().map_or(Ok(()), |(locks, _)| locks.finish()).map(|()| None);
         };
         ctx.yield_if_due().await?;
+        Ok(Some(batch))
+    }
+
+    /// True if the rows need no further locks, and each comes only once.
+    pub fn is_final(&self) -> bool {
+        self.locks.is_none() && !self.may_repeat_rows
+    }
+
+    /// Locks the rows, and returns those that remain. Rows that the statement may reach again have their keys.
+    pub async fn lock(&mut self, ctx: &Context, root: &Arc<WritePlan>, batch: Batch) -> SqlResult<Vec<InputRow>> {
         let mut rows: Vec<InputRow> = batch.into_iter().map(InputRow::from).collect();
-        if self.locks.is_some() || self.may_repeat_rows {
+        if !self.is_final() {
             for row in rows.iter_mut().filter(|row| has_existing_row(&self.node.operation, &row.values)) {
                 row.key = Some(match root.partitioning {
                     None => root.row_key(&row.values)?,
@@ -73,17 +83,17 @@ impl Input {
                 });
             }
         }
-        let Some((locks, mode)) = &mut self.locks else { return Ok(Some(rows)) };
+        let Some((locks, mode)) = &mut self.locks else { return Ok(rows) };
         let keys: Vec<Key> = rows.iter().filter_map(|row| row.key.clone()).collect();
         let mut locked = locks.lock(ctx, &keys, row_lock(*mode), true).await?.into_iter();
         if locks.will_restart() {
-            return Ok(Some(Vec::new()));
+            return Ok(Vec::new());
         }
         let current = |InputRow { values, key }| match key {
             None => Some(values.into()),
             key => Some(InputRow { values: locked.next()?.row(values)?, key }),
         };
-        Ok(Some(rows.into_iter().filter_map(current).collect()))
+        Ok(rows.into_iter().filter_map(current).collect())
     }
 
     pub fn may_repeat_rows(&self) -> bool {
