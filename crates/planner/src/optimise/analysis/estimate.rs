@@ -5,7 +5,7 @@ use expr::{Datum, Expr, SqlType};
 use super::indexes::{TableScan, is_key};
 use super::sargs::plain_column;
 use super::selectivity::{Estimator, UNKNOWN_COUNT, VIRTUAL_ROWS, table_rows};
-use super::set_functions::{ROWS_IN_FROM, ROWS_IN_SELECT, rows_of_calls};
+use super::set_functions::{ROWS_IN_FROM, ROWS_IN_SELECT};
 use crate::plan::expression::columns;
 use crate::plan::{ApplyKind, Join, JoinKind, KeyRanges, Node, Plan, SetExpr, SetKind, deeper};
 
@@ -31,7 +31,7 @@ impl Estimator<'_> {
             Node::Values { rows } => rows.len() as f64,
             Node::Scan(scan) => self.scan_rows(TableScan { scan, ids: &plan.ids }).max(1.0),
             Node::VirtualScan { filter, .. } => (VIRTUAL_ROWS * self.optional(filter.as_ref())).max(1.0),
-            Node::FunctionScan { calls, .. } => rows_of_calls(calls, ROWS_IN_FROM),
+            Node::FunctionScan { calls, .. } => self.rows_of_calls(calls, ROWS_IN_FROM),
             Node::CteScan { id } => self.sources.cte_rows(*id),
             Node::Filter { input, condition } => (rows(input) * self.selectivity(condition)).max(1.0),
             Node::Project { input, .. }
@@ -39,7 +39,7 @@ impl Estimator<'_> {
             | Node::Window { input, .. }
             | Node::LockRows { input, .. } => rows(input),
             Node::ProjectSet { input, exprs } => {
-                rows(input) * rows_of_calls(exprs.iter().filter_map(SetExpr::call), ROWS_IN_SELECT)
+                rows(input) * self.rows_of_calls(exprs.iter().filter_map(SetExpr::call), ROWS_IN_SELECT)
             }
             Node::Join(join) => self.join_rows(join, rows(&join.left), rows(&join.right)),
             Node::LookupJoin { input, kind, scan, condition } => {

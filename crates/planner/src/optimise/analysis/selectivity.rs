@@ -12,7 +12,7 @@ use smallvec::SmallVec;
 
 use super::indexes::{TableScan, is_key};
 use super::sargs::{conditions_of, is_scan_constant, without_widening};
-use super::set_functions::{ROWS_IN_FROM, rows_of_calls};
+use super::set_functions::ROWS_IN_FROM;
 use crate::plan::{KeyBound, KeyMatch, Node, Plan, Scan, deeper, like_prefix};
 use crate::statistics::{ColumnStatistics, TableStatistics};
 
@@ -122,7 +122,10 @@ impl Sources {
             Node::Append(append) => self.add_append(&append.inputs, &plan.ids),
             Node::Values { rows } => self.add_unique(&plan.ids, rows.len() as f64),
             Node::VirtualScan { .. } => self.add_unique(&plan.ids, VIRTUAL_ROWS),
-            Node::FunctionScan { calls, .. } => self.add_unique(&plan.ids, rows_of_calls(calls, ROWS_IN_FROM)),
+            Node::FunctionScan { calls, .. } => {
+                let rows = Estimator { sources: self, eval }.rows_of_calls(calls, ROWS_IN_FROM);
+                self.add_unique(&plan.ids, rows);
+            }
             _ => {}
         }
     }
