@@ -144,9 +144,7 @@ impl Join {
         let mut memory = WorkMemory::new(ctx, &spec.meter);
         if let Some(mut sections) = Sections::of(spec) {
             return match sections.read(ctx, spec, &mut *self.right, &mut memory).await? {
-                Section::Whole(table) => {
-                    Ok(State::InMemory { table: Box::new(table), memory, sections: Some(Box::new(sections)) })
-                }
+                Section::Whole(table) => Ok(State::InMemory { table, memory, sections: Some(Box::new(sections)) }),
                 Section::Partial(read) => {
                     drop(memory);
                     Box::pin(self.spill(ctx, read)).await
@@ -204,7 +202,7 @@ impl Join {
             return probe.join(ctx, &spec.node, end, table, condition, output).await;
         };
         match sections.read(ctx, spec, &mut *self.right, memory).await? {
-            Section::Whole(next) => *table = next,
+            Section::Whole(next) => *table = *next,
             Section::Partial(read) => {
                 // Frees the last section.
                 self.state = State::Done;

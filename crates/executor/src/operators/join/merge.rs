@@ -21,7 +21,7 @@ pub struct Sections {
 }
 
 pub enum Section {
-    Whole(JoinTable),
+    Whole(Box<JoinTable>),
     /// The rows that have been read of a section that is too large.
     Partial(Batch),
 }
@@ -66,6 +66,6 @@ impl Sections {
             }
         }
         table.finish(ctx).await?;
-        Ok(Section::Whole(table))
+        Ok(Section::Whole(Box::new(table)))
     }
 }

@@ -7,7 +7,7 @@ use planner::plan;
 use super::{JoinCondition, padding};
 use crate::{Batch, Context};
 
-/// The right rows of a join, by their numbers.
+/// The right rows of a join, by position.
 pub trait Candidates: Send {
     fn first_candidate(&mut self, key: &[Datum]) -> Option<usize>;
 
