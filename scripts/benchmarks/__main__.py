@@ -33,6 +33,7 @@ GROUPS = {
     "backup": backup.run,
     "growth-transactions": growth.transactions,
     "growth-queries": growth.queries,
+    "bulk-scattered": workloads.bulk_scattered,
     "spill": large.spill,
     "large-copy": large.copy,
     "distribution": large.distribution,

@@ -74,6 +74,27 @@ def bulk(c: Comparison) -> None:
     c.duration("copy-out", lambda server: clients.call(*copy_out, server.dsn))
 
 
+def bulk_scattered(c: Comparison) -> None:
+    """Bulk statements over indexes whose order is not that of the table."""
+    c.prepare(
+        "create table parent (id int primary key)",
+        "create table child (id int primary key, parent int, code text, n int)",
+        "insert into parent select generate_series(0, 99999)",
+        "insert into child select i, i * 7919::bigint % 100000, md5(i::text) from generate_series(1, 1000000) i",
+        "analyze parent, child",
+    )
+    statements = {
+        "index": "create index on child (parent)",
+        "foreign-key": "alter table child add foreign key (parent) references parent",
+        "update-join": "update child c set n = 1 from parent p where p.id = c.parent and p.id % 2 = 0",
+        "delete": "delete from child where id % 4 = 0",
+        "unique-index": "create unique index on child (code)",
+        "unique-delete": "delete from child where id % 4 = 1",
+    }
+    for name, statement in statements.items():
+        _statement(c, f"scattered-{name}", statement)
+
+
 def scan(c: Comparison) -> None:
     _load_accounts(c)
     queries = {
