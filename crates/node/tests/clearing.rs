@@ -143,11 +143,9 @@ async fn files_shrink_and_ranges_merge_after_drop_table() {
     let used = || disk_bytes(folder.path()).saturating_sub(open_segment_bytes(folder.path()));
     client.batch_execute("CREATE TABLE kept (id int PRIMARY KEY); INSERT INTO kept VALUES (1)").await.unwrap();
     client.batch_execute("CREATE TABLE t (n int PRIMARY KEY, text text)").await.unwrap();
-    let fill = "INSERT INTO t SELECT n, md5(n::text) || md5(n || 'a') || md5(n || 'b') || md5(n || 'c') AS text
+    let fill = "INSERT INTO t SELECT n, md5(n::text) || md5((n + 1)::text) || md5((n + 2)::text) AS text
                 FROM generate_series(1, 200000) AS n";
     client.batch_execute(fill).await.unwrap();
-    // The scan waits until the rows are versions, most of them in files.
-    client.batch_execute("SELECT count(*) FROM t").await.unwrap();
     client.batch_execute("ALTER TABLE t SPLIT AT VALUES (50000), (100000)").await.unwrap();
     // The nodes report their ranges with the next heartbeat.
     limited("splitting", until_ranges(&client, |ranges| ranges == 4)).await;

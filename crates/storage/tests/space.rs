@@ -45,22 +45,6 @@ fn a_deleted_span_is_reclaimed_after_a_flush() {
 }
 
 #[test]
-fn a_few_large_intents_are_reclaimed_after_a_flush() {
-    let folder = tempfile::tempdir().unwrap();
-    let engine = filled(folder.path());
-    let (mut put, mut delete) = (Batch::new(), Batch::new());
-    put.put(Family::Intents, key(0), (0..1 << 19).flat_map(|part: u64| part.pow(3).to_be_bytes()).collect::<Vec<u8>>());
-    delete.delete(Family::Intents, key(0));
-    let megabytes = [put, delete].map(|batch| {
-        engine.write(&batch, Durability::Unlogged).unwrap();
-        engine.flush().unwrap();
-        engine.reclaim().unwrap();
-        engine.property(Family::Intents, "rocksdb.live-blob-file-size").unwrap() >> 20
-    });
-    assert!(matches!(megabytes, [2.., 0]), "{megabytes:?}");
-}
-
-#[test]
 fn space_is_reclaimed_automatically() {
     let folder = tempfile::tempdir().unwrap();
     let engine = filled(folder.path());

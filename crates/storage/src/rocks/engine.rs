@@ -170,10 +170,6 @@ impl Engine for RocksEngine {
                 inner.db.compact_range_cf(inner.family(Family::Data), Some(start), Some(end));
             }
         }
-        // The deletions of resolved runs are too few to cause a compaction. This one copies no blob.
-        if self.property(Family::Intents, "rocksdb.live-blob-file-size") >= Some(COMPACTED_BYTES_MIN) {
-            inner.db.compact_range_cf(inner.family(Family::Intents), None::<&[u8]>, None::<&[u8]>);
-        }
         Ok(())
     }
 
