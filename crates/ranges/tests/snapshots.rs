@@ -200,6 +200,36 @@ async fn a_snapshot_is_throttled_and_resumes_after_an_interruption() {
     assert!(applied(&cluster, 2) > 0, "only the last sixth was missing");
 }
 
+/// Sends a snapshot of 500 chunks over a network that reorders them. Returns the simulated time of the transfer.
+async fn send_many_chunks(seed: u64, loss_permille: u64) -> Duration {
+    let cluster = Cluster::new(seed, 2, |knobs| knobs.snapshot_part_bytes = 100);
+    cluster.bootstrap(1).await;
+    let client = cluster.client();
+    for n in 0..500 {
+        client.put(&format!("k{n}"), &"v".repeat(100)).await.unwrap();
+    }
+    add_learner(&client, "k", 202).await;
+    until("a part", || cluster.has_parts(2, LEFT)).await;
+    cluster.lose_messages(loss_permille);
+    let start = tokio::time::Instant::now();
+    until("the transfer", || applied(&cluster, 2) > 0).await;
+    let elapsed = start.elapsed();
+    cluster.lose_messages(0);
+    cluster.check_replicas_agree("k").await;
+    elapsed
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_does_not_take_a_round_trip_for_each_chunk() {
+    let elapsed = send_many_chunks(20, 0).await;
+    assert!(elapsed < Duration::from_millis(700), "{elapsed:?}, with round trips of about 4 ms");
+}
+
+#[tokio::test(start_paused = true)]
+async fn chunks_that_are_lost_among_others_are_resent() {
+    assert!(send_many_chunks(21, 20).await > Duration::from_secs(1), "some chunk has timed out");
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_log_behind_a_snapshot_is_kept_until_that_has_arrived() {
     let (cluster, client) = begin_slowly(7).await;

@@ -83,7 +83,9 @@ struct InFlight {
 /// A snapshot that is being received.
 pub struct Incoming {
     pub id: u64,
+    /// The first chunk that is missing, and the later ones that have arrived.
     pub next: u64,
+    pub ahead: BTreeSet<u64>,
     /// When its last message arrived.
     pub heard_at: Mono,
     /// Set once all chunks have arrived.

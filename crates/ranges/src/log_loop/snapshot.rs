@@ -5,7 +5,7 @@
 //!   raft wants one: the engine's state now
 //!     ── Chunk 0 ─────────────────────────►  kept aside, in the local family
 //!     ◄─────────────────────── Received 1 ──
-//!     ── Chunk 1 … n-1 ───────────────────►
+//!     ── Chunk 1 … n-1 ───────────────────►  several at a time
 //!     ── Finish (head, raft's message) ───►  flush; does raft want it? then, in one synced batch:
 //!                                             log reset + marker "installing"
 //!     ◄─────────────────────── Received ∞ ──  clear the span, copy the chunks, flush   (not on the loop)
@@ -18,6 +18,8 @@
 //! * The engine is flushed first, so that a crash cannot replay an earlier split over the snapshot's data.
 //! * Only a few snapshots are sent at a time, together at `Knobs::snapshot_rate` at most. Neither side's log loop waits
 //!   for one.
+
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use env::{Mono, hesitate, moment, probe};
@@ -46,7 +48,7 @@ pub struct Receiver<'l> {
 }
 
 impl Receiver<'_> {
-    /// Stores a chunk. Chunks must arrive in order, and the response names the next one expected.
+    /// Stores a chunk. Chunk 0 must arrive first. The response names the first one that is missing.
     pub fn chunk(&mut self, range: RangeId, from: ReplicaId, id: u64, number: u64, data: Bytes) {
         let heard_at = self.replicas.shared.env.now();
         self.replicas.mark_active(range);
@@ -62,16 +64,19 @@ impl Receiver<'_> {
         let mut batch = Batch::new();
         if number == 0 && peer.incoming.as_ref().is_none_or(|incoming| incoming.id != id) {
             state::clear_chunks(&mut batch, range);
-            peer.incoming = Some(Incoming { id, next: 0, heard_at, head: None, is_ready: false });
+            peer.incoming =
+                Some(Incoming { id, next: 0, ahead: BTreeSet::new(), heard_at, head: None, is_ready: false });
         }
         let Some(incoming) = peer.incoming.as_mut().filter(|incoming| incoming.id == id && incoming.head.is_none())
         else {
             return self.replicas.enqueue(range, from, &PeerMessage::Declined { id });
         };
         incoming.heard_at = heard_at;
-        if number == incoming.next {
-            incoming.next += 1;
+        if number >= incoming.next && incoming.ahead.insert(number) {
             state::put_chunk(&mut batch, range, number, data);
+        }
+        while incoming.ahead.remove(&incoming.next) {
+            incoming.next += 1;
         }
         let next = incoming.next;
         // The flush that precedes the marker makes the chunks durable.

@@ -1,12 +1,13 @@
 //! Sending snapshots in chunks, with a limit on their count and their total rate. `snapshot.rs` shows the protocol.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use env::{Mono, probe};
 use keyspace::{NodeId, RangeId, ReplicaId, SYSTEM_RANGE};
 use parking_lot::Mutex;
+use rpc::RaftEnvelope;
 use tokio::sync::mpsc;
 
 use super::peer::Peer;
@@ -19,6 +20,9 @@ use crate::shared::Shared;
 
 /// The most snapshots that a node sends at a time.
 const TRANSFERS_MAX: usize = 2;
+
+/// The most unacknowledged chunks of a snapshot. With one, the round trip would limit the rate between regions.
+const WINDOW: usize = 8;
 
 /// How often a chunk is sent before the transfer fails.
 pub const TRIES_MAX: u32 = 5;
@@ -106,7 +110,17 @@ impl Transfers {
         let (range, to, next_turn) =
             (head.identity.descriptor.id, (node, head.identity.replica), self.next_turn.clone());
         tracing::info!(%range, to = %to.1, index = head.index, "sending a snapshot");
-        let transfer = Transfer { shared: shared.clone(), range, from, to, id, head, acknowledged, next_turn };
+        let transfer = Transfer {
+            shared: shared.clone(),
+            range,
+            from,
+            to,
+            id,
+            head,
+            acknowledged,
+            next_turn,
+            in_flight: VecDeque::new(),
+        };
         shared.env.spawn("snapshot", transfer.run(state, accept));
     }
 
@@ -131,6 +145,8 @@ struct Transfer {
     head: Installing,
     acknowledged: mpsc::UnboundedReceiver<Option<u64>>,
     next_turn: Arc<Mutex<Mono>>,
+    /// The unacknowledged messages in order, each after the acknowledgement that covers it.
+    in_flight: VecDeque<(u64, RaftEnvelope)>,
 }
 
 impl Transfer {
@@ -149,7 +165,10 @@ impl Transfer {
             let exported = self.shared.env.blocking(move || mvcc::export_chunk(&*state, &span, &at, part_bytes)).await;
             let Ok((data, next)) = exported else { return false };
             self.take_turn(data.len()).await;
-            if !self.send(&PeerMessage::Chunk { id: self.id, number, data }, number + 1).await {
+            self.send(&PeerMessage::Chunk { id: self.id, number, data }, number + 1);
+            // The receiver declines a message that overtakes the first chunk, and an end that overtakes any.
+            let allowed = if number == 0 || next.is_none() { 0 } else { WINDOW - 1 };
+            if !self.until_in_flight(allowed).await {
                 return false;
             }
             number += 1;
@@ -157,7 +176,8 @@ impl Transfer {
         }
         self.head.chunks = number;
         let head = self.head.encode().into();
-        self.send(&PeerMessage::Finish { id: self.id, chunks: number, head, accept }, ALL).await
+        self.send(&PeerMessage::Finish { id: self.id, chunks: number, head, accept }, ALL);
+        self.until_in_flight(0).await
     }
 
     fn bytes_a_second(&self) -> usize {
@@ -180,27 +200,38 @@ impl Transfer {
         }
     }
 
-    /// Sends a message until all chunks below `wanted` are acknowledged.
-    async fn send(&mut self, message: &PeerMessage, wanted: u64) -> bool {
+    fn send(&mut self, message: &PeerMessage, acknowledgement: u64) {
         let envelope = message.envelope(self.range, (self.shared.node, self.from), self.to);
-        let timeout = self.shared.env.knobs().rpc_timeout;
-        for _ in 0..TRIES_MAX {
-            self.shared.network.send_raft(self.to.0, vec![envelope.clone()]);
-            let env = self.shared.env.clone();
-            match env.timeout(timeout, self.acknowledgement(wanted)).await {
-                Some(arrived) => return arrived,
-                None => probe!("snapshot_chunk_resent"),
-            }
-        }
-        false
+        self.shared.network.send_raft(self.to.0, vec![envelope.clone()]);
+        self.in_flight.push_back((acknowledgement, envelope));
     }
 
-    async fn acknowledgement(&mut self, wanted: u64) -> bool {
-        while let Some(response) = self.acknowledged.recv().await {
-            match response {
-                Some(next) if next >= wanted => return true,
-                Some(_) => {}
-                None => return false,
+    /// Waits until at most `allowed` messages are unacknowledged, and resends them all after a timeout. Returns false if the
+    /// transfer has failed.
+    async fn until_in_flight(&mut self, allowed: usize) -> bool {
+        let (env, mut tries) = (self.shared.env.clone(), 1);
+        while self.in_flight.len() > allowed {
+            match env.timeout(env.knobs().rpc_timeout, self.progress()).await {
+                Some(true) => tries = 1,
+                None if tries < TRIES_MAX => {
+                    probe!("snapshot_chunk_resent");
+                    tries += 1;
+                    let envelopes = self.in_flight.iter().map(|(_, envelope)| envelope.clone());
+                    self.shared.network.send_raft(self.to.0, envelopes.collect());
+                }
+                Some(false) | None => return false,
+            }
+        }
+        true
+    }
+
+    /// Waits for a further message to be acknowledged. Returns false if the snapshot is declined.
+    async fn progress(&mut self) -> bool {
+        while let Some(Some(next)) = self.acknowledged.recv().await {
+            let covered = self.in_flight.partition_point(|(acknowledgement, _)| *acknowledgement <= next);
+            if covered > 0 {
+                self.in_flight.drain(..covered);
+                return true;
             }
         }
         false
