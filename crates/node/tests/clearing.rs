@@ -1,5 +1,7 @@
 //! The space of what was dropped comes back.
 
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +12,8 @@ use keyspace::{Key, Span, TableId, table_span};
 use node::{Cluster, ClusterOptions, Disk, Listeners, ListenersConfig, NodeConfig};
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeReply};
 use txn::{ScanSpec, TxnClient, TxnOptions};
+
+const PATIENCE: Duration = Duration::from_secs(60);
 
 fn quick() -> Knobs {
     Knobs {
@@ -23,7 +27,7 @@ fn quick() -> Knobs {
 }
 
 async fn limited<T>(what: &str, future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(Duration::from_secs(60), future).await.unwrap_or_else(|_| panic!("{what} takes too long"))
+    tokio::time::timeout(PATIENCE, future).await.unwrap_or_else(|_| panic!("{what} takes too long"))
 }
 
 fn key(table: u64, row: usize) -> Key {
@@ -140,24 +144,25 @@ async fn files_shrink_and_ranges_merge_after_drop_table() {
     let url = format!("host={host} port={port} user=root dbname=cairn");
     let (client, connection) = tokio_postgres::connect(&url, tokio_postgres::NoTls).await.unwrap();
     tokio::spawn(connection);
-    let used = || disk_bytes(folder.path()).saturating_sub(open_segment_bytes(folder.path()));
+    let used = || files(folder.path()).values().sum::<u64>();
     client.batch_execute("CREATE TABLE kept (id int PRIMARY KEY); INSERT INTO kept VALUES (1)").await.unwrap();
     client.batch_execute("CREATE TABLE t (n int PRIMARY KEY, text text)").await.unwrap();
-    let fill = "INSERT INTO t SELECT n, md5(n::text) || md5((n + 1)::text) || md5((n + 2)::text) AS text
+    let fill = "INSERT INTO t SELECT n, md5(n::text) || md5(n || 'a') || md5(n || 'b') || md5(n || 'c') AS text
                 FROM generate_series(1, 200000) AS n";
     client.batch_execute(fill).await.unwrap();
+    // The scan waits until the rows are versions, most of them in files.
+    client.batch_execute("SELECT count(*) FROM t").await.unwrap();
     client.batch_execute("ALTER TABLE t SPLIT AT VALUES (50000), (100000)").await.unwrap();
     // The nodes report their ranges with the next heartbeat.
     limited("splitting", until_ranges(&client, |ranges| ranges == 4)).await;
     let full = used();
     assert!(full > 20 << 20, "{full}");
     client.batch_execute("DROP TABLE t").await.unwrap();
-    limited("shrinking", async {
-        while used() > 12 << 20 {
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
-    })
-    .await;
+    let deadline = tokio::time::Instant::now() + PATIENCE;
+    while used() > 12 << 20 {
+        assert!(tokio::time::Instant::now() < deadline, "these files remain: {:#?}", files(folder.path()));
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
     limited("merging what was cut apart by hand", until_ranges(&client, |ranges| ranges == 2)).await;
     // A table with placement rules is split off at both of its ends.
     client.batch_execute("CREATE TABLE ruled (id int PRIMARY KEY) WITH (constraints = 'region=eu')").await.unwrap();
@@ -175,19 +180,20 @@ async fn until_ranges(client: &tokio_postgres::Client, are_enough: impl Fn(i64) 
     }
 }
 
-/// The log segment that is being written is never purged, and how full it is depends on timing.
-fn open_segment_bytes(folder: &std::path::Path) -> u64 {
-    let files = std::fs::read_dir(folder.join("data/log")).unwrap().flatten().map(|entry| entry.path());
-    let newest = files.filter(|path| path.extension().is_some_and(|extension| extension == "log")).max();
-    newest.and_then(|path| path.metadata().ok()).map_or(0, |meta| meta.len())
-}
-
-fn disk_bytes(folder: &std::path::Path) -> u64 {
-    let Ok(entries) = std::fs::read_dir(folder) else { return 0 };
-    let size = |entry: std::fs::DirEntry| match entry.metadata() {
-        Ok(meta) if meta.is_dir() => disk_bytes(&entry.path()),
-        Ok(meta) => meta.len(),
-        Err(_) => 0,
-    };
-    entries.flatten().map(size).sum()
+/// The sizes of the files, without the log segment that is being written. That is never purged, and how full it is depends on
+/// timing.
+fn files(folder: &Path) -> BTreeMap<PathBuf, u64> {
+    let mut found = BTreeMap::new();
+    for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+        match entry.metadata() {
+            Ok(meta) if meta.is_dir() => found.append(&mut files(&entry.path())),
+            Ok(meta) => found.extend([(entry.path(), meta.len())]),
+            Err(_) => {}
+        }
+    }
+    let is_segment = |path: &&PathBuf| folder.ends_with("data/log") && path.extension().is_some_and(|it| it == "log");
+    if let Some(open) = found.keys().rfind(is_segment).cloned() {
+        found.remove(&open);
+    }
+    found
 }

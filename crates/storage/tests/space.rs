@@ -45,6 +45,20 @@ fn a_deleted_span_is_reclaimed_after_a_flush() {
 }
 
 #[test]
+fn a_deleted_span_is_reclaimed_after_the_snapshot_that_kept_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let engine = filled(folder.path());
+    let (snapshot, mut batch) = (engine.snapshot(), Batch::new());
+    batch.delete_range(Family::Data, key(1), key(ENTRIES));
+    engine.write(&batch, Durability::Unlogged).unwrap();
+    engine.flush().unwrap();
+    engine.reclaim().unwrap();
+    drop(snapshot);
+    engine.reclaim().unwrap();
+    assert!(engine.approximate_bytes(Family::Data, b"t", b"u").unwrap() < 100_000);
+}
+
+#[test]
 fn space_is_reclaimed_automatically() {
     let folder = tempfile::tempdir().unwrap();
     let engine = filled(folder.path());
@@ -59,6 +73,30 @@ fn space_is_reclaimed_automatically() {
         std::thread::sleep(Duration::from_millis(100));
     }
     panic!("of {full} bytes there are still {}", size());
+}
+
+#[test]
+fn a_few_large_intents_are_reclaimed_automatically() {
+    let folder = tempfile::tempdir().unwrap();
+    let engine = filled(folder.path());
+    let properties = ["rocksdb.live-sst-files-size", "rocksdb.live-blob-file-size"];
+    let megabytes = || properties.iter().map(|name| engine.property(Family::Intents, name).unwrap()).sum::<u64>() >> 20;
+    let store = |batch: Batch| engine.write(&batch, Durability::Unlogged).and_then(|()| engine.flush()).unwrap();
+    let (mut put, mut delete) = (Batch::new(), Batch::new());
+    let run: Vec<u8> = (0..1 << 19).flat_map(|part: u64| part.pow(3).to_be_bytes()).collect();
+    put.put(Family::Intents, key(0), run);
+    delete.delete(Family::Intents, key(0));
+    store(put);
+    assert!(megabytes() >= 2);
+    // It keeps the run alive during the first compaction.
+    let snapshot = engine.snapshot();
+    store(delete);
+    std::thread::sleep(Duration::from_millis(200));
+    drop(snapshot);
+    assert!((0..300).any(|_| {
+        std::thread::sleep(Duration::from_millis(100));
+        megabytes() == 0
+    }));
 }
 
 #[test]

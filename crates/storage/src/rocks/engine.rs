@@ -11,6 +11,7 @@ use rocksdb::{
 };
 
 use super::cursors::Cursors;
+use super::deleted_spans::DeletedSpans;
 use super::directory::StoreDirectory;
 use super::legacy::{LegacyLog, LogFamily};
 use super::options::{BEHIND, Backlog, LOG_FAMILY, STALLED, family_name};
@@ -36,7 +37,7 @@ pub(super) struct Inner {
     pub(super) db: DB,
     pub(super) log: Log,
     pub(super) poison: Poison,
-    deleted_spans: Mutex<DeletedSpans>,
+    pub(super) deleted_spans: Mutex<DeletedSpans>,
     /// Numbers the files that are written for ingestion.
     pub(super) files_written: AtomicU64,
     disk_reads: DiskReads,
@@ -48,13 +49,6 @@ pub(super) struct Inner {
 pub(super) enum Log {
     Segments(Box<SegmentedLog>),
     Legacy(LegacyLog),
-}
-
-/// The range deletions in [`Family::Data`] whose space is not reclaimed yet. After a restart that is left to RocksDB.
-#[derive(Default)]
-struct DeletedSpans {
-    unflushed: Vec<(Bytes, Bytes)>,
-    flushed: Vec<(Bytes, Bytes)>,
 }
 
 impl RocksEngine {
@@ -164,12 +158,7 @@ impl Engine for RocksEngine {
                 other => inner.poison.end(other),
             })?;
         }
-        let deleted = std::mem::take(&mut inner.deleted_spans.lock().flushed);
-        for (start, end) in deleted {
-            if self.approximate_bytes(Family::Data, &start, &end)? >= COMPACTED_BYTES_MIN {
-                inner.db.compact_range_cf(inner.family(Family::Data), Some(start), Some(end));
-            }
-        }
+        inner.compact_deleted_spans();
         Ok(())
     }
 
@@ -218,9 +207,6 @@ const FLUSH_POLL: Duration = Duration::from_micros(300);
 /// With fewer free bytes, a failed write is attributed to a full disk. RocksDB needs room for a memtable's file, and
 /// deletes it again after a failure.
 const FULL_BELOW: u64 = 64 << 20;
-
-/// A deleted span that takes less space is left to ordinary compactions.
-const COMPACTED_BYTES_MIN: u64 = 1 << 20;
 
 /// The key in the default family under which the [`Position`] of the last logged batch is stored.
 const APPLIED: &[u8] = b"applied";
@@ -284,8 +270,7 @@ impl Inner {
         write_state(&self.db, batch, position).map_err(|error| self.poison.write_failed(&error))?;
         for operation in batch.operations() {
             if let Operation::DeleteRange { family: Family::Data, start, end } = operation {
-                let span = (Bytes::copy_from_slice(start), Bytes::copy_from_slice(end));
-                self.deleted_spans.lock().unflushed.push(span);
+                self.note_deleted_span(start, end);
             }
         }
         Ok(())

@@ -19,6 +19,7 @@
 
 mod compaction_threads;
 mod cursors;
+mod deleted_spans;
 mod directory;
 mod engine;
 mod ingest;

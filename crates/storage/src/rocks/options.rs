@@ -56,7 +56,7 @@ pub const STALLED: Backlog = Backlog { memtables: 5, level0_files: 36, compactio
 /// The column family of the raft logs in [`Format::LogInRocksDb`].
 pub const LOG_FAMILY: &str = "log";
 
-/// Its entries of at least this size go to blob files, which compaction does not copy.
+/// Its entries, and intents, of at least this size go to blob files, which compaction does not copy.
 const BLOB_BYTES_MIN: u64 = 32 << 10;
 
 pub const fn family_name(family: Family) -> &'static str {
@@ -153,10 +153,7 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
         cf = cf.get_options_from_string(DELAY_BOTTOMMOST_REWRITES).expect("RocksDB knows the option");
     }
     cf.set_level_compaction_dynamic_level_bytes(true);
-    cf.set_compression_type(match family {
-        Family::Intents => DBCompressionType::None, // written once, gone soon
-        _ => DBCompressionType::Lz4,
-    });
+    cf.set_compression_type(DBCompressionType::Lz4);
     match family {
         Family::Data => {
             let key_of_version = SliceTransform::create("cairn.key_of_version", without_suffix, Some(has_suffix));
@@ -168,6 +165,14 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
             cf.set_memtable_prefix_bloom_ratio(0.02);
         }
         Family::Local => {}
+    }
+    if family == Family::Intents {
+        // The intent of a run has megabytes, and is read once.
+        cf.set_enable_blob_files(true);
+        cf.set_min_blob_size(BLOB_BYTES_MIN);
+        cf.set_blob_compression_type(DBCompressionType::Lz4);
+        // The deletions of resolved runs are too few to cause the compaction that frees their blobs.
+        cf.set_level_zero_file_num_compaction_trigger(1);
     }
     if matches!(family, Family::Data | Family::Intents) {
         // The space of a dropped table or of resolved intents is freed only when compaction reaches it. In a span
