@@ -7,12 +7,18 @@ use std::cmp::Ordering;
 
 use catalog::SqlResult;
 use expr::{Datum, SortKey, SqlType, compare};
+use planner::plan::{Node, Plan};
 
 pub use self::sorter::{Sorted, Sorter};
 use crate::{Batch, Context};
 
 /// The abbreviated key of a row, and the index of the row or of its cursor.
 pub type Entry = (u64, usize);
+
+/// Whether the optimiser may have removed a sort above `plan`, because its rows have the order.
+pub fn may_be_ordered(plan: &Plan) -> bool {
+    plan.nodes().any(|node| matches!(node, Node::Sort { .. }) || node.scan().is_some_and(|scan| scan.ordered))
+}
 
 /// Compares rows by some of their columns.
 #[derive(Clone)]

@@ -4,6 +4,7 @@
 
 mod file;
 mod memory;
+mod partitions;
 mod spool;
 
 use std::sync::Arc;
@@ -11,8 +12,9 @@ use std::sync::Arc;
 use env::Budget;
 use txn::Scratch;
 
-pub use self::file::{BLOCK_BYTES, Run, RunWriter, SpillFile};
+pub use self::file::{Run, RunWriter, SpillFile};
 pub use self::memory::{Meter, WorkMemory};
+pub use self::partitions::{Partition, Partitioner};
 pub use self::spool::{LastBlock, Spool, SpooledRow};
 
 /// Where a node's queries put temporary files, and how large these may be together.

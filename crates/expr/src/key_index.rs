@@ -105,6 +105,11 @@ impl KeyIndex {
         self.table.find(wanted.hash(), is_wanted).map(|(_, number)| *number).ok_or(wanted)
     }
 
+    /// The encoding of the key that was looked for last.
+    pub fn last_encoded(&self) -> &[u8] {
+        &self.buffer
+    }
+
     /// The key that was looked for last, as a `bytea` that is equal exactly for equal keys.
     pub fn last_key(&self) -> Datum {
         Datum::Bytea(self.buffer[..].into())

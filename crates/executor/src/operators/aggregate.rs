@@ -1,15 +1,17 @@
 //! GROUP BY. The output is the keys followed by the aggregates.
 //!
 //! Groups are kept in a hash table. If the rows of each group are adjacent, all but the last group are returned after each
-//! batch. Otherwise the table is returned at the end; once it fills the memory, rows of new groups are sorted by key, and
-//! are then aggregated as adjacent rows. If the states in a full table still grow, as that of `array_agg` does, its groups are
-//! [suspended] and their further rows are sorted too. A single group spills the [arguments] of DISTINCT and ORDER BY.
+//! batch. Otherwise the table is returned at the end; once it fills the memory, rows of new groups [overflow] into
+//! partitions, each of which is then aggregated in the same way. If the states in a full table still grow, as that of `array_agg`
+//! does, its groups are [suspended] and their further rows are sorted. A single group spills the [arguments] of DISTINCT and
+//! ORDER BY.
 //!
 //! Without keys there is exactly one group, even for an empty input. Grouping sets are computed in one pass: a row joins one
 //! group of each set, with NULL for the keys that the set omits and the set's number as a further key.
 
 mod arguments;
 mod groups;
+mod overflow;
 mod state;
 mod suspended;
 mod transition;
@@ -20,15 +22,20 @@ use expr::{Datum, Expr, SqlType};
 use planner::plan::Node;
 
 use self::groups::{Finished, Groups};
+use self::overflow::{Overflow, SpilledColumns};
 pub use self::transition::Transition;
 use super::project::input_column;
 use super::reduction;
 use crate::expressions::Evaluator;
-use crate::operator::KeyFilters;
-use crate::ordering::{RowOrder, Sorter};
+use crate::operator::{BufferedInput, KeyFilters};
 use crate::plan_ref::node_part;
-use crate::spill::{Meter, WorkMemory};
+use crate::spill::{Meter, Partition, WorkMemory};
 use crate::{Batch, BoxOperator, Context, NextBatch, Operator, PlanRef, Scope};
+
+/// Memory is checked between batches. If little is left, they are cut so that each row may add this much, but not below
+/// [`ROWS_MIN`].
+const ROW_BYTES: usize = 1 << 10;
+const ROWS_MIN: usize = 64;
 
 pub struct Aggregation {
     plan: PlanRef,
@@ -45,7 +52,7 @@ struct Running {
     grouping_sets: PlanRef<Option<Vec<Vec<usize>>>>,
     evaluator: Evaluator,
     /// `None` after its end.
-    input: Option<BoxOperator>,
+    input: Option<BufferedInput>,
     /// The position of the first key in an input row that has its keys already.
     keys_at: Option<usize>,
     is_ordered: bool,
@@ -53,11 +60,12 @@ struct Running {
     finished: Finished,
     memory: WorkMemory,
     meter: Meter,
-    /// Input rows of `input_width` columns, followed by `spilled_keys` keys and their encoded key.
-    overflow: Option<Sorter>,
-    input_width: usize,
-    /// All keys, or none if they are columns of the input.
-    spilled_keys: usize,
+    spilled: SpilledColumns,
+    overflow: Option<Box<Overflow>>,
+    /// How often the rows of `input` have been divided.
+    level: u64,
+    /// The inputs that follow.
+    pending: Vec<Partition>,
 }
 
 impl Aggregation {
@@ -86,14 +94,18 @@ impl Aggregation {
         }
         let are_columns = grouping_sets.is_none() && keys.iter().all(|key| matches!(key, Expr::Column { .. }));
         Ok(Running {
-            spilled_keys: if are_columns || partial.is_some() { 0 } else { groups.key_width() },
+            spilled: SpilledColumns {
+                input: if partial.is_some() { plan.width() } else { plan.input(0).width() },
+                keys: if are_columns || partial.is_some() { 0 } else { groups.key_width() },
+            },
             keys_at: partial.as_ref().map(|_| 0),
-            input_width: if partial.is_some() { plan.width() } else { plan.input(0).width() },
-            input: Some(partial.unwrap_or(whole)),
+            input: Some(BufferedInput::new(partial.unwrap_or(whole))),
             is_ordered: matches!(plan.node, Node::Aggregate { ordered: true, .. }),
             finished: Finished::default(),
             memory: WorkMemory::new(ctx, &meter),
             overflow: None,
+            level: 0,
+            pending: Vec::new(),
             keys,
             grouping_sets,
             evaluator,
@@ -118,18 +130,21 @@ impl Running {
                 if !self.groups.has_suspended() {
                     self.memory.release();
                 }
-                let Some(overflow) = self.overflow.take() else {
-                    let Some(rest) = self.groups.take_suspended() else { return Ok(None) };
+                if let Some(overflow) = self.overflow.take() {
+                    self.input = Some(BufferedInput::new(Box::pin(overflow.finish(ctx, &mut self.pending)).await?));
+                    self.keys_at = if self.spilled.keys > 0 { Some(self.spilled.input) } else { self.keys_at };
+                    self.is_ordered = true;
+                } else if let Some(rest) = self.groups.take_suspended() {
                     self.finished = rest;
-                    continue;
-                };
-                let sorted = Box::pin(overflow.finish(ctx, self.input_width + self.spilled_keys)).await?;
-                self.input = Some(Box::new(sorted));
-                self.keys_at = if self.spilled_keys > 0 { Some(self.input_width) } else { self.keys_at };
-                self.is_ordered = true;
+                } else if let Some(Partition { rows, level }) = self.pending.pop() {
+                    self.input = Some(BufferedInput::new(Box::new(rows)));
+                    (self.level, self.is_ordered) = (level, false);
+                } else {
+                    return Ok(None);
+                }
                 continue;
             };
-            match input.next(ctx).await? {
+            match input.next(ctx, (self.memory.share() / ROW_BYTES).max(ROWS_MIN)).await? {
                 Some(batch) => self.add_batch(ctx, &batch).await?,
                 None => (self.input, self.finished) = (None, self.groups.take_all()),
             }
@@ -161,8 +176,7 @@ impl Running {
             return self.groups.limit_arguments(ctx, &self.meter).await;
         }
         if self.overflow.is_none() && !self.groups.fits(&mut self.memory) {
-            let order = RowOrder::by_column(self.input_width + self.spilled_keys, SqlType::BYTEA);
-            self.overflow = Some(Sorter::new(ctx, order, &self.meter));
+            self.overflow = Some(Box::new(Overflow::new(ctx, &self.meter, self.spilled, self.level)?));
         }
         if self.overflow.is_some() && have_states_grown {
             self.groups.suspend(ctx);
@@ -171,11 +185,10 @@ impl Running {
     }
 
     async fn add(&mut self, ctx: &Context, rows: &Batch, keys: &Batch) -> SqlResult<()> {
-        let mut of_new_groups = self.overflow.as_ref().map(|_| Batch::default());
-        self.groups.add(ctx, rows, keys, of_new_groups.as_mut().map(|rows| (rows, self.spilled_keys))).await?;
-        match (&mut self.overflow, of_new_groups) {
-            (Some(overflow), Some(rows)) => Box::pin(overflow.push(ctx, rows)).await,
-            _ => Ok(()),
+        self.groups.add(ctx, rows, keys, self.overflow.as_deref_mut()).await?;
+        match &mut self.overflow {
+            Some(overflow) => Box::pin(overflow.end_batch(ctx)).await,
+            None => Ok(()),
         }
     }
 }

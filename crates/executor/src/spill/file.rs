@@ -76,12 +76,18 @@ impl SpillFile {
 
 impl RunWriter {
     pub fn push(&mut self, row: &[Datum]) -> SqlResult<()> {
+        self.push_parts(&[row])
+    }
+
+    /// Adds the row that consists of `parts`.
+    #[inline]
+    pub fn push_parts(&mut self, parts: &[&[Datum]]) -> SqlResult<()> {
         if self.block.capacity() == 0 {
             // Doubling from here reaches a power of two.
             self.block.reserve_exact(256);
         }
-        rows::put_tuple(&mut self.block, row);
-        self.run.width = row.len();
+        parts.iter().for_each(|part| rows::put_tuple(&mut self.block, part));
+        self.run.width = parts.iter().map(|part| part.len()).sum();
         self.rows += 1;
         if self.block.len() >= BLOCK_BYTES { self.flush() } else { Ok(()) }
     }

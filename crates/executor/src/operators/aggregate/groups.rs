@@ -8,6 +8,7 @@ use expr::key_index::KeyIndex;
 use expr::{Aggregate, Datum, SqlType};
 
 use super::Transition;
+use super::overflow::Overflow;
 use super::state::AggregateState;
 use super::suspended::Suspended;
 use crate::batch::Rows;
@@ -156,28 +157,25 @@ impl Groups {
         Ok(())
     }
 
-    /// Adds rows to the groups of their keys. With `rejected` no group is created: a row that needs one is appended there,
-    /// followed by that many of its keys and its encoded key.
+    /// Adds rows to the groups of their keys. With `overflow` no group is created: a row that needs one goes there.
     pub async fn add(
         &mut self,
         ctx: &Context,
         rows: &Batch,
         keys: &Batch,
-        mut rejected: Option<(&mut Batch, usize)>,
+        mut overflow: Option<&mut Overflow>,
     ) -> SqlResult<()> {
         let mut members = Vec::new();
         for chunk in chunks(rows.len()) {
             ctx.yield_if_due().await?;
             members.clear();
             for row in chunk {
-                match &mut rejected {
+                match &mut overflow {
                     _ if self.index.width() == 0 => members.push((row, 0)),
                     None => members.push((row, self.group_of(keys.row(row))?)),
-                    Some((rejected, count)) => match self.index.find(keys.row(row)) {
+                    Some(overflow) => match self.index.find(keys.row(row)) {
                         Some(group) => members.push((row, group)),
-                        None => {
-                            rejected.push_parts(&[rows.row(row), &keys.row(row)[..*count], &[self.index.last_key()]])
-                        }
+                        None => self.defer(rows.row(row), keys.row(row), overflow)?,
                     },
                 }
             }
@@ -191,6 +189,15 @@ impl Groups {
                     state.add(ctx, self.evaluator, call, rows.row(*row), &mut self.held).await?;
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// The key must be the one that the index has just missed.
+    fn defer(&mut self, row: &[Datum], key: &[Datum], overflow: &mut Overflow) -> SqlResult<()> {
+        match self.suspended.as_mut().and_then(|suspended| suspended.find(key)) {
+            Some(group) => overflow.add_to_suspended_group(group, row, key),
+            None => overflow.add_to_new_group(self.index.last_encoded(), row, key)?,
         }
         Ok(())
     }

@@ -28,10 +28,14 @@ impl Suspended {
         }
     }
 
+    pub fn find(&mut self, key: &[Datum]) -> Option<usize> {
+        self.index.find(key)
+    }
+
     /// Moves the states of the group with this key to `states`, and releases their charge. Returns the key of the group's first
     /// row, which is equal but may be written differently.
     pub fn resume(&mut self, key: &[Datum], states: &mut Vec<AggregateState>) -> Option<&[Datum]> {
-        let group = self.index.find(key)?;
+        let group = self.find(key)?;
         let own = self.states[group * self.calls..][..self.calls].iter_mut();
         let own = own.map(|state| state.take().expect("the rows of a group are adjacent"));
         states.extend(own.inspect(|state| self.held.shrink(state.bytes())));
