@@ -54,11 +54,16 @@ pub fn take_int(input: &mut &[u8]) -> Option<i64> {
 
 /// The bytes with `00` written `00 ff`, then `00 01`.
 pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
-    for part in bytes.split_inclusive(|byte| *byte == 0) {
-        out.extend_from_slice(part);
-        if part.last() == Some(&0) {
-            out.push(0xff);
+    // Text has no zeros, and this search is faster than a split.
+    if bytes.contains(&0) {
+        for part in bytes.split_inclusive(|byte| *byte == 0) {
+            out.extend_from_slice(part);
+            if part.last() == Some(&0) {
+                out.push(0xff);
+            }
         }
+    } else {
+        out.extend_from_slice(bytes);
     }
     out.extend_from_slice(&[0, 1]);
 }
