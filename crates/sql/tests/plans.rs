@@ -331,14 +331,20 @@ fn a_cached_plan_agrees_with_a_fresh_one() {
 }
 
 #[test]
-fn the_rows_of_series_are_estimated() {
+fn the_rows_of_series_arrays_and_ctes_are_estimated() {
     block_on(async {
         let mut session = connect(&server(Vec::new()).await).await;
+        run(&mut session, "CREATE TABLE t AS SELECT n, n % 4 AS k FROM generate_series(1, 80) AS n").await.unwrap();
+        run(&mut session, "ANALYZE t").await.unwrap();
         for (query, expected) in [
             ("SELECT * FROM generate_series(1, 5000000)", 5_000_000),
             ("SELECT generate_series(100, 1, -3)", 34),
             ("SELECT * FROM generate_series(5, 1)", 1),
             ("SELECT * FROM generate_series(1, 5, 0)", 1000),
+            ("SELECT * FROM generate_series(timestamp '2024-01-01', '2024-01-03', '1 hour')", 49),
+            ("SELECT * FROM unnest(ARRAY[1, 2, 3])", 3),
+            ("WITH c AS MATERIALIZED (TABLE t) TABLE c", 80),
+            ("WITH c AS (TABLE t) SELECT * FROM c WHERE k = 1 UNION ALL SELECT * FROM c WHERE k > 1", 60),
         ] {
             let top = rows(&mut session, &format!("EXPLAIN {query}")).await[0][0].clone().unwrap();
             assert!(top.contains(&format!(" rows={expected} ")), "{query}: {top}");
