@@ -37,7 +37,7 @@ def transactions(c: Comparison) -> None:
 
 
 def queries(c: Comparison) -> None:
-    """Each query runs twice, and the faster run counts."""
+    """Each query runs three times, since the first ones overlap the work that the load leaves. The fastest counts."""
     cairn = c.servers[1]
     times = []
     for table, rows in (("smaller", ROWS), ("larger", FACTOR * ROWS)):
@@ -45,7 +45,7 @@ def queries(c: Comparison) -> None:
         cairn.run(f"create table {table} as select {columns} from generate_series(1, {rows}) i")
         cairn.run(f"analyze {table}")
         runs = [(query.format(table), count(rows)) for query, count in QUERIES.values()]
-        times.append([min(_seconds(cairn, query, count) for _ in range(2)) for query, count in runs])
+        times.append([min(_seconds(cairn, query, count) for _ in range(3)) for query, count in runs])
     for name, small, large in zip(QUERIES, *times, strict=True):
         remark = f"{large / small:.1f} times the {small * 1000:,.0f} ms of a tenth"
         c.record(f"growth-{name}", ["", f"{large * 1000:,.0f} ms"], FACTOR * small / large, remark)
