@@ -13,7 +13,7 @@ use node::{Cluster, ClusterOptions, Disk, Listeners, ListenersConfig, NodeConfig
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeReply};
 use txn::{ScanSpec, TxnClient, TxnOptions};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn quick() -> Knobs {
     Knobs {
@@ -27,7 +27,7 @@ fn quick() -> Knobs {
 }
 
 async fn limited<T>(what: &str, future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, future).await.unwrap_or_else(|_| panic!("{what} takes too long"))
+    tokio::time::timeout(TIMEOUT, future).await.unwrap_or_else(|_| panic!("{what} takes too long"))
 }
 
 fn key(table: u64, row: usize) -> Key {
@@ -158,7 +158,7 @@ async fn files_shrink_and_ranges_merge_after_drop_table() {
     let full = used();
     assert!(full > 20 << 20, "{full}");
     client.batch_execute("DROP TABLE t").await.unwrap();
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let deadline = tokio::time::Instant::now() + TIMEOUT;
     while used() > 12 << 20 {
         assert!(tokio::time::Instant::now() < deadline, "these files remain: {:#?}", files(folder.path()));
         tokio::time::sleep(Duration::from_millis(200)).await;
