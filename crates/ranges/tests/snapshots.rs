@@ -212,9 +212,10 @@ async fn send_many_chunks(seed: u64, loss_permille: u64) -> Duration {
     until("a part", || cluster.has_parts(2, LEFT)).await;
     cluster.lose_messages(loss_permille);
     let start = tokio::time::Instant::now();
-    until("the transfer", || applied(&cluster, 2) > 0).await;
+    until("the transfer", || !cluster.has_parts(2, LEFT)).await;
     let elapsed = start.elapsed();
     cluster.lose_messages(0);
+    until("the installation", || applied(&cluster, 2) > 0).await;
     cluster.check_replicas_agree("k").await;
     elapsed
 }
@@ -222,12 +223,12 @@ async fn send_many_chunks(seed: u64, loss_permille: u64) -> Duration {
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_does_not_take_a_round_trip_for_each_chunk() {
     let elapsed = send_many_chunks(20, 0).await;
-    assert!(elapsed < Duration::from_millis(700), "{elapsed:?}, with round trips of about 4 ms");
+    assert!(elapsed < Duration::from_millis(1500), "{elapsed:?}; reading a chunk takes 2 ms, and a round trip 4");
 }
 
 #[tokio::test(start_paused = true)]
 async fn chunks_that_are_lost_among_others_are_resent() {
-    assert!(send_many_chunks(21, 20).await > Duration::from_secs(1), "some chunk has timed out");
+    assert!(send_many_chunks(21, 20).await > Duration::from_secs(2), "some chunk has timed out");
 }
 
 #[tokio::test(start_paused = true)]

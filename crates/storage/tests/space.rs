@@ -86,6 +86,8 @@ fn a_few_large_intents_are_reclaimed_automatically() {
     let run: Vec<u8> = (0..1 << 19).flat_map(|part: u64| part.pow(3).to_be_bytes()).collect();
     put.put(Family::Intents, key(0), run);
     delete.delete(Family::Intents, key(0));
+    // A replica writes its applied index last. RocksDB would not drop the very last write.
+    delete.put(Family::Local, key(0), vec![1]);
     store(put);
     assert!(megabytes() >= 2);
     // It keeps the run alive during the first compaction.
@@ -95,6 +97,8 @@ fn a_few_large_intents_are_reclaimed_automatically() {
     drop(snapshot);
     assert!((0..300).any(|_| {
         std::thread::sleep(Duration::from_millis(100));
+        // RocksDB looks for such files whenever a snapshot is released.
+        drop(engine.snapshot());
         megabytes() == 0
     }));
 }
