@@ -10,6 +10,7 @@ mod fuzz_targets;
 #[expect(dead_code, reason = "these tests do not crash nodes")]
 mod host;
 mod local_cluster;
+mod on_disk;
 mod processes;
 mod round_trips;
 mod shuffles;

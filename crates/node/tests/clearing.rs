@@ -126,52 +126,53 @@ async fn dropped_spans_are_cleared_during_splits_and_node_failures() {
     limited("stopping", cluster.shut_down()).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn files_shrink_and_ranges_merge_after_drop_table() {
-    let folder = tempfile::tempdir().unwrap();
-    let any = || "127.0.0.1:0".to_owned();
-    let config = ListenersConfig { rpc: any(), sql: any(), http: any(), ..ListenersConfig::default() };
-    let listeners = Listeners::bind(&config).await.unwrap();
-    let address = listeners.addresses().sql.clone();
-    // Clearing a range is one request, which takes longer than the quick timeout on a busy machine.
-    let rpc_timeout = Knobs::default().rpc_timeout;
-    let knobs = Knobs { flush_bytes: 8 << 20, merge_after: Duration::from_secs(1), rpc_timeout, ..quick() };
-    let env = Env::new(Arc::new(Os::new()), knobs);
-    let process = listeners.start(folder.path(), NodeConfig::default(), env).await.unwrap();
-    assert!(limited("starting", process.node().until_ready()).await);
+#[test]
+fn files_shrink_and_ranges_merge_after_drop_table() {
+    crate::on_disk::run(async |folder| {
+        let any = || "127.0.0.1:0".to_owned();
+        let config = ListenersConfig { rpc: any(), sql: any(), http: any(), ..ListenersConfig::default() };
+        let listeners = Listeners::bind(&config).await.unwrap();
+        let address = listeners.addresses().sql.clone();
+        // Clearing a range is one request, which takes longer than the quick timeout on a busy machine.
+        let rpc_timeout = Knobs::default().rpc_timeout;
+        let knobs = Knobs { flush_bytes: 8 << 20, merge_after: Duration::from_secs(1), rpc_timeout, ..quick() };
+        let env = Env::new(Arc::new(Os::new()), knobs);
+        let process = listeners.start(folder, NodeConfig::default(), env).await.unwrap();
+        assert!(limited("starting", process.node().until_ready()).await);
 
-    let (host, port) = address.split_once(':').unwrap();
-    let url = format!("host={host} port={port} user=root dbname=cairn");
-    let (client, connection) = tokio_postgres::connect(&url, tokio_postgres::NoTls).await.unwrap();
-    tokio::spawn(connection);
-    let used = || files(folder.path()).values().sum::<u64>();
-    client.batch_execute("CREATE TABLE kept (id int PRIMARY KEY); INSERT INTO kept VALUES (1)").await.unwrap();
-    client.batch_execute("CREATE TABLE t (n int PRIMARY KEY, text text)").await.unwrap();
-    let fill = "INSERT INTO t SELECT n, md5(n::text) || md5(n || 'a') || md5(n || 'b') || md5(n || 'c') AS text
-                FROM generate_series(1, 200000) AS n";
-    client.batch_execute(fill).await.unwrap();
-    // The scan waits until the rows are versions, most of them in files.
-    client.batch_execute("SELECT count(*) FROM t").await.unwrap();
-    client.batch_execute("ALTER TABLE t SPLIT AT VALUES (50000), (100000)").await.unwrap();
-    // The nodes report their ranges with the next heartbeat.
-    limited("splitting", until_ranges(&client, |ranges| ranges == 4)).await;
-    let full = used();
-    assert!(full > 20 << 20, "{full}");
-    client.batch_execute("DROP TABLE t").await.unwrap();
-    let deadline = tokio::time::Instant::now() + TIMEOUT;
-    while used() > 12 << 20 {
-        assert!(tokio::time::Instant::now() < deadline, "these files remain: {:#?}", files(folder.path()));
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
-    limited("merging what was cut apart by hand", until_ranges(&client, |ranges| ranges == 2)).await;
-    // A table with placement rules is split off at both of its ends.
-    client.batch_execute("CREATE TABLE ruled (id int PRIMARY KEY) WITH (constraints = 'region=eu')").await.unwrap();
-    client.batch_execute("CREATE TABLE behind (id int PRIMARY KEY); INSERT INTO behind VALUES (1)").await.unwrap();
-    limited("cutting a table off", until_ranges(&client, |ranges| ranges == 4)).await;
-    client.batch_execute("DROP TABLE ruled").await.unwrap();
-    limited("merging its ranges, and the one behind", until_ranges(&client, |ranges| ranges == 2)).await;
-    assert_eq!(client.query("SELECT id FROM kept", &[]).await.unwrap().len(), 1);
-    limited("stopping", process.stop()).await;
+        let (host, port) = address.split_once(':').unwrap();
+        let url = format!("host={host} port={port} user=root dbname=cairn");
+        let (client, connection) = tokio_postgres::connect(&url, tokio_postgres::NoTls).await.unwrap();
+        tokio::spawn(connection);
+        let used = || files(folder).values().sum::<u64>();
+        client.batch_execute("CREATE TABLE kept (id int PRIMARY KEY); INSERT INTO kept VALUES (1)").await.unwrap();
+        client.batch_execute("CREATE TABLE t (n int PRIMARY KEY, text text)").await.unwrap();
+        let fill = "INSERT INTO t SELECT n, md5(n::text) || md5(n || 'a') || md5(n || 'b') || md5(n || 'c') AS text
+                    FROM generate_series(1, 200000) AS n";
+        client.batch_execute(fill).await.unwrap();
+        // The scan waits until the rows are versions, most of them in files.
+        client.batch_execute("SELECT count(*) FROM t").await.unwrap();
+        client.batch_execute("ALTER TABLE t SPLIT AT VALUES (50000), (100000)").await.unwrap();
+        // The nodes report their ranges with the next heartbeat.
+        limited("splitting", until_ranges(&client, |ranges| ranges == 4)).await;
+        let full = used();
+        assert!(full > 20 << 20, "{full}");
+        client.batch_execute("DROP TABLE t").await.unwrap();
+        let deadline = tokio::time::Instant::now() + TIMEOUT;
+        while used() > 12 << 20 {
+            assert!(tokio::time::Instant::now() < deadline, "these files remain: {:#?}", files(folder));
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+        limited("merging what was cut apart by hand", until_ranges(&client, |ranges| ranges == 2)).await;
+        // A table with placement rules is split off at both of its ends.
+        client.batch_execute("CREATE TABLE ruled (id int PRIMARY KEY) WITH (constraints = 'region=eu')").await.unwrap();
+        client.batch_execute("CREATE TABLE behind (id int PRIMARY KEY); INSERT INTO behind VALUES (1)").await.unwrap();
+        limited("cutting a table off", until_ranges(&client, |ranges| ranges == 4)).await;
+        client.batch_execute("DROP TABLE ruled").await.unwrap();
+        limited("merging its ranges, and the one behind", until_ranges(&client, |ranges| ranges == 2)).await;
+        assert_eq!(client.query("SELECT id FROM kept", &[]).await.unwrap().len(), 1);
+        limited("stopping", process.stop()).await;
+    });
 }
 
 async fn until_ranges(client: &tokio_postgres::Client, are_enough: impl Fn(i64) -> bool) {

@@ -107,91 +107,93 @@ async fn point_reads_follow_schema_changes(addresses: &[String]) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_started_at_once_form_one_cluster_and_come_back() {
-    let folder = tempfile::tempdir().unwrap();
-    let data: Vec<_> = (1..=3).map(|node| folder.path().join(format!("n{node}"))).collect();
-    let sockets = [listeners().await, listeners().await, listeners().await];
-    let together: Vec<String> = sockets.iter().map(|sockets| sockets.addresses().rpc.clone()).collect();
-    let sql: Vec<String> = sockets.iter().map(|sockets| sockets.addresses().sql.clone()).collect();
-    let http = sockets[0].addresses().http.clone();
-    let formation = Formation::from_flags(together.clone(), Some(3)).unwrap();
-    let starting = sockets.into_iter().zip(&data).map(|(sockets, data)| start(sockets, data, formation.clone()));
-    let processes: Vec<Process> = limited("forming", futures::future::join_all(starting))
-        .await
-        .into_iter()
-        .map(|process| process.unwrap())
-        .collect();
-    assert!(processes.iter().all(|process| process.node().cluster() == processes[0].node().cluster()));
-    let mut ids: Vec<u64> = processes.iter().map(|process| process.node().id().0).collect();
-    ids.sort_unstable();
-    assert_eq!(ids, [1, 2, 3]);
-    for process in &processes {
-        assert!(limited("becoming ready", process.node().until_ready()).await);
-    }
-    limited("replicating", until_three_voters(&processes)).await;
-    write(&processes[0], "one").await;
-    for process in &processes {
-        assert_eq!(read(process).await.as_deref(), Some(&b"one"[..]));
-    }
-    limited("reading points", point_reads_follow_schema_changes(&sql)).await;
-    assert!(fetch(&http, "/health/ready").await.starts_with("HTTP/1.0 200"));
-    assert!(fetch(&http, "/status.json").await.contains("Healthy. Can lose 1 more node"));
+#[test]
+fn three_started_at_once_form_one_cluster_and_come_back() {
+    crate::on_disk::run(async |folder| {
+        let data: Vec<_> = (1..=3).map(|node| folder.join(format!("n{node}"))).collect();
+        let sockets = [listeners().await, listeners().await, listeners().await];
+        let together: Vec<String> = sockets.iter().map(|sockets| sockets.addresses().rpc.clone()).collect();
+        let sql: Vec<String> = sockets.iter().map(|sockets| sockets.addresses().sql.clone()).collect();
+        let http = sockets[0].addresses().http.clone();
+        let formation = Formation::from_flags(together.clone(), Some(3)).unwrap();
+        let starting = sockets.into_iter().zip(&data).map(|(sockets, data)| start(sockets, data, formation.clone()));
+        let processes: Vec<Process> = limited("forming", futures::future::join_all(starting))
+            .await
+            .into_iter()
+            .map(|process| process.unwrap())
+            .collect();
+        assert!(processes.iter().all(|process| process.node().cluster() == processes[0].node().cluster()));
+        let mut ids: Vec<u64> = processes.iter().map(|process| process.node().id().0).collect();
+        ids.sort_unstable();
+        assert_eq!(ids, [1, 2, 3]);
+        for process in &processes {
+            assert!(limited("becoming ready", process.node().until_ready()).await);
+        }
+        limited("replicating", until_three_voters(&processes)).await;
+        write(&processes[0], "one").await;
+        for process in &processes {
+            assert_eq!(read(process).await.as_deref(), Some(&b"one"[..]));
+        }
+        limited("reading points", point_reads_follow_schema_changes(&sql)).await;
+        assert!(fetch(&http, "/health/ready").await.starts_with("HTTP/1.0 200"));
+        assert!(fetch(&http, "/status.json").await.contains("Healthy. Can lose 1 more node"));
 
-    // All stop and start again on the same addresses: the directory knows the cluster, the flags do not matter.
-    limited("stopping", futures::future::join_all(processes.iter().map(Process::stop))).await;
-    drop(processes);
-    let mut again = Vec::new();
-    for (data, address) in data.iter().zip(&together) {
+        // All stop and start again on the same addresses: the directory knows the cluster, the flags do not matter.
+        limited("stopping", futures::future::join_all(processes.iter().map(Process::stop))).await;
+        drop(processes);
+        let mut again = Vec::new();
+        for (data, address) in data.iter().zip(&together) {
+            let config = ListenersConfig {
+                rpc: address.clone(),
+                sql: "127.0.0.1:0".into(),
+                http: "127.0.0.1:0".into(),
+                ..ListenersConfig::default()
+            };
+            let sockets = loop {
+                match Listeners::bind(&config).await {
+                    Ok(sockets) => break sockets,
+                    Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
+                }
+            };
+            // The old node's last tasks may still be letting its directory go.
+            limited("letting go", async {
+                while let Err(storage::Error::Unusable(_)) = StoreDirectory::open(data) {
+                    tokio::time::sleep(Duration::from_millis(20)).await;
+                }
+            })
+            .await;
+            again.push(start(sockets, data, Formation::Alone).await.unwrap());
+        }
+        for process in &again {
+            assert!(limited("becoming ready again", process.node().until_ready()).await);
+        }
+        assert_eq!(read(&again[2]).await.as_deref(), Some(&b"one"[..]));
+        write(&again[1], "two").await;
+        assert_eq!(read(&again[0]).await.as_deref(), Some(&b"two"[..]));
+        limited("stopping", futures::future::join_all(again.iter().map(Process::stop))).await;
+    });
+}
+
+#[test]
+fn a_failed_start_names_its_cause() {
+    crate::on_disk::run(async |folder| {
+        let sockets = listeners().await;
+        let taken = sockets.addresses().sql.clone();
         let config = ListenersConfig {
-            rpc: address.clone(),
-            sql: "127.0.0.1:0".into(),
+            rpc: "127.0.0.1:0".into(),
+            sql: taken.clone(),
             http: "127.0.0.1:0".into(),
             ..ListenersConfig::default()
         };
-        let sockets = loop {
-            match Listeners::bind(&config).await {
-                Ok(sockets) => break sockets,
-                Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
-            }
-        };
-        // The old node's last tasks may still be letting its directory go.
-        limited("letting go", async {
-            while let Err(storage::Error::Unusable(_)) = StoreDirectory::open(data) {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        })
-        .await;
-        again.push(start(sockets, data, Formation::Alone).await.unwrap());
-    }
-    for process in &again {
-        assert!(limited("becoming ready again", process.node().until_ready()).await);
-    }
-    assert_eq!(read(&again[2]).await.as_deref(), Some(&b"one"[..]));
-    write(&again[1], "two").await;
-    assert_eq!(read(&again[0]).await.as_deref(), Some(&b"two"[..]));
-    limited("stopping", futures::future::join_all(again.iter().map(Process::stop))).await;
-}
+        let Err(error) = Listeners::bind(&config).await else { panic!("the port is in use") };
+        assert!(error.to_string().starts_with(&format!("cannot listen on {taken}: Address already in use")), "{error}");
 
-#[tokio::test]
-async fn a_failed_start_names_its_cause() {
-    let folder = tempfile::tempdir().unwrap();
-    let sockets = listeners().await;
-    let taken = sockets.addresses().sql.clone();
-    let config = ListenersConfig {
-        rpc: "127.0.0.1:0".into(),
-        sql: taken.clone(),
-        http: "127.0.0.1:0".into(),
-        ..ListenersConfig::default()
-    };
-    let Err(error) = Listeners::bind(&config).await else { panic!("the port is in use") };
-    assert!(error.to_string().starts_with(&format!("cannot listen on {taken}: Address already in use")), "{error}");
-
-    let join = Formation::Join(vec!["127.0.0.1:1".into()]);
-    let config = NodeConfig { formation: join, join_timeout: Duration::from_millis(100), ..NodeConfig::default() };
-    let Err(error) = sockets.start(folder.path(), config, env()).await else { panic!("no node listens") };
-    assert_eq!(
-        error.to_string(),
-        "could not join a cluster within 0 s: no response from 127.0.0.1:1: Connection refused (os error 111); is a node running at each address of --join, and do all nodes have --certs-dir or none?"
-    );
+        let join = Formation::Join(vec!["127.0.0.1:1".into()]);
+        let config = NodeConfig { formation: join, join_timeout: Duration::from_millis(100), ..NodeConfig::default() };
+        let Err(error) = sockets.start(folder, config, env()).await else { panic!("no node listens") };
+        assert_eq!(
+            error.to_string(),
+            "could not join a cluster within 0 s: no response from 127.0.0.1:1: Connection refused (os error 111); is a node running at each address of --join, and do all nodes have --certs-dir or none?"
+        );
+    });
 }
