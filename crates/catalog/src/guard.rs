@@ -10,10 +10,9 @@ use std::sync::Arc;
 
 use env::BoxFuture;
 use expr::Oid;
-use keyspace::TxnId;
 use parking_lot::Mutex;
 use smallvec::SmallVec;
-use txn::{CatalogTimestamp, Isolation, LockMode, SchemaGuard, TxnResult};
+use txn::{CatalogTimestamp, GuardedTxn, Isolation, LockMode, SchemaGuard, TxnResult};
 
 use super::{CatalogCache, IndexDescriptor, RelationKind, Table, TableDescriptor};
 
@@ -136,11 +135,10 @@ fn join(modes: &mut BTreeMap<Oid, LockMode>, table: Oid, mode: LockMode) {
 }
 
 impl SchemaGuard for UsedTables {
-    fn changed_at(&self, stamp: CatalogTimestamp, txn: TxnId) -> BoxFuture<'_, TxnResult<Option<String>>> {
+    fn changed_at(&self, stamp: CatalogTimestamp, txn: GuardedTxn) -> BoxFuture<'_, TxnResult<Option<String>>> {
         Box::pin(async move {
             // The catalog is read just below the commit timestamp. A read at it would push this transaction's own change.
-            let catalog =
-                self.cache.at_for(CatalogTimestamp { at: stamp.at.before(), ..stamp }, None, Some(txn)).await?;
+            let catalog = self.cache.at_for(CatalogTimestamp { at: stamp.at.before(), ..stamp }, txn).await?;
             let used = self.used.lock();
             let changed = used.values().filter(|(_, how)| *how >= self.from).find(|(table, how)| match how {
                 TableUse::Define => false,

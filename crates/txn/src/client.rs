@@ -37,7 +37,7 @@ pub struct TxnOptions {
     /// Read at this timestamp instead of a fresh one (`AS OF SYSTEM TIME`). Implies `read_only`.
     pub as_of: Option<Timestamp>,
     /// With `as_of`: a committing transaction on whose behalf the reads are made. They neither wait for its in-flight
-    /// writes nor push it.
+    /// writes nor push it, and they see its intents.
     pub reads_for: Option<TxnId>,
     pub lock_timeout: Option<Duration>,
 }

@@ -86,7 +86,7 @@ pub use client::{Isolation, TxnClient, TxnOptions};
 pub use delegate::DelegatedRead;
 pub use error::{Conflict, TxnError, TxnResult};
 pub use hold::{Keep, LockHandle, TxnSummary};
-pub use oracle::{CatalogTimestamp, Oracle, SchemaGuard};
+pub use oracle::{CatalogTimestamp, GuardedTxn, Oracle, SchemaGuard};
 pub use owned::AheadRows;
 pub use route::Directory;
 pub use scan::{Scan, ScanSpec};

@@ -13,7 +13,7 @@ use rpc::KvError;
 use rpc::range::{RangeBody, RefreshRequest};
 
 use crate::transaction::{Core, State};
-use crate::{CatalogTimestamp, Isolation, TxnError, TxnResult};
+use crate::{CatalogTimestamp, GuardedTxn, Isolation, TxnError, TxnResult};
 
 /// The most reads whose refresh is left to their locks.
 const UNREFRESHED_MAX: usize = 32;
@@ -41,14 +41,14 @@ impl Core {
     }
 
     async fn check_schema(&self, stamp: CatalogTimestamp) -> TxnResult<CatalogTimestamp> {
-        let (old, guard) = {
+        let (old, guard, changes_catalog) = {
             let state = self.state.lock();
-            (state.stamp, state.guard.clone())
+            (state.stamp, state.guard.clone(), state.catalog_change.is_some())
         };
         assert!(stamp.at > old.at, "the oracle's timestamps increase");
         let same_catalog = stamp.catalog == old.catalog && !stamp.unsettled && !old.unsettled;
         if let (false, Some(guard)) = (same_catalog, guard)
-            && let Some(what) = guard.changed_at(stamp, self.id).await?
+            && let Some(what) = guard.changed_at(stamp, GuardedTxn { id: self.id, changes_catalog }).await?
         {
             return Err(TxnError::SchemaChanged { what });
         }

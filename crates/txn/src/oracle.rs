@@ -35,9 +35,16 @@ pub trait Oracle: Send + Sync + 'static {
     fn allocate_ids(&self, kind: IdKind, count: u32) -> BoxFuture<'_, TxnResult<u64>>;
 }
 
+/// The transaction for which a [`SchemaGuard`] reads the catalog. It may be in the middle of its commit.
+#[derive(Clone, Copy, Debug)]
+pub struct GuardedTxn {
+    pub id: TxnId,
+    /// If so, reads on its behalf may return its uncommitted catalog rows.
+    pub changes_catalog: bool,
+}
+
 /// Consulted when a transaction moves to a timestamp with another catalog version.
 pub trait SchemaGuard: Send + Sync + 'static {
-    /// Describes an object that the transaction has used and that differs at `stamp`, or returns `None`. `txn` may be
-    /// in the middle of its commit.
-    fn changed_at(&self, stamp: CatalogTimestamp, txn: TxnId) -> BoxFuture<'_, TxnResult<Option<String>>>;
+    /// Describes an object that the transaction has used and that differs at `stamp`, or returns `None`.
+    fn changed_at(&self, stamp: CatalogTimestamp, txn: GuardedTxn) -> BoxFuture<'_, TxnResult<Option<String>>>;
 }

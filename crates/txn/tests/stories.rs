@@ -31,13 +31,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use env::{BoxFuture, Env, Knobs};
 use goldenscript::{Argument, Command, Context};
-use keyspace::{Key, NodeId, Span, Timestamp, TxnId};
+use keyspace::{Key, NodeId, Span, Timestamp};
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use txn::fake::{self, Fake, Fault, Step};
 use txn::{
-    CatalogTimestamp, Isolation, LockMode, LockSpec, LockWait, Savepoint, ScanSpec, SchemaGuard, Transaction,
-    TxnClient, TxnOptions, TxnResult,
+    CatalogTimestamp, GuardedTxn, Isolation, LockMode, LockSpec, LockWait, Savepoint, ScanSpec, SchemaGuard,
+    Transaction, TxnClient, TxnOptions, TxnResult,
 };
 
 macro_rules! stories {
@@ -88,7 +88,7 @@ struct Guard {
 }
 
 impl SchemaGuard for Guard {
-    fn changed_at(&self, _stamp: CatalogTimestamp, _txn: TxnId) -> BoxFuture<'_, TxnResult<Option<String>>> {
+    fn changed_at(&self, _stamp: CatalogTimestamp, _txn: GuardedTxn) -> BoxFuture<'_, TxnResult<Option<String>>> {
         Box::pin(async { Ok(self.refuses.load(Ordering::Relaxed).then(|| "a table".to_owned())) })
     }
 }

@@ -11,10 +11,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use env::BoxFuture;
-use keyspace::{Timestamp, TxnId};
+use keyspace::Timestamp;
 use parking_lot::RwLock;
 use tokio::sync::Mutex;
-use txn::{CatalogTimestamp, TxnClient, TxnError, TxnResult};
+use txn::{CatalogTimestamp, GuardedTxn, TxnClient, TxnError, TxnResult};
 
 use super::convert::{Converter, convert};
 use super::reader::{Difference, Reader};
@@ -54,7 +54,16 @@ impl CatalogCache {
 
     /// The catalog at `stamp`, with the temporary objects and uncommitted changes in `held`, which the caller used last.
     pub async fn at(&self, stamp: CatalogTimestamp, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
-        self.at_for(stamp, held, None).await
+        let reader = Reader { client: &self.client, at: stamp.at, reads_for: None };
+        let version = if stamp.unsettled { Box::pin(reader.version()).await? } else { stamp.catalog };
+        if let Some(held) = held.filter(|held| held.base() == version) {
+            return Ok(held.clone());
+        }
+        let base = match self.cached(version) {
+            Some(snapshot) => snapshot,
+            None => self.load(reader, version).await?,
+        };
+        Ok(rebase(held, base))
     }
 
     /// Like [`CatalogCache::at`], at a fresh timestamp. No transaction protects that timestamp from garbage collection, so a
@@ -69,23 +78,18 @@ impl CatalogCache {
         }
     }
 
-    /// Like [`CatalogCache::at`], for a transaction that is committing. It must not wait for its own catalog change.
-    pub async fn at_for(
-        &self,
-        stamp: CatalogTimestamp,
-        held: Option<&Arc<Catalog>>,
-        reads_for: Option<TxnId>,
-    ) -> TxnResult<Arc<Catalog>> {
-        let reader = Reader { client: &self.client, at: stamp.at, reads_for };
-        let version = if stamp.unsettled { Box::pin(reader.version()).await? } else { stamp.catalog };
-        if let Some(held) = held.filter(|held| held.base() == version) {
-            return Ok(held.clone());
+    /// The catalog at `stamp`, read on behalf of a transaction so that it does not wait for its own commit.
+    ///
+    /// The result may contain that transaction's uncommitted changes, and is then not cached (protocol rule 33). Nor may such
+    /// a read queue behind another load, which could be waiting for those changes.
+    pub(crate) async fn at_for(&self, stamp: CatalogTimestamp, txn: GuardedTxn) -> TxnResult<Arc<Catalog>> {
+        let reader = Reader { client: &self.client, at: stamp.at, reads_for: Some(txn.id) };
+        let version = if stamp.unsettled { reader.version().await? } else { stamp.catalog };
+        match self.cached(version) {
+            Some(snapshot) => Ok(snapshot),
+            None if txn.changes_catalog && !env::sabotage("cache_own_intents") => self.read(reader, version).await,
+            None => self.load(reader, version).await,
         }
-        let base = match self.cached(version) {
-            Some(snapshot) => snapshot,
-            None => Box::pin(self.load(reader, version)).await?,
-        };
-        Ok(rebase(held, base))
     }
 
     /// Like [`CatalogCache::at`], for a statement that changes the catalog. It always rebases, because `held` may show
@@ -119,17 +123,14 @@ impl CatalogCache {
         self.snapshots.read().iter().rev().find(|snapshot| snapshot.base() == version).cloned()
     }
 
+    /// Reads a version and caches it.
     fn load<'a>(&'a self, reader: Reader<'a>, version: Timestamp) -> BoxFuture<'a, TxnResult<Arc<Catalog>>> {
         Box::pin(async move {
             let _loading = self.loading.lock().await;
             if let Some(snapshot) = self.cached(version) {
                 return Ok(snapshot);
             }
-            let mut catalog = self.nearest(version);
-            let difference = reader.difference(&catalog).await?;
-            self.apply(difference, &mut catalog);
-            catalog.set_base(version);
-            let catalog = Arc::new(catalog);
+            let catalog = self.read(reader, version).await?;
             let mut snapshots = self.snapshots.write();
             let position = snapshots.partition_point(|snapshot| snapshot.base() < version);
             snapshots.insert(position, catalog.clone());
@@ -138,6 +139,14 @@ impl CatalogCache {
             }
             Ok(catalog)
         })
+    }
+
+    async fn read(&self, reader: Reader<'_>, version: Timestamp) -> TxnResult<Arc<Catalog>> {
+        let mut catalog = self.nearest(version);
+        let difference = reader.difference(&catalog).await?;
+        self.apply(difference, &mut catalog);
+        catalog.set_base(version);
+        Ok(Arc::new(catalog))
     }
 
     /// The snapshot to start from: the newest one before `version`, or else the oldest.

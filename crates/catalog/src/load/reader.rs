@@ -18,7 +18,7 @@ const RECORDS_MAX: usize = 64;
 pub(super) struct Reader<'a> {
     pub client: &'a TxnClient,
     pub at: Timestamp,
-    /// A committing transaction whose intents must not be waited for.
+    /// A committing transaction whose intents are read instead of waited for.
     pub reads_for: Option<TxnId>,
 }
 

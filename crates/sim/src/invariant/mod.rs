@@ -1,6 +1,7 @@
 //! Invariants that must hold at every instant, checked with a global view of all nodes. There is one file per
 //! invariant. The workloads check what clients can observe.
 
+mod catalog_cache;
 mod log_matching;
 mod one_leader;
 mod one_lease;
@@ -9,6 +10,7 @@ mod own_term;
 mod replicas_equal;
 mod tiling;
 
+pub use catalog_cache::check_catalog_cache;
 pub use log_matching::LogMatching;
 pub use one_leader::OneLeader;
 pub use one_lease::OneLease;

@@ -5,7 +5,8 @@
 use super::scripted::Script;
 use crate::Random;
 
-pub(super) const BULK: Script = Script { name: "bulk", schema: SCHEMA, next_statement, audit: AUDIT };
+pub(super) const BULK: Script =
+    Script { name: "bulk", schema: SCHEMA, next_statement, audit: AUDIT, checks_catalog: false };
 
 /// Above the count of keys that a transaction locks when it inserts them. [`AUDIT`] has it too.
 const ROWS: u64 = 1100;

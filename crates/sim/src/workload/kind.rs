@@ -14,6 +14,7 @@ use super::feed::Feed;
 use super::g2::G2;
 use super::listen::Listen;
 use super::long_fork::LongFork;
+use super::migrations;
 use super::monotonic::Monotonic;
 use super::notices::Notices;
 use super::queue::Queue;
@@ -49,6 +50,7 @@ pub enum Kind {
     Reports,
     Bulk,
     Feed,
+    Migrations,
 }
 
 impl Kind {
@@ -58,7 +60,7 @@ impl Kind {
 
     /// Workloads that only some seeds have, each with its share of them. `Bulk` is rare because it is slow.
     const OCCASIONAL: &[(Kind, f64)] =
-        &[(Kind::Backups, 0.25), (Kind::Reports, 0.2), (Kind::Bulk, 0.04), (Kind::Feed, 0.2)];
+        &[(Kind::Backups, 0.25), (Kind::Reports, 0.2), (Kind::Bulk, 0.04), (Kind::Feed, 0.2), (Kind::Migrations, 0.15)];
 
     /// Workloads that record a history.
     pub const ALL: [Kind; 9] = [
@@ -94,6 +96,7 @@ impl Kind {
             Kind::Reports => "reports",
             Kind::Bulk => "bulk",
             Kind::Feed => "feed",
+            Kind::Migrations => "migrations",
         }
     }
 
@@ -145,6 +148,7 @@ impl Kind {
             Kind::Reports => Reports::boxed(world),
             Kind::Bulk => Scripted::boxed(world, &bulk::BULK),
             Kind::Feed => Feed::boxed(world),
+            Kind::Migrations => Scripted::boxed(world, &migrations::MIGRATIONS),
         }
     }
 }

@@ -24,6 +24,7 @@ mod feed;
 mod g2;
 mod listen;
 mod long_fork;
+mod migrations;
 mod monotonic;
 mod notices;
 mod queue;

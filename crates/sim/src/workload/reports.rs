@@ -9,7 +9,10 @@ pub(super) struct Reports;
 
 impl Reports {
     pub fn boxed(world: &World) -> Box<dyn Recorded> {
-        Scripted::boxed(world, &Script { name: "reports", schema: SCHEMA, next_statement, audit: AUDIT })
+        Scripted::boxed(
+            world,
+            &Script { name: "reports", schema: SCHEMA, next_statement, audit: AUDIT, checks_catalog: false },
+        )
     }
 }
 

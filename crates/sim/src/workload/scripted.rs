@@ -14,6 +14,7 @@ use super::recorder::Recorded;
 use super::rows::is_injected_damage;
 use super::sql_client::SqlClient;
 use crate::gateway::{Gateway, Gateways};
+use crate::invariant::check_catalog_cache;
 use crate::world::spawn;
 use crate::{Random, World};
 
@@ -27,6 +28,8 @@ pub(super) struct Script {
     pub next_statement: fn(&mut Random) -> String,
     /// Runs at the end.
     pub audit: &'static str,
+    /// Whether the node's catalog cache is checked after each statement.
+    pub checks_catalog: bool,
 }
 
 #[derive(Clone)]
@@ -60,6 +63,9 @@ impl Scripted {
                 self.world.violation(self.script.name, format!("{error} in: {text}"));
             }
             Err(_) => {}
+        }
+        if self.script.checks_catalog {
+            check_catalog_cache(&self.world, server.catalogs()).await;
         }
         result.is_ok()
     }

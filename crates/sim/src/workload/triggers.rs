@@ -10,7 +10,10 @@ pub(super) struct Triggers;
 
 impl Triggers {
     pub fn boxed(world: &World) -> Box<dyn Recorded> {
-        Scripted::boxed(world, &Script { name: "triggers", schema: SCHEMA, next_statement, audit: AUDIT })
+        Scripted::boxed(
+            world,
+            &Script { name: "triggers", schema: SCHEMA, next_statement, audit: AUDIT, checks_catalog: false },
+        )
     }
 }
 

@@ -1,0 +1,61 @@
+//! Runs migrations as frameworks do: one transaction changes the schema and records that in a table. Several run at once,
+//! beside writers. The schema must match the record on every node, and `CHECK TABLE` must pass.
+
+use super::scripted::Script;
+use crate::Random;
+
+pub(super) const MIGRATIONS: Script =
+    Script { name: "migrations", schema: SCHEMA, next_statement, audit: AUDIT, checks_catalog: true };
+
+const SCHEMA: &str = "
+    CREATE TABLE IF NOT EXISTS migrations (name text PRIMARY KEY);
+    CREATE TABLE IF NOT EXISTS model0 (id int PRIMARY KEY, amount int);
+    CREATE TABLE IF NOT EXISTS model1 (id int PRIMARY KEY, amount int);
+    CREATE TABLE IF NOT EXISTS model2 (id int PRIMARY KEY, amount int)";
+
+const AUDIT: &str = "
+    DO $$ BEGIN
+        ASSERT NOT EXISTS (
+            SELECT FROM migrations FULL JOIN (
+                SELECT relname::text FROM pg_class WHERE relname LIKE 'added%'
+                UNION ALL SELECT conname FROM pg_constraint WHERE conname LIKE 'added%'
+                UNION ALL SELECT attname FROM pg_attribute
+                    WHERE attrelid IN ('model0'::regclass, 'model1'::regclass, 'model2'::regclass) AND attname LIKE 'added%'
+            ) AS schema (object) ON name = object
+            WHERE name IS NULL OR object IS NULL
+        ), 'the schema differs from the recorded migrations';
+    END $$;
+    CHECK TABLE migrations, model0, model1, model2";
+
+fn next_statement(random: &mut Random) -> String {
+    let (table, id, amount) = (format!("model{}", random.below(3)), random.below(12), random.below(100));
+    let isolation = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"][random.below(3) as usize];
+    let work = match random.below(16) {
+        0..6 => migration(random, &table),
+        6 => format!("ALTER TABLE {table} ALTER amount TYPE int USING (amount + 1) % 50"),
+        7 | 8 => return AUDIT.to_owned(),
+        9 => format!("DELETE FROM {table} WHERE id = {id}"),
+        _ => format!("INSERT INTO {table} VALUES ({id}, {amount}) ON CONFLICT (id) DO UPDATE SET amount = {amount}"),
+    };
+    format!("BEGIN ISOLATION LEVEL {isolation}; {work}; COMMIT")
+}
+
+/// Reverts a migration if it is recorded, and otherwise applies it.
+fn migration(random: &mut Random, table: &str) -> String {
+    let kind = random.below(3);
+    let name = format!("added{kind}_to_{table}");
+    let (apply, revert) = match kind {
+        0 => (format!("CREATE INDEX {name} ON {table} (amount)"), format!("DROP INDEX {name}")),
+        1 => (format!("ALTER TABLE {table} ADD {name} int DEFAULT 7"), format!("ALTER TABLE {table} DROP {name}")),
+        _ => (
+            format!("ALTER TABLE {table} ADD CONSTRAINT {name} CHECK (amount < 85)"),
+            format!("ALTER TABLE {table} DROP CONSTRAINT {name}"),
+        ),
+    };
+    format!(
+        "DO $$ BEGIN
+            DELETE FROM migrations WHERE name = '{name}';
+            IF FOUND THEN {revert}; ELSE INSERT INTO migrations VALUES ('{name}'); {apply}; END IF;
+        END $$"
+    )
+}
