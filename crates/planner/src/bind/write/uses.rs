@@ -12,6 +12,8 @@ use crate::plan::Modify;
 enum Effect {
     Delete,
     Update(Vec<ColumnId>),
+    /// Rows may leave for another partition. That deletes them for a foreign key that references only this one.
+    Move,
 }
 
 impl Binder<'_> {
@@ -19,12 +21,19 @@ impl Binder<'_> {
         self.use_default_partition_bounds(&node.table);
         let assigned = node.operation.assigned_columns();
         let assigned = assigned.iter().filter_map(|position| node.table.visible_columns().nth(*position));
-        let mut effects = vec![(node.table.clone(), Effect::Update(assigned.map(|column| column.id).collect()))];
-        if node.operation.events().contains(&catalog::TriggerEvent::Delete) {
-            effects.push((node.table.clone(), Effect::Delete));
-        }
-        for partition in self.catalog().partition_tree(&node.table) {
-            self.uses(partition, TableUse::Write);
+        let assigned: Vec<_> = assigned.map(|column| &column.name).collect();
+        let deletes = node.operation.events().contains(&catalog::TriggerEvent::Delete);
+        let mut effects = Vec::new();
+        for table in self.catalog().partition_tree(&node.table) {
+            self.uses(table, TableUse::Write);
+            if deletes {
+                effects.push((table.clone(), Effect::Delete));
+            }
+            if !assigned.is_empty() {
+                let columns = table.visible_columns().filter(|column| assigned.contains(&&column.name));
+                effects.push((table.clone(), Effect::Update(columns.map(|column| column.id).collect())));
+                effects.extend((table.oid != node.table.oid).then(|| (table.clone(), Effect::Move)));
+            }
         }
         self.use_cascade_targets(effects);
     }
@@ -44,9 +53,6 @@ impl Binder<'_> {
     fn use_cascade_targets(&mut self, mut effects: Vec<(Table, Effect)>) {
         let mut followed = BTreeSet::new();
         while let Some((parent, effect)) = effects.pop() {
-            if matches!(&effect, Effect::Update(columns) if columns.is_empty()) {
-                continue;
-            }
             let catalog = self.catalog();
             for child in parent.referenced_by.iter().filter_map(|child| catalog.table(*child)) {
                 for key in child.foreign_keys.iter().filter(|key| key.target == parent.oid) {
@@ -55,7 +61,8 @@ impl Binder<'_> {
                         Effect::Update(columns) if may_change(&parent, columns, &key.target_columns) => {
                             (key.on_update, false)
                         }
-                        Effect::Update(_) => continue,
+                        Effect::Move if !child.is_derived_key(key) => (key.on_delete, true),
+                        Effect::Update(_) | Effect::Move => continue,
                     };
                     let effect = match action {
                         ReferentialAction::NoAction | ReferentialAction::Restrict => continue,
@@ -64,6 +71,9 @@ impl Binder<'_> {
                     };
                     if followed.insert((key.oid, is_delete)) {
                         self.uses(child, TableUse::Write);
+                        if matches!(effect, Effect::Update(_)) && child.partition_of.is_some() {
+                            effects.push((child.clone(), Effect::Move));
+                        }
                         effects.push((child.clone(), effect));
                     }
                 }
