@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, ForeignKeyDescriptor, SqlError, SqlResult, Table};
+use catalog::{Catalog, ColumnId, ForeignKeyDescriptor, ReferentialAction, SqlError, SqlResult, Table};
 use expr::casts::CastContext;
 use expr::resolve::{Coercion, Resolver};
 use expr::{BuiltIn, CastMethod, Datum, EvalResult, Expr, Oid, Row, SqlType};
@@ -24,6 +24,8 @@ pub struct ForeignKey {
     pub(super) parent: Parents,
     /// If the key is [derived](catalog::TableDescriptor::is_derived_key), the one that references the partitioned table.
     pub(super) declared: Option<Arc<ForeignKey>>,
+    /// The OID of the [`original_key`], which the copies in all partitions of the child table share.
+    pub(super) original: Oid,
 }
 
 /// The referencing columns.
@@ -60,8 +62,15 @@ impl ForeignKey {
             child: ChildColumns::new(ctx, child, &descriptor.columns)?,
             parent: Parents::new(parent, &descriptor.target_columns)?,
             declared: declared.map(|key| ForeignKey::new(ctx, child, key).map(Arc::new)).transpose()?,
+            original: original_key(&ctx.shared.catalog, child, descriptor).1.oid,
             descriptor: descriptor.clone(),
         })
+    }
+
+    /// Whether the update, or else the deletion, of a parent key writes to the child table.
+    pub(super) fn writes_children(&self, is_update: bool) -> bool {
+        let action = if is_update { self.descriptor.on_update } else { self.descriptor.on_delete };
+        !matches!(action, ReferentialAction::NoAction | ReferentialAction::Restrict)
     }
 
     /// The reference that a child row makes; `None` if it has a NULL and needs no parent. 23503 for a MATCH FULL key
@@ -203,7 +212,7 @@ fn violation(ctx: &Context, child: &Table, key: &ForeignKeyDescriptor, message: 
 }
 
 /// The key of the topmost partitioned table that a partition's key stands for, with that table.
-fn original_key<'a>(
+pub(super) fn original_key<'a>(
     catalog: &'a Catalog,
     table: &'a Table,
     key: &'a ForeignKeyDescriptor,

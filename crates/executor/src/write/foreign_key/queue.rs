@@ -66,8 +66,10 @@ impl ReferentialQueue {
             return Ok(());
         }
         if changes.iter().any(|change| change.old.is_some()) {
+            let mut originals = BTreeSet::new();
             for key in plan.referencing_keys(ctx)? {
-                self.record_parents(key, changes);
+                let is_further_copy = key.child.table().partition_of.is_some() && !originals.insert(key.original);
+                self.record_parents(key, changes, is_further_copy);
             }
         }
         if changes.iter().any(|change| change.new.is_some()) {
@@ -81,12 +83,14 @@ impl ReferentialQueue {
         Ok(())
     }
 
-    fn record_parents(&mut self, key: &Arc<ForeignKey>, changes: &[Change]) {
+    /// An action that writes covers all partitions of the child table, so only the first copy of a key queues it.
+    fn record_parents(&mut self, key: &Arc<ForeignKey>, changes: &[Change], is_further_copy: bool) {
         for change in changes {
             let Some(old) = &change.old else { continue };
             // For a key to a partitioned table, a row that moves to another partition is updated and not deleted.
             let new = change.new.as_ref().or(change.moved_to.as_ref().filter(|_| key.declared.is_some()));
-            if new.is_some_and(|new| !differ(old, new, &key.parent.columns)) {
+            let keeps_key = new.is_some_and(|new| !differ(old, new, &key.parent.columns));
+            if keeps_key || is_further_copy && key.writes_children(new.is_some()) {
                 continue;
             }
             let old = key.parent.values(old);
@@ -102,7 +106,8 @@ impl ReferentialQueue {
 
     /// The action to add a changed key to. Updates are never split, because parents may have exchanged their keys.
     fn changes_of(&mut self, key: &Arc<ForeignKey>, is_update: bool) -> &mut KeyChanges {
-        let is_same = |it: &KeyChanges| it.key.descriptor.oid == key.descriptor.oid && it.new.is_some() == is_update;
+        let oid = |key: &ForeignKey| if key.writes_children(is_update) { key.original } else { key.descriptor.oid };
+        let is_same = |it: &KeyChanges| oid(&it.key) == oid(key) && it.new.is_some() == is_update;
         let has_space = |at: &usize| is_update || self.actions[*at].old.len() < COMBINED_DELETES_MAX;
         let at = self.actions.iter().rposition(is_same).filter(has_space).unwrap_or_else(|| {
             self.actions.push(KeyChanges { key: key.clone(), old: Vec::new(), new: is_update.then(Vec::new) });
@@ -176,9 +181,7 @@ impl ReferentialQueue {
 /// The key under which a change of a parent row is queued. For a partition it is the declared key, so that the changes of
 /// all partitions form one action and obey its deferral. An immediate check names the partition, as in PostgreSQL.
 fn acting_key(key: &Arc<ForeignKey>, is_update: bool) -> &Arc<ForeignKey> {
-    let action = if is_update { key.descriptor.on_update } else { key.descriptor.on_delete };
-    let only_checks = matches!(action, ReferentialAction::NoAction | ReferentialAction::Restrict);
-    key.declared.as_ref().filter(|_| !only_checks || key.descriptor.deferrable).unwrap_or(key)
+    key.declared.as_ref().filter(|_| key.writes_children(is_update) || key.descriptor.deferrable).unwrap_or(key)
 }
 
 impl AfterQueue {
@@ -190,8 +193,9 @@ impl AfterQueue {
             let constraint = changes.key.constraint(changes.key.descriptor.target);
             if let (ReferentialAction::NoAction, Some(deferred)) = (changes.action(), constraint.deferred_in(ctx)) {
                 deferred.add(ctx, constraint, Work::Parents(changes.old))?;
-            } else if action::apply(ctx, &changes, self).await? {
-                self.foreign_keys.changed_by_actions.insert(changes.key.child.table().oid);
+            } else {
+                let changed = action::apply(ctx, &changes, self).await?;
+                self.foreign_keys.changed_by_actions.extend(changed);
             }
         }
         Ok(())
