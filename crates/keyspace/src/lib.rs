@@ -20,6 +20,7 @@ pub mod encoding;
 mod ids;
 mod key;
 mod locality;
+mod packed_map;
 mod packed_write;
 mod timestamp;
 
@@ -27,6 +28,7 @@ pub use block::{Block, BlockBuilder, Entries};
 pub use ids::{Epoch, IndexId, NodeId, RangeId, ReplicaId, TableId};
 pub use key::{Key, Span, compare_keys, index_prefix, index_span, row_boundary, table_span};
 pub use locality::{Constraint, Constraints, Locality, PlacementRules};
+pub use packed_map::PackedMap;
 pub use packed_write::PackedWrite;
 pub use timestamp::{Timestamp, TxnId};
 
