@@ -96,17 +96,13 @@ impl Block {
         Span::new(self.first_key(), self.last_key().successor())
     }
 
-    /// The keys at these positions. They share the block's memory.
-    pub fn keys_at(&self, positions: Range<usize>) -> impl Iterator<Item = Key> {
+    /// The keys share the block's memory.
+    pub fn keys(&self) -> impl Iterator<Item = Key> {
         let entries = self.entries();
-        positions.map(move |position| {
+        (0..entries.len()).map(move |position| {
             let key = entries.key(position);
             Key::inline(key, 0).unwrap_or_else(|| Key::new(self.bytes.slice_ref(key)))
         })
-    }
-
-    pub fn keys(&self) -> impl Iterator<Item = Key> {
-        self.keys_at(0..self.entries().len())
     }
 
     /// The entries below `key`, and the others.

@@ -6,19 +6,21 @@
 //! continuously. Finally it records where it *requested* locks, so that queued requests and grants with lost responses
 //! are released at the end.
 //!
-//! The locks of many ordered keys of one response are kept together as a *run*, until one of them changes.
+//! The locks of a statement that takes many at once are packed, and have no entries in the journal.
+
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
 
-use keyspace::{Block, Key, Span, Timestamp};
+use keyspace::{Block, Key, PackedMap, Span, Timestamp};
 use rpc::range::{LockMode, LockTableId, LockedKey};
 use smallvec::SmallVec;
 
 use crate::CommandId;
 use crate::bulk::Vacancies;
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 struct Grant {
     since: CommandId,
     mode: LockMode,
@@ -42,24 +44,20 @@ impl Grant {
 /// Oldest first. A later grant has a stronger mode or a higher `seen`.
 type Grants = SmallVec<[Grant; 1]>;
 
-/// Keys with the same, single grant.
-#[derive(Debug)]
-struct Run {
-    keys: Block,
-    grant: Grant,
-}
+/// A command packs its locks from its first response with this many.
+const PACKED_KEYS_MIN: usize = 64;
 
-/// Fewer locks do not make a run.
-const RUN_KEYS_MIN: usize = 64;
+/// It also does once it has taken this many in smaller responses.
+const JOURNALED_KEYS_MAX: usize = 1024;
 
 #[derive(Debug, Default)]
 pub(crate) struct LockSet {
     keys: BTreeMap<Key, Grants>,
-    /// By their last keys. Their spans are disjoint, and none of their keys is in `keys`.
-    runs: BTreeMap<Key, Run>,
-    /// The count of keys in `runs`.
-    run_keys: usize,
-    /// The command and key of each grant in order, so that a rollback visits only the locks that it affects.
+    /// None of these is in `keys`.
+    packed: PackedMap<Grants>,
+    /// The last command that has added a grant to `packed`.
+    last_packing: Option<CommandId>,
+    /// The command and key of each grant in `keys`, in order, so that a rollback visits only the locks that it affects.
     journal: Vec<(CommandId, Key)>,
     /// The spans in which locks were requested. Beyond [`ASKED_MAX`], adjacent spans are merged.
     asked: Vec<Span>,
@@ -85,6 +83,42 @@ pub(crate) struct Undone {
     pub weakened: Vec<(Key, LockMode)>,
 }
 
+impl Undone {
+    /// Notes what becomes of a lock without the grants made at or after `from`.
+    fn add(&mut self, key: &[u8], grants: &[Grant], from: CommandId) {
+        match grants.iter().filter(|grant| grant.since < from).map(|grant| grant.mode).reduce(LockMode::with) {
+            None => self.released.push(key.into()),
+            left if left == strongest(grants) => {}
+            Some(left) => self.weakened.push((key.into(), left)),
+        }
+    }
+}
+
+/// Adds a further grant of a key. Returns false, without a change, if an earlier one was lost in between.
+fn add_grant(grants: &mut Grants, new: Grant) -> bool {
+    // KEY SHARE lets others update non-key columns. Every stronger mode has kept the row unchanged.
+    let guard = grants.iter().rev().find(|grant| grant.counts && grant.mode != LockMode::KeyShare).copied();
+    if guard.is_some_and(|guard| guard.table != new.table) {
+        return false;
+    }
+    let last = grants.last_mut().expect("a key without a grant is not in the set");
+    let new = Grant { mode: last.mode.with(new.mode), seen: guard.map_or(new.seen, |guard| guard.seen), ..new };
+    if last.counts && last.mode == new.mode {
+        // The lock was held throughout, so the first grant is the one to validate.
+    } else if last.since == new.since {
+        *last = new;
+    } else {
+        grants.push(new);
+    }
+    true
+}
+
+fn table_of(grants: &[Grant]) -> Option<(LockTableId, Timestamp)> {
+    let grant = grants.iter().rev().find(|grant| grant.counts)?;
+    let table = grant.table_to_be_found();
+    (table != LockTableId::NONE).then_some((table, grant.seen))
+}
+
 fn strongest(grants: &[Grant]) -> Option<LockMode> {
     grants.iter().map(|grant| grant.mode).reduce(LockMode::with)
 }
@@ -96,7 +130,7 @@ impl LockSet {
 
     /// The count of locked keys.
     pub fn len(&self) -> usize {
-        self.keys.len() + self.run_keys
+        self.keys.len() + self.packed.len()
     }
 
     /// Records that a request for locks in `span` is about to be sent.
@@ -134,7 +168,7 @@ impl LockSet {
         (!spans.is_empty() && known.len() <= KEPT_MAX).then_some((spans, known))
     }
 
-    /// Records the locks of a response. They can make a run if their keys ascend or descend. Returns a key whose earlier grant was lost.
+    /// Records the locks of a response. Returns a key whose earlier grant was lost.
     pub fn grant_page<'k>(
         &mut self,
         mut keys: impl DoubleEndedIterator<Item = &'k Key> + Clone,
@@ -143,61 +177,35 @@ impl LockSet {
         since: CommandId,
         table: LockTableId,
     ) -> Option<&'k Key> {
-        let run = match keys.clone().count() {
-            ..RUN_KEYS_MIN => None,
-            _ => Block::of_monotonic_keys(keys.clone()),
-        };
-        let Some(run) = run.filter(|run| self.is_unlocked(&run.span())) else {
-            return keys.find(|key| !self.grant(key, mode, seen, since, table));
-        };
-        let grant = Grant { since, mode, seen, table, counts: true, reads_latest: self.reads_latest };
-        self.run_keys += run.entries().len();
-        self.runs.insert(run.last_key(), Run { keys: run, grant });
-        None
+        if keys.clone().count() >= PACKED_KEYS_MIN {
+            self.last_packing = self.last_packing.max(Some(since));
+            let is_unlocked = |keys: &Block| self.within(&keys.span()).next().is_none();
+            if let Some(keys) = Block::of_monotonic_keys(keys.clone()).filter(is_unlocked) {
+                let grant = Grant { since, mode, seen, table, counts: true, reads_latest: self.reads_latest };
+                self.packed.insert_all(&keys, &SmallVec::from_buf([grant]));
+                return None;
+            }
+        }
+        keys.find(|key| !self.grant(key, mode, seen, since, table))
     }
 
-    /// True if the span has no locked key and overlaps no run.
-    fn is_unlocked(&self, span: &Span) -> bool {
-        self.runs_in(span).next().is_none() && self.keys.range::<Key, _>(&span.start..&span.end).next().is_none()
-    }
-
-    fn runs_in<'s>(&'s self, span: &Span) -> impl Iterator<Item = &'s Run> + use<'s> {
-        let (runs, end) = (self.runs.range::<Key, _>(&span.start..), span.end.clone());
-        runs.map(|(_, run)| run).take_while(move |run| *run.keys.entries().key(0) < *end)
-    }
-
-    fn run_of(&self, key: &[u8]) -> Option<&Run> {
-        let (_, run) = self.runs.range::<[u8], _>((Bound::Included(key), Bound::Unbounded)).next()?;
-        run.keys.entries().find(key).map(|_| run)
-    }
-
-    /// Gives each key of the run that has `key` an entry of its own.
-    fn expand_run_of(&mut self, key: &[u8]) {
-        let last = self.run_of(key).map(|run| run.keys.last_key());
-        let Some(Run { keys, grant }) = last.and_then(|last| self.runs.remove(&last)) else { return };
-        self.run_keys -= keys.entries().len();
-        self.keys.extend(keys.keys().map(|key| (key, SmallVec::from_buf([grant]))));
-        let position = self.journal.partition_point(|(since, _)| *since <= grant.since);
-        self.journal.splice(position..position, keys.keys().map(|key| (grant.since, key)));
+    fn packs(&self, command: CommandId) -> bool {
+        self.last_packing == Some(command)
+            || self.journal.iter().nth_back(JOURNALED_KEYS_MAX - 1).is_some_and(|(since, _)| *since == command)
     }
 
     fn grants(&self, key: &[u8]) -> Option<&[Grant]> {
-        let in_run = self.run_of(key).map(|run| std::slice::from_ref(&run.grant));
-        in_run.or_else(|| self.keys.get(key).map(|grants| &grants[..]))
+        self.packed.get(key).or_else(|| self.keys.get(key)).map(|grants| &grants[..])
     }
 
     /// The locked keys of `span` with their grants, in key order.
     fn within<'s>(&'s self, span: &Span) -> impl Iterator<Item = (Key, &'s [Grant])> + use<'s> {
         let single = self.keys.range::<Key, _>(&span.start..&span.end);
         let mut single = single.map(|(key, grants)| (key.clone(), &grants[..])).peekable();
-        let (runs, span) = (self.runs_in(span), span.clone());
-        let keys_of = move |run: &'s Run| {
-            run.keys.keys_at(run.keys.entries().within(&span)).map(|key| (key, std::slice::from_ref(&run.grant)))
-        };
-        let mut in_runs = runs.flat_map(keys_of).peekable();
+        let mut packed = self.packed.within(span).map(|(key, grants)| (Key::from(key), &grants[..])).peekable();
         std::iter::from_fn(move || match single.peek() {
-            Some((next, _)) => in_runs.next_if(|(key, _)| key < next).or_else(|| single.next()),
-            None => in_runs.next(),
+            Some((next, _)) => packed.next_if(|(key, _)| key < next).or_else(|| single.next()),
+            None => packed.next(),
         })
     }
 
@@ -205,61 +213,44 @@ impl LockSet {
     #[must_use]
     pub fn grant(&mut self, key: &Key, mode: LockMode, seen: Timestamp, since: CommandId, table: LockTableId) -> bool {
         let new = Grant { since, mode, seen, table, counts: true, reads_latest: self.reads_latest };
-        if let Some(Run { grant, .. }) = self.run_of(key) {
-            if grant.counts && grant.table == table && grant.mode.includes(mode) {
+        if let Some(grants) = self.keys.get_mut(key) {
+            let (before, was_held) = (grants.len(), add_grant(grants, new));
+            if grants.len() > before {
+                self.journal.push((since, key.clone()));
+            }
+            return was_held;
+        }
+        let grants = match self.packed.get(key) {
+            Some(before) => {
+                let mut grants = before.clone();
+                let was_held = add_grant(&mut grants, new);
+                if grants == *before {
+                    return was_held;
+                }
+                grants
+            }
+            None if self.packs(since) => SmallVec::from_buf([new]),
+            None => {
+                self.keys.insert(key.clone(), SmallVec::from_buf([new]));
+                self.journal.push((since, key.clone()));
                 return true;
             }
-            self.expand_run_of(key);
-        }
-        let Some(grants) = self.keys.get_mut(key) else {
-            self.keys.insert(key.clone(), SmallVec::from_buf([new]));
-            self.journal.push((since, key.clone()));
-            return true;
         };
-        let last = grants.last_mut().expect("a key without a grant is not in the set");
-        let mode = last.mode.with(mode);
-        let (last_since, is_the_same) = (last.since, last.counts && last.mode == mode);
-        // KEY SHARE lets others update non-key columns. Every stronger mode has kept the row unchanged.
-        let guard = grants.iter().rev().find(|grant| grant.counts && grant.mode != LockMode::KeyShare).copied();
-        if guard.is_some_and(|guard| guard.table != table) {
-            return false;
-        }
-        if is_the_same {
-            // The lock was held throughout, so the first grant is the one to validate.
-            return true;
-        }
-        let new = Grant { mode, seen: guard.map_or(seen, |guard| guard.seen), ..new };
-        let last = grants.last_mut().expect("a key without a grant is not in the set");
-        if last_since == since {
-            *last = new;
-        } else {
-            grants.push(new);
-            self.journal.push((since, key.clone()));
-        }
+        self.packed.insert(key, &grants);
+        self.last_packing = self.last_packing.max(Some(since));
         true
     }
 
     /// The lock table that must still have a write-blocking lock on `key`, and the timestamp up to which the key's
     /// versions are known. `None` if no such lock needs validation.
     pub fn table_of(&self, key: impl AsRef<[u8]>) -> Option<(LockTableId, Timestamp)> {
-        let grant = self.grants(key.as_ref())?.iter().rev().find(|grant| grant.counts)?;
-        let table = grant.table_to_be_found();
-        (table != LockTableId::NONE).then_some((table, grant.seen))
+        table_of(self.grants(key.as_ref())?)
     }
 
-    /// [`LockSet::table_of`] for ascending keys. It needs no search for the key that follows the previous one in a run.
+    /// [`LockSet::table_of`] for strictly ascending keys, with fewer searches.
     pub fn tables(&self) -> impl FnMut(&[u8]) -> Option<(LockTableId, Timestamp)> {
-        let mut next: Option<(&Run, usize)> = None;
-        move |key| {
-            let is_next =
-                |(run, at): &(&Run, usize)| *at < run.keys.entries().len() && run.keys.entries().key(*at) == key;
-            let found =
-                next.filter(is_next).or_else(|| self.run_of(key).map(|it| (it, it.keys.entries().count_below(key))));
-            let Some((run, position)) = found else { return self.table_of(key) };
-            next = Some((run, position + 1));
-            let table = run.grant.table_to_be_found();
-            (table != LockTableId::NONE).then_some((table, run.grant.seen))
-        }
+        let mut packed = self.packed.ascending_lookup();
+        move |key| table_of(packed(key).or_else(|| self.keys.get(key))?)
     }
 
     /// The timestamp up to which the key's versions are known, if it was locked by a statement that read the latest
@@ -271,34 +262,36 @@ impl LockSet {
 
     /// Exempts the locks taken at or after `from` from validation. They are still held.
     pub fn restart(&mut self, from: CommandId) {
-        self.runs.values_mut().filter(|run| run.grant.since >= from).for_each(|run| run.grant.counts = false);
+        let exempt = |grants: &mut Grants| grants.iter_mut().for_each(|grant| grant.counts &= grant.since < from);
         for (_, key) in self.journal.iter().rev().take_while(|(since, _)| *since >= from) {
-            let Some(grants) = self.keys.get_mut(key) else { continue };
-            for grant in grants.iter_mut().filter(|grant| grant.since >= from) {
-                grant.counts = false;
-            }
+            self.keys.get_mut(key).into_iter().for_each(exempt);
+        }
+        if self.last_packing >= Some(from) {
+            self.packed.retain_values(|grants| {
+                exempt(grants);
+                true
+            });
         }
     }
 
     /// Removes the grants made at or after `from`.
     pub fn undo(&mut self, from: CommandId) -> Undone {
         let mut undone = Undone::default();
+        let keep_earlier = |grants: &mut Grants| {
+            grants.retain(|grant| grant.since < from);
+            !grants.is_empty()
+        };
         while let Some((_, key)) = self.journal.pop_if(|(since, _)| *since >= from) {
             let Some(grants) = self.keys.get_mut(&key) else { continue };
-            let before = strongest(grants);
-            grants.retain(|grant| grant.since < from);
-            match strongest(grants) {
-                None => {
-                    self.keys.remove(&key);
-                    undone.released.push(key);
-                }
-                left if left == before => {}
-                Some(left) => undone.weakened.push((key, left)),
+            undone.add(&key, grants, from);
+            if !keep_earlier(grants) {
+                self.keys.remove(&key);
             }
         }
-        for (_, run) in self.runs.extract_if(.., |_, run| run.grant.since >= from) {
-            self.run_keys -= run.keys.entries().len();
-            undone.released.extend(run.keys.keys());
+        if self.last_packing >= Some(from) {
+            let affected = self.packed.with_values(|grants| grants.iter().any(|grant| grant.since >= from));
+            affected.for_each(|(key, grants)| undone.add(key, grants, from));
+            self.packed.retain_values(keep_earlier);
         }
         undone.released.sort_unstable();
         undone.weakened.sort_unstable_by(|a, b| a.0.cmp(&b.0));
@@ -306,7 +299,7 @@ impl LockSet {
     }
 
     pub fn forget(&mut self, key: &Key) {
-        self.expand_run_of(key);
+        self.packed.remove(key);
         self.keys.remove(key);
         if self.journal.len() > 2 * self.keys.len() {
             let keys = &self.keys;

@@ -37,7 +37,7 @@ impl Evaluation<'_> {
         }
         let Some(keys) = Block::of_monotonic_keys(keys) else { return Ok(false) };
         let span = keys.span();
-        if !self.replica.locks.acquire_run(txn, self.from, keys, lock.mode)?
+        if !self.replica.locks.acquire_run(txn, self.from, &keys, lock.mode)?
             || self.obstacle(&span, Timestamp::MAX, Some(txn)).is_some()
         {
             return Ok(false);

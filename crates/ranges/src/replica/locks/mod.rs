@@ -6,7 +6,7 @@
 //! Requests of an ended transaction or session are rejected. Otherwise a delayed request would leave an orphaned lock.
 
 mod leader_transfer;
-mod runs;
+mod packed;
 mod table;
 mod waits_for;
 
@@ -298,8 +298,8 @@ impl Locks {
         }
     }
 
-    /// Locks all of `keys`. Returns false, and locks none, if there is any lock from the first of them to the last.
-    pub fn acquire_run(&self, txn: TxnId, node: NodeId, keys: Block, mode: LockMode) -> Result<bool, KvError> {
+    /// Locks all of `keys`. Returns false, and locks none, if one of them must be requested by itself.
+    pub fn acquire_run(&self, txn: TxnId, node: NodeId, keys: &Block, mode: LockMode) -> Result<bool, KvError> {
         let mut state = self.state.lock();
         if state.is_over(txn, node) {
             return Err(KvError::TxnAborted);

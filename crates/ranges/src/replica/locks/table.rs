@@ -16,9 +16,12 @@
 //!   others, which have to wait for it anyway.
 //! * A wait is blocked by incompatible holders and by incompatible waiters ahead of it. These are its edges in the
 //!   waits-for graph, except for edges that others imply. Every change is reported, so that the graph stays exact.
-//! * The locks of a page of a scan are kept together as a [run](super::runs), until another request needs one of them.
+//! * A transaction with many locks keeps them [packed](super::packed), each until another transaction requests it.
 //! * Locks are only in memory and are lost when the leader crashes. Each locked key is therefore validated at commit
 //!   (protocol.md, rule 19).
+
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -28,7 +31,10 @@ use keyspace::{Block, Key, NodeId, PackedWrite, Span, Timestamp, TxnId};
 use rpc::range::LockMode;
 use smallvec::SmallVec;
 
-use super::runs::{Run, Runs};
+use super::packed::{PackedLock, PackedLocks};
+
+/// A transaction that has taken this many locks one by one packs the others.
+const UNPACKED_KEYS_MAX: usize = 256;
 
 /// One wait of one transaction; unique within the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -63,7 +69,7 @@ pub struct Changes {
 pub struct LockTable {
     keys: BTreeMap<Key, KeyLocks>,
     /// None of their keys is in `keys`.
-    runs: Runs,
+    packed: PackedLocks,
     owners: HashMap<TxnId, Owner, FixedState>,
     /// The key each wait is for.
     waits: HashMap<WaitId, Key, FixedState>,
@@ -107,11 +113,8 @@ impl Owner {
 impl LockTable {
     /// Requests `key`. If it is unavailable, the request queues under the id `wait`, or fails without one.
     pub fn acquire(&mut self, txn: TxnId, node: NodeId, key: &Key, mode: LockMode, wait: Option<WaitId>) -> Acquired {
-        if let Some(run) = self.runs.holding(key) {
-            if run.txn == txn && run.mode.includes(mode) {
-                return Acquired::Granted;
-            }
-            self.expand_run_of(key);
+        if self.acquire_packed(key, PackedLock { txn, node, mode }) {
+            return Acquired::Granted;
         }
         // The table keeps a copy: the key may be a slice of a large network buffer.
         let key = &Key::from(&key[..]);
@@ -141,27 +144,31 @@ impl LockTable {
         Acquired::Waiting { blockers }
     }
 
-    /// Locks all keys of a run. Returns false, and locks none, if there is any lock in its span.
-    pub fn acquire_run(&mut self, txn: TxnId, node: NodeId, keys: Block, mode: LockMode) -> bool {
-        let is_free = self.is_empty_within(&keys.first_key(), &keys.last_key());
-        if is_free {
-            self.runs.insert(Run { txn, node, mode, keys });
+    /// Grants or upgrades a packed lock if that is possible. Otherwise the key is not packed afterwards.
+    fn acquire_packed(&mut self, key: &Key, lock: PackedLock) -> bool {
+        let has_many = || self.owners.get(&lock.txn).is_some_and(|owner| owner.keys.len() >= UNPACKED_KEYS_MAX);
+        match self.packed.by_key().get(key).copied() {
+            Some(held) if held.txn != lock.txn => {
+                let key = Key::from(&key[..]);
+                self.packed.remove(&key);
+                self.note_owner(held.txn, held.node, &key);
+                self.keys.entry(key).or_default().hold(held.txn, held.mode);
+                return false;
+            }
+            Some(held) if held.mode.includes(lock.mode) => {}
+            Some(held) => self.packed.insert(key, PackedLock { mode: held.mode.with(lock.mode), ..held }),
+            None if has_many() && !self.keys.contains_key(key) => self.packed.insert(key, lock),
+            None => return false,
         }
-        is_free
+        true
     }
 
-    /// Gives each key of the run that has `key` an entry of its own.
-    fn expand_run_of(&mut self, key: &[u8]) {
-        if let Some(run) = self.runs.take_holding(key) {
-            self.expand(run);
-        }
-    }
-
-    fn expand(&mut self, Run { txn, node, mode, keys }: Run) {
-        for key in keys.keys() {
-            self.note_owner(txn, node, &key);
-            self.keys.entry(key).or_default().hold(txn, mode);
-        }
+    /// Locks all keys of a run. Returns false, and locks none, if one of them must be requested by itself.
+    pub fn acquire_run(&mut self, txn: TxnId, node: NodeId, keys: &Block, mode: LockMode) -> bool {
+        let span = keys.span();
+        let is_any_unpacked = self.keys.range::<Key, _>(&span.start..&span.end).next().is_some()
+            && keys.entries().iter().any(|(key, _)| self.keys.contains_key(key));
+        !is_any_unpacked && self.packed.try_insert_all(keys, PackedLock { txn, node, mode })
     }
 
     /// True if `txn` holds the keys that the writes name as locked, and no other transaction holds any of their keys.
@@ -171,16 +178,12 @@ impl LockTable {
         let is_in_the_way = |(key, locks): (&Key, &KeyLocks)| {
             locks.holders.iter().any(|holder| holder.txn != txn) && writes.find(key).is_some()
         };
-        if foreign.any(is_in_the_way) || self.runs.overlapping(&span).any(|run| run.txn != txn) {
-            return false;
-        }
-        // Both are in key order, so one pass over the runs is enough.
-        let in_runs = self.runs.overlapping(&span).flat_map(|run| run.keys.entries().iter());
-        let mut in_runs = in_runs.map(|(key, _)| key).peekable();
-        writes.iter().filter(|(_, write)| PackedWrite::decode(write).is_locked).all(|(key, _)| {
-            while in_runs.next_if(|held| *held < key).is_some() {}
-            in_runs.next_if_eq(&key).is_some() || self.held(txn, key).is_some()
-        })
+        let mut packed = self.packed.by_key().ascending_lookup();
+        !foreign.any(is_in_the_way)
+            && writes.iter().all(|(key, write)| match packed(key) {
+                Some(lock) => lock.txn == txn,
+                None => !PackedWrite::decode(write).is_locked || self.held(txn, key).is_some(),
+            })
     }
 
     /// The new blockers of the waiters that a grant has overtaken.
@@ -200,7 +203,7 @@ impl LockTable {
                 }
             }
             None => {
-                self.runs.take_if(|run| run.txn == txn);
+                self.packed.release(txn);
                 let Some(owner) = self.owners.remove(&txn) else { return changes };
                 for key in owner.keys {
                     self.release_key(txn, &key, &mut changes);
@@ -218,8 +221,8 @@ impl LockTable {
     pub fn weaken(&mut self, txn: TxnId, keys: &[(Key, LockMode)]) -> Changes {
         let mut changes = Changes::default();
         for (key, mode) in keys {
-            if self.runs.holding(key).is_some_and(|run| run.txn == txn && run.mode != *mode) {
-                self.expand_run_of(key);
+            if let Some(held) = self.packed.by_key().get(key).filter(|it| it.txn == txn && it.mode.includes(*mode)) {
+                self.packed.insert(key, PackedLock { mode: *mode, ..*held });
             }
             let Some(locks) = self.keys.get_mut(key) else { continue };
             let held = locks.holders.iter_mut().find(|holder| holder.txn == txn && holder.mode.includes(*mode));
@@ -234,12 +237,13 @@ impl LockTable {
     /// Releases all locks and waits of `txn` in `within`, except for `kept` (in key order), which are downgraded to the
     /// given modes.
     pub fn keep_only(&mut self, txn: TxnId, within: &[Span], kept: &[(Key, LockMode)]) -> Changes {
-        let is_affected = |run: &Run| run.txn == txn && within.iter().any(|span| span.overlaps(&run.keys.span()));
-        self.runs.take_if(is_affected).into_iter().for_each(|run| self.expand(run));
+        let is_kept = |key: &Key| kept.binary_search_by(|(kept, _)| kept.cmp(key)).is_ok();
+        let packed = within.iter().flat_map(|span| self.packed.by_key().within(span));
+        let own: Vec<Key> = packed.filter(|(_, lock)| lock.txn == txn).map(|(key, _)| key.into()).collect();
+        own.iter().filter(|key| !is_kept(key)).for_each(|key| self.packed.remove(key));
         let mut changes = self.weaken(txn, kept);
         let Some(owner) = self.owners.get(&txn) else { return changes };
         let is_within = |key: &Key| within.iter().any(|span| span.contains(key));
-        let is_kept = |key: &Key| kept.binary_search_by(|(kept, _)| kept.cmp(key)).is_ok();
         let keys: Vec<Key> = owner.keys.iter().filter(|key| is_within(key) && !is_kept(key)).cloned().collect();
         let waits: Vec<WaitId> =
             owner.waits.iter().filter(|id| self.waits.get(*id).is_some_and(is_within)).copied().collect();
@@ -262,16 +266,16 @@ impl LockTable {
 
     /// The mode in which `txn` holds `key`.
     pub fn held(&self, txn: TxnId, key: &[u8]) -> Option<LockMode> {
-        match self.runs.holding(key) {
-            Some(run) => (run.txn == txn).then_some(run.mode),
+        match self.packed.by_key().get(key) {
+            Some(lock) => (lock.txn == txn).then_some(lock.mode),
             None => self.keys.get(key)?.mode_of(txn),
         }
     }
 
     /// The transaction that would block a request of `txn` for `key`.
     pub fn blocker(&self, txn: TxnId, key: &[u8], mode: LockMode) -> Option<TxnId> {
-        if let Some(run) = self.runs.holding(key) {
-            return run.blocks(txn, mode).then_some(run.txn);
+        if let Some(lock) = self.packed.by_key().get(key) {
+            return lock.blocks(txn, mode).then_some(lock.txn);
         }
         let locks = self.keys.get(key)?;
         let held = locks.mode_of(txn);
@@ -283,8 +287,8 @@ impl LockTable {
 
     /// The holders of `key` that conflict with `txn`, each with its node.
     pub fn conflicting_holders(&self, txn: TxnId, key: &[u8], mode: LockMode) -> Vec<(TxnId, NodeId)> {
-        if let Some(run) = self.runs.holding(key).filter(|run| run.blocks(txn, mode)) {
-            return vec![(run.txn, run.node)];
+        if let Some(lock) = self.packed.by_key().get(key).filter(|lock| lock.blocks(txn, mode)) {
+            return vec![(lock.txn, lock.node)];
         }
         let Some(locks) = self.keys.get(key) else { return Vec::new() };
         let holders = locks.blockers(txn, mode, 0).into_iter();
@@ -294,7 +298,7 @@ impl LockTable {
     /// The transactions of `node` that began before `before`.
     pub fn owned_by_session(&self, node: NodeId, before: Timestamp) -> Vec<TxnId> {
         let owners = self.owners.iter().map(|(txn, owner)| (*txn, owner.node));
-        let owners = owners.chain(self.runs.iter().map(|run| (run.txn, run.node)));
+        let owners = owners.chain(self.packed.owners().iter().map(|(txn, node)| (*txn, *node)));
         let mut txns: Vec<TxnId> =
             owners.filter(|(txn, of)| *of == node && txn.start() < before).map(|(txn, _)| txn).collect();
         txns.sort_unstable();
@@ -310,8 +314,8 @@ impl LockTable {
         };
         let held = self.keys.iter().filter(|(_, locks)| !locks.holders.is_empty());
         let single = held.map(|(key, locks)| (key.clone(), locks.holders.iter().map(with_node).collect()));
-        let in_runs = self.runs.iter().flat_map(|run| run.keys.keys().map(move |key| (key, run)));
-        single.chain(in_runs.map(|(key, run)| (key, vec![(run.txn, (run.node, run.mode))]))).collect()
+        let packed = self.packed.by_key().iter_from(&[]);
+        single.chain(packed.map(|(key, lock)| (key.into(), vec![(lock.txn, (lock.node, lock.mode))]))).collect()
     }
 
     /// Drops all locks and returns all waits, because this replica is no longer the leader.
@@ -324,7 +328,7 @@ impl LockTable {
 
     /// Splits off the locks at and above `at`. The waits for those keys are returned, and retry at the new range.
     pub fn split_off(&mut self, at: &Key) -> (LockTable, Vec<WaitId>) {
-        let mut right = LockTable { runs: self.runs.split_off(at), ..LockTable::default() };
+        let mut right = LockTable { packed: self.packed.split_off(at), ..LockTable::default() };
         let mut waits = Vec::new();
         for (key, locks) in self.keys.split_off(at) {
             waits.extend(locks.queue.iter().map(|waiter| waiter.id));
@@ -348,12 +352,13 @@ impl LockTable {
     }
 
     pub fn is_empty_within(&self, first: &Key, last: &Key) -> bool {
-        self.keys.range::<Key, _>(first..=last).next().is_none() && !self.runs.reach_into(first, last)
+        self.keys.range::<Key, _>(first..=last).next().is_none()
+            && self.packed.by_key().iter_from(first).next().is_none_or(|(key, _)| *key > **last)
     }
 
     /// Keys with a lock or a wait.
     pub fn len(&self) -> usize {
-        self.keys.len() + self.runs.iter().map(|run| run.keys.entries().len()).sum::<usize>()
+        self.keys.len() + self.packed.by_key().len()
     }
 
     pub fn is_empty(&self) -> bool {
@@ -376,8 +381,8 @@ impl LockTable {
     }
 
     fn release_key(&mut self, txn: TxnId, key: &Key, changes: &mut Changes) {
-        if self.runs.holding(key).is_some_and(|run| run.txn == txn) {
-            self.expand_run_of(key);
+        if self.packed.by_key().get(key).is_some_and(|lock| lock.txn == txn) {
+            return self.packed.remove(key);
         }
         let Some(locks) = self.keys.get_mut(key) else { return };
         let before = locks.holders.len();
