@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use super::PackedMap;
 use crate::{Block, Key, Span};
 
-/// Keys of different lengths, in the order of their numbers. A few are larger than a leaf.
+/// Keys of different lengths that sort like the argument. A few are larger than a leaf.
 fn key(number: u16) -> Key {
     let padding = if number % 701 == 700 { 20_000 } else { usize::from(number % 5) };
     [&number.to_be_bytes()[..], &vec![7; padding]].concat().into()
