@@ -16,11 +16,12 @@ pub struct PackedMap<V> {
     /// By their last keys. None is empty.
     leaves: BTreeMap<Key, Leaf<V>>,
     len: usize,
+    bytes: usize,
 }
 
 impl<V> Default for PackedMap<V> {
     fn default() -> PackedMap<V> {
-        PackedMap { leaves: BTreeMap::new(), len: 0 }
+        PackedMap { leaves: BTreeMap::new(), len: 0, bytes: 0 }
     }
 }
 
@@ -31,6 +32,11 @@ impl<V: Clone + PartialEq> PackedMap<V> {
 
     pub fn is_empty(&self) -> bool {
         self.len == 0
+    }
+
+    /// The memory that the entries take.
+    pub fn bytes(&self) -> usize {
+        self.bytes
     }
 
     #[inline]
@@ -75,14 +81,17 @@ impl<V: Clone + PartialEq> PackedMap<V> {
     pub fn insert(&mut self, key: &[u8], value: &V) {
         let mut leaf = match self.leaves.range_mut::<[u8], _>((Included(key), Unbounded)).next() {
             Some((_, leaf)) => {
+                self.bytes -= leaf.size();
                 self.len += usize::from(leaf.insert(key, value));
+                self.bytes += leaf.size();
                 if !leaf.is_overfull() {
                     return;
                 }
                 self.take_leaf(key).expect("the leaf was just found")
             }
             None => {
-                let mut last = self.leaves.pop_last().map_or_else(|| Leaf::of(std::iter::empty()), |(_, leaf)| leaf);
+                let last = self.leaves.pop_last().inspect(|(_, leaf)| self.bytes -= leaf.size());
+                let mut last = last.map_or_else(|| Leaf::of(std::iter::empty()), |(_, leaf)| leaf);
                 self.len += usize::from(last.insert(key, value));
                 last
             }
@@ -123,7 +132,9 @@ impl<V: Clone + PartialEq> PackedMap<V> {
     /// Changes values, and removes the entries of those that `keep` rejects. One call of it may stand for any number of entries.
     pub fn retain_values(&mut self, mut keep: impl FnMut(&mut V) -> bool) {
         let has_shrunk = |_: &Key, leaf: &mut Leaf<V>| {
+            self.bytes -= leaf.size();
             let removed = leaf.retain_values(&mut keep);
+            self.bytes += if removed > 0 { 0 } else { leaf.size() };
             self.len -= removed;
             removed > 0
         };
@@ -136,8 +147,10 @@ impl<V: Clone + PartialEq> PackedMap<V> {
         self.split_leaf_at(at);
         let leaves = self.leaves.split_off(at);
         let len = leaves.values().map(Leaf::len).sum();
+        let bytes = leaves.values().map(Leaf::size).sum();
         self.len -= len;
-        PackedMap { leaves, len }
+        self.bytes -= bytes;
+        PackedMap { leaves, len, bytes }
     }
 
     fn split_leaf_at(&mut self, key: &[u8]) {
@@ -151,11 +164,12 @@ impl<V: Clone + PartialEq> PackedMap<V> {
     /// Takes out the first leaf that ends at or above `key`.
     fn take_leaf(&mut self, key: &[u8]) -> Option<Leaf<V>> {
         let last = self.leaves.range::<[u8], _>((Included(key), Unbounded)).next()?.0.clone();
-        self.leaves.remove(&last)
+        self.leaves.remove(&last).inspect(|leaf| self.bytes -= leaf.size())
     }
 
     fn put_leaf(&mut self, leaf: Leaf<V>) {
         if let Some(last) = leaf.len().checked_sub(1) {
+            self.bytes += leaf.size();
             self.leaves.insert(leaf.key(last).into(), leaf);
         }
     }

@@ -1,7 +1,7 @@
 //! The commit protocol.
 //!
 //! ```text
-//!   no writes                  no log entry; locks are validated and released
+//!   no writes                  no log entry; locks are validated and released               locks.rs
 //!   all keys in one range      one request: final versions, no intents, no record           one_range.rs
 //!   ranges only on this node   the same, with one write to the node's log                   colocated.rs
 //!   several ranges             parallel prewrites, the record, the acknowledgement,         several.rs
@@ -22,7 +22,6 @@
 //!
 //! Dropping the future does not stop a commit. An undecided transaction is then decided in the background.
 
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -30,16 +29,17 @@ use env::{BoxFuture, buggify};
 use keyspace::{Key, Span, Timestamp};
 use parking_lot::Mutex;
 use rpc::KvError;
-use rpc::range::{CommitRequest, LockTableId, LockedKey, Mutation, RangeBody, RangeReply, Writes};
+use rpc::range::{LockTableId, LockedKey, Mutation, Writes};
 use smallvec::SmallVec;
 
 use crate::buffer::{Batch, Write};
 use crate::route::{Route, Shardable};
 use crate::transaction::{Core, Phase};
-use crate::{CatalogTimestamp, CommandId, Isolation, TxnError, TxnResult, release};
+use crate::{CatalogTimestamp, Isolation, TxnError, TxnResult, release};
 
 mod ahead;
 mod colocated;
+mod locks;
 mod one_range;
 mod runs;
 mod several;
@@ -54,9 +54,6 @@ const ONE_ROUND_ATTEMPTS: u32 = 3;
 
 /// The size limit of one request, which keeps its log entry below [`env::Knobs::entry_bytes_max`].
 const REQUEST_BYTES_MAX: usize = 512 << 10;
-
-/// See [`Commit::locked`].
-const MERGED_LOCKS_MIN: usize = 20_000;
 
 pub(crate) fn commit(core: &Arc<Core>) -> BoxFuture<'_, TxnResult<Timestamp>> {
     Box::pin(async move {
@@ -320,33 +317,6 @@ impl Commit<'_> {
         self.stamp.at.0.to_be_bytes().to_vec().into()
     }
 
-    /// The locks to validate, in key order. A written key is omitted if its mutation names the lock table, or if the
-    /// check against the snapshot covers it. Only READ COMMITTED has locks that are older than the snapshot.
-    fn locked(&self) -> TxnResult<Vec<LockedKey>> {
-        let state = self.core.state.lock();
-        let (mut locks, mut locked) = (state.locks.counting().peekable(), Vec::new());
-        let Some(first) = locks.peek() else { return Ok(locked) };
-        let is_vouched_for = |lock: &LockedKey| {
-            let is_older = self.core.isolation == Isolation::ReadCommitted && lock.seen < self.snapshot;
-            lock.lock_table != LockTableId::NONE || !is_older
-        };
-        // One pass over both lists is cheaper than many searches.
-        if state.locks.len() >= MERGED_LOCKS_MIN {
-            state.buffer.visit(&Span::new(first.key.clone(), Key::MAX), false, CommandId::MAX, |written| {
-                while let Some(lock) = locks.next_if(|lock| lock.key[..] <= *written.key) {
-                    locked.extend(Some(lock).filter(|lock| lock.key[..] != *written.key || !is_vouched_for(lock)));
-                }
-                if locks.peek().is_some() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-            })?;
-        }
-        for lock in locks {
-            if !is_vouched_for(&lock) || !state.buffer.writes(&lock.key)? {
-                locked.push(lock);
-            }
-        }
-        Ok(locked)
-    }
-
     fn writes(&self, mutations: Vec<Mutation>, locked: Vec<LockedKey>) -> Writes {
         Writes {
             txn: self.core.id,
@@ -356,40 +326,6 @@ impl Commit<'_> {
             locked,
             attempt: self.attempt,
         }
-    }
-
-    /// For a transaction without writes: checks that its locks were held until now.
-    async fn validate_locks(&mut self) -> TxnResult<()> {
-        let locked = self.locked()?;
-        if locked.is_empty() {
-            return Ok(());
-        }
-        if self.must_move_first() {
-            self.move_on(None).await?;
-        }
-        self.core.client.metrics.commit_rounds.inc();
-        let request = |locked: &[LockedKey]| {
-            RangeBody::CommitOneRange(CommitRequest { writes: self.writes(Vec::new(), locked.to_vec()) })
-        };
-        let router = &self.core.client.router;
-        // No entry is applied, so the locks are released afterwards by a separate request.
-        for (_, response) in router.scatter(locked, request).await {
-            match response? {
-                RangeReply::Committed { .. } => {}
-                other => return Err(crate::read::unexpected(&other)),
-            }
-        }
-        Ok(())
-    }
-}
-
-impl Shardable for LockedKey {
-    fn start(&self) -> &Key {
-        &self.key
-    }
-
-    fn cut(self, _end: &Key) -> (LockedKey, Option<LockedKey>) {
-        (self, None)
     }
 }
 

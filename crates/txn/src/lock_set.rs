@@ -50,6 +50,9 @@ const PACKED_KEYS_MIN: usize = 64;
 /// It also does once it has taken this many in smaller responses.
 const JOURNALED_KEYS_MAX: usize = 1024;
 
+/// The memory of a lock that is not packed: a half-full node of the map, and the journal.
+const UNPACKED_LOCK_BYTES: usize = 2 * size_of::<(Key, Grants)>() + size_of::<(CommandId, Key)>();
+
 #[derive(Debug, Default)]
 pub(crate) struct LockSet {
     keys: BTreeMap<Key, Grants>,
@@ -131,6 +134,10 @@ impl LockSet {
     /// The count of locked keys.
     pub fn len(&self) -> usize {
         self.keys.len() + self.packed.len()
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.keys.len() * UNPACKED_LOCK_BYTES + self.packed.bytes()
     }
 
     /// Records that a request for locks in `span` is about to be sent.
@@ -307,9 +314,9 @@ impl LockSet {
         }
     }
 
-    /// The locks to validate, in key order.
-    pub fn counting(&self) -> impl Iterator<Item = LockedKey> {
-        self.within(&Span::all()).filter_map(|(key, grants)| {
+    /// The locks to validate from `start` on, in key order.
+    pub fn counting(&self, start: &Key) -> impl Iterator<Item = LockedKey> + use<'_> {
+        self.within(&Span::new(start.clone(), Key::MAX)).filter_map(|(key, grants)| {
             let grant = grants.iter().rev().find(|grant| grant.counts)?;
             Some(LockedKey { key, mode: grant.mode, seen: grant.seen, lock_table: grant.table_to_be_found() })
         })

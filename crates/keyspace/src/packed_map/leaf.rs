@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::compare_keys;
+use crate::{Key, compare_keys};
 
 /// A leaf is split at either limit, which bounds the bytes that an insertion moves.
 const KEYS_MAX: usize = 128;
@@ -46,6 +46,15 @@ impl<V: Clone + PartialEq> Leaf<V> {
 
     pub fn len(&self) -> usize {
         self.ends.len()
+    }
+
+    /// Its memory, with its entry in a half-full node of the map.
+    pub fn size(&self) -> usize {
+        2 * size_of::<(Key, Leaf<V>)>()
+            + self.bytes.capacity()
+            + self.ends.capacity() * size_of::<u32>()
+            + self.codes.capacity()
+            + self.values.capacity() * size_of::<V>()
     }
 
     pub fn is_overfull(&self) -> bool {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
-use super::PackedMap;
+use super::{Leaf, PackedMap};
 use crate::{Block, Key, Span};
 
 /// Keys of different lengths that sort like the argument. A few are larger than a leaf.
@@ -56,6 +56,7 @@ proptest! {
             let expected = || model.iter().map(|(key, value)| (&key[..], value));
             let span = Span::new(key(count), key(count + first));
             prop_assert_eq!(map.len(), model.len());
+            prop_assert_eq!(map.bytes(), map.leaves.values().map(Leaf::size).sum::<usize>());
             prop_assert!(map.iter_from(&[]).eq(expected()));
             prop_assert_eq!(owned(map.within(&span)), owned(expected().filter(|(key, _)| span.contains(key))));
             prop_assert!(map.with_values(|value| *value < count).eq(expected().filter(|(_, value)| **value < count)));

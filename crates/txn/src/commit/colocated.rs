@@ -24,7 +24,8 @@ impl Commit<'_> {
         Box::pin(async move {
             let (router, metrics) = (&self.core.client.router, &self.core.client.metrics);
             loop {
-                let shares = self.divide(self.batch(&Key::MIN)?.0, self.locked()?, Backoff::new()).await?;
+                let Some(locked) = self.only_lock_page()? else { return Ok(None) };
+                let shares = self.divide(self.batch(&Key::MIN)?.0, locked, Backoff::new()).await?;
                 if !shares.iter().all(|(route, ..)| router.is_only_here(route)) {
                     return Ok(None);
                 }

@@ -12,7 +12,7 @@ use crate::route::Sent;
 use crate::{TxnError, TxnResult};
 
 impl Commit<'_> {
-    /// Returns `None` if the keys span several ranges or were rejected too often. Nothing has been or will be written
+    /// Returns `None` if the keys need several requests or were rejected too often. Nothing has been or will be written
     /// then.
     pub(super) async fn in_one_range(&mut self, mut mutations: Vec<Mutation>) -> TxnResult<Option<Timestamp>> {
         let router = &self.core.client.router;
@@ -27,7 +27,7 @@ impl Commit<'_> {
                 }
                 Err(error) => return Err(error.into()),
             };
-            let locked = self.locked()?;
+            let Some(locked) = self.only_lock_page()? else { return Ok(None) };
             if !route.contains(last) || !locked.iter().all(|locked| route.contains(&locked.key)) {
                 return Ok(None);
             }

@@ -36,6 +36,7 @@ use rpc::range::{
 use rpc::{KvError, KvResult};
 
 use super::Commit;
+use super::locks::LockPage;
 use super::runs::RunShare;
 use crate::client::Client;
 use crate::read::unexpected;
@@ -99,6 +100,8 @@ struct Work {
     shares: Vec<Routed>,
     /// The key in the write buffer at which the next batch begins.
     rest: Option<Key>,
+    /// The key at which the next page of locks begins.
+    locks_rest: Option<Key>,
     /// Batches that were taken from the buffer.
     batches: usize,
     /// True if the anchor's share stages the record, for a commit in one round.
@@ -195,6 +198,10 @@ impl Commit<'_> {
                     if let Err(error) = self.add_run_or_batch(work, &from, anchor).await {
                         return Round::Failed(error);
                     }
+                } else if let Some(from) = work.locks_rest.take() {
+                    if let Err(error) = self.add_locks(work, &from).await {
+                        return Round::Failed(error);
+                    }
                 } else {
                     break;
                 }
@@ -247,13 +254,13 @@ impl Commit<'_> {
 
     /// All writes and lock validations, with the Staging record if one round is enough.
     async fn all_work(&self, anchor: &Key) -> TxnResult<Work> {
-        let mut work = Work::default();
-        let locked = if self.is_behind { Vec::new() } else { self.locked()? };
-        self.add_batch(&mut work, &Key::MIN, locked).await?;
+        let page = if self.is_behind { LockPage::default() } else { self.lock_page(&Key::MIN)? };
+        let mut work = Work { locks_rest: page.rest, ..Work::default() };
+        self.add_batch(&mut work, &Key::MIN, page.locked).await?;
         let written = || work.shares.iter().flat_map(|(_, share, _)| &share.mutations);
         let is_few =
             (work.rest.is_none() || env::sabotage("stage_a_large_commit")) && written().count() <= STAGED_KEYS_MAX;
-        if is_few && !self.is_behind {
+        if is_few && work.locks_rest.is_none() && !self.is_behind {
             let record = StageRecord { keys: written().map(|mutation| mutation.key.clone()).collect() };
             work.is_staged = stage(&mut work.shares, anchor, record);
             self.undecided.lock().as_mut().expect(IN_DOUBT).may_be_committed |= work.is_staged;
@@ -266,6 +273,13 @@ impl Commit<'_> {
         self.note_sent(work.batches, Written::of(&mutations));
         work.shares.extend(self.divide(mutations, locked, Backoff::new()).await?);
         (work.rest, work.batches) = (rest, work.batches + 1);
+        Ok(())
+    }
+
+    async fn add_locks(&self, work: &mut Work, from: &Key) -> TxnResult<()> {
+        let page = self.lock_page(from)?;
+        work.shares.extend(self.divide(Vec::new(), page.locked, Backoff::new()).await?);
+        work.locks_rest = page.rest;
         Ok(())
     }
 
@@ -305,7 +319,7 @@ impl Commit<'_> {
             self.refusals = 0;
         }
         self.fetch_timestamp(Some(refused)).await?;
-        work.is_staged = false;
+        (work.is_staged, work.locks_rest) = (false, None);
         for (_, share, backoff) in &mut work.shares {
             share.mutations.retain(|mutation| !self.is_version(mutation));
             (share.locked, share.stage, *backoff) = (Vec::new(), None, Backoff::new());
@@ -323,7 +337,8 @@ impl Commit<'_> {
     /// Once all intents exist, refreshes the reads and returns the locks to validate.
     async fn last_validations(&mut self) -> TxnResult<Work> {
         self.catch_up().await?;
-        Ok(Work { shares: self.divide(Vec::new(), self.locked()?, Backoff::new()).await?, ..Work::default() })
+        let mut work = Work::default();
+        self.add_locks(&mut work, &Key::MIN).await.map(|()| work)
     }
 
     fn is_version(&self, mutation: &Mutation) -> bool {

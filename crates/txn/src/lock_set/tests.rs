@@ -39,7 +39,7 @@ proptest! {
             }
             prop_assert!(single.packed.is_empty());
             prop_assert_eq!((packed.len(), packed.list()), (single.len(), single.list()));
-            prop_assert!(packed.counting().eq(single.counting()));
+            prop_assert!(packed.counting(&Key::MIN).eq(single.counting(&Key::MIN)));
             let mut table_of = packed.tables();
             prop_assert!(keys.iter().all(|key| table_of(key) == single.table_of(key)));
         }
