@@ -194,6 +194,12 @@ impl From<env::BudgetExceeded> for SqlError {
     }
 }
 
+impl From<env::PinnedMemoryExceeded> for SqlError {
+    fn from(error: env::PinnedMemoryExceeded) -> SqlError {
+        txn::TxnError::from(error).into()
+    }
+}
+
 /// The hint of 57P03 for an unavailable range.
 pub const NO_QUORUM: &str = "A quorum of replicas must be up: cairn status says which nodes are missing. \
     If they are permanently lost, read \"Loss of a majority\" in docs/operations/recovery.md.";

@@ -14,6 +14,7 @@ mod buggify;
 mod knobs;
 mod metrics;
 mod os;
+mod pinned;
 mod places;
 mod probe;
 mod sabotage;
@@ -23,6 +24,7 @@ pub use buggify::{BUGGIFIED, BuggifyPlace, MOMENTS, MomentPlace, buggified, mome
 pub use knobs::{Knobs, Reloadable};
 pub use metrics::{Counter, Gauge, Histogram, Metrics};
 pub use os::Os;
+pub use pinned::{PinnedCharge, PinnedMemory, PinnedMemoryExceeded};
 pub use places::{Place, Places};
 pub use probe::{PROBES, ProbePlace, probe_hits, sabotage_reached};
 pub use sabotage::sabotage;

@@ -20,6 +20,8 @@ pub struct NodeConfig {
     pub cache_bytes: usize,
     /// The memory budget of all statements and write buffers together.
     pub sql_memory_bytes: usize,
+    /// The limit of [`env::PinnedMemory`].
+    pub pinned_memory_bytes: usize,
     /// Shown to clients behind `server_version`.
     pub version: String,
     /// The cluster versions that this build supports. Tests use it to simulate other builds.
@@ -75,6 +77,7 @@ impl Default for NodeConfig {
             join_timeout: Duration::from_secs(60),
             cache_bytes: storage::default_cache_bytes(),
             sql_memory_bytes: 1536 << 20,
+            pinned_memory_bytes: storage::default_cache_bytes(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             versions: VERSIONS,
             external_dir: None,

@@ -92,9 +92,15 @@ async fn main() {
     );
     let clock = Arc::new(Clock(AtomicU64::new(1 << 40)));
     let on_fatal = Box::new(|error| panic!("{error}"));
-    let store =
-        Store::open(StoreConfig { env: Env::os(), node: NodeId(1), engine, network: Arc::new(Alone), on_fatal })
-            .expect("the store opens");
+    let store = Store::open(StoreConfig {
+        pinned_memory: env::PinnedMemory::default(),
+        env: Env::os(),
+        node: NodeId(1),
+        engine,
+        network: Arc::new(Alone),
+        on_fatal,
+    })
+    .expect("the store opens");
     store.connect(Arc::new(Around(clock.clone())));
     if store.is_empty() {
         let replicas = vec![ReplicaDescriptor { node: NodeId(1), replica: ReplicaId(1), role: ReplicaRole::Voter }];

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use env::{Env, Mono};
+use env::{Env, Mono, PinnedMemory};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use keyspace::cluster_version::V5;
@@ -55,6 +55,8 @@ pub struct StoreConfig {
     pub node: NodeId,
     pub engine: Arc<dyn Engine>,
     pub network: Arc<dyn Network>,
+    /// Where the lock tables are counted.
+    pub pinned_memory: PinnedMemory,
     /// Called once when the disk failed: the process must stop.
     pub on_fatal: Box<dyn Fn(storage::Error) + Send + Sync>,
 }
@@ -66,6 +68,7 @@ pub struct Shared {
     pub engine: Arc<dyn Engine>,
     pub network: Arc<dyn Network>,
     pub on_fatal: Box<dyn Fn(storage::Error) + Send + Sync>,
+    pub pinned_memory: PinnedMemory,
     pub cluster: OnceLock<Arc<dyn ClusterAccess>>,
     pub inbox: mpsc::UnboundedSender<Input>,
     pub deadlocks: Arc<Deadlocks>,
@@ -101,7 +104,7 @@ struct ReplicaIndex {
 impl Shared {
     /// Also returns the receiving end of the log loop's inbox.
     pub(crate) fn new(config: StoreConfig) -> storage::Result<(Arc<Shared>, mpsc::UnboundedReceiver<Input>)> {
-        let StoreConfig { env, node, engine, network, on_fatal } = config;
+        let StoreConfig { env, node, engine, network, pinned_memory, on_fatal } = config;
         let (inbox, inputs) = mpsc::unbounded_channel();
         let metrics = StoreMetrics::new(env.metrics());
         let started_at = env.now();
@@ -112,6 +115,7 @@ impl Shared {
             engine,
             network,
             on_fatal,
+            pinned_memory,
             cluster: OnceLock::new(),
             inbox,
             deadlocks: Arc::default(),
@@ -206,7 +210,8 @@ impl Shared {
         let is_system = identity.descriptor.id == SYSTEM_RANGE;
         let leading = if is_system { self.system_term.clone() } else { Arc::new(watch::Sender::new(None)) };
         let stale_flag = self.statuses.flag_for(identity.descriptor.id);
-        let replica = Arc::new(Replica::new(&self.env, identity, self.deadlocks.clone(), leading, stale_flag));
+        let (deadlocks, lock_memory) = (self.deadlocks.clone(), self.pinned_memory.charge());
+        let replica = Arc::new(Replica::new(&self.env, identity, deadlocks, lock_memory, leading, stale_flag));
         self.replicas.write().by_id.insert(replica.range, replica.clone());
         self.statuses.invalidate(replica.range);
         if !identity.members.voters.is_empty() {

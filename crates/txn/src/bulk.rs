@@ -1,5 +1,6 @@
 //! Writing rows in batches, and inserting many keys without locking them (protocol.md, rule 50).
 
+use env::PinnedCharge;
 use keyspace::{Key, PackedWrite, Span, Timestamp, index_prefix};
 use rpc::leader::Backoff;
 use rpc::range::{RangeBody, RangeReply, ReadOp, ReadResult, ScanOp};
@@ -43,6 +44,11 @@ impl Vacancies {
 }
 
 impl Transaction {
+    /// An empty charge for memory that a statement cannot spill.
+    pub fn pinned_charge(&self) -> PinnedCharge {
+        self.core().client.pinned_memory.charge()
+    }
+
     /// Buffers writes of the statement that has `snapshot`. A key that must be absent must not have a buffered row.
     pub fn put_batch<'w>(
         &self,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use env::{BoxFuture, Budget, Env};
+use env::{BoxFuture, Budget, Env, PinnedMemory};
 use keyspace::{Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
 use parking_lot::Mutex;
 use rpc::cluster::IdKind;
@@ -70,6 +70,7 @@ pub(crate) struct Client {
     pub load_control: Arc<LoadControl>,
     pub scratch: Option<Arc<dyn Scratch>>,
     pub budget: Option<Budget>,
+    pub pinned_memory: PinnedMemory,
 }
 
 impl TxnClient {
@@ -84,7 +85,17 @@ impl TxnClient {
         let router = Router::new(env.clone(), node, network, directory, metrics.clone());
         let lockers = Lockers::default();
         let load_control = Arc::new(LoadControl::new(env.clone(), metrics.begins_delayed.clone()));
-        let client = Client { env, oracle, router, metrics, lockers, load_control, scratch: None, budget: None };
+        let client = Client {
+            env,
+            oracle,
+            router,
+            metrics,
+            lockers,
+            load_control,
+            scratch: None,
+            budget: None,
+            pinned_memory: PinnedMemory::default(),
+        };
         TxnClient { shared: Arc::new(client) }
     }
 
@@ -102,6 +113,16 @@ impl TxnClient {
     /// The scratch space, for other components that spill.
     pub fn scratch(&self) -> Option<Arc<dyn Scratch>> {
         self.shared.scratch.clone()
+    }
+
+    /// Sets where the row locks of all transactions are counted.
+    pub fn with_pinned_memory(mut self, memory: PinnedMemory) -> TxnClient {
+        self.before_use().pinned_memory = memory;
+        self
+    }
+
+    pub fn pinned_memory(&self) -> &PinnedMemory {
+        &self.shared.pinned_memory
     }
 
     /// Sets the memory budget that the write buffers of all transactions share.
@@ -154,7 +175,12 @@ impl TxnClient {
             historic: options.as_of.is_some(),
             settled: is_long_past.then_some(settled),
             reads_for: options.reads_for,
-            state: Mutex::new(State::new(stamp, options.lock_timeout, self.shared.buffer())),
+            state: Mutex::new(State::new(
+                stamp,
+                options.lock_timeout,
+                self.shared.buffer(),
+                self.shared.pinned_memory.charge(),
+            )),
         };
         Ok(Transaction::new(Arc::new(core)))
     }

@@ -49,7 +49,7 @@ pub enum TxnError {
     /// 53100: a disk is too full for the write.
     #[error("{why}")]
     DiskFull { why: String },
-    /// 53200: the write buffer could not grow.
+    /// 53200: the write buffer or the lock set could not grow.
     #[error("out of memory: {why}")]
     OutOfMemory { why: String },
     #[error("corrupt data: {what}")]
@@ -80,6 +80,12 @@ pub enum Conflict {
 impl TxnError {
     pub(crate) fn serialization(why: Conflict, key: Option<Key>, other: Option<TxnId>) -> TxnError {
         TxnError::Serialization { why, key, other }
+    }
+}
+
+impl From<env::PinnedMemoryExceeded> for TxnError {
+    fn from(error: env::PinnedMemoryExceeded) -> TxnError {
+        TxnError::OutOfMemory { why: error.to_string() }
     }
 }
 

@@ -41,7 +41,7 @@ impl Core {
     ) -> TxnResult<(Option<Bytes>, Option<Newer>)> {
         let reread = self.state.lock().reread.take();
         let span = Span::point(key.clone());
-        self.ask_for_locks_in(span.clone());
+        self.ask_for_locks_in(span.clone())?;
         let (reply, reread) = match reread.filter(|it| (&it.key, it.stamp.at, it.mode) == (key, at, lock.mode)) {
             Some(reread) => (reread.reply, None),
             None => self.request_row_lock(key, at, lock).await?,

@@ -218,7 +218,7 @@ impl Core {
         let lock_now = self.within_time_limit(lock);
         let locks_in = lock.and_then(|_| hull(share.iter().map(|position| &keys[*position])));
         if let Some(span) = &locks_in {
-            self.ask_for_locks_in(span.clone());
+            self.ask_for_locks_in(span.clone())?;
         }
         while done < share.len() {
             let ask = &share[done..];

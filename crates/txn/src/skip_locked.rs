@@ -124,7 +124,7 @@ impl Core {
         if self.read_only {
             return Err(TxnError::ReadOnly);
         }
-        self.ask_for_locks_in(span.clone());
+        self.ask_for_locks_in(span.clone())?;
         Ok(())
     }
 

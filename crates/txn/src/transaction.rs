@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use env::BoxFuture;
+use env::{BoxFuture, PinnedCharge};
 use keyspace::{Key, Span, Timestamp, TxnId};
 use parking_lot::Mutex;
 use rpc::range::{LockMode, LockSpec, Waits};
@@ -67,6 +67,8 @@ pub(crate) struct State {
     /// Spans that no other transaction reads or writes; see [`Transaction::own`].
     pub owned: Owned,
     pub locks: LockSet,
+    /// The size of `locks` before the last request for more.
+    lock_memory: PinnedCharge,
     /// The result of the last lock request at a later timestamp, for the restart that it has caused.
     pub reread: Option<Box<Reread>>,
     /// Reads of locked rows that a restart has not refreshed, each with the timestamp at which it was last known to be valid.
@@ -108,7 +110,12 @@ struct SuspendedSnapshot {
 }
 
 impl State {
-    pub fn new(stamp: CatalogTimestamp, lock_timeout: Option<Duration>, buffer: Buffer) -> State {
+    pub fn new(
+        stamp: CatalogTimestamp,
+        lock_timeout: Option<Duration>,
+        buffer: Buffer,
+        lock_memory: PinnedCharge,
+    ) -> State {
         State {
             stamp,
             nested_timestamp: Timestamp::ZERO,
@@ -122,6 +129,7 @@ impl State {
             pins: Vec::new(),
             owned: Owned::default(),
             locks: LockSet::default(),
+            lock_memory,
             reread: None,
             unrefreshed: Vec::new(),
             is_locker: false,
@@ -154,6 +162,10 @@ impl State {
         self.buffer.put(key, write, self.command, author, &self.boundaries)
     }
 
+    fn charge_locks(&mut self) {
+        self.lock_memory.set(self.locks.bytes());
+    }
+
     /// Advances the read timestamp to `stamp`, which was just fetched.
     pub fn move_to(&mut self, stamp: CatalogTimestamp) {
         (self.stamp, self.fetched_for) = (stamp, self.statements_begun);
@@ -182,12 +194,15 @@ impl Core {
         (is_fixed || state.has_adopted) && state.reads_now.is_none()
     }
 
-    /// Records that a request for locks in `span` is about to be sent.
-    pub fn ask_for_locks_in(&self, span: Span) {
+    /// Records that a request for locks in `span` is about to be sent. Fails if the node has no memory for them.
+    pub fn ask_for_locks_in(&self, span: Span) -> TxnResult<()> {
         let mut state = self.state.lock();
+        state.charge_locks();
+        state.lock_memory.check()?;
         state.locks.ask_for_rows(span);
         state.reread = None;
         self.may_lock(&mut state);
+        Ok(())
     }
 
     /// Registers the transaction as a possible lock holder, so that waiters learn that it is alive.
@@ -464,7 +479,9 @@ impl Transaction {
                 let to = state.command;
                 state.buffer.undo(savepoint.0, to);
                 let round = state.next_command().0;
-                (state.locks.undo(savepoint.0), state.locks.take_unanswered(), round)
+                let undone = state.locks.undo(savepoint.0);
+                state.charge_locks();
+                (undone, state.locks.take_unanswered(), round)
             };
             if let Some((within, known)) = unanswered {
                 release::others(&self.core.client, self.core.id, round, within, known).await?;

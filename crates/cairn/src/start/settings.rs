@@ -98,6 +98,10 @@ pub struct Arguments {
     /// Memory for all statements and uncommitted writes together, beyond which they use temporary files [default: 1536MiB]
     #[arg(long, env = "CAIRN_SQL_MEMORY", value_name = "SIZE", value_parser = parse_size)]
     sql_memory: Option<u64>,
+    /// Memory for row locks, beyond which large transactions fail [default: a quarter of the memory, or of the
+    /// container's limit]
+    #[arg(long, env = "CAIRN_LOCK_MEMORY", value_name = "SIZE", value_parser = parse_size)]
+    lock_memory: Option<u64>,
     /// Below this much free disk space (at most a sixteenth of the disk) the node sheds leadership, and new rows are
     /// accepted only where most replicas have free space. 0 disables the check [default: 256MiB]
     #[arg(long, env = "CAIRN_DISK_RESERVE", value_name = "SIZE", value_parser = parse_reserve)]
@@ -161,6 +165,7 @@ pub struct File {
     join_timeout: Option<u64>,
     cache: Option<String>,
     sql_memory: Option<String>,
+    lock_memory: Option<String>,
     disk_reserve: Option<String>,
     range_bytes_max: Option<String>,
     range_load_max: Option<u64>,
@@ -232,7 +237,10 @@ impl Settings {
         if sql_memory < SQL_MEMORY_MIN {
             return Err(Failure::new(format!("--sql-memory must be at least {}MiB", SQL_MEMORY_MIN >> 20)));
         }
+        let in_file = file.lock_memory.as_deref().map(parse_size).transpose().map_err(Failure::new)?;
+        let lock_memory = arguments.lock_memory.or(in_file).unwrap_or(defaults.pinned_memory_bytes as u64);
         let config = NodeConfig {
+            pinned_memory_bytes: usize::try_from(lock_memory).unwrap_or(usize::MAX),
             sql_memory_bytes: usize::try_from(sql_memory).unwrap_or(usize::MAX),
             locality,
             formation,

@@ -48,6 +48,8 @@ impl Node {
         let mut out = self.0.env.blocking(read_files).await;
         expose_statements(&self.0.sql, &mut out);
         expose_sessions(&self.0.sql, &mut out);
+        let pinned = self.0.txn.pinned_memory().used_bytes();
+        out.gauge("lock_memory_bytes", "Memory that row locks and foreign key actions hold", pinned);
         self.expose_replicas(&mut out);
         if let Some(survey) = self.0.placement.survey() {
             expose_cluster(&survey, &mut out);

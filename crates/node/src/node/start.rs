@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use env::{Budget, Env};
+use env::{Budget, Env, PinnedMemory};
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, Span, system_span};
 use parking_lot::Mutex;
 use placement::{Peers, Placement, version};
@@ -46,6 +46,8 @@ struct Parts {
     transport: Arc<dyn Transport>,
     /// The cluster version that the store has recorded; 0 if none.
     version: u32,
+    memory: Budget,
+    pinned_memory: PinnedMemory,
 }
 
 type Failure = watch::Receiver<Option<storage::Error>>;
@@ -67,7 +69,9 @@ impl Node {
             version::check(config.versions, version).map_err(NodeError::Config)?;
         }
         let detours = Detours::new(env.clone(), transport.clone());
-        let parts = Parts { config, env, engine, home, transport: detours.clone(), version };
+        let memory = Budget::new(config.sql_memory_bytes);
+        let pinned_memory = PinnedMemory::new(memory.clone(), config.pinned_memory_bytes);
+        let parts = Parts { config, env, engine, home, transport: detours.clone(), version, memory, pinned_memory };
         let service = Arc::new(NodeService::default());
         parts.transport.serve(service.clone());
 
@@ -188,6 +192,7 @@ impl Parts {
             node: place.node,
             engine: self.engine.clone(),
             network: self.transport.clone(),
+            pinned_memory: self.pinned_memory.clone(),
             on_fatal: Box::new(move |error| {
                 failed.send_replace(Some(error));
             }),
@@ -201,7 +206,7 @@ impl Parts {
     }
 
     fn assemble(&self, place: Place, info: NodeInfo, peers: Peers, store: Store, failure: Failure) -> Inner {
-        let Parts { config, env, home, transport, version, .. } = self;
+        let Parts { config, env, home, transport, version, memory, .. } = self;
         let network: Arc<dyn Network> = transport.clone();
         let placement = Placement::new(
             env.clone(),
@@ -214,9 +219,9 @@ impl Parts {
         );
         let directory = ClusterDirectory { store: store.clone(), placement: placement.clone() };
         let oracle = Arc::new(ClusterOracle(placement.clone()));
-        let memory = Budget::new(config.sql_memory_bytes);
         let txn = TxnClient::new(env.clone(), place.node, network.clone(), oracle, Arc::new(directory))
             .with_scratch(home.scratch())
+            .with_pinned_memory(self.pinned_memory.clone())
             .with_budget(memory.child(config.sql_memory_bytes / WRITE_BUFFERS_DIVISOR));
         let outside = Arc::new(StoreClusterAccess::new(env.clone(), network.clone(), placement.clone(), txn.clone()));
         store.connect(outside.clone());
@@ -225,7 +230,7 @@ impl Parts {
             node: place.node,
             txn: txn.clone(),
             version: config.version.clone(),
-            memory,
+            memory: memory.clone(),
         });
         let contact = Arc::new(Contact::new(*version));
         let merges = Merges {

@@ -45,12 +45,13 @@ mod writes;
 
 use std::sync::Arc;
 
+use expr::EvalError;
 use keyspace::{NodeId, RangeId};
-use rpc::KvError;
 use rpc::range::{
     AdminRequest, Candidates, CommitRequest, PrewriteRequest, RangeBody, RangeReply, RangeRequest, RangeResponse,
     ReadOp,
 };
+use rpc::{KvError, KvResult};
 
 use crate::shared::{HOUSEKEEPING_TICKS, Shared};
 pub use context::{Evaluation, engine_error};
@@ -61,6 +62,7 @@ pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -
     let Some(replica) = shared.replica(range) else { return Err(KvError::RangeNotFound { range }) };
     let request = Evaluation { shared, replica, from, epoch };
     note_load(&request, &body);
+    check_lock_memory(&request, &body)?;
     // A failed consistency check is about the range. This replica may be the only correct one.
     let is_comparison = matches!(body, RangeBody::Admin(AdminRequest::Compare { .. }));
     let at_once = match &body {
@@ -90,6 +92,22 @@ async fn damage(shared: &Arc<Shared>, range: RangeId, what: String) -> KvError {
     }
     shared.condemn(range, replica.id, what);
     KvError::NotLeader { range, leader: None }
+}
+
+/// While the node has too many locks, a large transaction gets no more. It can still commit.
+fn check_lock_memory(request: &Evaluation<'_>, body: &RangeBody) -> KvResult<()> {
+    let Err(exceeded) = request.shared.pinned_memory.check() else { return Ok(()) };
+    let locker = match body {
+        RangeBody::Read(read) | RangeBody::LockRow(read) => read.lock.and(read.txn),
+        RangeBody::SkipLocked(wanted) => Some(wanted.txn),
+        _ => None,
+    };
+    if locker.is_none_or(|txn| !request.replica.locks.is_large(txn)) {
+        return Ok(());
+    }
+    // In this form a gateway of any release reports it.
+    let error = EvalError::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(exceeded.to_string());
+    Err(page::evaluation_error(error))
 }
 
 /// Counts client requests towards the range's load. Recovery and administration do not count.

@@ -341,6 +341,6 @@ impl Pushed {
     }
 }
 
-fn evaluation_error(error: EvalError) -> KvError {
+pub fn evaluation_error(error: EvalError) -> KvError {
     KvError::Evaluation { error: error.encode().into() }
 }

@@ -18,7 +18,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use env::Env;
+use env::{Env, PinnedCharge};
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Timestamp};
 use parking_lot::RwLock;
 use rpc::KvError;
@@ -95,6 +95,7 @@ impl Replica {
         env: &Env,
         identity: &Identity,
         deadlocks: Arc<Deadlocks>,
+        lock_memory: PinnedCharge,
         leading: Arc<watch::Sender<Option<u64>>>,
         stale_flag: StaleFlag,
     ) -> Replica {
@@ -106,7 +107,7 @@ impl Replica {
             cache: TimestampCache::new(env.knobs().timestamp_cache_spans),
             in_flight: Arc::default(),
             intents: IntentIndex::default(),
-            locks: Locks::new(env.clone(), range, deadlocks),
+            locks: Locks::new(env.clone(), range, deadlocks, lock_memory),
             records: Arc::default(),
             empty_spans: Arc::default(),
             recent_writes: RecentWrites::default(),

@@ -244,6 +244,7 @@ impl Cluster {
         entry.engine = Some(engine.clone());
         let world = self.world.clone();
         let config = StoreConfig {
+            pinned_memory: env::PinnedMemory::default(),
             env: Env::new(host.clone(), self.knobs.clone()),
             node: id,
             engine,

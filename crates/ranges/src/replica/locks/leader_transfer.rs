@@ -58,6 +58,7 @@ impl Locks {
         // Requests that arrived before the adoption retry.
         let waits = state.table.clear();
         (state.id, state.table) = (id, table);
+        state.charge();
         drop(state);
         for wait in waits {
             self.deadlocks.end(wait, Outcome::Gone);

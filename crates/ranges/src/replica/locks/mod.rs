@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use env::{Env, Mono, probe};
+use env::{Env, Mono, PinnedCharge, probe};
 use foldhash::fast::FixedState;
 use hashbrown::{HashMap, HashSet};
 use keyspace::{Block, Key, NodeId, RangeId, Span, Timestamp, TxnId};
@@ -187,9 +187,11 @@ pub struct Locks {
     revocations: AtomicU64,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct State {
     table: LockTable,
+    /// The size of `table`.
+    memory: PinnedCharge,
     id: LockTableId,
     ended: Ended,
     sessions_over: SessionsOver,
@@ -200,6 +202,10 @@ struct State {
 }
 
 impl State {
+    fn charge(&mut self) {
+        self.memory.set(self.table.bytes());
+    }
+
     /// True if the transaction has ended, so that its new locks would never be released.
     fn is_over(&self, txn: TxnId, node: NodeId) -> bool {
         self.ended.contains(txn) || self.sessions_over.get(&node).is_some_and(|before| txn.start() < *before)
@@ -227,10 +233,11 @@ impl Ended {
 }
 
 impl Locks {
-    pub fn new(env: Env, range: RangeId, deadlocks: Arc<Deadlocks>) -> Locks {
+    pub fn new(env: Env, range: RangeId, deadlocks: Arc<Deadlocks>, memory: PinnedCharge) -> Locks {
         let sessions_over = deadlocks.sessions_over.lock().clone();
         let id = another_table(&env);
-        let state = Mutex::new(State { id, sessions_over, ..State::default() });
+        let (table, ended, rounds, looked_at) = Default::default();
+        let state = Mutex::new(State { table, memory, id, ended, sessions_over, rounds, looked_at });
         Locks { env, range, deadlocks, state, revocations: AtomicU64::new(0) }
     }
 
@@ -286,6 +293,7 @@ impl Locks {
         }
         let was_held = state.table.held(txn, key).is_some();
         let acquired = state.table.acquire(txn, node, key, mode, None);
+        state.charge();
         if acquired == Acquired::GrantedBeforeOthers {
             let changes = state.table.overtaken(key);
             self.publish(&mut state, changes);
@@ -304,7 +312,9 @@ impl Locks {
         if state.is_over(txn, node) {
             return Err(KvError::TxnAborted);
         }
-        Ok(state.table.acquire_run(txn, node, keys, mode))
+        let is_granted = state.table.acquire_run(txn, node, keys, mode);
+        state.charge();
+        Ok(is_granted)
     }
 
     /// True if `txn` still has the locks that its writes rely on, from `table`, and no other transaction has one of their
@@ -423,6 +433,7 @@ impl Locks {
             let mut state = self.state.lock();
             state.id = another_table(&self.env);
             state.rounds.clear();
+            state.memory.set(0);
             state.table.clear()
         };
         for id in waits {
@@ -435,10 +446,12 @@ impl Locks {
         let (waits, table, id, ended) = {
             let mut state = self.state.lock();
             let (table, waits) = state.table.split_off(at);
+            state.charge();
             (waits, table, state.id, state.ended.clone())
         };
         let mut moved = right.state.lock();
         (moved.table, moved.id, moved.ended) = (table, id, ended);
+        moved.charge();
         drop(moved);
         for id in waits {
             self.deadlocks.end(id, Outcome::Gone);
@@ -448,6 +461,11 @@ impl Locks {
     /// True if no key from `first` to `last` has a lock or a waiter.
     pub fn are_none_within(&self, first: &Key, last: &Key) -> bool {
         self.state.lock().table.is_empty_within(first, last)
+    }
+
+    /// See [`LockTable::is_large`].
+    pub fn is_large(&self, txn: TxnId) -> bool {
+        self.state.lock().table.is_large(txn)
     }
 
     /// Keys with a lock or a wait.
@@ -494,8 +512,9 @@ impl Locks {
         }
     }
 
-    /// Wakes the waiters that were granted, and updates the graph for the others.
+    /// Follows a change of the table: wakes the waiters that were granted, and updates the graph and the memory charge.
     fn publish(&self, state: &mut State, changes: Changes) {
+        state.charge();
         if changes.granted.is_empty() && changes.withdrawn.is_empty() && changes.blocked.is_empty() {
             return;
         }

@@ -36,6 +36,9 @@ use super::packed::{PackedLock, PackedLocks};
 /// A transaction that has taken this many locks one by one packs the others.
 const UNPACKED_KEYS_MAX: usize = 256;
 
+/// The memory of a key that is not packed: a half-full node of the map, and the list of its owner.
+const UNPACKED_KEY_BYTES: usize = 2 * size_of::<(Key, KeyLocks)>() + size_of::<Key>();
+
 /// One wait of one transaction; unique within the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WaitId(pub u64);
@@ -363,6 +366,15 @@ impl LockTable {
 
     pub fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.keys.len() * UNPACKED_KEY_BYTES + self.packed.by_key().bytes()
+    }
+
+    /// True if `txn` has taken so many locks that some were packed.
+    pub fn is_large(&self, txn: TxnId) -> bool {
+        self.packed.owners().contains_key(&txn)
     }
 
     fn note_owner(&mut self, txn: TxnId, node: NodeId, key: &Key) {

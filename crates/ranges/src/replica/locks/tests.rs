@@ -6,6 +6,7 @@
 //!   others.
 //! * `table` prints the held locks, to show that nothing is left over.
 
+use env::PinnedMemory;
 use std::error::Error;
 use std::fmt::Write as _;
 
@@ -138,7 +139,7 @@ fn stories() {
 #[tokio::test]
 async fn a_dropped_wait_leaves_its_queue() {
     let deadlocks = Arc::new(Deadlocks::default());
-    let locks = Locks::new(Env::os(), RangeId(1), deadlocks.clone());
+    let locks = Locks::new(Env::os(), RangeId(1), deadlocks.clone(), PinnedMemory::default().charge());
     let key = Key::from("k");
     let block = LockWait::Block { timeout: None };
     let lock = |txn| locks.acquire(TxnId(txn), NodeId(1), &key, LockMode::Update, block);
@@ -157,7 +158,7 @@ async fn a_dropped_wait_leaves_its_queue() {
 #[tokio::test]
 async fn a_timeout_differs_from_a_broken_wait() {
     let deadlocks = Arc::new(Deadlocks::default());
-    let locks = Locks::new(Env::os(), RangeId(1), deadlocks.clone());
+    let locks = Locks::new(Env::os(), RangeId(1), deadlocks.clone(), PinnedMemory::default().charge());
     let key = Key::from("k");
     locks.acquire(TxnId(1), NodeId(1), &key, LockMode::Update, LockWait::NoWait).await.unwrap();
     let brief = LockWait::Block { timeout: Some(std::time::Duration::from_millis(1)) };
@@ -183,7 +184,7 @@ async fn a_timeout_differs_from_a_broken_wait() {
 #[tokio::test]
 async fn an_ended_session_takes_no_lock() {
     let deadlocks = Arc::new(Deadlocks::default());
-    let locks = Locks::new(Env::os(), RangeId(1), deadlocks.clone());
+    let locks = Locks::new(Env::os(), RangeId(1), deadlocks.clone(), PinnedMemory::default().charge());
     let key = Key::from("k");
     let block = LockWait::Block { timeout: None };
     let lock = |txn, node| locks.acquire(TxnId(txn), NodeId(node), &key, LockMode::Update, block);
@@ -194,7 +195,7 @@ async fn an_ended_session_takes_no_lock() {
     assert_eq!(waiting.await, Err(KvError::TxnAborted), "it waited when its session ended");
     locks.end(TxnId(5));
     assert_eq!(lock(7, 1).await, Err(KvError::TxnAborted), "its request came late");
-    let later = Locks::new(Env::os(), RangeId(2), deadlocks.clone());
+    let later = Locks::new(Env::os(), RangeId(2), deadlocks.clone(), PinnedMemory::default().charge());
     assert_eq!(later.acquire_now(TxnId(7), NodeId(1), &key, LockMode::Update), Err(KvError::TxnAborted));
     assert!(!lock(7, 2).await.unwrap(), "another node's session goes on");
     locks.end(TxnId(7));
@@ -203,7 +204,8 @@ async fn an_ended_session_takes_no_lock() {
 
 #[tokio::test]
 async fn a_table_is_adopted_whole_or_not_at_all() {
-    let [old, new] = [(); 2].map(|()| Locks::new(Env::os(), RangeId(1), Arc::default()));
+    let [old, new] =
+        [(); 2].map(|()| Locks::new(Env::os(), RangeId(1), Arc::default(), PinnedMemory::default().charge()));
     for key in ["a", "b", "c"] {
         old.acquire_now(TxnId(7), NodeId(1), &key.into(), LockMode::Update).unwrap();
     }
@@ -215,4 +217,21 @@ async fn a_table_is_adopted_whole_or_not_at_all() {
     }
     assert!(new.adopt(parts).unwrap());
     assert_eq!((new.len(), new.table()), (3, old.table()));
+}
+
+#[tokio::test]
+async fn memory_is_charged_while_a_table_has_the_locks() {
+    let nodes = [(); 3].map(|()| PinnedMemory::default());
+    let [left, right, next] = nodes.each_ref().map(|it| Locks::new(Env::os(), RangeId(1), Arc::default(), it.charge()));
+    let megabytes = || nodes.each_ref().map(|memory| (memory.used_bytes() + 500_000) / 1_000_000);
+    let keys: Vec<Key> = (0..3000).map(|number| format!("{number:01000}").into_bytes().into()).collect();
+    let run = Block::of_monotonic_keys(keys.iter()).unwrap();
+    assert!(left.acquire_run(TxnId(7), NodeId(1), &run, LockMode::Update).unwrap());
+    assert_eq!(megabytes(), [3, 0, 0]);
+    left.split_into(&keys[1000], &right);
+    assert_eq!(megabytes(), [1, 2, 0]);
+    assert!(next.adopt(right.encode(1 << 20, 0)).unwrap());
+    right.clear();
+    left.end(TxnId(7));
+    assert_eq!(megabytes(), [0, 0, 2]);
 }
