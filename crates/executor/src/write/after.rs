@@ -3,8 +3,6 @@
 //! It runs in rounds when the statement ends. Referential actions write rows, whose events form the next round, so
 //! cascades proceed breadth first as in PostgreSQL. Statements inside a trigger have queues of their own.
 
-mod rows;
-
 use std::sync::Arc;
 
 use catalog::{SqlResult, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
@@ -12,12 +10,12 @@ use env::Reservation;
 use expr::{Oid, Row};
 use keyspace::Key;
 
-use self::rows::QueuedRows;
 use super::change::Change;
 use super::deferred::{Constraint, Work};
 use super::exclusion;
 use super::foreign_key::ReferentialQueue;
 use super::plan::WritePlan;
+use super::queued_rows::QueuedRows;
 use super::trigger::{Firing, TransitionTable, TriggerNumbers};
 use super::writer::Writer;
 use crate::{Context, Spool};

@@ -22,6 +22,7 @@ mod named_key;
 mod partition;
 mod plan;
 mod policy;
+mod queued_rows;
 mod store;
 mod subplans;
 mod target;

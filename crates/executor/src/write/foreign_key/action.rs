@@ -1,33 +1,23 @@
 //! Referential actions: what happens to child rows when their parent's key is deleted or changed.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use catalog::{ReferentialAction, SearchPath, SqlResult, TriggerEvent};
 use expr::{Datum, Expr, Oid, Row};
-use txn::Snapshot;
+use txn::{LockMode, Snapshot};
 
-use super::children::{self, Child};
+use super::children::{Child, Children};
 use super::key::{ForeignKey, original_key};
+use super::parent_keys::KeyChanges;
+use crate::hash_key::KeySet;
 use crate::write::after::AfterQueue;
 use crate::write::change::{Change, assign};
 use crate::write::plan::{WritePlan, evaluable, missing, position_of};
+use crate::write::queued_rows::QueuedRows;
 use crate::write::store::StoreOptions;
 use crate::write::writer::Writer;
-use crate::{BATCH_ROWS, Context};
-
-/// Parent keys of one constraint that were deleted or changed.
-pub(super) struct KeyChanges {
-    pub key: Arc<ForeignKey>,
-    pub old: Vec<Row>,
-    /// What each key has become; `None` if the rows were deleted.
-    pub new: Option<Vec<Row>>,
-}
-
-impl KeyChanges {
-    pub fn action(&self) -> ReferentialAction {
-        if self.new.is_some() { self.key.descriptor.on_update } else { self.key.descriptor.on_delete }
-    }
-}
+use crate::{BATCH_ROWS, Context, row_bytes};
 
 /// Returns the tables in which it changed child rows. Their own events are added to `queue`.
 pub(super) async fn apply(ctx: &Context, changes: &KeyChanges, queue: &mut AfterQueue) -> SqlResult<Vec<Oid>> {
@@ -35,8 +25,8 @@ pub(super) async fn apply(ctx: &Context, changes: &KeyChanges, queue: &mut After
     match changes.action() {
         ReferentialAction::NoAction => key.check_no_action(ctx, &changes.old).await.map(|()| Vec::new()),
         // Unlike NO ACTION, RESTRICT does not accept another parent under the old key.
-        ReferentialAction::Restrict => match children::find(ctx, key, &changes.old, false).await?.first() {
-            Some(child) => Err(key.still_referenced(ctx, &changes.old[child.parent])),
+        ReferentialAction::Restrict => match Children::first_parent(ctx, key, &changes.old).await? {
+            Some(parent) => Err(key.still_referenced(ctx, &changes.old[parent])),
             None => Ok(Vec::new()),
         },
         ReferentialAction::Cascade | ReferentialAction::SetNull | ReferentialAction::SetDefault => {
@@ -56,11 +46,11 @@ struct Cascade<'a> {
     values: Vec<Expr>,
 }
 
-/// The rows that an action changes in a table that stores rows.
+/// A table or partition in which an action changes rows.
 struct Found {
     plan: Arc<WritePlan>,
     key: Arc<ForeignKey>,
-    children: Vec<Child>,
+    count: usize,
 }
 
 impl<'a> Cascade<'a> {
@@ -84,7 +74,8 @@ impl<'a> Cascade<'a> {
             let event = if self.columns.is_empty() { TriggerEvent::Delete } else { TriggerEvent::Update };
             queue.begin(ctx, &writer, &[event]).await?;
         }
-        let found = self.find(ctx).await?;
+        let mut rows = QueuedRows::default();
+        let found = self.find(ctx, &mut rows).await?;
         let changed: Vec<Oid> = found.iter().map(|it| it.plan.table.oid).collect();
         if changed.is_empty() {
             return Ok(changed);
@@ -92,43 +83,66 @@ impl<'a> Cascade<'a> {
         // The action is a command of its own, whose old rows include all earlier writes.
         let command = ctx.txn().register(Snapshot { command: ctx.txn().next_command(), ..ctx.snapshot() });
         writer.snapshot = command.get();
-        // Updates form one batch, because the parents may have exchanged keys that are unique in the child table too.
-        let batch_rows = match (self.plan.is_row_at_a_time, self.columns.is_empty()) {
-            (true, _) => 1,
-            (false, true) => BATCH_ROWS,
-            (false, false) => usize::MAX,
-        };
+        let batch_rows = self.batch_rows(ctx, &found)?;
         let options = StoreOptions { allows_swaps: true, ..StoreOptions::default() };
-        let (mut prepared, mut still_referenced) = (Vec::new(), Vec::new());
-        for Found { plan, key, children } in found {
+        let (mut prepared, mut still_referenced) = (Vec::new(), BTreeSet::new());
+        let (mut memory, mut bytes) = (ctx.txn().pinned_charge(), 0);
+        for Found { plan, key, count } in found {
             let columns = self.columns_in(&plan)?;
-            for Child { row, row_key, parent } in children {
+            for _ in 0..count {
+                let mut row = rows.pop(plan.width + 1)?;
+                let Some(Datum::Int8(parent)) = row.pop() else { unreachable!("a queued row ends with its parent") };
+                let parent = parent as usize;
                 let new = self.new_row(ctx, &row, &columns, parent).await?;
                 // A default or a rounded key can leave a reference as it was. The update does not check such a row.
                 if new.as_ref().is_some_and(|new| key.have_same_reference(&row, new)) {
-                    still_referenced.push(self.changes.old[parent].clone());
+                    still_referenced.insert(parent);
                 }
-                let change = Change { old_key: Some(row_key), ..Change::new(&plan, Some(row), new) };
-                writer.prepare(ctx, change, &mut prepared).await?;
+                bytes += size_of::<Change>() + row_bytes(&row) + new.as_ref().map_or(0, row_bytes);
+                memory.set(bytes);
+                memory.check()?;
+                writer.prepare(ctx, Change::new(&plan, Some(row), new), &mut prepared).await?;
                 if prepared.len() >= batch_rows {
                     writer.apply(ctx, &std::mem::take(&mut prepared), options, queue).await?;
+                    bytes = 0;
                 }
             }
         }
         writer.apply(ctx, &prepared, options, queue).await?;
-        self.changes.key.require_parents(ctx, &still_referenced).await.map(|()| changed)
+        let parents: Vec<Row> = still_referenced.into_iter().map(|parent| self.changes.old[parent].clone()).collect();
+        self.changes.key.require_parents(ctx, &parents).await.map(|()| changed)
     }
 
-    /// Finds and locks all child rows before any is changed, so that a row that moves is not found again.
-    async fn find(&self, ctx: &Context) -> SqlResult<Vec<Found>> {
+    /// All rows form one batch if a parent has taken the key of another, because that may be unique in the child table too.
+    fn batch_rows(&self, ctx: &Context, found: &[Found]) -> SqlResult<usize> {
+        if self.plan.is_row_at_a_time {
+            return Ok(1);
+        }
+        let is_large = found.iter().map(|it| it.count).sum::<usize>() > BATCH_ROWS;
+        let Some(new) = self.changes.new.as_ref().filter(|_| is_large) else { return Ok(BATCH_ROWS) };
+        let mut old = KeySet::new(ctx, self.changes.key.parent.types.iter().copied());
+        self.changes.old.iter().try_for_each(|key| old.insert(key).map(drop))?;
+        Ok(if new.iter().any(|key| old.contains(key)) { usize::MAX } else { BATCH_ROWS })
+    }
+
+    /// Finds and locks all child rows before any is changed, so that a row that moves is not found again. Each is added to
+    /// `rows`, followed by the position of its parent.
+    async fn find(&self, ctx: &Context, rows: &mut QueuedRows) -> SqlResult<Vec<Found>> {
         let mut found = Vec::new();
         for table in ctx.shared.catalog.partition_tree(&self.plan.table).into_iter().filter(|it| it.stores_rows()) {
             let plan = WritePlan::of(ctx, table)?;
             let key = plan.foreign_keys(ctx)?.iter().find(|key| key.original == self.changes.key.original);
             let key = key.ok_or_else(|| missing("foreign key"))?.clone();
-            let children = children::find(ctx, &key, &self.changes.old, true).await?;
-            if !children.is_empty() {
-                found.push(Found { plan, key, children });
+            let (mut children, mut count) = (Children::find(ctx, &key, &self.changes.old).await?, 0);
+            while let Some(batch) = children.next_batch(ctx, Some(LockMode::Update)).await? {
+                count += batch.len();
+                for Child { mut row, parent } in batch {
+                    row.push(Datum::Int8(parent as i64));
+                    rows.push(ctx, &row)?;
+                }
+            }
+            if count > 0 {
+                found.push(Found { plan, key: key.clone(), count });
             }
         }
         Ok(found)

@@ -3,7 +3,7 @@
 
 use catalog::{IndexState, SqlResult};
 use expr::keys::KeyColumn;
-use expr::{Row, SqlType};
+use expr::{Datum, Row, SqlType};
 use keyspace::{Key, Span};
 use txn::LockMode;
 
@@ -11,74 +11,110 @@ use super::key::{ForeignKey, equal_value};
 use crate::hash_key::{KeyMap, has_null};
 use crate::row_format::{IndexFormat, decode_row};
 use crate::write::latest::{self, row_lock};
-use crate::{BATCH_ROWS, Context};
+use crate::{Context, Spool};
 
 /// A row of the child table.
 pub(super) struct Child {
     pub row: Row,
-    pub row_key: Key,
     /// The position of the parent key that it references, in the list that was searched for.
     pub parent: usize,
 }
 
-/// The latest rows that reference one of `parent_keys`. With `lock` they are locked for update.
-pub(super) async fn find(ctx: &Context, key: &ForeignKey, parent_keys: &[Row], lock: bool) -> SqlResult<Vec<Child>> {
-    let mut children = Vec::new();
-    if parent_keys.is_empty() {
-        return Ok(children);
-    }
-    let format = &key.child.format;
-    let mut wanted: KeyMap<usize> = KeyMap::new(ctx, key.parent.types.iter().copied());
-    let mut distinct = Vec::with_capacity(parent_keys.len());
-    for (position, values) in parent_keys.iter().enumerate() {
-        if wanted.entry(values, || Ok(position))?.1 {
-            distinct.push(values);
-        }
-    }
-    let mut parent_of = |row: &Row| {
-        let reference = Some(key.child.values(row)).filter(|values| !has_null(values))?;
-        wanted.get(&key.parent_key(ctx, &reference)?).copied()
-    };
-    let mut candidates = Vec::new();
-    if let Some((index, order)) = usable_index(key) {
-        candidates = look_up(ctx, key, index, &order, distinct).await?;
-    } else {
-        let layout = format.row_layout()?;
-        latest::scan(ctx, latest::scan_spec(ctx, format.primary().span()), |row_key, value| {
-            candidates.extend(parent_of(&decode_row(layout, row_key, value)?).map(|_| row_key.clone()));
-            Ok(())
-        })
-        .await?;
-    }
-    for row_keys in candidates.chunks(BATCH_ROWS) {
-        // A row may have changed while its lock was awaited, so its reference is compared again.
-        let rows = latest::rows(ctx, format, row_keys, lock.then_some(row_lock(LockMode::Update))).await?;
-        children.extend(
-            rows.into_iter().filter_map(|(row_key, row)| Some(Child { parent: parent_of(&row)?, row, row_key })),
-        );
-    }
-    Ok(children)
+/// A cursor over the latest rows that reference one of some parent keys.
+pub(super) struct Children<'k> {
+    key: &'k ForeignKey,
+    /// The position of each parent key.
+    parents: KeyMap<usize>,
+    /// Encoded primary keys, and the first that has not been read.
+    candidates: Spool,
+    next: usize,
 }
 
-/// The primary keys of the rows that `index` has for these parent keys.
-async fn look_up(
-    ctx: &Context,
-    key: &ForeignKey,
-    index: &IndexFormat,
-    order: &[usize],
-    parent_keys: Vec<&Row>,
-) -> SqlResult<Vec<Key>> {
-    let locator = key.child.format.locator(index)?;
-    let mut row_keys = Vec::new();
-    for values in parent_keys {
-        let child_value = |at: &usize| equal_value(ctx, &values[*at], key.parent.types[*at], key.child.types[*at]);
-        let Some(leading) = order.iter().map(child_value).collect::<Option<Row>>() else { continue };
-        for prefix in index.prefixes_of(&leading)? {
-            let spec = latest::scan_spec(ctx, Span::prefix(prefix.into()));
-            latest::scan(ctx, spec, |entry, value| locator.row_key(entry, value).map(|key| row_keys.push(key))).await?;
+impl<'k> Children<'k> {
+    pub async fn find(ctx: &Context, key: &'k ForeignKey, parent_keys: &[Row]) -> SqlResult<Children<'k>> {
+        let mut parents: KeyMap<usize> = KeyMap::new(ctx, key.parent.types.iter().copied());
+        let mut distinct = Vec::with_capacity(parent_keys.len());
+        for (position, values) in parent_keys.iter().enumerate() {
+            if parents.entry(values, || Ok(position))?.1 {
+                distinct.push(values);
+            }
         }
+        let mut children = Children { key, parents, candidates: Spool::default(), next: 0 };
+        if !distinct.is_empty() {
+            match usable_index(key) {
+                Some((index, order)) => children.look_up(ctx, index, &order, distinct).await?,
+                None => children.scan(ctx).await?,
+            }
+        }
+        Ok(children)
     }
-    Ok(row_keys)
+
+    /// The position of a parent key that a row references.
+    pub async fn first_parent(ctx: &Context, key: &ForeignKey, parent_keys: &[Row]) -> SqlResult<Option<usize>> {
+        if parent_keys.is_empty() {
+            return Ok(None);
+        }
+        let first = Children::find(ctx, key, parent_keys).await?.next_batch(ctx, None).await?;
+        Ok(first.map(|children| children[0].parent))
+    }
+
+    /// A batch is never empty.
+    pub async fn next_batch(&mut self, ctx: &Context, lock: Option<LockMode>) -> SqlResult<Option<Vec<Child>>> {
+        while let Some(candidates) = self.candidates.batch_at(&mut self.next)? {
+            let row_key = |candidate: &[Datum]| match candidate {
+                [Datum::Bytea(key)] => Key::from(&key[..]),
+                _ => unreachable!("a candidate is one key"),
+            };
+            let row_keys: Vec<Key> = candidates.iter().map(row_key).collect();
+            let rows = latest::rows(ctx, &self.key.child.format, &row_keys, lock.map(row_lock)).await?;
+            // A row may have changed while its lock was awaited, so its reference is compared again.
+            let child = |(_, row)| Some(Child { parent: self.parent_of(ctx, &row)?, row });
+            let children: Vec<Child> = rows.into_iter().filter_map(child).collect();
+            if !children.is_empty() {
+                return Ok(Some(children));
+            }
+        }
+        Ok(None)
+    }
+
+    fn parent_of(&mut self, ctx: &Context, row: &Row) -> Option<usize> {
+        let reference = Some(self.key.child.values(row)).filter(|values| !has_null(values))?;
+        self.parents.get(&self.key.parent_key(ctx, &reference)?).copied()
+    }
+
+    fn add_candidate(&mut self, ctx: &Context, row_key: &[u8]) -> SqlResult<()> {
+        self.candidates.push(ctx, [Datum::Bytea(row_key.into())])
+    }
+
+    async fn scan(&mut self, ctx: &Context) -> SqlResult<()> {
+        let format = &self.key.child.format;
+        let (layout, spec) = (format.row_layout()?, latest::scan_spec(ctx, format.primary().span()));
+        latest::scan(ctx, spec, |row_key, value| match self.parent_of(ctx, &decode_row(layout, row_key, value)?) {
+            Some(_) => self.add_candidate(ctx, row_key),
+            None => Ok(()),
+        })
+        .await
+    }
+
+    async fn look_up(
+        &mut self,
+        ctx: &Context,
+        index: &IndexFormat,
+        order: &[usize],
+        parent_keys: Vec<&Row>,
+    ) -> SqlResult<()> {
+        let (key, locator) = (self.key, self.key.child.format.locator(index)?);
+        for values in parent_keys {
+            let child_value = |at: &usize| equal_value(ctx, &values[*at], key.parent.types[*at], key.child.types[*at]);
+            let Some(leading) = order.iter().map(child_value).collect::<Option<Row>>() else { continue };
+            for prefix in index.prefixes_of(&leading)? {
+                let spec = latest::scan_spec(ctx, Span::prefix(prefix.into()));
+                latest::scan(ctx, spec, |entry, value| self.add_candidate(ctx, &locator.row_key(entry, value)?))
+                    .await?;
+            }
+        }
+        Ok(())
+    }
 }
 
 /// An index that begins with the referencing columns, and the position in the foreign key of each of those columns.

@@ -2,6 +2,7 @@
 //!
 //! The two sides may have different types. As in PostgreSQL, keys are compared in the referenced column's type.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use catalog::{Catalog, ColumnId, ForeignKeyDescriptor, ReferentialAction, SqlError, SqlResult, Table};
@@ -10,7 +11,7 @@ use expr::resolve::{Coercion, Resolver};
 use expr::{BuiltIn, CastMethod, Datum, EvalResult, Expr, Oid, Row, SqlType};
 use keyspace::Key;
 
-use super::children;
+use super::children::Children;
 use super::parents::{ParentRead, Parents};
 use crate::row_format::TableFormat;
 use crate::write::deferred::Constraint;
@@ -143,10 +144,11 @@ impl ForeignKey {
 
     /// 23503 if a child row references one of these former parent keys and no parent has that key now.
     pub async fn check_no_action(&self, ctx: &Context, parent_keys: &[Row]) -> SqlResult<()> {
-        let children = children::find(ctx, self, parent_keys, false).await?;
-        let mut positions: Vec<usize> = children.into_iter().map(|child| child.parent).collect();
-        positions.sort_unstable();
-        positions.dedup();
+        let (mut children, mut positions) = (Children::find(ctx, self, parent_keys).await?, BTreeSet::new());
+        while let Some(batch) = children.next_batch(ctx, None).await? {
+            positions.extend(batch.iter().map(|child| child.parent));
+        }
+        drop(children);
         let referenced: Vec<Row> = positions.into_iter().map(|position| parent_keys[position].clone()).collect();
         self.require_parents(ctx, &referenced).await
     }

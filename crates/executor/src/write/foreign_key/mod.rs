@@ -3,6 +3,7 @@
 mod action;
 mod children;
 mod key;
+mod parent_keys;
 mod parents;
 mod queue;
 

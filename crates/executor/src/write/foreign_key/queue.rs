@@ -9,9 +9,10 @@ use std::sync::Arc;
 use catalog::{ReferentialAction, SqlError, SqlResult};
 use expr::{Datum, Oid, Row, SqlType};
 
-use super::action::{self, KeyChanges};
-use super::children;
+use super::action;
+use super::children::Children;
 use super::key::ForeignKey;
+use super::parent_keys::{KeyChanges, QueuedKeys};
 use super::parents::ParentRead;
 use crate::hash_key::{KeySet, has_null};
 use crate::write::after::AfterQueue;
@@ -23,9 +24,6 @@ use crate::{Context, HeldRows};
 /// This many distinct references are looked up while the statement still runs, to bound its memory.
 const PENDING_REFERENCES_MAX: usize = 10_000;
 
-/// Deleted parent keys are combined up to this many, because each search for their children may scan a table.
-const COMBINED_DELETES_MAX: usize = 65_536;
-
 /// From this round on, cascading updates are checked for cycles.
 const CYCLE_CHECK_ROUND: u32 = 100;
 
@@ -33,7 +31,7 @@ const CYCLE_CHECK_ROUND: u32 = 100;
 pub(in crate::write) struct ReferentialQueue {
     /// By constraint.
     references: BTreeMap<Oid, PendingReferences>,
-    actions: Vec<KeyChanges>,
+    actions: Vec<QueuedKeys>,
     /// The tables that actions have changed.
     changed_by_actions: BTreeSet<Oid>,
     round: u32,
@@ -69,7 +67,7 @@ impl ReferentialQueue {
             let mut originals = BTreeSet::new();
             for key in plan.referencing_keys(ctx)? {
                 let is_further_copy = key.child.table().partition_of.is_some() && !originals.insert(key.original);
-                self.record_parents(key, changes, is_further_copy);
+                self.record_parents(ctx, key, changes, is_further_copy)?;
             }
         }
         if changes.iter().any(|change| change.new.is_some()) {
@@ -84,7 +82,13 @@ impl ReferentialQueue {
     }
 
     /// An action that writes covers all partitions of the child table, so only the first copy of a key queues it.
-    fn record_parents(&mut self, key: &Arc<ForeignKey>, changes: &[Change], is_further_copy: bool) {
+    fn record_parents(
+        &mut self,
+        ctx: &Context,
+        key: &Arc<ForeignKey>,
+        changes: &[Change],
+        is_further_copy: bool,
+    ) -> SqlResult<()> {
         for change in changes {
             let Some(old) = &change.old else { continue };
             // For a key to a partitioned table, a row that moves to another partition is updated and not deleted.
@@ -95,22 +99,18 @@ impl ReferentialQueue {
             }
             let old = key.parent.values(old);
             if !has_null(&old) {
-                let changes = self.changes_of(acting_key(key, new.is_some()), new.is_some());
-                changes.old.push(old);
-                if let Some((keys, new)) = changes.new.as_mut().zip(new) {
-                    keys.push(key.parent.values(new));
-                }
+                let queued = self.keys_of(acting_key(key, new.is_some()), new.is_some());
+                queued.push(ctx, old, new.map(|new| key.parent.values(new)))?;
             }
         }
+        Ok(())
     }
 
-    /// The action to add a changed key to. Updates are never split, because parents may have exchanged their keys.
-    fn changes_of(&mut self, key: &Arc<ForeignKey>, is_update: bool) -> &mut KeyChanges {
+    fn keys_of(&mut self, key: &Arc<ForeignKey>, is_update: bool) -> &mut QueuedKeys {
         let oid = |key: &ForeignKey| if key.writes_children(is_update) { key.original } else { key.descriptor.oid };
-        let is_same = |it: &KeyChanges| oid(&it.key) == oid(key) && it.new.is_some() == is_update;
-        let has_space = |at: &usize| is_update || self.actions[*at].old.len() < COMBINED_DELETES_MAX;
-        let at = self.actions.iter().rposition(is_same).filter(has_space).unwrap_or_else(|| {
-            self.actions.push(KeyChanges { key: key.clone(), old: Vec::new(), new: is_update.then(Vec::new) });
+        let is_same = |it: &QueuedKeys| oid(&it.key) == oid(key) && it.is_update == is_update;
+        let at = self.actions.iter().position(is_same).unwrap_or_else(|| {
+            self.actions.push(QueuedKeys::new(key.clone(), is_update));
             self.actions.len() - 1
         });
         &mut self.actions[at]
@@ -188,14 +188,16 @@ impl AfterQueue {
     /// Runs the actions that are queued now. The rows that they write queue the next round's events.
     pub(in crate::write) async fn run_referential_actions(&mut self, ctx: &Context) -> SqlResult<()> {
         self.foreign_keys.round = self.foreign_keys.round.saturating_add(1);
-        for changes in std::mem::take(&mut self.foreign_keys.actions) {
-            self.foreign_keys.check_for_cycle(ctx, &changes)?;
-            let constraint = changes.key.constraint(changes.key.descriptor.target);
-            if let (ReferentialAction::NoAction, Some(deferred)) = (changes.action(), constraint.deferred_in(ctx)) {
-                deferred.add(ctx, constraint, Work::Parents(changes.old))?;
-            } else {
-                let changed = action::apply(ctx, &changes, self).await?;
-                self.foreign_keys.changed_by_actions.extend(changed);
+        for mut queued in std::mem::take(&mut self.foreign_keys.actions) {
+            while let Some(changes) = queued.next_changes(ctx)? {
+                self.foreign_keys.check_for_cycle(ctx, &changes)?;
+                let constraint = changes.key.constraint(changes.key.descriptor.target);
+                if let (ReferentialAction::NoAction, Some(deferred)) = (changes.action(), constraint.deferred_in(ctx)) {
+                    deferred.add(ctx, constraint, Work::Parents(changes.old))?;
+                } else {
+                    let changed = action::apply(ctx, &changes, self).await?;
+                    self.foreign_keys.changed_by_actions.extend(changed);
+                }
             }
         }
         Ok(())
@@ -231,8 +233,8 @@ impl PendingReferences {
                 _ => return Err(key.missing_parent(ctx, reference)),
             }
         }
-        match children::find(ctx, key, &parent_keys, false).await?.first() {
-            Some(child) => Err(key.missing_parent(ctx, &dangling[child.parent])),
+        match Children::first_parent(ctx, key, &parent_keys).await? {
+            Some(parent) => Err(key.missing_parent(ctx, &dangling[parent])),
             None => Ok(()),
         }
     }

@@ -1,4 +1,4 @@
-//! The old and new rows that queued AFTER triggers will get. They move to temporary files when memory runs out.
+//! Rows that wait for AFTER triggers or a referential action. They move to temporary files when memory runs out.
 
 use catalog::SqlResult;
 use expr::Row;
