@@ -211,3 +211,24 @@ fn statements_and_write_buffers_share_the_memory_of_the_node() {
     ask(&mut large, &format!("begin; declare c no scroll cursor for select s from {} order by s; fetch c", rows(13)));
     assert_eq!(ask(&mut small, &hold(8)).as_deref(), Some("8000000"));
 }
+
+#[test]
+fn a_transaction_with_too_many_locks_fails_and_frees_them() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let node = Node::start(&folder.path().join("node"), &["--lock-memory", "4MiB"]);
+    let mut session = Wire::session(&node.sql);
+    let rows = |count: u32| format!("select count(*) from (select from t order by k limit {count} for update) locked");
+    ask(
+        &mut session,
+        "create table t (k text primary key); insert into t select lpad(g::text, 400, '0') from generate_series(1, 20000) g",
+    );
+
+    ask(&mut session, "begin; savepoint before");
+    assert_eq!(session.query(&rows(20_000)).state(), "53200");
+    ask(&mut session, "rollback to before");
+    assert_eq!(ask(&mut session, &rows(2000)).as_deref(), Some("2000"));
+    ask(&mut session, "commit");
+
+    assert_eq!(session.query("delete from t").state(), "53200");
+    assert_eq!(ask(&mut session, &rows(2000)).as_deref(), Some("2000"));
+}

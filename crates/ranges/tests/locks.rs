@@ -179,3 +179,22 @@ async fn a_blind_insert_waits_only_briefly_for_a_lock() {
     let outcome = timeout(Duration::from_millis(500), client.0.ask(&key, commit)).await.expect("it gives way in time");
     assert_eq!(outcome.unwrap_err(), KvError::GaveWay { key, holder });
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_without_memory_refuses_locks_only_to_large_transactions() {
+    let (cluster, client, _) = three_nodes(1).await;
+    let (large, small) = (client.txn(), client.txn());
+    for number in 0..300 {
+        let key = format!("row {number}");
+        client.put(&key, "1").await.unwrap();
+        client.lock(large, &key, LockMode::Update, BLOCK).await.unwrap();
+    }
+    let mut others = cluster.pinned_memory.charge();
+    others.set(2 << 30);
+    let refused = client.lock(large, "parent", LockMode::Share, BLOCK).await;
+    let Err(KvError::Evaluation { error }) = refused else { panic!("{refused:?}") };
+    assert_eq!(expr::EvalError::decode(&error).unwrap().0.state.as_str(), "53200");
+    client.lock(small, "parent", LockMode::Share, BLOCK).await.unwrap();
+    drop(others);
+    client.lock(large, "parent", LockMode::Share, BLOCK).await.unwrap();
+}

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use env::Knobs;
+use env::{Budget, Knobs, PinnedMemory};
 use keyspace::{Key, NodeId, Span};
 use txn::fake::{self, Fake, Fault, Step};
 use txn::{AheadRows, Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient, TxnOptions};
@@ -214,4 +214,49 @@ async fn a_commit_that_makes_progress_survives_pushes_and_heartbeats() {
     let count = |kind| traffic.iter().filter(|message| message.starts_with(kind)).count();
     assert!(count("Prewrite") >= (1..=KEYS as usize).sum(), "every round was refused: {traffic:?}");
     assert!(count("Heartbeat") >= 5, "{traffic:?}");
+}
+
+async fn lock_absent(txn: &Transaction, numbers: std::ops::Range<u32>) -> txn::TxnResult<()> {
+    let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
+    txn.get(txn.snapshot(), &numbers.map(key).collect::<Vec<_>>(), Some(lock)).await.map(drop)
+}
+
+/// The second range has only the last lock, which is on the last page.
+#[tokio::test(start_paused = true)]
+async fn locks_are_validated_in_pages() {
+    const LOCKS: u32 = 25_000;
+    for (writes, is_lost) in [(false, false), (false, true), (true, false), (true, true)] {
+        let fake = Fake::new(fake::env(), 3, [key(LOCKS - 1)]);
+        let txn = fake.client(NodeId(1)).begin(TxnOptions::default()).await.unwrap();
+        txn.begin_statement().await.unwrap();
+        lock_absent(&txn, 0..LOCKS).await.unwrap();
+        if writes {
+            txn.put(key(LOCKS / 2), Some(value(0)), false).unwrap();
+        }
+        if is_lost {
+            fake.move_leader(&key(LOCKS - 1), NodeId(3), false);
+        }
+        fake.take_traffic();
+        match txn.commit().await {
+            Err(txn::TxnError::Serialization { why: txn::Conflict::LockLost, .. }) if is_lost => {}
+            outcome => assert!(outcome.is_ok() && !is_lost, "{outcome:?}"),
+        }
+        let request = if writes { "Prewrite" } else { "Commit" };
+        assert!(is_lost || fake.take_traffic().iter().filter(|message| message.starts_with(request)).count() > 3);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn beyond_the_limit_only_small_transactions_get_locks() {
+    let budget = Budget::new(16 << 20);
+    let client = fake::cluster(fake::env(), []).with_pinned_memory(PinnedMemory::new(budget.clone(), 100_000));
+    let large = client.begin(TxnOptions::default()).await.unwrap();
+    lock_absent(&large, 10..20_000).await.unwrap();
+    assert!(matches!(lock_absent(&large, 0..1).await, Err(txn::TxnError::OutOfMemory { .. })));
+    assert!(budget.used_bytes() > 100_000);
+
+    let small = client.begin(TxnOptions::default()).await.unwrap();
+    lock_absent(&small, 0..10).await.unwrap();
+    large.commit().await.unwrap();
+    assert_eq!(budget.used_bytes(), 0);
 }

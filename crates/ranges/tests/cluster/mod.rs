@@ -50,6 +50,8 @@ pub struct World {
 }
 
 pub struct Cluster {
+    /// All nodes share it. Its limit is 1 GiB.
+    pub pinned_memory: env::PinnedMemory,
     pub world: Arc<World>,
     nodes: BTreeMap<NodeId, TestNode>,
     knobs: Knobs,
@@ -225,7 +227,8 @@ impl Cluster {
             oracle_down: Default::default(),
             gone: Mutex::default(),
         });
-        let mut cluster = Cluster { world, nodes: BTreeMap::new(), knobs: all, lives: 0, seed };
+        let pinned_memory = env::PinnedMemory::new(env::Budget::new(0), 1 << 30);
+        let mut cluster = Cluster { pinned_memory, world, nodes: BTreeMap::new(), knobs: all, lives: 0, seed };
         for node in 1..=nodes {
             cluster.nodes.insert(NodeId(node), TestNode { disk: MemoryDisk::new(), engine: None, host: None });
             cluster.start(node);
@@ -244,7 +247,7 @@ impl Cluster {
         entry.engine = Some(engine.clone());
         let world = self.world.clone();
         let config = StoreConfig {
-            pinned_memory: env::PinnedMemory::default(),
+            pinned_memory: self.pinned_memory.clone(),
             env: Env::new(host.clone(), self.knobs.clone()),
             node: id,
             engine,

@@ -81,3 +81,12 @@ fn only_the_contended_key_of_a_large_transaction_is_unpacked() {
     assert_eq!(table.release(TxnId(1), None).granted, [WaitId(1)]);
     assert_eq!(table.len(), 1);
 }
+
+#[test]
+fn a_run_is_not_written_over_the_packed_lock_of_another_transaction() {
+    let (mut table, run) =
+        (LockTable::default(), |keys: [u16; 2]| Block::of_monotonic_keys(keys.map(key).iter()).unwrap());
+    assert!(table.acquire_run(TxnId(1), NODE, &run([2, 4]), LockMode::KeyShare));
+    let attempts = [(1, [1, 4]), (2, [1, 4]), (2, [1, 3])];
+    assert_eq!(attempts.map(|(txn, keys)| table.may_write_run(TxnId(txn), &run(keys))), [true, false, true]);
+}
