@@ -12,6 +12,7 @@
 
 use keyspace::encoding::{self, invert};
 
+use crate::columnar::Kind;
 use crate::compare::comparable_text;
 use crate::{Collation, Datum, EnumValue, EvalError, EvalResult, Jsonb, KeyForm, Numeric, SqlType};
 
@@ -43,7 +44,18 @@ pub fn is_sortable(ty: SqlType) -> bool {
 }
 
 /// Appends a value. The error is 0A000 for a type without an order.
+#[inline]
 pub fn put(out: &mut Vec<u8>, value: &Datum, column: &KeyColumn) -> EvalResult<()> {
+    let integer = match value {
+        Datum::Int4(value) if !column.descending => i64::from(*value),
+        Datum::Int8(value) if !column.descending => *value,
+        _ => return put_any(out, value, column),
+    };
+    encoding::put_int(out, integer);
+    Ok(())
+}
+
+fn put_any(out: &mut Vec<u8>, value: &Datum, column: &KeyColumn) -> EvalResult<()> {
     let start = out.len();
     match value {
         Datum::Null => {
@@ -186,6 +198,20 @@ pub fn take(input: &mut &[u8], column: &KeyColumn) -> Option<Datum> {
     let value = take_value(&mut rest, column.ty)?;
     *input = &input[input.len() - rest.len()..];
     Some(value)
+}
+
+/// [`take`] for the commonest keys, without a [`Datum`]. Consumes nothing and returns `None` for any other value.
+#[inline]
+pub(crate) fn take_word(input: &mut &[u8], column: &KeyColumn) -> Option<(Kind, i64)> {
+    let kind = match column.ty.base() {
+        SqlType::INT4 if !column.descending => Kind::Int4,
+        SqlType::INT8 if !column.descending => Kind::Int8,
+        _ => return None,
+    };
+    let mut rest = *input;
+    let word = encoding::take_int(&mut rest).filter(|word| kind == Kind::Int8 || i32::try_from(*word).is_ok())?;
+    *input = rest;
+    Some((kind, word))
 }
 
 fn take_value(input: &mut &[u8], ty: SqlType) -> Option<Datum> {

@@ -10,6 +10,7 @@
 
 use keyspace::encoding;
 
+use crate::columnar::Kind;
 use crate::keys::{self, KeyColumn};
 use crate::stored::{self, Malformed};
 use crate::{CompositeLayout, Datum, Row};
@@ -17,11 +18,13 @@ use crate::{CompositeLayout, Datum, Row};
 const VERSION: u8 = 1;
 
 /// Begins the value of a row; columns follow by [`put_column`], ids ascending.
+#[inline]
 pub fn start(out: &mut Vec<u8>) {
     out.push(VERSION);
 }
 
 /// NULL is stored too: only a column that did not exist when the row was written is absent.
+#[inline]
 pub fn put_column(out: &mut Vec<u8>, id: u32, value: &Datum) {
     stored::put_uint(out, u64::from(id));
     stored::put(out, value);
@@ -52,6 +55,11 @@ pub struct Layout {
 /// Receives the columns of an entry, by their position in the output row.
 pub(crate) trait Fields {
     fn set(&mut self, position: usize, value: Datum);
+
+    #[inline]
+    fn set_word(&mut self, position: usize, kind: Kind, word: i64) {
+        self.set(position, kind.datum(word));
+    }
 
     /// Consumes the [`stored`] value of a column.
     fn take(&mut self, position: usize, input: &mut &[u8]) -> Result<(), Malformed>;
@@ -91,6 +99,7 @@ impl Layout {
         if self.value.is_empty() { Ok(()) } else { self.read_value(value, row) }
     }
 
+    #[inline]
     pub(crate) fn read_value(&self, value: &[u8], row: &mut (impl Fields + ?Sized)) -> Result<(), Malformed> {
         let mut rest = value.strip_prefix(&[VERSION]).ok_or(Malformed)?;
         let mut wanted = &self.value[..];
@@ -116,6 +125,7 @@ impl Layout {
     }
 }
 
+#[inline]
 fn read_key(
     parts: &[(KeyColumn, Option<usize>)],
     mut key: &[u8],
@@ -124,6 +134,10 @@ fn read_key(
     encoding::take_uint(&mut key).ok_or(Malformed)?;
     encoding::take_uint(&mut key).ok_or(Malformed)?;
     for (column, position) in parts {
+        if let Some((kind, word)) = keys::take_word(&mut key, column) {
+            position.iter().for_each(|position| row.set_word(*position, kind, word));
+            continue;
+        }
         let value = keys::take(&mut key, column).ok_or(Malformed)?;
         if let Some(position) = position {
             row.set(*position, value);

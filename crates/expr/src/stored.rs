@@ -8,6 +8,7 @@ mod remap;
 use std::sync::Arc;
 
 pub use self::remap::{OidMap, remap_row};
+use crate::columnar::Kind;
 use crate::{ArrayValue, Datum, EnumValue, EvalError, Interval, Jsonb, Numeric, Oid, SqlType, custom};
 
 /// The bytes are not a valid encoding.
@@ -60,6 +61,34 @@ mod tag {
     pub const NUMERIC_NEG_INFINITY: u8 = 25;
     pub const ENUM: u8 = 26;
     pub const CUSTOM: u8 = 27;
+}
+
+/// [`put`] for the value that a word stands for.
+#[inline]
+pub(crate) fn put_word(out: &mut Vec<u8>, kind: Kind, word: i64) {
+    match kind {
+        Kind::Int4 => put_tagged_int(out, tag::INT4, word),
+        Kind::Int8 => put_tagged_int(out, tag::INT8, word),
+        _ => put(out, &kind.datum(word)),
+    }
+}
+
+/// Takes the next value as a word if it has this kind, and the kind is a common one. Otherwise consumes nothing.
+#[inline]
+pub(crate) fn take_word(input: &mut &[u8], kind: Kind) -> Option<i64> {
+    let (found, mut rest) = input.split_first()?;
+    let word = match (kind, *found) {
+        (Kind::Int4, tag::INT4) | (Kind::Date, tag::DATE) => narrow::<i32>(take_int(&mut rest).ok()?).ok()?.into(),
+        (Kind::Int8, tag::INT8) | (Kind::Timestamp, tag::TIMESTAMP) | (Kind::TimestampTz, tag::TIMESTAMPTZ) => {
+            take_int(&mut rest).ok()?
+        }
+        (Kind::Decimal(scale), tag::NUMERIC) if take_u8(&mut rest).map(u16::from) == Ok(scale) => {
+            take_body(&mut rest).and_then(mantissa).ok()?.try_into().ok()?
+        }
+        _ => return None,
+    };
+    *input = rest;
+    Some(word)
 }
 
 pub fn put(out: &mut Vec<u8>, value: &Datum) {

@@ -16,6 +16,7 @@ const WORD: usize = 4;
 
 type Word = [u8; WORD];
 
+#[inline]
 fn word(number: usize) -> Word {
     u32::try_from(number).expect("a block is smaller than 4 GiB").to_le_bytes()
 }

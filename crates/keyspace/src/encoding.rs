@@ -9,6 +9,7 @@ pub fn put_uint(out: &mut Vec<u8>, value: u64) {
     out.extend_from_slice(&bytes[zeros..]);
 }
 
+#[inline]
 pub fn take_uint(input: &mut &[u8]) -> Option<u64> {
     let (&len, rest) = input.split_first()?;
     let len = usize::from(len);
@@ -25,18 +26,17 @@ pub fn take_uint(input: &mut &[u8]) -> Option<u64> {
 
 /// Zero is `0x80`. `0x80 + n` precedes the `n` bytes of a positive integer, and `0x80 - n` those of a negative one
 /// (two's complement without leading `0xff`). The first byte is in `0x78..=0x88`.
+#[inline]
 pub fn put_int(out: &mut Vec<u8>, value: i64) {
-    if value >= 0 {
-        let zeros = (value.leading_zeros() / 8) as usize;
-        out.push(0x80 + (8 - zeros) as u8);
-        out.extend_from_slice(&value.to_be_bytes()[zeros..]);
-    } else {
-        let ones = (value.leading_ones() / 8) as usize;
-        out.push(0x80 - (8 - ones).max(1) as u8);
-        out.extend_from_slice(&value.to_be_bytes()[ones.min(7)..]);
-    }
+    let len = if value >= 0 { 8 - value.leading_zeros() / 8 } else { (8 - value.leading_ones() / 8).max(1) };
+    out.push(if value >= 0 { 0x80 + len as u8 } else { 0x80 - len as u8 });
+    // A copy of fixed size needs no call.
+    let end = out.len() + len as usize;
+    out.extend_from_slice(&value.wrapping_shl(64 - 8 * len).to_be_bytes());
+    out.truncate(end);
 }
 
+#[inline]
 pub fn take_int(input: &mut &[u8]) -> Option<i64> {
     let (&first, rest) = input.split_first()?;
     let (len, start) = match first {

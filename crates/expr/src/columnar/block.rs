@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::RowIndex;
 use super::column::{Column, ColumnBuilder};
+use super::{Kind, RowIndex};
 use crate::rows::{Fields, Layout};
 use crate::stored::{self, Malformed};
 use crate::{Datum, Row};
@@ -71,6 +71,11 @@ impl Fields for [ColumnBuilder] {
     #[inline]
     fn set(&mut self, position: usize, value: Datum) {
         self[position].push(&value);
+    }
+
+    #[inline]
+    fn set_word(&mut self, position: usize, kind: Kind, word: i64) {
+        self[position].push_word(kind, word);
     }
 
     #[inline]

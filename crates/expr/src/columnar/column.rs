@@ -135,13 +135,15 @@ impl Column {
 
     /// Appends the [`stored`] encoding of a row's value.
     #[inline]
-    pub(crate) fn put(&self, row: RowIndex, out: &mut Vec<u8>) -> Result<(), Malformed> {
+    pub(crate) fn put(&self, row: RowIndex, out: &mut Vec<u8>) {
         match &self.0 {
-            Form::Words { .. } => stored::put(out, &self.get(row)?),
+            Form::Words { nulls: Some(nulls), .. } if nulls[usize::from(row)] => stored::put(out, &Datum::Null),
+            Form::Words { kind, base, offsets, .. } => {
+                stored::put_word(out, *kind, with_offsets!(offsets, |slice| word_at(*base, slice, row)));
+            }
             Form::Dictionary { values, codes } => stored::put(out, &values[usize::from(codes[usize::from(row)])]),
             Form::Encoded(encoded) => out.extend_from_slice(encoded.get(usize::from(row))),
         }
-        Ok(())
     }
 
     /// The distinct values, and for each row the position of its own, if the column has that form.
@@ -192,9 +194,23 @@ impl ColumnBuilder {
         }
     }
 
+    #[inline]
+    pub fn push_word(&mut self, own: Kind, word: i64) {
+        match self {
+            ColumnBuilder::Words { kind, values, .. } if *kind == Some(own) => values.push(word),
+            _ => self.push(&own.datum(word)),
+        }
+    }
+
     /// Consumes one [`stored`] value.
     #[inline]
     pub fn push_stored(&mut self, input: &mut &[u8]) -> Result<(), Malformed> {
+        if let ColumnBuilder::Words { kind: Some(kind), values, .. } = self
+            && let Some(word) = stored::take_word(input, *kind)
+        {
+            values.push(word);
+            return Ok(());
+        }
         let ColumnBuilder::Encoded(encoded) = self else { return stored::take(input).map(|value| self.push(&value)) };
         let whole = *input;
         stored::skip(input)?;

@@ -4,7 +4,6 @@ use super::best::Best;
 use super::groups::Groups;
 use super::{Fragment, Reduction};
 use crate::columnar::{Block, Evaluator, RowIndex};
-use crate::stored::Malformed;
 use crate::{Accumulator, Aggregate, Datum, EvalContext, EvalResult, Expr, NoEnvironment, SortKey, stored};
 
 /// A result ends with the block that brings it to this many values, or to this many bytes of rows.
@@ -61,7 +60,10 @@ impl<'f> Reducer<'f> {
             _ if rows.is_empty() => Ok(()),
             State::Aggregate { keys, calls, groups } => groups.add(keys, calls, eval, rows),
             State::TopN { keys, limit, best } => best.add(keys, *limit, eval, &rows),
-            State::Rows { is_wanted, tuples } => Ok(put_rows(eval.block, &rows, is_wanted, tuples)?),
+            State::Rows { is_wanted, tuples } => {
+                put_rows(eval.block, &rows, is_wanted, tuples);
+                Ok(())
+            }
         }
     }
 
@@ -115,16 +117,15 @@ impl<'f> Reducer<'f> {
     }
 }
 
-fn put_rows(block: &Block, rows: &[RowIndex], is_wanted: &[bool], out: &mut Vec<u8>) -> Result<(), Malformed> {
+fn put_rows(block: &Block, rows: &[RowIndex], is_wanted: &[bool], out: &mut Vec<u8>) {
     for row in rows {
         for (column, is_wanted) in block.columns.iter().zip(is_wanted) {
             match is_wanted {
-                true => column.put(*row, out)?,
+                true => column.put(*row, out),
                 false => stored::put(out, &Datum::Null),
             }
         }
     }
-    Ok(())
 }
 
 fn holds(condition: Option<&Expr>, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<bool> {

@@ -65,7 +65,12 @@ pub(crate) fn apply_length(text: &str, ty: SqlType, explicit: bool) -> EvalResul
         return Ok(Cow::Borrowed(&text[..end]));
     }
     let missing = if ty.oid == SqlType::BPCHAR.oid { length - char_count(text) } else { 0 };
-    Ok(if missing > 0 { Cow::Owned([text, &" ".repeat(missing)].concat()) } else { Cow::Borrowed(text) })
+    if missing == 0 {
+        return Ok(Cow::Borrowed(text));
+    }
+    let mut padded = vec![b' '; text.len() + missing];
+    padded[..text.len()].copy_from_slice(text.as_bytes());
+    Ok(Cow::Owned(String::from_utf8(padded).expect("blanks follow a whole text")))
 }
 
 /// Hexadecimal digits, with an optional hyphen after each group of four and optional braces.

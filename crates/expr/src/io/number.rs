@@ -9,6 +9,9 @@ fn trimmed(text: &str) -> &str {
 }
 
 fn parse_int<T: TryFrom<i64>>(text: &str, type_name: &str) -> EvalResult<T> {
+    if let Ok(Ok(value)) = text.parse::<i64>().map(T::try_from) {
+        return Ok(value);
+    }
     let digits = trimmed(text);
     let unsigned = digits.strip_prefix(['-', '+']).unwrap_or(digits);
     if unsigned.is_empty() || !unsigned.bytes().all(|b| b.is_ascii_digit()) {
