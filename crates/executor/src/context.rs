@@ -37,6 +37,8 @@ pub struct Shared {
     pub transaction_time: i64,
     /// The statement is the first attempt of its whole transaction, which commits right after it.
     pub autocommit: bool,
+    /// The plan is a step of a schema change, so its scans are not likely to be repeated.
+    pub is_schema_change: bool,
     /// The transaction's counter of hidden row ids.
     pub row_ids: Arc<AtomicU64>,
     /// The transaction's queue of deferred events. With `None`, every check runs at the end of the statement.
@@ -70,6 +72,7 @@ impl Context {
             host: shared.host.with_catalog(catalog.clone()),
             snapshot: shared.snapshot.clone(),
             autocommit: false,
+            is_schema_change: true,
             catalog,
             memory: shared.memory.clone(),
             cancel: shared.cancel.clone(),

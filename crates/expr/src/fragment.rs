@@ -32,6 +32,10 @@ const AGGREGATE: u8 = 1;
 const TOP_N: u8 = 2;
 const ROWS: u8 = 3;
 
+/// The byte of a wanted column. A node that does not know the hint takes any byte but zero as wanted.
+const WANTED: u8 = 1;
+const WANTED_ONCE: u8 = 2;
+
 #[derive(Clone, Debug)]
 pub struct Fragment {
     /// Decodes and filters the rows. Its output columns are not used.
@@ -41,6 +45,8 @@ pub struct Fragment {
     /// Of the rows that pass the filter, only these are reduced.
     pub partition: Option<Partition>,
     pub reduction: Reduction,
+    /// A hint, which only [`Reduction::Rows`] carries: the rows are not worth a place in the span cache.
+    pub is_one_off: bool,
 }
 
 /// The expressions are over the row of the program's layout.
@@ -97,7 +103,8 @@ impl Fragment {
             }
             Reduction::Rows { is_wanted } => {
                 out.push(ROWS);
-                out.extend(is_wanted.iter().map(|is_wanted| u8::from(*is_wanted)));
+                let wanted = if self.is_one_off { WANTED_ONCE } else { WANTED };
+                out.extend(is_wanted.iter().map(|is_wanted| if *is_wanted { wanted } else { 0 }));
             }
         }
         for (column, filter) in &self.key_filters {
@@ -117,14 +124,16 @@ impl Fragment {
             partition = Some(Partition { keys, number: take_number(input)?, count: take_number(input)? });
         }
         let program = Program::decode(stored::take_body(input)?)?.ok_or(Malformed)?;
+        let mut is_one_off = false;
         let mut reduction = match take_u8(input)? {
             AGGREGATE => {
                 Reduction::Aggregate { keys: take_list(input, codec::take)?, calls: take_list(input, take_call)? }
             }
             TOP_N => Reduction::TopN { keys: take_list(input, take_sort_key)?, limit: take_number(input)? },
             ROWS => {
-                let flags = (0..program.layout.width).map(|_| Ok(take_u8(input)? != 0));
-                Reduction::Rows { is_wanted: flags.collect::<Result<_, Malformed>>()? }
+                let flags = input.split_off(..program.layout.width).ok_or(Malformed)?;
+                is_one_off = flags.contains(&WANTED_ONCE);
+                Reduction::Rows { is_wanted: flags.iter().map(|flag| *flag != 0).collect() }
             }
             _ => return Err(Malformed),
         };
@@ -142,7 +151,7 @@ impl Fragment {
         {
             return Err(Malformed);
         }
-        Ok(Some(Fragment { program, key_filters, partition, reduction }))
+        Ok(Some(Fragment { program, key_filters, partition, reduction, is_one_off }))
     }
 }
 

@@ -153,7 +153,7 @@ fn fragment(filter: Option<Expr>, reduction: Reduction) -> Fragment {
     let layout = Layout { value, width: COLUMNS.len(), ..Layout::default() };
     let (output, params, settings) = (Vec::new(), Vec::new(), Settings::default());
     let program = Program { layout, filter, output, params, statement_time: 0, transaction_time: 0, settings };
-    Fragment { program, key_filters: Vec::new(), partition: None, reduction }
+    Fragment { program, key_filters: Vec::new(), partition: None, reduction, is_one_off: false }
 }
 
 /// The tuples of a fragment that has been sent to a range, with their aggregates finished.
@@ -253,4 +253,14 @@ fn a_key_filter_passes_its_keys_and_few_others() {
         assert!(keys.iter().all(|key| passed.contains(&Some(*key))), "step {step}");
         assert!(passed.len() < keys.len() + 30, "step {step}: {} rows passed", passed.len());
     }
+}
+
+#[test]
+fn the_one_off_hint_changes_only_bytes_that_any_node_reads_as_true() {
+    let plain = fragment(None, Reduction::Rows { is_wanted: (0..COLUMNS.len()).map(|at| at % 2 == 1).collect() });
+    let encoded = [false, true].map(|is_one_off| Fragment { is_one_off, ..plain.clone() }.encode());
+    assert_eq!(encoded.each_ref().map(|bytes| Fragment::decode(bytes).unwrap().unwrap().is_one_off), [false, true]);
+    let [plain, mut hinted] = encoded;
+    hinted.iter_mut().rev().take(COLUMNS.len()).for_each(|flag| *flag = u8::from(*flag != 0));
+    assert_eq!(hinted, plain);
 }

@@ -43,6 +43,7 @@ impl RunFinder {
     }
 
     /// The scan of `scanned` has met a key that is not known to be deleted.
+    #[inline]
     pub fn note_row(&mut self, scanned: &Span, direction: Direction) {
         if self.keys >= RUN_KEYS_MIN {
             self.push_run(scanned, direction, false);

@@ -49,6 +49,7 @@ pub fn put_version(
 }
 
 /// Appends a version in its stored form.
+#[inline]
 pub fn append_version(stored: &mut Vec<u8>, writer: TxnId, value: Option<&[u8]>, changes_key: bool) {
     let deleted = if value.is_none() { DELETED } else { 0 };
     stored.push(FORMAT);
@@ -99,6 +100,7 @@ pub fn suffix_timestamp(suffix: [u8; SUFFIX_LEN]) -> Timestamp {
     Timestamp(!u64::from_be_bytes(suffix))
 }
 
+#[inline]
 pub fn split_data_key(data_key: &[u8]) -> Result<(&[u8], Timestamp)> {
     match data_key.split_last_chunk::<SUFFIX_LEN>() {
         Some((key, suffix)) if !key.is_empty() => Ok((key, suffix_timestamp(*suffix))),
@@ -107,7 +109,21 @@ pub fn split_data_key(data_key: &[u8]) -> Result<(&[u8], Timestamp)> {
 }
 
 /// The head; the value is what follows [`HEADER_LEN`] bytes.
+#[inline]
 pub fn decode_head(at: Timestamp, stored: &[u8]) -> Result<VersionHead> {
+    // Scans spend most of their steps on this case.
+    if let Some(&[FORMAT, flags @ (0 | CHANGES_KEY), ref writer @ ..]) = stored.first_chunk::<HEADER_LEN>() {
+        return Ok(VersionHead {
+            at,
+            writer: TxnId(u64::from_be_bytes(*writer)),
+            deleted: false,
+            changes_key: flags != 0,
+        });
+    }
+    decode_any_head(at, stored)
+}
+
+fn decode_any_head(at: Timestamp, stored: &[u8]) -> Result<VersionHead> {
     let mut reader = Reader::new("a version", stored);
     reader.expect_version(FORMAT)?;
     let flags = reader.flags(DELETED | CHANGES_KEY)?;

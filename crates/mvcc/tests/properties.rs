@@ -7,7 +7,7 @@ use bytes::Bytes;
 use keyspace::{Key, Span, Timestamp, TxnId};
 use mvcc::{Cursor, Direction, Error, Intent, Limits, Record, Visit};
 use proptest::prelude::*;
-use storage::{Batch, CachedEngine, Durability, Engine, Family, Latest, MemoryDisk, MemoryEngine};
+use storage::{Batch, CachedEngine, Durability, Engine, Family, Latest, MemoryDisk, MemoryEngine, OneOff, Snapshot};
 
 /// By key, then by timestamp; `None` is a deletion.
 type Model = BTreeMap<Key, BTreeMap<u64, Option<u8>>>;
@@ -84,13 +84,13 @@ proptest! {
     #[test]
     fn cached_scans_agree_with_the_model(
         histories in prop::collection::vec(history(), 1..6),
-        scans in prop::collection::vec((bound(), bound(), 0..42_u64, 0..9_u64, any::<bool>()), 1..8),
+        scans in prop::collection::vec((bound(), bound(), 0..42_u64, 0..9_u64, any::<[bool; 2]>()), 1..12),
     ) {
         let in_part = |part: usize, key: &Key| Key::from([&[part as u8 + 1], &key[..]].concat());
         let parts = histories.iter().enumerate();
         let model: Model = parts.flat_map(|(part, it)| it.iter().map(move |(key, it)| (in_part(part, key), it.clone()))).collect();
         let engine = CachedEngine::new(Arc::new(engine_of(&model)), 1 << 20, 0);
-        for (start, end, at, rows, is_forward) in scans {
+        for (start, end, at, rows, [is_forward, is_one_off]) in scans {
             let bound = |part, key: &Key| if key.is_empty() { Key::from(&[part as u8 + 1][..]) } else { in_part(part, key) };
             let span = Span::new(bound(0, &start), bound(histories.len() - 1, &end));
             let (mut found, mut rest) = (Vec::new(), Some(span.clone()));
@@ -101,7 +101,11 @@ proptest! {
                     Ok::<_, Error>(Visit::Take { bytes: 1 })
                 };
                 let limits = Limits { rows, bytes: 0 };
-                rest = mvcc::scan(&Latest::new(&engine), &left, Timestamp(at), direction, limits, visit).unwrap();
+                let (latest, cache) = (Latest::new(&engine), engine.span_cache().unwrap());
+                let view: &dyn Snapshot = if is_one_off { &OneOff(&latest) } else { &latest };
+                let cached_bytes = cache.bytes();
+                rest = mvcc::scan(view, &left, Timestamp(at), direction, limits, visit).unwrap();
+                prop_assert!(!(is_one_off && is_forward) || cache.bytes() == cached_bytes);
             }
             prop_assert_eq!(found, visible(&model, &span, at));
         }

@@ -33,7 +33,8 @@ pub fn fragment_over(
     for expr in reduction.exprs_mut() {
         *expr = self_contained(expr, layout, ctx)?;
     }
-    Some(Fragment { program: program_over(filter, layout, ctx)?, key_filters: Vec::new(), partition: None, reduction })
+    let (program, is_one_off) = (program_over(filter, layout, ctx)?, ctx.shared.is_schema_change);
+    Some(Fragment { program, key_filters: Vec::new(), partition: None, reduction, is_one_off })
 }
 
 pub fn program_over(filter: Option<&Expr>, layout: &Layout, ctx: &Context) -> Option<Program> {

@@ -1,6 +1,6 @@
 //! A scan of the engine's entries. A key with many versions costs a few steps and then a seek.
 
-use keyspace::{Span, Timestamp, TxnId};
+use keyspace::{Span, Timestamp, TxnId, compare_keys};
 use storage::{Family, Iter, SUFFIX_LEN, Snapshot, after_entries, entries_end};
 
 use super::{Direction, Row, Step};
@@ -50,6 +50,7 @@ impl<'s> Scan<'s> {
         Ok(None)
     }
 
+    #[inline]
     fn next(&mut self) -> Result<Option<Row<'_>>> {
         let found = match self.direction {
             Direction::Forward => self.advance()?,
@@ -66,6 +67,7 @@ impl<'s> Scan<'s> {
     }
 
     /// `is_deleted`: the newest version of the current key is the deletion in `head`.
+    #[inline]
     fn note_key(&mut self, is_deleted: bool) {
         if is_deleted {
             self.finder.note_deleted(&self.key, self.head.at);
@@ -74,6 +76,7 @@ impl<'s> Scan<'s> {
         }
     }
 
+    #[inline]
     fn advance(&mut self) -> Result<bool> {
         if self.started {
             self.skip_key()?;
@@ -84,13 +87,13 @@ impl<'s> Scan<'s> {
         let mut has_skipped_versions = false;
         while self.iter.valid() {
             let (key, at) = split_data_key(self.iter.key())?;
-            if key >= &self.span.end[..] {
+            if compare_keys(key, &self.span.end).is_ge() {
                 return Ok(false);
             }
             let is_newest = !std::mem::take(&mut has_skipped_versions) || key != self.key;
             self.key.clear();
             self.key.extend_from_slice(key);
-            if self.key[..] < self.span.start[..] {
+            if compare_keys(key, &self.span.start).is_lt() {
                 self.skip_key()?;
             } else if at > self.at {
                 self.note_key(false);
@@ -109,10 +112,11 @@ impl<'s> Scan<'s> {
     }
 
     /// Past all versions of the current key.
+    #[inline]
     fn skip_key(&mut self) -> Result<()> {
         for _ in 0..STEPS_MAX {
             self.iter.next()?;
-            if !self.iter.valid() || split_data_key(self.iter.key())?.0 != self.key {
+            if !self.iter.valid() || compare_keys(split_data_key(self.iter.key())?.0, &self.key).is_ne() {
                 return Ok(());
             }
         }

@@ -18,7 +18,7 @@ pub(super) enum End {
     Reached,
     /// The visitor has returned this.
     Stopped(Span),
-    /// This part of the span is left to the engine, because there is no cache or too many rows are too new.
+    /// This part of the span is left to the engine, because it is not to be cached or too many rows are too new.
     Declined(Span),
 }
 
@@ -34,6 +34,9 @@ pub(super) fn scan<E: From<Error>>(
     let (is_forward, mut left) = (direction == Direction::Forward, span.clone());
     let (mut steps, mut seeks) = (0, 0);
     while !left.is_empty() {
+        if is_forward && leaves.declines(&left.start) {
+            return Ok(End::Declined(left));
+        }
         let leaf = if is_forward { leaves.at(&left.start) } else { leaves.below(&left.end) }?;
         let mut positions = leaf.within(&left);
         while let Some(position) = if is_forward { positions.next() } else { positions.next_back() } {

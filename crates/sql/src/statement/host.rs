@@ -49,6 +49,7 @@ pub fn executor_context(
         }),
         statement_time: cx.started_at,
         transaction_time,
+        is_schema_change: false,
         autocommit: cx.placement.is_alone && !explicit && cx.session.transaction().retries.aborted.1 == 0,
         row_ids: open.row_ids.clone(),
         deferred: Some(deferred).filter(|_| !cx.session.is_restricted()),

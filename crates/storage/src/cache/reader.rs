@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use keyspace::{Key, Span};
+use keyspace::{Key, Span, compare_keys};
 
 use super::leaf::{LEAF_BYTES, Leaf, Newest};
 use super::leaves::{Leaves, Load};
@@ -28,11 +28,27 @@ pub struct LeafReader<'l> {
     scratch: Leaf,
     /// True if a loaded leaf could not be cached.
     pub(super) was_refused: bool,
+    /// See [`OneOff`](crate::OneOff).
+    pub(crate) is_one_off: bool,
 }
 
 impl<'l> LeafReader<'l> {
     pub(crate) fn new(cache: &'l SpanCache, latest: &'l Latest<'l>, span: &'l Span) -> LeafReader<'l> {
-        LeafReader { cache, latest, span, iter: None, position: None, scratch: Leaf::default(), was_refused: false }
+        LeafReader {
+            cache,
+            latest,
+            span,
+            iter: None,
+            position: None,
+            scratch: Leaf::default(),
+            was_refused: false,
+            is_one_off: false,
+        }
+    }
+
+    /// True if a scan should read the engine from `key` on, and not load the leaf that is missing there.
+    pub fn declines(&self, key: &[u8]) -> bool {
+        self.is_one_off && self.cache.leaves().end_of(key).is_none()
     }
 
     /// The leaf that contains `key`, which must be in the span.
@@ -128,10 +144,10 @@ impl<'l> LeafReader<'l> {
         let mut passed = Vec::new();
         while iter.valid() {
             let entry = newest(iter)?;
-            if entry.key >= end {
+            if compare_keys(entry.key, end).is_ge() {
                 break;
             }
-            if entry.key >= start {
+            if compare_keys(entry.key, start).is_ge() {
                 if scratch.data_bytes() > 0 && scratch.data_bytes() + entry.bytes() > bytes_max {
                     self.position = Some(entry.key.into());
                     break;
@@ -168,7 +184,9 @@ fn newest<'i>(iter: &'i dyn Iter) -> Result<Newest<'i>> {
 fn skip_versions(iter: &mut dyn Iter, key: &[u8]) -> Result<()> {
     for _ in 0..STEPS_MAX {
         iter.next()?;
-        if !iter.valid() || iter.key().split_last_chunk::<SUFFIX_LEN>().is_none_or(|(next, _)| next != key) {
+        if !iter.valid()
+            || iter.key().split_last_chunk::<SUFFIX_LEN>().is_none_or(|(next, _)| compare_keys(next, key).is_ne())
+        {
             return Ok(());
         }
     }

@@ -98,7 +98,15 @@ pub fn database_options(options: &RocksOptions) -> Options {
 
 pub fn family_descriptors(options: &RocksOptions, format: Format) -> Vec<ColumnFamilyDescriptor> {
     let cache = Cache::new_hyper_clock_cache(options.cache_bytes, 0);
-    let describe = |family| ColumnFamilyDescriptor::new(family_name(family), family_options(family, options, &cache));
+    let describe = |family| {
+        let mut cf = family_options(family, options, &cache);
+        if matches!(family, Family::Data | Family::Intents) {
+            // The space of a dropped table or of resolved intents is freed only when compaction reaches it. In a span
+            // without writes, no compaction would run otherwise.
+            cf.add_compact_on_deletion_collector_factory(DELETIONS_WINDOW, DELETIONS_IN_WINDOW, 0.0);
+        }
+        ColumnFamilyDescriptor::new(family_name(family), cf)
+    };
     let mut families = Vec::from(Family::ALL.map(describe));
     // The default family has one small entry, which says how much of the log the other families include.
     let mut default = common_options(options);
@@ -173,11 +181,6 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
         cf.set_blob_compression_type(DBCompressionType::Lz4);
         // The deletions of resolved runs are too few to cause the compaction that frees their blobs.
         cf.set_level_zero_file_num_compaction_trigger(1);
-    }
-    if matches!(family, Family::Data | Family::Intents) {
-        // The space of a dropped table or of resolved intents is freed only when compaction reaches it. In a span
-        // without writes, no compaction would run otherwise.
-        cf.add_compact_on_deletion_collector_factory(DELETIONS_WINDOW, DELETIONS_IN_WINDOW, 0.0);
     }
     cf.set_block_based_table_factory(&table);
     cf

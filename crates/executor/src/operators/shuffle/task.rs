@@ -90,6 +90,7 @@ async fn context(workers: &Workers, read: DelegatedRead, program: &Program, memo
         statement_time: program.statement_time,
         transaction_time: program.transaction_time,
         autocommit: false,
+        is_schema_change: false,
         row_ids: Arc::default(),
         deferred: None,
         formats: Arc::default(),

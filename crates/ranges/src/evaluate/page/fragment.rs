@@ -10,6 +10,7 @@ use keyspace::{Key, Span, Timestamp};
 use mvcc::{Direction, Limits, Row, Visit};
 use rpc::range::{KeyValue, ReadResult, ScanOp};
 use rpc::{KvError, KvResult};
+use storage::{OneOff, Snapshot};
 
 use super::{
     Failure, Page, ROW_OVERHEAD, VISITED_BYTES_MAX, direction, evaluation_error, rest_of, row_bytes, scan_occupied,
@@ -56,7 +57,7 @@ impl Page<'_> {
         }
         let mut unread = Unread { span: span.clone(), direction: direction(scan), from_intents: from_intents.into() };
         let mut reducer = Reducer::new(fragment).map_err(evaluation_error)?;
-        self.add_blocks(&mut unread, &fragment.program.layout, &mut reducer)?;
+        self.add_blocks(&mut unread, fragment, &mut reducer)?;
         let result = reducer.finish().map_err(evaluation_error)?;
         let row = result.map(|value| KeyValue { key: span.start.clone(), value: value.into(), at: self.read.at });
         self.bytes += row.as_ref().map_or(0, row_bytes);
@@ -64,7 +65,9 @@ impl Page<'_> {
         Ok(ReadResult { rows: row.into_iter().collect(), resume: rest_of(scan, span, rest) })
     }
 
-    fn add_blocks(&self, unread: &mut Unread, layout: &Layout, reducer: &mut Reducer<'_>) -> KvResult<()> {
+    fn add_blocks(&self, unread: &mut Unread, fragment: &Fragment, reducer: &mut Reducer<'_>) -> KvResult<()> {
+        let layout = &fragment.program.layout;
+        let snapshot: &dyn Snapshot = if fragment.is_one_off { &OneOff(self.snapshot) } else { self.snapshot };
         let (shared, is_unchanged) = (self.request.shared, |span: &Span, at| self.is_unchanged(span, at));
         let cache = CacheReader {
             cache: &shared.column_cache,
@@ -89,7 +92,7 @@ impl Page<'_> {
                 }
                 Lookup::Miss { next_start } => {
                     let mut new = NewBlock::new(layout, shared.env.knobs().scan_page_rows, next_start);
-                    let span = self.fill_block(&mut new, unread)?;
+                    let span = self.fill_block(snapshot, &mut new, unread)?;
                     bytes += new.bytes;
                     let is_small = new.is_small();
                     let block = new.builder.finish().map_err(|error| evaluation_error(error.into()))?;
@@ -114,19 +117,24 @@ impl Page<'_> {
     }
 
     /// Moves the first rows of `unread` to `block`, and returns their span.
-    fn fill_block(&self, block: &mut NewBlock<'_>, unread: &mut Unread) -> KvResult<Span> {
+    fn fill_block(&self, snapshot: &dyn Snapshot, block: &mut NewBlock<'_>, unread: &mut Unread) -> KvResult<Span> {
         let (is_reverse, from_intents) = (unread.direction == Direction::Reverse, &mut unread.from_intents);
-        let mut boundary = None;
+        let (mut boundary, has_intents) = (None, !self.intents.visible.is_empty());
         let visit = |row: Row<'_>| {
-            let is_earlier = |key: &[u8]| key == row.key || (key < row.key) != is_reverse;
-            boundary = block.take_intents(from_intents, is_earlier)?;
-            if boundary.is_none() && !self.intents.visible.contains_key(row.key) {
-                boundary = block.push(row.key, row.value)?;
+            if has_intents {
+                boundary = block.take_intents(from_intents, |key| key == row.key || (key < row.key) != is_reverse)?;
+                if boundary.is_some() {
+                    return Ok(Visit::StopBefore);
+                } else if self.intents.visible.contains_key(row.key) {
+                    return Ok(Visit::Drop);
+                }
             }
-            Ok(if boundary.is_some() { Visit::StopBefore } else { Visit::Drop })
+            let Some(end) = block.push(row.key, row.value)? else { return Ok(Visit::Drop) };
+            boundary = Some(end);
+            Ok(Visit::StopBefore)
         };
         let (at, limits) = (self.read.at, Limits::default());
-        scan_occupied(&self.empty, self.snapshot, &unread.span, at, unread.direction, limits, visit)?;
+        scan_occupied(&self.empty, snapshot, &unread.span, at, unread.direction, limits, visit)?;
         if boundary.is_none() {
             boundary = block.take_intents(from_intents, |_| true).map_err(|failure| failure.0)?;
         }
@@ -150,6 +158,7 @@ impl<'l> NewBlock<'l> {
     }
 
     /// Adds a row, or returns the key before which the block ends.
+    #[inline]
     fn push(&mut self, key: &[u8], value: &[u8]) -> Result<Option<Key>, Failure> {
         if let Some(next_start) = self.next_start.take_if(|start| start[..] <= *key) {
             if !self.is_small() {
