@@ -60,6 +60,18 @@ impl Batch {
         (0..self.len).map(|index| self.row(index))
     }
 
+    /// Moves each column to the position of `sources` that names it, which only one may. The other columns are NULL.
+    pub fn rearrange(mut self, sources: &[Option<usize>]) -> Batch {
+        let (width, mut values) = (sources.len(), Vec::new());
+        values.resize_with(self.len * width, Datum::default);
+        for (to, from) in sources.iter().enumerate().filter_map(|(to, from)| Some((to, (*from)?))) {
+            for row in 0..self.len {
+                std::mem::swap(&mut values[row * width + to], &mut self.values[row * self.width + from]);
+            }
+        }
+        Batch { values, width, len: self.len }
+    }
+
     /// Moves the values of a row out, and leaves NULLs.
     pub fn take_row(&mut self, index: usize) -> impl Iterator<Item = Datum> {
         self.values[index * self.width..][..self.width].iter_mut().map(std::mem::take)
@@ -118,9 +130,14 @@ impl Batch {
         if other.width == 0 {
             return self;
         }
-        let mut zipped = Batch::with_capacity(self.len, self.width + other.width);
-        (0..self.len).for_each(|index| zipped.push(self.take_row(index).chain(other.take_row(index))));
-        zipped
+        let (width, mut values) = (self.width + other.width, Vec::new());
+        values.resize_with(self.len * width, Datum::default);
+        for (index, row) in values.chunks_exact_mut(width).enumerate() {
+            let (left, right) = row.split_at_mut(self.width);
+            left.swap_with_slice(&mut self.values[index * self.width..][..self.width]);
+            right.swap_with_slice(&mut other.values[index * other.width..][..other.width]);
+        }
+        Batch { values, width, len: self.len }
     }
 
     /// A copy of some columns.

@@ -8,13 +8,16 @@ use rpc::range::{RangeBody, RangeReply, ReadOp, ReadResult, ScanOp};
 use crate::read::unexpected;
 use crate::route::Sent;
 use crate::transaction::Core;
-use crate::{Snapshot, Transaction, TxnError, TxnResult};
+use crate::{CommandId, Snapshot, Transaction, TxnError, TxnResult};
 
 /// A transaction locks the keys that it inserts until it holds this many locks.
 const LOCKS_MAX: usize = 1000;
 
 /// The limit while a savepoint exists. A duplicate that only the commit finds cannot be undone by a rollback to it.
 const LOCKS_MAX_IN_SAVEPOINT: usize = 250_000;
+
+/// From this many keys on, the write buffer is first asked about their whole span.
+const SPAN_CHECK_KEYS_MIN: usize = 64;
 
 /// The most vacant spans that are remembered.
 const VACANCIES_MAX: usize = 32;
@@ -81,9 +84,12 @@ impl Transaction {
             let state = core.state.lock();
             let limit = if state.boundaries.savepoints.is_empty() { LOCKS_MAX } else { LOCKS_MAX_IN_SAVEPOINT };
             let is_large = state.locks.len() + keys.len() > limit;
+            // In a sorted load, all keys are above the buffered ones.
+            let span = || Span::new(keys[0].into(), Key::from(keys[keys.len() - 1]).successor());
+            let may_be_buffered = keys.len() < SPAN_CHECK_KEYS_MIN || state.buffer.may_show(&span(), CommandId::MAX);
             for key in keys {
                 let is_owned = state.owned.contains(key);
-                if !is_owned && !is_large || state.buffer.writes(key)? {
+                if !is_owned && !is_large || may_be_buffered && state.buffer.writes(key)? {
                     return Ok(false);
                 }
                 if !is_owned && !state.locks.vacancies.contains(key, state.stamp.at) {

@@ -34,6 +34,19 @@ pub fn input_column(exprs: &[Expr], position: usize) -> Option<usize> {
     if let Some(Expr::Column { index, .. }) = exprs.get(position) { Some(*index) } else { None }
 }
 
+/// The argument of [`Batch::rearrange`], if the expressions are distinct columns and NULLs.
+fn moved_columns(exprs: &[Expr]) -> Option<Vec<Option<usize>>> {
+    let mut sources = Vec::new();
+    for expr in exprs {
+        sources.push(match expr {
+            Expr::Column { index, .. } if !sources.contains(&Some(*index)) => Some(*index),
+            Expr::Const { value, .. } if value.is_null() => None,
+            _ => return None,
+        });
+    }
+    Some(sources)
+}
+
 impl Operator for Project {
     fn restrict(&mut self, column: usize, filter: &KeyFilter) {
         if let Some(column) = input_column(self.projection.exprs(), column) {
@@ -49,6 +62,11 @@ impl Operator for Project {
             let exprs = self.projection.exprs();
             if exprs.len() == input.width() && (0..exprs.len()).all(|at| input_column(exprs, at) == Some(at)) {
                 return Ok(input.non_empty());
+            }
+            if input.len() > exprs.len()
+                && let Some(sources) = moved_columns(exprs)
+            {
+                return Ok(Some(input.rearrange(&sources)));
             }
             let mut output = Batch::default();
             let outcome = self.projection.apply(ctx, &input, &mut output).await;

@@ -102,6 +102,7 @@ impl IndexFormat {
     }
 
     /// Whether the index key of an index row is unique without the primary key.
+    #[inline]
     pub fn identifies(&self, row: &[Datum]) -> bool {
         self.unique && !self.has_distinct_null(row)
     }
@@ -114,6 +115,7 @@ impl IndexFormat {
     }
 
     /// Appends [`IndexFormat::key_of`].
+    #[inline]
     pub fn put_key(&self, out: &mut Vec<u8>, row: &[Datum]) -> SqlResult<()> {
         out.extend_from_slice(&self.prefix);
         let after_prefix = out.len();
@@ -126,6 +128,7 @@ impl IndexFormat {
     }
 
     /// Inserts the shard number at `at`. The rest of `out` must be the whole index key.
+    #[inline]
     fn put_shard(&self, out: &mut Vec<u8>, at: usize) {
         let Some(shards) = self.shards else { return };
         let shard = shard_of(&out[at..], shards);
@@ -211,6 +214,7 @@ impl IndexFormat {
     }
 
     /// Appends [`IndexFormat::value_of`].
+    #[inline]
     pub fn put_value(&self, out: &mut Vec<u8>, row: &[Datum]) {
         rows::start(out);
         for (id, position) in &self.value {

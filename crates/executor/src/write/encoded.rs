@@ -7,6 +7,7 @@ use expr::Datum;
 use keyspace::PackedWrite;
 
 use super::index::Entry;
+use crate::Batch;
 use crate::row_format::IndexFormat;
 
 /// Where a key or a value is in the buffer.
@@ -45,12 +46,14 @@ impl Encoded {
         self.0.len() - bytes.len()..self.0.len()
     }
 
+    #[inline]
     pub fn add_key(&mut self, format: &IndexFormat, index_row: &[Datum]) -> SqlResult<Extent> {
         let start = self.0.len();
         format.put_key(&mut self.0, index_row)?;
         Ok(start..self.0.len())
     }
 
+    #[inline]
     pub fn add_value(&mut self, format: &IndexFormat, index_row: &[Datum]) -> Extent {
         let start = self.0.len();
         format.put_value(&mut self.0, index_row);
@@ -58,9 +61,19 @@ impl Encoded {
     }
 
     /// Adds the entry of an index row.
+    #[inline]
     pub fn add_row(&mut self, format: &IndexFormat, index_row: &[Datum]) -> SqlResult<EncodedEntry> {
         let key = self.add_key(format, index_row)?;
         Ok(EncodedEntry { key, value: self.add_value(format, index_row), is_unique: format.identifies(index_row) })
+    }
+
+    /// Adds the entries of index rows, and appends them to `entries`.
+    pub fn add_rows(&mut self, format: &IndexFormat, rows: &Batch, entries: &mut Vec<EncodedEntry>) -> SqlResult<()> {
+        entries.reserve(rows.len());
+        for row in rows.iter() {
+            entries.push(self.add_row(format, row)?);
+        }
+        Ok(())
     }
 
     pub fn add_entry(&mut self, entry: &Entry) -> EncodedEntry {

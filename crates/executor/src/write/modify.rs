@@ -62,6 +62,7 @@ impl Operator for Modify {
                     modification.count += batch.len() as u64;
                     continue;
                 }
+                let Some(batch) = modification.insert_directly(ctx, batch).await? else { continue };
                 let rows = self.input.lock(ctx, &modification.writer.root, batch).await?;
                 if let Some(returned) = modification.process(ctx, rows).await?.non_empty() {
                     return Ok(Some(returned));
@@ -114,8 +115,22 @@ impl Modification {
     }
 
     /// Inserts rows that have the layout of the node's input.
-    pub async fn write(&mut self, ctx: &Context, rows: Vec<Row>) -> SqlResult<()> {
+    pub async fn write(&mut self, ctx: &Context, rows: Batch) -> SqlResult<()> {
+        let Some(rows) = self.insert_directly(ctx, rows).await? else { return Ok(()) };
         self.process(ctx, rows.into_iter().map(InputRow::from).collect()).await.map(drop)
+    }
+
+    /// Returns the rows if they need the whole pipeline.
+    async fn insert_directly(&mut self, ctx: &Context, rows: Batch) -> SqlResult<Option<Batch>> {
+        if !direct::may_insert(&self.node, &self.writer, &rows) {
+            return Ok(Some(rows));
+        }
+        let count = rows.len() as u64;
+        let declined = Box::pin(direct::try_insert(ctx, &self.writer, rows)).await?;
+        if declined.is_none() {
+            self.count += count;
+        }
+        Ok(declined)
     }
 
     /// Runs the AFTER events, unless other parts of the statement share them. Returns the number of changed rows.

@@ -133,6 +133,16 @@ impl WritePlan {
         self.format.is_some()
     }
 
+    /// True if nothing is evaluated for a new row before it is stored.
+    #[inline]
+    pub(super) fn stores_rows_as_given(&self) -> bool {
+        self.stores_rows()
+            && !self.is_row_at_a_time
+            && self.parent.is_none()
+            && self.generated.is_empty()
+            && self.checks.is_empty()
+    }
+
     /// Panics for a view or a partitioned table.
     pub fn format(&self) -> &Arc<TableFormat> {
         self.format.as_ref().expect("rows were routed to a table that stores them")

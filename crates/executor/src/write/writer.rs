@@ -90,11 +90,7 @@ impl Writer {
     #[inline]
     pub fn prepare_plain(&self, ctx: &Context, change: &mut Change) -> bool {
         let plan = &*change.plan;
-        let is_plain = plan.stores_rows()
-            && !plan.is_row_at_a_time
-            && plan.parent.is_none()
-            && plan.generated.is_empty()
-            && plan.checks.is_empty()
+        let is_plain = plan.stores_rows_as_given()
             && change.new.as_ref().is_none_or(|row| plan.not_null.iter().all(|position| !row[*position].is_null()));
         if is_plain {
             assign_row_id(ctx, change);

@@ -29,7 +29,8 @@ pub(super) struct Run {
     blocks: Vec<Closed>,
     /// The block after the others, which still grows.
     open: BlockBuilder,
-    last_key: Vec<u8>,
+    /// The last key of `blocks`.
+    last_closed_key: Key,
     keys: usize,
     file: Option<Box<dyn ScratchFile>>,
     /// How many blocks, from the first, are in the file.
@@ -59,7 +60,7 @@ impl Run {
         Run {
             blocks: Vec::new(),
             open: BlockBuilder::default(),
-            last_key: Vec::new(),
+            last_closed_key: Key::MIN,
             keys: 0,
             file: None,
             spilled: 0,
@@ -89,7 +90,6 @@ impl Run {
                     (self.first_command.min(command), self.last_command.max(command));
             }
         });
-        key.clone_into(&mut self.last_key);
         self.keys += 1;
         if let Some(filter) = &mut self.filter {
             filter.add(key);
@@ -102,6 +102,7 @@ impl Run {
     fn close_block(&mut self, next: BlockBuilder) {
         let Some(block) = std::mem::replace(&mut self.open, next).finish() else { return };
         let first_key = block.first_key();
+        self.last_closed_key = block.last_key();
         self.block_bytes += size_of::<Closed>() + first_key.len() + block.bytes().len();
         self.blocks.push(Closed { first_key, location: Location::Memory(block) });
     }
@@ -136,8 +137,9 @@ impl Run {
         Ok(())
     }
 
+    #[inline]
     pub fn last_key(&self) -> &[u8] {
-        &self.last_key
+        self.open.last_key().unwrap_or_else(|| &self.last_closed_key)
     }
 
     pub fn overlaps(&self, span: &Span) -> bool {

@@ -19,11 +19,19 @@ pub(super) struct Tail {
     pub run: Run,
 }
 
+impl Tail {
+    /// The prefix is too short for a call of `memcmp`.
+    #[inline]
+    fn covers(&self, key: &[u8]) -> bool {
+        key.len() >= self.prefix.len() && self.prefix.iter().zip(key).all(|(own, other)| own == other)
+    }
+}
+
 impl Buffer {
     /// Returns false unless the key is above all of its index in memory, and was appended to a tail.
     #[inline]
     pub(super) fn append(&mut self, key: &[u8], write: PackedWrite<'_>, command: CommandId, author: CommandId) -> bool {
-        let tail = match self.tails.iter().position(|tail| key.starts_with(&tail.prefix)) {
+        let tail = match self.tails.iter().position(|tail| tail.covers(key)) {
             Some(tail) if compare_keys(self.tails[tail].run.last_key(), key).is_lt() => tail,
             None if self.begin_tail(key) => self.tails.len() - 1,
             _ => return false,
@@ -55,6 +63,6 @@ impl Buffer {
     /// True if the map cannot have the key, because it would be appended.
     #[inline]
     pub(super) fn is_beyond_tail(&self, key: &[u8]) -> bool {
-        self.tails.iter().any(|tail| key.starts_with(&tail.prefix) && tail.run.last_key() < key)
+        self.tails.iter().any(|tail| tail.covers(key) && tail.run.last_key() < key)
     }
 }

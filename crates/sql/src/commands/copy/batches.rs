@@ -4,14 +4,12 @@
 //! after the batches that precede it, as if parsing and writing took turns.
 
 use std::collections::VecDeque;
-use std::mem::take;
+use std::mem::{replace, take};
 use std::ops::RangeInclusive;
 
-use bytes::Bytes;
 use catalog::{SqlError, SqlResult};
 use env::{BoxFuture, Env};
-use executor::BATCH_ROWS;
-use expr::Row;
+use executor::{BATCH_ROWS, Batch};
 use futures::future::{poll_immediate, ready};
 
 use super::rows::RowReader;
@@ -29,7 +27,7 @@ const PIECE_VALUES: usize = 32 << 10;
 
 pub(super) struct ParsedLines {
     /// The fields of each line.
-    pub rows: Vec<Row>,
+    pub rows: Batch,
     pub numbers: RangeInclusive<u64>,
 }
 
@@ -52,7 +50,7 @@ impl<'a> Batches<'a> {
             received: Vec::new(),
             end: None,
             state: State::NeedsData,
-            rows: Vec::new(),
+            rows: Batch::default(),
             bytes: 0,
             first_line: 1,
             parsed: Vec::new(),
@@ -92,8 +90,8 @@ impl<'a> Batches<'a> {
             match if may_wait { Some(message.await) } else { poll_immediate(message).await } {
                 Some(Ok(Some(data))) => {
                     self.bytes_received += data.len() as u64;
-                    bytes += data.len() + size_of::<Bytes>();
-                    parser.received.push(data);
+                    bytes += data.len() + size_of_val(&data);
+                    parser.received.extend_from_slice(&data);
                 }
                 Some(end) => parser.end = Some(end.map(drop)),
                 None => break,
@@ -111,13 +109,13 @@ enum State {
 struct Parser {
     reader: RowReader,
     scope: EvalScope,
-    /// The messages that the reader has not seen yet.
-    received: Vec<Bytes>,
+    /// The data that the reader has not seen yet. Some clients send a message for each line.
+    received: Vec<u8>,
     /// How the client has ended its data.
     end: Option<SqlResult<()>>,
     state: State,
     /// The batch that is being filled, the bytes that were read for it, and its first line.
-    rows: Vec<Row>,
+    rows: Batch,
     bytes: usize,
     first_line: u64,
     parsed: Vec<ParsedLines>,
@@ -130,16 +128,16 @@ impl Parser {
     }
 
     fn parse_piece(&mut self) -> SqlResult<State> {
-        for data in self.received.drain(..) {
-            self.bytes += data.len();
-            self.reader.feed(&data)?;
+        if !self.received.is_empty() {
+            self.bytes += self.received.len();
+            self.reader.feed(&take(&mut self.received))?;
         }
         if matches!((&self.state, &self.end), (State::NeedsData, Some(Ok(())))) {
             self.reader.finish()?;
         }
         let mut values = 0;
         while self.fill_batch()? {
-            values += BATCH_ROWS * self.rows[0].len().max(1);
+            values += BATCH_ROWS * self.rows.width().max(1);
             self.close_batch();
             if values >= PIECE_VALUES {
                 return Ok(State::Paused);
@@ -156,8 +154,9 @@ impl Parser {
     fn fill_batch(&mut self) -> SqlResult<bool> {
         let eval = self.scope.eval();
         while self.rows.len() < BATCH_ROWS {
-            let Some(fields) = self.reader.next(&eval)? else { return Ok(false) };
-            self.rows.push(fields);
+            if !self.reader.next(&eval, &mut self.rows)? {
+                return Ok(false);
+            }
         }
         Ok(true)
     }
@@ -165,6 +164,7 @@ impl Parser {
     fn close_batch(&mut self) {
         let numbers = self.first_line..=self.reader.line();
         (self.first_line, self.bytes) = (numbers.end() + 1, 0);
-        self.parsed.push(ParsedLines { rows: take(&mut self.rows), numbers });
+        let next = Batch::with_capacity(self.rows.len(), self.rows.width());
+        self.parsed.push(ParsedLines { rows: replace(&mut self.rows, next), numbers });
     }
 }

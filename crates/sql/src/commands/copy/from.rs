@@ -7,7 +7,7 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use expr::{Oid, Row, SqlType};
+use expr::{Datum, Oid, SqlType};
 
 use super::batches::{Batches, ParsedLines};
 use super::columns::{Column, copied_columns};
@@ -20,7 +20,7 @@ use crate::statement::{Prepared, Request, ResultWriter, StatementContext};
 use crate::statement::{execution, snapshot, transaction};
 use catalog::{Catalog, RelationKind, SqlError, SqlResult, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use executor::write::{Modification, Subplans};
-use executor::{Context, PlanRef, Scope};
+use executor::{Batch, Context, PlanRef, Scope};
 use planner::plan::Node;
 use syntax::ast::{
     Alias, AssignTarget, CopyFormat, CopySource, CopyStatement, Expr, ExprKind, Insert, ObjectName, QueryBody, Select,
@@ -172,51 +172,50 @@ impl Input {
     }
 
     /// Leaves out the lines that the WHERE clause rejects.
-    async fn rows_of(&mut self, mut lines: Vec<Row>) -> SqlResult<Vec<Row>> {
+    async fn rows_of(&mut self, lines: Batch) -> SqlResult<Batch> {
         match self.exprs.clone() {
-            Some(exprs) => self.compute(&exprs, &mut lines).await.map(|()| lines),
+            Some(exprs) => self.compute(&exprs, lines).await,
             None => self.run_plan(lines).await,
         }
     }
 
     /// Replaces the fields of each line by the values of `exprs`.
-    async fn compute(&mut self, exprs: &[expr::Expr], lines: &mut [Row]) -> SqlResult<()> {
+    async fn compute(&mut self, exprs: &[expr::Expr], mut lines: Batch) -> SqlResult<Batch> {
         let is_field = |(position, expr): (usize, &expr::Expr)| matches!(expr, expr::Expr::Param { index, .. } if *index == position);
-        if lines[0].len() == exprs.len() && exprs.iter().enumerate().all(is_field) {
-            return Ok(());
+        if lines.width() == exprs.len() && exprs.iter().enumerate().all(is_field) {
+            return Ok(lines);
         }
         let may_wait = exprs.iter().any(executor::may_wait);
         if may_wait {
             self.ctx.shared.host.expect_evaluations(&mut exprs.iter(), lines.len(), &self.ctx.eval());
         }
-        for line in lines {
-            self.bind(line);
+        let mut out = Batch::with_capacity(lines.len(), exprs.len());
+        for line in 0..lines.len() {
+            self.bind(lines.take_row(line));
             if may_wait {
-                *line = self.ctx.compute(exprs, &[]).await?;
+                out.push(self.ctx.compute(exprs, &[]).await?);
                 continue;
             }
             let eval = self.ctx.eval();
-            for expr in exprs {
-                line.push(expr.eval(&[], &eval)?);
-            }
+            out.try_push(exprs.iter().map(|expr| expr.eval(&[], &eval)))?;
         }
-        Ok(())
+        Ok(out)
     }
 
-    async fn run_plan(&mut self, lines: Vec<Row>) -> SqlResult<Vec<Row>> {
-        let mut out = Vec::with_capacity(lines.len());
-        for mut line in lines {
-            self.bind(&mut line);
+    async fn run_plan(&mut self, mut lines: Batch) -> SqlResult<Batch> {
+        let mut out = Batch::default();
+        for line in 0..lines.len() {
+            self.bind(lines.take_row(line));
             let mut root = executor::open(&self.plan, &Scope::default())?;
             while let Some(rows) = root.next(&self.ctx).await? {
-                out.extend(rows);
+                out.append(rows);
             }
         }
         Ok(out)
     }
 
     /// Moves the fields of a line to the parameters.
-    fn bind(&mut self, line: &mut Row) {
-        self.ctx.params.iter_mut().zip(line.drain(..)).for_each(|(slot, value)| *slot = value);
+    fn bind(&mut self, line: impl Iterator<Item = Datum>) {
+        self.ctx.params.iter_mut().zip(line).for_each(|(slot, value)| *slot = value);
     }
 }

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use executor::Batch;
 use expr::encoding::utf8_text;
-use expr::{Datum, EvalContext, Row};
+use expr::{Datum, EvalContext};
 
 use super::columns::Column;
 use super::csv::Forced;
@@ -61,25 +62,25 @@ impl RowReader {
         self.parser.line
     }
 
-    /// The values of the next row; `None` until more is fed, and after the last.
-    pub fn next(&mut self, eval: &EvalContext<'_>) -> SqlResult<Option<Row>> {
+    /// Appends the next row. Returns false until more is fed, and after the last.
+    pub fn next(&mut self, eval: &EvalContext<'_>, rows: &mut Batch) -> SqlResult<bool> {
         let parser = &mut self.parser;
         match &mut self.source {
             Source::Binary(reader) => {
                 if reader.next(parser.columns.len(), &mut parser.fields)? {
-                    return parser.binary_row(eval).map(Some);
+                    return parser.binary_row(eval, rows).map(|()| true);
                 }
                 if self.is_complete {
                     reader.end()?;
                 }
-                Ok(None)
+                Ok(false)
             }
             Source::Lines(lines) => loop {
                 let (line, number) = match lines.next() {
                     Ok(Some(line)) => line,
                     // Empty input has an empty header.
                     Ok(None) if self.is_complete && self.awaits_header => (&[][..], 1),
-                    Ok(None) => return Ok(None),
+                    Ok(None) => return Ok(false),
                     Err(error) => {
                         parser.line = lines.number();
                         return Err(parser.in_context(error, String::new()));
@@ -87,7 +88,7 @@ impl RowReader {
                 };
                 parser.line = number;
                 if !std::mem::take(&mut self.awaits_header) {
-                    return parser.text_row(line, eval).map(Some);
+                    return parser.text_row(line, eval, rows).map(|()| true);
                 }
                 if parser.options.header == CopyHeader::Match {
                     let checked = parser
@@ -122,40 +123,35 @@ impl RowParser {
         Ok(())
     }
 
-    fn text_row(&mut self, line: &[u8], eval: &EvalContext<'_>) -> SqlResult<Row> {
+    fn text_row(&mut self, line: &[u8], eval: &EvalContext<'_>, rows: &mut Batch) -> SqlResult<()> {
         self.split(line).map_err(|error| self.in_line(error, line))?;
         if self.fields.len() > self.columns.len() {
             return Err(self.in_line(bad_format("extra data after last expected column"), line));
         }
+        // One validation of all fields is cheaper than one of each.
+        let all = utf8_text(&self.fields.bytes).unwrap_or_default();
         let value = |(at, column): (usize, &Column)| {
             if at == self.fields.len() {
                 return Err(self.in_line(bad_format(format!("missing data for column \"{}\"", column.name)), line));
             }
-            let Some(bytes) = self.fields.get(at) else { return Ok(Datum::Null) };
-            let value = utf8_text(bytes).and_then(|text| Datum::parse(text, column.ty, eval));
+            let Some((start, end)) = self.fields.bounds[at] else { return Ok(Datum::Null) };
+            let bytes = &self.fields.bytes[start..end];
+            let text = all.get(start..end).map_or_else(|| utf8_text(bytes), Ok);
+            let value = text.and_then(|text| Datum::parse(text, column.ty, eval));
             value.map_err(|error| {
                 self.in_context(error.into(), format!(", column {}: \"{}\"", column.name, shown(bytes)))
             })
         };
-        self.row_of(value)
+        rows.try_push(self.columns.iter().enumerate().map(value))
     }
 
-    /// The row has room for a hidden row id.
-    fn row_of(&self, value: impl Fn((usize, &Column)) -> SqlResult<Datum>) -> SqlResult<Row> {
-        let mut row = Vec::with_capacity(self.columns.len() + 1);
-        for column in self.columns.iter().enumerate() {
-            row.push(value(column)?);
-        }
-        Ok(row)
-    }
-
-    fn binary_row(&mut self, eval: &EvalContext<'_>) -> SqlResult<Row> {
+    fn binary_row(&mut self, eval: &EvalContext<'_>, rows: &mut Batch) -> SqlResult<()> {
         self.line += 1;
         let value = |(at, column): (usize, &Column)| {
             let value = self.fields.get(at).map_or(Ok(Datum::Null), |bytes| Datum::from_binary(bytes, column.ty, eval));
             value.map_err(|error| self.in_context(error.into(), format!(", column {}", column.name)))
         };
-        self.row_of(value)
+        rows.try_push(self.columns.iter().enumerate().map(value))
     }
 
     fn in_line(&self, error: SqlError, line: &[u8]) -> SqlError {
