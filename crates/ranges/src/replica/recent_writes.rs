@@ -1,15 +1,15 @@
 //! The last versions that a leader has applied, which let it refresh a short transaction's reads without scanning the engine
 //! (protocol.md, rule 14).
 //!
-//! The list has every version of the range above its *horizon*. A new leader's horizon is its low-water mark, since a
-//! version above that timestamp is applied after it was fetched. Evicting a version raises the horizon to its timestamp.
-//! Of sorted runs it has only the spans, so a bulk load leaves it useful for the other tables of the range.
+//! The list has every version of the range above its *horizon*, except in its *gaps*. A new leader's horizon is its low-water
+//! mark, since a version above that timestamp is applied after it was fetched. Evicted versions and sorted runs widen the gap
+//! of their index, so a busy table leaves the list useful for the other tables of the range.
 //!
 //! While a change stream follows the range, the list also keeps the versions that the stream has not read yet (rule 41).
 
 use std::collections::VecDeque;
 
-use keyspace::{Key, Span, Timestamp, index_prefix};
+use keyspace::{Key, Span, Timestamp, compare_keys, index_prefix};
 use mvcc::VersionHead;
 use parking_lot::RwLock;
 use smallvec::SmallVec;
@@ -20,8 +20,8 @@ const CAPACITY: usize = 1024;
 /// Beyond this many entries a commit seeks its keys in the engine instead.
 const VISITED_MAX: usize = 256;
 
-/// The most indexes whose sorted runs are remembered.
-const RUNS_MAX: usize = 8;
+/// Beyond this many gaps, the oldest is dropped and raises the horizon.
+const GAPS_MAX: usize = 16;
 
 /// A stream that is more versions behind than this has to scan the range.
 const FOLLOWED_CAPACITY: usize = 1 << 16;
@@ -36,13 +36,22 @@ pub struct RecentWrites(RwLock<State>);
 struct State {
     /// In the order in which they were applied.
     writes: VecDeque<Write>,
-    /// The highest timestamp of a version that may be missing.
+    /// The highest timestamp of a version that may be missing anywhere.
     horizon: Timestamp,
     /// False until the horizon covers the versions of earlier leaders.
     is_complete: bool,
-    /// Spans in which versions up to a timestamp are missing.
-    runs: VecDeque<(Span, Timestamp)>,
+    gaps: Vec<Gap>,
     streams: Vec<Stream>,
+}
+
+/// The keys from `first` to `last`, whose versions up to `at` may be missing.
+#[derive(Debug)]
+struct Gap {
+    /// The prefix of the index of `first`; empty if it has none.
+    index: Key,
+    first: Key,
+    last: Key,
+    at: Timestamp,
 }
 
 /// A change stream that follows the range, with the interval that it requested last.
@@ -56,13 +65,34 @@ struct Stream {
 impl State {
     /// The versions above `from`. `None` if some are missing in `spans`, or if more than `limit` entries would have to be searched.
     fn above(&self, from: Timestamp, spans: &[Span], limit: usize) -> Option<impl Iterator<Item = &Write> + use<'_>> {
-        if self.runs.iter().any(|(run, at)| *at > from && spans.iter().any(|span| span.overlaps(run))) {
+        let is_in_spans = |gap: &Gap| spans.iter().any(|span| span.start <= gap.last && gap.first < span.end);
+        if self.gaps.iter().any(|gap| gap.at > from && is_in_spans(gap)) {
             return None;
         }
         let beyond_limit = self.writes.len().checked_sub(limit + 1).map(|position| self.writes[position].highest);
         let is_known = self.is_complete && from >= self.horizon.max(beyond_limit.unwrap_or_default());
         let candidates = self.writes.iter().rev().take_while(move |write| write.highest > from);
         is_known.then_some(candidates.filter(move |write| write.head.at > from))
+    }
+
+    fn add_gap(&mut self, first: &[u8], last: &[u8], at: Timestamp) {
+        let index = Key::from(index_prefix(first).unwrap_or_default());
+        if let Some(gap) = self.gaps.iter_mut().find(|gap| gap.index == index) {
+            if compare_keys(first, &gap.first).is_lt() {
+                gap.first = first.into();
+            }
+            if compare_keys(last, &gap.last).is_gt() {
+                gap.last = last.into();
+            }
+            gap.at = gap.at.max(at);
+            return;
+        }
+        if self.gaps.len() == GAPS_MAX
+            && let Some(oldest) = (0..GAPS_MAX).min_by_key(|gap| self.gaps[*gap].at)
+        {
+            self.horizon = self.horizon.max(self.gaps.swap_remove(oldest).at);
+        }
+        self.gaps.push(Gap { index, first: first.into(), last: last.into(), at });
     }
 
     /// Evicts versions until at most `kept` are left, unless a stream still needs them.
@@ -74,7 +104,7 @@ impl State {
             let Some(evicted) = self.writes.pop_front_if(|oldest| is_full || oldest.head.at <= read_by_all) else {
                 break;
             };
-            self.horizon = self.horizon.max(evicted.head.at);
+            self.add_gap(&evicted.key, &evicted.key, evicted.head.at);
         }
         if self.writes.len() <= CAPACITY && self.writes.capacity() > 8 * CAPACITY {
             self.writes.shrink_to(CAPACITY);
@@ -101,19 +131,7 @@ impl RecentWrites {
 
     /// Records that `span` has gained a sorted run of versions.
     pub fn note_run(&self, span: Span, at: Timestamp) {
-        let state = &mut *self.0.write();
-        let index = index_prefix(&span.start);
-        if let Some((known, highest)) = state.runs.iter_mut().find(|(known, _)| index_prefix(&known.start) == index) {
-            *known = Span::new(span.start.min(known.start.clone()), span.end.max(known.end.clone()));
-            *highest = at.max(*highest);
-            return;
-        }
-        if state.runs.len() == RUNS_MAX
-            && let Some((_, evicted)) = state.runs.pop_front()
-        {
-            state.horizon = state.horizon.max(evicted);
-        }
-        state.runs.push_back((span, at));
+        self.0.write().add_gap(&span.start, &span.end, at);
     }
 
     /// Starts to answer. All versions that were not recorded must be at or below `horizon`.
@@ -131,8 +149,9 @@ impl RecentWrites {
     /// Frees the memory by evicting everything.
     pub fn collapse(&self) {
         let state = &mut *self.0.write();
-        let highest = std::mem::take(&mut state.writes).back().map(|last| last.highest);
-        state.horizon = state.horizon.max(highest.unwrap_or_default());
+        for Write { key, head, .. } in std::mem::take(&mut state.writes) {
+            state.add_gap(&key, &key, head.at);
+        }
     }
 
     /// Stops answering, because this replica no longer leads.
@@ -240,6 +259,24 @@ mod tests {
         assert!(!recent.visit_above(Timestamp(20), |_, _| {}));
         recent.note_run(Span::new("a".into(), "c".into()), Timestamp(35));
         assert_eq!((change(&recent, 34, 40), change(&recent, 35, 40)), (None, Some(None)));
+    }
+
+    #[test]
+    fn evicted_versions_hide_only_their_part_of_an_index() {
+        let (recent, key) =
+            (RecentWrites::default(), |index: u8, row: char| format!("\x01t\x01{}{row}", char::from(index)));
+        let is_known = |index, row, from| {
+            let span = Span::point(key(index, row).as_str().into());
+            recent.changed_in(&[span], Timestamp(from), Timestamp::MAX).is_some()
+        };
+        recent.begin(Timestamp(10));
+        [('c', 20), ('d', 22), ('b', 21)].into_iter().for_each(|(row, at)| note(&recent, &key(1, row), at));
+        (0..2 * CAPACITY).for_each(|_| note(&recent, &key(3, 'a'), 30));
+        assert_eq!(['a', 'b', 'c', 'd', 'e'].map(|row| is_known(1, row, 21)), [true, false, false, false, true]);
+        assert!(is_known(1, 'd', 22) && is_known(2, 'a', 10));
+        (4..3 + GAPS_MAX as u8).for_each(|index| note(&recent, &key(index, 'a'), 40));
+        recent.collapse();
+        assert_eq!([21, 22].map(|from| is_known(1, 'd', from)), [false, true], "the horizon covers a dropped gap");
     }
 
     #[test]
