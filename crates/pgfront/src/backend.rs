@@ -71,6 +71,13 @@ pub(crate) fn copy_out_response(out: &mut BytesMut, format: CopyFormat, columns:
     put(out, &CopyOutResponse::new(binary.into(), columns as i16, vec![binary.into(); columns]));
 }
 
+/// Encoded here, because `pgwire` would need an owned buffer for each row.
+pub(crate) fn copy_data(out: &mut BytesMut, row: &[u8]) {
+    out.put_u8(b'd');
+    out.put_i32(i32::try_from(size_of::<i32>() + row.len()).expect("messages stay below PostgreSQL's limit of 1 GiB"));
+    out.extend_from_slice(row);
+}
+
 pub(crate) fn error(out: &mut BytesMut, error: &SqlError) {
     let severity = match error.0.severity {
         Severity::Error => "ERROR",

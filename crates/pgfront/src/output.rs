@@ -3,7 +3,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use env::BoxFuture;
 use expr::{EvalContext, Row};
-use pgwire::messages::copy::{CopyData, CopyDone};
+use pgwire::messages::copy::CopyDone;
 use pgwire::messages::data::DataRow;
 use pgwire::messages::extendedquery::PortalSuspended;
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse};
@@ -211,9 +211,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
 
     fn copy_out_all<'a>(&'a mut self, data: &'a [u8], ends: &'a [usize]) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
-            let (data, mut start) = (Bytes::copy_from_slice(data), 0);
+            let mut start = 0;
             for end in ends {
-                backend::put(&mut self.buffer, &CopyData::new(data.slice(start..*end)));
+                backend::copy_data(&mut self.buffer, &data[start..*end]);
                 start = *end;
             }
             self.write_if_large().await

@@ -194,8 +194,13 @@ impl Writer<'_> {
                 out.extend_from_slice(&self.options.null);
                 continue;
             }
-            form.clear();
-            value.to_text_bytes(field.ty, eval, form);
+            let form = if let Datum::Text(text) = value {
+                text.as_bytes()
+            } else {
+                form.clear();
+                value.to_text_bytes(field.ty, eval, form);
+                &form[..]
+            };
             match self.options.format {
                 CopyFormat::Csv => csv::put(out, form, self.options, self.force[at], self.fields.len() == 1),
                 _ => text::put(out, form, self.options.delimiter),
