@@ -183,7 +183,7 @@ async fn a_blind_insert_waits_only_briefly_for_a_lock() {
 #[tokio::test(start_paused = true)]
 async fn a_leader_without_memory_refuses_locks_only_to_large_transactions() {
     let (cluster, client, _) = three_nodes(1).await;
-    let (large, small) = (client.txn(), client.txn());
+    let (large, small) = (client.0.txn(), client.0.txn());
     for number in 0..300 {
         let key = format!("row {number}");
         client.put(&key, "1").await.unwrap();

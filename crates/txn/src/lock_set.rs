@@ -77,22 +77,26 @@ const ASKED_MAX: usize = 64;
 /// The most locks that one request lists.
 const KEPT_MAX: usize = 10_000;
 
-/// The locks that a rollback to a savepoint changes, in key order.
+/// The locks that a rollback to a savepoint changes, each with the mode that is left.
 #[derive(Debug, Default)]
-pub(crate) struct Undone {
-    /// Keys to unlock.
-    pub released: Vec<Key>,
-    /// Keys to keep locked in a weaker mode.
-    pub weakened: Vec<(Key, LockMode)>,
-}
+pub(crate) struct Undone(PackedMap<Option<LockMode>>);
 
 impl Undone {
+    /// The keys to unlock, in order.
+    pub fn released(&self) -> impl Iterator<Item = Key> + Send {
+        self.0.with_values(Option::is_none).map(|(key, _)| key.into())
+    }
+
+    /// The keys to keep locked in a weaker mode, in order.
+    pub fn weakened(&self) -> impl Iterator<Item = (Key, LockMode)> + Send {
+        self.0.with_values(Option::is_some).filter_map(|(key, mode)| Some((key.into(), (*mode)?)))
+    }
+
     /// Notes what becomes of a lock without the grants made at or after `from`.
     fn add(&mut self, key: &[u8], grants: &[Grant], from: CommandId) {
-        match grants.iter().filter(|grant| grant.since < from).map(|grant| grant.mode).reduce(LockMode::with) {
-            None => self.released.push(key.into()),
-            left if left == strongest(grants) => {}
-            Some(left) => self.weakened.push((key.into(), left)),
+        let left = grants.iter().filter(|grant| grant.since < from).map(|grant| grant.mode).reduce(LockMode::with);
+        if left != strongest(grants) {
+            self.0.insert(key, &left);
         }
     }
 }
@@ -300,8 +304,6 @@ impl LockSet {
             affected.for_each(|(key, grants)| undone.add(key, grants, from));
             self.packed.retain_values(keep_earlier);
         }
-        undone.released.sort_unstable();
-        undone.weakened.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         undone
     }
 

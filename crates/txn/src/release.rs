@@ -7,9 +7,29 @@ use keyspace::{Key, Span, TxnId};
 use rpc::range::{KeepLocksRequest, LockMode, RangeBody, ReleaseLocksRequest};
 
 use crate::client::Client;
+use crate::lock_set::Undone;
 use crate::route::Shardable;
 use crate::transaction::Core;
 use crate::{TxnError, TxnResult};
+
+/// The most keys in one request of a rollback.
+const PAGE_KEYS_MAX: usize = 4096;
+
+/// Releases and downgrades locks after a rollback to a savepoint.
+pub(crate) async fn undone(client: &Client, txn: TxnId, undone: &Undone) -> TxnResult<()> {
+    let (mut released, mut weakened) = (undone.released(), undone.weakened());
+    while let Some(page) = next_page(&mut released) {
+        keys(client, txn, page).await?;
+    }
+    while let Some(page) = next_page(&mut weakened) {
+        weaken(client, txn, page).await?;
+    }
+    Ok(())
+}
+
+fn next_page<T>(items: &mut impl Iterator<Item = T>) -> Option<Vec<T>> {
+    Some(Vec::from_iter(items.take(PAGE_KEYS_MAX))).filter(|page| !page.is_empty())
+}
 
 /// Releases `keys`, which are in key order.
 pub(crate) async fn keys(client: &Client, txn: TxnId, keys: Vec<Key>) -> TxnResult<()> {
@@ -23,7 +43,7 @@ pub(crate) async fn keys(client: &Client, txn: TxnId, keys: Vec<Key>) -> TxnResu
 }
 
 /// Downgrades the locks on `keys`, which are in key order, to the given modes.
-pub(crate) async fn weaken(client: &Client, txn: TxnId, keys: Vec<(Key, LockMode)>) -> TxnResult<()> {
+async fn weaken(client: &Client, txn: TxnId, keys: Vec<(Key, LockMode)>) -> TxnResult<()> {
     let request = |keys: &[(Key, LockMode)]| {
         RangeBody::ReleaseLocks(ReleaseLocksRequest { txn, keys: Some(Vec::new()), weaken: keys.to_vec() })
     };

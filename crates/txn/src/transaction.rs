@@ -486,8 +486,7 @@ impl Transaction {
             if let Some((within, known)) = unanswered {
                 release::others(&self.core.client, self.core.id, round, within, known).await?;
             }
-            release::keys(&self.core.client, self.core.id, undone.released).await?;
-            release::weaken(&self.core.client, self.core.id, undone.weakened).await
+            release::undone(&self.core.client, self.core.id, &undone).await
         })
     }
 

@@ -260,3 +260,15 @@ async fn beyond_the_limit_only_small_transactions_get_locks() {
     large.commit().await.unwrap();
     assert_eq!(budget.used_bytes(), 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_releases_locks_in_pages() {
+    let fake = Fake::new(fake::env(), 1, []);
+    let txn = fake.client(NodeId(1)).begin(TxnOptions::default()).await.unwrap();
+    lock_absent(&txn, 0..1).await.unwrap();
+    let (savepoint, before) = (txn.savepoint(), fake.describe());
+    lock_absent(&txn, 0..10_000).await.unwrap();
+    fake.take_traffic();
+    txn.rollback_to(savepoint).await.unwrap();
+    assert_eq!((fake.take_traffic().len(), fake.describe()), (3, before));
+}

@@ -29,7 +29,7 @@ proptest! {
                 1 => [&mut packed, &mut single].into_iter().for_each(|locks| locks.forget(&keys[0])),
                 2 | 3 => {
                     let (left, right) = (packed.undo(earlier), single.undo(earlier));
-                    prop_assert_eq!((left.released, left.weakened), (right.released, right.weakened));
+                    prop_assert!(left.released().eq(right.released()) && left.weakened().eq(right.weakened()));
                 }
                 _ => {
                     let (mode, seen, table) = (MODES[mode], Timestamp(step), LockTableId(if operation == 4 { 2 } else { 1 }));
