@@ -16,7 +16,8 @@ pub use self::block::{BLOCK_ROWS_MAX, Block, BlockBuilder, ColumnSource};
 pub use self::column::Column;
 pub(crate) use self::evaluator::Evaluator;
 pub(crate) use self::vector::Vector;
-pub(crate) use self::words::{Kind, Words};
+pub(crate) use self::words::Words;
+pub(crate) use crate::word::Kind;
 
 /// The position of a row in its block.
 pub(crate) type RowIndex = u16;

@@ -12,8 +12,8 @@
 
 use keyspace::encoding::{self, invert};
 
-use crate::columnar::Kind;
 use crate::compare::comparable_text;
+use crate::word::Kind;
 use crate::{Collation, Datum, EnumValue, EvalError, EvalResult, Jsonb, KeyForm, Numeric, SqlType};
 
 /// One column of a key.

@@ -55,6 +55,7 @@ mod table;
 mod tree;
 pub mod types;
 mod unaccent;
+mod word;
 
 pub use accumulate::Accumulator;
 pub use builtin::aggregates::AggregateKind;

@@ -10,9 +10,9 @@
 
 use keyspace::encoding;
 
-use crate::columnar::Kind;
 use crate::keys::{self, KeyColumn};
 use crate::stored::{self, Malformed};
+use crate::word::Kind;
 use crate::{CompositeLayout, Datum, Row};
 
 const VERSION: u8 = 1;

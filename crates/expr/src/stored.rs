@@ -8,7 +8,7 @@ mod remap;
 use std::sync::Arc;
 
 pub use self::remap::{OidMap, remap_row};
-use crate::columnar::Kind;
+use crate::word::Kind;
 use crate::{ArrayValue, Datum, EnumValue, EvalError, Interval, Jsonb, Numeric, Oid, SqlType, custom};
 
 /// The bytes are not a valid encoding.
