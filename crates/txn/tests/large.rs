@@ -235,6 +235,9 @@ async fn locks_are_validated_in_pages() {
         }
         if is_lost {
             fake.move_leader(&key(LOCKS - 1), NodeId(3), false);
+            let other = fake.client(NodeId(2)).begin(TxnOptions::default()).await.unwrap();
+            other.put(key(LOCKS - 1), Some(value(1)), false).unwrap();
+            other.commit().await.unwrap();
         }
         fake.take_traffic();
         match txn.commit().await {
