@@ -101,8 +101,8 @@ fn many_ranges() -> Vec<Key> {
 /// Ends each of our own files, on a new connection: whatever the file did, rows, indexes and constraints must agree.
 const EPILOGUE: &str = "connection epilogue\nstatement ok\nCHECK TABLE\n";
 
-/// The fake cluster has no sorted runs, and takes minutes over this script. The tests of `cairn` run it on a real node.
-const NEEDS_REAL_RANGES: &str = "bulk_writes.slt";
+/// The fake cluster has no sorted runs, and takes minutes over these scripts. The tests of `cairn` run them on a real node.
+const NEEDS_REAL_RANGES: [&str; 3] = ["bulk_writes.slt", "large_inserts.slt", "spilling_foreign_keys.slt"];
 
 fn run_file(path: &Path, split_keys: Vec<Key>, epilogue: &str) -> Result<(), String> {
     block_on(async {
@@ -139,7 +139,8 @@ fn scripts_hold() {
     let given = std::env::var_os("CAIRN_SLT").map(PathBuf::from);
     let is_own = given.is_none();
     let mut failures = Vec::new();
-    for path in scripts(&given.unwrap_or(own)).into_iter().filter(|path| !path.ends_with(NEEDS_REAL_RANGES)) {
+    let suits_fake = |path: &PathBuf| !NEEDS_REAL_RANGES.iter().any(|name| path.ends_with(name));
+    for path in scripts(&given.unwrap_or(own)).into_iter().filter(suits_fake) {
         let shapes = if is_own { vec![Vec::new(), many_ranges()] } else { vec![Vec::new()] };
         for split_keys in shapes {
             let ranges = split_keys.len() + 1;
