@@ -37,6 +37,8 @@ pub struct Transfers {
     /// When the rate limit allows the next chunk of any snapshot.
     next_turn: Arc<Mutex<Mono>>,
     active: BTreeMap<u64, mpsc::UnboundedSender<Option<u64>>>,
+    /// The transfer to each replica for which raft waits. One from an earlier term may still be active beside it.
+    awaited: BTreeMap<(RangeId, ReplicaId), u64>,
 }
 
 impl Transfers {
@@ -71,6 +73,12 @@ impl Transfers {
         self.finish(id);
         self.allow_snapshots(replicas);
         tracing::info!(%range, %to, arrived, "a snapshot has been sent");
+        // A newer transfer makes the receiver decline this one. If raft heard of that, it would start a third, which would
+        // end the second, and so on.
+        if self.awaited.get(&(range, to)) != Some(&id) {
+            return;
+        }
+        self.awaited.remove(&(range, to));
         if let Some(peer) = replicas.touch(range) {
             peer.consensus.report_snapshot(to, arrived);
             if !arrived {
@@ -109,6 +117,7 @@ impl Transfers {
         self.active.insert(id, acknowledge);
         let (range, to, next_turn) =
             (head.identity.descriptor.id, (node, head.identity.replica), self.next_turn.clone());
+        self.awaited.insert((range, to.1), id);
         tracing::info!(%range, to = %to.1, index = head.index, "sending a snapshot");
         let transfer = Transfer {
             shared: shared.clone(),
