@@ -240,3 +240,29 @@ async fn the_log_behind_a_snapshot_is_kept_until_that_has_arrived() {
     }
     assert!(applied(&cluster, 2) + 2 >= applied(&cluster, 1), "it would need one snapshot after the other");
 }
+
+/// The transfer of the leader's earlier term is still running when it starts the next.
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_is_elected_again_finishes_a_snapshot() {
+    let cluster = Cluster::new(1, 3, |knobs| {
+        knobs.snapshot_rate.set(20_000);
+        knobs.snapshot_part_bytes = 2000;
+    });
+    cluster.bootstrap(2).await;
+    let client = cluster.client();
+    for n in 0..100 {
+        client.put(&format!("k{n}"), &"v".repeat(1000)).await.unwrap();
+    }
+    let leader = cluster.leader("k").await;
+    let follower = 3 - leader;
+    cluster.cut(follower, 3, true);
+    let add = vec![replica(3, 277, ReplicaRole::Learner)];
+    client.admin("k", AdminRequest::ChangeReplicas { add, remove: vec![] }).await.unwrap();
+    until("the first chunk", || cluster.has_parts(3, LEFT)).await;
+    for to in [follower, leader] {
+        client.admin("k", AdminRequest::TransferLeader { to: keyspace::NodeId(to) }).await.unwrap();
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!(cluster.leader("k").await, to);
+    }
+    until("the snapshot", || cluster.replica(3, LEFT).is_some_and(|(_, applied)| applied > 0)).await;
+}
