@@ -12,7 +12,7 @@ use crate::{Context, Spool, row_bytes};
 /// Deleted keys are combined up to this many, because each search for their children may scan a table.
 const COMBINED_DELETES_MAX: usize = 65_536;
 
-/// Their size is also limited to this fraction of the free memory, because the search builds a hash table of them.
+/// Their size is also limited to this fraction of the free memory, because the search keeps them in a hash table.
 const MEMORY_DIVISOR: usize = 8;
 
 /// All deleted keys of one constraint, or all changed ones.
