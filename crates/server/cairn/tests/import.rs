@@ -1,0 +1,84 @@
+//! `cairn import` and `cairn export` against a real process.
+
+use crate::process::operator::{Operator, commands_of};
+
+#[test]
+fn the_commands_of_the_manual_work() {
+    let operator = Operator::new();
+    operator.prints(&commands_of(include_str!("../../../../docs/guide/import.md")), "guest,sum\nÅse,2501.50\n");
+    operator.prints("cairn export - --query 'TABLE item ORDER BY id'", "id,name\n1,saw\n2,nail\n");
+    operator.prints("cat rejected.csv", "3,paid,");
+    operator.prints("cairn export - --query 'SELECT arrived FROM guests WHERE paid > 12'", "2025-02-17");
+}
+
+#[test]
+fn a_row_that_the_table_refuses_is_named_and_nothing_is_loaded() {
+    let operator = Operator::new();
+    let setup = "cairn sql -c 'CREATE TABLE t (id int PRIMARY KEY, code varchar(2))'
+        printf 'Code,ID\\na,1\\nb,2\\nlong,3\\nc,1\\nd,4\\n' > t.csv";
+    operator.prints(setup, "CREATE TABLE");
+    operator.fails_with("cairn import t.csv", "line 4, column code: value too long");
+    operator.prints("cairn export - --query 'SELECT count(*) FROM t'", "count\n0\n");
+    operator.prints("cairn import t.csv --skip-bad-rows bad.csv; cat bad.csv", "imported 3 rows");
+    operator.prints("cat bad.csv", "5,,\"duplicate key value");
+}
+
+#[test]
+fn exported_values_are_imported_unchanged() {
+    let operator = Operator::new();
+    let setup = r#"cairn sql <<'END'
+CREATE TABLE a (id int, t text, n numeric, at timestamptz, j jsonb, l text[], b bytea);
+INSERT INTO a VALUES (1, E' a,"b"\r\n\t\\. ', 0.250, '2025-03-04 05:06:07.8+02', '"s"', '{x,NULL,"y\"z"}', '\x00ff'),
+    (2, '', 'NaN', 'infinity', '{"k": [1]}', '{}', ''), (3, NULL, NULL, NULL, NULL, NULL, NULL);
+CREATE TABLE b (LIKE a);
+END"#;
+    operator.prints(setup, "INSERT 0 3");
+    for file in ["a.csv", "a.tsv", "a.jsonl", "a.parquet"] {
+        let copy = format!("cairn sql -c 'TRUNCATE b'; cairn export {file} --table a; cairn import {file} --table b");
+        operator.prints(
+            &format!("{copy}; cairn export - --query 'SELECT count(*) FROM (TABLE a INTERSECT TABLE b) s'"),
+            "count\n3\n",
+        );
+    }
+}
+
+#[test]
+fn a_dump_of_sqlite_keeps_its_values_and_names_what_is_left_out() {
+    let operator = Operator::new();
+    let import = r"sqlite3 a.db <<'END'
+CREATE TABLE Parent (id INTEGER PRIMARY KEY AUTOINCREMENT, note TEXT DEFAULT 'none', data BLOB, price DECIMAL(5,2));
+CREATE TABLE child (parent REFERENCES Parent, twice INT AS (parent * 2), CHECK (parent > 0));
+INSERT INTO Parent VALUES (1, 'a' || char(10, 13) || '\n''', x'00ff', 12.34), (9, '', NULL, NULL);
+DELETE FROM Parent WHERE id = 9;
+INSERT INTO child VALUES (1), (7);
+CREATE VIEW v AS SELECT 1;
+END
+sqlite3 a.db .dump | gzip > a.sql.gz; cairn import a.sql.gz 2>&1";
+    let printed = operator.shell(import).unwrap();
+    for line in ["left out FOREIGN KEY (parent)", "left out view v", "imported 3 rows into 2 tables"] {
+        assert!(printed.contains(line), "{printed}");
+    }
+    operator.fails_with("cairn sql -c 'INSERT INTO child VALUES (0)'", "check constraint");
+    let query = "SELECT id, to_json(note), data, price, (SELECT sum(twice) FROM child) FROM parent ORDER BY id";
+    let rows = format!("psql -XAtq -c 'INSERT INTO parent DEFAULT VALUES' -c '{query}'");
+    operator.prints(&rows, concat!(r#"1|"a\n\r\\n'"|\x00ff|12.34|16"#, "\n10|\"none\"|||16\n"));
+}
+
+#[test]
+fn a_domain_over_a_domain_is_read_like_its_base_type() {
+    let operator = Operator::new();
+    let setup = "cairn sql -c 'CREATE DOMAIN a AS date; CREATE DOMAIN b AS a; CREATE TABLE t (day b)'
+        printf 'day\\n03/04/2025\\n' > t.csv";
+    operator.prints(setup, "CREATE TABLE");
+    operator.prints("cairn import t.csv --date-order day-first; cairn export - --table t", "2025-04-03");
+}
+
+#[test]
+fn a_row_may_reference_a_later_row_of_the_file() {
+    let operator = Operator::new();
+    let setup = "cairn sql -c 'CREATE TABLE t (id int PRIMARY KEY, parent int REFERENCES t)'
+        printf 'id,parent\\n1,4\\n2,\\n3,9\\n4,\\n' > t.csv";
+    operator.prints(setup, "CREATE TABLE");
+    operator.fails_with("cairn import t.csv", "Key (parent)=(9)");
+    operator.prints("cairn import t.csv --skip-bad-rows bad.csv", "imported 3 rows");
+}

@@ -1,0 +1,76 @@
+//! The manual is true: its commands run, and its links lead somewhere.
+
+use std::path::{Path, PathBuf};
+
+use crate::process::free_address;
+use crate::process::operator::{Operator, commands_of};
+
+#[test]
+fn the_sql_of_the_pages_runs() {
+    let pages = [
+        include_str!("../../../../docs/guide/transactions.md"),
+        include_str!("../../../../docs/guide/schema-design.md"),
+        include_str!("../../../../docs/guide/connecting.md"),
+        include_str!("../../../../docs/operations/checklist.md"),
+        include_str!("../../../../docs/operations/troubleshooting.md"),
+    ];
+    let operator = Operator::new();
+    for page in pages {
+        operator.shell(&commands_of(page)).unwrap();
+    }
+    operator.prints("cairn sql --format csv -c 'SELECT balance FROM account'", "balance\n25\n");
+}
+
+#[test]
+fn the_quick_start_survives_a_lost_node() {
+    let mut script = commands_of(include_str!("../../../../docs/guide/quick-start.md"));
+    let [sql, rpc, http] = [(); 3].map(|()| free_address());
+    script = script.replace("127.0.0.1:15433", &rpc);
+    for port in [15442, 15443, 15444, 15452, 15453, 15454] {
+        script = script.replace(&format!("127.0.0.1:{port}"), &free_address());
+    }
+    // The first node's default ports may be in use here, so the environment names others.
+    let port = sql.rsplit_once(':').unwrap().1;
+    let defaults = format!("export CAIRN_SQL_ADDR={sql} CAIRN_RPC_ADDR={rpc} CAIRN_HTTP_ADDR={http} PGPORT={port}");
+    let guards = "trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT
+                  sleep() { ((SECONDS < 120)) || exit 1; command sleep 0.2; }";
+    Operator::new().prints(&format!("{defaults}\n{guards}\n{script}"), "Ada   |      70\n Grace |      81\n");
+}
+
+fn pages_below(folder: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let of_entry = |path: PathBuf| match path.extension() {
+        _ if path.is_dir() => pages_below(&path),
+        Some(extension) if extension == "md" => vec![path],
+        _ => Vec::new(),
+    };
+    entries.flat_map(of_entry).collect()
+}
+
+fn has_heading(page: &Path, anchor: &str) -> bool {
+    let anchor_of = |heading: &str| {
+        let words = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        words.replace(|c: char| !c.is_alphanumeric() && c != '-' && c != '_', "")
+    };
+    std::fs::read_to_string(page).unwrap().lines().any(|line| line.starts_with('#') && anchor_of(line) == anchor)
+}
+
+#[test]
+fn links_lead_to_pages_and_headings() {
+    let top = Path::new("../../..");
+    let mut pages = ["README.md", "CONTRIBUTING.md", "SECURITY.md"].map(|name| top.join(name)).to_vec();
+    pages.extend(["docs", "deploy"].into_iter().flat_map(|folder| pages_below(&top.join(folder))));
+    let mut broken = Vec::new();
+    for page in pages {
+        let text = std::fs::read_to_string(&page).unwrap();
+        let links = text.split("](").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
+        for link in links.filter(|link| !link.contains(':')) {
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
+            if !target.exists() || !anchor.is_empty() && !has_heading(&target, anchor) {
+                broken.push(format!("{}: {link}", page.display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+}

@@ -1,0 +1,108 @@
+//! `cairn migrate` from a real PostgreSQL.
+
+use std::process::{Command, Stdio};
+
+use crate::process::operator::{Operator, commands_of};
+use crate::process::postgres::Postgres;
+use crate::process::psql;
+use crate::subscription::wait_for;
+
+const SCHEMA: &str = r#"
+    CREATE ROLE clerk LOGIN PASSWORD 'secret';
+    CREATE TYPE mood AS ENUM ('calm', 'cross');
+    CREATE SCHEMA "Shop";
+    CREATE TABLE "Shop".orders (id serial PRIMARY KEY, mood mood, at timestamptz DEFAULT now(), price float8 DEFAULT 0.1);
+    INSERT INTO "Shop".orders (mood) VALUES ('calm'), (NULL);
+    GRANT SELECT ON "Shop".orders TO clerk;
+    CREATE MATERIALIZED VIEW moods AS SELECT count(mood) FROM "Shop".orders;
+    CREATE TABLE pgbench_accounts (aid int PRIMARY KEY, bid int, abalance int);
+    CREATE TABLE pgbench_tellers (tid int PRIMARY KEY, tbalance int);
+    CREATE TABLE pgbench_branches (bid int PRIMARY KEY, bbalance int);
+    CREATE TABLE pgbench_history (tid int REFERENCES pgbench_tellers, bid int, aid int, delta int, mtime timestamp);
+    INSERT INTO pgbench_accounts SELECT n, 1, 0 FROM generate_series(1, 100000, 100) n;
+    INSERT INTO pgbench_tellers SELECT generate_series(1, 10), 0;
+    INSERT INTO pgbench_branches VALUES (1, 0)"#;
+
+#[test]
+fn the_commands_of_the_manual_move_a_database_under_pgbench() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(&source.url, SCHEMA);
+    // The cut-over ends its sessions, and with them the program.
+    let mut pgbench = Command::new("pgbench");
+    pgbench.args(["-n", "-c2", "-R20", "-T600", &source.url]).stdout(Stdio::null()).stderr(Stdio::null());
+    let mut pgbench = pgbench.spawn().unwrap();
+    wait_for(&source.url, "SELECT count(*) > 0 FROM pgbench_history", "t\n");
+    let commands = commands_of(include_str!("../../../../docs/guide/migration.md"));
+    operator.prints(&format!("SOURCE={}\n{commands}", source.url), "cut over");
+    assert!(!pgbench.wait().unwrap().success());
+
+    let totals =
+        "SELECT count(*), sum(delta), (SELECT bbalance FROM pgbench_branches) FROM pgbench_history; TABLE moods";
+    assert_eq!(psql(&operator.node.url, totals), psql(&source.url, totals));
+    assert_eq!(psql(&operator.node.url, r#"INSERT INTO "Shop".orders DEFAULT VALUES RETURNING id"#), "3\n");
+    operator.prints("PGPASSWORD=secret psql -XAt -U clerk -c 'SELECT current_user'", "clerk");
+    operator.fails_with(&format!("psql {} -c 'DELETE FROM pgbench_history'", source.url), "read-only");
+    assert_eq!(psql(&source.url, "TABLE pg_replication_slots; TABLE pg_publication"), "");
+}
+
+#[test]
+fn unsupported_objects_and_different_rows_stop_a_migration() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(&source.url, "CREATE TABLE t (n int PRIMARY KEY); INSERT INTO t VALUES (1); CREATE FOREIGN DATA WRAPPER w");
+    let migrate = format!("cairn migrate --from {}", source.url);
+    operator.prints(&format!("! {migrate} 2>&1"), "unsupported: FOREIGN DATA WRAPPER w");
+    assert_eq!(psql(&operator.node.url, "SELECT to_regclass('t')"), "\n");
+    operator.prints(&format!("{migrate} --skip-unsupported"), "the checksums are equal: 1 row in 1 table");
+    psql(&operator.node.url, "UPDATE t SET n = 2");
+    operator.fails_with(&format!("{migrate} --cut-over"), r#"the checksums differ for "public"."t""#);
+    operator.fails_with(&format!("cairn migrate --from {} --cancel", source.url_of("template1")), "not the one");
+    operator.prints(&format!("{migrate} --cancel"), "removed the subscription");
+    assert_eq!(psql(&source.url, "INSERT INTO t VALUES (3); TABLE pg_replication_slots"), "");
+}
+
+#[test]
+fn comments_in_functions_and_backslashes_in_defaults_are_kept() {
+    let (source, operator) =
+        (Postgres::start(&["wal_level=logical", "standard_conforming_strings=off"]), Operator::new());
+    psql(&source.url, r"CREATE TABLE t (path text PRIMARY KEY DEFAULT E'a\\b')");
+    psql(&source.url, "CREATE FUNCTION f() RETURNS int LANGUAGE sql AS $$\n--\n-- Name: f\n--\nSELECT 1 $$");
+    operator.prints(&format!("cairn migrate --from {} --cut-over", source.url), "cut over");
+    assert_eq!(psql(&operator.node.url, "INSERT INTO t DEFAULT VALUES RETURNING path, f()"), "a\\b|1\n");
+}
+
+#[test]
+fn the_check_names_the_settings_and_privileges_that_are_not_copied() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(&source.url, "CREATE ROLE app; ALTER ROLE app SET search_path = shop; CREATE SCHEMA shop AUTHORIZATION app");
+    psql(&source.url, "ALTER DATABASE postgres OWNER TO app; REVOKE CONNECT ON DATABASE postgres FROM PUBLIC");
+    let report = operator.shell(&format!("cairn migrate --from {} --check", source.url)).unwrap();
+    for note in ["search_path of role app", "the owner of the database, app,", "the privileges on the database"] {
+        assert!(report.contains(note), "{report}");
+    }
+}
+
+#[test]
+fn an_interrupted_cut_over_lets_the_source_write_again() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(&source.url, "CREATE TABLE t (id serial PRIMARY KEY)");
+    operator.prints(&format!("cairn migrate --from {}", source.url), "Cairn follows the source");
+    // The cut-over waits for the sessions of the source to end, which a stopped one cannot.
+    let mut sleeper = Command::new("psql").args(["-Xqc", "SELECT pg_sleep(600)", &source.url]).spawn().unwrap();
+    let sleeping = "FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+    wait_for(&source.url, &format!("SELECT count(*) {sleeping}"), "1\n");
+    let script = format!(
+        r#"backend=$(psql -XAtc "SELECT pid {sleeping}" {url})
+        kill -STOP $backend
+        trap 'kill -CONT $backend' EXIT
+        set -m # or the command ignores SIGINT
+        cairn migrate --from {url} --cut-over 2>&1 &
+        while kill -0 $! && [ "$(psql -XAtc 'SHOW default_transaction_read_only' {url})" != on ]; do sleep 0.1; done
+        kill -INT $! || true
+        ! wait $!"#,
+        url = source.url
+    );
+    operator.prints(&script, "New sessions can write to the source again");
+    assert_eq!(psql(&source.url, "INSERT INTO t DEFAULT VALUES RETURNING id"), "1\n");
+    sleeper.kill().unwrap();
+    sleeper.wait().unwrap();
+}

@@ -1,0 +1,128 @@
+//! Subscriptions to a real PostgreSQL, and to another Cairn.
+#![expect(clippy::disallowed_methods, reason = "a test waits for servers of its own")]
+
+use std::time::{Duration, Instant};
+
+use crate::process::operator::{Operator, commands_of};
+use crate::process::postgres::Postgres;
+use crate::process::psql;
+
+/// Repeats a query until it has the expected result.
+#[track_caller]
+pub fn wait_for(url: &str, query: &str, expected: &str) {
+    let deadline = Instant::now() + Duration::from_secs(120);
+    while Instant::now() < deadline && psql(url, query) != expected {
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    assert_eq!(psql(url, query), expected, "{query}");
+}
+
+const TABLES: &str = "
+    CREATE TABLE keyed (id int PRIMARY KEY, serial int GENERATED ALWAYS AS IDENTITY, note text, large text,
+        twice int GENERATED ALWAYS AS (id * 2) STORED);
+    CREATE TABLE keyless (n numeric, document json);
+    CREATE TABLE filtered (id int PRIMARY KEY, secret text);
+    CREATE TABLE emptied (n int)";
+
+const PUBLISH: &str = "
+    ALTER TABLE keyless REPLICA IDENTITY FULL;
+    INSERT INTO keyed (id, large) SELECT 1, string_agg(md5(n::text), '') FROM generate_series(1, 500) n;
+    INSERT INTO keyless VALUES (1.0, '{}'), (1.0, '{}'), (1.00, '{}'), (NULL, NULL);
+    INSERT INTO filtered VALUES (1, 'a'), (2, 'b');
+    INSERT INTO emptied VALUES (1);
+    CREATE PUBLICATION p FOR TABLE keyed, keyless, emptied, filtered (id) WHERE (id % 2 = 0)";
+
+const CHANGES: &str = r"
+    INSERT INTO keyed (id, note) SELECT n, E'a\t\\N\n' || n FROM generate_series(2, 40) n;
+    UPDATE keyed SET note = 'the large value is not sent' WHERE id = 1;
+    UPDATE keyed SET serial = DEFAULT WHERE id IN (1, 2);
+    UPDATE keyed SET id = -id WHERE id = 3;
+    DELETE FROM keyed WHERE id = 4;
+    UPDATE keyless SET n = 2 WHERE ctid = (SELECT ctid FROM keyless WHERE n::text = '1.0' LIMIT 1);
+    DELETE FROM keyless WHERE n IS NULL OR n::text = '1.00';
+    UPDATE filtered SET id = id + 3;
+    TRUNCATE emptied;
+    INSERT INTO emptied VALUES (2)";
+
+const CONTENTS: &str = "SELECT id, serial, note, md5(large), twice FROM keyed ORDER BY id;
+    SELECT * FROM keyless ORDER BY n::text; TABLE emptied";
+
+fn copies_and_follows(publisher: &str, subscriber: &str) {
+    psql(publisher, &format!("{TABLES}; {PUBLISH}"));
+    psql(subscriber, TABLES);
+    psql(subscriber, &format!("CREATE SUBSCRIPTION s CONNECTION '{publisher}' PUBLICATION p"));
+    wait_for(subscriber, "SELECT string_agg(srsubstate::text, '') FROM pg_subscription_rel", "rrrr\n");
+    assert_eq!(psql(subscriber, "TABLE filtered"), "2|\n");
+    psql(publisher, CHANGES);
+    wait_for(subscriber, CONTENTS, &psql(publisher, CONTENTS));
+    assert_eq!(psql(subscriber, "TABLE filtered; SELECT apply_error_count FROM pg_stat_subscription_stats"), "4|\n0\n");
+    psql(subscriber, "DROP SUBSCRIPTION s");
+    assert_eq!(psql(publisher, "TABLE pg_replication_slots"), "");
+}
+
+#[test]
+fn every_kind_of_change_of_postgresql_is_applied() {
+    let (publisher, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    copies_and_follows(&publisher.url, &operator.node.url);
+    let commands = commands_of(include_str!("../../../../docs/guide/subscriptions.md"));
+    operator.prints(&format!("SOURCE={}\n{commands}", publisher.url), "DROP SUBSCRIPTION");
+}
+
+#[test]
+fn every_kind_of_change_of_another_cairn_is_applied() {
+    let (publisher, subscriber) = (Operator::new(), Operator::new());
+    copies_and_follows(&publisher.node.url, &subscriber.node.url);
+}
+
+/// After a crash PostgreSQL's slot is back at its last checkpoint, so only the subscriber knows what it has applied.
+#[test]
+fn a_transaction_is_applied_once_or_skipped() {
+    let (mut publisher, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    let (from, to) = (&publisher.url.clone(), &operator.node.url);
+    psql(from, "CREATE TABLE t (n int); CREATE PUBLICATION p FOR TABLE t");
+    psql(to, "CREATE TABLE t (n int CHECK (n <> 3))");
+    psql(
+        to,
+        &format!("CREATE SUBSCRIPTION s CONNECTION '{from}' PUBLICATION p WITH (copy_data = off, disable_on_error)"),
+    );
+    psql(from, "INSERT INTO t VALUES (1)");
+    wait_for(to, "TABLE t", "1\n");
+    publisher.restart();
+    psql(from, "INSERT INTO t VALUES (2); COMMIT; INSERT INTO t VALUES (3); COMMIT; INSERT INTO t VALUES (4)");
+    wait_for(to, "SELECT subenabled, error ~ 'check constraint' FROM pg_subscription, cairn.jobs", "f|t\n");
+    assert_eq!(psql(to, "TABLE t ORDER BY n"), "1\n2\n");
+    let lsn = psql(to, "SELECT substring(error FROM 'finished at ([0-9A-F/]+)') FROM cairn.jobs");
+    psql(to, &format!("ALTER SUBSCRIPTION s SKIP (lsn = '{}'); ALTER SUBSCRIPTION s ENABLE", lsn.trim()));
+    wait_for(to, "TABLE t ORDER BY n; SELECT subskiplsn FROM pg_subscription", "1\n2\n4\n0/0\n");
+}
+
+#[test]
+fn a_partition_that_is_also_published_through_its_root_is_copied_once() {
+    let (publisher, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    let (from, to) = (&publisher.url, &operator.node.url);
+    let tables = "CREATE TABLE t (n int) PARTITION BY LIST (n); CREATE TABLE part PARTITION OF t DEFAULT";
+    psql(from, &format!("{tables}; INSERT INTO t VALUES (1); CREATE PUBLICATION leaf FOR TABLE part"));
+    psql(from, "CREATE PUBLICATION whole FOR TABLE t WITH (publish_via_partition_root)");
+    psql(to, tables);
+    psql(to, &format!("CREATE SUBSCRIPTION s CONNECTION '{from}' PUBLICATION leaf, whole"));
+    psql(from, "INSERT INTO t VALUES (2)");
+    wait_for(to, "TABLE t ORDER BY n", "1\n2\n");
+}
+
+#[test]
+fn a_subscription_logs_in_with_an_md5_password() {
+    let (publisher, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    let (from, to) = (&publisher.url, &operator.node.url);
+    psql(from, "SET password_encryption = md5; CREATE ROLE ann LOGIN REPLICATION PASSWORD 'secret'");
+    psql(from, "CREATE TABLE t AS SELECT 1 AS n; GRANT SELECT ON t TO ann; CREATE PUBLICATION p FOR TABLE t");
+    let rules = "VALUES ('host all ann 127.0.0.1/32 md5'), ('host all all 127.0.0.1/32 trust')";
+    psql(from, &format!("COPY ({rules}) TO '{}'; SELECT pg_reload_conf()", psql(from, "SHOW hba_file").trim()));
+    psql(to, "CREATE TABLE t (n int)");
+    let create = |password: &str| {
+        let url = from.replace("root@", &format!("ann:{password}@"));
+        format!("CREATE SUBSCRIPTION s CONNECTION '{url}' PUBLICATION p")
+    };
+    operator.fails_with(&format!("psql -Xc \"{}\"", create("wrong")), "password authentication failed");
+    psql(to, &create("secret"));
+    wait_for(to, "TABLE t", "1\n");
+}

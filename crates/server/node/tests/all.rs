@@ -1,0 +1,17 @@
+//! All integration tests of this crate in one binary: each would link everything below it once more.
+//! The test `architecture` checks that every file is listed here.
+#![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "a test is its own host")]
+
+mod catalog_cache;
+mod clearing;
+mod cluster;
+mod formation;
+mod fuzz_targets;
+#[path = "../../../kv/ranges/tests/cluster/host.rs"]
+#[expect(dead_code, reason = "these tests do not crash nodes")]
+mod host;
+mod local_cluster;
+mod on_disk;
+mod processes;
+mod round_trips;
+mod shuffles;
