@@ -2,7 +2,6 @@
 //! `architecture` checks that every file is listed here.
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "a test is its own host")]
 
-mod architecture;
 mod backup;
 mod browser;
 mod certs;

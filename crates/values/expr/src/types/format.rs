@@ -208,7 +208,7 @@ impl<'a> Words<'a> {
     fn float(&mut self) -> EvalResult<SqlType> {
         match self.numbers()?.as_deref() {
             None => Ok(SqlType::FLOAT8),
-            Some([..=0]) => Err(EvalError::new(
+            Some([i32::MIN..=0]) => Err(EvalError::new(
                 sqlstate::INVALID_PARAMETER_VALUE,
                 "precision for type float must be at least 1 bit",
             )),

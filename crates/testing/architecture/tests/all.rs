@@ -1,0 +1,5 @@
+//! Checks the rules of docs/internals/architecture.md.
+
+mod crates;
+mod files;
+mod imports;
