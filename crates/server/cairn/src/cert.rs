@@ -7,7 +7,8 @@ use security::join::Token;
 use security::{Authority, CertsDir, NODE_VALIDITY, Subject, Validity, read_certificates, unix_now};
 
 use crate::enrol::Enrolment;
-use crate::{Failure, SECONDS_MAX, table};
+use crate::table;
+use crate::verb::{Failure, SECONDS_MAX};
 
 const CA_VALIDITY: u32 = 10 * 365;
 const CLIENT_VALIDITY: u32 = 365;
@@ -145,7 +146,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             let (dir, token) = (certs.dir(), join_token.parse()?);
             let enrolment =
                 Enrolment { token, addresses: join, hosts: hosts.for_node_in(&dir), timeout: REQUEST_TIMEOUT };
-            crate::block_on(enrolment.run(&dir))?;
+            crate::verb::block_on(enrolment.run(&dir))?;
             report(&dir.node_certificate())
         }
         Verb::Ls { certs } => list(&certs.certs_dir),

@@ -23,7 +23,7 @@ pub use self::http::HttpTarget;
 pub use self::password::Passwords;
 pub use self::target::{CONNECTION_HEADING, ConnectionOptions, Target};
 pub use self::tls::TlsSettings;
-use crate::Failure;
+use crate::verb::Failure;
 
 /// Everything that is needed to connect.
 #[derive(Clone)]
@@ -220,7 +220,7 @@ pub async fn connect_and_hear(config: &Config, hear: impl Fn(&str) + Send + 'sta
 /// Runs the whole work of a verb on one connection, and prints the server's notices.
 pub fn with_client(target: &Target, work: impl AsyncFnOnce(&Client) -> Result<(), Failure>) -> Result<(), Failure> {
     let config = target.config()?;
-    crate::block_on(async { work(&connect_and_hear(&config, |notice| println!("{notice}")).await?).await })
+    crate::verb::block_on(async { work(&connect_and_hear(&config, |notice| println!("{notice}")).await?).await })
 }
 
 /// An error of the client library in one sentence.

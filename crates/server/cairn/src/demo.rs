@@ -18,7 +18,8 @@ use self::cluster::{Cluster, NODES_MAX};
 use self::command::Command;
 use self::terminal::{Signals, Terminal};
 use crate::connect::{self, Config};
-use crate::{Failure, shell};
+use crate::shell;
+use crate::verb::Failure;
 
 /// Run three nodes on this machine with a shop under live traffic and a SQL shell, and remove them afterwards
 ///

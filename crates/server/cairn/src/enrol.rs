@@ -6,7 +6,7 @@ use security::CertsDir;
 use security::join::{EnrolError, Token};
 use tokio::net::TcpStream;
 
-use crate::Failure;
+use crate::verb::Failure;
 
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use clap::Command;
 
-use crate::Failure;
+use crate::verb::Failure;
 
 /// Generate shell completions, man pages or the command reference
 #[derive(clap::Args)]

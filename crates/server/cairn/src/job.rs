@@ -4,7 +4,8 @@ use serde_json::{Map, Value};
 use tokio_postgres::SimpleQueryMessage;
 
 use crate::connect::{self, Target};
-use crate::{Failure, table};
+use crate::table;
+use crate::verb::Failure;
 
 /// The columns that fit a terminal.
 const BRIEF: [&str; 8] = ["job_id", "kind", "description", "state", "percent", "created", "protected_until", "outcome"];

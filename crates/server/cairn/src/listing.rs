@@ -3,7 +3,8 @@
 use serde_json::Value;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
-use crate::{Failure, connect, table};
+use crate::verb::Failure;
+use crate::{connect, table};
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {

@@ -5,9 +5,10 @@ use std::time::{Duration, Instant};
 
 use tokio_postgres::Client;
 
+use crate::cert;
 use crate::connect::{self, Target, with_client};
 use crate::listing::{self, Format};
-use crate::{Failure, SECONDS_MAX, cert};
+use crate::verb::{Failure, SECONDS_MAX};
 
 /// Add, inspect, drain or decommission nodes
 #[derive(clap::Args)]

@@ -11,7 +11,7 @@ use node::recovery::{self, Changed, Left, Plan, Report, Stopped};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::Failure;
+use crate::verb::Failure;
 
 /// Continue after the permanent loss of a majority, as a last resort: writes are lost
 ///

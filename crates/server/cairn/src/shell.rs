@@ -32,8 +32,8 @@ use statements::{Item, Statements};
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::Failure;
 use crate::connect::{Config, Target};
+use crate::verb::Failure;
 
 /// Open a SQL shell, or run statements from -c, -f or standard input
 ///
@@ -349,7 +349,7 @@ async fn converse(
             Message::CopyData(data) if unwritten.is_none() => {
                 unwritten = copy_to.write_all(data.data()).err();
                 if is_shown && unwritten.as_ref().is_some_and(|error| error.kind() == io::ErrorKind::BrokenPipe) {
-                    crate::exit_for_closed_output();
+                    crate::exit::exit_for_closed_output();
                 }
             }
             Message::CopyDone if unwritten.is_none() => unwritten = copy_to.flush().err(),

@@ -22,7 +22,7 @@ use sim::workload::Kind;
 use sim::{SimOptions, SimReport, simulate, simulate_twice};
 use totals::Totals;
 
-use crate::Failure;
+use crate::verb::Failure;
 
 /// Simulate a whole cluster with faults in one thread, from a seed
 #[derive(clap::Args)]

@@ -15,8 +15,8 @@ use security::join::Token;
 use security::{CertsDir, Security};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::Failure;
 use crate::enrol::Enrolment;
+use crate::verb::Failure;
 use reload::Reload;
 pub use settings::Arguments;
 use settings::{File, Settings};
@@ -74,12 +74,12 @@ async fn serve(settings: Settings, reload: Reload) -> Result<(), Failure> {
     tokio::select! {
         () = process.stop() => Ok(()),
         error = process.node().failed() => end_without_disk(error),
-        _ = terminate.recv() => crate::end(0),
-        _ = interrupt.recv() => crate::end(0),
+        _ = terminate.recv() => crate::exit::end(0),
+        _ = interrupt.recv() => crate::exit::end(0),
         () = tokio::time::sleep(Duration::from_secs(30)) => {
             // Returning would make the runtime wait for the work that is stuck.
             eprintln!("cairn: the node did not stop within 30 s and was ended; nothing that was acknowledged is lost");
-            crate::end(1)
+            crate::exit::end(1)
         }
     }
 }
@@ -124,5 +124,5 @@ fn tell_systemd(what: &[NotifyState]) {
 /// Memory and disk may now differ, so the node must not respond to anything.
 fn end_without_disk(error: impl std::fmt::Display) -> ! {
     eprintln!("cairn: {error}; the node stops. Nothing that was acknowledged is lost.");
-    crate::end(1);
+    crate::exit::end(1);
 }

@@ -2,9 +2,9 @@
 
 use serde_json::Value;
 
-use crate::Failure;
 use crate::connect::HttpTarget;
 use crate::listing::{self, Format};
+use crate::verb::Failure;
 
 /// Report whether the cluster is healthy, and how many nodes it can lose
 ///
@@ -20,7 +20,7 @@ pub struct Arguments {
 }
 
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
-    let body = crate::block_on(arguments.target.get("/status.json"))?;
+    let body = crate::verb::block_on(arguments.target.get("/status.json"))?;
     let status: Value = serde_json::from_str(&body)?;
     match arguments.format {
         Format::Json => println!("{body}"),

@@ -12,7 +12,7 @@ use workloads::recorded::{self, Append, Name};
 use workloads::{Connector, Control, Report, Servers, bank, shop, tpcc};
 
 use crate::connect::{self, Config, ConnectionOptions, Target};
-use crate::{Failure, SECONDS_MAX};
+use crate::verb::{Failure, SECONDS_MAX};
 
 const RECORDED_HELP: &str = "\
 Each operation is recorded in the history file as `ok`, `fail` (it had no effect) or `info` (the outcome \

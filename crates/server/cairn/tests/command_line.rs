@@ -36,6 +36,17 @@ fn wrong_usage_is_2_and_failure_is_1() {
 }
 
 #[test]
+fn the_version_names_the_commit() {
+    // This finds nothing if the sources are in no repository, or are not part of the one around them.
+    let git = |arguments: &[&str]| std::process::Command::new("git").args(arguments).output().ok();
+    let is_tracked = git(&["ls-files", "Cargo.toml"]).is_some_and(|output| !output.stdout.is_empty());
+    let head = git(&["rev-parse", "--short=12", "HEAD"]).filter(|_| is_tracked);
+    let commit = head.map_or("unknown commit".into(), |head| String::from_utf8(head.stdout).unwrap());
+    let expected = format!("cairn {} ({})\n", env!("CARGO_PKG_VERSION"), commit.trim());
+    assert_eq!(stdout_of(&["--version"]).replace("-dirty)", ")"), expected);
+}
+
+#[test]
 fn a_workload_that_can_prove_nothing_is_refused() {
     let unreachable = "postgresql://root@127.0.0.1:1/cairn";
     for workload in ["bank", "shop", "append", "register"] {

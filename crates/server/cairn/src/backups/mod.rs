@@ -12,9 +12,9 @@ use indicatif::{ProgressBar, ProgressStyle};
 use jobs::JobError;
 
 use self::remote::Remote;
-use crate::Failure;
 use crate::connect::Target;
 use crate::job::Format;
+use crate::verb::Failure;
 
 /// Create, list or verify backups
 #[derive(clap::Args)]

@@ -15,9 +15,9 @@ use tokio::sync::Mutex;
 use tokio_postgres::Client;
 use tokio_postgres::types::Type;
 
-use crate::Failure;
 use crate::connect::{self, Config, Target};
 use crate::job::{Cells, cells};
+use crate::verb::Failure;
 
 /// The driver suspends requests for blocks during its other requests, and all but reports while the job is paused. A
 /// suspended request may block its connection, so each group has its own.

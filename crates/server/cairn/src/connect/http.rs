@@ -10,7 +10,7 @@ use tokio_postgres::config::SslMode;
 
 use super::parameters::DEFAULT_PORT;
 use super::{CONNECTION_HEADING, Config, Endpoint, Target, connect};
-use crate::Failure;
+use crate::verb::Failure;
 
 /// The time in which a node must list the HTTP addresses. One without a quorum admits no session.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use conninfo::split_host;
 
 use super::Endpoint;
-use crate::Failure;
+use crate::verb::Failure;
 
 const DEFAULT_HOST: &str = "127.0.0.1";
 pub const DEFAULT_PORT: &str = "15432";

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Once, PoisonError};
 
 use super::parameters::Parameters;
-use crate::Failure;
+use crate::verb::Failure;
 
 #[derive(Clone)]
 pub struct Passwords {

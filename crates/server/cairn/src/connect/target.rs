@@ -6,7 +6,7 @@ use security::CertsDir;
 
 use super::parameters::Parameters;
 use super::{Config, Passwords, TlsSettings};
-use crate::Failure;
+use crate::verb::Failure;
 
 /// The heading of the [`ConnectionOptions`] in the help.
 pub const CONNECTION_HEADING: &str = "Connection options";

@@ -6,7 +6,7 @@ use security::{CertsDir, ClientTls, Verification};
 use tokio_postgres::config::SslMode;
 
 use super::parameters::Parameters;
-use crate::Failure;
+use crate::verb::Failure;
 
 /// The CAs of `sslrootcert=system`, on Debian's and on Red Hat's families.
 const SYSTEM_CAS: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];

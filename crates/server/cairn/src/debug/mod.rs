@@ -14,8 +14,8 @@ use serde_json::Value;
 use tokio_postgres::Client;
 
 use self::queries::Query;
-use crate::Failure;
 use crate::connect::{self, Config, HttpTarget, http};
+use crate::verb::Failure;
 
 /// For a connection and for each query. Without a quorum the SQL parts fail, and the others are still collected.
 const SQL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,7 +46,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let Action::Bundle { output, target } = arguments.action;
     let now = jiff::Timestamp::now();
     let path = output.unwrap_or_else(|| format!("cairn-debug-{}.tar.gz", now.strftime("%Y%m%d-%H%M%S")).into());
-    let bundle = crate::block_on(collect(&target))?;
+    let bundle = crate::verb::block_on(collect(&target))?;
     let cannot_write = |error| Failure::new(format!("cannot write {}: {error}", path.display()));
     File::create_new(&path)
         .and_then(|file| bundle.write(file, now.as_second().cast_unsigned()))

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::Failure;
+use crate::verb::Failure;
 
 pub type Redactor = fn(&str) -> String;
 

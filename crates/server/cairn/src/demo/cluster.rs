@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::command::Command;
 use super::network::Network;
 use super::process::Node;
-use crate::Failure;
+use crate::verb::Failure;
 
 pub const NODES_MAX: u32 = 9;
 

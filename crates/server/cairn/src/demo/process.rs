@@ -9,7 +9,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 
 use super::network::Network;
-use crate::Failure;
+use crate::verb::Failure;
 
 pub struct Node {
     pub number: u32,

@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Error};
 
-use crate::Failure;
 use crate::connect::{self, Config};
+use crate::verb::Failure;
 
 /// The counts of `shop.sql`.
 const CUSTOMERS: i32 = 1000;

@@ -2,7 +2,7 @@
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::Failure;
+use crate::verb::Failure;
 
 /// The signals that end a demo.
 pub struct Signals {

@@ -9,8 +9,8 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use super::follow::Replication;
 use super::peer::Peer;
 use super::source::begin_with_locks;
-use crate::Failure;
 use crate::transfer::counted;
+use crate::verb::Failure;
 
 /// The source's writes are stopped only when Cairn is at most this far behind.
 pub const LAG_MAX: Duration = Duration::from_secs(1);

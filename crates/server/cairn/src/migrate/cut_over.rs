@@ -8,7 +8,7 @@ use super::compare::{self, LAG_MAX, PAUSE_MAX};
 use super::follow::Replication;
 use super::peer::Peer;
 use super::source::RELATIONS;
-use crate::Failure;
+use crate::verb::Failure;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 

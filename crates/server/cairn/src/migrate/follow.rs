@@ -7,8 +7,8 @@ use postgres_protocol::escape::escape_literal;
 
 use super::peer::Peer;
 use super::source::{RELATIONS, Source};
-use crate::Failure;
 use crate::transfer::counted;
+use crate::verb::Failure;
 
 const SUBSCRIPTION: &str = "cairn_migrate";
 

@@ -18,8 +18,8 @@ use self::follow::Replication;
 use self::peer::Peer;
 use self::report::Report;
 use self::source::Source;
-use crate::Failure;
 use crate::connect::{Config, Target};
+use crate::verb::Failure;
 
 /// Move a database from a running PostgreSQL into Cairn
 ///
@@ -55,7 +55,7 @@ pub struct Arguments {
 
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let (from, to) = (Config::of_url(&arguments.from)?, arguments.target.config()?);
-    crate::block_on(async {
+    crate::verb::block_on(async {
         let (source, target) = (Source::connect(from).await?, Peer::connect(&to, "Cairn").await?);
         match Replication::find(&source, &target).await? {
             Some(replication) if arguments.cancel => replication.cancel().await,

@@ -2,8 +2,8 @@
 
 use tokio_postgres::{Client, Error, SimpleQueryMessage};
 
-use crate::Failure;
 use crate::connect::{self, Config};
+use crate::verb::Failure;
 
 /// Both sides must write a value as the same text, and no default of a role or a database may get in the way.
 const SETTINGS: &str = "SET search_path = ''; SET TimeZone = 'UTC'; SET DateStyle = 'ISO, YMD'; \

@@ -1,7 +1,7 @@
 //! What a migration finds before it changes anything.
 
-use crate::Failure;
 use crate::transfer::counted;
+use crate::verb::Failure;
 
 #[derive(Default)]
 pub struct Report {

@@ -5,7 +5,7 @@ use postgres_protocol::escape::{escape_identifier, escape_literal};
 use super::peer::Peer;
 use super::report::Report;
 use super::source::{RELATIONS, Source};
-use crate::Failure;
+use crate::verb::Failure;
 
 /// Also copies their members. A role that Cairn has already is left as it is.
 pub async fn copy(source: &Source, target: &Peer, report: &mut Report) -> Result<(), Failure> {

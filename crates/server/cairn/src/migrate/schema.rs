@@ -6,7 +6,7 @@ use std::process::Command;
 use super::peer::Peer;
 use super::report::Report;
 use super::source::Source;
-use crate::Failure;
+use crate::verb::Failure;
 
 /// It continues as in `orders; Type: TABLE; Schema: public; Owner: shop`.
 const ENTRY_HEADER: &str = "\n--\n-- Name: ";

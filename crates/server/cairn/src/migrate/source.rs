@@ -8,8 +8,8 @@ use tokio_postgres::error::SqlState;
 
 use super::peer::Peer;
 use super::report::Report;
-use crate::Failure;
 use crate::connect::{Config, Endpoint};
+use crate::verb::Failure;
 
 /// The relations that `pg_dump` dumps, as `c`, with their names as SQL.
 pub const RELATIONS: &str = "(

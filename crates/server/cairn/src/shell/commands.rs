@@ -5,6 +5,7 @@ use std::path::Path;
 
 use clap::ValueEnum;
 
+use super::completion::{NAMES, Names};
 use super::copy::FileCopy;
 use super::describe::LISTINGS;
 use super::input::Input;
@@ -12,7 +13,7 @@ use super::output::Format;
 use super::statements::Statements;
 use super::watch::Schedule;
 use super::{Shell, editor, session};
-use crate::Failure;
+use crate::verb::Failure;
 
 /// A script that includes itself ends here.
 const NESTING_MAX: usize = 32;
@@ -20,7 +21,7 @@ const NESTING_MAX: usize = 32;
 const RANGES: &str = "SELECT range_id, start_name, end_name, leader, voters, size_bytes FROM cairn.ranges";
 
 /// The commands other than listings: name, arguments and help.
-pub const COMMANDS: [(&str, &str, &str); 18] = [
+const COMMANDS: [(&str, &str, &str); 18] = [
     ("c", "DATABASE [USER]", "connect to another database, or as another user; - keeps the database"),
     ("conninfo", "", "show the connection"),
     ("copy", "TABLE FROM|TO FILE", "COPY with a file on this machine"),
@@ -42,6 +43,15 @@ pub const COMMANDS: [(&str, &str, &str); 18] = [
 ];
 
 impl Shell {
+    /// Loads the names that the editor completes.
+    pub(super) fn names(&mut self) -> Names {
+        let commands = LISTINGS.iter().map(|listing| listing.command).chain(COMMANDS.map(|(name, ..)| name)).collect();
+        let extension = self.extension.as_ref().map(|extension| {
+            (extension.name, extension.help.iter().filter_map(|(form, _)| form.split(' ').next()).collect())
+        });
+        Names::new(self.query(NAMES).unwrap_or_default(), commands, extension)
+    }
+
     /// Runs a command, which is given without its backslash. `buffer` holds the statement that has been begun.
     pub(super) fn backslash(&mut self, command: &str, buffer: &mut Statements, input: &mut Input) {
         input.remember(&format!("\\{command}"));

@@ -5,12 +5,10 @@ use std::collections::BTreeSet;
 use rustyline::Context;
 use rustyline::completion::{Completer, FilenameCompleter};
 
-use super::Shell;
-use super::commands::COMMANDS;
-use super::describe::LISTINGS;
+use super::output::Row;
 
 /// The second column is true for keywords.
-const NAMES: &str = "SELECT word, true FROM pg_catalog.pg_get_keywords()
+pub const NAMES: &str = "SELECT word, true FROM pg_catalog.pg_get_keywords()
     UNION ALL SELECT pg_catalog.quote_ident(name), false FROM (
         SELECT unnest(ARRAY[n.nspname::text, c.relname::text, a.attname::text]) AS name
         FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
@@ -22,25 +20,27 @@ const NAMES: &str = "SELECT word, true FROM pg_catalog.pg_get_keywords()
 pub struct Names {
     keywords: BTreeSet<String>,
     objects: BTreeSet<String>,
+    /// The shell's own backslash commands.
+    commands: Vec<&'static str>,
     /// The name of the shell's extension, and the first word of each of its forms.
     extension: Option<(&'static str, Vec<&'static str>)>,
 }
 
-impl Shell {
-    pub(super) fn names(&mut self) -> Names {
-        let extension = self.extension.as_ref().map(|extension| {
-            (extension.name, extension.help.iter().filter_map(|(form, _)| form.split(' ').next()).collect())
-        });
-        let mut names = Names { extension, ..Names::default() };
-        for row in self.query(NAMES).unwrap_or_default() {
+impl Names {
+    /// `rows` are the result of [`NAMES`].
+    pub fn new(
+        rows: Vec<Row>,
+        commands: Vec<&'static str>,
+        extension: Option<(&'static str, Vec<&'static str>)>,
+    ) -> Names {
+        let mut names = Names { commands, extension, ..Names::default() };
+        for row in rows {
             let set = if row[1].as_deref() == Some("t") { &mut names.keywords } else { &mut names.objects };
             set.extend(row[0].clone());
         }
         names
     }
-}
 
-impl Names {
     /// The start of the last word of `text`, and its completions. Keywords take the case in which they were begun.
     fn candidates(&self, text: &str) -> (usize, Vec<String>) {
         let before = text.trim_end_matches(|character: char| character.is_alphanumeric() || "_\"".contains(character));
@@ -61,7 +61,7 @@ impl Names {
     /// The fixed words that may follow a backslash and `command`, if there are any.
     fn words_after(&self, command: &str) -> Option<Vec<&'static str>> {
         if command.is_empty() {
-            let names = LISTINGS.iter().map(|listing| listing.command).chain(COMMANDS.map(|(name, ..)| name));
+            let names = self.commands.iter().copied();
             return Some(names.chain(self.extension.as_ref().map(|(name, _)| *name)).collect());
         }
         self.extension.as_ref().filter(|(name, _)| *name == command).map(|(_, words)| words.clone())

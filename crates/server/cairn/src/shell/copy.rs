@@ -9,7 +9,7 @@ use tokio::signal::unix::Signal;
 
 use super::input::{Input, Line};
 use super::session::Session;
-use crate::Failure;
+use crate::verb::Failure;
 
 /// What is sent at once.
 const BLOCK: usize = 1 << 16;

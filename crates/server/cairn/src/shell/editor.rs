@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::Failure;
+use crate::verb::Failure;
 
 /// Returns the edited text.
 pub fn edit_text(text: &str) -> Result<String, Failure> {

@@ -9,7 +9,7 @@ use rustyline::history::DefaultHistory;
 use rustyline::{CompletionType, Config, Editor};
 
 use super::completion::Names;
-use crate::Failure;
+use crate::verb::Failure;
 
 pub enum Input {
     Terminal {

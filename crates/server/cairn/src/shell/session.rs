@@ -16,8 +16,8 @@ use tokio_postgres::config::{ChannelBinding as BindingMode, SslMode, SslNegotiat
 use tokio_postgres::fallible_iterator::FallibleIterator;
 
 use super::report::Report;
-use crate::Failure;
 use crate::connect::{Config, Endpoint, Refusal};
+use crate::verb::Failure;
 
 pub struct Session {
     stream: Stream<Box<dyn Socket>>,

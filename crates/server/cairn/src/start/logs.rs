@@ -15,7 +15,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, fmt};
 
-use crate::Failure;
+use crate::verb::Failure;
 
 pub struct AuditLog {
     path: PathBuf,

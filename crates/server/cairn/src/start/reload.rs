@@ -9,7 +9,7 @@ use tokio::signal::unix::Signal;
 
 use super::logs::AuditLog;
 use super::settings::{Arguments, File, Settings};
-use crate::Failure;
+use crate::verb::Failure;
 
 /// The settings that take effect without a restart, by their names in the file.
 const RELOADABLE: [(&str, fn(&Knobs) -> &Reloadable); 4] = [

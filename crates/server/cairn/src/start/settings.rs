@@ -11,7 +11,7 @@ use security::join::Token;
 use security::{CertsDir, SecurityConfig};
 use serde::{Deserialize, Serialize};
 
-use crate::Failure;
+use crate::verb::Failure;
 
 /// Start a node, as a new cluster or with --join as a member of an existing one
 ///

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use import::BadRow;
 
 use super::export::csv_line;
-use crate::Failure;
+use crate::verb::Failure;
 
 pub struct BadRows {
     path: PathBuf,

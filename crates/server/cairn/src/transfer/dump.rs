@@ -7,7 +7,8 @@ use tokio_postgres::Client;
 
 use super::load::Loader;
 use super::table;
-use crate::{Failure, connect};
+use crate::connect;
+use crate::verb::Failure;
 
 /// Runs within the import's transaction. Returns the notes for the user.
 pub async fn load(client: &Client, mut dump: Dump, loader: &mut Loader<'_>) -> Result<Vec<String>, Failure> {

@@ -8,8 +8,8 @@ use futures::TryStreamExt;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
 use super::{counted, parquet, quoted_name};
-use crate::Failure;
 use crate::connect::{self, Target};
+use crate::verb::Failure;
 
 /// The role's defaults must not change how values are written, a query must not change any row, and notices must not end
 /// up between the rows.

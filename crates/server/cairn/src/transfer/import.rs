@@ -10,8 +10,8 @@ use tokio_postgres::Client;
 
 use super::load::Loader;
 use super::{counted, dump, quoted_name, table, unreadable};
-use crate::Failure;
 use crate::connect::{self, Target};
+use crate::verb::Failure;
 
 /// Load a CSV, TSV, JSON Lines or Parquet file, or a dump of MySQL or SQLite
 ///

@@ -11,7 +11,8 @@ use tokio_postgres::{Client, Error};
 
 use super::bad_rows::BadRows;
 use super::unreadable;
-use crate::{Failure, connect};
+use crate::connect;
+use crate::verb::Failure;
 
 /// The size of the rows that one COPY sends.
 const BATCH_BYTES: usize = 4 << 20;

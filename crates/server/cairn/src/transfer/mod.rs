@@ -14,7 +14,7 @@ use postgres_protocol::escape::escape_identifier;
 
 pub use self::export::{Arguments as ExportArguments, run as export};
 pub use self::import::{Arguments as ImportArguments, run as import};
-use crate::Failure;
+use crate::verb::Failure;
 
 /// The parts of a qualified name on the command line. They keep their case; double quotes protect a dot.
 pub fn name_parts(name: &str) -> Vec<String> {

@@ -8,7 +8,8 @@ use postgres_protocol::escape::escape_identifier;
 use tokio_postgres::types::{Kind, Type};
 use tokio_postgres::{Client, Column, SimpleQueryMessage};
 
-use crate::{Failure, connect};
+use crate::connect;
+use crate::verb::Failure;
 
 /// The header of a type modifier, as in PostgreSQL.
 const MODIFIER_OFFSET: i32 = 4;
