@@ -1,8 +1,8 @@
-//! A prebuilt RocksDB (see scripts/rocksdb) is linked by name only: its C++ runtime has to be named here.
+//! Names the C++ runtime for a static RocksDB that was built beforehand (`scripts/rocksdb`). A shared one brings its own.
 
 fn main() {
-    println!("cargo:rerun-if-env-changed=ROCKSDB_LIB_DIR");
-    if std::env::var_os("ROCKSDB_LIB_DIR").is_some() {
+    println!("cargo:rerun-if-env-changed=ROCKSDB_STATIC");
+    if std::env::var_os("ROCKSDB_STATIC").is_some() {
         println!("cargo:rustc-link-lib=stdc++");
     }
 }

@@ -58,10 +58,8 @@ fn open(path: &Path) -> RocksEngine {
     RocksEngine::open(directory, &options).unwrap()
 }
 
-/// The body of the child process, not a test. It records its syncs, and dies.
-#[test]
-fn the_child() {
-    let Ok(arguments) = std::env::var(CHILD) else { return };
+/// The body of the child process. It records its syncs, and dies.
+fn write_until_killed(arguments: &str) {
     let (path, seed) = arguments.split_once(' ').unwrap();
     let path = Path::new(path);
     let engine = open(&path.join("store"));
@@ -97,11 +95,14 @@ struct Progress {
 
 #[test]
 fn a_killed_process_leaves_an_allowed_state() {
+    if let Ok(arguments) = std::env::var(CHILD) {
+        return write_until_killed(&arguments);
+    }
     // Seed 0 ends with a flush during another one, which RocksDB usually does not wait for.
     for seed in (0..40).chain(std::iter::repeat_n(0, 10)) {
         let dir = tempfile::tempdir().unwrap();
         let status = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "the_child"])
+            .args(["--exact", "kill::a_killed_process_leaves_an_allowed_state"])
             .env(CHILD, format!("{} {seed}", dir.path().display()))
             .output()
             .unwrap();
@@ -172,9 +173,12 @@ fn read_progress(path: &Path) -> Progress {
 /// everything after it, though the small ones would succeed: they are never tried.
 #[test]
 fn the_first_failed_write_is_the_last() {
+    if let Ok(path) = std::env::var(CHILD) {
+        return write_without_space(Path::new(&path));
+    }
     let dir = tempfile::tempdir().unwrap();
     let output = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "the_child_without_space", "--nocapture"])
+        .args(["--exact", "kill::the_first_failed_write_is_the_last", "--nocapture"])
         .env(CHILD, dir.path())
         .output()
         .unwrap();
@@ -184,10 +188,9 @@ fn the_first_failed_write_is_the_last() {
     assert_eq!(engine.get(Family::Local, b"synced").unwrap().unwrap(), "yes");
 }
 
-#[test]
-fn the_child_without_space() {
-    let Ok(path) = std::env::var(CHILD) else { return };
-    let engine = open(Path::new(&path));
+/// The body of the child process.
+fn write_without_space(path: &Path) {
+    let engine = open(path);
     let mut small = Batch::new();
     small.put(Family::Local, &b"synced"[..], &b"yes"[..]);
     engine.write(&small, Durability::Logged).unwrap();

@@ -316,11 +316,9 @@ fn statements_end_at_their_own_semicolon() {
 /// Every statement that clients were seen to send and PostgreSQL could parse. The folder is not part of the
 /// source: `CAIRN_CLIENTS` names it.
 #[test]
+#[ignore = "needs a corpus from outside the repository: make test-long STEPS=corpus"]
 fn what_clients_send_parses() {
-    let Some(folder) = std::env::var_os("CAIRN_CLIENTS") else {
-        eprintln!("SKIPPED: CAIRN_CLIENTS does not name the folder with corpus.jsonl");
-        return;
-    };
+    let folder = std::env::var_os("CAIRN_CLIENTS").expect("CAIRN_CLIENTS names the folder with corpus.jsonl");
     let corpus = std::fs::read_to_string(std::path::Path::new(&folder).join("corpus.jsonl")).unwrap();
     let (mut total, mut failures) = (0, Vec::new());
     for line in corpus.lines() {

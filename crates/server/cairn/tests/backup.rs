@@ -104,9 +104,7 @@ impl Drop for S3Server {
 
 #[test]
 fn the_nodes_write_to_s3_and_show_no_secret() {
-    if Command::new("weed").arg("--help").output().is_err() {
-        return println!("SKIPPED: weed is not installed");
-    }
+    Command::new("weed").arg("--help").output().expect("this test needs SeaweedFS's `weed` on the PATH");
     let (server, source, target) = (S3Server::start(), Operator::new(), Operator::new());
     let url = |secret: &str| {
         format!(

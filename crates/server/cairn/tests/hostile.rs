@@ -474,14 +474,15 @@ fn copy_ignores_sync_and_is_rolled_back_by_terminate() {
     assert_eq!(wire.query("select count(*) from t").first.as_deref(), Some("2"));
 }
 
-/// A file system of its own; nothing where the test may not mount one.
+/// A file system of its own. `scripts/test` skips the tests that need one where it may not mount any.
 struct SmallDisk(tempfile::TempDir);
 
 impl SmallDisk {
-    fn mount(megabytes: u32) -> Option<SmallDisk> {
+    fn mount(megabytes: u32) -> SmallDisk {
         let folder = tempfile::tempdir().expect("a folder can be made");
         let disk = SmallDisk(folder);
-        disk.is_mounted_with(&format!("size={megabytes}m")).then_some(disk)
+        assert!(disk.is_mounted_with(&format!("size={megabytes}m")), "this test needs the right to mount a tmpfs");
+        disk
     }
 
     fn grow(&self, megabytes: u32) {
@@ -509,10 +510,7 @@ impl Drop for SmallDisk {
 
 #[test]
 fn a_disk_that_is_nearly_full_takes_deletions_only() {
-    let Some(disk) = SmallDisk::mount(160) else {
-        println!("SKIPPED: no file system can be mounted here");
-        return;
-    };
+    let disk = SmallDisk::mount(160);
     let data = disk.0.path().join("node");
     let node = Node::start(&data, &[]);
     let mut wire = Wire::session(&node.sql);
@@ -539,10 +537,7 @@ fn a_disk_that_is_nearly_full_takes_deletions_only() {
 
 #[test]
 fn a_full_disk_stops_the_node_and_loses_nothing() {
-    let Some(disk) = SmallDisk::mount(96) else {
-        println!("SKIPPED: no file system can be mounted here");
-        return;
-    };
+    let disk = SmallDisk::mount(96);
     let data = disk.0.path().join("node");
     let mut node = Node::start(&data, &["--disk-reserve", "0"]);
     let mut wire = Wire::session(&node.sql);

@@ -1,14 +1,13 @@
 //! Distributed deadlocks, including the loss of the detecting leader with all its reports.
 
-mod support;
-
 use std::sync::Arc;
 use std::time::Duration;
 
 use env::Knobs;
 use sim::{DiskDelay, Outcome, SimCluster, World};
-use support::{MINUTE, form, gateway, key};
 use txn::{LockMode, LockSpec, LockWait, Transaction, TxnError, TxnOptions, TxnResult};
+
+use crate::support::{MINUTE, form, gateway, key};
 
 async fn lock(txn: &Transaction, name: &str) -> TxnResult<()> {
     let spec = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };

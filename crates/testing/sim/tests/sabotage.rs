@@ -1,7 +1,6 @@
 //! Applies each mutation of docs/internals/sabotage.md in turn and tries seeds until the simulator detects it.
-//! Runs with `cargo test --release -p sim --features sabotage --test sabotage`.
+//! Runs with `scripts/cargo test --release -p sim --features sabotage --test all sabotage::`.
 //! `CAIRN_GUARDS=skip_sync,forget_votes` tries only these, also if they are marked "no".
-#![cfg(feature = "sabotage")]
 
 use std::collections::BTreeSet;
 use std::fs;

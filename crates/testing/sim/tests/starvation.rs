@@ -1,8 +1,6 @@
 //! Writers get through crowds of readers. These readers come at a fixed rate, however many are waiting already, as the sessions of a large
 //! application do: a few that wait for each answer would soon all be waiting for the writer, and leave it alone.
 
-mod support;
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,8 +8,9 @@ use bytes::Bytes;
 use env::Knobs;
 use keyspace::{Key, Timestamp};
 use sim::{LinkFaults, Outcome, SimCluster, World};
-use support::{form, gateway, key};
 use txn::{Isolation, Transaction, TxnOptions, TxnResult};
+
+use crate::support::{form, gateway, key};
 
 const LEVELS: [Isolation; 3] = [Isolation::Serializable, Isolation::RepeatableRead, Isolation::ReadCommitted];
 

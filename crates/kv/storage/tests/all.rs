@@ -1,0 +1,9 @@
+//! All integration tests of this crate in one binary: each would link everything below it once more.
+//! The architecture test checks that no file is missing here.
+
+mod damaged_log;
+mod engines;
+mod ingest;
+mod kill;
+mod names;
+mod space;

@@ -1,0 +1,9 @@
+//! All integration tests of this crate in one binary: each would link everything below it once more.
+//! The architecture test checks that no file is missing here.
+
+mod basics;
+mod faults;
+mod hot_path;
+mod large;
+mod nested;
+mod stories;

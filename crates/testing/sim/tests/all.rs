@@ -1,0 +1,11 @@
+//! All integration tests of this crate in one binary: each would link everything below it once more.
+//! The architecture test checks that no file is missing here.
+
+mod deadlocks;
+mod foundation;
+#[cfg(feature = "sabotage")]
+mod sabotage;
+mod seeds;
+mod starvation;
+mod support;
+mod workloads;
