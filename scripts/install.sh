@@ -20,6 +20,17 @@ need_program() {
     command -v "$1" >/dev/null || apt_install "${2:-$1}"
 }
 
+# conda_install PREFIX PACKAGE: installs a package of conda-forge into a folder of its own, once. Fails if none of micromamba, mamba
+# and conda is on the PATH, or if the package cannot be had.
+conda_install() {
+    local conda
+    [ ! -e "$1/.installed" ] || return 0
+    conda=$(type -P micromamba || type -P mamba || type -P conda) || return 1
+    echo "Installing $2 from conda-forge ..." >&2
+    rm -rf "$1"
+    "$conda" create --yes --quiet --prefix "$1" --override-channels --channel conda-forge "$2" >&2 && touch "$1/.installed"
+}
+
 # Sets PG_BIN, the directory of PostgreSQL's programs, and puts it on the PATH.
 need_postgres() {
     if [ -z "${PG_BIN:-}" ]; then
@@ -52,10 +63,8 @@ need_test_programs() {
     need_program chromedriver chromium-driver
     need_program kcat
     need_program sqlite3
-    # Debian has no SeaweedFS. Without it the S3 test says that it is skipped.
-    local seaweedfs=$cache/seaweedfs
-    PATH=$PATH:$seaweedfs/bin
-    if ! command -v weed >/dev/null && command -v micromamba >/dev/null; then
-        micromamba create --yes --quiet --prefix "$seaweedfs" --channel conda-forge seaweedfs >&2 || true
+    # Debian has no SeaweedFS.
+    if ! command -v weed >/dev/null && conda_install "$cache/seaweedfs" seaweedfs; then
+        PATH=$PATH:$cache/seaweedfs/bin
     fi
 }

@@ -6,13 +6,15 @@ WORKDIR /cairn
 COPY scripts/setup scripts/setup
 RUN scripts/setup
 COPY . .
+# The commit that `cairn --version` names: --build-arg CAIRN_COMMIT=$(git rev-parse --short=12 HEAD)
+ARG CAIRN_COMMIT
 # RocksDB takes most of the time. It is the same library as that of `make build`, and is kept between builds, as the rest is.
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/cairn/target,sharing=locked \
     --mount=type=cache,target=/root/.cache/cairn,sharing=locked \
     lib=$(scripts/rocksdb) \
-    && ROCKSDB_LIB_DIR=$lib ROCKSDB_STATIC=1 cargo build --release --locked --bin cairn \
-    && strip --strip-debug -o /usr/local/bin/cairn target/release/cairn
+    && ROCKSDB_LIB_DIR=$lib ROCKSDB_STATIC=1 cargo build --profile dist --locked --bin cairn \
+    && strip --strip-debug -o /usr/local/bin/cairn target/dist/cairn
 
 FROM debian:bookworm-slim
 RUN groupadd --gid 10001 cairn \
