@@ -7,7 +7,7 @@
 //! uint(table) uint(index) column column …        table = storage id, never reused
 //! ```
 //!
-//! `uint` is the length-prefixed big-endian form of [`encoding::put_uint`]; columns are encoded by `expr`.
+//! `uint` is the length-prefixed big-endian form of [`encoding::put_uint`]; columns are encoded by `types`.
 //! Two properties hold for every key that the database stores, and other crates rely on them:
 //!
 //! * **Prefix-free**: no key is a proper prefix of another, because each part is self-delimiting and all keys of an

@@ -95,7 +95,7 @@ pub enum KvError {
     /// The request is larger than the range accepts in one piece.
     #[error("a request of {bytes} bytes is too large")]
     TooLarge { bytes: usize },
-    /// A push-down program failed on a row. The error is encoded by `expr`, and opaque to the layers in between.
+    /// A push-down program failed on a row. The error is encoded by `columnar`, and opaque to the layers in between.
     #[error("evaluation failed")]
     Evaluation { error: bytes::Bytes },
     /// Data that was read back is not what was written.

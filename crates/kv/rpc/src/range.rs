@@ -150,7 +150,7 @@ pub struct ScanOp {
     pub reverse: bool,
     /// Rows to return at most, after the program; 0 is no limit.
     pub rows_max: u64,
-    /// An `expr` push-down program: filter, projection, partial aggregate. The value of a returned row is
+    /// A `columnar` push-down program: filter, projection, partial aggregate. The value of a returned row is
     /// then what the program made of it.
     pub program: Option<Bytes>,
 }

@@ -34,7 +34,7 @@ pub enum TxnError {
     /// 57P03 / 53xxx: a range or the oracle does not respond. The request had no effect.
     #[error("{why}")]
     Unavailable { why: String, range: Option<RangeId> },
-    /// A push-down program failed: `expr`'s error, encoded.
+    /// A push-down program failed: `columnar`'s error, encoded.
     #[error("evaluation failed")]
     Evaluation { error: Bytes },
     /// A conditional write found the key.

@@ -1,6 +1,6 @@
 //! Evaluates expressions in a running statement.
 //!
-//! `expr` evaluates synchronously. An expression that may have to wait, because it calls a routine or a function such as
+//! `functions` evaluates synchronously. An expression that may have to wait, because it calls a routine or a function such as
 //! `nextval`, goes through the [`effectful`] walker instead. Either way each part is evaluated once, in order.
 
 mod effectful;

@@ -4,10 +4,10 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
+use scratch_postgres::Postgres;
 use serde_json::{Value, json};
 
 use crate::process::operator::{Operator, commands_of};
-use crate::process::postgres::Postgres;
 use crate::process::psql;
 use crate::subscription::wait_for;
 

@@ -2,8 +2,9 @@
 
 use std::process::{Command, Stdio};
 
+use scratch_postgres::Postgres;
+
 use crate::process::operator::{Operator, commands_of};
-use crate::process::postgres::Postgres;
 use crate::process::psql;
 use crate::subscription::wait_for;
 

@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::process::Command;
 
+use scratch_postgres::Postgres;
+
 use crate::process;
-use crate::process::postgres::Postgres;
 
 const LIBRARY: &str = "tests/pg_dump/library.sql";
 const HARBOUR: &str = "tests/pg_dump/harbour.sql";

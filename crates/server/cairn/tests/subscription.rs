@@ -3,8 +3,9 @@
 
 use std::time::{Duration, Instant};
 
+use scratch_postgres::Postgres;
+
 use crate::process::operator::{Operator, commands_of};
-use crate::process::postgres::Postgres;
 use crate::process::psql;
 
 /// Repeats a query until it has the expected result.

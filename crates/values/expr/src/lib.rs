@@ -1,85 +1,87 @@
-//! # SQL types, values and expressions
-//!
-//! * [`Datum`] is one value, [`SqlType`] its type, [`Row`] a row.
-//! * [`types`], [`functions`], [`operators`], [`casts`] and [`aggregates`] are the built-in objects. [`Definitions`] adds
-//!   those of the catalog, and [`resolve`] chooses among overloads.
-//! * [`Expr`] is a bound expression; [`Expr::eval`] computes it over a row.
-//! * [`columnar`] holds rows in columns, over which a range runs a [`fragment`] of a plan.
-//! * [`keys`], [`stored`], [`rows`] and [`inverted`] encode values for tables and indexes.
-//!
-//! The same code runs on the gateway and, as a push-down [`program`], on the node that holds a range.
-//! docs/internals/types.md explains how to add a function, an operator or a type.
+//! The former paths of what is now in `types`, `functions` and `columnar`. New code uses those crates directly.
 
-mod accumulate;
-mod binary;
-mod builtin;
-mod cancel;
-mod capabilities;
-pub mod columnar;
-mod compare;
-mod composite_layout;
-mod context;
-pub mod coverage;
-mod custom;
-mod datetime;
-mod datum;
-mod definitions;
-pub mod encoding;
-pub mod enum_keys;
-mod error;
-mod eval;
-mod folding;
-mod formatting;
-pub mod fragment;
-pub mod functions;
-pub mod hash;
-mod identifier;
-pub mod inverted;
-mod io;
-mod json;
-pub mod key_index;
-pub mod keys;
-mod letter_case;
-mod modules;
-mod moments;
-mod native;
-mod numeric;
-pub mod program;
-mod quoted;
-mod regular;
-pub mod resolve;
-pub mod rows;
-pub mod set_returning;
-pub mod stored;
-mod table;
-mod tree;
-pub mod types;
-mod unaccent;
-mod word;
-
-pub use accumulate::Accumulator;
-pub use builtin::aggregates::AggregateKind;
-pub use builtin::casts::CastMethod;
-pub use builtin::procs::{FunctionId, Volatility};
-pub use builtin::{aggregates, casts, extensions, operators, text_search};
-pub use capabilities::{Capabilities, KeyForm};
-pub use compare::{compare, same_group};
-pub use composite_layout::CompositeLayout;
-pub use context::{ByteaOutput, Environment, EvalContext, NoEnvironment, Settings, WithDefinitions};
-pub use custom::CustomValue;
-pub use datetime::arithmetic::timestamptz_plus_interval;
-pub use datetime::{
-    DateFormat, DateOrder, DateStyle, IntervalStyle, TimeZone, UNIX_EPOCH_SECONDS, abbreviations, zone_names,
-};
-pub use datum::{ArrayValue, Datum, EnumValue, Interval, Row};
-pub use definitions::{
-    AggregateDefinition, Attribute, BuiltIn, Definitions, EnumLabel, Function, Operator, TypeShape, UserFunction,
-    UserType,
-};
-pub use error::{EvalError, EvalResult, SqlState};
-pub use identifier::quote_identifier;
-pub use json::Jsonb;
-pub use modules::text_search::{LexemeCounts, Rewriter};
-pub use numeric::Numeric;
-pub use tree::{Aggregate, Domain, DomainCheck, Expr, Quantifier, Routine, SliceBounds, SortKey, UserAggregate};
-pub use types::{Collation, Oid, SqlType, TypeCategory};
+pub use ::columnar;
+pub use ::columnar::fragment;
+pub use ::columnar::program;
+pub use ::functions;
+pub use ::functions::Accumulator;
+pub use ::functions::Aggregate;
+pub use ::functions::AggregateDefinition;
+pub use ::functions::Domain;
+pub use ::functions::DomainCheck;
+pub use ::functions::Expr;
+pub use ::functions::ExprDefinitions;
+pub use ::functions::Function;
+pub use ::functions::LexemeCounts;
+pub use ::functions::Operator;
+pub use ::functions::Quantifier;
+pub use ::functions::Rewriter;
+pub use ::functions::Routine;
+pub use ::functions::SliceBounds;
+pub use ::functions::SortKey;
+pub use ::functions::UserAggregate;
+pub use ::functions::UserFunction;
+pub use ::functions::coverage;
+pub use ::functions::inverted;
+pub use ::functions::resolve;
+pub use ::functions::set_returning;
+pub use ::types;
+pub use ::types::AggregateKind;
+pub use ::types::ArrayValue;
+pub use ::types::Attribute;
+pub use ::types::BuiltIn;
+pub use ::types::ByteaOutput;
+pub use ::types::Capabilities;
+pub use ::types::CastMethod;
+pub use ::types::Collation;
+pub use ::types::CompositeLayout;
+pub use ::types::CustomValue;
+pub use ::types::DateFormat;
+pub use ::types::DateOrder;
+pub use ::types::DateStyle;
+pub use ::types::Datum;
+pub use ::types::Definitions;
+pub use ::types::DomainConstraints;
+pub use ::types::EnumLabel;
+pub use ::types::EnumValue;
+pub use ::types::Environment;
+pub use ::types::EvalContext;
+pub use ::types::EvalError;
+pub use ::types::EvalResult;
+pub use ::types::FunctionId;
+pub use ::types::Interval;
+pub use ::types::IntervalStyle;
+pub use ::types::Jsonb;
+pub use ::types::KeyForm;
+pub use ::types::NoEnvironment;
+pub use ::types::Numeric;
+pub use ::types::Oid;
+pub use ::types::Row;
+pub use ::types::Settings;
+pub use ::types::SqlState;
+pub use ::types::SqlType;
+pub use ::types::TimeZone;
+pub use ::types::TypeCategory;
+pub use ::types::TypeShape;
+pub use ::types::UNIX_EPOCH_SECONDS;
+pub use ::types::UserType;
+pub use ::types::Volatility;
+pub use ::types::WithDefinitions;
+pub use ::types::abbreviations;
+pub use ::types::aggregates;
+pub use ::types::casts;
+pub use ::types::compare;
+pub use ::types::encoding;
+pub use ::types::enum_keys;
+pub use ::types::extensions;
+pub use ::types::hash;
+pub use ::types::key_index;
+pub use ::types::keys;
+pub use ::types::operators;
+pub use ::types::quote_identifier;
+pub use ::types::rows;
+pub use ::types::same_group;
+pub use ::types::stored;
+pub use ::types::text_search;
+pub use ::types::timestamptz_plus_interval;
+pub use ::types::zone_names;

@@ -47,7 +47,7 @@ pub fn cluster(env: Env, split_keys: impl IntoIterator<Item = Key>) -> TxnClient
     Fake::new(env, 1, split_keys).client(NodeId(1))
 }
 
-/// Runs push-down programs: what `expr` is to the real ranges.
+/// Runs push-down programs: what `columnar` is to the real ranges.
 pub trait Evaluator: Send + Sync + 'static {
     /// What the program makes of rows of one range in scan order; `Err` is an encoded evaluation error.
     fn evaluate(&self, program: &Bytes, rows: Vec<KeyValue>) -> Result<Vec<KeyValue>, Bytes>;

@@ -1,6 +1,8 @@
 //! Bound expressions.
 
-use expr::{Datum, Definitions, Expr, FunctionId, Oid, Quantifier, SliceBounds, SqlType, functions, operators};
+use expr::{
+    Datum, Definitions, Expr, ExprDefinitions, FunctionId, Oid, Quantifier, SliceBounds, SqlType, functions, operators,
+};
 
 use super::Deparser;
 use crate::descriptor::{ColumnReference, TableDescriptor};

@@ -1,6 +1,6 @@
 //! The names of objects.
 
-use expr::{Collation, Definitions, Function, FunctionId, Oid, SqlType, functions, operators};
+use expr::{Collation, Definitions, ExprDefinitions, Function, FunctionId, Oid, SqlType, functions, operators};
 
 use super::Deparser;
 use crate::descriptor::{ColumnId, ObjectId, OperatorClass, TableDescriptor};

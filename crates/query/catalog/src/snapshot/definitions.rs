@@ -6,8 +6,8 @@ use expr::casts::CastEntry;
 use expr::functions::FunctionKind;
 use expr::types::{self, UserTypeId, UserTypeKind};
 use expr::{
-    Attribute, BuiltIn, CastMethod, Collation, Definitions, Domain, DomainCheck, Function, FunctionId, Oid, Operator,
-    SqlType, TypeShape, UserFunction, UserType, operators,
+    Attribute, BuiltIn, CastMethod, Collation, Definitions, Domain, DomainCheck, ExprDefinitions, Function, FunctionId,
+    Oid, Operator, SqlType, TypeShape, UserFunction, UserType, operators,
 };
 
 use super::{Catalog, SearchPath};
@@ -215,7 +215,9 @@ impl Definitions for CatalogDefinitions<'_> {
         }
         Some(self.catalog.qualified_name(schema, &name))
     }
+}
 
+impl ExprDefinitions for CatalogDefinitions<'_> {
     fn functions(&self, schema: Option<&str>, name: &str) -> Vec<Function> {
         let built_in = expr::functions::by_name(name);
         let mut found = Vec::new();
@@ -252,6 +254,14 @@ impl Definitions for CatalogDefinitions<'_> {
 
     fn cast(&self, from: Oid, to: Oid) -> Option<CastEntry> {
         BuiltIn.cast(from, to).or_else(|| Some(self.catalog.cast(self.path.database, from, to)?.entry()))
+    }
+
+    fn bound_domain(&self, ty: SqlType) -> Option<Arc<Domain>> {
+        let scalar = Some(ty.element().unwrap_or(ty)).filter(|scalar| scalar.is_domain())?;
+        match &self.catalog.entry(ObjectId::of_type(scalar.oid)?.descriptor())?.descriptor {
+            Descriptor::Type(ty) if ty.domain().is_some() => Some(Arc::new(self.merged_domain(ty))),
+            _ => None,
+        }
     }
 }
 

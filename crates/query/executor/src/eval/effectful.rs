@@ -1,4 +1,4 @@
-//! The asynchronous evaluator, for expressions that may wait. It passes every subtree that cannot to `expr`.
+//! The asynchronous evaluator, for expressions that may wait. It passes every subtree that cannot to `functions`.
 
 use std::task::Poll;
 

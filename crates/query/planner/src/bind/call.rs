@@ -5,7 +5,7 @@ use expr::Function;
 use expr::casts::CastContext;
 use expr::functions::FunctionKind;
 use expr::resolve::{ArgSource, CallShape, FunctionMatch, Resolver};
-use expr::{BuiltIn, Collation, Datum, Definitions, Expr, Oid, SqlType, Volatility};
+use expr::{BuiltIn, Collation, Datum, Definitions, Expr, ExprDefinitions, Oid, SqlType, Volatility};
 use syntax::ast;
 
 use super::Binder;

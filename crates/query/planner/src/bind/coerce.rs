@@ -5,7 +5,7 @@ use std::sync::Arc;
 use catalog::{ObjectId, SqlResult};
 use expr::casts::CastContext;
 use expr::resolve::{self, Coercion, Resolver};
-use expr::{CastMethod, Collation, Datum, Definitions, Domain, Expr, FunctionId, Oid, SqlType};
+use expr::{CastMethod, Collation, Datum, Definitions, Domain, Expr, ExprDefinitions, FunctionId, Oid, SqlType};
 use syntax::ast;
 
 use super::collation::under_collation;
@@ -39,7 +39,7 @@ impl Binder<'_> {
         context: CastContext,
         at: ast::At,
     ) -> SqlResult<Converted> {
-        if let Some(domain) = self.definitions().domain(to) {
+        if let Some(domain) = self.definitions().bound_domain(to) {
             return self.coerce_to_domain(expr, to, domain, context, at);
         }
         let from = expr.ty();

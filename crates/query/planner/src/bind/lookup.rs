@@ -9,7 +9,7 @@ use catalog::{CatalogDefinitions, ObjectId, Referent, SqlError, SqlResult, Store
 use expr::casts::CastEntry;
 use expr::resolve::{CallShape, FunctionMatch, OperatorMatch, Resolver};
 use expr::{BuiltIn, Collation, Definitions, FunctionId, Oid, SqlType, types};
-use expr::{Function, Operator, UserType};
+use expr::{Domain, ExprDefinitions, Function, Operator, UserType};
 use syntax::ast::{self, ExprKind, OperatorName};
 
 use super::{Binder, Environment};
@@ -60,7 +60,9 @@ impl Definitions for Candidates<'_> {
     fn type_name(&self, oid: Oid) -> Option<String> {
         self.definitions.type_name(oid)
     }
+}
 
+impl ExprDefinitions for Candidates<'_> {
     fn functions(&self, _: Option<&str>, _: &str) -> Vec<Function> {
         self.functions.to_vec()
     }
@@ -75,6 +77,10 @@ impl Definitions for Candidates<'_> {
 
     fn cast(&self, from: Oid, to: Oid) -> Option<CastEntry> {
         self.definitions.cast(from, to)
+    }
+
+    fn bound_domain(&self, ty: SqlType) -> Option<Arc<Domain>> {
+        self.definitions.bound_domain(ty)
     }
 }
 

@@ -1,14 +1,13 @@
 //! One `cairn start` process of a test, on ports of its own, ended when the test ends.
-#![expect(clippy::disallowed_types, reason = "a test looks for a free port itself")]
 #![allow(dead_code, reason = "each test uses a part")]
 
 pub mod operator;
-pub mod postgres;
 
 use std::io::{BufRead, BufReader};
-use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+
+pub use scratch_postgres::free_address;
 
 pub struct Node {
     pub child: Child,
@@ -81,14 +80,4 @@ pub fn psql(url: &str, sql: &str) -> String {
     let output = output.expect("psql is installed");
     assert!(output.status.success(), "{sql}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).expect("the output is UTF-8")
-}
-
-/// An address that stays free for a minute. Closing a connection leaves its port in TIME_WAIT: the kernel then gives it to
-/// no other test, while a server with SO_REUSEADDR may bind it.
-pub fn free_address() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
-    let address = listener.local_addr().expect("it is bound");
-    let _client = TcpStream::connect(address).expect("the listener takes a connection");
-    drop(listener.accept().expect("the connection has arrived"));
-    address.to_string()
 }

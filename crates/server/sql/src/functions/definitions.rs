@@ -1,10 +1,9 @@
-//! Looks types and functions up at run time, in the statement's catalog and search path.
+//! Looks types up at run time, in the statement's catalog and search path.
 
 use std::sync::Arc;
 
 use catalog::CatalogDefinitions;
-use expr::casts::CastEntry;
-use expr::{Definitions, Function, FunctionId, Oid, Operator, UserType};
+use expr::{Definitions, Oid, UserType};
 
 use super::Functions;
 
@@ -21,21 +20,5 @@ impl Definitions for Functions {
 
     fn type_name(&self, oid: Oid) -> Option<String> {
         self.scoped().type_name(oid)
-    }
-
-    fn functions(&self, schema: Option<&str>, name: &str) -> Vec<Function> {
-        self.scoped().functions(schema, name)
-    }
-
-    fn function(&self, id: FunctionId) -> Option<Function> {
-        self.scoped().function(id)
-    }
-
-    fn operators(&self, schema: Option<&str>, name: &str) -> Vec<Operator> {
-        self.scoped().operators(schema, name)
-    }
-
-    fn cast(&self, from: Oid, to: Oid) -> Option<CastEntry> {
-        self.scoped().cast(from, to)
     }
 }

@@ -3,14 +3,14 @@
 use catalog::{Deparser, SqlError, SqlResult, StoredExpr, StoredQuery, TableDescriptor};
 use expr::casts::CastContext;
 use expr::resolve::Resolver;
-use expr::{Collation, Datum, Definitions, Expr, Oid, SqlType};
+use expr::{Collation, Datum, Definitions, Expr, ExprDefinitions, Oid, SqlType};
 use planner::bind::{self, Bound, Definition, Environment};
 use syntax::ast::{self, Name, Query, SourceExpr, Statement, TypeName};
 
 use crate::ddl::Editor;
 
 impl Editor<'_> {
-    pub fn definitions(&self) -> impl Definitions + '_ {
+    pub fn definitions(&self) -> impl ExprDefinitions + '_ {
         self.catalog.definitions(&self.path)
     }
 

@@ -3,7 +3,7 @@
 use catalog::{CastConversion, CastDescriptor, SqlError, SqlResult};
 use expr::casts::CastContext;
 use expr::functions::FunctionKind;
-use expr::{CastMethod, Definitions, Oid, TypeCategory};
+use expr::{CastMethod, ExprDefinitions, Oid, TypeCategory};
 use syntax::ast::{self, CreateCast, ObjectReference, Signature};
 
 use crate::ddl::Editor;

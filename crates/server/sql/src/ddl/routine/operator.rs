@@ -1,7 +1,7 @@
 //! CREATE OPERATOR.
 
 use catalog::{OperatorDescriptor, SqlError, SqlResult};
-use expr::{Definitions, Oid};
+use expr::{ExprDefinitions, Oid};
 use syntax::ast::{self, ObjectName, ObjectReference, Signature};
 
 use crate::ddl::Editor;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use catalog::{RoutineDescriptor, SqlError, SqlResult, builtin};
 use expr::functions::FunctionKind;
-use expr::{Definitions, Function, Oid};
+use expr::{ExprDefinitions, Function, Oid};
 use syntax::ast::{ObjectKind, ObjectName, ObjectReference, Signature};
 
 use crate::ddl::editor::lookup;

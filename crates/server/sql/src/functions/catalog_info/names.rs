@@ -27,7 +27,7 @@ impl Functions {
         if !self.quotes_all_identifiers() {
             return Some(name);
         }
-        // The other kinds have keywords and operators in their names, which `expr` prints itself.
+        // The other kinds have keywords and operators in their names, which `types` prints itself.
         let is_plain = matches!(kind, SqlType::REGCLASS | SqlType::REGNAMESPACE | SqlType::REGROLE | SqlType::REGPROC);
         match split_name(&name).ok().filter(|_| is_plain) {
             Some(parts) => Some(parts.iter().map(|part| self.quote_identifier(part)).collect::<Vec<_>>().join(".")),

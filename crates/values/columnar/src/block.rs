@@ -1,0 +1,119 @@
+//! Consecutive entries of an index, decoded into columns.
+
+use std::sync::Arc;
+
+use types::rows::{Fields, Layout};
+use types::stored::{self, Malformed};
+use types::word::Kind;
+use types::{Datum, Row};
+
+use crate::RowIndex;
+use crate::column::{Column, ColumnBuilder};
+
+/// A vector of this many words stays in the processor's first two caches.
+pub const BLOCK_ROWS_MAX: usize = 4096;
+
+pub struct Block {
+    pub len: usize,
+    /// By their position in the row of a layout.
+    pub columns: Vec<Arc<Column>>,
+}
+
+impl Block {
+    /// Of at most [`BLOCK_ROWS_MAX`] rows of this width.
+    pub fn of_rows<'r>(width: usize, rows: impl ExactSizeIterator<Item = &'r [Datum]>) -> Result<Block, Malformed> {
+        let layout = Layout { width, ..Layout::default() };
+        let mut builder = BlockBuilder { len: rows.len(), ..BlockBuilder::new(&layout) };
+        assert!(builder.len <= BLOCK_ROWS_MAX, "the rows fit into a block");
+        rows.for_each(|row| builder.columns.iter_mut().zip(row).for_each(|(column, value)| column.push(value)));
+        builder.finish()
+    }
+
+    pub(crate) fn all_rows(&self) -> Vec<RowIndex> {
+        (0..self.len as RowIndex).collect()
+    }
+
+    pub(crate) fn row(&self, row: RowIndex) -> Result<Row, Malformed> {
+        self.columns.iter().map(|column| column.get(row)).collect()
+    }
+}
+
+pub struct BlockBuilder<'l> {
+    layout: &'l Layout,
+    columns: Vec<ColumnBuilder>,
+    len: usize,
+}
+
+impl<'l> BlockBuilder<'l> {
+    pub fn new(layout: &'l Layout) -> BlockBuilder<'l> {
+        BlockBuilder { layout, columns: (0..layout.width).map(|_| ColumnBuilder::new()).collect(), len: 0 }
+    }
+
+    pub fn rows(&self) -> usize {
+        self.len
+    }
+
+    /// Adds an entry. A block has at most [`BLOCK_ROWS_MAX`].
+    pub fn push(&mut self, key: &[u8], value: &[u8]) -> Result<(), Malformed> {
+        assert!(self.len < BLOCK_ROWS_MAX, "the block is full");
+        self.len += 1;
+        let layout = self.layout;
+        layout.read(key, value, self)
+    }
+
+    pub fn finish(self) -> Result<Block, Malformed> {
+        let finish = |column: ColumnBuilder| match column.len() == self.len {
+            true => column.finish().map(Arc::new),
+            false => Err(Malformed),
+        };
+        Ok(Block { len: self.len, columns: self.columns.into_iter().map(finish).collect::<Result<_, _>>()? })
+    }
+}
+
+impl Fields for BlockBuilder<'_> {
+    #[inline]
+    fn set(&mut self, position: usize, value: Datum) {
+        self.columns[position].push(&value);
+    }
+
+    #[inline]
+    fn set_word(&mut self, position: usize, kind: Kind, word: i64) {
+        self.columns[position].push_word(kind, word);
+    }
+
+    #[inline]
+    fn take(&mut self, position: usize, input: &mut &[u8]) -> Result<(), Malformed> {
+        self.columns[position].push_stored(input)
+    }
+}
+
+/// Where a column is in the entries of an index, and how it is decoded. Equal sources give equal columns.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ColumnSource(Arc<[u8]>);
+
+impl ColumnSource {
+    /// The source of each column of the layout's row.
+    pub fn all_of(layout: &Layout) -> Vec<ColumnSource> {
+        const IN_KEY: u8 = 0;
+        const IN_VALUE: u8 = 1;
+        let mut sources = vec![ColumnSource::default(); layout.width];
+        // A key part is found by skipping those before it.
+        let mut parts = vec![IN_KEY];
+        for (column, position) in &layout.key {
+            stored::put_type(&mut parts, column.ty);
+            parts.push(u8::from(column.descending) | u8::from(column.nulls_first) << 1);
+            if let Some(position) = position {
+                sources[*position] = ColumnSource(parts[..].into());
+            }
+        }
+        for (id, position, default) in &layout.value {
+            let mut bytes = vec![IN_VALUE];
+            stored::put_uint(&mut bytes, u64::from(*id));
+            stored::put(&mut bytes, default);
+            let composites = layout.composites.iter().filter(|(column, _)| column == id);
+            composites.for_each(|(_, fields)| fields.put(&mut bytes));
+            sources[*position] = ColumnSource(bytes.into());
+        }
+        sources
+    }
+}

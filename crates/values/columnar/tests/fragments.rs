@@ -1,0 +1,264 @@
+//! A fragment gives over blocks the values and the errors that evaluating its expressions row by row gives.
+
+use columnar::BlockBuilder;
+use columnar::fragment::{Fragment, KeyFilter, Reducer, Reduction, Tuples};
+use columnar::program::Program;
+use functions::{Accumulator, Aggregate, Expr, SortKey};
+use types::key_index::KeyIndex;
+use types::rows::{self, Layout};
+use types::{CastMethod, Datum, EvalContext, EvalResult, Row, Settings, SqlType as T, aggregates, compare, operators};
+
+const CASES: u64 = 1500;
+
+/// For each column its type, its usual values, and those that only some tables have.
+const COLUMNS: [(T, &[&str], &[&str]); 9] = [
+    (T::BOOL, &["t", "f"], &["t"]),
+    (T::INT2, &["1", "2", "-3", "7"], &["0", "32767", "-32768"]),
+    (T::INT4, &["1", "2", "-1", "300", "70000"], &["0", "2147483647", "-2147483648"]),
+    (T::INT8, &["1", "-1", "5", "5000000000"], &["0", "9223372036854775807", "-9223372036854775808"]),
+    (T::NUMERIC, &["0.05", "1.00", "-2.50", "300.25"], &["1", "0.000", "NaN", "1e30", "92233720368547758.07"]),
+    (T::FLOAT8, &["0", "-0", "1.5", "-2"], &["NaN", "Infinity", "-Infinity", "1e308"]),
+    (T::DATE, &["2024-02-29", "1999-12-31", "2000-01-01"], &["infinity", "-infinity", "300000-01-01"]),
+    (T::TIMESTAMP, &["2024-02-29", "2000-01-01 00:00:01"], &["infinity", "-infinity"]),
+    (T::TEXT, &["", "ab", "abab", "%ab%", "a%b", "%b%a%", "ä_"], &["%", "a\\", "%%"]),
+];
+
+const OPERATORS: [&str; 13] = ["=", "<>", "<", "<=", ">", ">=", "+", "-", "*", "/", "%", "~~", "!~~"];
+
+/// SplitMix64.
+struct Random(u64);
+
+impl Random {
+    fn below(&mut self, bound: usize) -> usize {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ self.0 >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        ((mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb) >> 33) as usize % bound
+    }
+
+    fn one_in(&mut self, count: usize) -> bool {
+        self.below(count) == 0
+    }
+
+    fn pick<'a, I>(&mut self, items: &'a [I]) -> &'a I {
+        &items[self.below(items.len())]
+    }
+
+    fn value(&mut self, column: usize, may_be_null: bool, may_be_rare: bool) -> Datum {
+        let (ty, usual, rare) = COLUMNS[column];
+        if may_be_null && self.one_in(5) {
+            return Datum::Null;
+        }
+        let texts = if may_be_rare && self.one_in(6) { rare } else { usual };
+        let text = *self.pick(texts);
+        Datum::parse(text, ty, &EvalContext::detached()).unwrap()
+    }
+
+    fn table(&mut self) -> Vec<Row> {
+        let mixes = COLUMNS.map(|_| (self.one_in(2), self.one_in(4)));
+        let count = *self.pick(&[1, 6, 40, 120]);
+        let mut row =
+            || (0..COLUMNS.len()).map(|column| self.value(column, mixes[column].0, mixes[column].1)).collect();
+        (0..count).map(|_| row()).collect()
+    }
+
+    fn constant(&mut self, ty: T) -> Expr {
+        let may_be_null = self.one_in(4);
+        Expr::Const { value: self.value(column_of(ty), may_be_null, true), ty }
+    }
+
+    fn any_type(&mut self) -> T {
+        self.pick(&COLUMNS).0
+    }
+
+    fn expr(&mut self, ty: T, depth: usize) -> Expr {
+        let Some(depth) = depth.checked_sub(1).filter(|_| !self.one_in(6)) else {
+            return if self.one_in(3) { self.constant(ty) } else { Expr::Column { index: column_of(ty), ty } };
+        };
+        let other = self.any_type();
+        match (ty, self.below(8)) {
+            (T::BOOL, 0) => Expr::And((0..3).map(|_| self.expr(ty, depth)).collect()),
+            (T::BOOL, 1) => Expr::Or((0..2).map(|_| self.expr(ty, depth)).collect()),
+            (T::BOOL, 2) if self.one_in(2) => Expr::Not(Box::new(self.expr(ty, depth))),
+            (T::BOOL, 2) => Expr::IsNull { arg: Box::new(self.expr(other, depth)), negated: self.one_in(2) },
+            (T::BOOL, 3) => {
+                let is_wanted = |it: &&operators::OperatorEntry| it.left == Some(other.oid) && it.right == other.oid;
+                let equals = operators::by_name("=").iter().find(is_wanted).unwrap().function;
+                let list = (0..2).map(|_| self.constant(other)).collect();
+                Expr::InList { left: Box::new(self.expr(other, depth)), list, equals, negated: self.one_in(2) }
+            }
+            (T::INT2 | T::INT4 | T::INT8 | T::NUMERIC, 0..2) => {
+                let from = if ty == T::INT4 { T::INT8 } else { T::INT4 };
+                Expr::Cast { arg: Box::new(self.expr(from, depth)), method: CastMethod::Function, ty, explicit: true }
+            }
+            _ => self.operation(ty, depth),
+        }
+    }
+
+    fn operation(&mut self, ty: T, depth: usize) -> Expr {
+        let is_known = |oid| COLUMNS.iter().any(|(ty, ..)| ty.oid == oid);
+        let all = OPERATORS.iter().flat_map(|name| operators::by_name(name));
+        let fitting: Vec<_> =
+            all.filter(|it| it.result == ty.oid && it.left.is_some_and(is_known) && is_known(it.right)).collect();
+        if fitting.is_empty() {
+            return self.expr(ty, 0);
+        }
+        let operator = *self.pick(&fitting);
+        let args = [operator.left.unwrap(), operator.right].map(|oid| self.expr(oid.into(), depth)).into();
+        Expr::Call { function: operator.function, args, ty }
+    }
+
+    fn call(&mut self) -> Aggregate {
+        let (name, ty) = (*self.pick(&["sum", "avg", "min", "max", "bool_or", "count"]), self.any_type());
+        let exact = aggregates::by_name(name).find(|it| *it.function.args == [ty.oid] && ty != T::FLOAT8);
+        let entry = exact.or_else(|| aggregates::by_name("count").nth(self.below(2))).unwrap();
+        Aggregate {
+            function: entry.id,
+            args: entry.function.args.iter().map(|_| self.expr(ty, 1)).collect(),
+            distinct: false,
+            filter: self.one_in(4).then(|| self.expr(T::BOOL, 1)),
+            order_by: Vec::new(),
+            ty: entry.function.result.into(),
+            user: None,
+        }
+    }
+
+    fn reduction(&mut self) -> Reduction {
+        let key = |random: &mut Random| {
+            let (ty, depth) = (random.any_type(), random.below(3));
+            random.expr(ty, depth)
+        };
+        match self.below(3) {
+            0 => Reduction::Rows { is_wanted: COLUMNS.iter().map(|_| !self.one_in(4)).collect() },
+            1 => {
+                let mut sort_key =
+                    || SortKey { expr: key(self), descending: self.one_in(2), nulls_first: self.one_in(2) };
+                Reduction::TopN { keys: vec![sort_key(), sort_key()], limit: 1 + self.below(8) }
+            }
+            _ => {
+                let keys = (0..self.below(3)).map(|_| key(self)).collect();
+                Reduction::Aggregate { keys, calls: vec![self.call(), self.call()] }
+            }
+        }
+    }
+}
+
+fn column_of(ty: T) -> usize {
+    COLUMNS.iter().position(|(own, ..)| *own == ty).unwrap()
+}
+
+fn fragment(filter: Option<Expr>, reduction: Reduction) -> Fragment {
+    let value = (0..COLUMNS.len()).map(|column| (column as u32, column, Datum::Null)).collect();
+    let layout = Layout { value, width: COLUMNS.len(), ..Layout::default() };
+    let (output, params, settings) = (Vec::new(), Vec::new(), Settings::default());
+    let program = Program { layout, filter, output, params, statement_time: 0, transaction_time: 0, settings };
+    Fragment { program, key_filters: Vec::new(), partition: None, reduction, is_one_off: false }
+}
+
+/// The tuples of a fragment that has been sent to a range, with their aggregates finished.
+fn by_blocks(fragment: &Fragment, table: &[Row]) -> EvalResult<Vec<Row>> {
+    let fragment = Fragment::decode(&fragment.encode()).unwrap().unwrap();
+    let mut reducer = Reducer::new(&fragment)?;
+    for rows in table.chunks(70) {
+        let mut block = BlockBuilder::new(&fragment.program.layout);
+        for row in rows {
+            let mut value = Vec::new();
+            rows::start(&mut value);
+            (0..).zip(row).for_each(|(id, datum)| rows::put_column(&mut value, id, datum));
+            block.push(&[], &value)?;
+        }
+        reducer.add(&block.finish()?)?;
+    }
+    let Some(result) = reducer.finish()? else { return Ok(Vec::new()) };
+    let (_, values) = Tuples::new(&result)?.take(fragment.width(), usize::MAX)?.unwrap();
+    let mut tuples: Vec<Row> = values.chunks(fragment.width()).map(<[Datum]>::to_vec).collect();
+    if let Reduction::Aggregate { keys, calls } = &fragment.reduction {
+        for (call, value) in tuples.iter_mut().flat_map(|tuple| calls.iter().zip(&mut tuple[keys.len()..])) {
+            let mut state = Accumulator::new(call)?;
+            state.merge_partial(value)?;
+            *value = state.finish()?;
+        }
+    }
+    Ok(tuples)
+}
+
+fn by_rows(fragment: &Fragment, table: &[Row]) -> EvalResult<Vec<Row>> {
+    let ctx = &EvalContext::detached();
+    let passes = |row: &Row| fragment.program.filter.as_ref().map_or(Ok(Some(true)), |it| it.eval_bool(row, ctx));
+    let mut rows = table.iter().filter_map(|row| passes(row).map(|it| (it == Some(true)).then_some(row)).transpose());
+    match &fragment.reduction {
+        Reduction::Rows { is_wanted } => {
+            let wanted = |(value, is_wanted): (&Datum, &bool)| if *is_wanted { value.clone() } else { Datum::Null };
+            rows.map(|row| Ok(row?.iter().zip(is_wanted).map(wanted).collect())).collect()
+        }
+        Reduction::TopN { keys, limit } => {
+            let key = |row: &Row| keys.iter().map(|key| key.expr.eval(row, ctx)).collect::<EvalResult<Row>>();
+            let mut keyed = rows.map(|row| row.and_then(|row| Ok((key(row)?, row)))).collect::<EvalResult<Vec<_>>>()?;
+            for (at, key) in keys.iter().enumerate().rev() {
+                keyed.sort_by(|(a, _), (b, _)| {
+                    let order = compare(&a[at], &b[at], key.expr.ty());
+                    let is_reversed = if a[at].is_null() || b[at].is_null() { key.nulls_first } else { key.descending };
+                    if is_reversed { order.reverse() } else { order }
+                });
+            }
+            Ok(keyed.into_iter().take(*limit).map(|(_, row)| row.clone()).collect())
+        }
+        Reduction::Aggregate { keys, calls } => {
+            let (mut index, mut groups) = (KeyIndex::new(keys.iter().map(Expr::ty).collect()), Vec::new());
+            while let Some(row) = rows.next().transpose()? {
+                let key = keys.iter().map(|key| key.eval(row, ctx)).collect::<EvalResult<Row>>()?;
+                let (group, is_new) = index.insert(&key);
+                if is_new {
+                    groups.push((key, calls.iter().map(Accumulator::new).collect::<EvalResult<Vec<_>>>()?));
+                }
+                groups[group].1.iter_mut().zip(calls).try_for_each(|(state, call)| state.add_row(call, row, ctx))?;
+            }
+            let tuple = |(key, states): (Row, Vec<Accumulator>)| {
+                key.into_iter().map(Ok).chain(states.into_iter().map(Accumulator::finish)).collect()
+            };
+            groups.into_iter().map(tuple).collect()
+        }
+    }
+}
+
+#[test]
+fn blocks_and_rows_agree() {
+    let mut failures = 0;
+    for seed in 0..CASES {
+        let random = &mut Random(seed << 32);
+        let (table, filter) = (random.table(), (!random.one_in(4)).then(|| random.expr(T::BOOL, 3)));
+        let fragment = fragment(filter, random.reduction());
+        let expected = by_rows(&fragment, &table);
+        failures += u64::from(expected.is_err());
+        assert_eq!(format!("{:?}", by_blocks(&fragment, &table)), format!("{expected:?}"), "seed {seed}: {fragment:?}");
+    }
+    assert!((CASES / 50..CASES / 2).contains(&failures), "{failures} cases raise errors");
+}
+
+#[test]
+fn a_key_filter_passes_its_keys_and_few_others() {
+    let column = column_of(T::INT8);
+    for (first, step) in [(-500, 1), (0, 1 << 40), (i64::MIN, i64::MAX / 500)] {
+        let word = |number: i64| first.wrapping_add(number.wrapping_mul(step));
+        let row = |number| {
+            (0..COLUMNS.len()).map(move |at| if at == column { Datum::Int8(word(number)) } else { Datum::Null })
+        };
+        let table: Vec<Row> = (0..1000).map(|number| row(number).collect()).collect();
+        let keys: Vec<i64> = (100..900).step_by(10).map(word).collect();
+        let mut fragment = fragment(None, Reduction::Rows { is_wanted: vec![true; COLUMNS.len()] });
+        fragment.key_filters.push((column, KeyFilter::of(&keys)));
+        let passed: Vec<_> =
+            by_blocks(&fragment, &table).unwrap().iter().map(|row| KeyFilter::word(&row[column])).collect();
+        assert!(keys.iter().all(|key| passed.contains(&Some(*key))), "step {step}");
+        assert!(passed.len() < keys.len() + 30, "step {step}: {} rows passed", passed.len());
+    }
+}
+
+#[test]
+fn the_one_off_hint_changes_only_bytes_that_any_node_reads_as_true() {
+    let plain = fragment(None, Reduction::Rows { is_wanted: (0..COLUMNS.len()).map(|at| at % 2 == 1).collect() });
+    let encoded = [false, true].map(|is_one_off| Fragment { is_one_off, ..plain.clone() }.encode());
+    assert_eq!(encoded.each_ref().map(|bytes| Fragment::decode(bytes).unwrap().unwrap().is_one_off), [false, true]);
+    let [plain, mut hinted] = encoded;
+    hinted.iter_mut().rev().take(COLUMNS.len()).for_each(|flag| *flag = u8::from(*flag != 0));
+    assert_eq!(hinted, plain);
+}

@@ -1,0 +1,63 @@
+//! Partial aggregation: states that are computed apart and merged later.
+//!
+//! Only aggregates whose result does not depend on how the rows are divided take part. Sums of floating-point numbers do
+//! not, because their rounding does.
+
+use types::{Datum, EvalResult};
+
+use super::{Accumulator, State, wrong_type};
+
+impl Accumulator {
+    /// Whether merging the states of consecutive runs of rows gives exactly the state of all of them.
+    pub fn merges_exactly(&self) -> bool {
+        self.has_partial_form()
+            || matches!(
+                self.state,
+                State::SumInterval { .. } | State::AverageInterval { .. } | State::Bits { .. } | State::Variance(..)
+            )
+    }
+
+    /// Whether [`Accumulator::into_partial`] can express the state.
+    pub fn has_partial_form(&self) -> bool {
+        matches!(
+            self.state,
+            State::Count { .. }
+                | State::SumInt { .. }
+                | State::SumNumeric { .. }
+                | State::Average { .. }
+                | State::Extreme { .. }
+                | State::Boolean { .. }
+        )
+    }
+
+    /// The state as one value. This is a wire format.
+    pub fn into_partial(self) -> EvalResult<Datum> {
+        match self.state {
+            State::SumInt { sum, seen: true } => {
+                Ok(Datum::Record([Datum::Int8((sum >> 64) as i64), Datum::Int8(sum as i64)].into()))
+            }
+            State::Average { sum, rows } => Ok(Datum::Record([Datum::Numeric(sum), Datum::Int8(rows)].into())),
+            _ => self.finish(),
+        }
+    }
+
+    /// Merges the state that a range has computed for the same aggregate.
+    pub fn merge_partial(&mut self, partial: &Datum) -> EvalResult<()> {
+        let fields: &[Datum] = if let Datum::Record(fields) = partial { fields } else { &[] };
+        let state = match (&self.state, partial, fields) {
+            (_, Datum::Null, _) => return Ok(()),
+            (State::Count { all, .. }, Datum::Int8(rows), _) => State::Count { rows: *rows, all: *all },
+            (State::SumInt { .. }, _, [Datum::Int8(high), Datum::Int8(low)]) => {
+                State::SumInt { sum: i128::from(*high) << 64 | i128::from(low.cast_unsigned()), seen: true }
+            }
+            (State::SumNumeric { .. }, Datum::Numeric(sum), _) => State::SumNumeric { sum: Some(sum.clone()) },
+            (State::Average { .. }, _, [Datum::Numeric(sum), Datum::Int8(rows)]) => {
+                State::Average { sum: sum.clone(), rows: *rows }
+            }
+            (State::Extreme { wanted, .. }, best, _) => State::Extreme { best: best.clone(), wanted: *wanted },
+            (State::Boolean { all, .. }, Datum::Bool(value), _) => State::Boolean { value: Some(*value), all: *all },
+            _ => return Err(wrong_type()),
+        };
+        self.merge(Accumulator { state, argument: self.argument, result: self.result })
+    }
+}

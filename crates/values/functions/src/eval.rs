@@ -1,0 +1,391 @@
+//! Evaluation of bound expressions.
+//!
+//! The tree is interpreted for each row. Functions receive columns, parameters and constants by reference, and
+//! intermediate results stay on the stack. Three-valued logic, short-circuiting and strictness follow PostgreSQL.
+
+use smallvec::SmallVec;
+use types::{
+    ArrayValue, Datum, DomainConstraints, EvalContext, EvalError, EvalResult, FunctionId, SqlType, compare, subscript,
+};
+
+use crate::native::ArgTypes;
+use crate::scalar::{self, Call, Native};
+use crate::{Expr, Quantifier, SliceBounds};
+
+/// An operand: borrowed from the row, the plan or the parameters, or computed.
+enum Operand<'a> {
+    Borrowed(&'a Datum),
+    Owned(Datum),
+}
+
+impl Operand<'_> {
+    #[inline]
+    fn get(&self) -> &Datum {
+        match self {
+            Operand::Borrowed(datum) => datum,
+            Operand::Owned(datum) => datum,
+        }
+    }
+
+    #[inline]
+    fn into_datum(self) -> Datum {
+        match self {
+            Operand::Borrowed(datum) => datum.clone(),
+            Operand::Owned(datum) => datum,
+        }
+    }
+}
+
+impl Expr {
+    /// The value over one row.
+    #[inline]
+    pub fn eval(&self, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+        self.operand(row, ctx).map(Operand::into_datum)
+    }
+
+    /// The truth of a condition; `None` is unknown (NULL).
+    #[inline]
+    pub fn eval_bool(&self, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Option<bool>> {
+        match self {
+            Expr::And(args) => {
+                let mut result = Some(true);
+                for arg in args {
+                    match arg.eval_bool(row, ctx)? {
+                        Some(false) => return Ok(Some(false)),
+                        None => result = None,
+                        Some(true) => {}
+                    }
+                }
+                Ok(result)
+            }
+            Expr::Or(args) => {
+                let mut result = Some(false);
+                for arg in args {
+                    match arg.eval_bool(row, ctx)? {
+                        Some(true) => return Ok(Some(true)),
+                        None => result = None,
+                        Some(false) => {}
+                    }
+                }
+                Ok(result)
+            }
+            Expr::Not(arg) => Ok(arg.eval_bool(row, ctx)?.map(|value| !value)),
+            Expr::IsNull { arg, negated } => Ok(Some(is_null(arg.operand(row, ctx)?.get(), *negated))),
+            Expr::IsBool { arg, value, negated } => Ok(Some((arg.eval_bool(row, ctx)? == *value) != *negated)),
+            Expr::IsDistinct { left, right, equals, negated } => {
+                Ok(Some(is_distinct(left, right, *equals, row, ctx)? != *negated))
+            }
+            Expr::AnyAll { left, array, operator, quantifier } => {
+                any_all(left, array, *operator, *quantifier, row, ctx)
+            }
+            Expr::InList { left, list, equals, negated } => {
+                Ok(in_list(left, list, *equals, row, ctx)?.map(|found| found != *negated))
+            }
+            _ => truth(self.operand(row, ctx)?.get()),
+        }
+    }
+
+    /// Most operands are columns and constants, which need no call.
+    #[inline]
+    fn operand<'a>(&'a self, row: &'a [Datum], ctx: &'a EvalContext<'_>) -> EvalResult<Operand<'a>> {
+        match self {
+            Expr::Column { index, .. } => Ok(Operand::Borrowed(&row[*index])),
+            Expr::Const { value, .. } => Ok(Operand::Borrowed(value)),
+            _ => self.compute(row, ctx),
+        }
+    }
+
+    fn compute<'a>(&'a self, row: &'a [Datum], ctx: &'a EvalContext<'_>) -> EvalResult<Operand<'a>> {
+        Ok(match self {
+            Expr::Const { .. } | Expr::Column { .. } => return self.operand(row, ctx),
+            Expr::Param { index, .. } => Operand::Borrowed(param(*index, ctx)?),
+            Expr::Call { function, args, ty } => Operand::Owned(call(*function, args, *ty, row, ctx)?),
+            Expr::Cast { arg, method, ty, explicit } => {
+                let value = arg.operand(row, ctx)?;
+                if value.get().is_null() {
+                    return Ok(Operand::Owned(Datum::Null));
+                }
+                Operand::Owned(scalar::cast(value.into_datum(), arg.ty(), *ty, *method, *explicit, ctx)?)
+            }
+            Expr::Case { whens, otherwise, .. } => {
+                for (when, then) in whens {
+                    if when.eval_bool(row, ctx)? == Some(true) {
+                        return then.operand(row, ctx);
+                    }
+                }
+                match otherwise {
+                    Some(otherwise) => return otherwise.operand(row, ctx),
+                    None => Operand::Owned(Datum::Null),
+                }
+            }
+            Expr::Let { slot, value, body } => {
+                let mut params = ctx.params.to_vec();
+                params.resize(params.len().max(slot + 1), Datum::Null);
+                params[*slot] = value.eval(row, ctx)?;
+                Operand::Owned(body.eval(row, &ctx.with_params(&params))?)
+            }
+            Expr::Coalesce { args, .. } => {
+                for arg in args {
+                    let value = arg.operand(row, ctx)?;
+                    if !value.get().is_null() {
+                        return Ok(value);
+                    }
+                }
+                Operand::Owned(Datum::Null)
+            }
+            Expr::NullIf { left, right, equals, .. } => {
+                let (left_value, right_value) = (left.operand(row, ctx)?, right.operand(row, ctx)?);
+                let equal = apply(*equals, [(left, &left_value), (right, &right_value)], ctx)?;
+                if truth(&equal)? == Some(true) { Operand::Owned(Datum::Null) } else { left_value }
+            }
+            Expr::Extreme { args, greatest, ty } => extreme(args, *greatest, *ty, row, ctx)?,
+            Expr::Array { elements, ty } => Operand::Owned(array(elements, *ty, row, ctx)?),
+            Expr::Row { fields, .. } => Operand::Owned(Datum::Record(eval_all(fields, row, ctx)?.into())),
+            Expr::Field { arg, index, .. } => match arg.operand(row, ctx)?.get() {
+                Datum::Record(fields) => Operand::Owned(fields.get(*index).cloned().unwrap_or_default()),
+                _ => Operand::Owned(Datum::Null),
+            },
+            Expr::Subscript { array, indexes, .. } => {
+                Operand::Owned(subscript::element(array.operand(row, ctx)?.get(), &eval_all(indexes, row, ctx)?))
+            }
+            Expr::Slice { array, bounds, .. } => {
+                Operand::Owned(subscript::slice(array.operand(row, ctx)?.get(), &eval_bounds(bounds, row, ctx)?))
+            }
+            Expr::Collate { arg, .. } => arg.operand(row, ctx)?,
+            Expr::CheckDomain { arg, domain, each_element } => {
+                let value = arg.operand(row, ctx)?;
+                domain.check(value.get(), *each_element, ctx)?;
+                value
+            }
+            Expr::Routine { routine, .. } => return Err(routine_refused(routine)),
+            Expr::SetElement { .. } | Expr::SetSlice { .. } | Expr::SetField { .. } => {
+                Operand::Owned(assignment(self, row, ctx)?)
+            }
+            Expr::And(_)
+            | Expr::Or(_)
+            | Expr::Not(_)
+            | Expr::IsNull { .. }
+            | Expr::IsBool { .. }
+            | Expr::IsDistinct { .. }
+            | Expr::AnyAll { .. }
+            | Expr::InList { .. } => Operand::Owned(self.eval_bool(row, ctx)?.map_or(Datum::Null, Datum::Bool)),
+        })
+    }
+}
+
+#[inline]
+fn truth(value: &Datum) -> EvalResult<Option<bool>> {
+    match value {
+        Datum::Bool(value) => Ok(Some(*value)),
+        Datum::Null => Ok(None),
+        other => Err(EvalError::new(sqlstate::INTERNAL_ERROR, format!("a condition has the value {other:?}"))),
+    }
+}
+
+fn param<'a>(index: usize, ctx: &'a EvalContext<'_>) -> EvalResult<&'a Datum> {
+    ctx.params
+        .get(index)
+        .ok_or_else(|| EvalError::new(sqlstate::PROTOCOL_VIOLATION, format!("there is no parameter ${}", index + 1)))
+}
+
+/// A row is NULL if all its fields are, and NOT NULL if none is.
+fn is_null(value: &Datum, negated: bool) -> bool {
+    match value {
+        Datum::Record(fields) => fields.iter().all(|field| field.is_null() != negated),
+        other => other.is_null() != negated,
+    }
+}
+
+fn call(function: FunctionId, args: &[Expr], ty: SqlType, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+    let info = Call { ctx, types: ArgTypes::Exprs(args), result: ty };
+    let Some(native) = scalar::native(function) else {
+        let values = args.iter().map(|arg| arg.operand(row, ctx)).collect::<EvalResult<SmallVec<[Operand; 4]>>>()?;
+        let refs: SmallVec<[&Datum; 4]> = values.iter().map(Operand::get).collect();
+        return scalar::call_environment(function, &info, &refs);
+    };
+    // The common argument counts avoid building a list.
+    match args {
+        [] => (native.run)(&info, &[]),
+        [a] => {
+            let a = a.operand(row, ctx)?;
+            run(native, &info, &[a.get()])
+        }
+        [a, b] => {
+            let (a, b) = (a.operand(row, ctx)?, b.operand(row, ctx)?);
+            run(native, &info, &[a.get(), b.get()])
+        }
+        _ => {
+            let values =
+                args.iter().map(|arg| arg.operand(row, ctx)).collect::<EvalResult<SmallVec<[Operand; 4]>>>()?;
+            let refs: SmallVec<[&Datum; 4]> = values.iter().map(Operand::get).collect();
+            run(native, &info, &refs)
+        }
+    }
+}
+
+#[inline]
+fn run(native: &Native, info: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    if native.strict && args.iter().any(|arg| arg.is_null()) {
+        return Ok(Datum::Null);
+    }
+    (native.run)(info, args)
+}
+
+/// Calls a binary function on operands.
+fn apply(function: FunctionId, operands: [(&Expr, &Operand<'_>); 2], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+    let types = operands.map(|(expr, _)| expr.ty());
+    scalar::call(function, &Call::new(ctx, &types, SqlType::BOOL), &operands.map(|(_, operand)| operand.get()))
+}
+
+fn is_distinct(
+    left: &Expr,
+    right: &Expr,
+    equals: FunctionId,
+    row: &[Datum],
+    ctx: &EvalContext<'_>,
+) -> EvalResult<bool> {
+    let (a, b) = (left.operand(row, ctx)?, right.operand(row, ctx)?);
+    match (a.get().is_null(), b.get().is_null()) {
+        (true, true) => Ok(false),
+        (false, false) => Ok(truth(&apply(equals, [(left, &a), (right, &b)], ctx)?)? != Some(true)),
+        _ => Ok(true),
+    }
+}
+
+/// NULL if no result is decisive and one of them is NULL.
+fn quantified(
+    mut results: impl Iterator<Item = EvalResult<Option<bool>>>,
+    quantifier: Quantifier,
+) -> EvalResult<Option<bool>> {
+    let decisive = quantifier == Quantifier::Any;
+    let unknown = results.try_fold(false, |unknown, result| match result {
+        Ok(Some(value)) if value == decisive => Err(Ok(())),
+        Ok(value) => Ok(unknown | value.is_none()),
+        Err(error) => Err(Err(error)),
+    });
+    match unknown {
+        Ok(true) => Ok(None),
+        Ok(false) => Ok(Some(!decisive)),
+        Err(Ok(())) => Ok(Some(decisive)),
+        Err(Err(error)) => Err(error),
+    }
+}
+
+fn any_all(
+    left: &Expr,
+    array: &Expr,
+    operator: FunctionId,
+    quantifier: Quantifier,
+    row: &[Datum],
+    ctx: &EvalContext<'_>,
+) -> EvalResult<Option<bool>> {
+    let array_value = array.operand(row, ctx)?;
+    let elements = match array_value.get() {
+        Datum::Array(elements) => elements,
+        _ => return Ok(None),
+    };
+    let value = left.operand(row, ctx)?;
+    if quantifier == Quantifier::AnyOfSorted {
+        return Ok(search(value.get(), elements));
+    }
+    let types = [left.ty(), elements.element.with_collation(array.ty().collation)];
+    let info = Call::new(ctx, &types, SqlType::BOOL);
+    quantified(
+        elements.elements.iter().map(|element| truth(&scalar::call(operator, &info, &[value.get(), element])?)),
+        quantifier,
+    )
+}
+
+/// `value = ANY (array)` for a sorted array, in which NULLs come last.
+fn search(value: &Datum, array: &ArrayValue) -> Option<bool> {
+    let Some(last) = array.elements.last() else { return Some(false) };
+    if value.is_null() {
+        return None;
+    }
+    let found = array.elements.binary_search_by(|element| compare(element, value, array.element)).is_ok();
+    (found || !last.is_null()).then_some(found)
+}
+
+fn in_list(
+    left: &Expr,
+    list: &[Expr],
+    equals: FunctionId,
+    row: &[Datum],
+    ctx: &EvalContext<'_>,
+) -> EvalResult<Option<bool>> {
+    let value = left.operand(row, ctx)?;
+    let types = [left.ty(), list.first().map_or(SqlType::UNKNOWN, Expr::ty)];
+    let info = Call::new(ctx, &types, SqlType::BOOL);
+    let results = list.iter().map(|item| {
+        let item = item.operand(row, ctx)?;
+        truth(&scalar::call(equals, &info, &[value.get(), item.get()])?)
+    });
+    quantified(results, Quantifier::Any)
+}
+
+/// NULLs are ignored. Among equal values, the first is kept.
+fn extreme<'a>(
+    args: &'a [Expr],
+    greatest: bool,
+    ty: SqlType,
+    row: &'a [Datum],
+    ctx: &'a EvalContext<'_>,
+) -> EvalResult<Operand<'a>> {
+    let mut best: Option<Operand<'a>> = None;
+    for arg in args {
+        let value = arg.operand(row, ctx)?;
+        if value.get().is_null() {
+            continue;
+        }
+        let better = best.as_ref().is_none_or(|best| {
+            let order = compare(value.get(), best.get(), ty);
+            if greatest { order.is_gt() } else { order.is_lt() }
+        });
+        if better {
+            best = Some(value);
+        }
+    }
+    Ok(best.unwrap_or(Operand::Owned(Datum::Null)))
+}
+
+/// Elements that are arrays themselves become inner dimensions.
+fn array(elements: &[Expr], ty: SqlType, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+    let values = eval_all(elements, row, ctx)?;
+    let element = ty.element().unwrap_or(SqlType::TEXT);
+    // The modifier of a record names its columns.
+    let element = if element.base() == SqlType::RECORD { element } else { element.base() };
+    let nested = elements.first().is_some_and(|first| first.ty().element().is_some() && first.ty().oid != element.oid);
+    if nested { scalar::nest_arrays(element, values) } else { Ok(Datum::array(element, values)) }
+}
+
+fn eval_all(exprs: &[Expr], row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Vec<Datum>> {
+    exprs.iter().map(|expr| expr.eval(row, ctx)).collect()
+}
+
+fn eval_bounds(bounds: &SliceBounds, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Vec<[Option<Datum>; 2]>> {
+    let bound = |expr: &Option<Expr>| expr.as_ref().map(|expr| expr.eval(row, ctx)).transpose();
+    bounds.iter().map(|(lower, upper)| Ok([bound(lower)?, bound(upper)?])).collect()
+}
+
+/// Separate from [`Expr::compute`], whose stack frame must stay small.
+#[inline(never)]
+fn assignment(expr: &Expr, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+    match expr {
+        Expr::SetElement { container, indexes, value } => {
+            container.eval(row, ctx)?.with_element(container.ty(), &eval_all(indexes, row, ctx)?, value.eval(row, ctx)?)
+        }
+        Expr::SetSlice { array, bounds, value } => {
+            array.eval(row, ctx)?.with_slice(array.ty(), &eval_bounds(bounds, row, ctx)?, &value.eval(row, ctx)?)
+        }
+        Expr::SetField { row: record, index, width, value } => {
+            Ok(record.eval(row, ctx)?.with_field(*index, *width, value.eval(row, ctx)?))
+        }
+        other => unreachable!("not an assignment: {other:?}"),
+    }
+}
+
+#[cold]
+fn routine_refused(routine: &crate::Routine) -> EvalError {
+    let message = format!("user-defined function {} cannot be called in this context", routine.name);
+    EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+}

@@ -1,0 +1,55 @@
+//! Evaluation of constant expressions while a statement is planned.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use types::{BuiltIn, Datum, Definitions, Environment, EvalContext, EvalError, EvalResult};
+
+use crate::Expr;
+
+/// Folding cannot be cancelled, so a call may pass only this many checks for cancellation: tens of milliseconds of work.
+const CHECKS_MAX: usize = 64;
+
+impl Expr {
+    /// The value of an immutable expression of constants. `None` if it must be left to execution: it fails, takes long,
+    /// or depends on a setting although PostgreSQL declares it immutable, as `quote_ident` does.
+    pub fn fold(&self) -> Option<Datum> {
+        let folding = Folding::default();
+        let value = self.eval(&[], &EvalContext { environment: &folding, ..EvalContext::detached() }).ok();
+        value.filter(|_| !folding.needs_session.load(Ordering::Relaxed))
+    }
+}
+
+#[derive(Default)]
+struct Folding {
+    checks: AtomicUsize,
+    needs_session: AtomicBool,
+}
+
+impl Environment for Folding {
+    fn array_nulls(&self) -> bool {
+        self.needs_session.store(true, Ordering::Relaxed);
+        true
+    }
+
+    fn definitions(&self) -> &dyn Definitions {
+        self.needs_session.store(true, Ordering::Relaxed);
+        &BuiltIn
+    }
+
+    fn setting(&self, _: &str) -> Option<String> {
+        self.needs_session.store(true, Ordering::Relaxed);
+        None
+    }
+
+    fn quotes_all_identifiers(&self) -> bool {
+        self.needs_session.store(true, Ordering::Relaxed);
+        false
+    }
+
+    fn check_cancelled(&self) -> EvalResult<()> {
+        match self.checks.fetch_add(1, Ordering::Relaxed) {
+            ..CHECKS_MAX => Ok(()),
+            _ => Err(EvalError::new(sqlstate::QUERY_CANCELED, "the expression takes too long to fold")),
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! # Built-in functions and expressions
+//!
+//! * [`Expr`] is a bound expression; [`Expr::eval`] computes it over a row.
+//! * [`all`], [`by_id`] and [`by_name`] find the built-in functions. [`call`] runs a scalar one, [`set_returning`] one that
+//!   returns rows, and an [`Accumulator`] an aggregate.
+//! * [`ExprDefinitions`] adds the objects of the catalog, and [`resolve`] chooses among overloads.
+//! * [`inverted`] computes the entries and the queries of inverted indexes.
+//!
+//! The same code runs on the gateway and, through the crate `columnar`, on the node that holds a range.
+//! docs/internals/types.md explains how to add a function, an operator or a type.
+
+mod accumulate;
+pub mod coverage;
+mod definitions;
+mod eval;
+mod folding;
+mod formatting;
+pub mod inverted;
+mod modules;
+mod moments;
+mod native;
+pub mod resolve;
+mod scalar;
+pub mod set_returning;
+mod tree;
+mod unaccent;
+
+pub use accumulate::Accumulator;
+pub use definitions::{AggregateDefinition, ExprDefinitions, Function, Operator, UserFunction};
+pub use modules::text_search::{LexemeCounts, Rewriter};
+pub use native::{Call, ScalarFn};
+pub use scalar::{Native, apply_typmod, call, check_collation, native, nest_arrays};
+pub use tree::{Aggregate, Domain, DomainCheck, Expr, Quantifier, Routine, SliceBounds, SortKey, UserAggregate, codec};
+pub use types::procs::{ArgMode, FunctionEntry, FunctionKind, Volatility, all, by_id, by_name};

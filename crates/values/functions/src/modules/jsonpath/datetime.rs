@@ -1,0 +1,91 @@
+//! The items that `.datetime()` makes of strings.
+
+use std::cmp::Ordering;
+
+use types::datetime::{DAY, TimeZone, write_json_moment};
+use types::{Datum, EvalContext, EvalError, EvalResult, Jsonb, Settings, SqlType, compare};
+
+use crate::formatting::parse_datetime;
+
+#[derive(Clone, Debug)]
+pub(super) struct Datetime {
+    /// A date, a time or a timestamp, with or without time zone.
+    value: Datum,
+    /// The offset from UTC that the string had, in seconds east.
+    offset: i32,
+}
+
+/// The ISO forms, in the order in which they are tried.
+fn default_templates() -> impl Iterator<Item = String> {
+    let with_zones = ["HH24:MI:SS.USTZH:TZM", "HH24:MI:SS.USTZH", "HH24:MI:SSTZH:TZM", "HH24:MI:SSTZH"];
+    let times = with_zones.into_iter().chain(["HH24:MI:SS.US", "HH24:MI:SS"]);
+    let dates = ["", "yyyy-mm-dd ", "yyyy-mm-dd\"T\""];
+    let combined = dates.into_iter().flat_map(move |date| times.clone().map(move |time| format!("{date}{time}")));
+    std::iter::once("yyyy-mm-dd".to_owned()).chain(combined)
+}
+
+impl Datetime {
+    pub fn parse(text: &str, template: Option<&str>) -> EvalResult<Datetime> {
+        let unrecognized = || {
+            let message = format!("datetime format is not recognized: \"{text}\"");
+            EvalError::new(sqlstate::INVALID_ARGUMENT_FOR_SQL_JSON_DATETIME_FUNCTION, message)
+                .with_hint("Use a datetime template argument to specify the input data format.")
+        };
+        let (value, offset) = match template {
+            Some(template) => parse_datetime(text, template)?,
+            None => default_templates()
+                .find_map(|template| parse_datetime(text, &template).ok())
+                .ok_or_else(unrecognized)?,
+        };
+        Ok(Datetime { value, offset })
+    }
+
+    pub fn type_name(&self) -> String {
+        self.value.natural_type().to_string()
+    }
+
+    /// The ISO text, in the value's own time zone.
+    pub fn to_json(&self, ctx: &EvalContext<'_>) -> Jsonb {
+        let mut text = String::new();
+        match self.value {
+            Datum::Time(_) | Datum::TimeTz(..) => self.value.to_text(self.value.natural_type(), ctx, &mut text),
+            _ => {
+                let settings = Settings { time_zone: TimeZone::fixed(self.offset), ..Settings::default() };
+                write_json_moment(&mut text, &self.value, &EvalContext::new(&settings, ctx.environment));
+            }
+        }
+        if matches!(self.value, Datum::TimeTz(..)) && self.offset % 3600 == 0 {
+            text.push_str(":00");
+        }
+        Jsonb::String(text.into())
+    }
+
+    /// `None` if only one of the two is a time of day. Without `uses_zone`, it is an error if only one has a time zone.
+    pub fn compare(&self, other: &Datetime, uses_zone: bool, ctx: &EvalContext<'_>) -> EvalResult<Option<Ordering>> {
+        use Datum::{Date, Time, TimeTz, Timestamp, TimestampTz};
+        let zone = |from: &str, to: &str| {
+            let message = format!("cannot convert value from {from} to {to} without time zone usage");
+            let error = EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, message);
+            uses_zone
+                .then_some(&ctx.settings.time_zone)
+                .ok_or(error.with_hint("Use *_tz() function for time zone support."))
+        };
+        // A value beyond the range of timestamps is also beyond the other operand.
+        let in_utc = |local: i64, zone: &TimeZone| zone.to_utc(local).unwrap_or(local);
+        let midnight = |date: i32| i64::from(date).saturating_mul(DAY);
+        Ok(Some(match (&self.value, &other.value) {
+            (a, b) if a.natural_type() == b.natural_type() => compare(a, b, SqlType::UNKNOWN),
+            (Date(date), Timestamp(local)) => midnight(*date).cmp(local),
+            (Date(date), TimestampTz(utc)) => in_utc(midnight(*date), zone("date", "timestamptz")?).cmp(utc),
+            (Timestamp(local), TimestampTz(utc)) => in_utc(*local, zone("timestamp", "timestamptz")?).cmp(utc),
+            (Time(time), zoned @ TimeTz(..)) => {
+                let offset = zone("time", "timetz")?.offset_at(ctx.transaction_time);
+                compare(&TimeTz(*time, -offset), zoned, SqlType::TIMETZ)
+            }
+            (Timestamp(_) | TimestampTz(_), Date(_) | Timestamp(_)) | (TimeTz(..), Time(_)) => {
+                return Ok(other.compare(self, uses_zone, ctx)?.map(Ordering::reverse));
+            }
+            _ => return Ok(None),
+        }))
+    }
+}

@@ -1,0 +1,30 @@
+//! The functions and operators of pg_lsn.
+
+use types::modules::lsn::Lsn;
+use types::{EvalError, EvalResult, Numeric};
+
+use crate::native::{Module, comparisons, scalar};
+
+pub(super) const MODULE: Module = Module {
+    functions: &[
+        comparisons!("pg_lsn_"),
+        &[
+            scalar!("pg_lsn_mi", |a: &Lsn, b: &Lsn| a.numeric().sub(&b.numeric())),
+            scalar!("pg_wal_lsn_diff", |a: &Lsn, b: &Lsn| a.numeric().sub(&b.numeric())),
+            scalar!("pg_lsn_pli", |a: &Lsn, bytes: &Numeric| from_numeric(&a.numeric().add(bytes)?)),
+            scalar!("sql5023", |bytes: &Numeric, a: &Lsn| from_numeric(&a.numeric().add(bytes)?)),
+            scalar!("pg_lsn_mii", |a: &Lsn, bytes: &Numeric| from_numeric(&a.numeric().sub(bytes)?)),
+            scalar!("numeric_pg_lsn", |value: &Numeric| from_numeric(value)),
+        ],
+    ],
+    ..Module::EMPTY
+};
+
+fn from_numeric(value: &Numeric) -> EvalResult<Lsn> {
+    if !value.is_finite() {
+        let message = format!("cannot convert {} to pg_lsn", if value.is_nan() { "NaN" } else { "infinity" });
+        return Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    }
+    let position = value.round(0)?.as_scaled().and_then(|(position, _)| u64::try_from(position).ok());
+    position.map(Lsn).ok_or_else(|| EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "pg_lsn out of range"))
+}

@@ -1,0 +1,338 @@
+//! The SQL functions and operators of text search, but for ranking.
+
+use types::convert::{FromDatum, OidArg};
+use types::json::NodeKind;
+use types::modules::text_search::lexeme::{self, WEIGHT_LETTERS};
+use types::modules::text_search::query::{Node, Operator, Term, TsQuery};
+use types::modules::text_search::query_text;
+use types::modules::text_search::vector::{Entry, TsVector};
+use types::text_search::{self, Configuration};
+use types::{ArrayValue, Datum, EvalError, EvalResult, Jsonb, SqlType};
+
+use super::config::{self, Config};
+use super::headline::{Options, headline};
+use super::{Rewriter, parser};
+use crate::native::{Call, Rows, SetTable, Table, rows, scalar};
+
+pub(super) const VECTORS: Table = &[
+    scalar!("tsvector_length", |vector: &TsVector| vector.0.len() as i32),
+    scalar!("tsvector_concat", |a: &TsVector, b: &TsVector| a.concat(b)),
+    scalar!("tsvector_strip", |vector: &TsVector| stripped(vector.lexemes())),
+    scalar!("tsvector_setweight", |vector: &TsVector, weight: &Datum| set_weight(vector, weight, |_| true)),
+    scalar!("tsvector_setweight_by_filter", |vector: &TsVector, weight: &Datum, lexemes: &ArrayValue| {
+        let chosen = stripped(lexemes.texts());
+        set_weight(vector, weight, |lexeme| !chosen.find(lexeme, false).is_empty())
+    }),
+    scalar!("tsvector_delete_str", |vector: &TsVector, lexeme: &str| delete(vector, &stripped([lexeme]))),
+    scalar!("tsvector_delete_arr", |vector: &TsVector, lexemes: &ArrayValue| delete(
+        vector,
+        &stripped(lexemes.texts())
+    )),
+    scalar!("tsvector_filter", |vector: &TsVector, weights: &ArrayValue| filter(vector, weights)),
+    scalar!("tsvector_to_array", |vector: &TsVector| Datum::array(
+        SqlType::TEXT,
+        vector.lexemes().map(Datum::text).collect()
+    )),
+    scalar!("array_to_tsvector", |lexemes: &ArrayValue| from_array(lexemes)),
+];
+
+pub(super) const QUERIES: Table = &[
+    scalar!("ts_match_vq", |vector: &TsVector, query: &TsQuery| query.matches(vector)),
+    scalar!("ts_match_qv", |query: &TsQuery, vector: &TsVector| query.matches(vector)),
+    scalar!("ts_match_tq", |call; text: &str, query: &TsQuery| query.matches(&configured(call, &[])?.0.vector([text]))),
+    scalar!("ts_match_tt", |call; text: &str, words: &str| {
+        let (config, _) = configured(call, &[])?;
+        TsQuery(config.query(&Term::plain(words), false)?).matches(&config.vector([text]))
+    }),
+    scalar!("tsquery_and", |a: &TsQuery, b: &TsQuery| join(a, Operator::And, b)),
+    scalar!("tsquery_or", |a: &TsQuery, b: &TsQuery| join(a, Operator::Or, b)),
+    scalar!("tsquery_phrase", |a: &TsQuery, b: &TsQuery| join(a, Operator::Phrase(1), b)),
+    scalar!("tsquery_phrase_distance", |a: &TsQuery, b: &TsQuery, distance: i64| join(
+        a,
+        Operator::phrase(distance)?,
+        b
+    )),
+    scalar!("tsquery_not", |query: &TsQuery| Node::not(query.0.clone()).map(TsQuery)),
+    scalar!("tsquery_rewrite", |query: &Datum, target: &Datum, substitute: &Datum| {
+        if <&TsQuery>::from_datum(target)?.0.is_none() {
+            return Ok(query.clone());
+        }
+        let mut rewriter = Rewriter::new(query)?;
+        rewriter.apply(target, substitute)?;
+        rewriter.finish()
+    }),
+    scalar!("tsquery_numnode", |query: &TsQuery| query.nodes().count() as i32),
+    scalar!("tsq_mcontains", |a: &TsQuery, b: &TsQuery| has_all_lexemes(a, b)),
+    scalar!("tsq_mcontained", |a: &TsQuery, b: &TsQuery| has_all_lexemes(b, a)),
+    scalar!("tsquerytree", |call; query: &TsQuery| match query.0.as_ref().map(Node::indexable).transpose()? {
+        Some(None) => "T".to_owned(),
+        indexable => Datum::custom(TsQuery(indexable.flatten())).text_form(SqlType::TSQUERY, call.ctx),
+    }),
+];
+
+/// The first argument of each is an optional configuration.
+pub(super) const CONVERSIONS: Table = &[
+    ("to_tsvector", to_vector),
+    ("to_tsvector_byid", to_vector),
+    ("json_string_to_tsvector", json_to_vector),
+    ("json_string_to_tsvector_byid", json_to_vector),
+    ("jsonb_string_to_tsvector", json_to_vector),
+    ("jsonb_string_to_tsvector_byid", json_to_vector),
+    ("json_to_tsvector", json_to_vector),
+    ("json_to_tsvector_byid", json_to_vector),
+    ("jsonb_to_tsvector", json_to_vector),
+    ("jsonb_to_tsvector_byid", json_to_vector),
+    ("to_tsquery", |call, args| to_query(call, args, query_text::parse)),
+    ("to_tsquery_byid", |call, args| to_query(call, args, query_text::parse)),
+    ("websearch_to_tsquery", |call, args| to_query(call, args, query_text::parse_web_search)),
+    ("websearch_to_tsquery_byid", |call, args| to_query(call, args, query_text::parse_web_search)),
+    ("plainto_tsquery", words_to_query::<false>),
+    ("plainto_tsquery_byid", words_to_query::<false>),
+    ("phraseto_tsquery", words_to_query::<true>),
+    ("phraseto_tsquery_byid", words_to_query::<true>),
+    ("ts_headline", text_headline),
+    ("ts_headline_opt", text_headline),
+    ("ts_headline_byid", text_headline),
+    ("ts_headline_byid_opt", text_headline),
+    ("ts_headline_json", json_headline),
+    ("ts_headline_json_opt", json_headline),
+    ("ts_headline_json_byid", json_headline),
+    ("ts_headline_json_byid_opt", json_headline),
+    ("ts_headline_jsonb", json_headline),
+    ("ts_headline_jsonb_opt", json_headline),
+    ("ts_headline_jsonb_byid", json_headline),
+    ("ts_headline_jsonb_byid_opt", json_headline),
+    scalar!("get_current_ts_config", |call; | OidArg(config::current(call.ctx)?.oid.0)),
+    scalar!("ts_lexize", |dictionary: OidArg, word: &str| {
+        if dictionary.0 == text_search::UNACCENT_DICTIONARY.0 {
+            let plain = Some(crate::unaccent::unaccent(word)).filter(|plain| plain != word);
+            return Ok(plain.map_or(Datum::Null, |plain| Datum::array(SqlType::TEXT, vec![Datum::text(plain)])));
+        }
+        let config = config_where("dictionary", dictionary, |entry| entry.dictionary_oid.0)?;
+        Datum::array(SqlType::TEXT, config.stem(word).into_iter().map(Datum::text).collect())
+    }),
+];
+
+pub(super) const SET_FUNCTIONS: SetTable = &[
+    ("tsvector_unnest", |_, args| Ok(rows(<&TsVector>::from_datum(args[0])?.0.iter().map(entry_row).collect()))),
+    ("sql6183", debug),
+    ("sql6184", debug),
+    ("ts_parse_byname", tokens),
+    ("ts_parse_byid", tokens),
+    ("ts_token_type_byname", token_types),
+    ("ts_token_type_byid", token_types),
+];
+
+fn tokens(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+    check_parser(args[0])?;
+    let row = |token: parser::Token<'_>| vec![Datum::Int4(token.kind as i32), Datum::text(token.text)];
+    Ok(rows(parser::tokenize(FromDatum::from_datum(args[1])?).into_iter().map(row).collect()))
+}
+
+fn token_types(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+    check_parser(args[0])?;
+    let row = |(id, (alias, description))| vec![Datum::Int4(id), Datum::text(alias), Datum::text(description)];
+    Ok(rows((1..).zip(parser::KIND_NAMES).map(row).collect()))
+}
+
+/// `ts_debug`: each token with its kind, its dictionary and its lexemes.
+fn debug(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+    let (config, args) = configured(call, args)?;
+    let row = |token: parser::Token<'_>| {
+        let (alias, description) = parser::KIND_NAMES[token.kind as usize - 1];
+        let dictionary = config.dictionary(token).map(|entry| Datum::Oid(entry.dictionary_oid.0));
+        let lexemes = config
+            .lexeme(token)
+            .map(|lexeme| Datum::array(SqlType::TEXT, lexeme.map(Datum::text).into_iter().collect()));
+        let dictionaries = Datum::array(SqlType::REGDICTIONARY, dictionary.iter().cloned().collect());
+        let texts = [alias, description, token.text].map(Datum::text);
+        texts.into_iter().chain([dictionaries, dictionary.unwrap_or_default(), lexemes.unwrap_or_default()]).collect()
+    };
+    Ok(rows(parser::tokenize(FromDatum::from_datum(args[0])?).into_iter().map(row).collect()))
+}
+
+/// Accepts the name or the OID of the only parser.
+fn check_parser(parser: &Datum) -> EvalResult<()> {
+    const DEFAULT_PARSER: u32 = 3722;
+    let shown = match parser {
+        Datum::Oid(DEFAULT_PARSER) => return Ok(()),
+        Datum::Oid(oid) => format!("with OID {oid}"),
+        name => match <&str>::from_datum(name)? {
+            "default" | "pg_catalog.default" => return Ok(()),
+            name => format!("\"{name}\""),
+        },
+    };
+    Err(EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("text search parser {shown} does not exist")))
+}
+
+fn config_where(kind: &str, oid: OidArg, oid_of: fn(&Configuration) -> u32) -> EvalResult<Config> {
+    let missing =
+        || EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("text search {kind} with OID {} does not exist", oid.0));
+    text_search::configurations().iter().find(|entry| oid_of(entry) == oid.0).map(Config::new).ok_or_else(missing)
+}
+
+/// The configuration that the first argument names or else the default one, and the other arguments.
+fn configured<'a, 'b>(call: &Call<'_>, args: &'a [&'b Datum]) -> EvalResult<(Config, &'a [&'b Datum])> {
+    match args {
+        [Datum::Oid(oid), rest @ ..] => Ok((config_where("configuration", OidArg(*oid), |entry| entry.oid.0)?, rest)),
+        _ => Ok((Config::new(config::current(call.ctx)?), args)),
+    }
+}
+
+fn to_vector(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    let (config, args) = configured(call, args)?;
+    Ok(Datum::custom(config.vector([<&str>::from_datum(args[0])?])))
+}
+
+fn to_query(
+    call: &Call<'_>,
+    args: &[&Datum],
+    parse: fn(&str, query_text::Normalize<'_>) -> EvalResult<TsQuery>,
+) -> EvalResult<Datum> {
+    let (config, args) = configured(call, args)?;
+    parse(FromDatum::from_datum(args[0])?, &|term| config.query(&term, true)).map(Datum::custom)
+}
+
+fn words_to_query<const AS_PHRASE: bool>(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    let (config, args) = configured(call, args)?;
+    Ok(Datum::custom(TsQuery(config.query(&Term::plain(FromDatum::from_datum(args[0])?), AS_PHRASE)?)))
+}
+
+fn text_headline(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    let (config, args) = configured(call, args)?;
+    let options = Options::parse(args.get(2).map_or(Ok(""), |options| FromDatum::from_datum(options))?, call.ctx)?;
+    headline(&config, FromDatum::from_datum(args[0])?, FromDatum::from_datum(args[1])?, &options, call.ctx)
+        .map(Datum::text)
+}
+
+/// Replaces each string of a json or jsonb document by its headline.
+fn json_headline(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    let (config, args) = configured(call, args)?;
+    let options = Options::parse(args.get(2).map_or(Ok(""), |options| FromDatum::from_datum(options))?, call.ctx)?;
+    let (query, source) = (FromDatum::from_datum(args[1])?, args[0].text_form(SqlType::JSON, call.ctx));
+    let text = map_strings(&types::json::parse(&source)?, &|text| headline(&config, text, query, &options, call.ctx))?;
+    Datum::parse(&text, call.result, call.ctx)
+}
+
+/// The compact JSON text of a node, with `map` applied to its string values.
+fn map_strings(node: &types::json::Node<'_>, map: &dyn Fn(&str) -> EvalResult<String>) -> EvalResult<String> {
+    let quoted = |text: &str| Jsonb::String(text.into()).to_string();
+    let joined = |parts: EvalResult<Vec<String>>| parts.map(|parts| parts.join(","));
+    Ok(match &node.kind {
+        NodeKind::String(text) => quoted(&map(text)?),
+        NodeKind::Array(elements) => {
+            format!("[{}]", joined(elements.iter().map(|element| map_strings(element, map)).collect())?)
+        }
+        NodeKind::Object(pairs) => {
+            let members = pairs.iter().map(|(key, value)| Ok(format!("{}:{}", quoted(key), map_strings(value, map)?)));
+            format!("{{{}}}", joined(members.collect())?)
+        }
+        _ => node.text.to_owned(),
+    })
+}
+
+/// Indexes the parts of a json or jsonb document that the optional filter names; by default its strings.
+fn json_to_vector(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    let (config, args) = configured(call, args)?;
+    let flags = match args.get(1).map(|filter| <&Jsonb>::from_datum(filter)).transpose()? {
+        None => vec!["string".to_owned()],
+        Some(Jsonb::Array(flags)) => flags.iter().map(json_flag).collect::<EvalResult<_>>()?,
+        Some(flag) => vec![json_flag(flag)?],
+    };
+    let source = args[0].text_form(SqlType::JSON, call.ctx);
+    let (root, mut texts) = (types::json::parse(&source)?, Vec::new());
+    collect_texts(&root, &|kind| flags.iter().any(|flag| flag == kind || flag == "all"), &mut texts);
+    Ok(Datum::custom(config.vector(texts)))
+}
+
+fn json_flag(flag: &Jsonb) -> EvalResult<String> {
+    let name = flag.as_text().unwrap_or_default().to_ascii_lowercase();
+    if ["string", "numeric", "boolean", "key", "all"].contains(&&name[..]) {
+        return Ok(name);
+    }
+    Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("wrong flag in flag array: \"{name}\""))
+        .with_hint("Possible values are: \"string\", \"numeric\", \"boolean\", \"key\", and \"all\"."))
+}
+
+fn collect_texts<'a>(node: &'a types::json::Node<'_>, is_wanted: &dyn Fn(&str) -> bool, texts: &mut Vec<&'a str>) {
+    match &node.kind {
+        NodeKind::String(text) if is_wanted("string") => texts.push(text),
+        NodeKind::Number if is_wanted("numeric") => texts.push(node.text),
+        NodeKind::Bool(_) if is_wanted("boolean") => texts.push(node.text),
+        NodeKind::Array(elements) => elements.iter().for_each(|element| collect_texts(element, is_wanted, texts)),
+        NodeKind::Object(pairs) => {
+            for (key, value) in pairs {
+                texts.extend(is_wanted("key").then_some(&key[..]));
+                collect_texts(value, is_wanted, texts);
+            }
+        }
+        _ => {}
+    }
+}
+
+fn join(a: &TsQuery, operator: Operator, b: &TsQuery) -> EvalResult<TsQuery> {
+    Node::join(a.0.clone(), operator, b.0.clone()).map(TsQuery)
+}
+
+fn has_all_lexemes(a: &TsQuery, b: &TsQuery) -> bool {
+    let own = stripped(a.terms().map(|term| &term.lexeme[..]));
+    b.terms().all(|term| !own.find(&term.lexeme, false).is_empty())
+}
+
+fn stripped<'a>(lexemes: impl IntoIterator<Item = &'a str>) -> TsVector {
+    TsVector::new(lexemes.into_iter().map(|lexeme| Entry { lexeme: lexeme.to_owned(), positions: Vec::new() }))
+}
+
+fn from_array(lexemes: &ArrayValue) -> EvalResult<TsVector> {
+    if lexemes.elements.iter().any(Datum::is_null) {
+        return Err(EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "lexeme array may not contain nulls"));
+    }
+    if lexemes.texts().any(str::is_empty) {
+        return Err(EvalError::new(
+            sqlstate::ZERO_LENGTH_CHARACTER_STRING,
+            "lexeme array may not contain empty strings",
+        ));
+    }
+    Ok(stripped(lexemes.texts()))
+}
+
+fn weight(letter: &Datum) -> EvalResult<u8> {
+    let Datum::Text(letter) = letter else {
+        return Err(EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "weight array may not contain nulls"));
+    };
+    let weight = letter.chars().next().and_then(lexeme::weight_of);
+    weight
+        .ok_or_else(|| EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unrecognized weight: \"{letter}\"")))
+}
+
+fn set_weight(vector: &TsVector, letter: &Datum, is_chosen: impl Fn(&str) -> bool) -> EvalResult<TsVector> {
+    let (weight, mut vector) = (weight(letter)?, vector.clone());
+    let chosen = vector.0.iter_mut().filter(|entry| is_chosen(&entry.lexeme));
+    chosen.flat_map(|entry| &mut entry.positions).for_each(|position| position.weight = weight);
+    Ok(vector)
+}
+
+fn delete(vector: &TsVector, unwanted: &TsVector) -> TsVector {
+    TsVector(vector.0.iter().filter(|entry| unwanted.find(&entry.lexeme, false).is_empty()).cloned().collect())
+}
+
+fn filter(vector: &TsVector, letters: &ArrayValue) -> EvalResult<TsVector> {
+    let (weights, mut vector) = (letters.elements.iter().map(weight).collect::<EvalResult<Vec<_>>>()?, vector.clone());
+    vector.0.retain_mut(|entry| {
+        entry.positions.retain(|position| weights.contains(&position.weight));
+        !entry.positions.is_empty()
+    });
+    Ok(vector)
+}
+
+fn entry_row(entry: &Entry) -> Vec<Datum> {
+    let array = |ty, element: fn(&types::modules::text_search::vector::Position) -> Datum| match entry.positions[..] {
+        [] => Datum::Null,
+        _ => Datum::array(ty, entry.positions.iter().map(element).collect()),
+    };
+    vec![
+        Datum::text(&entry.lexeme[..]),
+        array(SqlType::INT2, |position| Datum::Int2(position.index as i16)),
+        array(SqlType::TEXT, |position| Datum::text(WEIGHT_LETTERS[usize::from(position.weight)].to_string())),
+    ]
+}

@@ -1,0 +1,136 @@
+//! The extension pg_trgm: the similarity of texts by the trigrams that they share.
+
+use types::cancel::Progress;
+use types::letter_case::lower_char;
+use types::{Datum, EvalContext, EvalResult, SqlType};
+
+use crate::native::{Call, Module, Table, scalar};
+
+pub(super) const MODULE: Module = Module { functions: &[FUNCTIONS], ..Module::EMPTY };
+
+const FUNCTIONS: Table = &[
+    scalar!("show_trgm", |text: &str| {
+        Datum::array(
+            SqlType::TEXT,
+            trigrams(text).iter().map(|trigram| Datum::text(String::from_iter(trigram))).collect(),
+        )
+    }),
+    scalar!("show_limit", |call; | Measure::Whole.threshold(call.ctx) as f32),
+    scalar!("similarity", |call; a: &str, b: &str| Measure::Whole.of(call, a, b)),
+    scalar!("similarity_op", |call; a: &str, b: &str| Measure::Whole.holds(call, a, b)),
+    scalar!("similarity_dist", |call; a: &str, b: &str| 1.0 - Measure::Whole.of(call, a, b)?),
+    scalar!("word_similarity", |call; a: &str, b: &str| Measure::Word.of(call, a, b)),
+    scalar!("word_similarity_op", |call; a: &str, b: &str| Measure::Word.holds(call, a, b)),
+    scalar!("word_similarity_commutator_op", |call; a: &str, b: &str| Measure::Word.holds(call, b, a)),
+    scalar!("word_similarity_dist_op", |call; a: &str, b: &str| 1.0 - Measure::Word.of(call, a, b)?),
+    scalar!("word_similarity_dist_commutator_op", |call; a: &str, b: &str| 1.0 - Measure::Word.of(call, b, a)?),
+    scalar!("strict_word_similarity", |call; a: &str, b: &str| Measure::StrictWord.of(call, a, b)),
+    scalar!("strict_word_similarity_op", |call; a: &str, b: &str| Measure::StrictWord.holds(call, a, b)),
+    scalar!("strict_word_similarity_commutator_op", |call; a: &str, b: &str| Measure::StrictWord.holds(call, b, a)),
+    scalar!("strict_word_similarity_dist_op", |call; a: &str, b: &str| 1.0 - Measure::StrictWord.of(call, a, b)?),
+    scalar!("strict_word_similarity_dist_commutator_op", |call; a: &str, b: &str| 1.0 - Measure::StrictWord.of(call, b, a)?),
+];
+
+pub(crate) type Trigram = [char; 3];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Measure {
+    /// Between both texts.
+    Whole,
+    /// Between the first text and the most similar run of trigrams of the second.
+    Word,
+    /// The same, with a run of whole words.
+    StrictWord,
+}
+
+impl Measure {
+    pub(crate) fn threshold(self, ctx: &EvalContext<'_>) -> f64 {
+        let (setting, default) = match self {
+            Measure::Whole => ("pg_trgm.similarity_threshold", 0.3_f32),
+            Measure::Word => ("pg_trgm.word_similarity_threshold", 0.6),
+            Measure::StrictWord => ("pg_trgm.strict_word_similarity_threshold", 0.5),
+        };
+        ctx.environment.setting(setting).and_then(|value| value.parse().ok()).unwrap_or(f64::from(default))
+    }
+
+    fn holds(self, call: &Call<'_>, a: &str, b: &str) -> EvalResult<bool> {
+        Ok(f64::from(self.of(call, a, b)?) >= self.threshold(call.ctx))
+    }
+
+    fn of(self, call: &Call<'_>, a: &str, b: &str) -> EvalResult<f32> {
+        let own = trigrams(a);
+        if self != Measure::Whole {
+            return best_run(&own, b, self == Measure::StrictWord, &mut Progress::new(call.ctx));
+        }
+        let other = trigrams(b);
+        let shared = other.iter().filter(|trigram| own.binary_search(trigram).is_ok()).count();
+        Ok(Overlap { shared, distinct: other.len() }.similarity(own.len()))
+    }
+}
+
+/// The distinct trigrams of a text, and how many of them the other text has too.
+#[derive(Clone, Copy, Default)]
+struct Overlap {
+    shared: usize,
+    distinct: usize,
+}
+
+impl Overlap {
+    fn similarity(self, other_distinct: usize) -> f32 {
+        self.shared as f32 / (other_distinct + self.distinct - self.shared).max(1) as f32
+    }
+}
+
+/// The trigrams of each word, which is padded with two blanks before it and one after it.
+fn words(text: &str) -> impl Iterator<Item = Vec<Trigram>> {
+    text.split(|c: char| !c.is_alphanumeric())
+        .filter(|word| !word.is_empty())
+        .map(|word| windows(&format!("  {word} ")))
+}
+
+/// The trigrams of the characters as they are, in lower case.
+pub(crate) fn windows(text: &str) -> Vec<Trigram> {
+    let chars: Vec<char> = text.chars().map(lower_char).collect();
+    chars.windows(3).map(|window| [window[0], window[1], window[2]]).collect()
+}
+
+/// Sorted and distinct.
+pub(crate) fn trigrams(text: &str) -> Vec<Trigram> {
+    let mut trigrams: Vec<Trigram> = words(text).flatten().collect();
+    trigrams.sort_unstable();
+    trigrams.dedup();
+    trigrams
+}
+
+/// PostgreSQL's greedy search: for each possible end of a run, it advances the start as long as that is an improvement.
+fn best_run(pattern: &[Trigram], text: &str, whole_words: bool, progress: &mut Progress<'_>) -> EvalResult<f32> {
+    let sequence: Vec<Trigram> = words(text).flatten().collect();
+    let is_shared = |index: usize| pattern.binary_search(&sequence[index]).is_ok();
+    let can_start = |index: usize| !whole_words || sequence[index][1] == ' ';
+    let can_end = |index: usize| if whole_words { sequence[index][2] == ' ' } else { is_shared(index) };
+    let Some(mut start) = (0..sequence.len()).find(|index| whole_words || is_shared(*index)) else { return Ok(0.0) };
+    let mut last_seen = types::table::StaticMap::<Trigram, usize>::default();
+    let (mut run, mut best) = (Overlap::default(), 0.0_f32);
+    let ends = start..sequence.len();
+    for end in ends {
+        if last_seen.insert(sequence[end], end).is_none_or(|previous| previous < start) {
+            run = Overlap { shared: run.shared + usize::from(is_shared(end)), distinct: run.distinct + 1 };
+        }
+        if !can_end(end) {
+            continue;
+        }
+        progress.advance(8 * (end - start))?;
+        let (mut shorter, candidates) = (run, start..=end);
+        for index in candidates {
+            if can_start(index) && shorter.similarity(pattern.len()) > run.similarity(pattern.len()) {
+                (run, start) = (shorter, index);
+            }
+            if last_seen[&sequence[index]] == index {
+                shorter =
+                    Overlap { shared: shorter.shared - usize::from(is_shared(index)), distinct: shorter.distinct - 1 };
+            }
+        }
+        best = best.max(run.similarity(pattern.len()));
+    }
+    Ok(best)
+}

@@ -1,0 +1,134 @@
+//! The calling convention of built-in functions.
+//!
+//! A table is a list of `(name of PostgreSQL's internal function, implementation)`. The macro [`scalar!`] wraps a typed
+//! closure:
+//!
+//! ```text
+//! scalar!("int4pl", |a: i32, b: i32| a.checked_add(b).ok_or_else(|| out_of_range("integer")))
+//! ```
+
+use types::{Collation, Datum, EvalContext, EvalError, EvalResult, Row, SqlType};
+
+use crate::Expr;
+
+/// The context of a call: the evaluation context, and the types of the arguments and the result.
+#[derive(Clone, Copy)]
+pub struct Call<'a> {
+    pub ctx: &'a EvalContext<'a>,
+    pub(crate) types: ArgTypes<'a>,
+    pub result: SqlType,
+}
+
+/// The source of the argument types.
+#[derive(Clone, Copy)]
+pub(crate) enum ArgTypes<'a> {
+    Exprs(&'a [Expr]),
+    Types(&'a [SqlType]),
+}
+
+impl<'a> Call<'a> {
+    #[inline]
+    pub fn new(ctx: &'a EvalContext<'a>, types: &'a [SqlType], result: SqlType) -> Call<'a> {
+        Call { ctx, types: ArgTypes::Types(types), result }
+    }
+
+    /// The order of the two arguments of a comparison.
+    pub(crate) fn order(&self, args: &[&Datum]) -> std::cmp::Ordering {
+        types::compare(args[0], args[1], self.arg_type(0).with_collation(self.collation()))
+    }
+
+    /// The collation of an operation on the first two arguments. The binder has resolved any conflict between them.
+    #[inline]
+    pub(crate) fn collation(&self) -> Collation {
+        match self.arg_type(0).collation {
+            Collation::DEFAULT => self.arg_type(1).collation,
+            collation => collation,
+        }
+    }
+
+    #[inline]
+    pub fn arg_type(&self, at: usize) -> SqlType {
+        match self.types {
+            ArgTypes::Exprs(exprs) => exprs.get(at).map_or(SqlType::UNKNOWN, Expr::ty),
+            ArgTypes::Types(types) => types.get(at).copied().unwrap_or(SqlType::UNKNOWN),
+        }
+    }
+}
+
+/// Arguments are never NULL where the table says that the function is strict.
+pub type ScalarFn = fn(&Call<'_>, &[&Datum]) -> EvalResult<Datum>;
+
+pub(crate) type Table = &'static [(&'static str, ScalarFn)];
+
+/// The rows of one call of a set-returning function.
+pub type Rows = Box<dyn Iterator<Item = EvalResult<Row>> + Send>;
+
+pub(crate) type SetFn = fn(&Call<'_>, &[&Datum]) -> EvalResult<Rows>;
+pub(crate) type SetTable = &'static [(&'static str, SetFn)];
+
+/// An aggregate that needs all its input at once. It receives the values that are not NULL, at least one, and the result type.
+pub(crate) type AggregateFn = fn(&[Datum], SqlType) -> EvalResult<Datum>;
+/// By name and declared result type.
+pub(crate) type AggregateTable = &'static [(&'static str, SqlType, AggregateFn)];
+
+/// A set of one column.
+pub(crate) fn column(values: Vec<Datum>) -> Rows {
+    Box::new(values.into_iter().map(|value| Ok(vec![value])))
+}
+
+pub(crate) fn rows(rows: Vec<Row>) -> Rows {
+    Box::new(rows.into_iter().map(Ok))
+}
+
+#[cold]
+pub(crate) fn wrong_count(name: &str, count: usize) -> EvalError {
+    EvalError::new(sqlstate::INTERNAL_ERROR, format!("function {name} was given {count} arguments"))
+}
+
+/// An entry of a table: a name and a typed closure; the form with `call;` first also sees the [`Call`].
+macro_rules! scalar {
+    ($name:expr, || $body:expr) => {
+        scalar!($name, |_call;| $body)
+    };
+    ($name:expr, |$($arg:ident : $ty:ty),*| $body:expr) => {
+        scalar!($name, |_call; $($arg: $ty),*| $body)
+    };
+    ($name:expr, |$call:ident; $($arg:ident : $ty:ty),*| $body:expr) => {
+        ($name, {
+            fn run($call: &$crate::native::Call<'_>, args: &[&types::Datum]) -> types::EvalResult<types::Datum> {
+                let [$($arg),*] = args else { return Err($crate::native::wrong_count($name, args.len())) };
+                $(let $arg = <$ty as types::convert::FromDatum>::from_datum($arg)?;)*
+                types::convert::IntoDatum::into_datum($body)
+            }
+            run as $crate::native::ScalarFn
+        })
+    };
+}
+
+/// A table of `=`, `<>`, `<`, `<=`, `>`, `>=` and the three-way comparison, in the order of [`compare`](types::compare).
+macro_rules! comparisons {
+    ($prefix:literal) => {
+        &[
+            (concat!($prefix, "eq"), |call, args| Ok(types::Datum::Bool(call.order(args).is_eq()))),
+            (concat!($prefix, "ne"), |call, args| Ok(types::Datum::Bool(call.order(args).is_ne()))),
+            (concat!($prefix, "lt"), |call, args| Ok(types::Datum::Bool(call.order(args).is_lt()))),
+            (concat!($prefix, "le"), |call, args| Ok(types::Datum::Bool(call.order(args).is_le()))),
+            (concat!($prefix, "gt"), |call, args| Ok(types::Datum::Bool(call.order(args).is_gt()))),
+            (concat!($prefix, "ge"), |call, args| Ok(types::Datum::Bool(call.order(args).is_ge()))),
+            (concat!($prefix, "cmp"), |call, args| Ok(types::Datum::Int4(call.order(args) as i32))),
+        ]
+    };
+}
+
+pub(crate) use {comparisons, scalar};
+
+/// The functions and aggregates of one family of types.
+pub(crate) struct Module {
+    pub functions: &'static [Table],
+    pub set_functions: SetTable,
+    pub aggregates: AggregateTable,
+}
+
+impl Module {
+    pub const EMPTY: Module = Module { functions: &[], set_functions: &[], aggregates: &[] };
+}

@@ -1,0 +1,103 @@
+//! Row values from JSON objects: `json_populate_record`, `json_to_record` and their relatives.
+//!
+//! The result type of the call gives the columns. Each set-returning function yields one column, the row value.
+
+use types::json::{Node, NodeKind, node_at, parse};
+use types::{Datum, EvalContext, EvalError, EvalResult, SqlType};
+
+use super::nest_arrays;
+use crate::native::{Call, Rows, SetTable, Table, column};
+
+pub(super) const FUNCTIONS: &[Table] = &[&[
+    ("json_populate_record", |call, args| one(call, args[0], args[1])),
+    ("jsonb_populate_record", |call, args| one(call, args[0], args[1])),
+    ("json_to_record", |call, args| one(call, &Datum::Null, args[0])),
+    ("jsonb_to_record", |call, args| one(call, &Datum::Null, args[0])),
+]];
+
+pub(crate) const SET_FUNCTIONS: SetTable = &[
+    ("json_populate_recordset", |call, args| many(call, args[0], args[1], "json_populate_recordset")),
+    ("jsonb_populate_recordset", |call, args| many(call, args[0], args[1], "jsonb_populate_recordset")),
+    ("json_to_recordset", |call, args| many(call, &Datum::Null, args[0], "json_to_recordset")),
+    ("jsonb_to_recordset", |call, args| many(call, &Datum::Null, args[0], "jsonb_to_recordset")),
+];
+
+fn invalid(message: impl Into<String>) -> EvalError {
+    EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+}
+
+fn one(call: &Call<'_>, base: &Datum, document: &Datum) -> EvalResult<Datum> {
+    if document.is_null() {
+        return Ok(base.clone());
+    }
+    row(&parse(&document.text_form(SqlType::JSON, call.ctx))?, base, row_type(call), call.ctx)
+}
+
+fn many(call: &Call<'_>, base: &Datum, document: &Datum, name: &str) -> EvalResult<Rows> {
+    let text = if document.is_null() { "[]".to_owned() } else { document.text_form(SqlType::JSON, call.ctx) };
+    let elements = match parse(&text)?.kind {
+        NodeKind::Array(elements) => elements,
+        _ if name.starts_with("jsonb") => return Err(invalid(format!("cannot call {name} on a non-array"))),
+        NodeKind::Object(_) => return Err(invalid(format!("cannot call {name} on an object"))),
+        _ => return Err(invalid(format!("cannot call {name} on a scalar"))),
+    };
+    let convert = |element: &Node<'_>| match element.kind {
+        NodeKind::Object(_) => row(element, base, row_type(call), call.ctx),
+        _ => Err(invalid(format!("argument of {name} must be an array of objects"))),
+    };
+    elements.iter().map(convert).collect::<EvalResult<_>>().map(column)
+}
+
+/// The result type, or the type of the base row if the result is an anonymous record.
+fn row_type(call: &Call<'_>) -> SqlType {
+    if call.result == SqlType::RECORD && call.arg_type(0).is_row() { call.arg_type(0) } else { call.result }
+}
+
+/// Fields that the object does not have keep the value that they have in `base`.
+fn row(object: &Node<'_>, base: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+    let columns = ctx.declared_columns(ty)?.ok_or_else(|| match ty.is_row() {
+        true => EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, "could not determine row type for result")
+            .with_hint("Provide a non-null record argument, or call the function in the FROM clause using a column definition list."),
+        false => EvalError::new(sqlstate::DATATYPE_MISMATCH, "first argument must be a row type"),
+    })?;
+    match object.kind {
+        NodeKind::Object(_) => {}
+        NodeKind::Array(_) => return Err(invalid("cannot call populate_composite on an array")),
+        _ => return Err(invalid("cannot call populate_composite on a scalar")),
+    }
+    let fields = columns.iter().enumerate().map(|(index, (name, ty))| {
+        let old = if let Datum::Record(fields) = base { fields.get(index) } else { None }.unwrap_or(&Datum::Null);
+        let erased = ctx.erase_domain(*ty).unwrap_or(*ty);
+        ctx.check_domain(node_at(object, &[name]).map_or(Ok(old.clone()), |node| value(node, old, erased, ctx))?, *ty)
+    });
+    fields.collect::<EvalResult<_>>().map(Datum::Record)
+}
+
+fn value(node: &Node<'_>, old: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+    match (&node.kind, ty.element()) {
+        (NodeKind::Null, _) => Ok(Datum::Null),
+        _ if matches!(ty.base(), SqlType::JSON | SqlType::JSONB) => Datum::parse(node.text, ty, ctx),
+        (NodeKind::String(text), _) => Datum::parse(text, ty, ctx),
+        (_, Some(element)) => array(node, element, ctx),
+        _ if ty.is_row() => row(node, old, ty, ctx),
+        _ => Datum::parse(node.text, ty, ctx),
+    }
+}
+
+/// The first element decides whether there is a further dimension.
+fn array(node: &Node<'_>, element: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+    let NodeKind::Array(nodes) = &node.kind else {
+        return Err(EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "expected JSON array"));
+    };
+    if nodes.first().is_some_and(|first| matches!(first.kind, NodeKind::Array(_))) {
+        let inner = nodes.iter().map(|node| array(node, element, ctx)).collect::<EvalResult<_>>()?;
+        return nest_arrays(element.base(), inner).map_err(|_| {
+            EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "malformed JSON array")
+                .with_detail("Multidimensional arrays must have sub-arrays with matching dimensions.")
+        });
+    }
+    Ok(Datum::array(
+        element.base(),
+        nodes.iter().map(|node| value(node, &Datum::Null, element, ctx)).collect::<EvalResult<_>>()?,
+    ))
+}

@@ -1,0 +1,52 @@
+//! The built-in scalar functions of the basic types, one topic per file.
+//!
+//! An implementation is registered under the name of PostgreSQL's internal function (`prosrc`), which several rows of
+//! `pg_proc` can share. A function without one is passed to the session's [`Environment`](types::Environment), and
+//! fails with 0A000 if that does not know it either.
+
+mod acl;
+mod array;
+mod boolean;
+mod bytes;
+mod cast;
+mod citext;
+mod collation;
+mod comparison;
+mod compose;
+mod crypto;
+mod datetime;
+mod float;
+mod hash;
+mod hash_index;
+mod input_output;
+mod integer;
+mod json;
+mod json_build;
+mod json_change;
+mod json_record;
+mod numeric;
+mod pattern;
+mod registry;
+mod regular;
+mod session;
+mod text;
+mod transitions;
+mod unicode;
+mod uuid;
+mod variadic;
+
+pub(crate) use crate::native::Call;
+pub use array::nest_arrays;
+pub(crate) use array::split as split_text;
+pub use cast::apply_typmod;
+pub(crate) use cast::cast;
+pub use collation::check_collation;
+pub(crate) use json::elements_of;
+pub(crate) use json_build::{jsonb_of, key_of, write_json};
+pub(crate) use registry::call_environment;
+pub use registry::{Native, call, native};
+pub(crate) use regular::{all_matches, split as regexp_split};
+pub(crate) use types::procs::{FunctionEntry, FunctionKind, all, by_id, by_name};
+
+pub(crate) const SET_TABLES: [crate::native::SetTable; 4] =
+    [acl::SET_FUNCTIONS, crypto::SET_FUNCTIONS, citext::SET_FUNCTIONS, json_record::SET_FUNCTIONS];

@@ -1,0 +1,90 @@
+//! Finds the code of a built-in function by its OID, and calls it.
+
+use std::sync::LazyLock;
+
+use types::{Datum, EvalResult, FunctionId};
+
+use crate::modules::MODULES;
+use crate::native::{Call, ScalarFn, Table};
+
+/// The implementation of a built-in function.
+#[derive(Clone, Copy)]
+pub struct Native {
+    pub run: ScalarFn,
+    pub strict: bool,
+}
+
+/// The native functions, a table for each topic.
+static TABLES: &[&[Table]] = &[
+    super::acl::FUNCTIONS,
+    super::integer::FUNCTIONS,
+    super::float::FUNCTIONS,
+    super::numeric::FUNCTIONS,
+    super::boolean::FUNCTIONS,
+    super::comparison::FUNCTIONS,
+    super::text::FUNCTIONS,
+    super::compose::FUNCTIONS,
+    super::bytes::FUNCTIONS,
+    super::pattern::FUNCTIONS,
+    super::regular::FUNCTIONS,
+    super::datetime::FUNCTIONS,
+    crate::formatting::FUNCTIONS,
+    super::array::FUNCTIONS,
+    super::json::FUNCTIONS,
+    super::json_build::FUNCTIONS,
+    super::json_change::FUNCTIONS,
+    super::transitions::FUNCTIONS,
+    super::session::FUNCTIONS,
+    super::hash::FUNCTIONS,
+    super::uuid::FUNCTIONS,
+    super::variadic::FUNCTIONS,
+    super::citext::FUNCTIONS,
+    super::collation::FUNCTIONS,
+    super::crypto::FUNCTIONS,
+    super::hash_index::FUNCTIONS,
+    super::json_record::FUNCTIONS,
+    super::unicode::FUNCTIONS,
+];
+
+/// The implementations, indexed by OID.
+static NATIVE: LazyLock<Vec<Option<Native>>> = LazyLock::new(|| {
+    let mut by_source = types::table::StaticMap::default();
+    let tables = TABLES.iter().copied().chain(MODULES.iter().map(|module| module.functions));
+    for (source, run) in tables.flatten().copied().flatten() {
+        let earlier = by_source.insert(*source, *run);
+        assert!(earlier.is_none(), "the function {source} is registered twice");
+    }
+    let entries = super::all();
+    let most = entries.iter().map(|entry| entry.id.0).max().unwrap_or(0);
+    let mut by_id = vec![None; most as usize + 1];
+    for entry in entries {
+        if let Some(run) = by_source.get(entry.source).copied().or_else(|| super::input_output::implementation(entry)) {
+            by_id[entry.id.0 as usize] = Some(Native { run, strict: entry.strict });
+        }
+    }
+    by_id
+});
+
+/// The implementation of a function, if it is in this crate.
+#[inline]
+pub fn native(function: FunctionId) -> Option<&'static Native> {
+    NATIVE.get(function.0 as usize)?.as_ref()
+}
+
+/// Calls a function with given values: native, or through the environment.
+pub fn call(function: FunctionId, call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    match native(function) {
+        Some(native) if native.strict && args.iter().any(|arg| arg.is_null()) => Ok(Datum::Null),
+        Some(native) => (native.run)(call, args),
+        None => call_environment(function, call, args),
+    }
+}
+
+#[cold]
+pub(crate) fn call_environment(function: FunctionId, call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    let strict = super::by_id(function).is_some_and(|entry| entry.strict);
+    if strict && args.iter().any(|arg| arg.is_null()) {
+        return Ok(Datum::Null);
+    }
+    call.ctx.environment.call(function, args, call.ctx)
+}

@@ -1,0 +1,50 @@
+//! UUIDs of RFC 4122: random ones, and those that derive from the clock or from a name.
+
+use md5::{Digest, Md5};
+use types::{EvalContext, EvalResult};
+
+use crate::native::{Table, scalar};
+
+pub(super) const FUNCTIONS: &[Table] = &[&[
+    scalar!("gen_random_uuid", |call; | random(call.ctx)),
+    scalar!("uuid_generate_v4", |call; | random(call.ctx)),
+    scalar!("uuid_generate_v3", |namespace: [u8; 16], name: &str| {
+        let hash = Md5::new().chain_update(namespace).chain_update(name).finalize();
+        versioned(u128::from_be_bytes(hash.into()), 3)
+    }),
+    scalar!("uuid_generate_v5", |namespace: [u8; 16], name: &str| {
+        let hash = sha1::Sha1::new().chain_update(namespace).chain_update(name).finalize();
+        versioned(hash[..16].iter().fold(0, |bits, byte| bits << 8 | u128::from(*byte)), 5)
+    }),
+    scalar!("uuid_generate_v1", |call; | from_clock(call.ctx)),
+    scalar!("uuid_generate_v1mc", |call; | from_clock(call.ctx)),
+    scalar!("uuid_nil", || [0_u8; 16]),
+    scalar!("uuid_ns_dns", || namespace(0)),
+    scalar!("uuid_ns_url", || namespace(1)),
+    scalar!("uuid_ns_oid", || namespace(2)),
+    scalar!("uuid_ns_x500", || namespace(4)),
+]];
+
+/// The name spaces of RFC 4122, which differ in one digit.
+fn namespace(number: u128) -> [u8; 16] {
+    (0x6ba7_b810_9dad_11d1_80b4_00c0_4fd4_30c8 + (number << 96)).to_be_bytes()
+}
+
+fn random(ctx: &EvalContext<'_>) -> EvalResult<[u8; 16]> {
+    let (high, low) = (ctx.environment.random_u64()?, ctx.environment.random_u64()?);
+    Ok(versioned(u128::from(high) << 64 | u128::from(low), 4))
+}
+
+/// The node id is a random multicast address, never the machine's own.
+fn from_clock(ctx: &EvalContext<'_>) -> EvalResult<[u8; 16]> {
+    /// From 1582-10-15 to 2000-01-01, in units of 100 ns.
+    const GREGORIAN_OFFSET: i64 = 131_659_776_000_000_000;
+    const MULTICAST: u64 = 1 << 40;
+    let ticks = (ctx.environment.clock_time(ctx) * 10 + GREGORIAN_OFFSET) as u64;
+    let time = ticks << 32 | ticks >> 16 & 0xffff_0000 | ticks >> 48;
+    Ok(versioned(u128::from(time) << 64 | u128::from(ctx.environment.random_u64()? | MULTICAST), 1))
+}
+
+fn versioned(bits: u128, version: u128) -> [u8; 16] {
+    (bits & !(0xf << 76) & !(0x3 << 62) | version << 76 | 0x2 << 62).to_be_bytes()
+}

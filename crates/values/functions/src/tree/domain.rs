@@ -1,0 +1,68 @@
+//! The constraints of a domain.
+
+use types::{Datum, DomainConstraints, EvalContext, EvalError, EvalResult, Oid, SqlType};
+
+use super::Expr;
+
+/// A domain, merged with the domains that it is based on.
+#[derive(Clone, Debug)]
+pub struct Domain {
+    /// The OID of the type.
+    pub oid: Oid,
+    pub name: String,
+    /// Never a domain itself.
+    pub base: SqlType,
+    pub not_null: bool,
+    /// In the order in which they are checked.
+    pub checks: Vec<DomainCheck>,
+}
+
+#[derive(Clone, Debug)]
+pub struct DomainCheck {
+    pub name: String,
+    /// `VALUE` is column 0.
+    pub condition: Expr,
+}
+
+impl DomainConstraints for Domain {
+    fn base(&self) -> SqlType {
+        self.base
+    }
+
+    fn check(&self, value: &Datum, each_element: bool, ctx: &EvalContext<'_>) -> EvalResult<()> {
+        for value in Domain::checked_values(value, each_element) {
+            self.check_not_null(value)?;
+            for check in &self.checks {
+                if check.condition.eval_bool(std::slice::from_ref(value), ctx)? == Some(false) {
+                    return Err(self.violation(check));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Domain {
+    /// The values that an [`Expr::CheckDomain`] applies the constraints to.
+    pub fn checked_values(value: &Datum, each_element: bool) -> &[Datum] {
+        match value {
+            Datum::Array(array) if each_element => &array.elements,
+            _ if each_element => &[],
+            _ => std::slice::from_ref(value),
+        }
+    }
+
+    pub fn check_not_null(&self, value: &Datum) -> EvalResult<()> {
+        if self.not_null && value.is_null() {
+            let message = format!("domain {} does not allow null values", self.name);
+            return Err(EvalError::new(sqlstate::NOT_NULL_VIOLATION, message));
+        }
+        Ok(())
+    }
+
+    /// The error for a value for which `check` is false.
+    pub fn violation(&self, check: &DomainCheck) -> EvalError {
+        let message = format!("value for domain {} violates check constraint \"{}\"", self.name, check.name);
+        EvalError::new(sqlstate::CHECK_VIOLATION, message)
+    }
+}

@@ -1,0 +1,105 @@
+//! What follows from an expression without evaluating it: its type, its volatility, the functions that it calls.
+
+use types::{CastMethod, FunctionId, SqlType, Volatility, casts, procs};
+
+use super::Expr;
+
+impl Expr {
+    pub fn ty(&self) -> SqlType {
+        match self {
+            Expr::Const { ty, .. }
+            | Expr::Column { ty, .. }
+            | Expr::Param { ty, .. }
+            | Expr::Call { ty, .. }
+            | Expr::Routine { ty, .. }
+            | Expr::Cast { ty, .. }
+            | Expr::Collate { ty, .. }
+            | Expr::Case { ty, .. }
+            | Expr::Coalesce { ty, .. }
+            | Expr::NullIf { ty, .. }
+            | Expr::Extreme { ty, .. }
+            | Expr::Array { ty, .. }
+            | Expr::Row { ty, .. }
+            | Expr::Field { ty, .. }
+            | Expr::Subscript { ty, .. }
+            | Expr::Slice { ty, .. } => *ty,
+            Expr::Let { body: inner, .. }
+            | Expr::CheckDomain { arg: inner, .. }
+            | Expr::SetElement { container: inner, .. }
+            | Expr::SetSlice { array: inner, .. }
+            | Expr::SetField { row: inner, .. } => inner.ty(),
+            Expr::And(_)
+            | Expr::Or(_)
+            | Expr::Not(_)
+            | Expr::IsNull { .. }
+            | Expr::IsBool { .. }
+            | Expr::IsDistinct { .. }
+            | Expr::AnyAll { .. }
+            | Expr::InList { .. } => SqlType::BOOL,
+        }
+    }
+
+    /// The highest volatility of any node, by PostgreSQL's rules. Index and generation expressions must be immutable.
+    pub fn volatility(&self) -> Volatility {
+        let mut highest = Volatility::Immutable;
+        self.walk(&mut |node| highest = highest.max(node.own_volatility()));
+        highest
+    }
+
+    /// Whether evaluation calls a user-defined function, directly or in a constraint of a domain.
+    pub fn calls_routine(&self) -> bool {
+        self.any(&mut |node| match node {
+            Expr::Routine { .. } => true,
+            Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| check.condition.calls_routine()),
+            _ => false,
+        })
+    }
+
+    /// The built-in function that this node calls, if it names one.
+    pub fn builtin_function(&self) -> Option<FunctionId> {
+        match self {
+            Expr::Call { function, .. }
+            | Expr::IsDistinct { equals: function, .. }
+            | Expr::NullIf { equals: function, .. }
+            | Expr::InList { equals: function, .. }
+            | Expr::AnyAll { operator: function, .. } => Some(*function),
+            _ => None,
+        }
+    }
+
+    /// The volatility of this node without its operands.
+    pub fn own_volatility(&self) -> Volatility {
+        match self {
+            Expr::Routine { routine, .. } => routine.volatility,
+            Expr::Cast { arg, method, ty, .. } => cast_volatility(arg.ty(), *ty, *method),
+            _ => self.builtin_function().map_or(Volatility::Immutable, function_volatility),
+        }
+    }
+}
+
+fn function_volatility(function: FunctionId) -> Volatility {
+    procs::by_id(function).map_or(Volatility::Volatile, |entry| entry.volatility)
+}
+
+fn cast_volatility(from: SqlType, to: SqlType, method: CastMethod) -> Volatility {
+    // The input and output functions of user-defined types read the catalog.
+    let of_named = |name: Option<&str>| {
+        name.and_then(|name| procs::by_name(name).first()).map_or(Volatility::Stable, |entry| entry.volatility)
+    };
+    match method {
+        CastMethod::Relabel => Volatility::Immutable,
+        CastMethod::Function => {
+            let function = casts::find(from.oid, to.oid).and_then(|entry| entry.function);
+            function.map_or(Volatility::Immutable, function_volatility)
+        }
+        CastMethod::InOut if from == SqlType::UNKNOWN => Volatility::Stable,
+        CastMethod::InOut => {
+            of_named(from.entry().map(|entry| entry.output)).max(of_named(to.entry().map(|entry| entry.input)))
+        }
+        CastMethod::Array => {
+            let (from, to) = (from.element().unwrap_or(from), to.element().unwrap_or(to));
+            let method = casts::find(from.oid, to.oid).map_or(CastMethod::InOut, |entry| entry.method);
+            cast_volatility(from, to, method)
+        }
+    }
+}

@@ -1,0 +1,213 @@
+//! The evaluation context: parameters, statement and transaction times, settings, and access to the session.
+
+use std::sync::Arc;
+
+use crate::builtin::procs;
+use crate::datetime::{DateStyle, IntervalStyle, TimeZone};
+use crate::encoding::Converter;
+use crate::{
+    BuiltIn, Datum, Definitions, EvalError, EvalResult, FunctionId, RecordColumns, SqlType, UserType, identifier,
+};
+
+/// All parts are borrowed, so it is cheap to create.
+#[derive(Clone, Copy)]
+pub struct EvalContext<'a> {
+    /// `$1`, `$2`, … and the slots that enclosing queries fill (`Expr::Param`).
+    pub params: &'a [Datum],
+    /// `statement_timestamp()`: microseconds of UTC since 2000-01-01.
+    pub statement_time: i64,
+    /// `now()`, `current_date`, …: when the transaction began.
+    pub transaction_time: i64,
+    pub settings: &'a Settings,
+    pub environment: &'a dyn Environment,
+}
+
+/// The settings that results depend on. Push-down programs carry them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Settings {
+    pub time_zone: TimeZone,
+    pub date_style: DateStyle,
+    pub interval_style: IntervalStyle,
+    pub bytea_output: ByteaOutput,
+    /// If positive, floats are written in the shortest form that reads back exactly. Otherwise it is added to the 15
+    /// significant digits of double precision, or the 6 of real.
+    pub extra_float_digits: i32,
+}
+
+impl Default for Settings {
+    fn default() -> Settings {
+        Settings {
+            time_zone: TimeZone::utc(),
+            date_style: DateStyle::default(),
+            interval_style: IntervalStyle::default(),
+            bytea_output: ByteaOutput::Hex,
+            extra_float_digits: 1,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub enum ByteaOutput {
+    #[default]
+    Hex,
+    Escape,
+}
+
+/// The services of the session: the catalog, sequences, random numbers. Push-down programs run with [`NoEnvironment`],
+/// so expressions that need these are not pushed down.
+pub trait Environment: Send + Sync {
+    /// Calls a built-in function that the crate `functions` does not implement, such as `current_user` or `pg_get_expr`.
+    fn call(&self, function: FunctionId, args: &[&Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+        let _ = (args, ctx);
+        let name = procs::by_id(function).map_or("?", |entry| entry.name);
+        Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("function {name} is not supported")))
+    }
+
+    /// Resolves a name for one of the reg* types. After `None`, the built-in names are tried.
+    fn oid_of_name(&self, kind: SqlType, name: &str) -> EvalResult<Option<u32>> {
+        let _ = (kind, name);
+        Ok(None)
+    }
+
+    /// The text form of an OID in one of the reg* types, quoted and qualified as needed.
+    fn name_of_oid(&self, kind: SqlType, oid: u32) -> Option<String> {
+        let _ = (kind, oid);
+        None
+    }
+
+    /// The catalog as the statement sees it: enum labels, the attributes of composite types, the names of types.
+    fn definitions(&self) -> &dyn Definitions {
+        &BuiltIn
+    }
+
+    /// The value of a configuration parameter that is not among the [`Settings`]; `None` if it has its default.
+    fn setting(&self, name: &str) -> Option<String> {
+        let _ = name;
+        None
+    }
+
+    /// The setting `array_nulls`: an unquoted NULL in an array's text is a null element.
+    fn array_nulls(&self) -> bool {
+        true
+    }
+
+    /// The setting `client_encoding`. The binary forms of strings are in it.
+    fn client_encoding(&self) -> Converter {
+        Converter::default()
+    }
+
+    /// The setting `quote_all_identifiers`.
+    fn quotes_all_identifiers(&self) -> bool {
+        false
+    }
+
+    /// As [`crate::quote_identifier`], but always in quotes under `quote_all_identifiers`.
+    fn quote_identifier(&self, name: &str) -> String {
+        if self.quotes_all_identifiers() { identifier::quote_always(name) } else { identifier::quote_identifier(name) }
+    }
+
+    /// Fails if the statement was cancelled or has timed out. A function that can run for long calls this at intervals.
+    fn check_cancelled(&self) -> EvalResult<()> {
+        Ok(())
+    }
+
+    /// The bits of the next value of `random()`, which follow `setseed`.
+    fn seedable_random_u64(&self) -> EvalResult<u64> {
+        self.random_u64()
+    }
+
+    /// A uniformly random number that no seed predicts.
+    fn random_u64(&self) -> EvalResult<u64> {
+        Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, "random numbers are not available here"))
+    }
+
+    /// `clock_timestamp()`: the time now, in microseconds of UTC since 2000-01-01.
+    fn clock_time(&self, ctx: &EvalContext<'_>) -> i64 {
+        ctx.statement_time
+    }
+}
+
+/// An environment without a session or a catalog.
+pub struct NoEnvironment;
+
+impl Environment for NoEnvironment {}
+
+/// An environment with a catalog and no session, in which the binder reads literals of user-defined types.
+pub struct WithDefinitions<'a>(pub &'a dyn Definitions);
+
+impl Environment for WithDefinitions<'_> {
+    fn definitions(&self) -> &dyn Definitions {
+        self.0
+    }
+}
+
+static DEFAULT_SETTINGS: std::sync::LazyLock<Settings> = std::sync::LazyLock::new(Settings::default);
+
+impl<'a> EvalContext<'a> {
+    #[inline]
+    pub fn new(settings: &'a Settings, environment: &'a dyn Environment) -> EvalContext<'a> {
+        EvalContext { params: &[], statement_time: 0, transaction_time: 0, settings, environment }
+    }
+
+    /// Default settings, no session: for constants in plans and for tests.
+    pub fn detached() -> EvalContext<'static> {
+        EvalContext::new(&DEFAULT_SETTINGS, &NoEnvironment)
+    }
+
+    #[inline]
+    pub fn with_params(self, params: &'a [Datum]) -> EvalContext<'a> {
+        EvalContext { params, ..self }
+    }
+
+    #[inline]
+    pub fn with_times(self, statement_time: i64, transaction_time: i64) -> EvalContext<'a> {
+        EvalContext { statement_time, transaction_time, ..self }
+    }
+}
+
+/// Catalog lookups. They consult the environment only for user-defined types, so that constants of other types can be folded.
+impl EvalContext<'_> {
+    pub fn user_type(&self, ty: SqlType) -> EvalResult<Arc<UserType>> {
+        let missing = || EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("type with OID {} does not exist", ty.oid));
+        self.environment.definitions().user_type(ty.oid).ok_or_else(missing)
+    }
+
+    pub fn definitions_for(&self, ty: SqlType) -> &dyn Definitions {
+        if ty.user_id().is_some() { self.environment.definitions() } else { &BuiltIn }
+    }
+
+    pub fn describe_type(&self, ty: SqlType) -> String {
+        self.definitions_for(ty).describe_type(ty.oid)
+    }
+
+    /// The type that represents a domain or an array of one; `None` for other types.
+    pub fn erase_domain(&self, ty: SqlType) -> Option<SqlType> {
+        Some(self.definitions_for(ty).erase_domain(ty)).filter(|erased| *erased != ty)
+    }
+
+    /// `value`, unless `ty` is a domain or an array of one whose constraints it violates.
+    pub fn check_domain(&self, value: Datum, ty: SqlType) -> EvalResult<Datum> {
+        if let Some(domain) = self.definitions_for(ty).domain(ty) {
+            domain.check(&value, !ty.is_domain(), self)?;
+        }
+        Ok(value)
+    }
+
+    /// The names and declared types, domains included, of the fields of a row type. `None` if they are not known.
+    pub fn declared_columns(&self, ty: SqlType) -> EvalResult<Option<RecordColumns>> {
+        if !ty.is_composite() {
+            return Ok(ty.record_columns());
+        }
+        Ok(Some(
+            self.user_type(ty)?.attributes().iter().map(|attribute| (attribute.name.clone(), attribute.ty)).collect(),
+        ))
+    }
+
+    /// The name and type of each field of a row value. If `ty` does not say, they are `f1`, `f2`, … and the natural types.
+    pub fn columns_of(&self, fields: &[Datum], ty: SqlType) -> RecordColumns {
+        self.definitions_for(ty).columns(ty).filter(|columns| columns.len() == fields.len()).unwrap_or_else(|| {
+            let column = |(index, field): (usize, &Datum)| (format!("f{}", index + 1).into(), field.natural_type());
+            fields.iter().enumerate().map(column).collect()
+        })
+    }
+}

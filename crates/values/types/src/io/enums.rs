@@ -1,0 +1,20 @@
+//! Input and output of enum values.
+
+use crate::{Datum, EnumValue, EvalContext, EvalError, EvalResult, SqlType, UserType};
+
+pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+    let definition = ctx.user_type(ty)?;
+    let label = definition.labels().iter().find(|label| label.label == text).ok_or_else(|| {
+        let message = format!("invalid input value for enum {}: \"{text}\"", ctx.describe_type(ty));
+        EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message)
+    })?;
+    Ok(label.value(ty.oid))
+}
+
+pub(super) fn write(out: &mut String, value: &EnumValue, ty: SqlType, ctx: &EvalContext<'_>) {
+    // The declared type comes first: a copied database gives its types new OIDs, but keeps the rows.
+    let definition = ctx.user_type(if ty.is_enum() { ty } else { value.ty() });
+    let labels = definition.as_deref().map_or(&[][..], UserType::labels);
+    let position = labels.binary_search_by(|label| label.key[..].cmp(value.key()));
+    out.push_str(position.map_or("???", |position| &labels[position].label));
+}

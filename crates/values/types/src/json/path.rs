@@ -1,0 +1,32 @@
+//! Steps into a document: `-> 'key'`, `-> 2`, `#> '{a,0}'`.
+
+use super::{Jsonb, Node, NodeKind};
+
+/// The position of `index` among `len` elements, from the end where negative.
+pub fn array_index(index: i64, len: usize) -> Option<usize> {
+    let at = if index < 0 { index.checked_add(i64::try_from(len).ok()?)? } else { index };
+    usize::try_from(at).ok().filter(|at| *at < len)
+}
+
+/// A step of a path is a key in objects and a position in arrays.
+pub fn value_at<'a>(document: &'a Jsonb, path: &[&str]) -> Option<&'a Jsonb> {
+    path.iter().try_fold(document, |value, step| match value {
+        Jsonb::Object(_) => value.field(step),
+        Jsonb::Array(_) => value.element(step.trim_ascii_start().parse().ok()?),
+        _ => None,
+    })
+}
+
+/// The same for a json text. Among equal keys, it takes the last under which the rest of the path exists.
+pub fn node_at<'n, 'a>(node: &'n Node<'a>, path: &[&str]) -> Option<&'n Node<'a>> {
+    let Some((step, rest)) = path.split_first() else { return Some(node) };
+    match &node.kind {
+        NodeKind::Object(pairs) => {
+            pairs.iter().rev().filter(|(key, _)| key == step).find_map(|(_, value)| node_at(value, rest))
+        }
+        NodeKind::Array(elements) => {
+            node_at(elements.get(array_index(step.trim_ascii_start().parse().ok()?, elements.len())?)?, rest)
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,48 @@
+//! The type jsonpath: SQL/JSON paths.
+
+mod lexer;
+mod parse;
+mod syntax;
+
+pub use parse::compile_regex;
+pub use syntax::{JsonPath, LAST_LEVEL, Node, Step};
+
+use super::CustomType;
+use crate::binary::{invalid, write_text};
+use crate::{CustomValue, Datum, EvalContext, EvalResult, SqlType};
+
+pub(super) const TYPE: CustomType = CustomType {
+    is: |ty| ty == SqlType::JSONPATH,
+    parse: |text, _, _| parse::parse(text).map(Datum::custom),
+    receive: |input, _, ctx| match input.u8()? {
+        BINARY_VERSION => parse::parse(&input.text(ctx)?).map(Datum::custom),
+        _ => Err(invalid("unsupported jsonpath version number")),
+    },
+    load: None,
+    ordered: false,
+};
+
+const BINARY_VERSION: u8 = 1;
+
+impl CustomValue for JsonPath {
+    fn ty(&self) -> SqlType {
+        SqlType::JSONPATH
+    }
+
+    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) {
+        out.push_str(&self.to_string());
+    }
+
+    fn write_binary(&self, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()> {
+        out.push(BINARY_VERSION);
+        write_text(out, &self.to_string(), ctx)
+    }
+
+    fn write_key(&self, out: &mut Vec<u8>) {
+        out.extend(self.to_string().into_bytes());
+    }
+
+    fn heap_bytes(&self) -> usize {
+        self.text_bytes * 16
+    }
+}
