@@ -4,6 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use sqlstate::SqlError;
+
 /// A limit in bytes that all its clones share. A child budget also charges its parent.
 #[derive(Clone, Debug)]
 pub struct Budget(Arc<Pool>);
@@ -31,6 +33,16 @@ impl fmt::Display for BudgetExceeded {
 }
 
 impl std::error::Error for BudgetExceeded {}
+
+impl From<BudgetExceeded> for SqlError {
+    fn from(error: BudgetExceeded) -> SqlError {
+        let hint = match error.is_shared {
+            true => "All statements of the node share this memory. Retry when others are done, or raise --sql-memory.",
+            false => "Make the statement smaller, or raise statement_memory.",
+        };
+        SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(error.to_string()).with_hint(hint)
+    }
+}
 
 impl Budget {
     pub fn new(limit_bytes: usize) -> Budget {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use parking_lot::Mutex;
+use sqlstate::SqlError;
 
 use crate::{Budget, Reservation};
 
@@ -40,6 +41,12 @@ impl fmt::Display for PinnedMemoryExceeded {
 }
 
 impl std::error::Error for PinnedMemoryExceeded {}
+
+impl From<PinnedMemoryExceeded> for SqlError {
+    fn from(error: PinnedMemoryExceeded) -> SqlError {
+        SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(error.to_string())
+    }
+}
 
 impl Default for PinnedMemory {
     fn default() -> PinnedMemory {

@@ -3,9 +3,9 @@
 use std::io::Read;
 
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
 use keyspace::Timestamp;
 use prost::Message;
+use sqlstate::{SqlError, SqlResult};
 
 const COMPRESSION_LEVEL: i32 = 1;
 

@@ -3,8 +3,8 @@
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
 use object_store::memory::InMemory;
+use sqlstate::{SqlError, SqlResult};
 
 /// What `file:` URLs refer to.
 #[derive(Clone, Debug)]

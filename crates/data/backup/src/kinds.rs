@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
 use jobs::{Job, JobKind, NewJob, protection_owner};
 use keyspace::NodeId;
 use parking_lot::Mutex;
 use prost::Message;
+use sqlstate::{SqlError, SqlResult};
 
 use crate::archive::{Access, Archive, RestorePoint};
 use crate::driver::Driver;

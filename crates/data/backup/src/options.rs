@@ -1,7 +1,7 @@
 //! The options of a backup, which SQL and the command line share.
 
-use catalog::{SqlError, SqlResult};
 use expr::{Datum, EvalContext, SqlType};
+use sqlstate::{SqlError, SqlResult};
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;

@@ -5,9 +5,9 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
 use jobs::{Job, JobError, Lease};
 use prost::Message;
+use sqlstate::{SqlError, SqlResult};
 
 use crate::archive::{DataFile, Layer, Manifest};
 use crate::selection::scope::Scope;

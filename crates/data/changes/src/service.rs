@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use backup::ExternalDir;
-use catalog::{Catalog, CatalogCache, SqlResult};
+use catalog::{Catalog, CatalogCache};
 use env::{BoxFuture, Env};
 use jobs::{Jobs, ProtectedTimestamps};
 use keyspace::Timestamp;
+use sqlstate::SqlResult;
 use txn::{CatalogTimestamp, TxnClient};
 
 /// One per node.

@@ -1,7 +1,7 @@
 //! The stored record of a job. Field numbers are the format: add new ones, and never change one.
 
 use bytes::Bytes;
-use catalog::SqlError;
+use sqlstate::SqlError;
 
 /// Times are Unix milliseconds of the oracle's clock.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -161,7 +161,7 @@ impl From<JobError> for SqlError {
     fn from(stored: JobError) -> SqlError {
         let mut error = SqlError::new(sqlstate::INTERNAL_ERROR, stored.message);
         if stored.sqlstate.len() == sqlstate::INTERNAL_ERROR.len() {
-            error.0.state = expr::SqlState::new(&stored.sqlstate);
+            error.0.state = sqlstate::SqlState::new(&stored.sqlstate);
         }
         (error.0.detail, error.0.hint) = (stored.detail, stored.hint);
         error

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use catalog::SqlResult;
 use keyspace::Timestamp;
+use sqlstate::SqlResult;
 
 use crate::Jobs;
 

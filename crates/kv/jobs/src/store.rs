@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
 use env::Env;
 use keyspace::{Key, Span};
 use prost::Message;
+use sqlstate::{SqlError, SqlResult};
 use tokio::sync::Notify;
 use txn::{KeyValue, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient, TxnOptions};
 

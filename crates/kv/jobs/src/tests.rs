@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
 use keyspace::{NodeId, Timestamp};
 use parking_lot::Mutex;
+use sqlstate::{SqlError, SqlResult};
 use tokio::sync::watch;
 use txn::fake;
 

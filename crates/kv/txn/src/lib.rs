@@ -71,6 +71,7 @@ mod resolve;
 
 mod error;
 mod metrics;
+mod sql_error;
 
 #[cfg(any(test, feature = "fake"))]
 pub mod fake;

@@ -10,7 +10,6 @@
 //! * [`CatalogCache`]: a node's snapshots, loaded incrementally. [`rows`] has the keys.
 //! * [`Deparser`]: stored expressions, queries and object names as SQL text.
 //! * [`UsedTables`]: the tables that a transaction used, checked when its commit timestamp moves.
-//! * [`SqlError`]: the error type of the whole SQL layer.
 //!
 //! `docs/internals/catalog.md` describes the design.
 
@@ -19,7 +18,6 @@ pub mod builtin;
 pub mod cluster_version;
 mod deparse;
 mod descriptor;
-mod error;
 mod format;
 mod guard;
 mod load;
@@ -38,13 +36,13 @@ pub use builtin::virtual_relations;
 pub use deparse::{Deparser, action_keywords};
 pub use descriptor::min_version::SHARDED_SINCE;
 pub use descriptor::*;
-pub use error::{NO_QUORUM, Notice, Retry, SCHEMA_CHANGED, Severity, SqlError, SqlFailure, SqlResult, TRY_AGAIN};
 pub use guard::{Recorded, TableModes, TableUse, UsedTables};
 pub use load::{CatalogCache, Converter, record_changes};
 pub use snapshot::{
     Catalog, CatalogDefinitions, CatalogReads, Named, Principal, Protection, Published, RequiredColumns, Requirement,
     RoleUse, SearchPath,
 };
+pub use sqlstate::{NO_QUORUM, Notice, Retry, SCHEMA_CHANGED, Severity, SqlError, SqlFailure, SqlResult, TRY_AGAIN};
 pub use system_column::SystemColumn;
 
 /// A hash map whose iteration order is the same in every run.

@@ -1,9 +1,8 @@
 //! Quoting and parsing of names and literals.
 
-pub use expr::quote_identifier as quote_ident;
+use sqlstate::{SqlError, SqlResult};
 
-use crate::SqlError;
-use crate::SqlResult;
+pub use expr::quote_identifier as quote_ident;
 
 /// A string literal. It uses the `E` syntax if the text contains a backslash.
 pub fn quote_literal(text: &str) -> String {

@@ -1,5 +1,7 @@
 //! Errors of the lexer and the parsers.
 
+use sqlstate::SqlError;
+
 pub type SyntaxResult<T> = Result<T, SyntaxError>;
 
 /// Boxed, because it is rare and travels through every result.
@@ -54,3 +56,12 @@ impl std::fmt::Display for SyntaxError {
 }
 
 impl std::error::Error for SyntaxError {}
+
+impl From<SyntaxError> for SqlError {
+    fn from(error: SyntaxError) -> SqlError {
+        let failure = *error.0;
+        let mut out = SqlError::new(failure.state, failure.message).at(failure.position);
+        (out.0.detail, out.0.hint) = (failure.detail, failure.hint);
+        out
+    }
+}

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use catalog::{SqlError, SqlResult};
 use futures::{StreamExt, TryStreamExt, stream};
 use keyspace::Timestamp;
+use sqlstate::{SqlError, SqlResult};
 
 use super::format::{MANIFEST, Manifest, PROGRESS};
 use super::{Archive, Store, damaged, missing, no_backups};

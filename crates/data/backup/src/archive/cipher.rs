@@ -3,10 +3,10 @@
 use std::num::NonZeroU32;
 
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::pbkdf2;
 use ring::rand::{SecureRandom, SystemRandom};
+use sqlstate::{SqlError, SqlResult};
 
 /// OWASP's recommendation for this hash.
 pub(super) const ITERATIONS: u32 = 600_000;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{SqlError, SqlResult};
 use futures::{StreamExt, TryStreamExt, stream};
 use keyspace::Timestamp;
+use sqlstate::{SqlError, SqlResult};
 
 use super::Archive;
 use super::chain::Backups;

@@ -11,9 +11,9 @@ mod url;
 mod verify;
 
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
 use env::Env;
 use prost::Message;
+use sqlstate::{SqlError, SqlResult};
 
 pub(crate) use self::chain::Backups;
 pub use self::chain::RestorePoint;

@@ -6,12 +6,12 @@ use std::os::unix::fs::DirBuilderExt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
 use env::BoxFuture;
 use futures::TryStreamExt;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{Error, ObjectStore, ObjectStoreExt, PutMode};
+use sqlstate::{SqlError, SqlResult};
 
 /// A folder or a prefix in a bucket. Cheap to clone.
 #[derive(Clone)]

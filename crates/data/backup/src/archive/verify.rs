@@ -1,8 +1,8 @@
 //! Listing and verifying the backups of an archive. Neither needs a cluster.
 
-use catalog::{SqlError, SqlResult};
 use futures::{StreamExt, stream};
 use keyspace::Timestamp;
+use sqlstate::{SqlError, SqlResult};
 
 use super::chain::{Backup, Backups};
 use super::format::DataFile;

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use catalog::SqlResult;
 use futures::stream::{FuturesUnordered, StreamExt};
 use jobs::Job;
 use keyspace::Timestamp;
+use sqlstate::SqlResult;
 
 use super::Driver;
 use crate::archive::{Backups, Manifest};

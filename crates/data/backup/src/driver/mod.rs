@@ -6,11 +6,11 @@ mod restore;
 
 use std::time::Duration;
 
-use catalog::{SqlError, SqlResult};
 use env::Env;
 use jobs::{Job, JobState, Lease, is_transient};
 use parking_lot::Mutex;
 use prost::Message;
+use sqlstate::{SqlError, SqlResult};
 
 use crate::archive::Archive;
 use crate::protocol::{self, Call, Cluster, Request, Started};

@@ -1,8 +1,8 @@
 //! Restores a backup: loads its chain layer by layer into new storage, and then publishes the catalog.
 
-use catalog::SqlResult;
 use futures::stream::{self, StreamExt};
 use jobs::Job;
+use sqlstate::SqlResult;
 
 use super::{Driver, REPORT_INTERVAL};
 use crate::archive::{DataFile, Layer, Manifest, RestorePoint};

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use catalog::builtin::ROOT;
-use catalog::{Catalog, Descriptor, FIRST_USER_OID, SqlError, SqlResult};
+use catalog::{Catalog, Descriptor, FIRST_USER_OID};
+use sqlstate::{SqlError, SqlResult};
 
 use super::{Restored, describe};
 

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use catalog::{Descriptor, SqlError, SqlResult};
+use catalog::Descriptor;
+use sqlstate::{SqlError, SqlResult};
 
 use super::oids::{Renumbering, mentions};
 use super::scope::DatabaseScope;

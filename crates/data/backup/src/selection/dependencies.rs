@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 
 use catalog::{
-    Descriptor, DescriptorKind, EnumLabel, FIRST_USER_OID, ObjectId, RoutineDescriptor, SqlError, SqlResult,
-    StoredExpr, TableDescriptor, TypeDefinition,
+    Descriptor, DescriptorKind, EnumLabel, FIRST_USER_OID, ObjectId, RoutineDescriptor, StoredExpr, TableDescriptor,
+    TypeDefinition,
 };
 use expr::{Oid, SqlType};
+use sqlstate::{SqlError, SqlResult};
 
 use super::describe;
 use super::oids::{Renumbering, defining_object, mentions, translate};

@@ -13,7 +13,8 @@ mod table;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use catalog::{Catalog, DatabaseDescriptor, Descriptor, DescriptorId, SqlError, SqlResult};
+use catalog::{Catalog, DatabaseDescriptor, Descriptor, DescriptorId};
+use sqlstate::{SqlError, SqlResult};
 
 use self::oids::Renumbering;
 pub(crate) use self::oids::{highest_oid, translate};

@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalog::{
-    Catalog, CollationDescriptor, Descriptor, DescriptorId, DescriptorKind, FIRST_USER_OID, SqlError, SqlResult,
-};
+use catalog::{Catalog, CollationDescriptor, Descriptor, DescriptorId, DescriptorKind, FIRST_USER_OID};
 use expr::Oid;
 use expr::types::{CollationRules, OBJECT_OID_MAX, UserTypeId};
+use sqlstate::{SqlError, SqlResult};
 
 use super::Restored;
 

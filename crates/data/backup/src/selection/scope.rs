@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use catalog::{SqlError, SqlResult};
+use sqlstate::{SqlError, SqlResult};
 
 /// With neither field, the whole cluster.
 #[derive(Clone, PartialEq, prost::Message)]

@@ -3,11 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::{
-    Catalog, Descriptor, DescriptorKind, ObjectId, SchemaDescriptor, SqlError, SqlResult, Table, TableDescriptor,
-    builtin,
-};
+use catalog::{Catalog, Descriptor, DescriptorKind, ObjectId, SchemaDescriptor, Table, TableDescriptor, builtin};
 use expr::Oid;
+use sqlstate::{SqlError, SqlResult};
 
 use super::oids::{Renumbering, mentions};
 use super::scope::{NAME_BYTES_MAX, TableName, TableScope};

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use catalog::rows::descriptor_span;
-use catalog::{Catalog, Descriptor, RelationKind, SqlError, SqlResult, TableDescriptor};
+use catalog::{Catalog, Descriptor, RelationKind, TableDescriptor};
 use keyspace::{IndexId, TableId, Timestamp};
+use sqlstate::{SqlError, SqlResult};
 use txn::ExportRequest;
 
 use super::Service;

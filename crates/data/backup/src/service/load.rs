@@ -1,12 +1,12 @@
 //! Loads the rows of a block into storage that no descriptor refers to yet.
 
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
 use expr::stored::remap_row;
 use jobs::{Job, Lease};
 use keyspace::encoding::{put_uint, take_uint};
 use keyspace::{BlockBuilder, Key, PackedWrite, Timestamp};
 use prost::Message;
+use sqlstate::{SqlError, SqlResult};
 use txn::TxnOptions;
 
 use super::Service;

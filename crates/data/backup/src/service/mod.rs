@@ -11,11 +11,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::{CatalogCache, SqlError, SqlResult};
+use catalog::CatalogCache;
 use env::Env;
 use jobs::{Job, JobState, Jobs, Lease, NewJob, ProtectedTimestamps, lasting_protection_owner, protection_owner};
 use keyspace::{Key, NodeId, Timestamp};
 use prost::Message;
+use sqlstate::{SqlError, SqlResult};
 use txn::TxnClient;
 
 pub(crate) use self::pack::pack;

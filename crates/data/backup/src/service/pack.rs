@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use catalog::SqlResult;
 use env::Env;
 use keyspace::encoding::take_uint;
 use keyspace::{Key, Span, Timestamp};
 use prost::Message;
+use sqlstate::SqlResult;
 use txn::{ExportRequest, ExportedVersion, TxnClient};
 
 use crate::archive::{DataFile, Layer};

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use catalog::SqlResult;
 use catalog::rows::descriptor_span;
 use jobs::{Job, JobUpdate, Lease, protection_owner};
 use keyspace::{IndexId, Span, TableId, Timestamp, index_span};
 use prost::Message;
+use sqlstate::SqlResult;
 
 use super::{RangeInfo, Service};
 use crate::archive::{Layer, Manifest};

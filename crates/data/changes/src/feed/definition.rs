@@ -1,7 +1,8 @@
 //! The stored definition of a change feed. Field numbers are the format: add new ones, and never change one.
 
-use catalog::{Catalog, Privileges, Securable, SqlError, SqlResult, Table};
+use catalog::{Catalog, Privileges, Securable, Table};
 use expr::Oid;
+use sqlstate::{SqlError, SqlResult};
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Feed {

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::{Catalog, SqlError, SqlResult};
+use catalog::Catalog;
 use env::Mono;
 use expr::Oid;
 use jobs::{Job, JobKind, Lease, NewJob, protection_owner};
 use keyspace::{Key, Span, Timestamp};
 use prost::Message as _;
+use sqlstate::{SqlError, SqlResult};
 
 use super::definition::Feed;
 use super::projection::{Operation, Projection};

@@ -1,6 +1,6 @@
 //! The commands of a replication connection, which have a grammar of their own.
 
-use catalog::{SqlError, SqlResult};
+use sqlstate::{SqlError, SqlResult};
 
 use super::plugin::{PluginOptions, flag};
 use super::slots::NewSlot;

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
 use expr::Oid;
 use keyspace::Timestamp;
+use sqlstate::{SqlError, SqlResult};
 use txn::CatalogTimestamp;
 
 use super::hold::SlotHold;

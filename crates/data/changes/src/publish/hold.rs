@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catalog::{SqlError, SqlResult};
 use keyspace::Timestamp;
 use parking_lot::Mutex;
+use sqlstate::{SqlError, SqlResult};
 use tokio::sync::oneshot;
 
 use super::slot::{self, Slot};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catalog::SqlResult;
 use keyspace::Timestamp;
+use sqlstate::SqlResult;
 use txn::TxnOptions;
 
 use super::slot::{self, PROTECTION_PREFIX, Slot};

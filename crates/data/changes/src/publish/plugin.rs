@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, SqlError, SqlResult, Table};
+use catalog::{Catalog, Table};
 use expr::{Datum, EvalContext, Oid, Row, SqlType, UNIX_EPOCH_SECONDS};
 use keyspace::Timestamp;
+use sqlstate::{SqlError, SqlResult};
 
 use super::pgoutput::PgOutput;
 use super::test_decoding::TestDecoding;

@@ -1,9 +1,8 @@
 //! How a set of publications sends the changes of one table.
 
-use catalog::{
-    Catalog, ColumnDescriptor, PublicationDescriptor, Published, PublishedAction, SqlError, SqlResult, Table,
-};
+use catalog::{Catalog, ColumnDescriptor, PublicationDescriptor, Published, PublishedAction, Table};
 use expr::{EvalContext, Expr, Row};
+use sqlstate::{SqlError, SqlResult};
 
 pub(super) struct Route {
     /// The table under whose name the changes are sent.

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catalog::{SqlError, SqlResult};
 use expr::Oid;
 use keyspace::Timestamp;
 use parking_lot::Mutex;
+use sqlstate::{SqlError, SqlResult};
 use txn::TxnOptions;
 
 use super::decoder::{Decoder, DecoderOptions};

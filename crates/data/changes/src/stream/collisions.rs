@@ -5,10 +5,11 @@
 
 use std::hash::BuildHasher;
 
-use catalog::{IndexDescriptor, Map, SqlResult};
+use catalog::{IndexDescriptor, Map};
 use expr::Row;
 use foldhash::fast::FixedState;
 use keyspace::{Key, Timestamp};
+use sqlstate::SqlResult;
 
 use super::source::Source;
 

@@ -18,9 +18,10 @@ use std::hash::BuildHasher;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catalog::{Catalog, SqlResult, Table};
+use catalog::{Catalog, Table};
 use expr::Row;
 use keyspace::Timestamp;
+use sqlstate::SqlResult;
 use txn::CatalogTimestamp;
 
 pub(crate) use self::round::Round;

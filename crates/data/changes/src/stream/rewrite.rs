@@ -4,9 +4,10 @@
 //! wrote. So the old rows are converted to the new columns and compared with the new ones. Usually nothing differs.
 
 use bytes::Bytes;
-use catalog::{ColumnDescriptor, SqlResult};
+use catalog::ColumnDescriptor;
 use expr::{Datum, Row};
 use keyspace::{Key, Timestamp};
+use sqlstate::SqlResult;
 use txn::TxnClient;
 
 use super::sorter::{Record, Sorted, Sorter};

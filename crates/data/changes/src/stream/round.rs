@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Span, TableId, Timestamp};
+use sqlstate::{SqlError, SqlResult};
 use txn::{ChangesRequest, KeyChange};
 
 use super::collisions::Collisions;

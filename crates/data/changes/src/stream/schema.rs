@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catalog::rows::{descriptor_span, parse_descriptor_key};
-use catalog::{Catalog, Descriptor, SqlError, SqlResult};
+use catalog::{Catalog, Descriptor};
 use keyspace::encoding::take_uint;
 use keyspace::{TableId, Timestamp};
+use sqlstate::{SqlError, SqlResult};
 use txn::{ChangesRequest, KeyChange};
 
 use super::Selection;

@@ -5,8 +5,8 @@ use std::collections::{BinaryHeap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
 use prost::Message;
+use sqlstate::{SqlError, SqlResult};
 use txn::{Scratch, ScratchFile};
 
 const RUN_BYTES: usize = 16 << 20;

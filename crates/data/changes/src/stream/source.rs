@@ -2,10 +2,11 @@
 
 use std::sync::{Arc, OnceLock};
 
-use catalog::{Catalog, SqlError, SqlResult, Table};
+use catalog::{Catalog, Table};
 use executor::TableFormat;
 use expr::{EvalContext, Row};
 use keyspace::{IndexId, Key, Span, TableId, Timestamp, index_span};
+use sqlstate::{SqlError, SqlResult};
 use txn::{ExportRequest, TxnClient};
 
 use super::style::TextStyle;

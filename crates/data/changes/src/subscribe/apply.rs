@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::{Catalog, SqlError, SqlResult, SubscriptionDescriptor};
+use catalog::{Catalog, SubscriptionDescriptor};
 use expr::Oid;
 use futures::stream::{self, StreamExt};
+use sqlstate::{SqlError, SqlResult};
 
 use super::connection::violation;
 use super::message::{Message, Relation, Tuple, Value};

@@ -4,13 +4,13 @@
 use std::io;
 
 use bytes::{Buf, Bytes, BytesMut};
-use catalog::{SqlError, SqlResult};
 use fallible_iterator::FallibleIterator;
 use postgres_protocol::authentication::md5_hash;
 use postgres_protocol::authentication::sasl::{ChannelBinding, SCRAM_SHA_256, ScramSha256};
 use postgres_protocol::message::backend::{DataRowBody, ErrorResponseBody, Message};
 use postgres_protocol::message::frontend;
 use security::Stream;
+use sqlstate::{SqlError, SqlResult};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -206,7 +206,7 @@ fn server_error(body: &ErrorResponseBody) -> SqlError {
     while let Ok(Some(field)) = fields.next() {
         let text = String::from_utf8_lossy(field.value_bytes()).into_owned();
         match field.type_() {
-            b'C' if text.len() == sqlstate::CONNECTION_FAILURE.len() => error.0.state = expr::SqlState::new(&text),
+            b'C' if text.len() == sqlstate::CONNECTION_FAILURE.len() => error.0.state = sqlstate::SqlState::new(&text),
             b'M' => error.0.message = text,
             b'D' => error.0.detail = Some(text),
             _ => {}

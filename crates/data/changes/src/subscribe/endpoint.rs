@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use backup::ExternalDir;
-use catalog::{SqlError, SqlResult};
 use security::{ALPN_POSTGRESQL, ClientTls, Verification};
+use sqlstate::{SqlError, SqlResult};
 
 const SUPPORTED: [&str; 13] = [
     "host",

@@ -1,7 +1,7 @@
 //! Decodes the replication stream, and within it version 1 of `pgoutput`.
 
 use bytes::{Buf, Bytes};
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 
 use super::connection::violation;
 use crate::Lsn;

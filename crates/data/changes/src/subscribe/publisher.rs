@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use backup::ExternalDir;
 use bytes::{Bytes, BytesMut};
-use catalog::{Catalog, SqlError, SqlResult, SubscriptionDescriptor};
+use catalog::{Catalog, SubscriptionDescriptor};
 use env::Env;
 use futures::stream::{self, BoxStream, StreamExt};
 use postgres_protocol::escape::{escape_identifier, escape_literal};
+use sqlstate::{SqlError, SqlResult};
 
 use super::connection::{Connection, TextRow, lost, violation};
 use super::endpoint::Conninfo;

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use catalog::{Catalog, Deparser, Identity, ReplicaIdentity, SearchPath, SqlResult, TableDescriptor};
+use catalog::{Catalog, Deparser, Identity, ReplicaIdentity, SearchPath, TableDescriptor};
 use expr::Oid;
 use postgres_protocol::escape::escape_identifier;
+use sqlstate::SqlResult;
 
 use super::connection::violation;
 use super::message::{Relation, Tuple, Value};
@@ -102,7 +103,7 @@ impl Target {
 
     /// Each statement takes the new row, if there is one, and then the key.
     pub fn parameters(&self, new: Option<&Tuple>, old: Option<&Tuple>) -> SqlResult<Vec<Option<Bytes>>> {
-        let key = old.map(|old| Ok::<_, catalog::SqlError>(self.key_positions()?.into_iter().map(|at| &old[at])));
+        let key = old.map(|old| Ok::<_, sqlstate::SqlError>(self.key_positions()?.into_iter().map(|at| &old[at])));
         let values = new.into_iter().flatten().chain(key.transpose()?.into_iter().flatten());
         Ok(values.map(|value| if let Value::Text(text) = value { Some(text.clone()) } else { None }).collect())
     }

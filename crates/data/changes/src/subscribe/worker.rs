@@ -4,11 +4,12 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use backup::ExternalDir;
-use catalog::{Catalog, SqlError, SqlResult, SubscriptionDescriptor};
+use catalog::{Catalog, SubscriptionDescriptor};
 use env::{Env, Mono};
 use expr::Oid;
 use futures::FutureExt;
 use parking_lot::Mutex;
+use sqlstate::{SqlError, SqlResult};
 use txn::TxnClient;
 
 use super::apply::Applier;

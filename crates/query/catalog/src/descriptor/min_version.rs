@@ -4,12 +4,13 @@
 //! records the cluster version that its features need, and a build that does not know that version refuses to use it.
 //! The rest of the catalog stays usable.
 
+use sqlstate::{SqlError, SqlResult};
+
 use super::{
     ColumnDescriptor, Descriptor, IndexDescriptor, IndexMethod, ObjectId, Persistence, RelationKind, StoredExpr,
     TableDescriptor,
 };
 use crate::cluster_version::{V5, V6};
-use crate::error::{SqlError, SqlResult};
 
 /// The newest cluster version (`placement::version`) whose relations this build understands.
 pub(crate) const SUPPORTED: u32 = V6;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use expr::{CastMethod, Datum, Expr, FunctionId, Oid, SqlType};
+use sqlstate::{SqlError, SqlResult};
 
 use super::{ColumnId, ObjectId, TableDescriptor};
-use crate::error::{SqlError, SqlResult};
 
 /// `nextval(regclass)` in `pg_proc`.
 const NEXTVAL: FunctionId = FunctionId(1574);

@@ -5,10 +5,10 @@
 use std::sync::Arc;
 
 use expr::{Expr, SqlType};
+use sqlstate::SqlResult;
 
 use crate::deparse::Deparser;
 use crate::descriptor::{Descriptor, RelationKind, StoredExpr, StoredQuery, Table, TableDescriptor};
-use crate::error::SqlResult;
 use crate::snapshot::{Catalog, SearchPath};
 
 /// The binder, which is in a crate above this one.

@@ -2,11 +2,11 @@
 
 use expr::Oid;
 use smallvec::{SmallVec, smallvec};
+use sqlstate::{SqlError, SqlResult};
 
 use super::Catalog;
 use crate::builtin::{self, roles};
 use crate::descriptor::*;
-use crate::error::{SqlError, SqlResult};
 
 type Roles = SmallVec<[Oid; 4]>;
 

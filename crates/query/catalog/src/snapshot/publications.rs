@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use expr::Oid;
+use sqlstate::{SqlError, SqlResult};
 
 use super::Catalog;
 use crate::descriptor::*;
-use crate::error::{SqlError, SqlResult};
 
 /// How a publication publishes the changes of a table.
 #[derive(Clone, Copy)]

@@ -1,10 +1,10 @@
 //! The privileges that a statement needs. The binder collects them, and the statement runner checks them.
 
 use expr::Oid;
+use sqlstate::SqlResult;
 
 use super::{Catalog, Principal, SearchPath};
 use crate::descriptor::{ColumnId, Privileges, Securable};
-use crate::error::SqlResult;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Requirement {

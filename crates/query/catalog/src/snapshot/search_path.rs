@@ -1,11 +1,11 @@
 //! The schemas in which unqualified names are looked up.
 
 use expr::Oid;
+use sqlstate::SqlResult;
 
 use super::Catalog;
 use crate::builtin::{self, PG_CATALOG};
 use crate::descriptor::{Privileges, Securable};
-use crate::error::SqlResult;
 
 /// The alias of the session's temporary schema.
 pub(super) const TEMPORARY_ALIAS: &str = "pg_temp";

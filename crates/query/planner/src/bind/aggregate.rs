@@ -6,13 +6,13 @@
 
 use std::sync::Arc;
 
-use catalog::SqlResult;
 use expr::Function;
 use expr::functions::FunctionKind;
 use expr::resolve::{FunctionMatch, Resolver};
 use expr::{
     Aggregate, AggregateKind, Datum, EvalContext, Expr, Oid, Settings, SortKey, SqlType, UserAggregate, WithDefinitions,
 };
+use sqlstate::SqlResult;
 use syntax::ast;
 
 use super::Binder;

@@ -1,11 +1,12 @@
 //! Calls of scalar and set-returning functions. Aggregates are in `aggregate.rs`, window functions in `window.rs`.
 
-use catalog::{ObjectId, Referent, SqlError, SqlResult};
+use catalog::{ObjectId, Referent};
 use expr::Function;
 use expr::casts::CastContext;
 use expr::functions::FunctionKind;
 use expr::resolve::{ArgSource, CallShape, FunctionMatch, Resolver};
 use expr::{BuiltIn, Collation, Datum, Definitions, Expr, Oid, SqlType, Volatility};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 
 use super::Binder;

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use catalog::{ObjectId, SqlResult};
+use catalog::ObjectId;
 use expr::casts::CastContext;
 use expr::resolve::{self, Coercion, Resolver};
 use expr::{CastMethod, Collation, Datum, Definitions, Domain, Expr, FunctionId, Oid, SqlType};
+use sqlstate::SqlResult;
 use syntax::ast;
 
 use super::collation::under_collation;
@@ -23,7 +24,7 @@ impl Binder<'_> {
         self.try_coerce(expr, to, context, at)?.map_err(|expr| self.cannot_cast(expr.ty(), to, at))
     }
 
-    fn cannot_cast(&self, from: SqlType, to: SqlType, at: ast::At) -> catalog::SqlError {
+    fn cannot_cast(&self, from: SqlType, to: SqlType, at: ast::At) -> sqlstate::SqlError {
         let message = format!("cannot cast type {} to {}", self.type_text(from), self.type_text(to));
         self.error_at(at, sqlstate::CANNOT_COERCE, message)
     }

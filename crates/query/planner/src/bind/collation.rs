@@ -4,9 +4,9 @@
 //! states is explicit and overrides that of a column, and two different explicit collations cannot be combined.
 
 use catalog::quote::quote_ident;
-use catalog::{SqlError, SqlResult};
 use expr::casts::CastContext;
 use expr::{CastMethod, Collation, Datum, Expr, SqlType, functions};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 
 use super::coerce::cast;

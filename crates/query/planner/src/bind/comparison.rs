@@ -11,8 +11,7 @@ use super::lookup::QualifiedName;
 use super::row::{anonymous_row, field_of};
 use super::{Binder, lift};
 use crate::plan::expression::{is_row_free, is_volatile};
-use catalog::SqlError;
-use catalog::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind};
 
 #[derive(Clone)]

@@ -14,7 +14,7 @@ use super::row::holds_records;
 use super::search_cycle::term_is_no_select;
 use super::stage::new_field;
 use crate::plan::{Apply, ApplyKind, Cte, Field, JoinKind, Node, Plan, SetKind};
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 use syntax::ast::{self, QueryBody, Statement};
 
 /// A CTE that is in scope.

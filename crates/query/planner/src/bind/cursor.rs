@@ -5,8 +5,9 @@
 
 use std::ops::Range;
 
-use catalog::{SqlError, SqlResult, Table};
+use catalog::Table;
 use expr::{Datum, Expr, Oid, SqlType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 
 use super::Binder;

@@ -1,8 +1,9 @@
 //! Expressions in definitions: defaults, checks, generated columns, index keys, trigger conditions and partition bounds.
 
-use catalog::{Catalog, ColumnDescriptor, SearchPath, SqlResult, StoredQuery, Table, TableDescriptor};
+use catalog::{Catalog, ColumnDescriptor, SearchPath, StoredQuery, Table, TableDescriptor};
 use expr::casts::CastContext;
 use expr::{Datum, Definitions, Expr, SqlType, Volatility};
+use sqlstate::SqlResult;
 use syntax::ast;
 
 use super::scope::{Clause, Column, Relation, Scope};

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, SearchPath, SqlResult, StoredQuery, Table};
+use catalog::{Catalog, SearchPath, StoredQuery, Table};
 use expr::{EvalContext, Oid};
+use sqlstate::SqlResult;
 
 use super::variables::Variables;
 

@@ -8,7 +8,7 @@ use super::row::anonymous_row;
 use super::scope::Clause;
 use super::{Binder, literal};
 use crate::plan::expression::is_volatile;
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 use syntax::ast::{self, ExprKind, SpecialValue};
 
 impl Binder<'_> {
@@ -148,7 +148,7 @@ impl Binder<'_> {
         }
     }
 
-    pub(super) fn misplaced_set(&self, at: ast::At, message: String) -> catalog::SqlError {
+    pub(super) fn misplaced_set(&self, at: ast::At, message: String) -> sqlstate::SqlError {
         let hint = "You might be able to move the set-returning function into a LATERAL FROM item.";
         self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint(hint)
     }

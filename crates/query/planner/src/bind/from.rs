@@ -1,11 +1,12 @@
 //! The FROM clause: tables, views, CTEs and subqueries. Joins are in `join.rs`, functions in `from_function.rs`.
 
 use catalog::{
-    ColumnDescriptor, ColumnId, PartitionScheme, PolicyCommand, Privileges, Referent, RelationKind, SqlError,
-    SqlResult, SystemColumn, Table, TableDescriptor, TableUse,
+    ColumnDescriptor, ColumnId, PartitionScheme, PolicyCommand, Privileges, Referent, RelationKind, SystemColumn,
+    Table, TableDescriptor, TableUse,
 };
 use expr::casts::CastContext;
 use expr::{Datum, Expr, SqlType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::DEPTH_MAX;
 use syntax::ast::{self, TableRef};
 

@@ -1,9 +1,9 @@
 //! Functions in FROM: `f(…)`, `ROWS FROM (…)`, WITH ORDINALITY and column definition lists.
 
-use catalog::{SqlError, SqlResult};
 use expr::Function;
 use expr::casts::CastContext;
 use expr::{CastMethod, Expr, SqlType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind};
 
 use super::call::{Called, FunctionCall};

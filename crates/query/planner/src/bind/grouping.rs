@@ -10,9 +10,8 @@ use super::scope::{Clause, Level};
 use super::stage::{any_column, children};
 use super::target::BoundTarget;
 use super::{Binder, literal};
-use catalog::SqlError;
-use catalog::SqlResult;
 use catalog::{IndexState, ObjectId};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind, GroupItem};
 
 /// PostgreSQL's limit.

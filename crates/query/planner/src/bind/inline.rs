@@ -5,10 +5,11 @@
 
 use std::sync::Arc;
 
-use catalog::{Language, RoutineDescriptor, SqlResult, StoredQuery};
+use catalog::{Language, RoutineDescriptor, StoredQuery};
 use expr::Function;
 use expr::casts::CastContext;
 use expr::{Expr, SqlType, Volatility, functions};
+use sqlstate::SqlResult;
 use syntax::ast::{self, Distinctness, QueryBody, Statement};
 
 use super::call::FunctionCall;

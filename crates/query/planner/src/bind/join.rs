@@ -8,8 +8,7 @@ use super::scope::{Clause, Column, Relation, Scope};
 use super::{Binder, literal};
 use crate::plan::expression::conjunction;
 use crate::plan::{Apply, ApplyKind, Join, JoinKind, Node, Plan};
-use catalog::SqlError;
-use catalog::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, JoinConstraint, JoinType, TableRef};
 
 /// PostgreSQL's limit.

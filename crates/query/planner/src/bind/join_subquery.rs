@@ -5,8 +5,8 @@
 
 use std::ops::Range;
 
-use catalog::SqlResult;
 use expr::Expr;
+use sqlstate::SqlResult;
 use syntax::ast;
 
 use super::from::Item;

@@ -9,8 +9,7 @@ use super::select::Around;
 use super::subquery::PendingSubquery;
 use super::upfront::Upfront;
 use crate::plan::{Node, Plan};
-use catalog::SqlError;
-use catalog::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 
 impl Binder<'_> {

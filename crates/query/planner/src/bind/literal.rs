@@ -3,12 +3,13 @@
 use std::sync::{Arc, LazyLock};
 
 use catalog::quote::split_name;
-use catalog::{Referent, SqlResult, StoredExpr};
+use catalog::{Referent, StoredExpr};
 use expr::casts::CastContext;
 use expr::{
     CastMethod, DateOrder, DateStyle, Datum, EvalContext, Expr, Numeric, Oid, Settings, SqlType, Volatility,
     WithDefinitions, functions,
 };
+use sqlstate::SqlResult;
 use syntax::ast;
 
 use super::Binder;
@@ -111,7 +112,7 @@ impl Binder<'_> {
         } else if is_time(ty) {
             // Text that is invalid under every setting is reported here, where its position is known.
             let is_valid = || others.iter().any(|settings| read(settings).is_ok());
-            read(usual).map(|_| None).or_else(|error| if is_valid() { Ok(None) } else { Err(error.into()) })
+            read(usual).map(|_| None).or_else(|error| if is_valid() { Ok(None) } else { Err(error) })
         } else if self.is_definition && !ty.element().is_some_and(is_time) && !names_objects(ty) {
             Ok(read(usual).ok())
         } else {

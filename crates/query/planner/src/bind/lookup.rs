@@ -5,11 +5,12 @@
 
 use std::sync::Arc;
 
-use catalog::{CatalogDefinitions, ObjectId, Referent, SqlError, SqlResult, StoredQuery, Table};
+use catalog::{CatalogDefinitions, ObjectId, Referent, StoredQuery, Table};
 use expr::casts::CastEntry;
 use expr::resolve::{CallShape, FunctionMatch, OperatorMatch, Resolver};
 use expr::{BuiltIn, Collation, Definitions, FunctionId, Oid, SqlType, types};
 use expr::{Function, Operator, UserType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind, OperatorName};
 
 use super::{Binder, Environment};

@@ -72,8 +72,9 @@ mod write;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use catalog::{Catalog, Requirement, SqlError, SqlResult, StoredQuery, SystemColumn, Table, TableUse};
+use catalog::{Catalog, Requirement, StoredQuery, SystemColumn, Table, TableUse};
 use expr::{Oid, SqlType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::{ast, position};
 
 pub use self::cursor::{CurrentOf, CursorKey};

@@ -1,9 +1,9 @@
 //! Operators, and the pattern matches that SQL defines in terms of them.
 
-use catalog::SqlResult;
 use expr::Function;
 use expr::resolve::OperatorMatch;
 use expr::{Expr, FunctionId, Quantifier, SqlType, functions, operators};
+use sqlstate::SqlResult;
 use syntax::ast::{self, LikeKind};
 
 use super::Binder;

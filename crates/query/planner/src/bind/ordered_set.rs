@@ -1,9 +1,9 @@
 //! Ordered-set and hypothetical-set aggregates: `f(direct arguments) WITHIN GROUP (ORDER BY …)`.
 
-use catalog::SqlResult;
 use expr::Function;
 use expr::casts::CastContext;
 use expr::{Aggregate, AggregateKind, Datum, Expr, SortKey, SqlType, aggregates};
+use sqlstate::SqlResult;
 use syntax::ast;
 
 use super::lookup::QualifiedName;

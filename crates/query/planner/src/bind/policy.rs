@@ -5,10 +5,9 @@
 
 use std::sync::Arc;
 
-use catalog::{
-    ColumnUse, PolicyCommand, PolicyDescriptor, Principal, Referent, SqlError, SqlResult, StoredQuery, Table,
-};
+use catalog::{ColumnUse, PolicyCommand, PolicyDescriptor, Principal, Referent, StoredQuery, Table};
 use expr::{Expr, Oid};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 
 use super::from::stored_fields;

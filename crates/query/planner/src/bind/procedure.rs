@@ -1,9 +1,10 @@
 //! The arguments of CALL.
 
-use catalog::{Requirement, SqlError, SqlResult};
+use catalog::Requirement;
 use expr::functions::FunctionKind;
 use expr::resolve::ArgSource;
 use expr::{Expr, Oid, SqlType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 
 use super::scope::{Clause, Scope};

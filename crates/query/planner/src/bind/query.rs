@@ -9,8 +9,7 @@ use super::row::is_star;
 use super::scope::{Clause, Level, Relation, Scope};
 use super::select::Around;
 use crate::plan::{Field, Node, Plan, SetKind};
-use catalog::SqlError;
-use catalog::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, QueryBody};
 
 impl Binder<'_> {

@@ -1,10 +1,11 @@
 //! The constructors of user-defined range and multirange types. They have no catalog entries of their own: the built-in
 //! constructors work for any subtype.
 
-use catalog::{ObjectId, Referent, SqlResult};
+use catalog::{ObjectId, Referent};
 use expr::casts::CastContext;
 use expr::types::UserTypeKind;
 use expr::{Definitions, Expr, FunctionId, SqlType};
+use sqlstate::SqlResult;
 use syntax::ast;
 
 use super::Binder;

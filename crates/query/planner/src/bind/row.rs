@@ -4,7 +4,7 @@ use expr::{Definitions, Expr, SqlType, types};
 
 use super::Binder;
 use super::scope::Relation;
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 use syntax::ast::{self, ExprKind};
 
 /// The value of `ROW(…)`. Its fields are called `f1`, `f2` and so on.

@@ -10,8 +10,8 @@ use super::select::Locked;
 use super::stage::substitute_typed;
 use crate::plan::Field;
 use crate::plan::expression::map_columns;
-use catalog::SqlResult;
 use catalog::SystemColumn;
+use sqlstate::SqlResult;
 use syntax::ast;
 
 /// The state of one query level.
@@ -352,7 +352,7 @@ impl Binder<'_> {
         }
     }
 
-    fn missing_column(&self, names: &[ast::Name], at: ast::At) -> catalog::SqlError {
+    fn missing_column(&self, names: &[ast::Name], at: ast::At) -> sqlstate::SqlError {
         let [name] = names else { return self.missing_relation(&names[..names.len().saturating_sub(1)], at) };
         let error = self.error_at(at, sqlstate::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist"));
         match self.similar_column(name.as_str()) {
@@ -361,7 +361,7 @@ impl Binder<'_> {
         }
     }
 
-    fn missing_relation(&self, names: &[ast::Name], at: ast::At) -> catalog::SqlError {
+    fn missing_relation(&self, names: &[ast::Name], at: ast::At) -> sqlstate::SqlError {
         let name = names.last().map_or("", ast::Name::as_str);
         let aliased = self.levels.iter().flat_map(|level| &level.scope.relations).find(|other| {
             let table = other.table.and_then(|oid| self.catalog().table(oid));

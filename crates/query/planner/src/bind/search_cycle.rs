@@ -3,8 +3,8 @@
 //! Each clause adds columns to the CTE. The recursive term passes on their values from the working table, and a
 //! projection above it extends them by the new row, as PostgreSQL's `rewriteSearchAndCycle` does.
 
-use catalog::{SqlError, SqlResult};
 use expr::{Datum, Expr, SqlType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind, QueryBody, TableRef};
 
 use super::row::{anonymous_row, field_of};

@@ -18,8 +18,7 @@ use super::target::BoundTarget;
 use super::upfront::Upfront;
 use crate::plan::expression::{is_row_free, is_volatile, map_columns};
 use crate::plan::{Field, FrameBound, LockTarget, Node, Plan, SetCall};
-use catalog::SqlError;
-use catalog::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Distinctness, OrderItem};
 
 /// The clauses of a query that follow its SELECT.

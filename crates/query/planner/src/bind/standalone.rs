@@ -1,8 +1,9 @@
 //! Expressions outside a statement: PL/pgSQL's simple expressions, and conversions of its values.
 
-use catalog::{Catalog, Requirement, SearchPath, SqlError, SqlResult};
+use catalog::{Catalog, Requirement, SearchPath};
 use expr::casts::CastContext;
 use expr::{CastMethod, Definitions, Expr, SqlType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 
 use super::coerce::cast;

@@ -12,7 +12,7 @@ use super::stage::has_subquery;
 use super::{Binder, literal};
 use crate::plan::expression::is_volatile;
 use crate::plan::{ApplyKind, Field, Node, Plan};
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 use syntax::ast::{self, OperatorName};
 
 /// A subquery that waits for its `Apply`.

@@ -5,8 +5,7 @@ use expr::resolve::Resolver;
 use expr::{Expr, SqlType};
 
 use super::{Binder, literal};
-use catalog::SqlError;
-use catalog::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Subscript};
 
 /// PostgreSQL's limit (MAXDIM).

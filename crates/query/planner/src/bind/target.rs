@@ -6,8 +6,7 @@ use super::Binder;
 use super::pending::same_value;
 use super::placeholder::Placeholder;
 use super::scope::Clause;
-use catalog::SqlError;
-use catalog::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Direction, ExprKind, OrderItem};
 
 /// PostgreSQL's limit (MaxTupleAttributeNumber).

@@ -3,8 +3,8 @@
 use expr::{Datum, EvalContext, Oid, SqlType};
 
 use super::{Bound, Environment, bind};
-use catalog::SqlResult;
 use catalog::testing;
+use sqlstate::SqlResult;
 
 const DATABASE: Oid = Oid(16_384);
 const PUBLIC: Oid = Oid(2200);

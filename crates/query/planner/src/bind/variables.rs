@@ -2,8 +2,8 @@
 //!
 //! The precedence rules are those of PostgreSQL's parser hooks for SQL functions and for PL/pgSQL.
 
-use catalog::SqlResult;
 use expr::{Expr, SqlType};
+use sqlstate::SqlResult;
 use syntax::ast;
 
 use super::Binder;

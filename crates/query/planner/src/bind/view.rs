@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use catalog::{
-    ColumnDescriptor, ColumnUse, ObjectId, Reference, Referent, RelationReference, SqlError, SqlResult, StoredQuery,
-    Table, TableDescriptor, TableUse,
+    ColumnDescriptor, ColumnUse, ObjectId, Reference, Referent, RelationReference, StoredQuery, Table, TableDescriptor,
+    TableUse,
 };
 use expr::{Expr, Oid, SqlType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Statement};
 
 use super::privileges::role_within;

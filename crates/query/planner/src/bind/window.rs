@@ -10,7 +10,7 @@ use super::lookup::QualifiedName;
 use super::placeholder::Placeholder;
 use super::scope::Clause;
 use crate::plan::{FrameBound, FrameExclude, FrameUnit, WindowCall, WindowFrame, WindowFunction};
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 use syntax::ast::{self, Bound};
 
 impl Binder<'_> {

@@ -15,8 +15,8 @@ mod sensitivity;
 #[cfg(test)]
 mod tests;
 
-use catalog::SqlResult;
 use expr::{EvalContext, Expr};
+use sqlstate::SqlResult;
 
 use self::logical::PassContext;
 use self::passes::PASSES;

@@ -13,8 +13,8 @@ use keyspace::{IndexId, TableId};
 use super::{Hints, Planning, logical, optimise_traced};
 use crate::bind::{self, Definition, Environment};
 use crate::plan::{ExplainStyle, Plan, explain};
-use catalog::SqlResult;
 use catalog::{Catalog, IndexColumn, IndexDescriptor, IndexMethod, RelationKind, StoredExpr, TableDescriptor, testing};
+use sqlstate::SqlResult;
 use syntax::ast::{
     self, ColumnConstraintKind, Ddl, Direction, IndexExpr, Statement, TableConstraintKind, TableElement,
 };

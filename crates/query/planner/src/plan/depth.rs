@@ -4,8 +4,7 @@
 //! and each CTE that reads the one before adds a level.
 
 use super::{Node, Plan};
-use catalog::SqlError;
-use catalog::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 
 const DEPTH_MAX: usize = 4000;
 

@@ -39,7 +39,7 @@ pub fn read_parameters(
 fn read_parameter(at: usize, bytes: &Bytes, format: i16, ty: SqlType, eval: &EvalContext<'_>) -> SqlResult<Datum> {
     let value = match format {
         0 => Datum::parse(&eval.environment.client_encoding().text(bytes)?, ty.base(), eval)?,
-        1 => Datum::from_binary(bytes, ty.base(), eval).map_err(|error| with_parameter(error.into(), at))?,
+        1 => Datum::from_binary(bytes, ty.base(), eval).map_err(|error| with_parameter(error, at))?,
         other => {
             return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unsupported format code: {other}")));
         }

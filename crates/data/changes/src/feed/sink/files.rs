@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use backup::Store;
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 
 use super::{Message, Sink};
 use crate::service::Service;

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use catalog::SqlResult;
 use env::Env;
 use rskafka::BackoffConfig;
 use rskafka::chrono::DateTime;
@@ -14,6 +13,7 @@ use rskafka::client::partition::{Compression, PartitionClient, UnknownTopicHandl
 use rskafka::client::{ClientBuilder, Credentials, SaslConfig};
 use rskafka::record::Record;
 use rustls::ClientConfig;
+use sqlstate::SqlResult;
 
 use super::{Destination, Feed, Message, Sink, failed, invalid};
 use crate::service::Service;

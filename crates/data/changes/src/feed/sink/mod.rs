@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use catalog::{SqlError, SqlResult};
 use rustls::ClientConfig;
 use security::{ClientTls, Verification};
+use sqlstate::{SqlError, SqlResult};
 
 use super::definition::{Destination, Feed};
 use crate::service::Service;

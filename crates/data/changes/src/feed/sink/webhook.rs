@@ -1,10 +1,10 @@
 //! A URL that is sent each batch as a JSON array, one request at a time.
 
 use async_trait::async_trait;
-use catalog::SqlResult;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
 use reqwest::redirect::Policy;
 use rustls::ClientConfig;
+use sqlstate::SqlResult;
 use url::Url;
 
 use super::{Destination, Message, Sink, failed, invalid};

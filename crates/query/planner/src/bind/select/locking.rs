@@ -9,7 +9,8 @@ use super::{Pending, pass_on};
 use crate::bind::Binder;
 use crate::plan::expression::map_columns;
 use crate::plan::{Append, Apply, ApplyKind, Join, LockTarget, Node, Plan, Scan};
-use catalog::{SqlError, SqlResult, Table, TableUse};
+use catalog::{Table, TableUse};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Distinctness, LockStrength, Locking};
 
 /// Which columns of a plan belong to the relation that OF names. `None` means every table below the plan.

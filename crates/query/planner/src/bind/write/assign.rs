@@ -1,8 +1,9 @@
 //! Assignments to columns, and to their elements and fields.
 
-use catalog::{ColumnDescriptor, Identity, Privileges, SqlError, SqlResult, SystemColumn, TriggerEvent};
+use catalog::{ColumnDescriptor, Identity, Privileges, SystemColumn, TriggerEvent};
 use expr::casts::CastContext;
 use expr::{Datum, Definitions, Expr, SqlType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind, Indirection};
 
 use super::target::{Target, TargetColumn};

@@ -1,8 +1,9 @@
 //! ON CONFLICT: the inference of arbiter indexes, and DO UPDATE.
 
-use catalog::{IndexColumn, IndexDescriptor, IndexState, Privileges, SqlError, SqlResult, Table};
+use catalog::{IndexColumn, IndexDescriptor, IndexState, Privileges, Table};
 use expr::{Expr, SqlType};
 use keyspace::IndexId;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ConflictTarget};
 
 use super::target::Target;

@@ -1,7 +1,8 @@
 //! INSERT. Its input has a value for every visible column of the table.
 
-use catalog::{ColumnDescriptor, Identity, Privileges, SqlError, SqlResult, TriggerEvent};
+use catalog::{ColumnDescriptor, Identity, Privileges, TriggerEvent};
 use expr::{Expr, SqlType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind, Overriding, QueryBody};
 
 use super::assign::{Assignments, Destination};

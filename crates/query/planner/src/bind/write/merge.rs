@@ -1,7 +1,8 @@
 //! MERGE: the source is joined to the target, and a CASE expression picks the WHEN clause for each joined row.
 
-use catalog::{RelationKind, SqlError, SqlResult, TriggerEvent};
+use catalog::{RelationKind, TriggerEvent};
 use expr::{Expr, SqlType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 
 use super::assign::Assignments;

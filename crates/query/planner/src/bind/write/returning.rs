@@ -8,8 +8,9 @@
 //!   Project ─ Apply (SELECT …) ─ CTE Scan on changed
 //! ```
 
-use catalog::{SqlResult, SystemColumn, TriggerEvent};
+use catalog::{SystemColumn, TriggerEvent};
 use expr::{CastMethod, Datum, Expr, FunctionId, SqlType};
+use sqlstate::SqlResult;
 use syntax::ast;
 
 use super::target::Target;

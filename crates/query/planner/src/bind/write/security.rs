@@ -3,8 +3,9 @@
 //! A write through a view needs its privileges twice: the user needs them on the view, and the view's owner on the relation
 //! below. SELECT is needed, and SELECT policies apply, only if the statement reads a column of its target.
 
-use catalog::{PolicyCommand, Privileges, SqlResult, TriggerEvent};
+use catalog::{PolicyCommand, Privileges, TriggerEvent};
 use expr::Oid;
+use sqlstate::SqlResult;
 
 use super::target::Target;
 use crate::bind::Binder;

@@ -1,9 +1,8 @@
 //! The relation that a statement writes to.
 
-use catalog::{
-    ColumnDescriptor, PolicyCommand, Privileges, RelationKind, SqlError, SqlResult, Table, TableUse, TriggerEvent,
-};
+use catalog::{ColumnDescriptor, PolicyCommand, Privileges, RelationKind, Table, TableUse, TriggerEvent};
 use expr::Expr;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 
 use super::view::{UpdatableView, computed_scope, has_instead_of_trigger};

@@ -1,6 +1,7 @@
 //! UPDATE and DELETE. Their input is the target's rows, joined with FROM or USING and filtered.
 
-use catalog::{PolicyCommand, SqlError, SqlResult, TriggerEvent};
+use catalog::{PolicyCommand, TriggerEvent};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind, TableRef};
 
 use super::target::{Target, WrittenTarget};

@@ -1,8 +1,8 @@
 //! Converts the binder's plan to the logical form.
 
-use catalog::SqlResult;
 use expr::Expr;
 use hashbrown::HashMap;
+use sqlstate::SqlResult;
 
 use super::{ColumnSet, InputUse, PassContext};
 use crate::plan::{Append, Node, Plan, SetKind};

@@ -1,6 +1,6 @@
 //! The state that the passes share while they work on one plan.
 
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 
 use super::ColumnSet;
 use crate::optimise::Hints;

@@ -1,7 +1,7 @@
 //! Converts a logical plan to the positional form that the executor runs.
 
-use catalog::SqlResult;
 use smallvec::SmallVec;
+use sqlstate::SqlResult;
 
 use super::assign::renumber;
 use super::{InputUse, PassContext, forwards};

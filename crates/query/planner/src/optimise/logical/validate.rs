@@ -1,7 +1,7 @@
 //! Checks the invariants of a logical plan. Debug builds do so after each pass.
 
-use catalog::{SqlError, SqlResult};
 use expr::Expr;
+use sqlstate::{SqlError, SqlResult};
 
 use super::{ColumnSet, InputUse, PassContext, refers_to};
 use crate::plan::{ApplyKind, Node, Plan, SetExpr};

@@ -7,8 +7,9 @@
 mod inverted;
 mod path;
 
-use catalog::{ColumnId, SqlResult};
+use catalog::ColumnId;
 use expr::{Expr, SortKey, SqlType};
+use sqlstate::SqlResult;
 
 use self::path::{best_path, choose_path};
 use super::prune::drop_scan_columns;

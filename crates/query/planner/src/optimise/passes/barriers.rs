@@ -4,7 +4,7 @@
 //! barrier the table can be the inner side of a lookup join, and a write can lock its rows as it reads them. Any other
 //! barrier stays, so that the joins below it are not reordered with those above.
 
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 
 use crate::optimise::logical::PassContext;
 use crate::plan::{Node, Plan};

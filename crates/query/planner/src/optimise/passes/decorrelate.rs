@@ -16,8 +16,8 @@
 mod pull;
 mod scalar;
 
-use catalog::SqlResult;
 use expr::{Datum, Expr, SqlType};
+use sqlstate::SqlResult;
 
 use self::pull::pull_join_conditions;
 use super::push_filters::push_filters;

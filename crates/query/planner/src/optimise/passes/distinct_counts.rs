@@ -2,8 +2,8 @@
 //!
 //! `SELECT k, count(DISTINCT x) FROM t GROUP BY k` becomes `SELECT k, count(x) FROM (SELECT DISTINCT k, x FROM t) GROUP BY k`.
 
-use catalog::SqlResult;
 use expr::Aggregate;
+use sqlstate::SqlResult;
 
 use crate::optimise::logical::{PassContext, column};
 use crate::plan::{Node, Plan};

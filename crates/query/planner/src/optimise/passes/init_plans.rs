@@ -3,8 +3,8 @@
 //! `WHERE id = (SELECT …)` and `WHERE id = ANY (ARRAY(SELECT …))` become conditions on a parameter slot, which an
 //! `InitPlan` fills before the scan starts. Other subqueries stay as they are, and run only if a row needs them.
 
-use catalog::SqlResult;
 use expr::Expr;
+use sqlstate::SqlResult;
 
 use super::push_filters::push_filters;
 use crate::optimise::analysis::indexes::is_indexed;

@@ -2,7 +2,7 @@
 //!
 //! `MATERIALIZED` prevents that, as in PostgreSQL. A `NOT MATERIALIZED` CTE with several readers is still computed once.
 
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 
 use crate::optimise::logical::PassContext;
 use crate::plan::{Node, Plan, deeper};

@@ -2,7 +2,7 @@
 //!
 //! It becomes a CTE above the correlated subquery. Like the subquery, a CTE is computed only when a row needs it.
 
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 
 use crate::optimise::analysis::slots::{bound_by, refers_to_slots};
 use crate::optimise::logical::PassContext;

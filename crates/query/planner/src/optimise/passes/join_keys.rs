@@ -1,6 +1,6 @@
 //! Turns equalities between the two sides of a join into hash keys.
 
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 
 use crate::optimise::analysis::sides::join_key;
 use crate::optimise::logical::PassContext;

@@ -10,8 +10,8 @@ mod exhaustive;
 mod graph;
 mod greedy;
 
-use catalog::SqlResult;
 use expr::SortKey;
+use sqlstate::SqlResult;
 
 use self::graph::JoinGraph;
 use super::access::{cost_in_order, expected_limit, is_indexable};

@@ -1,6 +1,6 @@
 //! Tells the executor which scans are large, and keeps columns that nothing reads any more out of large intermediate results.
 
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 
 use crate::optimise::analysis::cost::COLUMNAR_ROWS_MIN;
 use crate::optimise::logical::PassContext;

@@ -2,7 +2,7 @@
 //!
 //! They then run only for the rows that the join keeps, as they do in PostgreSQL once it has flattened the query.
 
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 
 use crate::optimise::logical::{ColumnSet, PassContext, forwards, refers_to};
 use crate::plan::expression::is_volatile;

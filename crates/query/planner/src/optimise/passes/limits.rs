@@ -1,7 +1,7 @@
 //! Pushes limits down: a sort becomes a top-n, and a scan fetches no more rows than are needed.
 
-use catalog::SqlResult;
 use expr::{Datum, Expr, SortKey, SqlType};
+use sqlstate::SqlResult;
 
 use crate::optimise::analysis::estimate::number;
 use crate::optimise::analysis::sargs::plain_column;

@@ -3,9 +3,9 @@
 //! If few outer rows meet a large table that has an index on the join keys, looking them up is cheaper than hashing the
 //! table. Otherwise the smaller side of an inner join goes to the right, where the hash table is built.
 
-use catalog::SqlResult;
 use expr::Expr;
 use keyspace::IndexId;
+use sqlstate::SqlResult;
 
 use super::access::best_cost;
 use super::push_filters::push_filters;

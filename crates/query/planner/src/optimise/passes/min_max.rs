@@ -2,8 +2,8 @@
 //!
 //! `SELECT max(a) FROM t WHERE c` becomes `SELECT (SELECT a FROM t WHERE c AND a IS NOT NULL ORDER BY a DESC LIMIT 1)`.
 
-use catalog::SqlResult;
 use expr::{Aggregate, Datum, Expr, SortKey, SqlType};
+use sqlstate::SqlResult;
 
 use super::access::has_first_row_by;
 use crate::optimise::analysis::nulls::is_never_null;

@@ -20,7 +20,7 @@ mod prune;
 mod push_filters;
 mod semi_joins;
 
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 
 use super::analysis::selectivity::Sources;
 use super::analysis::simplify::simplify_expr;

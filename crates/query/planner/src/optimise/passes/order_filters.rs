@@ -3,8 +3,8 @@
 //! They are also the cheap ones, and PostgreSQL evaluates cheap conditions first. Queries rely on that without saying
 //! so: `WHERE val::int > 8 AND is_number`.
 
-use catalog::SqlResult;
 use expr::Expr;
+use sqlstate::SqlResult;
 
 use crate::optimise::logical::PassContext;
 use crate::plan::failure::can_fail;

@@ -3,8 +3,8 @@
 //! Only the ancestors of a node can read its columns. So one walk from the root, which collects the columns that it has
 //! seen read, knows at each node which ones are needed.
 
-use catalog::SqlResult;
 use expr::Expr;
+use sqlstate::SqlResult;
 
 use crate::optimise::logical::{ColumnSet, InputUse, PassContext, forwards, retain_marked};
 use crate::plan::expression::{columns, is_volatile};

@@ -3,8 +3,8 @@
 //! A condition above an outer join that rejects null-extended rows makes the join an inner one on that side. A volatile
 //! condition never moves past a node that changes the number of rows.
 
-use catalog::SqlResult;
 use expr::{Datum, Expr};
+use sqlstate::SqlResult;
 
 use crate::optimise::analysis::fit::Fit;
 use crate::optimise::analysis::nulls::rejects_nulls;

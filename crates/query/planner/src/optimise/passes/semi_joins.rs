@@ -3,7 +3,7 @@
 //! A semi join reads all of its left side. As an inner join, `WHERE id IN (SELECT … LIMIT 10)` can start from the ten
 //! keys and look their rows up. It also takes part in the ordering of the inner joins below it.
 
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 
 use crate::optimise::analysis::indexes::is_indexed;
 use crate::optimise::analysis::sargs::{conditions_of, plain_column};

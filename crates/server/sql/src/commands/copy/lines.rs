@@ -83,7 +83,7 @@ impl Lines {
         self.undecoded.extend_from_slice(data);
         match self.converter.decode(&self.undecoded, self.is_complete, &mut self.buffer) {
             Ok(consumed) => drop(self.undecoded.drain(..consumed)),
-            Err(error) => self.conversion_error = Some(error.into()),
+            Err(error) => self.conversion_error = Some(error),
         }
         Ok(())
     }

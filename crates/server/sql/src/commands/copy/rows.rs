@@ -138,9 +138,7 @@ impl RowParser {
             let bytes = &self.fields.bytes[start..end];
             let text = all.get(start..end).map_or_else(|| utf8_text(bytes), Ok);
             let value = text.and_then(|text| Datum::parse(text, column.ty, eval));
-            value.map_err(|error| {
-                self.in_context(error.into(), format!(", column {}: \"{}\"", column.name, shown(bytes)))
-            })
+            value.map_err(|error| self.in_context(error, format!(", column {}: \"{}\"", column.name, shown(bytes))))
         };
         rows.try_push(self.columns.iter().enumerate().map(value))
     }
@@ -149,7 +147,7 @@ impl RowParser {
         self.line += 1;
         let value = |(at, column): (usize, &Column)| {
             let value = self.fields.get(at).map_or(Ok(Datum::Null), |bytes| Datum::from_binary(bytes, column.ty, eval));
-            value.map_err(|error| self.in_context(error.into(), format!(", column {}", column.name)))
+            value.map_err(|error| self.in_context(error, format!(", column {}", column.name)))
         };
         rows.try_push(self.columns.iter().enumerate().map(value))
     }

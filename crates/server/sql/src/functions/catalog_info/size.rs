@@ -64,9 +64,7 @@ pub(crate) fn call<'a>(
         "pg_indexes_size" => Ok(of_relation(catalog, object, Parts::Indexes)),
         "pg_total_relation_size" => Ok(of_relation(catalog, object, Parts::All)),
         "pg_database_size_oid" => of_database(functions, object),
-        "pg_database_size_name" => {
-            functions.database(text(&args[0])).map_err(SqlError::from).and_then(|oid| of_database(functions, oid))
-        }
+        "pg_database_size_name" => functions.database(text(&args[0])).and_then(|oid| of_database(functions, oid)),
         _ => return None,
     };
     Some(Box::pin(async move {

@@ -3,8 +3,8 @@
 //! Each split of a subset is priced as a hash join and, if its right side is one table, as lookups in that table's indexes.
 //! A cross product is considered only where the conditions leave no other way.
 
-use catalog::SqlResult;
 use expr::{Expr, operators};
+use sqlstate::SqlResult;
 
 use super::graph::{JoinGraph, Step, Tree};
 use super::{Goal, expect_rows};

@@ -1,8 +1,8 @@
 //! A tree of inner joins as a set of relations and conditions.
 
-use catalog::SqlResult;
 use expr::Expr;
 use hashbrown::HashMap;
+use sqlstate::SqlResult;
 
 use super::order_joins;
 use crate::optimise::logical::PassContext;

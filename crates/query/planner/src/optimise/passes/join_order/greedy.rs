@@ -2,8 +2,8 @@
 //!
 //! Relations that no condition connects come last. Ties keep the order of the query.
 
-use catalog::SqlResult;
 use expr::Expr;
+use sqlstate::SqlResult;
 
 use super::graph::{Condition, JoinGraph, Step, Tree};
 use crate::optimise::analysis::estimate::guess_distinct;

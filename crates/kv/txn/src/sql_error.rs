@@ -1,0 +1,73 @@
+//! The SQLSTATE and the wording with which a client sees each error of a transaction.
+
+use sqlstate::{NO_QUORUM, Retry, SCHEMA_CHANGED, SqlError, TRY_AGAIN};
+
+use crate::error::{Conflict, TxnError};
+
+impl From<TxnError> for SqlError {
+    fn from(error: TxnError) -> SqlError {
+        use TxnError as E;
+        let serialization = "could not serialize access due to concurrent update";
+        match error {
+            E::StatementRestart { newer } => SqlError::new(sqlstate::SERIALIZATION_FAILURE, serialization)
+                .conflict_at(Some(newer.key))
+                .with_detail(format!("{} Other transaction: {}.", Conflict::Overwritten, newer.by.0))
+                .with_hint(TRY_AGAIN)
+                .retryable(Retry::Statement),
+            E::Serialization { why, key, other } => {
+                let message = match why {
+                    Conflict::ReadChanged | Conflict::WasRead => {
+                        "could not serialize access due to read/write dependencies among transactions"
+                    }
+                    _ => serialization,
+                };
+                let mut detail = why.to_string();
+                if let Some(other) = other {
+                    detail.push_str(&format!(" Other transaction: {}.", other.0));
+                }
+                SqlError::new(sqlstate::SERIALIZATION_FAILURE, message)
+                    .conflict_at(key)
+                    .with_detail(detail)
+                    .with_hint(TRY_AGAIN)
+                    .retryable(Retry::Transaction)
+            }
+            E::SchemaChanged { what } => SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED)
+                .with_detail(what)
+                .with_hint(TRY_AGAIN)
+                .retryable(Retry::Transaction),
+            E::Deadlock { cycle } => SqlError::new(sqlstate::DEADLOCK_DETECTED, "deadlock detected")
+                .with_detail(cycle.iter().map(ToString::to_string).collect::<Vec<_>>().join(" waits for "))
+                .with_hint("See server log for query details."),
+            E::LockNotAvailable { timed_out: true, .. } => {
+                SqlError::new(sqlstate::LOCK_NOT_AVAILABLE, "canceling statement due to lock timeout")
+            }
+            E::LockNotAvailable { timed_out: false, key, holder } => {
+                SqlError::new(sqlstate::LOCK_NOT_AVAILABLE, "could not obtain lock on row")
+                    .conflict_at(Some(key))
+                    .with_detail(format!("Transaction {holder} holds it."))
+            }
+            E::OutcomeUnknown { why } => SqlError::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, "the outcome of the transaction is unknown")
+                .with_detail(why)
+                .with_hint("It may have committed. Check its effects before you retry it."),
+            E::Unavailable { why, range } => {
+                let mut error = SqlError::new(sqlstate::CANNOT_CONNECT_NOW, why).with_hint(NO_QUORUM);
+                error.0.range = range;
+                error
+            }
+            E::Evaluation { error } => SqlError::decode(&error).unwrap_or_else(|| {
+                SqlError::new(sqlstate::INTERNAL_ERROR, "a pushed-down expression failed with an unreadable error")
+            }),
+            E::KeyExists { .. } => SqlError::new(sqlstate::UNIQUE_VIOLATION, "duplicate key value violates unique constraint"),
+            E::SnapshotTooOld { at, floor } => SqlError::new(sqlstate::SNAPSHOT_TOO_OLD, "snapshot too old")
+                .with_detail(format!("Reading at {at}; versions are kept from {floor} on."))
+                .with_hint("Versions that have been replaced are kept for ten minutes."),
+            E::ReadOnly => SqlError::new(sqlstate::READ_ONLY_SQL_TRANSACTION, "cannot execute a writing statement in a read-only transaction"),
+            E::DiskFull { why } => SqlError::new(sqlstate::DISK_FULL, "a disk is nearly full")
+                .with_detail(why)
+                .with_hint("DELETE, DROP and TRUNCATE are still possible; their space is free after ten minutes. You can also free disk space or add a node."),
+            E::OutOfMemory { why } => SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(why),
+            E::Corrupt { what } => SqlError::new(sqlstate::DATA_CORRUPTED, what),
+            E::NotSupported { what } => SqlError::not_supported(what),
+        }
+    }
+}
