@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use backup::ExternalDir;
-use catalog::{Catalog, CatalogCache};
+use catalog::Catalog;
+use catalog_store::CatalogCache;
 use env::{BoxFuture, Env};
 use jobs::{Jobs, ProtectedTimestamps};
 use keyspace::Timestamp;

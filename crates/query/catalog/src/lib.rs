@@ -1,49 +1,43 @@
-//! The catalog: descriptors of all schema objects, their storage, and snapshots of them.
+//! The catalog: descriptors of all schema objects, and snapshots of them.
 //!
-//! The catalog is stored as rows in the system range, which ordinary transactions read and write. A [`Catalog`] is a
-//! decoded snapshot at one version, shared by all sessions of a node. Every timestamp from the oracle comes with the
-//! catalog version that holds at it, so a node knows without a further message whether its snapshot is current.
+//! A [`Catalog`] is a decoded snapshot at one version, shared by all sessions of a node. This crate knows no transactions:
+//! `catalog_store` reads and writes the rows in which descriptors are stored.
 //!
 //! * [`Descriptor`]: one object. [`StoredExpr`] and [`StoredQuery`] are the expressions and queries in it.
 //! * [`Catalog`]: lookups by name and OID, the dependency graph, and the reads that a plan depends on.
 //! * [`Principal`]: what a role may do. A [`Requirement`] is a privilege that a statement needs.
-//! * [`CatalogCache`]: a node's snapshots, loaded incrementally. [`rows`] has the keys.
 //! * [`Deparser`]: stored expressions, queries and object names as SQL text.
-//! * [`UsedTables`]: the tables that a transaction used, checked when its commit timestamp moves.
 //!
 //! `docs/internals/catalog.md` describes the design.
 
-mod bootstrap;
 pub mod builtin;
 pub mod cluster_version;
+mod convert;
 mod deparse;
 mod descriptor;
 mod format;
-mod guard;
-mod load;
+mod initial;
 pub mod locale;
 pub mod quote;
-pub mod rows;
-pub mod sequence;
 mod snapshot;
 mod system_column;
-pub mod temporary;
+mod table_use;
 pub mod testing;
 pub mod tsv;
 
-pub use bootstrap::{bootstrap, public_schema, public_schema_acl, superuser};
 pub use builtin::virtual_relations;
+pub use convert::Converter;
 pub use deparse::{Deparser, action_keywords};
 pub use descriptor::min_version::SHARDED_SINCE;
 pub use descriptor::*;
-pub use guard::{Recorded, TableModes, TableUse, UsedTables};
-pub use load::{CatalogCache, Converter, record_changes};
+pub use initial::{public_schema, public_schema_acl, superuser};
 pub use snapshot::{
     Catalog, CatalogDefinitions, CatalogReads, Named, Principal, Protection, Published, RequiredColumns, Requirement,
     RoleUse, SearchPath,
 };
 pub use sqlstate::{NO_QUORUM, Notice, Retry, SCHEMA_CHANGED, Severity, SqlError, SqlFailure, SqlResult, TRY_AGAIN};
 pub use system_column::SystemColumn;
+pub use table_use::TableUse;
 
 /// A hash map whose iteration order is the same in every run.
 pub type Map<K, V> = hashbrown::HashMap<K, V, foldhash::fast::FixedState>;

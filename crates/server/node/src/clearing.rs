@@ -19,7 +19,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catalog::{Catalog, CatalogCache, rows};
+use catalog::Catalog;
+use catalog_store::{CatalogCache, rows};
 use env::{Env, probe};
 use keyspace::{IndexId, Key, SYSTEM_RANGE, Span, TableId, Timestamp, index_span, table_span};
 use ranges::Store;

@@ -228,7 +228,7 @@ impl Node {
         let life = self.0.placement.timestamps().fresh().await.map_err(|error| error.to_string())?;
         self.0.contact.set_life(life.first);
         self.0.contact.note_response(self.0.env.now());
-        catalog::bootstrap(&self.0.txn).await.map_err(|error| error.to_string())?;
+        catalog_store::bootstrap(&self.0.txn).await.map_err(|error| error.to_string())?;
         self.0.sql.prepare_for_sessions().await.map_err(|error| error.to_string())
     }
 

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::{CatalogCache, Descriptor, UsedTables, rows};
+use catalog::Descriptor;
+use catalog_store::{CatalogCache, UsedTables, rows};
 use env::Knobs;
 use expr::Oid;
 use keyspace::{Key, Timestamp, catalog_version_key};

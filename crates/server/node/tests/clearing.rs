@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catalog::rows;
+use catalog_store::rows;
 use env::{Env, Knobs, Os};
 use keyspace::{Key, Span, TableId, table_span};
 use node::{Cluster, ClusterOptions, Disk, Listeners, ListenersConfig, NodeConfig};

@@ -116,7 +116,7 @@ fn a_restart_frees_the_temporary_tables_of_a_crashed_node() {
 /// The number of storage ids and indexes that await garbage collection.
 async fn count_dropped(server: &Server) -> usize {
     let txn = server.catalogs().client().begin(TxnOptions::default()).await.unwrap();
-    txn.scan(ScanSpec::new(txn.snapshot(), catalog::rows::dropped_span())).next_page().await.unwrap().len()
+    txn.scan(ScanSpec::new(txn.snapshot(), catalog_store::rows::dropped_span())).next_page().await.unwrap().len()
 }
 
 struct Runner {

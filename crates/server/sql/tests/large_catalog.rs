@@ -3,8 +3,8 @@
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
-use catalog::rows::descriptor_key;
 use catalog::{Descriptor, testing};
+use catalog_store::rows::descriptor_key;
 use expr::{Oid, SqlType};
 use keyspace::catalog_version_key;
 use sql::session::Server;

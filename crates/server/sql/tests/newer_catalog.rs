@@ -1,7 +1,7 @@
 //! Catalog rows that a newer build has written.
 
-use catalog::rows::{descriptor_key, descriptor_span};
 use catalog::{Descriptor, DescriptorKind, TableDescriptor};
+use catalog_store::rows::{descriptor_key, descriptor_span};
 use keyspace::encoding::put_uint;
 use keyspace::{Key, catalog_version_key};
 use sql::session::Server;
@@ -63,7 +63,7 @@ fn a_relation_that_needs_a_newer_build_is_refused_and_others_work() {
 fn the_latest_catalog_is_read_again_if_garbage_collection_overtakes_the_read() {
     block_on(async {
         let (_server, fake) = crate::support::cluster(Vec::new()).await;
-        let catalogs = catalog::CatalogCache::new(fake.client(keyspace::NodeId(1)));
+        let catalogs = catalog_store::CatalogCache::new(fake.client(keyspace::NodeId(1)));
         (0..2).for_each(|_| fake.inject(txn::fake::Step::Read, None, txn::fake::Fault::TooOld));
         assert!(catalogs.latest(None).await.unwrap().is_superuser(catalog::builtin::ROOT));
     });

@@ -1,8 +1,8 @@
 //! What `.slt` scripts cannot compare with PostgreSQL: revocations across nodes and snapshots, Cairn's own statements,
 //! objects of earlier releases, and passwords in errors and views.
 
-use catalog::rows::descriptor_key;
 use catalog::{Acl, Descriptor};
+use catalog_store::rows::descriptor_key;
 use keyspace::Timestamp;
 use sql::session::{Session, Startup};
 use txn::TxnOptions;
@@ -111,7 +111,7 @@ fn a_table_of_an_earlier_release_is_open_until_it_is_revoked() {
         table.set_acl(Acl::LEGACY);
         let txn = server.catalogs().client().begin(TxnOptions::default()).await.unwrap();
         txn.put(descriptor_key(table.kind(), table.oid()), Some(table.encode().into()), false).unwrap();
-        catalog::record_changes(&txn, [table.id()]).await.unwrap();
+        catalog_store::record_changes(&txn, [table.id()]).await.unwrap();
         txn.commit().await.unwrap();
 
         assert_eq!(outcome(&mut ann, "INSERT INTO t VALUES (1) RETURNING id").await, "1");

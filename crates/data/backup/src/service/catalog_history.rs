@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use catalog::rows::descriptor_span;
 use catalog::{Catalog, Descriptor, RelationKind, TableDescriptor};
+use catalog_store::rows::descriptor_span;
 use keyspace::{IndexId, TableId, Timestamp};
 use sqlstate::{SqlError, SqlResult};
 use txn::ExportRequest;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::CatalogCache;
+use catalog_store::CatalogCache;
 use env::Env;
 use jobs::{Job, JobState, Jobs, Lease, NewJob, ProtectedTimestamps, lasting_protection_owner, protection_owner};
 use keyspace::{Key, NodeId, Timestamp};

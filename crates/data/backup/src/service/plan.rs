@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use catalog::rows::descriptor_span;
+use catalog_store::rows::descriptor_span;
 use jobs::{Job, JobUpdate, Lease, protection_owner};
 use keyspace::{IndexId, Span, TableId, Timestamp, index_span};
 use prost::Message;

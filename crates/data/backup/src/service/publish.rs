@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::rows::{descriptor_key, dropped_key, dropped_value, name_key, name_value};
 use catalog::{Catalog, Descriptor, FIRST_USER_OID, RelationKind, Table};
+use catalog_store::rows::{descriptor_key, dropped_key, dropped_value, name_key, name_value};
 use expr::types::OBJECT_OID_MAX;
 use jobs::{Job, Lease};
 use keyspace::{Key, TableId, Timestamp};
@@ -193,7 +193,7 @@ async fn write_catalog(txn: &Transaction, restored: &Restored) -> SqlResult<()> 
         txn.put(key, value, is_deleted)?;
     }
     let changed: Vec<_> = restored.replaced.iter().chain(&restored.descriptors).map(Descriptor::id).collect();
-    Ok(catalog::record_changes(txn, changed).await?)
+    Ok(catalog_store::record_changes(txn, changed).await?)
 }
 
 fn rows_of(descriptor: &Descriptor) -> Vec<(Key, Bytes)> {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catalog::rows::{descriptor_span, parse_descriptor_key};
 use catalog::{Catalog, Descriptor};
+use catalog_store::rows::{descriptor_span, parse_descriptor_key};
 use keyspace::encoding::take_uint;
 use keyspace::{TableId, Timestamp};
 use sqlstate::{SqlError, SqlResult};

@@ -97,7 +97,7 @@ impl Catalog {
     }
 
     /// The catalog that the session must hold once this one's transaction has committed, so that its temporary objects
-    /// live on. It is `None` if there are none. The result is only an argument for [`CatalogCache::at`](crate::CatalogCache::at).
+    /// live on. It is `None` if there are none. The result is only an argument for `CatalogCache::at`.
     pub fn after_commit(self: &Arc<Catalog>) -> Option<Arc<Catalog>> {
         if self.temporary.is_empty() {
             return None;

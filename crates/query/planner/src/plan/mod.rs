@@ -26,9 +26,8 @@ pub use key_range::{Conversion, InvertedSearch, InvertedTerm, KeyBound, KeyMatch
 pub use write::Modify;
 
 use expr::{Aggregate, Expr, FunctionId, Oid, Routine, SortKey, SqlType};
-use keyspace::IndexId;
+use keyspace::{IndexId, LockMode, LockWait};
 pub use syntax::ast::{FrameExclude, FrameUnit, SetKind};
-use txn::{LockMode, LockWait};
 
 use catalog::{ColumnId, Table};
 

@@ -10,7 +10,7 @@ use keyspace::{IndexId, Key, Span, TableId, Timestamp, index_span};
 
 use super::{ColumnStatistics, TableStatistics};
 
-/// One of the catalog's tables (`catalog::rows`).
+/// One of the catalog's tables (`catalog_store::rows`).
 const STATISTICS: TableId = TableId(20);
 const FORMAT: u8 = 1;
 

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, Notice, RoutineDescriptor, SearchPath, SqlResult, StandardBody, Table, UsedTables};
+use catalog::{Catalog, ColumnId, Notice, RoutineDescriptor, SearchPath, SqlResult, StandardBody, Table};
+use catalog_store::UsedTables;
 use env::BoxFuture;
 use expr::{Datum, Expr, Oid, Row, SqlType};
 use keyspace::{IndexId, Key, NodeId};

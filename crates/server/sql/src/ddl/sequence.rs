@@ -2,14 +2,13 @@
 
 use bytes::Bytes;
 use catalog::cluster_version::V3;
-use catalog::sequence::{SequenceState, value_key};
-use catalog::{
-    ColumnId, Persistence, RelationKind, SequenceDescriptor, SqlError, SqlResult, Table, TableDescriptor, rows,
-};
+use catalog::{ColumnId, Persistence, RelationKind, SequenceDescriptor, SqlError, SqlResult, Table, TableDescriptor};
+use catalog_store::rows;
+use catalog_store::sequence::{current_state, value_key};
 use expr::{Oid, SqlType};
 use keyspace::TableId;
 use syntax::ast::{CreateSequence, Name, ObjectKind, ObjectName, ObjectReference, SequenceOption};
-use txn::{Isolation, Transaction, TxnError, TxnOptions};
+use txn::{Isolation, SequenceState, Transaction, TxnError, TxnOptions};
 
 use crate::ddl::Editor;
 use crate::ddl::object::address;
@@ -143,7 +142,7 @@ async fn write_ahead(editor: &mut Editor<'_>, storage: TableId, next: i64) -> Sq
 /// sequence is at its old start value, which is stored before the descriptor gets a new one.
 async fn keep_position(editor: &Editor<'_>, old: &SequenceDescriptor, new: &SequenceDescriptor) -> SqlResult<()> {
     let leaders_count = editor.cx.host.works_at(V3).await;
-    let state = old.current_state(editor.cx.used.cache().client(), leaders_count).await?;
+    let state = current_state(old, editor.cx.used.cache().client(), leaders_count).await?;
     check_in_range(new, state.last_value, "RESTART")?;
     if new.start == old.start || state != SequenceState::initial(old) {
         return Ok(());

@@ -11,10 +11,10 @@ mod privileges;
 pub(crate) mod size;
 
 use catalog::quote::split_name;
-use catalog::sequence::SequenceState;
 use catalog::{Deparser, OperatorClass, RelationKind, SequenceDescriptor, SqlResult};
 use env::BoxFuture;
 use expr::{Datum, Definitions, EvalError, EvalResult, FunctionId, Oid, Row, SqlType};
+use txn::SequenceState;
 
 use super::{Functions, eval_error, integer, oid, text};
 use crate::services::Server;

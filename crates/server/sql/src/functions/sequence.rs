@@ -4,10 +4,10 @@ mod expected;
 
 use std::sync::Arc;
 
-use catalog::sequence::SequenceState;
 use catalog::{Catalog, Privileges, RelationKind, Securable, SequenceDescriptor, SqlError, SqlResult, TableUse};
 use executor::Context;
 use expr::Oid;
+use txn::SequenceState;
 
 use self::expected::ExpectedCalls;
 use super::Functions;

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catalog::{CatalogCache, TableDescriptor};
+use catalog::TableDescriptor;
+use catalog_store::CatalogCache;
 use expr::Oid;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;

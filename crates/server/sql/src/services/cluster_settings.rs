@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use catalog::SqlResult;
-use catalog::rows::{parse_setting, setting_key, setting_value};
+use catalog_store::rows::{parse_setting, setting_key, setting_value};
 use env::{Knobs, Reloadable};
 use keyspace::{Span, Timestamp};
 use parking_lot::Mutex;

@@ -7,10 +7,9 @@ use env::BoxFuture;
 use expr::Oid;
 use keyspace::{Key, NodeId, Timestamp, TxnId};
 
-use txn::LockMode;
+use txn::{LockMode, SequenceState};
 
 use catalog::SequenceDescriptor;
-use catalog::sequence::SequenceState;
 use catalog::{SqlError, SqlResult};
 
 use crate::monitor::proto::{Database, Session};

@@ -3,9 +3,9 @@
 mod blocks;
 
 use catalog::cluster_version::V3;
-use catalog::sequence::{SequenceState, value_key};
 use catalog::{Retry, SequenceDescriptor, SqlError, SqlResult};
-use txn::{Allocation, Isolation, LockMode, LockSpec, LockWait, Transaction, TxnOptions, TxnResult};
+use catalog_store::sequence::{current_state, options, request, value_key};
+use txn::{Allocation, Isolation, LockMode, LockSpec, LockWait, SequenceState, Transaction, TxnOptions, TxnResult};
 
 pub(crate) use self::blocks::{Blocks, SessionSequences};
 use super::Server;
@@ -16,17 +16,17 @@ const TRIES_MAX: u32 = 100;
 impl Server {
     /// The sequence's `last_value` and `is_called` at this moment, whatever the caller's snapshot is.
     pub(crate) async fn sequence_state(&self, sequence: &SequenceDescriptor) -> SqlResult<SequenceState> {
-        Ok(sequence.current_state(&self.config.txn, self.is_version_active(V3).await).await?)
+        Ok(current_state(sequence, &self.config.txn, self.is_version_active(V3).await).await?)
     }
 
     /// Up to `count` values.
     pub(crate) async fn allocate(&self, sequence: &SequenceDescriptor, count: u64) -> SqlResult<Allocation> {
         if self.is_version_active(V3).await {
-            return with_retries(|| self.config.txn.allocate(sequence.request(count))).await;
+            return with_retries(|| self.config.txn.allocate(request(sequence, count))).await;
         }
         let allocate = || async {
             let (txn, state) = self.lock_sequence(sequence).await?;
-            let allocation = state.allocate(&sequence.into(), count);
+            let allocation = state.allocate(&options(sequence), count);
             store(txn, sequence, allocation.state).await.map(|()| allocation)
         };
         Box::pin(with_retries(allocate)).await
@@ -44,7 +44,7 @@ impl Server {
         let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
         let mut found =
             txn.get_latest(txn.snapshot().with_own_writes(), &[value_key(sequence.storage)], Some(lock)).await?;
-        let state = SequenceState::load(found.pop().flatten().as_deref(), &sequence.into())?;
+        let state = SequenceState::load(found.pop().flatten().as_deref(), &options(sequence))?;
         Ok((txn, state))
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use catalog::CatalogCache;
+use catalog_store::CatalogCache;
 use env::{Budget, Env, Mono};
 use executor::SpillSpace;
 use executor::shuffle::Workers;

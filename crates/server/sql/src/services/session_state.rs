@@ -19,7 +19,7 @@ use crate::monitor::proto::Progress;
 use crate::services::providers::{CursorRow, PreparedRow};
 use crate::settings::{Active, Identity, Settings, Tracking};
 use catalog::Notice;
-use catalog::UsedTables;
+use catalog_store::UsedTables;
 use executor::CancelToken;
 
 pub(crate) struct SessionState {

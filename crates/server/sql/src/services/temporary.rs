@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, SqlResult, temporary};
+use catalog::{Catalog, SqlResult};
+use catalog_store::temporary;
 
 use super::Server;
 

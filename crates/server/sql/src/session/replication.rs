@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catalog::{SqlError, SqlResult, UsedTables};
+use catalog::{SqlError, SqlResult};
+use catalog_store::UsedTables;
 pub use changes::Lsn;
 pub use changes::publish::{Command, Decoder, Message, SlotHold};
 use changes::publish::{DecoderOptions, NewSlot, SlotSession, SnapshotAction};

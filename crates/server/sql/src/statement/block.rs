@@ -6,7 +6,8 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use catalog::{Catalog, SqlError, SqlResult, TableModes, TableUse, UsedTables};
+use catalog::{Catalog, SqlError, SqlResult, TableUse};
+use catalog_store::{TableModes, UsedTables};
 use executor::write::{DeferredAtSavepoint, DeferredChecks};
 use keyspace::Timestamp;
 use syntax::ast::{IsolationLevel, TransactionMode};

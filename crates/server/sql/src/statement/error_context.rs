@@ -1,7 +1,7 @@
 //! Rewrites errors about keys and ranges in terms of tables and rows.
 
-use catalog::rows::parse_table_lock_key;
 use catalog::{Catalog, RelationKind, SqlError, Table};
+use catalog_store::rows::parse_table_lock_key;
 use executor::write::NamedKey;
 use expr::EvalContext;
 use keyspace::{Key, RangeId, table_span};

@@ -1,7 +1,7 @@
 //! Takes a statement's table locks. [`crate::services::table_locks`] explains the protocol.
 
-use catalog::rows::table_lock_key;
 use catalog::{Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN, Table};
+use catalog_store::rows::table_lock_key;
 use expr::Oid;
 use txn::{Keep, LockMode, LockWait};
 

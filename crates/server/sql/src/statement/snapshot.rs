@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, SqlError, SqlResult, TRY_AGAIN, UsedTables};
+use catalog::{Catalog, SqlError, SqlResult, TRY_AGAIN};
+use catalog_store::UsedTables;
 use executor::Context;
 use txn::{Isolation, Snapshot, TxnOptions};
 

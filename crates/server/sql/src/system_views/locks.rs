@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use catalog::SqlResult;
-use catalog::rows::parse_table_lock_key;
+use catalog_store::rows::parse_table_lock_key;
 use executor::write::NamedKey;
 use expr::{Datum, EvalContext, Oid, Row};
 use keyspace::{Key, TxnId};

@@ -1,8 +1,8 @@
 //! A sequence read as a table of one row.
 
-use catalog::sequence::SequenceState;
 use catalog::{SequenceDescriptor, SqlResult};
 use expr::{Datum, Row};
+use txn::SequenceState;
 
 use super::VirtualContext;
 

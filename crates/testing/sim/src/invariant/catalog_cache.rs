@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{Catalog, CatalogCache, Descriptor, DescriptorId};
+use catalog::{Catalog, Descriptor, DescriptorId};
+use catalog_store::CatalogCache;
 use keyspace::Timestamp;
 use txn::CatalogTimestamp;
 

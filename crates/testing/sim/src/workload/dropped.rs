@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catalog::rows::{dropped_key, dropped_span, dropped_value, parse_dropped_key};
+use catalog_store::rows::{dropped_key, dropped_span, dropped_value, parse_dropped_key};
 use keyspace::{TableId, table_span};
 use parking_lot::Mutex;
 use txn::{TxnClient, TxnError, TxnOptions, TxnResult};

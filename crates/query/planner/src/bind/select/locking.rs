@@ -195,18 +195,18 @@ impl Binder<'_> {
     /// `key` is the primary key, or the whole row of a partitioned table, from which the executor finds the partition.
     fn lock_target(&mut self, table: &Table, key: Vec<usize>, locking: &Locking) -> LockTarget {
         let mode = match locking.strength {
-            LockStrength::KeyShare => txn::LockMode::KeyShare,
-            LockStrength::Share => txn::LockMode::Share,
-            LockStrength::NoKeyUpdate => txn::LockMode::NoKeyUpdate,
-            LockStrength::Update => txn::LockMode::Update,
+            LockStrength::KeyShare => keyspace::LockMode::KeyShare,
+            LockStrength::Share => keyspace::LockMode::Share,
+            LockStrength::NoKeyUpdate => keyspace::LockMode::NoKeyUpdate,
+            LockStrength::Update => keyspace::LockMode::Update,
         };
         for partition in self.catalog().partition_tree(table) {
             self.uses(partition, TableUse::Lock);
         }
         let wait = match locking.wait {
-            ast::LockWait::Block => txn::LockWait::Block { timeout: None },
-            ast::LockWait::NoWait => txn::LockWait::NoWait,
-            ast::LockWait::SkipLocked => txn::LockWait::SkipLocked,
+            ast::LockWait::Block => keyspace::LockWait::Block { timeout: None },
+            ast::LockWait::NoWait => keyspace::LockWait::NoWait,
+            ast::LockWait::SkipLocked => keyspace::LockWait::SkipLocked,
         };
         LockTarget { table: table.clone(), key, mode, wait }
     }

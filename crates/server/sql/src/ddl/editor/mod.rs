@@ -10,11 +10,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catalog::cluster_version::V5;
-use catalog::rows::{descriptor_key, name_key, name_value};
 use catalog::{
     Catalog, Descriptor, DescriptorId, DescriptorKind, Notice, ObjectId, RelationKind, Retry, SCHEMA_CHANGED,
-    SearchPath, SqlError, SqlResult, TRY_AGAIN, Table, TableDescriptor, builtin, rows,
+    SearchPath, SqlError, SqlResult, TRY_AGAIN, Table, TableDescriptor, builtin,
 };
+use catalog_store::rows;
+use catalog_store::rows::{descriptor_key, name_key, name_value};
 use expr::{Oid, types};
 use keyspace::{IndexId, Key, TableId, index_span, table_span};
 use txn::{LockMode, LockSpec, LockWait};
@@ -321,11 +322,11 @@ impl<'a> Editor<'a> {
             self.cx.txn.put(key, value, is_deleted)?;
         }
         for (storage, is_claimed) in std::mem::take(&mut self.temporary_storage) {
-            let record = if is_claimed { catalog::temporary::claim } else { catalog::temporary::release };
+            let record = if is_claimed { catalog_store::temporary::claim } else { catalog_store::temporary::release };
             record(self.cx.txn, self.cx.host.node(), storage)?;
         }
         if !self.changed.is_empty() {
-            catalog::record_changes(self.cx.txn, std::mem::take(&mut self.changed)).await?;
+            catalog_store::record_changes(self.cx.txn, std::mem::take(&mut self.changed)).await?;
         }
         Ok(())
     }

@@ -16,8 +16,8 @@ mod announced;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use catalog::rows::table_lock_key;
 use catalog::{SqlError, SqlResult, Table, TableUse};
+use catalog_store::rows::table_lock_key;
 use expr::Oid;
 use futures::future::join_all;
 use keyspace::{NodeId, TxnId};

@@ -2,20 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use catalog::{Catalog, Descriptor, DescriptorId, DescriptorKind};
 use keyspace::encoding::take_uint;
 use keyspace::{Key, Span, Timestamp, TxnId, catalog_changes_key, catalog_version_key};
 use txn::{Isolation, ScanSpec, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
-use super::change_log;
-use crate::descriptor::{Descriptor, DescriptorId, DescriptorKind};
+use crate::change_log;
 use crate::rows::{descriptor_key, descriptor_span, parse_descriptor_key};
-use crate::snapshot::Catalog;
 
 /// Each change record costs a round trip. A node that is further behind scans all descriptors instead.
 const RECORDS_MAX: usize = 64;
 
 #[derive(Clone, Copy)]
-pub(super) struct Reader<'a> {
+pub(crate) struct Reader<'a> {
     pub client: &'a TxnClient,
     pub at: Timestamp,
     /// A committing transaction whose intents are read instead of waited for.
@@ -24,7 +23,7 @@ pub(super) struct Reader<'a> {
 
 /// The difference between a snapshot and the rows.
 #[derive(Default)]
-pub(super) struct Difference {
+pub(crate) struct Difference {
     /// With the commit timestamps of their rows.
     pub written: Vec<(Timestamp, Descriptor)>,
     pub deleted: Vec<DescriptorId>,

@@ -32,38 +32,38 @@ fn has_text(table: &TableDescriptor) -> bool {
         || table.query().is_some_and(|query| !query.is_bound)
 }
 
-/// The relation with its text bound, or `None` if it has no text. Text that does not bind is kept, so that only the
-/// statements that need it fail.
-pub(super) fn convert(converter: &dyn Converter, catalog: &Catalog, table: &Table) -> Option<TableDescriptor> {
-    if !has_text(table) {
-        return None;
-    }
-    // Earlier releases found the functions of an extension under any search path.
-    let mut path = SearchPath::empty(table.database);
-    path.schemas.push(table.schema);
-    path.schemas.extend(catalog.extensions(table.database).into_iter().map(|extension| extension.schema));
-    let report = |error: &_| tracing::warn!(relation = table.name, %error, "a stored definition cannot be bound");
-    let bind = |expr: &mut StoredExpr, ty: SqlType| {
-        let Some(text) = expr.text().filter(|_| expr.tree().is_none()) else { return };
-        if let Ok(bound) = converter.expression(catalog, &path, table, text, ty).inspect_err(report) {
-            *expr = StoredExpr::of_row(table, bound);
-        }
-    };
-    let mut converted = TableDescriptor::clone(table);
-    for column in &mut converted.columns {
-        column.default.iter_mut().for_each(|default| bind(default, column.ty));
-    }
-    converted.checks.iter_mut().for_each(|check| bind(&mut check.condition, SqlType::BOOL));
-    if let RelationKind::View { query } = &mut converted.kind
-        && !query.is_bound
-        && let Ok(bound) = converter.query(catalog, &path, &query.text).inspect_err(report)
-    {
-        *query = Arc::new(bound);
-    }
-    Some(converted)
-}
-
 impl Catalog {
+    /// The relation with its text bound, or `None` if it has no text. Text that does not bind is kept, so that only the
+    /// statements that need it fail.
+    pub fn bind_stored_text(&self, converter: &dyn Converter, table: &Table) -> Option<TableDescriptor> {
+        if !has_text(table) {
+            return None;
+        }
+        // Earlier releases found the functions of an extension under any search path.
+        let mut path = SearchPath::empty(table.database);
+        path.schemas.push(table.schema);
+        path.schemas.extend(self.extensions(table.database).into_iter().map(|extension| extension.schema));
+        let report = |error: &_| tracing::warn!(relation = table.name, %error, "a stored definition cannot be bound");
+        let bind = |expr: &mut StoredExpr, ty: SqlType| {
+            let Some(text) = expr.text().filter(|_| expr.tree().is_none()) else { return };
+            if let Ok(bound) = converter.expression(self, &path, table, text, ty).inspect_err(report) {
+                *expr = StoredExpr::of_row(table, bound);
+            }
+        };
+        let mut converted = TableDescriptor::clone(table);
+        for column in &mut converted.columns {
+            column.default.iter_mut().for_each(|default| bind(default, column.ty));
+        }
+        converted.checks.iter_mut().for_each(|check| bind(&mut check.condition, SqlType::BOOL));
+        if let RelationKind::View { query } = &mut converted.kind
+            && !query.is_bound
+            && let Ok(bound) = converter.query(self, &path, &query.text).inspect_err(report)
+        {
+            *query = Arc::new(bound);
+        }
+        Some(converted)
+    }
+
     /// The value of a descriptor's row, including the text that nodes of earlier releases read. The text of a view names
     /// other relations, so the view must be written again when one of them or its columns change.
     pub fn encode(&self, descriptor: &Descriptor) -> Vec<u8> {

@@ -7,12 +7,11 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use catalog::{DescriptorId, DescriptorKind};
 use expr::Oid;
 use keyspace::encoding::{put_uint, take_uint};
 use keyspace::{Span, catalog_changes_key, catalog_version_key};
 use txn::{Transaction, TxnResult};
-
-use crate::descriptor::{DescriptorId, DescriptorKind};
 
 /// The first byte of a record that lists all changes. An empty value stands for too many to list.
 const COMPLETE: u8 = 1;
@@ -48,7 +47,7 @@ fn encode(changes: &BTreeSet<DescriptorId>) -> Bytes {
 }
 
 /// `None` if the record does not list all changes in a form that this build understands.
-pub(super) fn decode(value: &[u8]) -> Option<Vec<DescriptorId>> {
+pub(crate) fn decode(value: &[u8]) -> Option<Vec<DescriptorId>> {
     let mut rest = value.strip_prefix(&[COMPLETE])?;
     let mut changes = Vec::new();
     while !rest.is_empty() {

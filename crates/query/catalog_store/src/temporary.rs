@@ -3,11 +3,11 @@
 //! Their descriptors exist only in a session, but their rows are stored like any others. A marker row for each storage id
 //! lets the rows be cleared even if the node crashes. Writing a marker is not a catalog change.
 
+use catalog::Catalog;
 use keyspace::{NodeId, TableId};
 use txn::{ScanSpec, Transaction, TxnClient, TxnOptions, TxnResult};
 
 use crate::rows::{dropped_key, dropped_value, parse_temporary_key, temporary_key, temporary_span};
-use crate::snapshot::Catalog;
 
 /// Records that a session on `node` has created temporary storage.
 pub fn claim(txn: &Transaction, node: NodeId, storage: TableId) -> TxnResult<()> {

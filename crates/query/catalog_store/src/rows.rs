@@ -3,8 +3,8 @@
 //! | table | key | value |
 //! | --- | --- | --- |
 //! | 1 version | `0` | the commit timestamp of the last change, 8 bytes big-endian |
-//! | | `1` | the descriptors that the last change wrote (`load/change_log.rs`) |
-//! | 2 descriptor | kind, oid | the descriptor (`format/`) |
+//! | | `1` | the descriptors that the last change wrote (`change_log.rs`) |
+//! | 2 descriptor | kind, oid | the descriptor (`catalog::format`) |
 //! | 3 name | class, parent, name | an OID; two transactions that create the same name conflict on this row |
 //! | 4 dropped | storage id, index id or 0 | a marker: clear these rows once the GC threshold has passed the marker (protocol rule 35) |
 //! | 5 setting | name | the text of a cluster setting |
@@ -22,14 +22,12 @@
 //! Table ids below 100 belong to the catalog, and those from 100 to `placement`.
 
 use bytes::Bytes;
+use catalog::DescriptorKind;
+pub use catalog::NameClass;
 use expr::Oid;
 use keyspace::encoding::{put_bytes, put_uint, take_bytes, take_uint};
 use keyspace::{IndexId, Key, NodeId, Span, TableId, index_span};
-
 use txn::AheadRows;
-
-use crate::descriptor::DescriptorKind;
-pub use crate::descriptor::NameClass;
 
 const DESCRIPTOR: TableId = TableId(2);
 const NAME: TableId = TableId(3);

@@ -8,24 +8,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use catalog::{IndexDescriptor, RelationKind, Table, TableDescriptor, TableUse};
 use env::BoxFuture;
 use expr::Oid;
 use parking_lot::Mutex;
 use smallvec::SmallVec;
 use txn::{CatalogTimestamp, GuardedTxn, Isolation, LockMode, SchemaGuard, TxnResult};
 
-use super::{CatalogCache, IndexDescriptor, RelationKind, Table, TableDescriptor};
-
-/// How a table was used, from the weakest to the strongest.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum TableUse {
-    Read,
-    /// Rows are locked.
-    Lock,
-    Write,
-    /// Its descriptor row was changed by this transaction under a lock, which the commit validates.
-    Define,
-}
+use crate::cache::CatalogCache;
 
 /// There is one for each transaction, which gets it through `Transaction::set_schema_guard`.
 pub struct UsedTables {
@@ -135,10 +125,10 @@ fn join(modes: &mut BTreeMap<Oid, LockMode>, table: Oid, mode: LockMode) {
 }
 
 impl SchemaGuard for UsedTables {
-    fn changed_at(&self, stamp: CatalogTimestamp, txn: GuardedTxn) -> BoxFuture<'_, TxnResult<Option<String>>> {
+    fn changed_at(&self, timestamp: CatalogTimestamp, txn: GuardedTxn) -> BoxFuture<'_, TxnResult<Option<String>>> {
         Box::pin(async move {
             // The catalog is read just below the commit timestamp. A read at it would push this transaction's own change.
-            let catalog = self.cache.at_for(CatalogTimestamp { at: stamp.at.before(), ..stamp }, txn).await?;
+            let catalog = self.cache.at_for(CatalogTimestamp { at: timestamp.at.before(), ..timestamp }, txn).await?;
             let used = self.used.lock();
             let changed = used.values().filter(|(_, how)| *how >= self.from).find(|(table, how)| match how {
                 TableUse::Define => false,
@@ -189,11 +179,11 @@ fn has_same_rules(then: &TableDescriptor, now: &TableDescriptor) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use catalog::{ColumnId, IndexColumn, testing};
     use expr::SqlType;
     use keyspace::{IndexId, TableId};
 
     use super::*;
-    use crate::{ColumnId, IndexColumn, testing};
 
     fn table() -> TableDescriptor {
         testing::table(Oid(16_400), Oid(2200), "t", &[("a", SqlType::INT4), ("b", SqlType::TEXT)])

@@ -10,16 +10,14 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use catalog::{Catalog, Converter, Descriptor};
 use env::BoxFuture;
 use keyspace::Timestamp;
 use parking_lot::RwLock;
 use tokio::sync::Mutex;
 use txn::{CatalogTimestamp, GuardedTxn, TxnClient, TxnError, TxnResult};
 
-use super::convert::{Converter, convert};
-use super::reader::{Difference, Reader};
-use crate::descriptor::Descriptor;
-use crate::snapshot::Catalog;
+use crate::reader::{Difference, Reader};
 
 /// The number of snapshots that are kept, for transactions that began before the last few changes.
 const SNAPSHOTS_MAX: usize = 8;
@@ -52,10 +50,10 @@ impl CatalogCache {
         Arc::new(CatalogCache { client, converter, snapshots, loading, rows_read })
     }
 
-    /// The catalog at `stamp`, with the temporary objects and uncommitted changes in `held`, which the caller used last.
-    pub async fn at(&self, stamp: CatalogTimestamp, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
-        let reader = Reader { client: &self.client, at: stamp.at, reads_for: None };
-        let version = if stamp.unsettled { Box::pin(reader.version()).await? } else { stamp.catalog };
+    /// The catalog at `timestamp`, with the temporary objects and uncommitted changes in `held`, which the caller used last.
+    pub async fn at(&self, timestamp: CatalogTimestamp, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
+        let reader = Reader { client: &self.client, at: timestamp.at, reads_for: None };
+        let version = if timestamp.unsettled { Box::pin(reader.version()).await? } else { timestamp.catalog };
         if let Some(held) = held.filter(|held| held.base() == version) {
             return Ok(held.clone());
         }
@@ -78,13 +76,13 @@ impl CatalogCache {
         }
     }
 
-    /// The catalog at `stamp`, read on behalf of a transaction so that it does not wait for its own commit.
+    /// The catalog at `timestamp`, read on behalf of a transaction so that it does not wait for its own commit.
     ///
     /// The result may contain that transaction's uncommitted changes, and is then not cached (protocol rule 33). Nor may such
     /// a read queue behind another load, which could be waiting for those changes.
-    pub(crate) async fn at_for(&self, stamp: CatalogTimestamp, txn: GuardedTxn) -> TxnResult<Arc<Catalog>> {
-        let reader = Reader { client: &self.client, at: stamp.at, reads_for: Some(txn.id) };
-        let version = if stamp.unsettled { reader.version().await? } else { stamp.catalog };
+    pub(crate) async fn at_for(&self, timestamp: CatalogTimestamp, txn: GuardedTxn) -> TxnResult<Arc<Catalog>> {
+        let reader = Reader { client: &self.client, at: timestamp.at, reads_for: Some(txn.id) };
+        let version = if timestamp.unsettled { reader.version().await? } else { timestamp.catalog };
         match self.cached(version) {
             Some(snapshot) => Ok(snapshot),
             None if txn.changes_catalog && !env::sabotage("cache_own_intents") => self.read(reader, version).await,
@@ -94,8 +92,8 @@ impl CatalogCache {
 
     /// Like [`CatalogCache::at`], for a statement that changes the catalog. It always rebases, because `held` may show
     /// relations as the transaction's queries see them ([`Catalog::shown_at`]).
-    pub async fn to_change(&self, stamp: CatalogTimestamp, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
-        Ok(rebase(held, self.at(stamp, None).await?))
+    pub async fn to_change(&self, timestamp: CatalogTimestamp, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
+        Ok(rebase(held, self.at(timestamp, None).await?))
     }
 
     /// A catalog of descriptors that are not stored in this cluster, such as those of a backup.
@@ -163,7 +161,7 @@ impl CatalogCache {
         let Some(converter) = self.converter else { return };
         for (committed, descriptor) in difference.written {
             if let Descriptor::Relation(table) = descriptor
-                && let Some(converted) = convert(converter, catalog, &table)
+                && let Some(converted) = catalog.bind_stored_text(converter, &table)
             {
                 catalog.put(committed, converted.into());
             }

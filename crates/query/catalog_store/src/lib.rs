@@ -1,0 +1,26 @@
+//! The stored catalog: everything about descriptors that needs a transaction.
+//!
+//! The catalog is stored as rows in the system range, which ordinary transactions read and write. Every timestamp from the
+//! oracle comes with the catalog version that holds at it, so a node knows without a further message whether its snapshot is
+//! current.
+//!
+//! * [`rows`] has the keys, and [`bootstrap()`] writes the first rows of a cluster.
+//! * [`CatalogCache`]: a node's snapshots, loaded incrementally from what [`record_changes`] has listed.
+//! * [`UsedTables`]: the tables that a transaction used, checked when its commit timestamp moves.
+//! * [`sequence`] and [`temporary`]: the values of sequences, and the storage of temporary relations.
+//!
+//! `docs/internals/catalog.md` describes the design.
+
+mod bootstrap;
+mod cache;
+mod change_log;
+mod guard;
+mod reader;
+pub mod rows;
+pub mod sequence;
+pub mod temporary;
+
+pub use bootstrap::bootstrap;
+pub use cache::CatalogCache;
+pub use change_log::record_changes;
+pub use guard::{Recorded, TableModes, UsedTables};
