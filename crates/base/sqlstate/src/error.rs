@@ -116,6 +116,12 @@ impl SqlError {
         SqlError::new(crate::FEATURE_NOT_SUPPORTED, format!("{what} is not supported"))
     }
 
+    /// 0A000 for something whose Cargo feature is off.
+    pub fn missing_feature(feature: &str) -> SqlError {
+        SqlError::new(crate::FEATURE_NOT_SUPPORTED, format!("this build lacks the feature \"{feature}\""))
+            .with_hint("`make build` includes it.")
+    }
+
     /// 42501.
     pub fn permission_denied(message: impl Into<String>) -> SqlError {
         SqlError::new(crate::INSUFFICIENT_PRIVILEGE, message)

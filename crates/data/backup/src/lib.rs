@@ -14,7 +14,6 @@
 mod archive;
 mod block;
 pub mod driver;
-mod external_dir;
 mod kinds;
 mod options;
 pub mod protocol;
@@ -22,10 +21,9 @@ mod selection;
 mod service;
 mod time;
 
-pub use archive::{Access, Archive, BackupSummary, RestorePoint, Store, is_url};
-pub use external_dir::ExternalDir;
+pub use archive::{Access, Archive, BackupSummary, RestorePoint};
 pub use kinds::{BackupDetails, RestoreDetails, job_kinds};
-pub use options::{BackupOptions, parse_duration};
+pub use options::BackupOptions;
 pub use selection::scope::Scope;
 pub use service::{Caller, Peers, RangeInfo, Service};
 pub use time::format_timestamp;

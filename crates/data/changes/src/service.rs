@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use backup::ExternalDir;
 use catalog::Catalog;
 use catalog_store::CatalogCache;
 use env::{BoxFuture, Env};
+use external::ExternalDir;
 use jobs::{Jobs, ProtectedTimestamps};
 use keyspace::Timestamp;
 use sqlstate::SqlResult;

@@ -15,6 +15,7 @@
 //! * [`Runner`] adopts jobs and runs them through their [`JobKind`].
 //! * [`ProtectedTimestamps`] keeps the history that a job still has to read.
 
+mod duration;
 mod job;
 mod protection;
 mod rows;
@@ -23,6 +24,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 
+pub use duration::parse_duration;
 pub use job::{Job, JobError, JobState, Lease, NewJob};
 pub use protection::{ProtectedTimestamps, Protection, lasting_protection_owner, protection_owner};
 pub use runner::{JobKind, Runner, is_transient};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use backup::ExternalDir;
+use external::ExternalDir;
 use keyspace::Locality;
 use placement::version::VERSIONS;
 use rpc::cluster::{NodeInfo, Versions};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use backup::ExternalDir;
+use external::ExternalDir;
 use jobs::{ProtectedTimestamps, Protection};
 use keyspace::Timestamp;
 use placement::Placement;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use backup::ExternalDir;
 use backup::protocol::{BackupPlan, Call, PlanBackup, Request, Start, Started};
 use env::Env;
+use external::ExternalDir;
 use jobs::{Lease, ProtectedTimestamps, Protection};
 use keyspace::{NodeId, Timestamp};
 use parking_lot::Mutex;

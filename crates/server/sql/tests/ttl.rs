@@ -1,6 +1,6 @@
 //! Row TTL on a fake cluster.
 
-use backup::ExternalDir;
+use external::ExternalDir;
 
 use crate::backup::Cluster;
 use crate::support;

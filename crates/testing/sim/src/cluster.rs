@@ -42,7 +42,7 @@ struct Inner {
     lost: Mutex<Vec<NodeId>>,
     random: Mutex<Random>,
     /// Shared by all nodes, like a network file system.
-    external_dir: backup::ExternalDir,
+    external_dir: external::ExternalDir,
 }
 
 struct Seat {
@@ -82,7 +82,7 @@ impl SimCluster {
             metrics: Mutex::default(),
             lost: Mutex::default(),
             random: Mutex::new(world.split_random()),
-            external_dir: backup::ExternalDir::in_memory(),
+            external_dir: external::ExternalDir::in_memory(),
         };
         let cluster = SimCluster { inner: Arc::new(inner) };
         for number in 0..clocks.len() {

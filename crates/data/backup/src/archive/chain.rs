@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use external::Store;
 use futures::{StreamExt, TryStreamExt, stream};
 use keyspace::Timestamp;
 use sqlstate::{SqlError, SqlResult};
 
 use super::format::{MANIFEST, Manifest, PROGRESS};
-use super::{Archive, Store, damaged, missing, no_backups};
+use super::{Archive, damaged, missing, no_backups};
 use crate::protocol::BackupPlan;
 use crate::time::{format_timestamp, is_backup_name};
 

@@ -4,14 +4,13 @@ mod chain;
 mod cipher;
 mod format;
 mod lifecycle;
-mod store;
 #[cfg(test)]
 mod tests;
-mod url;
 mod verify;
 
 use bytes::Bytes;
 use env::Env;
+use external::{ExternalDir, Store};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 
@@ -20,10 +19,7 @@ pub use self::chain::RestorePoint;
 use self::cipher::Cipher;
 pub use self::format::{DataFile, Layer, Manifest};
 use self::format::{Encryption, HEADER, Header, VERSION, checksum, frame, unframe};
-pub use self::store::Store;
-pub use self::url::is_url;
 pub use self::verify::BackupSummary;
-use crate::external_dir::ExternalDir;
 use crate::time::is_backup_name;
 
 /// Cheap to clone.
@@ -183,7 +179,7 @@ async fn read_payload(store: &Store, file: &str) -> SqlResult<Option<Bytes>> {
     let (version, payload) = unframe(&bytes).ok_or_else(|| damaged(store, file, WRONG_CHECKSUM))?;
     if version > VERSION {
         let problem = format!("is too new: its format is version {version}, and this release reads up to {VERSION}");
-        return Err(store.bad_file(sqlstate::FEATURE_NOT_SUPPORTED, file, &problem).with_hint("Upgrade Cairn."));
+        return Err(bad_file(store, sqlstate::FEATURE_NOT_SUPPORTED, file, &problem).with_hint("Upgrade Cairn."));
     }
     Ok(Some(bytes.slice_ref(payload)))
 }
@@ -193,13 +189,18 @@ fn decode<M: Message + Default>(store: &Store, file: &str, payload: Bytes) -> Sq
 }
 
 fn damaged(store: &Store, file: &str, why: &str) -> SqlError {
-    store.bad_file(sqlstate::DATA_CORRUPTED, file, &format!("is damaged: {why}"))
+    bad_file(store, sqlstate::DATA_CORRUPTED, file, &format!("is damaged: {why}"))
 }
 
 fn missing(store: &Store, file: &str) -> SqlError {
-    store.bad_file(sqlstate::UNDEFINED_FILE, file, "is missing")
+    bad_file(store, sqlstate::UNDEFINED_FILE, file, "is missing")
 }
 
 fn no_backups(store: &Store) -> SqlError {
     SqlError::new(sqlstate::UNDEFINED_FILE, format!("there is no complete backup in \"{}\"", store.name()))
+}
+
+/// An error about the content of a file.
+fn bad_file(store: &Store, state: &'static str, file: &str, problem: &str) -> SqlError {
+    SqlError::new(state, format!("backup file \"{file}\" in \"{}\" {problem}", store.name()))
 }

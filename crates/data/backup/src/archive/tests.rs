@@ -1,11 +1,11 @@
 //! Archives of made-up backups, in memory.
 
+use external::{ExternalDir, Store};
 use keyspace::Timestamp;
 use prost::Message;
 
 use super::format::{HEADER, VERSION, frame};
-use super::{Archive, DataFile, Manifest, Store};
-use crate::ExternalDir;
+use super::{Archive, DataFile, Manifest};
 use crate::block::Block;
 use crate::protocol::BackupPlan;
 use crate::time::backup_name;

@@ -13,6 +13,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use catalog_store::CatalogCache;
 use env::Env;
+use external::ExternalDir;
 use jobs::{Job, JobState, Jobs, Lease, NewJob, ProtectedTimestamps, lasting_protection_owner, protection_owner};
 use keyspace::{Key, NodeId, Timestamp};
 use prost::Message;
@@ -20,7 +21,6 @@ use sqlstate::{SqlError, SqlResult};
 use txn::TxnClient;
 
 pub(crate) use self::pack::pack;
-use crate::external_dir::ExternalDir;
 use crate::protocol::{self, ActiveJobs, Call, FinishBackup, Request, Start, Started};
 
 /// The kinds of jobs.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use backup::ExternalDir;
+use external::ExternalDir;
 use security::{ALPN_POSTGRESQL, ClientTls, Verification};
 use sqlstate::{SqlError, SqlResult};
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use backup::ExternalDir;
 use bytes::{Bytes, BytesMut};
 use catalog::{Catalog, SubscriptionDescriptor};
 use env::Env;
+use external::ExternalDir;
 use futures::stream::{self, BoxStream, StreamExt};
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 use sqlstate::{SqlError, SqlResult};

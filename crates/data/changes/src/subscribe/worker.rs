@@ -3,10 +3,10 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use backup::ExternalDir;
 use catalog::{Catalog, SubscriptionDescriptor};
 use env::{Env, Mono};
 use expr::Oid;
+use external::ExternalDir;
 use futures::FutureExt;
 use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};

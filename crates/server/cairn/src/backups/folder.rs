@@ -4,9 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use backup::driver::{self, Driver};
-use backup::{Archive, BackupOptions, BackupSummary, Scope, Store, format_timestamp};
+use backup::{Archive, BackupOptions, BackupSummary, Scope, format_timestamp};
 use catalog::{SqlError, SqlResult};
 use env::Env;
+use external::Store;
 use jobs::Job;
 use keyspace::Timestamp;
 

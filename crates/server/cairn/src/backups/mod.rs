@@ -6,10 +6,11 @@ mod url;
 
 use std::path::PathBuf;
 
-use backup::{BackupOptions, is_url, parse_duration};
+use backup::BackupOptions;
 use catalog::{SqlError, SqlResult};
+use external::is_url;
 use indicatif::{ProgressBar, ProgressStyle};
-use jobs::JobError;
+use jobs::{JobError, parse_duration};
 
 use self::remote::Remote;
 use crate::connect::Target;

@@ -4,8 +4,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use backup::ExternalDir;
 use env::Knobs;
+use external::ExternalDir;
 use node::{Disk, Formation, ListenersConfig, Locality, MAX_CONNECTIONS_LIMIT, NodeConfig};
 use security::join::Token;
 use security::{CertsDir, SecurityConfig};

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use backup::ExternalDir;
 use bytes::Bytes;
 use catalog::{Catalog, SqlError, SqlResult, SubscriptionDescriptor};
 use changes::subscribe::{JOB_KIND, Progress, Status, Worker, new_job};
 use env::Env;
 use expr::{Oid, quote_identifier};
+use external::ExternalDir;
 use jobs::{Job, JobError, JobKind, JobUpdate, Jobs, is_transient};
 use parking_lot::Mutex;
 use prost::Message;

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use backup::{ExternalDir, Peers, RangeInfo};
+use backup::{Peers, RangeInfo};
 use bytes::Bytes;
 use catalog::{SqlError, SqlResult};
+use external::ExternalDir;
 use jobs::{Control, Job, Jobs, ProtectedTimestamps, lasting_protection_owner, protection_owner};
 use keyspace::cluster_version::V6;
 use keyspace::{NodeId, Timestamp};

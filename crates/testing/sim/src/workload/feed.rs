@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use backup::Store;
+use external::Store;
 use futures::future::BoxFuture;
 use keyspace::Key;
 use parking_lot::Mutex;

@@ -1,7 +1,7 @@
 //! Files of one message per line, in a folder or a bucket. Their names sort in the order of the messages.
 
 use async_trait::async_trait;
-use backup::Store;
+use external::Store;
 use sqlstate::SqlResult;
 
 use super::{Message, Sink};

@@ -1,8 +1,9 @@
 //! The statements that open an archive. They check the destination and the passphrase before they create a job.
 
-use backup::{Archive, BackupDetails, BackupSummary, RestoreDetails, Scope, Store};
+use backup::{Archive, BackupDetails, BackupSummary, RestoreDetails, Scope};
 use catalog::{SqlError, SqlResult};
 use expr::{Datum, Row};
+use external::Store;
 use jobs::NewJob;
 use keyspace::Timestamp;
 use syntax::ast::{Name, ObjectName, RestoreScope, Setting};

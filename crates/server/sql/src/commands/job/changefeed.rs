@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use backup::parse_duration;
 use catalog::builtin::roles::WRITE_SERVER_FILES;
 use catalog::{Catalog, SqlError, SqlResult, StoredExpr, Table};
 use changes::feed::{Feed, FeedColumn, FeedTable};
 use expr::{Expr, Volatility};
+use jobs::parse_duration;
 use planner::bind::{self, Definition, Environment};
 use syntax::ast::{self, ChangefeedSource, CreateChangefeed, ExprKind, Setting, Target};
 

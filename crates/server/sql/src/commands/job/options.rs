@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use backup::{BackupOptions, parse_duration};
+use backup::BackupOptions;
 use catalog::{SqlError, SqlResult};
 use expr::{Datum, EvalContext, SqlType};
+use jobs::parse_duration;
 use syntax::ast::{Setting, SettingValue};
 
 pub const OF_LIST: &[&str] = &["passphrase"];

@@ -1,8 +1,8 @@
 //! The storage parameters of row TTL: `ttl_column`, `ttl` and `ttl_job_interval`. `background/ttl.rs` deletes the rows.
 
-use backup::parse_duration;
 use catalog::{ColumnDescriptor, SqlError, SqlResult, TableDescriptor};
 use expr::SqlType;
+use jobs::parse_duration;
 
 use crate::ddl::Editor;
 

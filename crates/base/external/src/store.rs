@@ -16,20 +16,25 @@ use sqlstate::{SqlError, SqlResult};
 /// A folder or a prefix in a bucket. Cheap to clone.
 #[derive(Clone)]
 pub struct Store {
-    pub(super) objects: Arc<dyn ObjectStore>,
-    pub(super) prefix: Path,
+    objects: Arc<dyn ObjectStore>,
+    prefix: Path,
     /// The path, or the URL without its parameters.
-    pub(super) name: String,
-    pub(super) secrets: Vec<String>,
+    name: String,
+    secrets: Vec<String>,
 }
 
 impl Store {
+    /// The objects below `prefix`. Errors show `name`, and none of the `secrets`.
+    pub(crate) fn new(objects: Arc<dyn ObjectStore>, prefix: Path, name: String, secrets: Vec<String>) -> Store {
+        Store { objects, prefix, name, secrets }
+    }
+
     /// A folder on this machine. With `create` it is made if necessary, accessible only to its owner.
     pub fn of_folder(folder: &std::path::Path, create: bool) -> SqlResult<Store> {
         Store::of_named_folder(folder, folder.display().to_string(), create)
     }
 
-    pub(super) fn of_named_folder(folder: &std::path::Path, name: String, create: bool) -> SqlResult<Store> {
+    pub(crate) fn of_named_folder(folder: &std::path::Path, name: String, create: bool) -> SqlResult<Store> {
         let failed = |error: &dyn std::error::Error| {
             SqlError::new(sqlstate::IO_ERROR, format!("could not open the folder \"{name}\": {error}"))
         };
@@ -39,7 +44,7 @@ impl Store {
         std::fs::read_dir(folder).map_err(|error| failed(&error))?;
         let files = LocalFileSystem::new_with_prefix(folder).map_err(|error| failed(&error))?;
         let objects = Arc::new(files.with_fsync(true).with_automatic_cleanup(true));
-        Ok(Store { objects, prefix: Path::default(), name, secrets: Vec::new() })
+        Ok(Store::new(objects, Path::default(), name, Vec::new()))
     }
 
     /// The location without secrets, for messages.
@@ -62,7 +67,8 @@ impl Store {
         })
     }
 
-    pub(crate) async fn exists(&self, file: &str) -> bool {
+    /// False also if the store cannot be reached.
+    pub async fn exists(&self, file: &str) -> bool {
         self.objects.head(&self.path(file)).await.is_ok()
     }
 
@@ -73,7 +79,7 @@ impl Store {
     }
 
     /// Writes a file unless it exists.
-    pub(crate) async fn put_once(&self, file: &str, bytes: Bytes) -> SqlResult<()> {
+    pub async fn put_once(&self, file: &str, bytes: Bytes) -> SqlResult<()> {
         match self.objects.put_opts(&self.path(file), bytes.clone().into(), PutMode::Create.into()).await {
             Ok(_) | Err(Error::AlreadyExists { .. }) => Ok(()),
             // Some stores have no conditional write, and some file systems no hard links.
@@ -82,7 +88,8 @@ impl Store {
         }
     }
 
-    pub(crate) async fn delete(&self, file: &str) -> SqlResult<()> {
+    /// A file that does not exist is no error.
+    pub async fn delete(&self, file: &str) -> SqlResult<()> {
         match self.objects.delete(&self.path(file)).await {
             Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
             Err(error) => Err(self.failed("delete", file, &error)),
@@ -90,7 +97,7 @@ impl Store {
     }
 
     /// The names of the folders at the top.
-    pub(crate) async fn folders(&self) -> SqlResult<Vec<String>> {
+    pub async fn folders(&self) -> SqlResult<Vec<String>> {
         let listed = self.objects.list_with_delimiter(Some(&self.prefix)).await;
         let listed = listed.map_err(|error| self.failed("list", ".", &error))?;
         Ok(listed.common_prefixes.iter().filter_map(Path::filename).map(str::to_owned).collect())
@@ -101,11 +108,6 @@ impl Store {
         let listed = self.objects.list(Some(&self.path(folder)));
         let named = listed.map_ok(|file| (file.location.filename().unwrap_or_default().to_owned(), file.size));
         named.try_collect().await.map_err(|error| self.failed("list", folder, &error))
-    }
-
-    /// An error about the content of a file.
-    pub(crate) fn bad_file(&self, state: &'static str, file: &str, problem: &str) -> SqlError {
-        SqlError::new(state, format!("backup file \"{file}\" in \"{}\" {problem}", self.name))
     }
 
     fn failed(&self, action: &str, file: &str, error: &Error) -> SqlError {
@@ -121,7 +123,7 @@ impl Store {
     }
 
     /// A server may quote the request in its error response.
-    fn without_secrets(&self, text: String) -> String {
+    pub(crate) fn without_secrets(&self, text: String) -> String {
         self.secrets.iter().fold(text, |text, secret| text.replace(secret, "***"))
     }
 }
@@ -130,4 +132,9 @@ impl Store {
 fn summary(text: &str) -> String {
     let element = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
     element("Code").zip(element("Message")).map_or(text.to_owned(), |(code, message)| format!("{code}: {message}"))
+}
+
+/// The error never quotes the URL, which may hold secrets anywhere if it is malformed.
+pub(crate) fn invalid_url(problem: impl std::fmt::Display) -> SqlError {
+    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid URL: {problem}"))
 }

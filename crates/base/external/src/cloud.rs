@@ -1,4 +1,4 @@
-//! The URLs of destinations.
+//! The URLs of buckets in S3, Google Cloud Storage and Azure.
 //!
 //! Only the listed parameters are accepted, because others of `object_store` would open files on the node. Errors never
 //! quote the URL, which may hold secrets anywhere if it is malformed.
@@ -12,11 +12,10 @@ use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::path::Path;
 use object_store::{ObjectStore, RetryConfig};
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::SqlResult;
 use url::Url;
 
-use super::Store;
-use crate::external_dir::{ExternalDir, resolve_below};
+use crate::store::{Store, invalid_url};
 
 /// How long a failing request is retried before the job fails.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -48,76 +47,42 @@ impl Provider {
     }
 }
 
-/// False for a plain path.
-pub fn is_url(location: &str) -> bool {
-    location.starts_with("file:") || location.contains("://")
-}
-
-fn invalid(problem: impl std::fmt::Display) -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid URL: {problem}"))
-}
-
-impl Store {
-    /// The destination as a node sees it. `create` makes the folder of a `file:` URL.
-    pub fn of_url(url: &str, external_dir: Option<&ExternalDir>, create: bool) -> SqlResult<Store> {
-        if let Some(path) = url.strip_prefix("file:") {
-            return Store::of_file_url(path.strip_prefix("//").unwrap_or(path), external_dir, create);
-        }
-        let provider = match url.split_once("://") {
-            Some(("s3", _)) => Provider::S3,
-            Some(("gs", _)) => Provider::Gcs,
-            Some(("az", _)) => Provider::Azure,
-            _ => {
-                return Err(invalid("it must begin with s3://, gs://, az:// or file:")
-                    .with_hint("For a folder on the client's machine, use cairn backup or cairn restore."));
-            }
-        };
-        // Keys contain plus signs, which would be read as spaces.
-        Store::of_bucket(provider, &Url::parse(&url.replace('+', "%2B")).map_err(invalid)?)
+/// Opens a URL that begins with `s3://`, `gs://` or `az://`.
+pub(crate) fn open(url: &str) -> SqlResult<Store> {
+    let provider = match url.split_once("://") {
+        Some(("s3", _)) => Provider::S3,
+        Some(("gs", _)) => Provider::Gcs,
+        _ => Provider::Azure,
+    };
+    // Keys contain plus signs, which would be read as spaces.
+    let url = Url::parse(&url.replace('+', "%2B")).map_err(invalid_url)?;
+    let bucket = url.host_str().ok_or_else(|| invalid_url("it names no bucket"))?;
+    let has_extras = !url.username().is_empty() || url.password().is_some() || url.port().is_some();
+    if has_extras || url.fragment().is_some() || bucket.contains(['&', '=']) || url.path().contains(['&', '=']) {
+        return Err(invalid_url("its form must be scheme://bucket/path?name=value&name=value"));
     }
-
-    fn of_file_url(path: &str, external_dir: Option<&ExternalDir>, create: bool) -> SqlResult<Store> {
-        let name = format!("file:{path}");
-        match external_dir {
-            _ if path.contains('?') => Err(invalid("a file: URL takes no parameters")),
-            Some(ExternalDir::Folder(root)) => Store::of_named_folder(&resolve_below(root, path)?, name, create),
-            Some(ExternalDir::Memory(objects)) => {
-                Ok(Store { objects: objects.clone(), prefix: Path::from(path), name, secrets: Vec::new() })
-            }
-            None => Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, "this node does not accept file: URLs")
-                .with_hint("Start every node with --external-dir, on storage that they share.")),
-        }
-    }
-
-    fn of_bucket(provider: Provider, url: &Url) -> SqlResult<Store> {
-        let bucket = url.host_str().ok_or_else(|| invalid("it names no bucket"))?;
-        let has_extras = !url.username().is_empty() || url.password().is_some() || url.port().is_some();
-        if has_extras || url.fragment().is_some() || bucket.contains(['&', '=']) || url.path().contains(['&', '=']) {
-            return Err(invalid("its form must be scheme://bucket/path?name=value&name=value"));
-        }
-        let prefix = Path::from_url_path(url.path()).map_err(|_| invalid("its path is malformed"))?;
-        let mut parameters: BTreeMap<String, String> = url.query_pairs().into_owned().collect();
-        let is_implicit = check_parameters(provider, &mut parameters)?;
-        let secrets = secrets(provider, &parameters);
-        let name = format!("{}://{bucket}/{prefix}", url.scheme());
-        // The library's message may quote a malformed key.
-        let objects = connect(provider, bucket, &parameters, is_implicit)
-            .map_err(|_| invalid(format_args!("the parameters for \"{name}\" are incomplete or malformed")))?;
-        Ok(Store { objects, prefix, name, secrets })
-    }
+    let prefix = Path::from_url_path(url.path()).map_err(|_| invalid_url("its path is malformed"))?;
+    let mut parameters: BTreeMap<String, String> = url.query_pairs().into_owned().collect();
+    let is_implicit = check_parameters(provider, &mut parameters)?;
+    let secrets = secrets(provider, &parameters);
+    let name = format!("{}://{bucket}/{prefix}", url.scheme());
+    // The library's message may quote a malformed key.
+    let objects = connect(provider, bucket, &parameters, is_implicit)
+        .map_err(|_| invalid_url(format_args!("the parameters for \"{name}\" are incomplete or malformed")))?;
+    Ok(Store::new(objects, prefix, name, secrets))
 }
 
 /// Removes `auth`, and returns true if it asks for the node's own credentials.
 fn check_parameters(provider: Provider, parameters: &mut BTreeMap<String, String>) -> SqlResult<bool> {
     let is_implicit = match parameters.remove("auth").as_deref() {
         Some("implicit") => true,
-        Some(_) => return Err(invalid("the only value of auth is implicit")),
+        Some(_) => return Err(invalid_url("the only value of auth is implicit")),
         None => false,
     };
     let (public, secret) = provider.parameters();
     let known = [public, secret].concat();
     if parameters.iter().any(|(name, value)| !known.contains(&name.as_str()) || value.is_empty()) {
-        return Err(invalid("it has an unknown or empty parameter")
+        return Err(invalid_url("it has an unknown or empty parameter")
             .with_hint(format!("The parameters are auth, {}. Percent-encode their values.", known.join(", "))));
     }
     // The HTTP client panics on what cannot be a URL or a header.
@@ -131,10 +96,10 @@ fn check_parameters(provider: Provider, parameters: &mut BTreeMap<String, String
         _ => !value.bytes().all(|byte| byte.is_ascii_graphic()) || (name == "endpoint" && !is_http(value)),
     };
     if let Some((name, _)) = parameters.iter().find(|parameter| is_malformed(*parameter)) {
-        return Err(invalid(format_args!("the value of {name} is malformed")));
+        return Err(invalid_url(format_args!("the value of {name} is malformed")));
     }
     if !is_implicit && !provider.credentials().iter().any(|name| parameters.contains_key(*name)) {
-        return Err(invalid(format_args!("it has no {}", provider.credentials().join(" or ")))
+        return Err(invalid_url(format_args!("it has no {}", provider.credentials().join(" or ")))
             .with_hint("Add the credentials as parameters, or auth=implicit to use those of the nodes."));
     }
     Ok(is_implicit)
@@ -191,7 +156,7 @@ mod tests {
         let s3 = format!("s3://bucket/a/b?{LOOPBACK}&access_key_id=id&secret_access_key=SEC+RET&region=eu-west-1");
         let store = Store::of_url(&s3, None, false).unwrap();
         assert_eq!(store.name(), "s3://bucket/a/b");
-        assert!(store.secrets.contains(&"SEC+RET".to_owned()));
+        assert_eq!(store.without_secrets("SEC+RET SEC%2BRET".to_owned()), "*** ***");
         let azure = format!("az://container/a?{LOOPBACK}&account_name=me&access_key=U0VDUkVU");
         assert_eq!(Store::of_url(&azure, None, false).unwrap().name(), "az://container/a");
     }
@@ -209,9 +174,6 @@ mod tests {
             "gs://bucket/path?service_account_path=/SECRET",
             "gs://bucket/path?service_account_key=SECRET",
             "az://container/path?account_name=me",
-            "ftp://SECRET",
-            "file:SECRET",
-            "/SECRET",
         ] {
             let error = Store::of_url(url, None, false).err().unwrap_or_else(|| panic!("{url} was accepted"));
             assert!(!format!("{error:?}").contains("SECRET"), "{error:?}");
