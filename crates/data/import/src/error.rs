@@ -6,10 +6,13 @@ use thiserror::Error;
 pub enum Error {
     #[error(transparent)]
     Io(#[from] std::io::Error),
+    #[cfg(feature = "parquet")]
     #[error(transparent)]
     Parquet(#[from] parquet::errors::ParquetError),
     #[error("line {line} is not valid {encoding}; name the file's encoding, as in --encoding windows-1251")]
     Encoding { line: u64, encoding: &'static str },
+    #[error("this build lacks the feature \"{0}\"; `make build` includes it")]
+    MissingFeature(&'static str),
     /// The message says what to do.
     #[error("{0}")]
     Unreadable(String),

@@ -1,18 +1,26 @@
-//! Reads CSV, TSV and JSON Lines files as people save them, Parquet files, and the [dumps](Dump) of MySQL and SQLite, and
-//! turns their values into PostgreSQL's text forms. It also [writes](ParquetWriter) Parquet.
+//! Reads CSV, TSV and JSON Lines files as people save them, and turns their values into PostgreSQL's text forms. The feature
+//! `dumps` adds the dumps of MySQL and SQLite, and the feature `parquet` reads and writes Parquet files.
 //!
 //! A file is read twice. [`Plan::of`] finds its encoding, separator and header, and the type and spelling of each column.
 //! [`Plan::rows`] then converts the rows. Where a file can be read in two ways, the error names the flag of `cairn import`
 //! that decides.
 
+// Some of the shared code serves only the optional formats.
+#![cfg_attr(not(all(feature = "dumps", feature = "parquet")), allow(dead_code))]
+
 mod column;
+#[cfg(feature = "parquet")]
 mod columnar;
 mod date;
 mod delimited;
+mod dialect;
+#[cfg(feature = "dumps")]
 mod dump;
 mod error;
 mod json_lines;
 mod layout;
+#[cfg(not(feature = "parquet"))]
+mod no_parquet;
 mod number;
 mod plan;
 mod source;
@@ -20,9 +28,12 @@ mod source;
 mod tests;
 
 pub use column::{Column, Kind, TableColumn, identifier};
+#[cfg(feature = "parquet")]
 pub use columnar::{ExportColumn, ExportType, ParquetWriter};
 pub use date::DateOrder;
-pub use dump::{Dialect, Dump, DumpRows, DumpTable, RowShape, Step};
+pub use dialect::Dialect;
+#[cfg(feature = "dumps")]
+pub use dump::{Dump, DumpRows, DumpTable, RowShape, Step};
 pub use error::{BadRow, Error};
 pub use layout::Header;
 pub use number::DecimalMark;

@@ -5,10 +5,13 @@ use std::collections::BTreeSet;
 use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
 
 use crate::column::{Column, Evidence, Kind, Profile, TableColumn, identifier};
+#[cfg(feature = "parquet")]
 use crate::columnar::ParquetRecords;
 use crate::error::shown;
 use crate::json_lines::Keys;
 use crate::layout::{Header, Layout};
+#[cfg(not(feature = "parquet"))]
+use crate::no_parquet::ParquetRecords;
 use crate::source::Lines;
 use crate::{BadRow, Cell, Contents, DateOrder, DecimalMark, Error, Origin, Record, Source, delimited};
 

@@ -103,6 +103,7 @@ impl Drop for S3Server {
 }
 
 #[test]
+#[cfg_attr(not(feature = "cloud"), ignore = "needs the feature cloud")]
 fn the_nodes_write_to_s3_and_show_no_secret() {
     Command::new("weed").arg("--help").output().expect("this test needs SeaweedFS's `weed` on the PATH");
     let (server, source, target) = (S3Server::start(), Operator::new(), Operator::new());

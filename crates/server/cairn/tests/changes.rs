@@ -77,6 +77,7 @@ fn a_webhook_gets_a_refused_batch_again_and_its_secrets_are_not_listed() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "kafka"), ignore = "needs the feature kafka")]
 fn kafka_gets_the_changes_of_a_key_in_one_partition() {
     let mut kcat = Command::new("kcat");
     kcat.args(["-P", "-t", "unused", "-b", "127.0.0.1:1", "-X", "test.mock.num.brokers=1"]);

@@ -3,6 +3,7 @@
 use crate::process::operator::{Operator, commands_of};
 
 #[test]
+#[cfg_attr(not(all(feature = "dumps", feature = "parquet")), ignore = "needs the features dumps and parquet")]
 fn the_commands_of_the_manual_work() {
     let operator = Operator::new();
     operator.prints(&commands_of(include_str!("../../../../docs/guide/import.md")), "guest,sum\nÅse,2501.50\n");
@@ -24,6 +25,7 @@ fn a_row_that_the_table_refuses_is_named_and_nothing_is_loaded() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "parquet"), ignore = "needs the feature parquet")]
 fn exported_values_are_imported_unchanged() {
     let operator = Operator::new();
     let setup = r#"cairn sql <<'END'
@@ -43,6 +45,7 @@ END"#;
 }
 
 #[test]
+#[cfg_attr(not(feature = "dumps"), ignore = "needs the feature dumps")]
 fn a_dump_of_sqlite_keeps_its_values_and_names_what_is_left_out() {
     let operator = Operator::new();
     let import = r"sqlite3 a.db <<'END'

@@ -10,8 +10,8 @@ use sqlparser::dialect::{MySqlDialect, SQLiteDialect};
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Token, Tokenizer};
 
-use super::Dialect;
 use super::types::DeclaredType;
+use crate::Dialect;
 
 const CONSTRAINT_WORDS: [&str; 5] = ["constraint", "primary", "unique", "foreign", "check"];
 /// These are ordinary names in SQLite.

@@ -4,10 +4,9 @@ use sqlparser::ast::{
     BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, InTarget, UnaryOperator, Value,
 };
 
-use super::Dialect;
 use super::definition::last_name;
 use super::insert::{Literal, bits};
-use crate::unhex;
+use crate::{Dialect, unhex};
 
 pub fn quote_name(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))

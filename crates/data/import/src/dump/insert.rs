@@ -2,10 +2,9 @@
 
 use std::ops::Range;
 
-use super::Dialect;
 use super::statements::Statement;
 use crate::error::shown;
-use crate::{Error, unhex};
+use crate::{Dialect, Error, unhex};
 
 /// SQLite nests `replace` twice, for the two line breaks.
 const CALL_DEPTH_MAX: u32 = 8;

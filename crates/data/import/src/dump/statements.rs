@@ -2,8 +2,7 @@
 
 use std::io::BufRead;
 
-use super::Dialect;
-use crate::Error;
+use crate::{Dialect, Error};
 
 /// MySQL's own limit on a statement.
 const STATEMENT_BYTES_MAX: usize = 1 << 30;

@@ -9,9 +9,9 @@ use super::insert::{Insert, InsertedRow, Literal};
 use super::statements::Statement;
 use super::table::{DumpTable, Step};
 use super::types::Contents;
-use super::{Dialect, Dump, database_of, is_system_database, is_system_table};
-use crate::Error;
+use super::{Dump, database_of, is_system_database, is_system_table};
 use crate::error::shown;
+use crate::{Dialect, Error};
 
 /// The kinds of objects whose code is in the other system's language.
 const PROGRAMS: [&str; 5] = ["VIEW", "TRIGGER", "PROCEDURE", "FUNCTION", "EVENT"];

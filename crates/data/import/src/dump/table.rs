@@ -3,12 +3,11 @@
 use encoding_rs::UTF_8;
 use sqlparser::ast::{Expr, ForeignKeyConstraint, Ident, IndexColumn, OrderBySort};
 
-use super::Dialect;
 use super::definition::{ColumnDefinition, Rule, TableDefinition, key_column, last_name};
 use super::expression::{constant, quote_name, quote_text, translate};
 use super::insert::Literal;
 use super::types::{ColumnType, Contents, Form};
-use crate::{Kind, TableColumn};
+use crate::{Dialect, Kind, TableColumn};
 
 pub struct DumpTable {
     pub name: String,

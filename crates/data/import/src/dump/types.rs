@@ -4,11 +4,10 @@
 
 use encoding_rs::Encoding;
 
-use super::Dialect;
 use super::insert::Literal;
 use crate::date::{self, Precision};
 use crate::error::shown;
-use crate::hex;
+use crate::{Dialect, hex};
 
 #[derive(Clone, Debug, Default)]
 pub struct DeclaredType {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use futures::TryStreamExt;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
-use super::{counted, parquet, quoted_name};
+use super::{counted, quoted_name};
 use crate::connect::{self, Target};
 use crate::verb::Failure;
 
@@ -94,7 +94,10 @@ async fn write_rows(client: &Client, query: &str, format: Format, out: impl Writ
     let output = if format == Format::Jsonl { "row_to_json(exported.*)" } else { "*" };
     let query = format!("SELECT {output} FROM ({query}\n) AS exported");
     if format == Format::Parquet {
-        return parquet::write(client, &query, BufWriter::new(out)).await;
+        #[cfg(feature = "parquet")]
+        return super::parquet::write(client, &query, BufWriter::new(out)).await;
+        #[cfg(not(feature = "parquet"))]
+        return Err(import::Error::MissingFeature("parquet").into());
     }
     let mut messages = std::pin::pin!(client.simple_query_raw(&query).await.map_err(describe)?);
     let (mut out, separator, mut count) = (BufWriter::new(out), if format == Format::Tsv { '\t' } else { ',' }, 0);

@@ -4,12 +4,12 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use import::{Contents, DateOrder, DecimalMark, Dialect, Dump, Header, Options, Plan, Source, identifier};
+use import::{Contents, DateOrder, DecimalMark, Dialect, Header, Options, Plan, Source, identifier};
 use tempfile::NamedTempFile;
 use tokio_postgres::Client;
 
 use super::load::Loader;
-use super::{counted, dump, quoted_name, table, unreadable};
+use super::{counted, quoted_name, table, unreadable};
 use crate::connect::{self, Target};
 use crate::verb::Failure;
 
@@ -135,6 +135,9 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let contents = arguments.contents(&source).map_err(|error| arguments.unreadable(error))?;
     arguments.check_flags(contents)?;
     connect::with_client(&arguments.target, async |client| match contents {
+        #[cfg(not(feature = "dumps"))]
+        Contents::Dump(_) => Err(arguments.unreadable(import::Error::MissingFeature("dumps"))),
+        #[cfg(feature = "dumps")]
         Contents::Dump(dialect) => import_dump(client, &arguments, &source, dialect).await,
         Contents::Text | Contents::Parquet => import_table(client, &arguments, &source).await,
     })
@@ -163,10 +166,11 @@ async fn import_table(client: &Client, arguments: &Arguments, source: &Source) -
     Ok(())
 }
 
+#[cfg(feature = "dumps")]
 async fn import_dump(client: &Client, arguments: &Arguments, source: &Source, dialect: Dialect) -> Result<(), Failure> {
-    let dump = Dump::of(source, dialect, &arguments.options()).map_err(|error| arguments.unreadable(error))?;
+    let dump = import::Dump::of(source, dialect, &arguments.options()).map_err(|error| arguments.unreadable(error))?;
     let (tables, mut loader) = (dump.tables.len() as u64, begin(client, arguments, source).await?);
-    let notes = dump::load(client, dump, &mut loader).await?;
+    let notes = super::dump::load(client, dump, &mut loader).await?;
     let loaded = commit(client, loader, &notes).await?;
     println!("imported {} into {}", counted(loaded, "row"), counted(tables, "table"));
     Ok(())

@@ -1,10 +1,12 @@
 //! `cairn import` and `cairn export`: tables from and to files on this machine.
 
 mod bad_rows;
+#[cfg(feature = "dumps")]
 mod dump;
 mod export;
 mod import;
 mod load;
+#[cfg(feature = "parquet")]
 mod parquet;
 mod table;
 

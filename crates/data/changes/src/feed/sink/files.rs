@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use external::Store;
 use sqlstate::SqlResult;
 
-use super::{Message, Sink};
+use super::message::{Message, Sink};
 use crate::service::Service;
 
 pub(super) struct Files {

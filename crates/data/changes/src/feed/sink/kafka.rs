@@ -15,7 +15,8 @@ use rskafka::record::Record;
 use rustls::ClientConfig;
 use sqlstate::SqlResult;
 
-use super::{Destination, Feed, Message, Sink, failed, invalid};
+use super::message::{Message, Sink, failed, invalid};
+use crate::feed::definition::{Destination, Feed};
 use crate::service::Service;
 
 /// How long the client retries a request by itself.

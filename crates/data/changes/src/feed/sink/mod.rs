@@ -1,18 +1,19 @@
 //! The destinations of change feeds.
 
 mod files;
+#[cfg(feature = "kafka")]
 mod kafka;
+mod message;
 mod webhook;
 
-use std::fmt::Display;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+pub(super) use self::message::{Message, Sink};
+use self::message::{failed, invalid};
 use rustls::ClientConfig;
 use security::{ClientTls, Verification};
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::SqlResult;
 
 use super::definition::{Destination, Feed};
 use crate::service::Service;
@@ -21,34 +22,6 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The files of trusted CAs on Debian's and on Red Hat's families.
 const SYSTEM_CAS: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
-
-/// The key and the value are JSON texts of one line.
-pub(super) struct Message {
-    /// `None` if it concerns all topics.
-    pub topic: Option<Arc<str>>,
-    /// `None` if it concerns all rows.
-    pub key: Option<String>,
-    pub value: String,
-    pub is_delete: bool,
-}
-
-impl Message {
-    /// The form for sinks without topics and keys of their own.
-    fn to_json(&self) -> String {
-        let (topic, key) = (serde_json::Value::from(self.topic.as_deref()), self.key.as_deref().unwrap_or("null"));
-        format!(r#"{{"topic":{topic},"key":{key},"value":{}}}"#, self.value)
-    }
-}
-
-#[async_trait]
-pub(super) trait Sink: Send + Sync {
-    /// The destination without its secrets.
-    fn name(&self) -> &str;
-
-    /// Returns once all messages are durable, in order for each key. After a failure it gets the same batch again.
-    /// An empty batch only tests the connection, if the sink keeps one.
-    async fn send(&mut self, batch: &[Message]) -> SqlResult<()>;
-}
 
 /// `run` names this run of the feed, and sorts after the names of earlier ones.
 pub(super) fn open(service: &Service, feed: &Feed, run: &str) -> SqlResult<Box<dyn Sink>> {
@@ -66,6 +39,9 @@ pub(super) fn open(service: &Service, feed: &Feed, run: &str) -> SqlResult<Box<d
     }
     let tls = || matches!(scheme, "https" | "kafkas").then(|| verification(service, to)).transpose();
     Ok(match scheme {
+        #[cfg(not(feature = "kafka"))]
+        "kafka" | "kafkas" => return Err(sqlstate::SqlError::missing_feature("kafka")),
+        #[cfg(feature = "kafka")]
         "kafka" | "kafkas" => Box::new(kafka::Kafka::new(service, feed, tls()?.as_ref().map(tls_config).transpose()?)?),
         "http" | "https" => Box::new(webhook::Webhook::new(to, tls_config(&tls()?.unwrap_or(Verification::None))?)?),
         "file" | "s3" | "gs" | "az" => Box::new(files::Files::new(service, &to.url, run)?),
@@ -98,12 +74,4 @@ fn tls_config(verification: &Verification) -> SqlResult<ClientConfig> {
     let mut config = ClientTls::new(verification, None, &[]).map_err(invalid)?.config().clone();
     config.alpn_protocols.clear();
     Ok(config)
-}
-
-fn invalid(problem: impl Display) -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid destination of a change feed: {problem}"))
-}
-
-fn failed(name: &str, problem: impl Display) -> SqlError {
-    SqlError::new(sqlstate::IO_ERROR, format!("could not deliver to {name}: {problem}"))
 }

@@ -7,7 +7,8 @@ use rustls::ClientConfig;
 use sqlstate::SqlResult;
 use url::Url;
 
-use super::{Destination, Message, Sink, failed, invalid};
+use super::message::{Message, Sink, failed, invalid};
+use crate::feed::definition::Destination;
 
 pub(super) struct Webhook {
     client: reqwest::Client,

@@ -1,0 +1,31 @@
+//! The stand-in for the Parquet reader while the feature `parquet` is off. It cannot be opened.
+
+use crate::{Error, Kind, Record, Source};
+
+pub(crate) enum ParquetRecords {}
+
+impl ParquetRecords {
+    pub fn open(_: &Source) -> Result<ParquetRecords, Error> {
+        Err(Error::MissingFeature("parquet"))
+    }
+
+    pub fn names(&self) -> Vec<String> {
+        match *self {}
+    }
+
+    pub fn types(&self) -> Vec<(Kind, String)> {
+        match *self {}
+    }
+
+    pub fn next_record(&mut self) -> Result<Option<Record>, Error> {
+        match *self {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_parquet_file_is_refused_with_the_name_of_the_feature() {
+        assert!(crate::tests::read(b"PAR1\x15\0").contains("lacks the feature \"parquet\""));
+    }
+}
