@@ -16,6 +16,7 @@ pub mod keyword;
 mod lexer;
 mod normalize;
 pub mod plpgsql;
+mod position;
 mod redact;
 #[cfg(test)]
 mod tests;
@@ -25,12 +26,11 @@ use std::ops::Range;
 use self::ast::{At, Expr, Statement, TypeName};
 pub use self::error::{SyntaxError, SyntaxFailure, SyntaxResult};
 pub use self::fingerprint::{Fingerprint, Literal, LiteralKind, fingerprint};
+pub use self::grammar::DEPTH_MAX;
 use self::grammar::Parser;
 pub use self::normalize::{normalize, statement_id};
+pub use self::position::position;
 pub use self::redact::{is_sensitive, redact};
-
-/// How high a syntax tree may be, counted in nested expressions and queries.
-pub const DEPTH_MAX: u32 = 1000;
 
 /// One statement of a source text.
 #[derive(Clone, Debug)]
@@ -70,12 +70,4 @@ pub fn parse_type(source: &str) -> SyntaxResult<TypeName> {
 pub fn standard_body_statements(body: &str) -> SyntaxResult<Vec<String>> {
     let tokens = lexer::tokens(body)?;
     Parser::new(body, &tokens).standard_body()
-}
-
-/// The 1-based character that PostgreSQL's errors count in, for a byte offset.
-pub fn position(source: &str, at: At) -> u32 {
-    let end = (at as usize).min(source.len());
-    let bytes = &source.as_bytes()[..end];
-    // Characters begin with every byte that is no continuation byte.
-    bytes.iter().filter(|&&byte| byte & 0xc0 != 0x80).count() as u32 + 1
 }

@@ -15,16 +15,16 @@ use super::search_cycle::term_is_no_select;
 use super::stage::new_field;
 use crate::plan::{Apply, ApplyKind, Cte, Field, JoinKind, Node, Plan, SetKind};
 use sqlstate::SqlResult;
-use syntax::ast::{self, QueryBody, Statement};
+use syntax::ast::{self, PreparableStatement, QueryBody};
 
 /// A CTE that is in scope.
 pub(super) struct CteInScope {
     name: String,
     id: usize,
-    state: State,
+    state: CteState,
 }
 
-enum State {
+enum CteState {
     /// A CTE of WITH RECURSIVE that has not been bound yet.
     Unbound(Rc<RecursiveWith>),
     /// A part of it is being bound in which it cannot refer to itself.
@@ -81,7 +81,7 @@ impl Binder<'_> {
         self.nesting -= 1;
         let mut ctes = Vec::new();
         for CteInScope { name, id, state } in self.ctes.drain(outside..) {
-            if let State::Bound { plan, order, .. } = state {
+            if let CteState::Bound { plan, order, .. } = state {
                 let mut written = with.iter().flat_map(|with| &with.ctes);
                 let materialized = written.any(|cte| cte.name.text == name && cte.materialized == Some(true));
                 ctes.push((order, Cte { id, name, plan: *plan, materialized }));
@@ -98,14 +98,14 @@ impl Binder<'_> {
                 return Err(self.error_at(cte.name.at, sqlstate::DUPLICATE_ALIAS, message));
             }
 
-            if matches!(cte.statement, Statement::Merge(_)) {
+            if matches!(cte.statement, PreparableStatement::Merge(_)) {
                 return Err(self.error_at(
                     cte.name.at,
                     sqlstate::FEATURE_NOT_SUPPORTED,
                     "MERGE not supported in WITH query",
                 ));
             }
-            if self.nesting > 1 && !matches!(cte.statement, Statement::Query(_)) {
+            if self.nesting > 1 && !matches!(cte.statement, PreparableStatement::Query(_)) {
                 let message = "WITH clause containing a data-modifying statement must be at the top level";
                 return Err(self.error_at(cte.name.at, sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
@@ -116,21 +116,31 @@ impl Binder<'_> {
     fn plain_with(&mut self, with: &ast::With) -> SqlResult<()> {
         for cte in &with.ctes {
             let id = self.new_cte();
-            let plan = self.statement(&cte.statement)?;
+            let plan = self.cte_statement(cte)?;
             let state = self.bound_state(cte, plan)?;
             self.ctes.push(CteInScope { name: cte.name.text.clone(), id, state });
         }
         Ok(())
     }
 
-    fn bound_state(&mut self, cte: &ast::Cte, mut plan: Plan) -> SqlResult<State> {
+    fn cte_statement(&mut self, cte: &ast::Cte) -> SqlResult<Plan> {
+        match &cte.statement {
+            PreparableStatement::Query(query) => self.query(query),
+            PreparableStatement::Insert(insert) => self.insert(insert),
+            PreparableStatement::Update(update) => self.update(update),
+            PreparableStatement::Delete(delete) => self.delete(delete),
+            PreparableStatement::Merge(merge) => self.merge(merge),
+        }
+    }
+
+    fn bound_state(&mut self, cte: &ast::Cte, mut plan: Plan) -> SqlResult<CteState> {
         self.rename(&mut plan.fields, cte)?;
         if has_traversal(cte) && !is_recursion(&plan) {
             return Err(self.error_at(cte.name.at, sqlstate::SYNTAX_ERROR, "WITH query is not recursive"));
         }
-        let returns_rows = matches!(cte.statement, Statement::Query(_)) || plan.width() > 0;
+        let returns_rows = matches!(cte.statement, PreparableStatement::Query(_)) || plan.width() > 0;
         self.finished_ctes += 1;
-        Ok(State::Bound { plan: Box::new(plan), order: self.finished_ctes - 1, returns_rows })
+        Ok(CteState::Bound { plan: Box::new(plan), order: self.finished_ctes - 1, returns_rows })
     }
 
     /// Applies a CTE's column name list.
@@ -155,31 +165,31 @@ impl Binder<'_> {
         self.bind_if_unbound(position)?;
         let CteInScope { id, state, .. } = &mut self.ctes[position];
         let (code, message) = match state {
-            State::Bound { plan, returns_rows: true, .. } => {
+            CteState::Bound { plan, returns_rows: true, .. } => {
                 return Ok(Some(Plan::new(Node::CteScan { id: *id }, plan.fields.clone())));
             }
-            State::RecursiveTerm { fields, references, .. } => {
+            CteState::RecursiveTerm { fields, references, .. } => {
                 references.push(name.at);
                 return Ok(Some(Plan::new(Node::WorkingTable { id: *id }, fields.clone())));
             }
-            State::Bound { .. } => {
+            CteState::Bound { .. } => {
                 (sqlstate::FEATURE_NOT_SUPPORTED, format!("WITH query \"{name}\" does not have a RETURNING clause"))
             }
-            State::Unbound(_) | State::Waiting => {
+            CteState::Unbound(_) | CteState::Waiting => {
                 (sqlstate::FEATURE_NOT_SUPPORTED, "mutual recursion between WITH items is not implemented".to_owned())
             }
-            State::Binding(Part::Modification) => (
+            CteState::Binding(Part::Modification) => (
                 sqlstate::INVALID_RECURSION,
                 format!("recursive query \"{name}\" must not contain data-modifying statements"),
             ),
-            State::Binding(Part::NoUnion) => {
+            CteState::Binding(Part::NoUnion) => {
                 let form = "non-recursive-term UNION [ALL] recursive-term";
                 (sqlstate::INVALID_RECURSION, format!("recursive query \"{name}\" does not have the form {form}"))
             }
-            State::Binding(Part::NonRecursiveTerm) => {
+            CteState::Binding(Part::NonRecursiveTerm) => {
                 (sqlstate::INVALID_RECURSION, misplaced(name, "within its non-recursive term"))
             }
-            State::Binding(Part::Subquery) => (sqlstate::INVALID_RECURSION, misplaced(name, "within a subquery")),
+            CteState::Binding(Part::Subquery) => (sqlstate::INVALID_RECURSION, misplaced(name, "within a subquery")),
         };
         Err(self.error_at(name.at, code, message))
     }
@@ -187,7 +197,7 @@ impl Binder<'_> {
     /// The ids and plans of the CTEs in scope that have been bound.
     pub(super) fn bound_ctes(&self) -> impl Iterator<Item = (usize, &Plan)> {
         self.ctes.iter().filter_map(|cte| match &cte.state {
-            State::Bound { plan, .. } => Some((cte.id, &**plan)),
+            CteState::Bound { plan, .. } => Some((cte.id, &**plan)),
             _ => None,
         })
     }
@@ -195,7 +205,7 @@ impl Binder<'_> {
     /// The number of trailing columns of the CTE `name` that `*` leaves out.
     pub(super) fn unexpanded_columns(&self, name: &ast::Name) -> usize {
         match self.ctes.iter().rfind(|cte| cte.name == name.text) {
-            Some(CteInScope { state: State::RecursiveTerm { added, .. }, .. }) => *added,
+            Some(CteInScope { state: CteState::RecursiveTerm { added, .. }, .. }) => *added,
             _ => 0,
         }
     }
@@ -205,21 +215,21 @@ impl Binder<'_> {
         let clause = Rc::new(RecursiveWith { ctes: with.ctes.clone(), first, levels: self.levels.len() });
         for cte in &with.ctes {
             let id = self.new_cte();
-            self.ctes.push(CteInScope { name: cte.name.text.clone(), id, state: State::Unbound(clause.clone()) });
+            self.ctes.push(CteInScope { name: cte.name.text.clone(), id, state: CteState::Unbound(clause.clone()) });
         }
         (first..self.ctes.len()).try_for_each(|position| self.bind_if_unbound(position))
     }
 
     /// Binds a CTE of WITH RECURSIVE in the scope of its clause, whatever is being bound at the moment.
     fn bind_if_unbound(&mut self, position: usize) -> SqlResult<()> {
-        let State::Unbound(clause) = &self.ctes[position].state else { return Ok(()) };
+        let CteState::Unbound(clause) = &self.ctes[position].state else { return Ok(()) };
         let clause = clause.clone();
         let inner_ctes = self.ctes.split_off(clause.first + clause.ctes.len());
         let inner_levels = self.levels.split_off(clause.levels);
         let is_active =
-            |other: &usize| matches!(self.ctes[*other].state, State::Binding(_) | State::RecursiveTerm { .. });
+            |other: &usize| matches!(self.ctes[*other].state, CteState::Binding(_) | CteState::RecursiveTerm { .. });
         let active = (clause.first..self.ctes.len()).find(is_active);
-        let waiting = active.map(|other| (other, self.set_state(other, State::Waiting)));
+        let waiting = active.map(|other| (other, self.set_state(other, CteState::Waiting)));
         let cte = &clause.ctes[position - clause.first];
         let state = stacker::maybe_grow(128 << 10, 2 << 20, || self.recursive_cte(position, cte))
             .and_then(|plan| self.bound_state(cte, plan));
@@ -235,26 +245,26 @@ impl Binder<'_> {
     }
 
     /// Returns the previous state.
-    fn set_state(&mut self, position: usize, state: State) -> State {
+    fn set_state(&mut self, position: usize, state: CteState) -> CteState {
         std::mem::replace(&mut self.ctes[position].state, state)
     }
 
     fn recursive_cte(&mut self, position: usize, cte: &ast::Cte) -> SqlResult<Plan> {
-        let Statement::Query(query) = &cte.statement else {
-            self.set_state(position, State::Binding(Part::Modification));
-            return self.statement(&cte.statement);
+        let PreparableStatement::Query(query) = &cte.statement else {
+            self.set_state(position, CteState::Binding(Part::Modification));
+            return self.cte_statement(cte);
         };
         let QueryBody::SetOperation { kind: SetKind::Union, all, left, right, at } = &query.body else {
-            self.set_state(position, State::Binding(Part::NoUnion));
+            self.set_state(position, CteState::Binding(Part::NoUnion));
             return self.query(query);
         };
-        self.set_state(position, State::Binding(Part::Subquery));
+        self.set_state(position, CteState::Binding(Part::Subquery));
         let union = Union { query, all: *all, left, right, at: *at };
         self.in_with(query.with.as_ref(), |binder| binder.recursive_union(position, cte, &union))
     }
 
     fn recursive_union(&mut self, position: usize, cte: &ast::Cte, union: &Union<'_>) -> SqlResult<Plan> {
-        self.set_state(position, State::Binding(Part::NonRecursiveTerm));
+        self.set_state(position, CteState::Binding(Part::NonRecursiveTerm));
         let base = self.open_query(union.left)?;
         let mut fields = base.fields.clone();
         self.rename(&mut fields, cte)?;
@@ -271,10 +281,10 @@ impl Binder<'_> {
             fields.extend(traversal.fields.iter().cloned());
         }
         let added = fields.len() - base.width();
-        self.set_state(position, State::RecursiveTerm { fields, added, references: Vec::new() });
+        self.set_state(position, CteState::RecursiveTerm { fields, added, references: Vec::new() });
         let step = self.open_query(&right)?;
-        let (fields, references) = match self.set_state(position, State::Binding(Part::Subquery)) {
-            State::RecursiveTerm { fields, references, .. } if !references.is_empty() => (fields, references),
+        let (fields, references) = match self.set_state(position, CteState::Binding(Part::Subquery)) {
+            CteState::RecursiveTerm { fields, references, .. } if !references.is_empty() => (fields, references),
             _ => {
                 let plan = self.set_operation(SetKind::Union, union.all, (base, step), union.right, union.at)?;
                 return self.sorted_and_limited(plan, union.query);

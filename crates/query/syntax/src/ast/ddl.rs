@@ -78,24 +78,6 @@ pub struct CreateSequence {
 }
 
 #[derive(Clone, Debug)]
-pub enum SequenceOption {
-    As(TypeName),
-    Increment(i64),
-    /// `None`: NO MINVALUE.
-    MinValue(Option<i64>),
-    MaxValue(Option<i64>),
-    Start(i64),
-    /// `None`: RESTART without a value.
-    Restart(Option<i64>),
-    Cache(i64),
-    Cycle(bool),
-    /// `None`: OWNED BY NONE. Else table and column.
-    OwnedBy(Option<(ObjectName, Name)>),
-    SequenceName(ObjectName),
-    Logged(bool),
-}
-
-#[derive(Clone, Debug)]
 pub struct CreateSchema {
     pub name: Option<Name>,
     pub if_not_exists: bool,

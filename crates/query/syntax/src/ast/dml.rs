@@ -2,6 +2,16 @@
 
 use super::{At, Expr, Name, ObjectName, OrderItem, Query, Subscript, TableRef, Target, With};
 
+/// A query, or a statement that changes rows: `PreparableStmt` in PostgreSQL's grammar. Only these can be part of a query.
+#[derive(Clone, Debug)]
+pub enum PreparableStatement {
+    Query(Box<Query>),
+    Insert(Box<Insert>),
+    Update(Box<Update>),
+    Delete(Box<Delete>),
+    Merge(Box<Merge>),
+}
+
 #[derive(Clone, Debug)]
 pub struct Insert {
     pub with: Option<With>,

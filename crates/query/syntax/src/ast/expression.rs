@@ -1,6 +1,6 @@
 //! Scalar expressions.
 
-use super::{At, Name, OperatorName, OrderItem, Subquery, TypeName};
+use super::{At, Name, OperatorName, OrderItem, Subquery};
 
 #[derive(Clone, Debug)]
 pub struct Expr {
@@ -292,4 +292,36 @@ pub enum FrameExclude {
     CurrentRow,
     Group,
     Ties,
+}
+
+/// A type as written: `numeric(10, 2)`, `text[]`, `pg_catalog.int4`, `interval day to second(3)`.
+#[derive(Clone, Debug)]
+pub struct TypeName {
+    /// SQL's spellings are already PostgreSQL's names in `pg_catalog` (`integer` → `pg_catalog.int4`).
+    pub names: Vec<Name>,
+    /// Modifiers as written; for `interval` the field mask and precision, as PostgreSQL has them.
+    pub modifiers: Vec<Expr>,
+    pub dimensions: u32,
+    pub setof: bool,
+    /// `table.column%TYPE`.
+    pub of_column: bool,
+    pub at: At,
+}
+
+impl TypeName {
+    pub fn named(at: At, names: Vec<Name>) -> TypeName {
+        TypeName { names, modifiers: Vec::new(), dimensions: 0, setof: false, of_column: false, at }
+    }
+
+    /// The type `pg_catalog.name`.
+    pub fn builtin(name: &str, at: At) -> TypeName {
+        TypeName::named(at, vec![Name::new("pg_catalog", at), Name::new(name, at)])
+    }
+}
+
+/// An expression together with its source text.
+#[derive(Clone, Debug)]
+pub struct SourceExpr {
+    pub expr: Expr,
+    pub text: String,
 }

@@ -86,3 +86,10 @@ impl ObjectReference {
         ObjectReference { kind, name, member: None, signature: None }
     }
 }
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum DropBehavior {
+    #[default]
+    Restrict,
+    Cascade,
+}

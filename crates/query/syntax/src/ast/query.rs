@@ -1,6 +1,6 @@
 //! Queries: SELECT, VALUES, set operations, FROM.
 
-use super::{At, ColumnDefinition, Expr, Name, ObjectName, OperatorName, SourceExpr, Statement, WindowSpec};
+use super::{At, ColumnDefinition, Expr, Name, ObjectName, OperatorName, PreparableStatement, SourceExpr, WindowSpec};
 
 #[derive(Clone, Debug)]
 pub struct Query {
@@ -71,8 +71,7 @@ pub struct Cte {
     pub name: Name,
     pub columns: Vec<Name>,
     pub materialized: Option<bool>,
-    /// A query, or a statement that changes rows.
-    pub statement: Statement,
+    pub statement: PreparableStatement,
     pub search: Option<Search>,
     pub cycle: Option<Box<Cycle>>,
 }
@@ -83,7 +82,7 @@ pub struct Select {
     pub targets: Vec<Target>,
     /// `SELECT … INTO`.
     pub into: Option<ObjectName>,
-    pub into_persistence: super::Persistence,
+    pub into_persistence: Persistence,
     pub from: Vec<TableRef>,
     /// `AS OF SYSTEM TIME …`: as in CockroachDB, it applies to the whole statement.
     pub system_time: Option<SourceExpr>,
@@ -266,4 +265,20 @@ pub struct TableSample {
     pub args: Vec<Expr>,
     pub seed: Option<Expr>,
     pub at: At,
+}
+
+/// A query together with its source text.
+#[derive(Clone, Debug)]
+pub struct SourceQuery {
+    pub query: Query,
+    pub text: String,
+}
+
+/// How long the rows of a new relation last, also of one that `SELECT … INTO` creates.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Persistence {
+    #[default]
+    Permanent,
+    Temporary,
+    Unlogged,
 }

@@ -1,14 +1,6 @@
-//! CREATE TABLE, with its columns and constraints.
+//! CREATE TABLE, with its table constraints.
 
 use super::*;
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Persistence {
-    #[default]
-    Permanent,
-    Temporary,
-    Unlogged,
-}
 
 #[derive(Clone, Debug)]
 pub struct CreateTable {
@@ -51,64 +43,6 @@ pub enum TableElement {
 pub struct LikeOption {
     pub including: bool,
     pub property: String,
-}
-
-#[derive(Clone, Debug)]
-pub struct ColumnDefinition {
-    pub name: Name,
-    pub ty: TypeName,
-    pub compression: Option<Name>,
-    pub collation: Option<Vec<Name>>,
-    pub constraints: Vec<ColumnConstraint>,
-}
-
-#[derive(Clone, Debug)]
-pub struct ColumnConstraint {
-    pub name: Option<Name>,
-    pub kind: ColumnConstraintKind,
-    /// `USING INDEX TABLESPACE`
-    pub tablespace: Option<Name>,
-    pub deferral: Deferral,
-    pub at: At,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Deferral {
-    pub deferrable: bool,
-    pub initially_deferred: bool,
-}
-
-#[derive(Clone, Debug)]
-pub enum ColumnConstraintKind {
-    NotNull,
-    Null,
-    Default(SourceExpr),
-    GeneratedStored(SourceExpr),
-    Identity { always: bool, options: Vec<SequenceOption> },
-    Check { condition: SourceExpr, no_inherit: bool },
-    PrimaryKey { options: Vec<Setting> },
-    Unique { nulls_not_distinct: bool, options: Vec<Setting> },
-    References(References),
-}
-
-#[derive(Clone, Debug)]
-pub struct References {
-    pub table: ObjectName,
-    pub columns: Vec<Name>,
-    pub match_full: bool,
-    pub on_delete: ReferentialAction,
-    /// The column list of `ON DELETE SET NULL (…)` or `SET DEFAULT (…)`.
-    pub delete_set_columns: Vec<Name>,
-    pub on_update: ReferentialAction,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReferentialAction {
-    NoAction,
-    Restrict,
-    Cascade,
-    SetNull,
-    SetDefault,
 }
 
 #[derive(Clone, Debug)]

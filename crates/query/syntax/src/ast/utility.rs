@@ -1,7 +1,8 @@
 //! Transaction control, settings, cursors, COPY, EXPLAIN and maintenance.
 
 use super::{
-    At, Expr, Name, ObjectName, ObjectReference, Query, Setting, SettingValue, SourceExpr, Statement, TypeName,
+    At, Expr, Name, ObjectName, ObjectReference, Query, SetVariable, Setting, SettingValue, SourceExpr, Statement,
+    TypeName,
 };
 
 #[derive(Clone, Debug)]
@@ -134,16 +135,6 @@ impl IsolationLevel {
             IsolationLevel::Serializable => "serializable",
         }
     }
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub struct SetVariable {
-    pub local: bool,
-    /// Lower case, dots included; `SET TIME ZONE`, `SET NAMES`, … already have their variable's name.
-    /// Of RESET: `None` in `value`; RESET ALL has the name `all`.
-    pub name: String,
-    /// `None`: DEFAULT.
-    pub value: Option<Vec<SettingValue>>,
 }
 
 #[derive(Clone, Debug)]

@@ -29,7 +29,7 @@ impl Parser<'_> {
             None
         };
         self.expect(TokenKind::LeftParen)?;
-        let statement = self.nested(Self::preparable)?;
+        let statement = self.nested(Self::preparable_statement)?;
         self.expect(TokenKind::RightParen)?;
         let search = if self.is(Kw::Search) { Some(self.search_clause()?) } else { None };
         let cycle = if self.is(Kw::Cycle) { Some(Box::new(self.cycle_clause()?)) } else { None };

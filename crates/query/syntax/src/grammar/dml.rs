@@ -9,16 +9,20 @@ use crate::lexer::TokenKind;
 impl Parser<'_> {
     /// `PreparableStmt`: a query or a statement that changes rows.
     pub(crate) fn preparable(&mut self) -> SyntaxResult<Statement> {
+        self.preparable_statement().map(Statement::from)
+    }
+
+    pub(crate) fn preparable_statement(&mut self) -> SyntaxResult<PreparableStatement> {
         let at = self.at();
         let with = self.with_clause()?;
         match self.peek() {
-            TokenKind::Keyword(Kw::Insert) => Ok(Statement::Insert(Box::new(self.insert(with)?))),
-            TokenKind::Keyword(Kw::Update) => Ok(Statement::Update(Box::new(self.update(with)?))),
-            TokenKind::Keyword(Kw::Delete) => Ok(Statement::Delete(Box::new(self.delete(with)?))),
-            TokenKind::Keyword(Kw::Merge) => Ok(Statement::Merge(Box::new(self.merge(with)?))),
+            TokenKind::Keyword(Kw::Insert) => Ok(PreparableStatement::Insert(Box::new(self.insert(with)?))),
+            TokenKind::Keyword(Kw::Update) => Ok(PreparableStatement::Update(Box::new(self.update(with)?))),
+            TokenKind::Keyword(Kw::Delete) => Ok(PreparableStatement::Delete(Box::new(self.delete(with)?))),
+            TokenKind::Keyword(Kw::Merge) => Ok(PreparableStatement::Merge(Box::new(self.merge(with)?))),
             _ => {
                 let query = self.nested(|parser| parser.query_after_with(with, at))?;
-                Ok(Statement::Query(Box::new(query)))
+                Ok(PreparableStatement::Query(Box::new(query)))
             }
         }
     }

@@ -24,11 +24,13 @@ mod window;
 
 use std::hash::{DefaultHasher, Hasher};
 
-use crate::DEPTH_MAX;
 use crate::ast::*;
 use crate::keyword::Kw;
 use crate::lexer::{Token, TokenKind, syntax_error};
 use crate::{SyntaxError, SyntaxResult};
+
+/// How high a syntax tree may be, counted in nested expressions and queries.
+pub const DEPTH_MAX: u32 = 1000;
 
 pub struct Parser<'a> {
     pub(crate) source: &'a str,

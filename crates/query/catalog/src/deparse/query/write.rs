@@ -2,21 +2,21 @@
 
 use syntax::ast::{
     Alias, AssignTarget, Assignment, ConflictTarget, Indirection, Insert, Name, ObjectName, OnConflict, Overriding,
-    Statement, Target,
+    PreparableStatement, Target,
 };
 
 use super::{LEVEL, QueryWriter};
 use crate::quote::quote_ident;
 
 impl QueryWriter<'_> {
-    pub(super) fn statement(&mut self, statement: &Statement) {
+    pub(super) fn statement(&mut self, statement: &PreparableStatement) {
         match statement {
-            Statement::Query(query) => drop(self.query(query, &[])),
-            Statement::Insert(insert) => {
+            PreparableStatement::Query(query) => drop(self.query(query, &[])),
+            PreparableStatement::Insert(insert) => {
                 self.with(insert.with.as_ref());
                 self.indented(LEVEL, |writer| writer.insert(insert));
             }
-            Statement::Update(update) => {
+            PreparableStatement::Update(update) => {
                 self.with(update.with.as_ref());
                 self.indented(LEVEL, |writer| {
                     writer.target(
@@ -30,7 +30,7 @@ impl QueryWriter<'_> {
                     writer.returning(&update.returning);
                 });
             }
-            Statement::Delete(delete) => {
+            PreparableStatement::Delete(delete) => {
                 self.with(delete.with.as_ref());
                 self.indented(LEVEL, |writer| {
                     writer.target(
@@ -43,8 +43,8 @@ impl QueryWriter<'_> {
                     writer.returning(&delete.returning);
                 });
             }
-            // The grammar allows no other statement in a CTE.
-            _ => {}
+            // The binder accepts MERGE neither in a CTE nor in a stored body.
+            PreparableStatement::Merge(_) => {}
         }
     }
 
