@@ -3,7 +3,7 @@
 use expr::Oid;
 pub use syntax::ast::ReferentialAction;
 
-use super::{ColumnId, StoredExpr, TableDescriptor};
+use super::{ColumnId, StoredExpr};
 
 /// A CHECK constraint of a table or a domain.
 #[derive(Clone, Debug, PartialEq)]
@@ -44,7 +44,7 @@ pub struct ForeignKeyDescriptor {
     pub initially_deferred: bool,
     pub validated: bool,
     /// The constraint of the partitioned table of which this is a partition's copy, or the one of the same table that it
-    /// is [derived](TableDescriptor::is_derived_key) from.
+    /// is [derived](super::TableDescriptor::is_derived_key) from.
     pub parent: Option<Oid>,
 }
 
@@ -66,30 +66,5 @@ impl ForeignKeyDescriptor {
             validated: true,
             parent: None,
         }
-    }
-}
-
-impl TableDescriptor {
-    pub fn foreign_key(&self, oid: Oid) -> Option<&ForeignKeyDescriptor> {
-        self.foreign_keys.iter().find(|key| key.oid == oid)
-    }
-
-    /// True if `key` references one partition on behalf of a key that references the partitioned table. As in PostgreSQL, a
-    /// derived key only reacts to changes of that partition's rows. It does not check the rows of its own table.
-    pub fn is_derived_key(&self, key: &ForeignKeyDescriptor) -> bool {
-        key.parent.is_some_and(|parent| self.foreign_key(parent).is_some())
-    }
-
-    /// The key that `key` is derived from, through all levels of partitions; otherwise `key` itself.
-    pub fn declared_key<'a>(&'a self, mut key: &'a ForeignKeyDescriptor) -> &'a ForeignKeyDescriptor {
-        while let Some(parent) = key.parent.and_then(|parent| self.foreign_key(parent)) {
-            key = parent;
-        }
-        key
-    }
-
-    /// The foreign keys that `pg_constraint` has. It lists the derived keys of a partitioned table only once.
-    pub fn listed_foreign_keys(&self) -> impl Iterator<Item = &ForeignKeyDescriptor> {
-        self.foreign_keys.iter().filter(|key| !self.is_derived_key(key) || self.declared_key(key).parent.is_none())
     }
 }

@@ -3,7 +3,7 @@
 use expr::Oid;
 use keyspace::IndexId;
 
-use super::{ColumnId, StoredExpr};
+use super::{ColumnId, IndexMethod, StoredExpr};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct IndexDescriptor {
@@ -39,18 +39,6 @@ pub struct IndexDescriptor {
     pub collation_version: Option<String>,
 }
 
-/// The access method that the index was created with.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum IndexMethod {
-    #[default]
-    BTree,
-    Hash,
-    Gin,
-    Gist,
-    SpGist,
-    Brin,
-}
-
 /// One part of an index key or partition key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IndexColumn {
@@ -71,34 +59,6 @@ pub enum IndexState {
     /// The index is complete, but was built after the snapshot of the transaction that sees it in this state
     /// (`pg_index.indcheckxmin`). This state is never stored.
     Newer,
-}
-
-impl IndexMethod {
-    const ALL: [(IndexMethod, &'static str, u32); 6] = [
-        (IndexMethod::BTree, "btree", 403),
-        (IndexMethod::Hash, "hash", 405),
-        (IndexMethod::Gin, "gin", 2742),
-        (IndexMethod::Gist, "gist", 783),
-        (IndexMethod::SpGist, "spgist", 4000),
-        (IndexMethod::Brin, "brin", 3580),
-    ];
-
-    pub fn named(name: &str) -> Option<IndexMethod> {
-        IndexMethod::ALL.into_iter().find(|(_, known, _)| *known == name).map(|(method, ..)| method)
-    }
-
-    pub fn from_oid(oid: Oid) -> Option<IndexMethod> {
-        IndexMethod::ALL.into_iter().find(|(.., known)| *known == oid.0).map(|(method, ..)| method)
-    }
-
-    pub fn name(self) -> &'static str {
-        IndexMethod::ALL[self as usize].1
-    }
-
-    /// Its row in `pg_am`.
-    pub fn oid(self) -> Oid {
-        Oid(IndexMethod::ALL[self as usize].2)
-    }
 }
 
 impl IndexColumn {

@@ -5,9 +5,12 @@
 
 mod acl;
 mod column;
+mod column_id;
 mod constraint;
 mod database;
 mod index;
+mod index_method;
+mod kind;
 pub(crate) mod min_version;
 mod object_id;
 mod operator;
@@ -19,6 +22,7 @@ mod publication;
 mod relation;
 mod role;
 mod routine;
+mod row_expr;
 mod stored_expr;
 mod stored_query;
 mod subscription;
@@ -31,9 +35,12 @@ use expr::Oid;
 
 pub use self::acl::*;
 pub use self::column::*;
+pub use self::column_id::*;
 pub use self::constraint::*;
 pub use self::database::*;
 pub use self::index::*;
+pub use self::index_method::*;
+pub use self::kind::*;
 pub use self::object_id::*;
 pub use self::operator::*;
 pub use self::operator_class::*;
@@ -66,27 +73,6 @@ pub enum Descriptor {
     Publication(Arc<PublicationDescriptor>),
     Subscription(Arc<SubscriptionDescriptor>),
 }
-
-/// The first part of a descriptor's key. The numbers are stored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum DescriptorKind {
-    Role = 1,
-    Database = 2,
-    Schema = 3,
-    Relation = 4,
-    Comment = 5,
-    Extension = 6,
-    Type = 7,
-    Routine = 8,
-    Operator = 9,
-    Cast = 10,
-    Collation = 11,
-    Publication = 12,
-    Subscription = 13,
-}
-
-/// Identifies a descriptor.
-pub type DescriptorId = (DescriptorKind, Oid);
 
 /// A namespace. Objects of one class and one parent have distinct names, except for overloads. The numbers are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -124,28 +110,6 @@ pub struct NameEntry {
     pub parent: Oid,
     pub name: String,
     pub oid: Oid,
-}
-
-impl DescriptorKind {
-    pub const ALL: [DescriptorKind; 13] = [
-        DescriptorKind::Role,
-        DescriptorKind::Database,
-        DescriptorKind::Schema,
-        DescriptorKind::Relation,
-        DescriptorKind::Comment,
-        DescriptorKind::Extension,
-        DescriptorKind::Type,
-        DescriptorKind::Routine,
-        DescriptorKind::Operator,
-        DescriptorKind::Cast,
-        DescriptorKind::Collation,
-        DescriptorKind::Publication,
-        DescriptorKind::Subscription,
-    ];
-
-    pub fn from_code(code: u64) -> Option<DescriptorKind> {
-        DescriptorKind::ALL.into_iter().find(|kind| *kind as u64 == code)
-    }
 }
 
 impl Descriptor {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use expr::{CastMethod, Datum, Expr, FunctionId, Oid, SqlType};
 use sqlstate::{SqlError, SqlResult};
 
-use super::{ColumnId, ObjectId, TableDescriptor};
+use super::{ColumnId, ObjectId};
 
 /// `nextval(regclass)` in `pg_proc`.
 const NEXTVAL: FunctionId = FunctionId(1574);
@@ -38,7 +38,7 @@ impl ColumnReference {
         ColumnReference { column: ColumnId(if is_new { id ^ NEW_ROW } else { id }), is_new }
     }
 
-    fn index(self) -> usize {
+    pub fn index(self) -> usize {
         (self.column.0 | if self.is_new { NEW_ROW } else { 0 }) as usize
     }
 }
@@ -63,20 +63,6 @@ impl StoredExpr {
         })
     }
 
-    /// Stores an expression whose column indexes refer to [`TableDescriptor::row_columns`].
-    pub fn of_row(table: &TableDescriptor, expr: Expr) -> StoredExpr {
-        StoredExpr::of_trigger_rows(table, expr)
-    }
-
-    /// Stores an expression over two rows of a table side by side: OLD, then NEW.
-    pub fn of_trigger_rows(table: &TableDescriptor, mut expr: Expr) -> StoredExpr {
-        let ids: Vec<ColumnId> = table.row_columns().map(|column| column.id).collect();
-        map_columns(&mut expr, &mut |index| {
-            ColumnReference { column: ids[index % ids.len()], is_new: index >= ids.len() }.index()
-        });
-        StoredExpr::new(expr)
-    }
-
     /// Stores a domain's condition, in which VALUE is column 0.
     pub fn of_value(expr: Expr) -> StoredExpr {
         StoredExpr::new(expr)
@@ -96,21 +82,12 @@ impl StoredExpr {
         })
     }
 
-    /// The inverse of [`StoredExpr::of_row`] and [`StoredExpr::of_trigger_rows`].
-    pub fn over_row(&self, table: &TableDescriptor) -> SqlResult<Expr> {
-        let ids: Vec<ColumnId> = table.row_columns().map(|column| column.id).collect();
-        self.resolve(|reference| {
-            let position = ids.iter().position(|id| *id == reference.column)?;
-            Some(position + if reference.is_new { ids.len() } else { 0 })
-        })
-    }
-
     /// The expression over any row layout. `position` gives the index of a column in it.
     pub fn over(&self, mut position: impl FnMut(ColumnId) -> Option<usize>) -> SqlResult<Expr> {
         self.resolve(|reference| position(reference.column))
     }
 
-    fn resolve(&self, mut position: impl FnMut(ColumnReference) -> Option<usize>) -> SqlResult<Expr> {
+    pub(super) fn resolve(&self, mut position: impl FnMut(ColumnReference) -> Option<usize>) -> SqlResult<Expr> {
         let mut expr = self.to_expr()?;
         let mut is_complete = true;
         map_columns(&mut expr, &mut |index| {
@@ -234,7 +211,7 @@ fn relation_constant(expr: &Expr) -> Option<Oid> {
     }
 }
 
-fn map_columns(expr: &mut Expr, map: &mut dyn FnMut(usize) -> usize) {
+pub(super) fn map_columns(expr: &mut Expr, map: &mut dyn FnMut(usize) -> usize) {
     expr.walk_mut(&mut |node| {
         if let Expr::Column { index, .. } = node {
             *index = map(*index);

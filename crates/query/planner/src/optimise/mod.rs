@@ -9,15 +9,17 @@
 //! * `passes` has the rewrites and their order.
 
 mod analysis;
+mod hints;
 mod logical;
 mod passes;
 mod sensitivity;
 #[cfg(test)]
 mod tests;
 
-use expr::{EvalContext, Expr};
+use expr::Expr;
 use sqlstate::SqlResult;
 
+pub use self::hints::Hints;
 use self::logical::PassContext;
 use self::passes::PASSES;
 pub use self::sensitivity::{ParameterClass, Sensitivity};
@@ -29,21 +31,6 @@ pub struct Planning<'a> {
     pub slots: usize,
     /// Fails once the statement is cancelled or has timed out.
     pub cancellation: &'a dyn Fn() -> SqlResult<()>,
-}
-
-/// What steers the choice among equivalent plans. A plan is correct whatever these are.
-#[derive(Clone, Copy)]
-pub struct Hints<'a> {
-    /// Has the parameters and the time for which estimates are made.
-    pub eval: EvalContext<'a>,
-    /// `enable_seqscan` is off.
-    pub avoids_seq_scans: bool,
-}
-
-impl Default for Hints<'_> {
-    fn default() -> Self {
-        Hints { eval: EvalContext::detached(), avoids_seq_scans: false }
-    }
 }
 
 /// An equivalent plan that costs less.

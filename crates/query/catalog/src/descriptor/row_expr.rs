@@ -1,0 +1,32 @@
+//! Converts between stored expressions, which name columns by id, and expressions over the rows of a table.
+
+use expr::Expr;
+use sqlstate::SqlResult;
+
+use super::stored_expr::{ColumnReference, map_columns};
+use super::{ColumnId, StoredExpr, TableDescriptor};
+
+impl StoredExpr {
+    /// Stores an expression whose column indexes refer to [`TableDescriptor::row_columns`].
+    pub fn of_row(table: &TableDescriptor, expr: Expr) -> StoredExpr {
+        StoredExpr::of_trigger_rows(table, expr)
+    }
+
+    /// Stores an expression over two rows of a table side by side: OLD, then NEW.
+    pub fn of_trigger_rows(table: &TableDescriptor, mut expr: Expr) -> StoredExpr {
+        let ids: Vec<ColumnId> = table.row_columns().map(|column| column.id).collect();
+        map_columns(&mut expr, &mut |index| {
+            ColumnReference { column: ids[index % ids.len()], is_new: index >= ids.len() }.index()
+        });
+        StoredExpr::new(expr)
+    }
+
+    /// The inverse of [`StoredExpr::of_row`] and [`StoredExpr::of_trigger_rows`].
+    pub fn over_row(&self, table: &TableDescriptor) -> SqlResult<Expr> {
+        let ids: Vec<ColumnId> = table.row_columns().map(|column| column.id).collect();
+        self.resolve(|reference| {
+            let position = ids.iter().position(|id| *id == reference.column)?;
+            Some(position + if reference.is_new { ids.len() } else { 0 })
+        })
+    }
+}
