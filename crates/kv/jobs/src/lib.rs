@@ -18,6 +18,7 @@
 mod duration;
 mod job;
 mod protection;
+mod retry;
 mod rows;
 mod runner;
 mod store;
@@ -27,7 +28,8 @@ mod tests;
 pub use duration::parse_duration;
 pub use job::{Job, JobError, JobState, Lease, NewJob};
 pub use protection::{ProtectedTimestamps, Protection, lasting_protection_owner, protection_owner};
-pub use runner::{JobKind, Runner, is_transient};
+pub use retry::is_transient;
+pub use runner::{JobKind, Runner};
 pub use store::{Control, JobUpdate, Jobs};
 
 /// The cluster version from which on jobs may be created.

@@ -11,6 +11,7 @@ use sqlstate::{SqlError, SqlResult};
 use tokio::sync::watch;
 
 use crate::job::{Job, JobState, Lease};
+use crate::retry::is_transient;
 use crate::store::{JobUpdate, Jobs};
 
 /// A lease is renewed this many times within its duration.
@@ -27,20 +28,6 @@ pub trait JobKind: Send + Sync {
     async fn revert(&self, _job: &Job, _details: Bytes) -> SqlResult<()> {
         Ok(())
     }
-}
-
-/// True for a conflict or an unavailable node or range, after which the same work may succeed.
-pub fn is_transient(error: &SqlError) -> bool {
-    use sqlstate::*;
-    matches!(
-        error.state(),
-        SERIALIZATION_FAILURE
-            | DEADLOCK_DETECTED
-            | STATEMENT_COMPLETION_UNKNOWN
-            | CANNOT_CONNECT_NOW
-            | ADMIN_SHUTDOWN
-            | CONNECTION_FAILURE
-    )
 }
 
 pub struct Runner {

@@ -6,7 +6,8 @@ use catalog::builtin::ROOT;
 use catalog::{Catalog, Descriptor, FIRST_USER_OID};
 use sqlstate::{SqlError, SqlResult};
 
-use super::{Restored, describe};
+use super::Restored;
+use super::lookup::describe;
 
 const INITIAL_DATABASES: [&str; 4] = ["cairn", "postgres", "template0", "template1"];
 

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use catalog::Descriptor;
 use sqlstate::{SqlError, SqlResult};
 
+use super::Restored;
+use super::lookup::source_database;
 use super::oids::{Renumbering, mentions};
 use super::scope::DatabaseScope;
-use super::{Restored, source_database};
 
 pub(super) fn select(mut oids: Renumbering<'_>, scope: &DatabaseScope) -> SqlResult<Restored> {
     let database = source_database(oids.source, &scope.source)?.oid;

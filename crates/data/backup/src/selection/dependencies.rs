@@ -10,7 +10,7 @@ use catalog::{
 use expr::{Oid, SqlType};
 use sqlstate::{SqlError, SqlResult};
 
-use super::describe;
+use super::lookup::describe;
 use super::oids::{Renumbering, defining_object, mentions, translate};
 
 const RESTORE_THE_DATABASE: &str = "Create it as it was, or restore the whole database under a new name.";

@@ -6,35 +6,21 @@
 mod cluster;
 mod database;
 mod dependencies;
+mod lookup;
 mod oids;
+mod restored;
 pub(crate) mod scope;
 mod table;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use catalog::{Catalog, DatabaseDescriptor, Descriptor, DescriptorId};
-use sqlstate::{SqlError, SqlResult};
+pub(crate) use self::restored::Restored;
+use catalog::{Catalog, Descriptor};
+use sqlstate::SqlResult;
 
 use self::oids::Renumbering;
 pub(crate) use self::oids::{highest_oid, translate};
 use self::scope::Scope;
-
-#[derive(Default)]
-pub(crate) struct Restored {
-    /// Relations still have the storage ids of the backup.
-    pub descriptors: Vec<Descriptor>,
-    /// The initial objects of an empty cluster, which the restore deletes.
-    pub replaced: Vec<Descriptor>,
-    /// The cluster's objects that the new ones refer to.
-    pub referenced: BTreeSet<DescriptorId>,
-    /// See [`RestorePlan::types`](crate::protocol::RestorePlan::types).
-    pub types: BTreeMap<u32, u32>,
-    /// How many new OIDs it uses.
-    pub oid_count: u32,
-    /// What was left out, for the job's result.
-    pub omissions: Vec<String>,
-}
 
 /// New OIDs are consecutive from `first_oid` on.
 pub(crate) fn select(source: &Catalog, target: &Catalog, scope: &Scope, first_oid: u32) -> SqlResult<Restored> {
@@ -58,19 +44,4 @@ fn disconnect_subscriptions(restored: &mut Restored) {
             restored.omissions.push(format!("the slot and the tables of subscription \"{}\"", subscription.name));
         }
     }
-}
-
-fn source_database<'c>(source: &'c Catalog, name: &str) -> SqlResult<&'c DatabaseDescriptor> {
-    source.database(name).map(|database| &**database).ok_or_else(|| {
-        SqlError::new(sqlstate::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist in the backup"))
-            .with_hint(EARLIER_TIME)
-    })
-}
-
-const EARLIER_TIME: &str = "If it was dropped, restore as of a time before that.";
-
-/// For example `relation "orders"`.
-fn describe(descriptor: &Descriptor) -> String {
-    let name = descriptor.names().into_iter().next().map(|entry| entry.name).unwrap_or_default();
-    format!("{} \"{name}\"", format!("{:?}", descriptor.kind()).to_lowercase())
 }

@@ -7,9 +7,10 @@ use catalog::{Catalog, Descriptor, DescriptorKind, ObjectId, SchemaDescriptor, T
 use expr::Oid;
 use sqlstate::{SqlError, SqlResult};
 
+use super::lookup::{EARLIER_TIME, source_database};
 use super::oids::{Renumbering, mentions};
 use super::scope::{NAME_BYTES_MAX, TableName, TableScope};
-use super::{EARLIER_TIME, Restored, dependencies, source_database};
+use super::{Restored, dependencies};
 
 pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult<Restored> {
     let schema = target_schema(oids.target, &scope.target)?;

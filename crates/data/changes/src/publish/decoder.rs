@@ -8,7 +8,8 @@ use sqlstate::{SqlError, SqlResult};
 use txn::CatalogTimestamp;
 
 use super::hold::SlotHold;
-use super::plugin::{self, Plugin, PluginOptions, xid};
+use super::plugin::{Plugin, PluginOptions, xid};
+use super::plugin_registry;
 use crate::Lsn;
 use crate::service::Service;
 use crate::stream::{Change, ChangeStream, Event, Round, TextStyle};
@@ -52,7 +53,7 @@ impl Decoder {
             return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
         }
         let catalog = service.catalogs.at(now, None).await?;
-        let plugin = plugin::open(&slot.plugin, &catalog, Oid(slot.database), &options.plugin, options.style)?;
+        let plugin = plugin_registry::open(&slot.plugin, &catalog, Oid(slot.database), &options.plugin, options.style)?;
         let stream = ChangeStream::new(service, &slot.protection(), plugin.selection(), position.last_included());
         Ok(Decoder { hold, stream, plugin, round: None, is_open: false, position })
     }

@@ -12,6 +12,7 @@ mod hold;
 mod maintenance;
 mod pgoutput;
 mod plugin;
+mod plugin_registry;
 mod route;
 mod slot;
 mod slots;

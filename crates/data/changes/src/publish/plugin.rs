@@ -3,13 +3,11 @@
 use std::sync::Arc;
 
 use catalog::{Catalog, Table};
-use expr::{Datum, EvalContext, Oid, Row, SqlType, UNIX_EPOCH_SECONDS};
+use expr::{Datum, EvalContext, Row, SqlType, UNIX_EPOCH_SECONDS};
 use keyspace::Timestamp;
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::SqlResult;
 
-use super::pgoutput::PgOutput;
-use super::test_decoding::TestDecoding;
-use crate::stream::{Selection, TextStyle};
+use crate::stream::Selection;
 
 /// Names with their values, as the consumer gave them.
 pub type PluginOptions = Vec<(String, Option<String>)>;
@@ -37,28 +35,6 @@ pub(super) trait Plugin: Send + Sync {
     ) -> SqlResult<Messages>;
 
     fn truncate(&mut self, catalog: &Catalog, tables: &[Table]) -> SqlResult<Messages>;
-}
-
-pub(super) fn check_exists(name: &str) -> SqlResult<()> {
-    if matches!(name, "pgoutput" | "test_decoding") {
-        return Ok(());
-    }
-    Err(SqlError::not_supported(format!("output plugin \"{name}\"")).with_hint("Use pgoutput or test_decoding."))
-}
-
-/// `catalog` is the current one.
-pub(super) fn open(
-    name: &str,
-    catalog: &Catalog,
-    database: Oid,
-    options: &PluginOptions,
-    style: TextStyle,
-) -> SqlResult<Box<dyn Plugin>> {
-    check_exists(name)?;
-    Ok(match name {
-        "pgoutput" => Box::new(PgOutput::new(catalog, database, options, style)?),
-        _ => Box::new(TestDecoding::new(database, options, style)?),
-    })
 }
 
 /// The value of a Boolean option, which is on if it has none.

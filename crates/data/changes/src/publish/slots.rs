@@ -12,7 +12,7 @@ use txn::TxnOptions;
 
 use super::decoder::{Decoder, DecoderOptions};
 use super::hold::{SlotHold, expiry};
-use super::plugin;
+use super::plugin_registry;
 use super::slot::{self, Holder, Slot};
 use crate::Lsn;
 use crate::service::Service;
@@ -57,7 +57,7 @@ impl SlotSession {
     /// Creates a slot that streams the transactions above `snapshot`, and returns its position.
     pub async fn create(&self, new: &NewSlot, snapshot: Timestamp) -> SqlResult<Lsn> {
         check_name(&new.name)?;
-        plugin::check_exists(&new.plugin)?;
+        plugin_registry::check_exists(&new.plugin)?;
         if new.is_two_phase {
             return Err(SqlError::not_supported("two-phase decoding"));
         }

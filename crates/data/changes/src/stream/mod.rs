@@ -7,6 +7,7 @@
 //! A transaction appears as its net effect on each row. `docs/internals/changes.md` describes the design.
 
 mod collisions;
+mod event;
 mod rewrite;
 mod round;
 mod schema;
@@ -18,6 +19,7 @@ use std::hash::BuildHasher;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use self::event::{Change, Event, Selection};
 use catalog::{Catalog, Table};
 use expr::Row;
 use keyspace::Timestamp;
@@ -41,39 +43,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The most history in one round, which bounds its temporary file.
 const ROUND_MS_MAX: u64 = 3_600_000;
-
-/// Chooses the tables to follow under each version of the catalog.
-pub(crate) trait Selection: Send + Sync {
-    /// The tables must store rows. An error ends the stream just before that version.
-    fn tables(&self, catalog: &Catalog) -> SqlResult<Vec<Table>>;
-
-    /// True if the changes are applied to tables with the same unique constraints, one row at a time.
-    fn is_applied(&self) -> bool {
-        false
-    }
-}
-
-pub(crate) struct Event {
-    /// The commit timestamp.
-    pub at: Timestamp,
-    /// The catalog as the transaction left it.
-    pub catalog: Arc<Catalog>,
-    pub change: Change,
-}
-
-/// Within a transaction, truncations come first, then deletes, updates and inserts.
-pub(crate) enum Change {
-    Truncate(Vec<Table>),
-    /// The rows are in the order of [`catalog::TableDescriptor::row_columns`].
-    Row {
-        table: Table,
-        old: Option<Row>,
-        new: Option<Row>,
-        /// True for the delete and the insert that replace a colliding update.
-        is_split: bool,
-    },
-    Commit,
-}
 
 pub(crate) struct ChangeStream {
     service: Arc<Service>,

@@ -1,0 +1,21 @@
+//! The result of a selection.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use catalog::{Descriptor, DescriptorId};
+
+#[derive(Default)]
+pub(crate) struct Restored {
+    /// Relations still have the storage ids of the backup.
+    pub descriptors: Vec<Descriptor>,
+    /// The initial objects of an empty cluster, which the restore deletes.
+    pub replaced: Vec<Descriptor>,
+    /// The cluster's objects that the new ones refer to.
+    pub referenced: BTreeSet<DescriptorId>,
+    /// See [`RestorePlan::types`](crate::protocol::RestorePlan::types).
+    pub types: BTreeMap<u32, u32>,
+    /// How many new OIDs it uses.
+    pub oid_count: u32,
+    /// What was left out, for the job's result.
+    pub omissions: Vec<String>,
+}
