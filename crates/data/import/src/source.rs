@@ -143,7 +143,15 @@ impl Source {
 
     pub(crate) fn lines(&self, encoding: &'static Encoding) -> Result<Lines, Error> {
         let (input, decoder) = (self.bytes()?, encoding.new_decoder());
-        Ok(Lines { input, decoder, text: String::new(), start: 0, searched: 0, number: 0, state: State::Reading })
+        Ok(Lines {
+            input,
+            decoder,
+            text: String::new(),
+            start: 0,
+            searched: 0,
+            number: 0,
+            state: DecoderState::Reading,
+        })
     }
 }
 
@@ -175,7 +183,7 @@ impl Read for Decoded {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum State {
+enum DecoderState {
     Reading,
     Ended,
     /// The bytes that follow the decoded text are invalid.
@@ -191,7 +199,7 @@ pub(crate) struct Lines {
     searched: usize,
     /// The number of the line that was returned last.
     pub number: u64,
-    state: State,
+    state: DecoderState,
 }
 
 impl Lines {
@@ -203,11 +211,11 @@ impl Lines {
             match (&self.text.as_bytes()[self.searched..], self.state) {
                 ([b'\r', b'\n', ..], _) => break self.searched + 2,
                 // A line feed may follow in the next chunk.
-                ([] | [b'\r'], State::Reading) => self.fill()?,
+                ([] | [b'\r'], DecoderState::Reading) => self.fill()?,
                 ([_, ..], _) => break self.searched + 1,
-                ([], State::Ended) if self.start == self.text.len() => return Ok(None),
-                ([], State::Ended) => break self.searched,
-                ([], State::Malformed) => {
+                ([], DecoderState::Ended) if self.start == self.text.len() => return Ok(None),
+                ([], DecoderState::Ended) => break self.searched,
+                ([], DecoderState::Malformed) => {
                     return Err(Error::Encoding { line: self.number + 1, encoding: self.decoder.encoding().name() });
                 }
             }
@@ -229,9 +237,9 @@ impl Lines {
         let (result, consumed) = self.decoder.decode_to_string_without_replacement(bytes, &mut self.text, is_last);
         self.input.consume(consumed);
         self.state = match result {
-            DecoderResult::Malformed(..) => State::Malformed,
-            DecoderResult::InputEmpty if is_last => State::Ended,
-            DecoderResult::InputEmpty | DecoderResult::OutputFull => State::Reading,
+            DecoderResult::Malformed(..) => DecoderState::Malformed,
+            DecoderResult::InputEmpty if is_last => DecoderState::Ended,
+            DecoderResult::InputEmpty | DecoderResult::OutputFull => DecoderState::Reading,
         };
         Ok(())
     }

@@ -18,7 +18,7 @@ use super::definition::Feed;
 use super::projection::{Operation, Projection};
 use super::sink::{self, Message, Sink};
 use crate::service::Service;
-use crate::stream::{Change, ChangeStream, Event, Source, TableScan};
+use crate::stream::{Change, ChangeStream, Event, TableScan, TableSource};
 
 pub const JOB_KIND: &str = "changefeed";
 
@@ -73,7 +73,7 @@ impl JobKind for FeedJobs {
         let interval =
             feed.resolved_ms.map_or(CHECKPOINT_INTERVAL, |ms| CHECKPOINT_INTERVAL.min(Duration::from_millis(ms)));
         let (batch, projections, stored_at) = (Vec::new(), BTreeMap::new(), service.env.now());
-        let mut run = Run {
+        let mut run = FeedRun {
             service,
             feed,
             lease,
@@ -97,7 +97,7 @@ impl JobKind for FeedJobs {
     }
 }
 
-struct Run<'s> {
+struct FeedRun<'s> {
     service: &'s Arc<Service>,
     feed: Arc<Feed>,
     lease: Lease,
@@ -114,13 +114,14 @@ struct Run<'s> {
     now_ms: u64,
 }
 
-impl Run<'_> {
+impl FeedRun<'_> {
     /// Sends the rows that existed at the start, from after the key `scanned`.
     async fn scan(&mut self, mut scanned: Vec<u8>) -> SqlResult<()> {
         let (txn, at) = (&self.service.txn, Timestamp(self.feed.start));
         let catalog = self.service.catalog_at(at).await?;
-        let sources = self.feed.projections(&catalog)?.into_iter().filter_map(|it| Source::new(it.table, &catalog));
-        let sources: BTreeMap<_, Source> = sources.map(|source| (source.storage, source)).collect();
+        let sources =
+            self.feed.projections(&catalog)?.into_iter().filter_map(|it| TableSource::new(it.table, &catalog));
+        let sources: BTreeMap<_, TableSource> = sources.map(|source| (source.storage, source)).collect();
         for source in sources.values() {
             let (span, resume) = (source.span(), Key::from([&scanned[..], &[0]].concat()));
             let mut scan = TableScan::new(Span::new(span.start.max(resume).min(span.end.clone()), span.end), at);

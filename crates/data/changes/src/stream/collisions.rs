@@ -11,7 +11,7 @@ use foldhash::fast::FixedState;
 use keyspace::{Key, Timestamp};
 use sqlstate::SqlResult;
 
-use super::source::Source;
+use super::source::TableSource;
 
 /// Beyond this many freed keys, every further update of a unique key counts as a collision.
 const KEYS_MAX: usize = 1 << 20;
@@ -25,12 +25,12 @@ pub(super) struct Collisions {
 }
 
 impl Collisions {
-    pub fn are_possible_in(source: &Source) -> bool {
+    pub fn are_possible_in(source: &TableSource) -> bool {
         constraints(source).next().is_some()
     }
 
     /// Records an update. Returns true if it changes a unique key.
-    pub fn note(&mut self, source: &Source, at: Timestamp, old: &Row, new: &Row) -> SqlResult<bool> {
+    pub fn note(&mut self, source: &TableSource, at: Timestamp, old: &Row, new: &Row) -> SqlResult<bool> {
         let moved = moved_keys(source, at, old, new)?;
         for (freed, _) in &moved {
             if self.freed.len() < KEYS_MAX {
@@ -43,19 +43,19 @@ impl Collisions {
     }
 
     /// True if an update may collide with another one. All must have been noted.
-    pub fn collides(&self, source: &Source, at: Timestamp, old: &Row, new: &Row) -> SqlResult<bool> {
+    pub fn collides(&self, source: &TableSource, at: Timestamp, old: &Row, new: &Row) -> SqlResult<bool> {
         let is_freed_by_other =
             |(freed, taken): &(u64, u64)| self.freed.get(taken).is_some_and(|count| *count > u8::from(freed == taken));
         Ok(self.overflowed.contains_key(&at) || moved_keys(source, at, old, new)?.iter().any(is_freed_by_other))
     }
 }
 
-fn constraints(source: &Source) -> impl Iterator<Item = &IndexDescriptor> {
+fn constraints(source: &TableSource) -> impl Iterator<Item = &IndexDescriptor> {
     source.table.indexes.iter().skip(1).filter(|index| index.unique || !index.exclusion.is_empty())
 }
 
 /// The hashes of the old and the new key in each constraint whose columns the update changes.
-fn moved_keys(source: &Source, at: Timestamp, old: &Row, new: &Row) -> SqlResult<Vec<(u64, u64)>> {
+fn moved_keys(source: &TableSource, at: Timestamp, old: &Row, new: &Row) -> SqlResult<Vec<(u64, u64)>> {
     let format = source.format()?;
     let is_changed = |index: &&IndexDescriptor| {
         let mut positions = index.used_columns().into_iter().filter_map(|column| format.position(column));
@@ -66,7 +66,7 @@ fn moved_keys(source: &Source, at: Timestamp, old: &Row, new: &Row) -> SqlResult
 }
 
 /// `None` collides with every other such key. It stands for a key that is not compared by equality, or needs a session.
-fn key(source: &Source, index: &IndexDescriptor, row: &Row) -> Option<Key> {
+fn key(source: &TableSource, index: &IndexDescriptor, row: &Row) -> Option<Key> {
     let format = source.format().ok()?.index(index.id).filter(|_| index.unique)?;
     let mut index_row = row.clone();
     for stored in &index.expressions {

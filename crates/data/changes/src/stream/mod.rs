@@ -29,7 +29,7 @@ use txn::CatalogTimestamp;
 pub(crate) use self::round::Round;
 use self::round::RoundBuilder;
 use self::schema::Schema;
-pub(crate) use self::source::{Source, TableScan};
+pub(crate) use self::source::{TableScan, TableSource};
 pub use self::style::TextStyle;
 use crate::service::Service;
 

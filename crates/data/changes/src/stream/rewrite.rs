@@ -11,13 +11,13 @@ use sqlstate::SqlResult;
 use txn::TxnClient;
 
 use super::sorter::{Record, Sorted, Sorter};
-use super::source::{Source, TableScan};
+use super::source::{TableScan, TableSource};
 
 /// The rows that differ, in the new format. `None` if the differences cannot be told by the new primary key.
 pub(super) async fn differences(
     txn: &TxnClient,
-    old: &Source,
-    new: &Source,
+    old: &TableSource,
+    new: &TableSource,
     at: Timestamp,
 ) -> SqlResult<Option<Sorted>> {
     let (mut rows, is_keyed) = (Sorter::new(txn.scratch()), new.table.row_id().is_none());
@@ -63,7 +63,7 @@ async fn pair_up(mut rows: Sorted, is_keyed: bool, mut differences: Sorter) -> S
 }
 
 /// The key and the value that an old row has if its values only change their types. `None` if it lacks a part of the key.
-fn convert(old: &Source, new: &Source, row: &Row) -> SqlResult<Option<(Key, Bytes)>> {
+fn convert(old: &TableSource, new: &TableSource, row: &Row) -> SqlResult<Option<(Key, Bytes)>> {
     let value = |column: &ColumnDescriptor| {
         let (was, value) = old.table.row_columns().zip(row).find(|(was, _)| was.id == column.id && !was.hidden)?;
         if was.ty == column.ty || value.is_null() {

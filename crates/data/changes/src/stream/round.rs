@@ -12,7 +12,7 @@ use txn::{ChangesRequest, KeyChange};
 use super::collisions::Collisions;
 use super::schema::{Schema, version_at};
 use super::sorter::{Record, Sorted, Sorter, Step};
-use super::source::{Source, TableScan};
+use super::source::{TableScan, TableSource};
 use super::{Change, Event, rewrite};
 use crate::service::Service;
 
@@ -73,9 +73,10 @@ impl<'s> RoundBuilder<'s> {
     }
 
     /// Adds the effect of the transaction that created, truncated or rewrote a table.
-    async fn add_new_storage(&mut self, before: &Schema, source: &Source, at: Timestamp) -> SqlResult<()> {
+    async fn add_new_storage(&mut self, before: &Schema, source: &TableSource, at: Timestamp) -> SqlResult<()> {
         let txn = &self.service.txn;
-        let old = before.catalog.table(source.table.oid).and_then(|table| Source::new(table.clone(), &before.catalog));
+        let old =
+            before.catalog.table(source.table.oid).and_then(|table| TableSource::new(table.clone(), &before.catalog));
         if let Some(old) = old {
             if old.table.truncations == source.table.truncations
                 && let Some(mut differences) = rewrite::differences(txn, &old, source, at).await?
@@ -100,7 +101,7 @@ impl<'s> RoundBuilder<'s> {
     }
 
     /// Adds the change of a row, and chooses its step.
-    fn add(&mut self, source: &Source, record: Record) -> SqlResult<()> {
+    fn add(&mut self, source: &TableSource, record: Record) -> SqlResult<()> {
         let step = match (&record.old, &record.new, &mut self.collisions) {
             (None, ..) => Step::Insert,
             (_, None, _) => Step::Delete,
@@ -117,7 +118,7 @@ impl<'s> RoundBuilder<'s> {
     }
 }
 
-fn has_new_storage(before: &Schema, source: &Source) -> bool {
+fn has_new_storage(before: &Schema, source: &TableSource) -> bool {
     before.catalog.table(source.table.oid).is_none_or(|table| table.storage() != Some(source.storage))
 }
 

@@ -11,7 +11,7 @@ use sqlstate::{SqlError, SqlResult};
 use txn::{ChangesRequest, KeyChange};
 
 use super::Selection;
-use super::source::Source;
+use super::source::TableSource;
 use crate::service::Service;
 
 /// A round ends early if it has more versions than this.
@@ -20,12 +20,12 @@ const VERSIONS_MAX: usize = 256;
 /// The followed tables under one version of the catalog.
 pub(super) struct Schema {
     pub catalog: Arc<Catalog>,
-    pub sources: BTreeMap<TableId, Source>,
+    pub sources: BTreeMap<TableId, TableSource>,
 }
 
 impl Schema {
     pub fn new(catalog: Arc<Catalog>, selection: &dyn Selection) -> SqlResult<Schema> {
-        let sources = selection.tables(&catalog)?.into_iter().filter_map(|table| Source::new(table, &catalog));
+        let sources = selection.tables(&catalog)?.into_iter().filter_map(|table| TableSource::new(table, &catalog));
         Ok(Schema { sources: sources.map(|source| (source.storage, source)).collect(), catalog })
     }
 
@@ -35,7 +35,7 @@ impl Schema {
     }
 
     /// The followed table that has the key.
-    pub fn source_of(&self, mut key: &[u8]) -> Option<&Source> {
+    pub fn source_of(&self, mut key: &[u8]) -> Option<&TableSource> {
         self.sources.get(&TableId(take_uint(&mut key)?))
     }
 }

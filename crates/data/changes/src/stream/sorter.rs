@@ -56,7 +56,7 @@ impl Record {
 
 /// A sorted sequence: the records in memory, and then the blocks in the file by offset and length.
 #[derive(Default)]
-struct Run {
+struct SortedRun {
     records: VecDeque<Record>,
     blocks: VecDeque<(u64, usize)>,
 }
@@ -65,7 +65,7 @@ pub(super) struct Sorter {
     /// Without it everything stays in memory.
     scratch: Option<Arc<dyn Scratch>>,
     file: Option<Box<dyn ScratchFile>>,
-    runs: Vec<Run>,
+    runs: Vec<SortedRun>,
     pending: Vec<Record>,
     pending_bytes: usize,
     run_bytes: usize,
@@ -90,7 +90,7 @@ impl Sorter {
         };
         self.pending.sort_unstable();
         self.pending_bytes = 0;
-        let (mut run, mut records) = (Run::default(), self.pending.drain(..));
+        let (mut run, mut records) = (SortedRun::default(), self.pending.drain(..));
         while records.len() > 0 {
             let (mut block, mut bytes) = (Block::default(), 0);
             while bytes < BLOCK_BYTES
@@ -108,7 +108,7 @@ impl Sorter {
 
     pub fn finish(mut self) -> SqlResult<Sorted> {
         self.pending.sort_unstable();
-        self.runs.push(Run { records: self.pending.into(), ..Run::default() });
+        self.runs.push(SortedRun { records: self.pending.into(), ..SortedRun::default() });
         let mut sorted = Sorted { file: self.file, runs: self.runs, heads: BinaryHeap::new() };
         (0..sorted.runs.len()).try_for_each(|run| sorted.advance(run))?;
         Ok(sorted)
@@ -117,7 +117,7 @@ impl Sorter {
 
 pub(super) struct Sorted {
     file: Option<Box<dyn ScratchFile>>,
-    runs: Vec<Run>,
+    runs: Vec<SortedRun>,
     /// The first record of each run that has any.
     heads: BinaryHeap<Reverse<(Record, usize)>>,
 }

@@ -11,7 +11,7 @@ use txn::{ExportRequest, TxnClient};
 
 use super::style::TextStyle;
 
-pub(crate) struct Source {
+pub(crate) struct TableSource {
     pub table: Table,
     pub storage: TableId,
     catalog: Arc<Catalog>,
@@ -19,10 +19,10 @@ pub(crate) struct Source {
     format: OnceLock<TableFormat>,
 }
 
-impl Source {
+impl TableSource {
     /// `None` for a relation without storage.
-    pub fn new(table: Table, catalog: &Arc<Catalog>) -> Option<Source> {
-        Some(Source { storage: table.storage()?, table, catalog: catalog.clone(), format: OnceLock::new() })
+    pub fn new(table: Table, catalog: &Arc<Catalog>) -> Option<TableSource> {
+        Some(TableSource { storage: table.storage()?, table, catalog: catalog.clone(), format: OnceLock::new() })
     }
 
     /// The keys of its rows.

@@ -1,14 +1,14 @@
 //! The SQL dumps of MySQL, MariaDB and SQLite.
 //!
-//! No statement of a dump is run. [`Dump::of`] reads the definitions and surveys the values, and the tables are created
+//! No statement of a dump is run. [`Dump::of`] reads the definitions and profiles the values, and the tables are created
 //! from that. [`Dump::rows`] then converts the rows for COPY, and [`Dump::steps`] adds indexes and constraints.
 
 mod definition;
 mod expression;
+mod first_pass;
 mod insert;
 mod rows;
 mod statements;
-mod survey;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -16,10 +16,10 @@ mod types;
 
 use encoding_rs::{Encoding, UTF_8};
 
+use self::first_pass::FirstPass;
 use self::insert::Literal;
 pub use self::rows::{DumpRows, RowShape};
 use self::statements::{Statement, Statements};
-use self::survey::Survey;
 pub use self::table::{DumpTable, Step};
 use crate::{Dialect, Error, Options, Source};
 
@@ -45,7 +45,7 @@ impl Dump {
         let encoding = if source.apparent_encoding()? == UTF_8 { options.encoding()? } else { Some(UTF_8) };
         let (source, nulls, tables, left_out) = (source.clone(), options.nulls.clone(), Vec::new(), Vec::new());
         let mut dump = Dump { tables, source, dialect, encoding, nulls, left_out, assumes_utc: false };
-        Survey::run(&mut dump).map(|()| dump)
+        FirstPass::run(&mut dump).map(|()| dump)
     }
 
     /// Call it after [`DumpTable::use_existing`].

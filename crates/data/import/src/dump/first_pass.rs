@@ -16,7 +16,7 @@ use crate::{Dialect, Error};
 /// The kinds of objects whose code is in the other system's language.
 const PROGRAMS: [&str; 5] = ["VIEW", "TRIGGER", "PROCEDURE", "FUNCTION", "EVENT"];
 
-pub struct Survey<'a> {
+pub struct FirstPass<'a> {
     dump: &'a mut Dump,
     database: Option<String>,
     /// What the dump has begun and must end, as a check that it is complete.
@@ -26,15 +26,15 @@ pub struct Survey<'a> {
     has_time_zone: bool,
 }
 
-impl Survey<'_> {
+impl FirstPass<'_> {
     pub fn run(dump: &mut Dump) -> Result<(), Error> {
         let mut statements = dump.statements()?;
         let (unfinished, positions) = Default::default();
-        let mut survey = Survey { dump, database: None, unfinished, positions, has_time_zone: false };
+        let mut pass = FirstPass { dump, database: None, unfinished, positions, has_time_zone: false };
         while let Some(statement) = statements.next()? {
-            survey.add(statement)?;
+            pass.add(statement)?;
         }
-        survey.finish()
+        pass.finish()
     }
 
     fn add(&mut self, statement: Statement) -> Result<(), Error> {
