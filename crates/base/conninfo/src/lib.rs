@@ -1,5 +1,8 @@
 //! The two forms of libpq's connection strings.
 
+#[cfg(test)]
+mod tests;
+
 /// The parameters of a URL or of `name=value` pairs, in order. `None` if the text is neither.
 ///
 /// The hosts of a URL become the lists `host` and `port`, in which a missing port is empty.
