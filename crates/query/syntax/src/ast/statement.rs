@@ -19,6 +19,18 @@ pub enum Statement {
 }
 
 impl Statement {
+    /// `None` unless it is a query or changes rows.
+    pub fn into_preparable(self) -> Option<PreparableStatement> {
+        match self {
+            Statement::Query(query) => Some(PreparableStatement::Query(query)),
+            Statement::Insert(insert) => Some(PreparableStatement::Insert(insert)),
+            Statement::Update(update) => Some(PreparableStatement::Update(update)),
+            Statement::Delete(delete) => Some(PreparableStatement::Delete(delete)),
+            Statement::Merge(merge) => Some(PreparableStatement::Merge(merge)),
+            _ => None,
+        }
+    }
+
     /// `AS OF SYSTEM TIME …`
     pub fn system_time(&self) -> Option<&SourceExpr> {
         match self {

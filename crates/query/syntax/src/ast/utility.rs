@@ -1,8 +1,7 @@
 //! Transaction control, settings, cursors, COPY, EXPLAIN and maintenance.
 
 use super::{
-    At, Expr, Name, ObjectName, ObjectReference, Query, SetVariable, Setting, SettingValue, SourceExpr, Statement,
-    TypeName,
+    At, Expr, Name, ObjectName, ObjectReference, Query, SetVariable, Setting, SourceExpr, Statement, TypeName,
 };
 
 #[derive(Clone, Debug)]

@@ -10,7 +10,7 @@ mod select;
 mod write;
 
 use expr::Oid;
-use syntax::ast::{self, At, Name, QueryBody, Statement};
+use syntax::ast::{self, At, Name, PreparableStatement, QueryBody, Statement};
 
 use self::naming::Naming;
 use super::Deparser;
@@ -46,8 +46,8 @@ impl Deparser<'_> {
 
     /// A statement of `BEGIN ATOMIC`, whose later lines are indented by one more space.
     pub(super) fn body_statement(self, stored: &StoredQuery) -> String {
-        match parse(stored) {
-            Some(Statement::Merge(_)) | None => format!(" {}", stored.text),
+        match parse(stored).and_then(Statement::into_preparable) {
+            Some(PreparableStatement::Merge(_)) | None => format!(" {}", stored.text),
             Some(statement) => {
                 self.print_query(stored, |writer| writer.indented(1, |writer| writer.statement(&statement)))
             }

@@ -54,18 +54,18 @@ pub struct Estimator<'e> {
 #[derive(Clone, Default)]
 pub struct Sources {
     /// By column id.
-    columns: Vec<Option<Source>>,
+    columns: Vec<Option<ColumnOrigin>>,
     ctes: BTreeMap<usize, CteSource>,
 }
 
 #[derive(Clone)]
 struct CteSource {
     rows: f64,
-    columns: Vec<Option<Source>>,
+    columns: Vec<Option<ColumnOrigin>>,
 }
 
 #[derive(Clone)]
-struct Source {
+struct ColumnOrigin {
     /// Identifies the scan.
     scan: usize,
     table_rows: f64,
@@ -135,7 +135,7 @@ impl Sources {
         let columns = self.ctes.get(&cte).map(|cte| cte.columns.clone()).unwrap_or_default();
         for (id, source) in ids.iter().zip(columns) {
             if let Some(source) = source.filter(|_| self.columns.get(*id).is_none_or(Option::is_none)) {
-                self.set(*id, Source { scan: ids[0], ..source });
+                self.set(*id, ColumnOrigin { scan: ids[0], ..source });
             }
         }
     }
@@ -143,15 +143,16 @@ impl Sources {
     /// Columns about which nothing is known are taken for keys, as join columns often are.
     fn add_unique(&mut self, ids: &[usize], rows: f64) {
         let rows = rows.max(1.0);
-        ids.iter()
-            .for_each(|id| self.set(*id, Source { scan: ids[0], table_rows: rows, distinct: rows, statistics: None }));
+        ids.iter().for_each(|id| {
+            self.set(*id, ColumnOrigin { scan: ids[0], table_rows: rows, distinct: rows, statistics: None })
+        });
     }
 
     /// A column with many values is assumed to have other ones in each input, and one with few the same in all.
     fn add_append(&mut self, inputs: &[Plan], ids: &[usize]) {
         let outputs: Vec<_> = inputs.iter().map(Plan::outputs).collect();
         for (position, id) in ids.iter().enumerate() {
-            let mut all = Source { scan: ids[0], table_rows: 0.0, distinct: 0.0, statistics: None };
+            let mut all = ColumnOrigin { scan: ids[0], table_rows: 0.0, distinct: 0.0, statistics: None };
             for part in outputs.iter().filter_map(|columns| self.of_expr(&columns.get(position)?.expr())) {
                 let has_many = part.distinct > part.table_rows / 10.0;
                 all.distinct = if has_many { all.distinct + part.distinct } else { all.distinct.max(part.distinct) };
@@ -177,7 +178,7 @@ impl Sources {
                 None => table_rows.min(1.0 / EQUALITY),
             };
             let statistics = known.and(scan.statistics.clone()).and_then(position);
-            self.set(*id, Source { scan: ids[0], table_rows, distinct, statistics });
+            self.set(*id, ColumnOrigin { scan: ids[0], table_rows, distinct, statistics });
         }
     }
 
@@ -195,13 +196,13 @@ impl Sources {
         }
     }
 
-    fn set(&mut self, id: usize, source: Source) {
+    fn set(&mut self, id: usize, source: ColumnOrigin) {
         self.columns.resize(self.columns.len().max(id + 1), None);
         self.columns[id] = Some(source);
     }
 
     /// Casts among numbers, among times and among strings are looked through. They seldom change the distribution.
-    fn of_expr(&self, expr: &Expr) -> Option<&Source> {
+    fn of_expr(&self, expr: &Expr) -> Option<&ColumnOrigin> {
         match without_widening(expr) {
             Expr::Column { index, .. } => self.columns.get(*index)?.as_ref(),
             Expr::Cast { arg, ty, .. } if arg.ty().category() == ty.category() && is_scalar(ty.category()) => {

@@ -15,7 +15,7 @@ use txn::{Isolation, LockMode, LockSpec, LockWait, TxnOptions};
 use crate::services::Server;
 use catalog::{Retry, SqlError, SqlResult};
 
-/// See the list in `catalog/rows.rs`.
+/// See the list in `catalog_store::rows`.
 const ADVISORY: TableId = TableId(6);
 const FORMAT: u8 = 1;
 

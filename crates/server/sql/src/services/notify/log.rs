@@ -1,4 +1,4 @@
-//! The notification log: a table of the system range (`catalog/rows.rs`).
+//! The notification log: a table of the system range (`catalog_store::rows`).
 //!
 //! A key cannot contain its commit timestamp, which is not known when the row is written. So each gateway appends under its
 //! own prefix, `(node, epoch, sequence)`, and writers never conflict. Commits finish out of order, but each row names the
