@@ -15,17 +15,21 @@
 //! * [`Runner`] adopts jobs and runs them through their [`JobKind`].
 //! * [`ProtectedTimestamps`] keeps the history that a job still has to read.
 
+mod duration;
 mod job;
 mod protection;
+mod retry;
 mod rows;
 mod runner;
 mod store;
 #[cfg(test)]
 mod tests;
 
+pub use duration::parse_duration;
 pub use job::{Job, JobError, JobState, Lease, NewJob};
 pub use protection::{ProtectedTimestamps, Protection, lasting_protection_owner, protection_owner};
-pub use runner::{JobKind, Runner, is_transient};
+pub use retry::is_transient;
+pub use runner::{JobKind, Runner};
 pub use store::{Control, JobUpdate, Jobs};
 
 /// The cluster version from which on jobs may be created.

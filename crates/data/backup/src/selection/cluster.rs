@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use catalog::builtin::ROOT;
-use catalog::{Catalog, Descriptor, FIRST_USER_OID, SqlError, SqlResult};
+use catalog::{Catalog, Descriptor, FIRST_USER_OID};
+use sqlstate::{SqlError, SqlResult};
 
-use super::{Restored, describe};
+use super::Restored;
+use super::lookup::describe;
 
 const INITIAL_DATABASES: [&str; 4] = ["cairn", "postgres", "template0", "template1"];
 
