@@ -13,18 +13,18 @@ mod log;
 
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use checker::Outcome;
 use futures::future::try_join_all;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
-use self::log::Log;
+use self::audit::FIRST_BALANCE;
+use self::log::{Log, unix_ms};
 use crate::report::Recorder;
 use crate::session::{Ended, Session, Stop, is_missing_table, numbers};
 use crate::{Control, Error, Report, Servers, percentile};
 
-const FIRST_BALANCE: i64 = 1000;
 const ACCOUNTS_PER_INSERT: u32 = 500;
 const SUM_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -183,10 +183,6 @@ async fn transfer(session: &Session, id: i64, source: i32, target: i32, amount: 
     // This is stricter than the other workloads: an error must either say that the outcome is unknown, or be final.
     let proves_failure = |code: &str| !matches!(code, "40003" | "57P01" | "57P02") && !code.starts_with("08");
     session.transact_with("BEGIN", proves_failure, body).await
-}
-
-fn unix_ms() -> u64 {
-    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
 }
 
 /// Unique transfer ids: the upper bits hold the run's start time, and each client takes every `clients`-th number.

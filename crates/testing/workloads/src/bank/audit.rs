@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checker::Outcome;
 
-use super::FIRST_BALANCE;
 use super::log::Outcomes;
 use crate::session::{READ_ONLY, Session, Stop};
 use crate::{Error, Servers};
+
+/// The balance of a new account.
+pub const FIRST_BALANCE: i64 = 1000;
 
 /// Both tables at one snapshot.
 struct Books {

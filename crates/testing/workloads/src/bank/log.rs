@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use checker::Outcome;
 
@@ -35,13 +36,17 @@ impl Log {
             Outcome::Info => "info",
         };
         // One write for each line, because several runs may append to the file at once.
-        let line = format!("{} {word} {id}\n", super::unix_ms());
+        let line = format!("{} {word} {id}\n", unix_ms());
         file.write_all(line.as_bytes()).map_err(|error| Error::on_file("write", path, &error))
     }
 
     pub fn outcomes(&self) -> &Outcomes {
         &self.outcomes
     }
+}
+
+pub fn unix_ms() -> u64 {
+    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
 }
 
 /// An incomplete last line, which a killed client may leave, is ignored.

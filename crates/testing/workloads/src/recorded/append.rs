@@ -6,7 +6,7 @@ use checker::append::{Generator, Sizes, Step, Txn};
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use super::{Isolation, Workload};
+use super::workload::{Isolation, Workload};
 use crate::session::{Ended, Session, Stop};
 
 #[derive(Clone, Copy, Default, clap::Args)]

@@ -4,7 +4,7 @@ use checker::causal::CausalOp;
 use checker::load::Comments;
 use rand::rngs::StdRng;
 
-use super::Workload;
+use super::workload::Workload;
 use crate::session::{Ended, READ_ONLY, Session, numbers};
 
 pub struct Causal;

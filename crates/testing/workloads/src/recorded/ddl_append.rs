@@ -12,7 +12,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 
 use super::append::Lists;
-use super::{Isolation, Workload};
+use super::workload::{Isolation, Workload};
 use crate::session::{Ended, READ_ONLY, Session, Stop, number};
 
 pub struct DdlAppend;

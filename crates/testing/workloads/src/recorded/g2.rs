@@ -4,7 +4,7 @@ use checker::g2::G2Op;
 use checker::load::Skews;
 use rand::rngs::StdRng;
 
-use super::Workload;
+use super::workload::Workload;
 use crate::session::{Ended, READ_ONLY, SERIALIZABLE, Session, Stop, numbers};
 
 pub struct G2;

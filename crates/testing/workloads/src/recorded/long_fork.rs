@@ -4,7 +4,7 @@ use checker::load::Forks;
 use checker::long_fork::ForkOp;
 use rand::rngs::StdRng;
 
-use super::Workload;
+use super::workload::Workload;
 use crate::session::{Ended, READ_ONLY, Session, numbers};
 
 pub struct LongFork;

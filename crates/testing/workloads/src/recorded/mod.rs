@@ -14,51 +14,16 @@ mod run;
 mod sequential;
 mod set;
 mod upsert;
+mod workload;
 
-use std::path::PathBuf;
-
-use checker::{Checked, Level, Load, Operation};
 use clap::ValueEnum;
-use rand::rngs::StdRng;
 
 pub use self::append::Append;
-use crate::session::{Ended, Session, Stop, create_tables};
+pub use self::run::Options;
+pub use self::workload::Isolation;
+use self::workload::Workload;
+use crate::session::create_tables;
 use crate::{Control, Error, Report, Servers};
-
-#[derive(Clone, clap::Args)]
-#[group(skip)]
-pub struct Options {
-    /// Concurrent connections
-    #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..))]
-    pub clients: u32,
-    /// Seed of the operations
-    #[arg(long, default_value_t = 1)]
-    pub seed: u64,
-    /// Pause of each client between two operations, in milliseconds
-    #[arg(long, default_value_t = 0)]
-    pub pause_ms: u64,
-    /// Where the history goes [default: NAME.history]
-    #[arg(long, value_name = "FILE")]
-    pub history: Option<PathBuf>,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum Isolation {
-    #[default]
-    Serializable,
-    RepeatableRead,
-    ReadCommitted,
-}
-
-impl Isolation {
-    fn sql(self) -> &'static str {
-        match self {
-            Isolation::Serializable => "SERIALIZABLE",
-            Isolation::RepeatableRead => "REPEATABLE READ",
-            Isolation::ReadCommitted => "READ COMMITTED",
-        }
-    }
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Name {
@@ -73,45 +38,6 @@ pub enum Name {
     Monotonic,
     Sequential,
     Upsert,
-}
-
-/// The SQL that carries out a workload's operations.
-trait Workload {
-    type Op: Checked;
-    type Load: Load<Op = Self::Op>;
-
-    /// The statements that create the tables. `ALTER TABLE … SPLIT AT` may fail, since PostgreSQL has no ranges.
-    fn schema() -> Vec<String>;
-
-    /// The name on the command line.
-    const NAME: &'static str = Self::Op::WORKLOAD;
-
-    /// One of the tables, which is empty after `init`.
-    const TABLE: &'static str;
-
-    fn load(&self) -> Self::Load;
-
-    /// Returns the operation with the values that it read.
-    async fn perform(&self, session: &Session, op: Self::Op, rng: &mut StdRng) -> Result<Self::Op, Ended>;
-
-    fn guarantee(&self) -> Level {
-        Level::StrictSerializable
-    }
-
-    /// True if a further client runs [`Workload::change_schema`].
-    const CHANGES_SCHEMA: bool = false;
-
-    /// Makes one schema change, which the operations must not notice. Returns the violations that it found.
-    async fn change_schema(&self, session: &Session, rng: &mut StdRng) -> Result<Vec<String>, Stop> {
-        let _ = (session, rng);
-        Ok(Vec::new())
-    }
-
-    /// Inspects the final state. Returns the violations that it found.
-    async fn inspect(&self, session: &Session) -> Result<Vec<String>, Stop> {
-        let _ = session;
-        Ok(Vec::new())
-    }
 }
 
 /// Returns a sentence that says what was created.

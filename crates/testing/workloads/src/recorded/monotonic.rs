@@ -4,7 +4,7 @@ use checker::load::Numbers;
 use checker::monotonic::{MonotonicOp, Row};
 use rand::rngs::StdRng;
 
-use super::Workload;
+use super::workload::Workload;
 use crate::session::{Ended, READ_ONLY, SERIALIZABLE, Session, Stop, numbers};
 
 pub struct Monotonic;

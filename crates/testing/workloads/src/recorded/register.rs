@@ -5,7 +5,7 @@ use checker::register::RegisterOp;
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use super::Workload;
+use super::workload::Workload;
 use crate::session::{Ended, READ_ONLY, SERIALIZABLE, Session, Stop, number};
 
 pub struct Register;

@@ -10,7 +10,7 @@ use checker::{History, Level, Load, Operation, Outcome, Process, Verdict};
 use futures::future::join_all;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
-use super::{Options, Workload};
+use super::workload::Workload;
 use crate::report::Recorder;
 use crate::servers::FINAL_READS_TIMEOUT;
 use crate::session::{Session, is_missing_table};
@@ -18,6 +18,23 @@ use crate::{Control, Error, Report, Servers};
 
 /// A schema change that takes longer is abandoned, with its connection.
 const SCHEMA_CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(Clone, clap::Args)]
+#[group(skip)]
+pub struct Options {
+    /// Concurrent connections
+    #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..))]
+    pub clients: u32,
+    /// Seed of the operations
+    #[arg(long, default_value_t = 1)]
+    pub seed: u64,
+    /// Pause of each client between two operations, in milliseconds
+    #[arg(long, default_value_t = 0)]
+    pub pause_ms: u64,
+    /// Where the history goes [default: NAME.history]
+    #[arg(long, value_name = "FILE")]
+    pub history: Option<PathBuf>,
+}
 
 /// The state of a run. One task polls all clients, since they only wait for the server.
 struct Run<'a, W: Workload> {

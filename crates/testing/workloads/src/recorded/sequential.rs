@@ -4,7 +4,7 @@ use checker::load::Parts;
 use checker::sequential::SequentialOp;
 use rand::rngs::StdRng;
 
-use super::Workload;
+use super::workload::Workload;
 use crate::session::{Ended, Session};
 
 pub struct Sequential;

@@ -4,7 +4,7 @@ use checker::load::Sets;
 use checker::set::SetOp;
 use rand::rngs::StdRng;
 
-use super::Workload;
+use super::workload::Workload;
 use crate::session::{Ended, READ_ONLY, Session, numbers};
 
 pub struct Set;

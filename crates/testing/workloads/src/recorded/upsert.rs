@@ -5,7 +5,7 @@ use checker::upsert::{Row, UpsertOp};
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use super::Workload;
+use super::workload::Workload;
 use crate::session::{Ended, READ_ONLY, SERIALIZABLE, Session, number};
 
 pub struct Upsert;
