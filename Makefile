@@ -11,9 +11,7 @@ export CARGO_TARGET_DIR ?= $(CACHE)/target
 
 RELEASE = scripts/cargo build --release
 
-TESTBED = $(RELEASE) --bin cairn --bin testbed; . scripts/install.sh; \
-	{ need_program ip iproute2 && need_program nft nftables && need_program strace; } || true; \
-	"$(CARGO_TARGET_DIR)/release/testbed"
+TESTBED = $(RELEASE) --bin cairn --bin testbed; . scripts/install.sh; need_fault_programs; "$(CARGO_TARGET_DIR)/release/testbed"
 
 .PHONY: help setup build package demo test test-long lint lint-scripts fuzz-sql bench measure pgbench sim soak nemesis testbed
 
@@ -44,7 +42,7 @@ lint: lint-scripts ## formatting, clippy and lint-scripts
 	@cargo fmt --all --check
 	@scripts/cargo clippy --workspace --all-targets --no-default-features --features cairn/complete -- -D warnings
 
-lint-scripts: ## shellcheck, ruff, mypy, eslint and tsc
+lint-scripts: ## shellcheck, eslint and tsc
 	@scripts/lint
 
 fuzz-sql: ## random SQL compared with PostgreSQL 15 and with the optimiser off: STATEMENTS=100000 SEED=1
@@ -54,7 +52,7 @@ bench: ## Cairn and PostgreSQL 15 in one run, a table of ratios: BENCH="--nodes 
 	@$(RELEASE) --bin cairn --bin testbed && scripts/bench $(BENCH)
 
 measure: ## measure this commit, and rewrite the tables and the chart of the docs: ARGS="GROUP...", ARGS=--help
-	@$(TESTBED) measure $(ARGS)
+	@$(RELEASE) --bin testbed && scripts/measure $(ARGS)
 
 pgbench: ## pgbench's scripts on one node and on three, checked: SECONDS_EACH=60 SCALE=10
 	@$(TESTBED) pgbench

@@ -56,6 +56,19 @@ need_python() {
     PATH=$venv/bin:$PATH
 }
 
+# need_benchmark_programs ARGUMENT...: installs PostgreSQL and sysbench, and TPC-H's data generator if an argument is `tpch`.
+need_benchmark_programs() {
+    need_postgres
+    export PG_BIN
+    need_program sysbench
+    [[ " $* " != *" tpch "* ]] || need_python tpchgen-cli
+}
+
+# Installs the programs with which testbed injects faults, if possible. Without them it names the faults that it leaves out.
+need_fault_programs() {
+    { need_program ip iproute2 && need_program nft nftables && need_program strace; } || true
+}
+
 # Installs the programs that tests run beside Cairn: PostgreSQL, SQLite, a browser, a Kafka broker and, if possible, an S3 server.
 need_test_programs() {
     need_postgres

@@ -6,6 +6,8 @@
 mod cluster;
 mod error;
 mod load;
+mod measure;
+mod report;
 mod scenarios;
 mod system;
 
@@ -23,13 +25,13 @@ use crate::error::{Context, Result};
 /// A scenario starts its own cluster and removes it afterwards. As root it runs in private network and mount namespaces,
 /// so several can run at once.
 #[derive(Parser)]
-#[command(name = "testbed", max_term_width = 100)]
+#[command(name = "testbed", max_term_width = 100, args_override_self = true)]
 struct Arguments {
-    /// The binary under test [default: `cairn` beside this program]
-    #[arg(long, global = true, env = "CAIRN", value_name = "FILE")]
+    /// The binary under test [default: `cairn` beside this program; `measure` builds one]
+    #[arg(long, global = true, alias = "cairn", env = "CAIRN", value_name = "FILE")]
     binary: Option<PathBuf>,
     /// On loopback, node N listens at this port plus N, plus 100 + N and plus 200 + N [default: 17400 for `cluster`,
-    /// else 27400]
+    /// 25400 for `bench`, 31700 for `training`, else 27400]
     #[arg(long, global = true, env = "BASE", value_name = "PORT", value_parser = clap::value_parser!(u16).range(1024..65_000))]
     base_port: Option<u16>,
     #[command(flatten)]
@@ -42,6 +44,7 @@ struct Arguments {
 enum Verb {
     #[command(flatten)]
     Scenario(scenarios::Scenario),
+    Measure(measure::Arguments),
     Cluster(cluster::cli::Arguments),
     /// The helper process of the `delay` fault
     #[command(hide = true)]
@@ -52,12 +55,12 @@ enum Verb {
 }
 
 fn run(Arguments { binary, base_port, options, verb }: Arguments) -> Result<()> {
-    let binary = match binary {
-        Some(path) => std::path::absolute(path)?,
-        None => std::env::current_exe().context("cannot find this program")?.with_file_name("cairn"),
-    };
+    let given = binary.map(std::path::absolute).transpose()?;
+    let this_program = std::env::current_exe().context("cannot find this program")?;
+    let binary = given.clone().unwrap_or_else(|| this_program.with_file_name("cairn"));
     match verb {
-        Verb::Scenario(scenario) => scenarios::run(scenario, options, binary, base_port.unwrap_or(27400)),
+        Verb::Scenario(scenario) => scenarios::run(scenario, options, binary, base_port),
+        Verb::Measure(arguments) => measure::run(&arguments, &options, given, base_port),
         Verb::Cluster(arguments) => cluster::cli::run(arguments, binary, base_port.unwrap_or(17400)),
         Verb::DelayLine { milliseconds, peers } => {
             cluster::delay_line::run(Duration::from_millis(milliseconds), &peers)
@@ -78,5 +81,15 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         super::Arguments::command().debug_assert();
+    }
+
+    #[test]
+    fn every_group_of_measurements_is_a_valid_command() {
+        for group in crate::measure::GROUPS {
+            let words = ["testbed"].into_iter().chain(group.arguments.split(' '));
+            if let Err(error) = super::Arguments::command().try_get_matches_from(words) {
+                panic!("{}: {error}", group.name);
+            }
+        }
     }
 }

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::value_parser;
 
-use super::shape::NODES_MAX;
+use super::shape::{NODES_MAX, PORT_STEP};
 use super::{Cluster, Node, Partition, Port, Shape, SyncFault, capabilities};
 use crate::error::{Error, Result};
 use crate::system::daemon::{Lifetime, State};
@@ -144,7 +144,15 @@ pub fn run(Arguments { dir, verb }: Arguments, binary: PathBuf, base_port: u16) 
         (Verb::Can, _) => capabilities::print(),
         (Verb::Up(UpArguments { count, netns, subnet, disks, flags }), existing) => up(
             &dir,
-            Shape { count, binary, flags, base_port, subnet: netns.then_some(subnet), disk_mib: disks },
+            Shape {
+                count,
+                binary,
+                flags,
+                base_port,
+                port_step: PORT_STEP,
+                subnet: netns.then_some(subnet),
+                disk_mib: disks,
+            },
             existing,
         ),
         (Verb::Down { .. }, None) => Ok(()),

@@ -9,6 +9,7 @@ mod disk;
 mod inspect;
 mod network;
 mod nodes;
+mod postgres;
 mod session;
 mod shape;
 mod storage;
@@ -17,8 +18,9 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 pub use self::network::Partition;
+pub use self::postgres::Postgres;
 pub use self::session::Session;
-pub use self::shape::{Node, Port, Shape};
+pub use self::shape::{Node, PORT_STEP, Port, Shape};
 pub use self::storage::SyncFault;
 use crate::error::{Context, Error, Result, ensure};
 use crate::system::daemon::Lifetime;

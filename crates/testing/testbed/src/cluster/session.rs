@@ -1,13 +1,13 @@
 //! A blocking SQL session.
 
-use std::io::Cursor;
+use std::io::{Cursor, Read};
 use std::pin::pin;
 use std::str::FromStr;
 use std::time::Duration;
 
 use futures::SinkExt;
 use tokio::runtime::Runtime;
-use tokio_postgres::{Client, Config, SimpleQueryMessage};
+use tokio_postgres::{Client, Config, SimpleQueryMessage, Statement};
 use workloads::Connector;
 
 use crate::error::{Context, Error, Result};
@@ -61,14 +61,25 @@ impl Session {
         self.column(sql)?.into_iter().next().ok_or_else(|| Error::Failed(format!("{sql}: no row")))
     }
 
+    pub fn prepare(&self, sql: &str) -> Result<Statement> {
+        in_time(&self.runtime, self.timeout, self.client.prepare(sql)).context(sql)
+    }
+
+    /// Runs a prepared statement whose only parameter is an `int`.
+    pub fn execute_prepared(&self, statement: &Statement, parameter: i32) -> Result<()> {
+        in_time(&self.runtime, self.timeout, self.client.execute(statement, &[&parameter])).map(drop)
+    }
+
     /// Runs a `COPY … FROM STDIN`.
-    pub fn copy(&self, statement: &str, data: &[u8]) -> Result<()> {
+    pub fn copy(&self, statement: &str, mut data: impl Read) -> Result<()> {
         in_time(&self.runtime, self.timeout, async {
             let mut sink = pin!(self.client.copy_in(statement).await?);
-            for chunk in data.chunks(1 << 16) {
-                sink.feed(Cursor::new(chunk.to_vec())).await?;
+            let mut chunk = vec![0; 1 << 16];
+            while let length @ 1.. = data.read(&mut chunk)? {
+                sink.feed(Cursor::new(chunk[..length].to_vec())).await?;
             }
-            sink.finish().await.map(drop)
+            sink.finish().await?;
+            Ok::<(), Error>(())
         })
     }
 }

@@ -11,6 +11,9 @@ pub type Node = u8;
 
 pub const NODES_MAX: Node = 99;
 
+/// Leaves room for the ports of [`NODES_MAX`] nodes.
+pub const PORT_STEP: u16 = 100;
+
 #[derive(Clone, Debug, PartialEq)]
 pub struct Shape {
     pub count: Node,
@@ -18,6 +21,8 @@ pub struct Shape {
     /// Further flags of `cairn start`.
     pub flags: Vec<String>,
     pub base_port: u16,
+    /// On loopback, the distance between the SQL, RPC and HTTP ports of a node. It must exceed `count`.
+    pub port_step: u16,
     /// With `Some(net)` each node has a network namespace, and the address 10.212.net.node. Otherwise all are on loopback.
     pub subnet: Option<u8>,
     /// With `Some` each node has a file system of that size.
@@ -45,7 +50,7 @@ impl Shape {
     }
 
     pub fn address(&self, node: Node, port: Port) -> SocketAddr {
-        let on_loopback = self.base_port + 100 * port as u16 + u16::from(node);
+        let on_loopback = self.base_port + self.port_step * port as u16 + u16::from(node);
         (self.host(node), if self.subnet.is_some() { 15432 + port as u16 } else { on_loopback }).into()
     }
 
@@ -54,9 +59,12 @@ impl Shape {
     }
 
     pub fn to_json(&self) -> Value {
-        let Shape { count, binary, flags, base_port, subnet, disk_mib } = self;
+        let Shape { count, binary, flags, base_port, port_step, subnet, disk_mib } = self;
         let binary = binary.to_string_lossy();
-        json!({"count": count, "binary": binary, "flags": flags, "base_port": base_port, "subnet": subnet, "disk_mib": disk_mib})
+        json!({
+            "count": count, "binary": binary, "flags": flags, "base_port": base_port, "port_step": port_step,
+            "subnet": subnet, "disk_mib": disk_mib,
+        })
     }
 
     pub fn from_json(value: &Value) -> Option<Shape> {
@@ -66,6 +74,7 @@ impl Shape {
             binary: value["binary"].as_str()?.into(),
             flags: flags.collect::<Option<_>>()?,
             base_port: value["base_port"].as_u64()?.try_into().ok()?,
+            port_step: value["port_step"].as_u64().map_or(Ok(PORT_STEP), u16::try_from).ok()?,
             subnet: value["subnet"].as_u64().and_then(|subnet| subnet.try_into().ok()),
             disk_mib: value["disk_mib"].as_u64(),
         })

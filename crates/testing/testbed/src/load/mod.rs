@@ -1,10 +1,12 @@
-//! Clients that work beside a scenario: Cairn's workloads and pgbench.
+//! Clients that work beside a scenario: Cairn's workloads, pgbench and psql.
 
 mod bank;
+mod client;
 mod pgbench;
 mod workload;
 
 pub use self::bank::Bank;
+pub use self::client::{client, psql};
 pub use self::pgbench::{Pgbench, Running};
 pub use self::workload::{Load, checked, init, servers};
 

@@ -1,11 +1,12 @@
-//! Runs pgbench, with one try for each transaction, and reads its summary.
+//! Runs pgbench, by default with one try for each transaction, and reads its summary.
 
 use std::ffi::OsStr;
 use std::fmt;
 use std::process::Command;
 
+use super::client::client;
 use crate::error::{Context, Error, Result, ensure};
-use crate::system::job::{self, Job};
+use crate::system::job::Job;
 use crate::system::wait;
 
 pub struct Pgbench {
@@ -26,22 +27,20 @@ pub struct Summary {
     pub errors: Vec<String>,
 }
 
-fn pgbench() -> Command {
-    let mut command = Command::new("pgbench");
-    // The user's PG* variables and ~/.postgresql are meant for other servers.
-    command.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path))).env("HOME", "/nonexistent");
-    command
-}
-
 impl Pgbench {
     pub fn initialize(url: &str, scale: u32) -> Result<()> {
-        job::run(pgbench().arg("--version")).or_unsupported("pgbench is missing (apt-get install postgresql)")?;
-        job::run(pgbench().args(["-i", "-q", "-s", &scale.to_string(), url])).map(drop)
+        Pgbench::initialize_by_steps(url, scale, "dtgvp")
+    }
+
+    /// `steps` are the letters of pgbench's `--init-steps`.
+    pub fn initialize_by_steps(url: &str, scale: u32, steps: &str) -> Result<()> {
+        let job = Job::start(client("pgbench").args(["-i", "-q", "-I", steps, "-s", &scale.to_string(), url]));
+        job.or_unsupported("pgbench is missing (apt-get install postgresql)")?.finish().map(drop)
     }
 
     /// `flags` are separated by spaces.
     pub fn new(url: &str, flags: &str) -> Pgbench {
-        let mut command = pgbench();
+        let mut command = client("pgbench");
         command.args(["-n", "--max-tries=1"]).args(flags.split(' '));
         Pgbench { command, url: url.to_owned(), script: String::new() }
     }
@@ -63,6 +62,12 @@ impl Pgbench {
     /// Runs for the time or the number of transactions that its flags give.
     pub fn run(self) -> Result<Summary> {
         Summary::of(self.spawn(&[])?)
+    }
+
+    /// Like [`Pgbench::run`], for several at the same time.
+    pub fn run_all(all: impl IntoIterator<Item = Pgbench>) -> Result<Vec<Summary>> {
+        let jobs: Vec<Job> = all.into_iter().map(|pgbench| pgbench.spawn(&[])).collect::<Result<_>>()?;
+        jobs.into_iter().map(Summary::of).collect()
     }
 
     /// Runs all of them until they are stopped. Returns when they have worked for a second.

@@ -1,7 +1,8 @@
-//! What all scenarios share: a scratch directory, clusters, randomness and the verdict.
+//! What all scenarios share: a scratch directory, servers, randomness, figures and the verdict.
 
 use std::cell::{Cell, RefCell};
 use std::fmt::Display;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -10,10 +11,11 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tempfile::TempDir;
 
-use crate::cluster::{Cluster, Node, Shape, capabilities};
+use crate::cluster::{Cluster, Node, PORT_STEP, Postgres, Session, Shape, capabilities};
 use crate::error::{Context, Error, Result};
+use crate::report::{Figure, Origin, RESULT, Report};
 use crate::system::daemon::Lifetime;
-use crate::system::{namespace, wait};
+use crate::system::{is_root, namespace, wait};
 
 /// Nodes in network namespaces have the addresses 10.212.10.NODE.
 const SUBNET: u8 = 10;
@@ -23,10 +25,13 @@ const SUBNET: u8 = 10;
 pub struct Options {
     /// Keep a scenario's logs and data below this directory [default: keep them only after a failure]
     #[arg(long, global = true, env = "OUT", value_name = "DIR")]
-    out: Option<PathBuf>,
+    pub out: Option<PathBuf>,
     /// Seed of the choice and the timing of faults
     #[arg(long, global = true, env = "SEED", default_value_t = 1)]
-    seed: u64,
+    pub seed: u64,
+    /// Write a scenario's figures and failures to this file
+    #[arg(long, global = true, value_name = "FILE")]
+    pub json: Option<PathBuf>,
 }
 
 pub struct Bed {
@@ -38,15 +43,22 @@ pub struct Bed {
     began: Instant,
     rng: RefCell<StdRng>,
     clusters: Cell<u32>,
-    failures: Cell<u32>,
+    report: RefCell<Report>,
+    json: Option<PathBuf>,
     /// A part that this machine could not do.
     skipped: RefCell<Option<String>>,
 }
 
 impl Bed {
-    pub fn new(Options { out, seed }: Options, binary: PathBuf, base_port: u16) -> Result<Bed> {
+    pub fn new(Options { out, seed, json }: Options, binary: PathBuf, base_port: u16) -> Result<Bed> {
         wait::catch_signals();
         namespace::isolate_self()?;
+        let mut report = Report::default();
+        if let Some(path) = &json {
+            // A file that cannot be written is reported before the scenario, and an earlier result is not left in it.
+            std::fs::write(path, "").context(path.display())?;
+            report.origin = Origin::now(&binary)?;
+        }
         let keeps_dir = out.is_some();
         let parent = std::path::absolute(out.unwrap_or_else(std::env::temp_dir))?;
         let dir = std::fs::create_dir_all(&parent).and_then(|()| TempDir::with_prefix_in("testbed-", &parent));
@@ -59,7 +71,8 @@ impl Bed {
             began: Instant::now(),
             rng: RefCell::new(StdRng::seed_from_u64(seed)),
             clusters: Cell::new(0),
-            failures: Cell::new(0),
+            report: RefCell::new(report),
+            json,
             skipped: RefCell::new(None),
         })
     }
@@ -75,6 +88,7 @@ impl Bed {
             binary: self.binary.clone(),
             flags: Vec::new(),
             base_port: self.base_port,
+            port_step: PORT_STEP,
             subnet: None,
             disk_mib: None,
         }
@@ -98,6 +112,23 @@ impl Bed {
         self.start(self.shape(count))
     }
 
+    /// Starts `count` servers from the directory `programs`, at ports between those of the nodes.
+    pub fn start_postgres(&self, programs: &Path, base_port: u16, count: u8) -> Result<Postgres> {
+        if is_root() {
+            // The servers run as another user.
+            std::fs::set_permissions(self.dir(), PermissionsExt::from_mode(0o711))?;
+        }
+        let postgres = Postgres::start(programs, self.dir().join("postgres"), base_port + 50, count)?;
+        let version: String = Session::connect(&postgres.url())?.value("SHOW server_version")?;
+        self.report.borrow_mut().origin.postgres = version.split(' ').next().map(str::to_owned);
+        Ok(postgres)
+    }
+
+    /// The version of the server that [`Bed::start_postgres`] has started.
+    pub fn postgres_version(&self) -> String {
+        self.report.borrow().origin.postgres.clone().unwrap_or_default()
+    }
+
     pub fn random<T: SampleUniform>(&self, range: impl SampleRange<T>) -> T {
         self.rng.borrow_mut().random_range(range)
     }
@@ -117,9 +148,31 @@ impl Bed {
         println!("{:7.1} s  {text}", self.began.elapsed().as_secs_f64());
     }
 
+    /// Adds a figure to the report.
+    pub fn record(&self, row: impl Display, column: &str, value: f64, unit: &str) {
+        let (row, column, unit) = (row.to_string(), column.to_owned(), unit.trim().to_owned());
+        self.report.borrow_mut().record(Figure { row, column, unit, value });
+    }
+
+    /// Adds a figure to the report, in a row of its own.
+    pub fn figure(&self, what: impl Display, value: f64, unit: &str) {
+        self.record(what, RESULT, value, unit);
+    }
+
+    /// Sorts some latencies, and prints and records their median, 99th percentile and maximum.
+    pub fn latencies(&self, what: &str, latencies: &mut [Duration]) {
+        latencies.sort_unstable();
+        let parts = [("p50", 50), ("p99", 99), ("worst", 100)].map(|(name, percent)| {
+            let milliseconds = workloads::percentile(latencies, percent).as_secs_f64() * 1000.0;
+            self.figure(format_args!("{what}, {name}"), milliseconds, "ms");
+            format!("{name} {milliseconds:.1} ms")
+        });
+        self.say(format_args!("{what}, {} times: {}", latencies.len(), parts.join(", ")));
+    }
+
     /// Fails the scenario, which still runs to its end.
     pub fn fail(&self, why: impl Display) {
-        self.failures.update(|count| count + 1);
+        self.report.borrow_mut().failures.push(why.to_string());
         self.say(format_args!("FAILED: {why}"));
     }
 
@@ -133,8 +186,9 @@ impl Bed {
         self.expect(holds, format_args!("{claim}: {}", if holds { "yes" } else { "no" }));
     }
 
-    /// Prints a figure, and fails the scenario if it is above its bar.
+    /// Prints and records a figure, and fails the scenario if it is above its bar.
     pub fn bar(&self, what: impl Display, figure: f64, bar: f64, unit: &str) {
+        self.figure(&what, figure, unit);
         let rounded = (figure * 100.0).round() / 100.0;
         self.expect(figure <= bar, format_args!("{what}: {rounded}{unit} (bar: {bar}{unit})"));
     }
@@ -143,8 +197,9 @@ impl Bed {
         self.bar(what, time.as_secs_f64(), bar_seconds, " s");
     }
 
-    /// Fails the scenario unless `count` is zero.
+    /// Prints and records a count, and fails the scenario unless it is zero.
     pub fn none(&self, what: impl Display, count: u64) {
+        self.figure(&what, count as f64, "");
         self.expect(count == 0, format_args!("{what}: {count}"));
     }
 
@@ -156,7 +211,10 @@ impl Bed {
 
     pub fn conclude(mut self, outcome: Result<()>) -> Result<()> {
         self.check_for_panics();
-        let outcome = outcome.and_then(|()| match (self.failures.get(), self.skipped.take()) {
+        let (mut report, skipped) = (self.report.take(), self.skipped.take());
+        report.error = outcome.as_ref().err().map(Error::to_string).or_else(|| skipped.clone());
+        let written = self.json.as_ref().map_or(Ok(()), |path| report.write(path));
+        let outcome = outcome.and(written).and_then(|()| match (report.failures.len(), skipped) {
             (0, None) => Ok(()),
             (0, Some(why)) => Err(Error::Unsupported(why)),
             (count, _) => Err(Error::Failed(format!("failed checks: {count}"))),
@@ -164,7 +222,7 @@ impl Bed {
         if outcome.is_ok() {
             self.say("passed");
         }
-        let has_failed = self.failures.get() > 0 || outcome.as_ref().is_err_and(|error| error.exit_code() == 1);
+        let has_failed = !report.failures.is_empty() || outcome.as_ref().is_err_and(|error| error.exit_code() == 1);
         if self.keeps_dir || has_failed && self.clusters.get() > 0 {
             self.dir.disable_cleanup(true);
             eprintln!("testbed: the logs are in {}", self.dir().display());
@@ -186,12 +244,4 @@ impl Bed {
 /// The node of a round, for taking three nodes in turn.
 pub fn in_turn(round: u32) -> Node {
     (round % 3) as Node + 1
-}
-
-/// The median, the 99th percentile and the worst of some latencies.
-pub fn describe_latencies(latencies: &mut [Duration]) -> String {
-    latencies.sort_unstable();
-    let [p50, p99, worst] =
-        [50, 99, 100].map(|percent| workloads::percentile(latencies, percent).as_secs_f64() * 1000.0);
-    format!("p50 {p50:.1} ms, p99 {p99:.1} ms, worst {worst:.1} ms")
 }

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use clap::value_parser;
 use workloads::percentile;
 
-use super::bed::{Bed, describe_latencies};
-use super::postgres::Postgres;
+use super::bed::Bed;
 use crate::cluster::Session;
 use crate::error::Result;
 use crate::load::Pgbench;
+use crate::report::{CAIRN, POSTGRES, RATIO};
 use crate::system::wait;
 
 /// Compare commits and failures under contention with PostgreSQL's, both at SERIALIZABLE
@@ -31,11 +31,12 @@ pub struct Arguments {
 }
 
 pub fn compare(bed: &Bed, arguments: &Arguments) -> Result<()> {
-    let (postgres, cluster) = (Postgres::start(bed, &arguments.postgres)?, bed.start_nodes(1)?);
-    let urls = [cluster.shape.url(1), postgres.url.clone()];
+    let (postgres, cluster) =
+        (bed.start_postgres(&arguments.postgres, bed.shape(1).base_port, 1)?, bed.start_nodes(1)?);
+    let urls = [cluster.shape.url(1), postgres.url()];
     for scale in [1, 10] {
         urls.iter().try_for_each(|url| Pgbench::initialize(url, scale))?;
-        bed.say(format_args!("tpcb-like, scale {scale}: {}", measure(arguments, &urls, |pgbench| pgbench)?));
+        measure(bed, &format!("tpcb-like, scale {scale}"), arguments, &urls, |pgbench| pgbench)?;
     }
     for rows in [100, 10_000] {
         let table = format!(
@@ -46,14 +47,21 @@ pub fn compare(bed: &Bed, arguments: &Arguments) -> Result<()> {
             "\\set i random(1, {rows})
             BEGIN; SELECT n FROM t{rows} WHERE id = :i; UPDATE t{rows} SET n = n + 1 WHERE id = :i; COMMIT;"
         );
-        let figures = measure(arguments, &urls, |pgbench| pgbench.script(&script))?;
-        bed.say(format_args!("read and write one row of {rows}: {figures}"));
+        measure(bed, &format!("read and write one row of {rows}"), arguments, &urls, |pgbench| {
+            pgbench.script(&script)
+        })?;
     }
     Ok(())
 }
 
 /// `urls` are those of Cairn and of PostgreSQL.
-fn measure(arguments: &Arguments, urls: &[String; 2], choose_script: impl Fn(Pgbench) -> Pgbench) -> Result<String> {
+fn measure(
+    bed: &Bed,
+    name: &str,
+    arguments: &Arguments,
+    urls: &[String; 2],
+    choose_script: impl Fn(Pgbench) -> Pgbench,
+) -> Result<()> {
     let flags = format!("-M prepared -j 2 -c {} -T {}", arguments.clients, arguments.seconds);
     let (mut tps, mut failed) = ([0.0; 2], [0.0; 2]);
     for server in (0..arguments.rounds).flat_map(|_| [0, 1]) {
@@ -65,7 +73,13 @@ fn measure(arguments: &Arguments, urls: &[String; 2], choose_script: impl Fn(Pgb
     }
     let [cairn, postgres] =
         [0, 1].map(|server| format!("{:.0}/s, {:.3} failures per commit", tps[server], failed[server]));
-    Ok(format!("Cairn {cairn}; PostgreSQL {postgres}; ratio {:.2}", tps[0] / tps[1]))
+    bed.say(format_args!("{name}: Cairn {cairn}; PostgreSQL {postgres}; ratio {:.2}", tps[0] / tps[1]));
+    for (server, column) in [CAIRN, POSTGRES].into_iter().enumerate() {
+        bed.record(name, column, tps[server], "/s");
+        bed.record(name, &format!("failures in {column}"), failed[server], "");
+    }
+    bed.record(name, RATIO, tps[0] / tps[1], "");
+    Ok(())
 }
 
 /// Every read raises the timestamp that an update must exceed. Updates must still commit, and soon.
@@ -87,8 +101,9 @@ pub fn hotkey(bed: &Bed, seconds: u64, reads: u32) -> Result<()> {
         let summary = reader.stop()?;
         bed.expect(summary.is_clean(), format_args!("reads at node {node}: {summary}"));
     }
-    bed.say(format_args!("{} updates: {}", latencies.len(), describe_latencies(&mut latencies)));
+    bed.figure("updates", latencies.len() as f64, "");
+    bed.latencies("update", &mut latencies);
     bed.none("failed updates", failed);
-    bed.bar("99th percentile", percentile(&latencies, 99).as_secs_f64() * 1000.0, 50.0, " ms");
+    bed.bar("update, p99", percentile(&latencies, 99).as_secs_f64() * 1000.0, 50.0, " ms");
     Ok(())
 }

@@ -51,6 +51,7 @@ pub fn syncs(bed: &Bed, &SyncsArguments { rounds, stride }: &SyncsArguments) -> 
     }
     bed.say(checked(load.finish()?)?);
     bed.say(format_args!("{rounds} failed syncs, {before_ready} of them before the node was ready: nothing was lost"));
+    bed.figure("failed syncs without a loss", rounds.into(), "");
     Ok(())
 }
 
@@ -63,6 +64,9 @@ fn last_words<'l>(cluster: &Cluster, node: Node, log: &'l str) -> Result<&'l str
 fn until_repaired_or_dead(cluster: &Cluster, node: Node) -> Result<()> {
     wait::until("the replicas to agree", 60, || Ok(!cluster.process(node).is_alive() || cluster.replicas_agree()?))
 }
+
+/// What a node can do about a damaged file.
+const REACTIONS: [&str; 3] = ["the node stopped with a message", "a replica was rebuilt", "no live data was hit"];
 
 pub fn flips(bed: &Bed, rounds: u32) -> Result<()> {
     let cluster = bed.start_nodes(3)?;
@@ -94,6 +98,9 @@ pub fn flips(bed: &Bed, rounds: u32) -> Result<()> {
     }
     bed.say(bank.audit(&cluster)?);
     bed.say(format_args!("{rounds} rounds without a wrong result: {reactions:?}"));
+    for reaction in REACTIONS {
+        bed.figure(reaction, reactions.get(reaction).copied().unwrap_or(0).into(), "");
+    }
     Ok(())
 }
 
@@ -110,10 +117,11 @@ fn restart_damaged(cluster: &Cluster, bank: &Bank, node: Node, id: u64) -> Resul
     }
     let is_alive = cluster.process(node).is_alive();
     let log = cluster.log(node).split_off(log_start);
+    let [stopped, rebuilt, unharmed] = REACTIONS;
     match is_alive {
-        false => last_words(cluster, node, &log).map(|_| "the node stopped with a message"),
-        true if log.contains("quarantined a replica") => Ok("a replica was rebuilt"),
-        true => Ok("no live data was hit"),
+        false => last_words(cluster, node, &log).map(|_| stopped),
+        true if log.contains("quarantined a replica") => Ok(rebuilt),
+        true => Ok(unharmed),
     }
 }
 

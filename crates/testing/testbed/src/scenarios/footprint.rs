@@ -70,7 +70,9 @@ pub fn ranges(bed: &Bed, arguments: &RangesArguments) -> Result<()> {
     cluster.start(&cluster.nodes())?;
     bed.time_bar("start of all three after SIGKILL", began.elapsed(), 20.0);
     cluster.session(1)?.execute("SELECT count(*) FROM many")?;
-    bed.say(format_args!("a scan of every range has finished {:.1} s after the start", began.elapsed().as_secs_f64()));
+    let seconds = began.elapsed().as_secs_f64();
+    bed.say(format_args!("a scan of every range has finished {seconds:.1} s after the start"));
+    bed.figure("that start and a scan of every range", seconds, "s");
     Ok(())
 }
 

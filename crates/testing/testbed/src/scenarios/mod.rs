@@ -1,16 +1,17 @@
 //! Each scenario starts a cluster, does something to it under load, and compares its figures with their bars.
 
 mod bed;
+mod bench;
 mod contention;
 mod damage;
 mod footprint;
 mod nemesis;
 mod outage;
-mod postgres;
 mod restarts;
 mod scaling;
 mod soak;
 mod tls;
+mod training;
 mod transactions;
 mod upgrade;
 
@@ -24,6 +25,7 @@ use crate::error::Result;
 
 #[derive(clap::Subcommand)]
 pub enum Scenario {
+    Bench(bench::Arguments),
     Nemesis(nemesis::Arguments),
     Soak(soak::Arguments),
     Outage(outage::Arguments),
@@ -74,15 +76,23 @@ pub enum Scenario {
     Rounds,
     /// Time CREATE TABLE, and change schemas from two nodes while pgbench runs on the third
     Ddl,
+    /// Run the load whose profile guides scripts/pgo, on one node and then on three
+    Training,
 }
 
-pub fn run(scenario: Scenario, options: Options, binary: PathBuf, base_port: u16) -> Result<()> {
+pub fn run(scenario: Scenario, options: Options, binary: PathBuf, base_port: Option<u16>) -> Result<()> {
     // A build needs the network, so it must precede the scenario, which finds the result in the cache.
     if let Scenario::Upgrade(arguments) = &scenario {
         arguments.old_binary()?;
     }
-    let bed = Bed::new(options, binary, base_port)?;
+    let default_port = match scenario {
+        Scenario::Bench(_) => 25400,
+        Scenario::Training => 31700,
+        _ => 27400,
+    };
+    let bed = Bed::new(options, binary, base_port.unwrap_or(default_port))?;
     let outcome = match scenario {
+        Scenario::Bench(arguments) => bench::run(&bed, &arguments),
         Scenario::Nemesis(arguments) => nemesis::run(&bed, &arguments),
         Scenario::Soak(arguments) => soak::run(&bed, &arguments),
         Scenario::Outage(arguments) => outage::run(&bed, &arguments),
@@ -102,6 +112,7 @@ pub fn run(scenario: Scenario, options: Options, binary: PathBuf, base_port: u16
         Scenario::ReadCommitted { scale } => transactions::read_committed(&bed, scale),
         Scenario::Rounds => transactions::rounds(&bed),
         Scenario::Ddl => transactions::ddl(&bed),
+        Scenario::Training => training::run(&bed),
     };
     bed.conclude(outcome)
 }

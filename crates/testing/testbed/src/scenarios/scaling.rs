@@ -50,14 +50,16 @@ pub fn load(bed: &Bed, mib: u64) -> Result<()> {
     let (began, parts, mut retries) = (Instant::now(), mib / 64, 0);
     for part in 0..parts {
         let rows = random_rows(part)?;
-        while let Err(error) = session.copy("COPY big FROM STDIN", &rows) {
+        while let Err(error) = session.copy("COPY big FROM STDIN", rows.as_slice()) {
             if !error.to_string().contains("40001") || retries == RETRIES_MAX {
                 return Err(error);
             }
             retries += 1;
         }
     }
-    bed.say(format_args!("{} MiB in {:.1} s", parts * 64, began.elapsed().as_secs_f64()));
+    let seconds = began.elapsed().as_secs_f64();
+    bed.say(format_args!("{} MiB in {seconds:.1} s", parts * 64));
+    bed.figure("time of the load", seconds, "s");
     wait::seconds(10.0)?;
     let ranges = "SELECT count(*) || ' ranges, the largest of ' || (max(size_bytes) >> 20) || ' MiB' FROM cairn.ranges";
     bed.say(session.value::<String>(ranges)?);
@@ -87,6 +89,7 @@ fn expect_steady_writes(bed: &Bed, load: Load) -> Result<f64> {
     report.verdict?;
     bed.none("errors other than conflicts", report.tally.errors_except(CONFLICTS));
     bed.time_bar("worst write outage", report.tally.worst_outage, 1.0);
+    bed.figure("transfers", report.tally.rate(), "/s");
     Ok(report.tally.rate())
 }
 
@@ -103,12 +106,8 @@ pub fn expect_balance(bed: &Bed, cluster: &Cluster, timeout: u64) -> Result<()> 
     };
     wait::poll(timeout, || Ok((worst()? <= 5.0).then_some(())))?;
     let (replicas, leaders) = (counts("replicas")?, counts("leaders")?);
-    bed.bar(
-        format_args!("replicas {replicas:.0?}, leaders {leaders:.0?}; furthest from the mean"),
-        worst()?,
-        10.0,
-        "%",
-    );
+    bed.say(format_args!("replicas {replicas:.0?}, leaders {leaders:.0?}"));
+    bed.bar("replicas and leaders, furthest from the mean", worst()?, 10.0, "%");
     Ok(())
 }
 

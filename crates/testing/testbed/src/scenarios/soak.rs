@@ -53,12 +53,15 @@ pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
 fn kill_leaders(bed: &Bed, &Arguments { rounds, rate, .. }: &Arguments) -> Result<()> {
     let cluster = bed.start_nodes(3)?;
     let trials = Trials { bed, cluster: &cluster, bank: Bank::create(&cluster, ACCOUNTS, 1)?, clients: 4, rate };
-    let mut worst = Duration::ZERO;
+    let (mut worst, mut transfers) = (Duration::ZERO, 0);
     for round in 0..rounds {
         let role = if round % 2 == 0 { Role::Leader } else { Role::Oracle };
-        worst = worst.max(trials.run(Kind(Fault::Kill, role), in_turn(round))?.worst_outage);
+        let tally = trials.run(Kind(Fault::Kill, role), in_turn(round))?;
+        worst = worst.max(tally.worst_outage);
+        transfers += tally.acknowledged;
     }
     bed.say(trials.bank.audit(&cluster)?);
+    bed.figure("transfers, none of them lost", transfers as f64, "");
     bed.time_bar("worst write outage", worst, 5.0);
     Ok(())
 }
@@ -70,7 +73,7 @@ fn crash_all(
     crash: fn(&Cluster, &[Node]) -> Result<()>,
 ) -> Result<()> {
     let (bank, nodes) = (Bank::create(cluster, ACCOUNTS, 1)?, cluster.nodes());
-    let mut slowest = Duration::ZERO;
+    let (mut slowest, mut all_transfers) = (Duration::ZERO, 0);
     for round in 1..=arguments.rounds {
         let load = bank.start(cluster, &[1], 8, arguments.rate)?;
         bed.linger(1.0, 2.0)?;
@@ -81,9 +84,11 @@ fn crash_all(
         let took = began.elapsed();
         slowest = slowest.max(took);
         let transfers = checked(load.finish()?)?.acknowledged;
+        all_transfers += transfers;
         bed.say(format_args!("round {round}: back in {:.1} s, with all of {transfers} transfers", took.as_secs_f64()));
     }
     bed.say(bank.audit(cluster)?);
+    bed.figure("transfers, none of them lost", all_transfers as f64, "");
     bed.time_bar("slowest recovery", slowest, 10.0);
     Ok(())
 }
@@ -103,5 +108,6 @@ fn flash_sale(bed: &Bed, rounds: u32) -> Result<()> {
     }
     let report = load.finish()?;
     bed.say(&report);
+    bed.figure("acknowledged operations", report.tally.acknowledged as f64, "");
     Ok(report.verdict.map(drop)?)
 }

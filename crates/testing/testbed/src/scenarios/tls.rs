@@ -1,5 +1,6 @@
 //! The procedures of docs/operations/security.md under pgbench: moving a cluster to TLS, and replacing its CA.
 
+use std::cell::Cell;
 use std::path::{Path, PathBuf};
 
 use super::bed::Bed;
@@ -18,16 +19,21 @@ type Login = Vec<(&'static str, PathBuf)>;
 struct Site<'a> {
     bed: &'a Bed,
     cluster: Cluster,
+    /// The transactions of all steps so far.
+    done: Cell<u64>,
+    failed: Cell<u64>,
 }
 
 pub fn run(bed: &Bed) -> Result<()> {
-    let site = Site { bed, cluster: bed.start_nodes(3)? };
+    let site = Site { bed, cluster: bed.start_nodes(3)?, done: Cell::new(0), failed: Cell::new(0) };
     Pgbench::initialize(&site.cluster.shape.url(1), 1)?;
     let login = site.move_to_tls()?;
     let login = site.replace_ca(&login)?;
     let sums = "SELECT 'sums agree' WHERE (SELECT sum(abalance) FROM pgbench_accounts) = (SELECT sum(delta) FROM pgbench_history)";
     let (_, output) = site.query(1, &login, sums)?;
     bed.claim(output.contains("sums agree"), "pgbench's accounts agree with its history");
+    bed.figure("transactions", site.done.get() as f64, "");
+    bed.figure("failed transactions", site.failed.get() as f64, "");
     Ok(())
 }
 
@@ -140,6 +146,8 @@ impl Site<'_> {
         let done: u64 = summaries.iter().map(|summary| summary.transactions).sum();
         let failed: u64 = summaries.iter().map(|summary| summary.failed).sum();
         self.bed.say(format_args!("{what}: {done} transactions at nodes {gateways:?}, {failed} failed"));
+        self.done.update(|sum| sum + done);
+        self.failed.update(|sum| sum + failed);
         Ok(())
     }
 

@@ -4,10 +4,11 @@ use std::time::{Duration, Instant};
 
 use clap::value_parser;
 
-use super::bed::{Bed, describe_latencies, in_turn};
+use super::bed::{Bed, in_turn};
 use crate::cluster::{Cluster, Node, Session};
 use crate::error::{Error, Result};
 use crate::load::{Pgbench, Running};
+use crate::report::CAIRN;
 use crate::system::wait;
 
 /// Run pgbench's three scripts, simple and prepared: no transaction may fail, and the sums must agree
@@ -25,6 +26,7 @@ pub struct PgbenchArguments {
 }
 
 pub fn pgbench(bed: &Bed, arguments: &PgbenchArguments) -> Result<()> {
+    let mut failed = 0;
     for &count in &arguments.nodes {
         let cluster = bed.start_nodes(count)?;
         let (url, session) = (cluster.shape.url(1), cluster.session(1)?);
@@ -39,6 +41,8 @@ pub fn pgbench(bed: &Bed, arguments: &PgbenchArguments) -> Result<()> {
                 let flags = format!("-b {script} -M {protocol} -c 8 -j 2 -T {}", arguments.seconds);
                 let summary = Pgbench::new(&url, &flags).run()?;
                 bed.expect(summary.is_clean(), format_args!("{script}, {protocol}: {summary}"));
+                bed.record(format_args!("{script}, {protocol}, cluster of {count}"), CAIRN, summary.tps, "/s");
+                failed += summary.failed;
             }
             let moved = sum("history", "delta")?;
             // simple-update leaves the tellers and the branches alone.
@@ -53,14 +57,18 @@ pub fn pgbench(bed: &Bed, arguments: &PgbenchArguments) -> Result<()> {
             );
         }
     }
+    bed.figure("failed transactions", failed as f64, "");
     Ok(())
 }
 
 fn expect_clean(bed: &Bed, running: Vec<Running>) -> Result<()> {
+    let mut failed = 0;
     for pgbench in running {
         let summary = pgbench.stop()?;
         bed.expect(summary.is_clean(), format_args!("pgbench: {summary}"));
+        failed += summary.failed;
     }
+    bed.figure("failed transactions", failed as f64, "");
     Ok(())
 }
 
@@ -80,7 +88,10 @@ pub fn read_committed(bed: &Bed, scale: u32) -> Result<()> {
     }))?;
     let beside = |sql: &str| {
         match timed(&session, sql) {
-            Ok(took) => bed.say(format_args!("{sql}: {:.1} s", took.as_secs_f64())),
+            Ok(took) => {
+                bed.say(format_args!("{sql}: {:.1} s", took.as_secs_f64()));
+                bed.figure("longest statement", took.as_secs_f64(), "s");
+            }
             Err(Error::Interrupted) => return Err(Error::Interrupted),
             Err(error) => bed.fail(error),
         }
@@ -158,6 +169,9 @@ pub fn rounds(bed: &Bed) -> Result<()> {
             counters()?.iter().zip(before).map(|(after, before)| (after - before) / f64::from(TRANSACTIONS)).collect();
         let is_good = summary.is_clean() && costs.iter().zip(limits).all(|(cost, limit)| *cost <= limit + TOLERANCE);
         bed.expect(is_good, format_args!("{kind}: rounds, intents, timestamps {costs:.2?} (bars: {limits:?})"));
+        for (column, cost) in ["message rounds", "intents", "timestamps"].into_iter().zip(costs) {
+            bed.record(kind, column, cost, "");
+        }
     }
     Ok(())
 }
@@ -175,7 +189,7 @@ pub fn ddl(bed: &Bed) -> Result<()> {
         )
     });
     let mut latencies = [first?, second?].concat();
-    bed.say(format_args!("{} statements on two nodes: {}", latencies.len(), describe_latencies(&mut latencies)));
+    bed.latencies("a statement on one of two nodes", &mut latencies);
     expect_clean(bed, running)?;
     let remains = "SELECT (SELECT count(*) FROM pg_class WHERE relname ~ '^node._[0-9]+$'), sum(a) FROM node1_39";
     bed.claim(cluster.session(1)?.rows(remains)? == [["40", "1325"]], "the right tables and rows remain");
@@ -189,7 +203,7 @@ fn create_tables(bed: &Bed, session: &Session) -> Result<()> {
         timed(session, &format!("CREATE TABLE t{number} (id int PRIMARY KEY, name text NOT NULL, n int DEFAULT 1)"))
     };
     let mut latencies = (0..200).map(create).collect::<Result<Vec<_>>>()?;
-    bed.say(format_args!("CREATE TABLE on one node, 200 times: {}", describe_latencies(&mut latencies)));
+    bed.latencies("CREATE TABLE on one node", &mut latencies);
     Ok(())
 }
 

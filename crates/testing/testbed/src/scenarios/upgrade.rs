@@ -8,7 +8,7 @@ use super::restarts::restart_under_load;
 use crate::cluster::{Cluster, Shape};
 use crate::error::{Context, Result, ensure};
 use crate::load::{Bank, CONFLICTS};
-use crate::system::{job, wait};
+use crate::system::{build_cache, job, wait};
 
 const VERSION: &str = "SELECT setting FROM cairn.settings WHERE name = 'cluster_version'";
 
@@ -55,14 +55,6 @@ fn build(commit: &str) -> Result<PathBuf> {
         std::fs::remove_dir_all(&source)?;
     }
     Ok(binary)
-}
-
-/// The same directory as in the Makefile.
-fn build_cache() -> PathBuf {
-    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    let user_cache =
-        || variable("XDG_CACHE_HOME").unwrap_or_else(|| variable("HOME").unwrap_or_default().join(".cache"));
-    variable("CAIRN_BUILD_CACHE").unwrap_or_else(|| user_cache().join("cairn"))
 }
 
 pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {

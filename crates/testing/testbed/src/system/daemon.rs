@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use super::procfs::{self, Stat};
 use super::{checked, job};
 use crate::error::{Context, Error, Result, ensure};
 
@@ -28,26 +29,6 @@ pub enum State {
 
 pub struct Daemon {
     file: PathBuf,
-}
-
-/// Fields of /proc/PID/stat.
-struct Stat {
-    pid: libc::pid_t,
-    state: char,
-    cpu_ticks: u64,
-    threads: u64,
-    start_time: u64,
-}
-
-impl Stat {
-    fn read(pid: libc::pid_t) -> Option<Stat> {
-        let text = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-        // The second field is the program's name in parentheses, and may contain anything.
-        let fields: Vec<&str> = text.rsplit_once(") ")?.1.split(' ').collect();
-        let number = |field: usize| fields.get(field - 3)?.parse::<u64>().ok();
-        let (state, cpu_ticks) = (fields.first()?.chars().next()?, number(14)? + number(15)?);
-        Some(Stat { pid, state, cpu_ticks, threads: number(20)?, start_time: number(22)? })
-    }
 }
 
 impl Daemon {
@@ -116,9 +97,7 @@ impl Daemon {
 
     /// The processor time that it has used, in seconds.
     pub fn cpu_seconds(&self) -> Result<f64> {
-        // SAFETY: it takes a number.
-        let ticks_per_second = unsafe { libc::sysconf(libc::_SC_CLK_TCK) };
-        Ok(self.stat().ok_or_else(|| self.has_ended())?.cpu_ticks as f64 / ticks_per_second as f64)
+        Ok(self.stat().ok_or_else(|| self.has_ended())?.cpu_seconds)
     }
 
     pub fn resident_mib(&self) -> Result<f64> {
@@ -129,10 +108,8 @@ impl Daemon {
         self.status("TracerPid:").is_some_and(|tracer| tracer != 0)
     }
 
-    /// A number in /proc/PID/status.
     fn status(&self, name: &str) -> Option<u64> {
-        let text = std::fs::read_to_string(format!("/proc/{}/status", self.pid()?)).ok()?;
-        text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
+        procfs::status(self.pid()?, name)
     }
 
     fn has_ended(&self) -> Error {

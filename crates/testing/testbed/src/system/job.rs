@@ -5,6 +5,7 @@ use std::io::{Seek, Write};
 use std::os::unix::fs::FileExt;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
+use std::time::Instant;
 
 use super::{checked, wait};
 use crate::error::{Context, Result, ensure};
@@ -42,6 +43,10 @@ impl Job {
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     }
 
+    pub fn pid(&self) -> libc::pid_t {
+        self.child.id().cast_signed()
+    }
+
     pub fn is_running(&mut self) -> Result<bool> {
         Ok(self.child.try_wait()?.is_none())
     }
@@ -49,7 +54,7 @@ impl Job {
     pub fn signal(&mut self, signal: libc::c_int) -> Result<()> {
         if self.is_running()? {
             // SAFETY: a signal to a child that has not been waited for.
-            checked(unsafe { libc::kill(self.child.id().cast_signed(), signal) })?;
+            checked(unsafe { libc::kill(self.pid(), signal) })?;
         }
         Ok(())
     }
@@ -63,8 +68,14 @@ impl Job {
 
     /// Waits for its end. Returns whether it succeeded, and its output.
     pub fn outcome(mut self) -> Result<(bool, String)> {
-        let status = wait::for_value(&self.program, TIMEOUT_SECONDS, || Ok(self.child.try_wait()?))?;
-        Ok((status.success(), self.output()?))
+        let began = Instant::now();
+        while self.is_running()? {
+            let waited = began.elapsed();
+            ensure(waited.as_secs() < TIMEOUT_SECONDS, format_args!("{} does not end", self.program))?;
+            // Benchmarks time programs, so a pause is a small part of the time so far.
+            wait::seconds((waited.as_secs_f64() / 200.0).clamp(0.001, 0.1))?;
+        }
+        Ok((self.child.wait()?.success(), self.output()?))
     }
 
     /// Waits for its end, and returns its output if it succeeded.

@@ -73,6 +73,7 @@ struct Nemesis<'a> {
     /// The resident memory of the largest node before each fault, in MiB.
     memory: Vec<f64>,
     verdicts: Vec<String>,
+    invalid_histories: u32,
 }
 
 pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
@@ -88,10 +89,11 @@ pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
         bag: Vec::new(),
         memory: Vec::new(),
         verdicts: Vec::new(),
+        invalid_histories: 0,
     };
     let runs = (0..arguments.rounds).flat_map(|_| arguments.workloads.chunks(arguments.together.into()));
     let outcome = (1..).zip(runs).try_for_each(|(number, workloads)| nemesis.run_once(number, workloads));
-    nemesis.print_summary();
+    nemesis.summarize();
     outcome
 }
 
@@ -119,7 +121,9 @@ impl Nemesis<'_> {
         let history = |workload: Workload| bed.dir().join(format!("{workload}.{number}.history"));
         let seed = bed.seed.wrapping_mul(1000).wrapping_add(number);
         workloads.iter().try_for_each(|workload| workload.init(&self.cluster))?;
-        let start = |workload: &Workload| workload.start(&self.cluster, arguments, seed, history(*workload));
+        let start = |workload: &Workload| {
+            workload.start(&self.cluster, arguments.clients, arguments.pause_ms, seed, history(*workload))
+        };
         let loads = workloads.iter().map(start).collect::<Result<Vec<_>>>()?;
         bed.say(format_args!(
             "run {number}: {}",
@@ -136,6 +140,7 @@ impl Nemesis<'_> {
         loads.iter().for_each(|load| load.stop());
         for (&workload, load) in workloads.iter().zip(loads) {
             let (is_valid, summary) = conclude(bed, workload, load)?;
+            self.invalid_histories += u32::from(!is_valid);
             if is_valid && !arguments.keep {
                 remove_file(&history(workload))?;
             }
@@ -188,7 +193,7 @@ impl Nemesis<'_> {
         Ok(())
     }
 
-    fn print_summary(&self) {
+    fn summarize(&self) {
         println!("\nVerdicts\n{}\n\nFaults", self.verdicts.join("\n"));
         for (fault, count) in &self.counts {
             match self.unsupported.get(fault) {
@@ -200,5 +205,12 @@ impl Nemesis<'_> {
         let sixths = self.memory.chunks(self.memory.len().div_ceil(6).max(1));
         let peaks: Vec<f64> = sixths.map(|samples| samples.iter().copied().fold(0.0, f64::max)).collect();
         println!("\nPeak memory of a node in each sixth of the faults: {peaks:.0?} MiB");
+        self.bed.figure("invalid histories", self.invalid_histories.into(), "");
+        self.bed.figure("faults", self.counts.values().sum::<u32>().into(), "");
+        self.bed.figure("kinds of faults", self.counts.values().filter(|count| **count > 0).count() as f64, "");
+        if let [first, .., last] = peaks[..] {
+            self.bed.figure("peak memory of a node at the start", first, "MiB");
+            self.bed.figure("peak memory of a node at the end", last, "MiB");
+        }
     }
 }

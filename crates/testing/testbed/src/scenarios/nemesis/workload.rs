@@ -8,7 +8,6 @@ use clap::ValueEnum;
 use workloads::recorded::{self, Name};
 use workloads::{bank, shop};
 
-use super::Arguments;
 use crate::cluster::Cluster;
 use crate::error::Result;
 use crate::load::{self, Load};
@@ -56,8 +55,8 @@ impl Workload {
         }
     }
 
-    pub fn start(self, cluster: &Cluster, arguments: &Arguments, seed: u64, history: PathBuf) -> Result<Load> {
-        let (servers, &Arguments { clients, pause_ms, .. }) = (load::servers(cluster, &cluster.nodes())?, arguments);
+    pub fn start(self, cluster: &Cluster, clients: u32, pause_ms: u32, seed: u64, history: PathBuf) -> Result<Load> {
+        let servers = load::servers(cluster, &cluster.nodes())?;
         Load::start(async move |control| match self {
             Workload::Bank => {
                 let rate = (clients * 1000).checked_div(pause_ms).map(|rate| rate + 1);

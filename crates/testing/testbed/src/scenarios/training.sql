@@ -1,4 +1,4 @@
--- Reports and bulk writes for scripts/pgo-training, over the tables of pgbench and of `cairn workload init tpcc`.
+-- Reports and bulk writes of the scenario `training`, over the tables of pgbench and of `cairn workload init tpcc`.
 ANALYZE;
 
 SELECT ol_d_id, ol_number, count(*), sum(ol_amount * (1 - ol_quantity / 100.0)), avg(ol_quantity), max(ol_delivery_d)

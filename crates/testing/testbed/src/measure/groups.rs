@@ -1,0 +1,81 @@
+//! The groups of published figures, each with the scenario that one round of it runs.
+
+pub struct Group {
+    pub name: &'static str,
+    /// The arguments of `testbed`, separated by spaces.
+    pub arguments: &'static str,
+    /// A variable for the nodes.
+    pub variable: Option<(&'static str, &'static str)>,
+    /// A row that is not published, because another group has it too.
+    pub omitted_row: Option<&'static str>,
+}
+
+const fn group(name: &'static str, arguments: &'static str) -> Group {
+    Group { name, arguments, variable: None, omitted_row: None }
+}
+
+/// Every round has new servers, so a benchmark needs no rounds of its own.
+pub const GROUPS: &[Group] = &[
+    Group { omitted_row: Some("load"), ..group("pgbench", "bench --rounds 1 --seconds 15 pgbench") },
+    group("sysbench", "bench --rounds 1 --seconds 15 sysbench"),
+    group("orm", "bench --rounds 1 --seconds 15 orm"),
+    group("queue", "bench --rounds 1 --seconds 15 queue"),
+    group("tpcc", "bench --rounds 1 --seconds 30 tpcc"),
+    group("pgbench-3", "bench --nodes 3 --rounds 1 --seconds 15 pgbench"),
+    group("orm-3", "bench --nodes 3 --rounds 1 --seconds 15 orm"),
+    group("queue-3", "bench --nodes 3 --rounds 1 --seconds 15 queue"),
+    Group { omitted_row: Some("load"), ..group("scan", "bench scan") },
+    group("tpch", "bench tpch"),
+    group("bulk", "bench bulk"),
+    group("bulk-scattered", "bench bulk-scattered"),
+    group("backup", "bench backup"),
+    group("growth-transactions", "bench --rounds 1 --seconds 15 --cache 6GiB growth-transactions"),
+    group("growth-queries", "bench --cache 6GiB growth-queries"),
+    group("contention", "contention --rounds 1"),
+    group("rounds", "rounds"),
+    group("pgbench-checked", "pgbench"),
+    group("ddl", "ddl"),
+    group("hotkey", "hotkey --seconds 20"),
+    group("read-committed", "read-committed --scale 2"),
+    group("spill", "bench --cache 64MiB spill"),
+    group("distribution", "bench --nodes 3 --cache 256MiB distribution"),
+    group("large-copy", "bench --nodes 3 --cache 256MiB large-copy"),
+    group("outage", "outage"),
+    group("outage-gone", "outage --gone 20 --tries 12 --kinds kill-oracle"),
+    group("soak-leaders", "soak"),
+    group("soak-all", "soak --mode all --rounds 200 --rate 100"),
+    group("soak-power", "soak --mode power --rounds 20 --rate 100"),
+    group("soak-shop", "soak --mode shop --rounds 4"),
+    group("syncs", "syncs --rounds 30 --stride 3"),
+    group("flips", "flips"),
+    group("nemesis", "nemesis --together 7 --seconds 300 --clients 2 --pause-ms 200"),
+    group(
+        "nemesis-packets",
+        "nemesis --together 7 --seconds 300 --clients 2 --pause-ms 200 --faults delay loss kill move split",
+    ),
+    group("upgrade", "upgrade"),
+    group("tls", "tls"),
+    group("rolling", "rolling"),
+    group("grow", "grow"),
+    group("load", "load"),
+    group("idle", "idle"),
+    group("connections", "connections"),
+    group("ranges", "ranges"),
+    // These take an hour a round, so they come last.
+    group("nemesis-hour", "nemesis --together 7 --seconds 3600 --clients 2 --pause-ms 200"),
+    Group {
+        variable: Some(("CAIRN_CACHE", "24MiB")),
+        ..group(
+            "nemesis-small-cache",
+            "nemesis --together 3 --seconds 3600 --clients 2 --pause-ms 200 --workloads append bank set",
+        )
+    },
+];
+
+impl Group {
+    /// The command of one round, as it is published.
+    pub fn command(&self) -> String {
+        let variable = self.variable.map(|(name, value)| format!("{name}={value} ")).unwrap_or_default();
+        format!("{variable}testbed {}", self.arguments)
+    }
+}

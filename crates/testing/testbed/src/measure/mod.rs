@@ -1,0 +1,155 @@
+//! `testbed measure`: runs groups of scenarios, stores their results in the docs, and generates the tables and the chart.
+
+mod chart;
+mod groups;
+mod results;
+mod rounds;
+mod tables;
+
+use std::path::{Path, PathBuf};
+
+use clap::builder::PossibleValuesParser;
+
+pub use self::groups::GROUPS;
+use self::results::{Measurement, Results};
+use self::rounds::Runner;
+use crate::error::{Context, Error, Result, ensure};
+use crate::report::commit_of;
+use crate::scenarios::Options;
+use crate::system::{build_cache, job, wait};
+
+/// With fewer, the median does not hide an outlier.
+const ROUNDS_MIN: i64 = 3;
+
+/// Relative to the directory of the docs.
+const PAGES: [&str; 2] = ["operations/performance.md", "internals/measurements.md"];
+
+/// Measure one commit, and rewrite the tables and the chart of the docs
+///
+/// Run it in a checkout. Without --binary it builds the profile `dist`. The docs are rewritten after each group, and
+/// the other groups keep their results.
+#[derive(clap::Args)]
+#[group(skip)]
+pub struct Arguments {
+    /// By default all, which takes many hours
+    #[arg(value_name = "GROUP", value_parser = PossibleValuesParser::new(GROUPS.iter().map(|group| group.name)))]
+    groups: Vec<String>,
+    /// Runs of each group, at least 3
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(ROUNDS_MIN..=1000))]
+    rounds: u32,
+    /// How the binary of --binary was built, as the docs are to say it [default: unknown]
+    #[arg(long, value_name = "TEXT")]
+    build: Option<String>,
+    /// Accept a binary with uncommitted changes, or one that names no commit
+    #[arg(long)]
+    allow_dirty: bool,
+    /// Measure nothing, and only generate the tables and the chart from the stored results
+    #[arg(long, conflicts_with = "groups")]
+    render: bool,
+    /// Directory of the docs
+    #[arg(long, default_value = "docs", value_name = "DIR")]
+    docs: PathBuf,
+}
+
+pub fn run(arguments: &Arguments, options: &Options, binary: Option<PathBuf>, base_port: Option<u16>) -> Result<()> {
+    let docs = &arguments.docs;
+    if arguments.render {
+        return publish(docs, &Results::read(docs)?);
+    }
+    // A damaged page is reported now, and not after the first group.
+    generate(docs, &Results::read(docs)?)?;
+    let (binary, build) = match binary {
+        Some(binary) => (binary, arguments.build.as_deref().unwrap_or("unknown")),
+        None => (build_dist()?, "dist"),
+    };
+    let commit = commit_of(&binary)?;
+    if !arguments.allow_dirty && (commit.ends_with("-dirty") || commit == "unknown commit") {
+        return Err(Error::Usage(format!(
+            "the binary is not that of a commit ({commit}): commit, or use --allow-dirty"
+        )));
+    }
+
+    wait::catch_signals();
+    let (runner, mut failed) = (Runner { binary, commit, options, base_port }, Vec::new());
+    let is_chosen = |name: &str| arguments.groups.is_empty() || arguments.groups.iter().any(|chosen| chosen == name);
+    for group in GROUPS.iter().filter(|group| is_chosen(group.name)) {
+        let reports = (1..=arguments.rounds).map(|round| {
+            println!("\n{}, round {round} of {}: {}", group.name, arguments.rounds, group.command());
+            runner.run(group, round)
+        });
+        match reports.collect::<Result<Vec<_>>>() {
+            Ok(reports) => {
+                // A missed bar is published with its figures. To drop such rounds would flatter the results.
+                if reports.iter().any(|report| !report.failures.is_empty()) {
+                    failed.push(format!("{} (published with its failures)", group.name));
+                }
+                let mut results = Results::read(docs)?;
+                results.0.insert(group.name.to_owned(), Measurement::of(group, build, &reports));
+                publish(docs, &results)?;
+            }
+            Err(Error::Interrupted) => return Err(Error::Interrupted),
+            Err(error) => {
+                eprintln!("testbed: {}: {error}", group.name);
+                failed.push(format!("{} (keeps its earlier results)", group.name));
+            }
+        }
+    }
+    ensure(failed.is_empty(), format_args!("failed groups: {}", failed.join(", ")))
+}
+
+/// Builds the checkout in the current directory. Returns the binary.
+fn build_dist() -> Result<PathBuf> {
+    let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| build_cache().join("target"), PathBuf::from);
+    let status =
+        job::command("scripts/cargo build --profile dist --bin cairn").env("CARGO_TARGET_DIR", &target).status();
+    ensure(status.context("name a binary with --binary, or run this in a checkout")?.success(), "the build failed")?;
+    Ok(std::path::absolute(target.join("dist/cairn"))?)
+}
+
+/// Returns the path and the new text of each file that depends on the results.
+fn generate(docs: &Path, results: &Results) -> Result<Vec<(PathBuf, String)>> {
+    let mut files =
+        vec![(docs.join(results::FILE), results.to_json()?), (docs.join(chart::FILE), chart::draw(results)?)];
+    for path in PAGES.map(|page| docs.join(page)) {
+        let page = std::fs::read_to_string(&path).context(path.display())?;
+        let filled = tables::fill(&page, results).context(path.display())?;
+        files.push((path, filled));
+    }
+    Ok(files)
+}
+
+fn publish(docs: &Path, results: &Results) -> Result<()> {
+    generate(docs, results)?
+        .into_iter()
+        .try_for_each(|(path, text)| std::fs::write(&path, text).context(path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs");
+
+    #[test]
+    fn the_pages_and_the_chart_match_the_stored_results() {
+        let docs = Path::new(DOCS);
+        for (path, text) in generate(docs, &Results::read(docs).unwrap()).unwrap() {
+            let is_current = std::fs::read_to_string(&path).unwrap() == text;
+            assert!(is_current, "{} is out of date: run `make measure ARGS=--render`", path.display());
+        }
+    }
+
+    #[test]
+    fn the_docs_show_every_group_and_no_other_results() {
+        let (docs, mut shown) = (Path::new(DOCS), BTreeSet::new());
+        let pages = PAGES.map(|page| std::fs::read_to_string(docs.join(page)).unwrap());
+        let results = Results::read(docs).unwrap();
+        for (groups, _) in pages.iter().flat_map(|page| page.lines()).filter_map(tables::parse_marker) {
+            shown.extend(groups);
+        }
+        assert_eq!(shown, GROUPS.iter().map(|group| group.name).collect());
+        assert_eq!(shown, results.0.keys().map(String::as_str).collect());
+    }
+}

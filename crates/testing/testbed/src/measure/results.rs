@@ -1,0 +1,92 @@
+//! The published results: the figures of each round of each group, and their origin.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use super::groups::Group;
+use crate::error::{Context, Error, Result};
+use crate::report::{Figure, Origin, Report};
+
+/// Relative to the directory of the docs.
+pub const FILE: &str = "internals/measurements.json";
+
+/// By the name of the group.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Results(pub BTreeMap<String, Measurement>);
+
+#[derive(Serialize, Deserialize)]
+pub struct Measurement {
+    pub origin: Origin,
+    /// How the binary was built.
+    pub build: String,
+    /// `None` if it is not known.
+    pub rounds: Option<usize>,
+    /// Failed checks, and anything else that a reader of the figures must know.
+    pub notes: Vec<String>,
+    pub figures: Vec<Series>,
+}
+
+/// One cell of a table.
+#[derive(Serialize, Deserialize)]
+pub struct Series {
+    pub row: String,
+    pub column: String,
+    pub unit: String,
+    /// One for each round, or only their median if the others are not known.
+    pub values: Vec<f64>,
+}
+
+impl Measurement {
+    /// Combines the reports of at least one round. A figure that is missing in any of them is left out.
+    pub fn of(group: &Group, build: &str, reports: &[Report]) -> Measurement {
+        let series = |first: &Figure| {
+            let value_in = |report: &Report| {
+                let figure = report.figures.iter().find(|figure| figure.is_same_cell(first))?;
+                Some((figure.value * 1e4).round() / 1e4)
+            };
+            let Figure { row, column, unit, .. } = first.clone();
+            Some(Series { row, column, unit, values: reports.iter().map(value_in).collect::<Option<_>>()? })
+        };
+        let published = reports[0].figures.iter().filter(|figure| group.omitted_row != Some(&figure.row));
+        let failures = (1..).zip(reports).flat_map(|(round, report): (u32, _)| {
+            let first_lines = report.failures.iter().filter_map(|failure| failure.lines().next());
+            first_lines.map(move |failure| format!("Round {round} FAILED: {failure:.200}."))
+        });
+        Measurement {
+            origin: Origin { command: group.command(), ..reports[0].origin.clone() },
+            build: build.to_owned(),
+            rounds: Some(reports.len()),
+            notes: failures.collect(),
+            figures: published.filter_map(series).collect(),
+        }
+    }
+}
+
+impl Results {
+    pub fn read(docs: &Path) -> Result<Results> {
+        let path = docs.join(FILE);
+        serde_json::from_slice(&std::fs::read(&path).context(path.display())?).context(path.display())
+    }
+
+    pub fn get(&self, group: &str) -> Result<&Measurement> {
+        self.0.get(group).ok_or_else(|| Error::Failed(format!("{FILE} has no group {group}")))
+    }
+
+    /// Indented JSON with each figure on one line.
+    pub fn to_json(&self) -> Result<String> {
+        const INDENT_OF_A_FIGURE: usize = 6;
+        let mut text = String::new();
+        for line in serde_json::to_string_pretty(self)?.lines() {
+            let (content, indent) = (line.trim_start(), line.len() - line.trim_start().len());
+            if indent > INDENT_OF_A_FIGURE || indent == INDENT_OF_A_FIGURE && content.starts_with('}') {
+                text.pop();
+                text.extend([" ", content, "\n"]);
+            } else {
+                text.extend([line, "\n"]);
+            }
+        }
+        Ok(text)
+    }
+}

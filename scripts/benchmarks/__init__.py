@@ -1,1 +1,0 @@
-"""Benchmarks of Cairn beside PostgreSQL. scripts/bench is the entry point."""
