@@ -5,9 +5,9 @@ use keyspace::{Key, PackedWrite, Span, Timestamp, index_prefix};
 use rpc::leader::Backoff;
 use rpc::range::{RangeBody, RangeReply, ReadOp, ReadResult, ScanOp};
 
-use crate::read::unexpected;
+use crate::error::unexpected;
 use crate::route::Sent;
-use crate::transaction::Core;
+use crate::state::Core;
 use crate::{CommandId, Snapshot, Transaction, TxnError, TxnResult};
 
 /// A transaction locks the keys that it inserts until it holds this many locks.
@@ -18,33 +18,6 @@ const LOCKS_MAX_IN_SAVEPOINT: usize = 250_000;
 
 /// From this many keys on, the write buffer is first asked about their whole span.
 const SPAN_CHECK_KEYS_MIN: usize = 64;
-
-/// The most vacant spans that are remembered.
-const VACANCIES_MAX: usize = 32;
-
-/// Spans that had no committed row at the transaction's read timestamp.
-#[derive(Debug, Default)]
-pub(crate) struct Vacancies {
-    at: Timestamp,
-    /// The newest is last.
-    spans: Vec<Span>,
-}
-
-impl Vacancies {
-    fn contains(&self, key: &[u8], at: Timestamp) -> bool {
-        self.at == at && self.spans.iter().rev().any(|span| span.contains(key))
-    }
-
-    fn add(&mut self, span: Span, at: Timestamp) {
-        if self.at != at {
-            *self = Vacancies { at, spans: Vec::new() };
-        }
-        if self.spans.len() == VACANCIES_MAX {
-            self.spans.remove(0);
-        }
-        self.spans.push(span);
-    }
-}
 
 impl Transaction {
     /// An empty charge for memory that a statement cannot spill.

@@ -4,7 +4,7 @@ use keyspace::{Key, Span};
 use rpc::leader::Backoff;
 use rpc::range::{ChangesReply, ChangesRequest, RangeBody, RangeReply};
 
-use crate::read::unexpected;
+use crate::error::unexpected;
 use crate::{TxnClient, TxnResult};
 
 impl TxnClient {

@@ -1,7 +1,6 @@
 //! Where transactions begin: one [`TxnClient`] per node, shared by all its sessions.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use env::{BoxFuture, Budget, Env, PinnedMemory};
@@ -12,65 +11,22 @@ use rpc::leader::Backoff;
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeDescriptor, RangeReply, ReadOp, ReadRequest};
 use rpc::{KvError, KvResult, Network};
 
-use crate::buffer::Buffer;
+use crate::error::unexpected;
 use crate::load_control::LoadControl;
 use crate::lockers::Lockers;
 use crate::metrics::Metrics;
+use crate::options::{Isolation, TxnOptions};
 use crate::oracle::{CatalogTimestamp, Oracle};
-use crate::read::unexpected;
 use crate::route::{Directory, Router, Sent};
 use crate::scratch::Scratch;
-use crate::transaction::{Core, State};
+use crate::shared::Client;
+use crate::state::{Core, State};
 use crate::{Transaction, TxnError, TxnResult};
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Isolation {
-    ReadCommitted,
-    RepeatableRead,
-    Serializable,
-}
-
-#[derive(Clone, Debug)]
-pub struct TxnOptions {
-    pub isolation: Isolation,
-    pub read_only: bool,
-    /// Read at this timestamp instead of a fresh one (`AS OF SYSTEM TIME`). Implies `read_only`.
-    pub as_of: Option<Timestamp>,
-    /// With `as_of`: a committing transaction on whose behalf the reads are made. They neither wait for its in-flight
-    /// writes nor push it, and they see its intents.
-    pub reads_for: Option<TxnId>,
-    pub lock_timeout: Option<Duration>,
-}
-
-impl Default for TxnOptions {
-    fn default() -> TxnOptions {
-        TxnOptions {
-            isolation: Isolation::Serializable,
-            read_only: false,
-            as_of: None,
-            reads_for: None,
-            lock_timeout: None,
-        }
-    }
-}
 
 /// One per node; cheap to clone.
 #[derive(Clone)]
 pub struct TxnClient {
     pub(crate) shared: Arc<Client>,
-}
-
-/// The state that all transactions of a node share.
-pub(crate) struct Client {
-    pub env: Env,
-    pub oracle: Arc<dyn Oracle>,
-    pub router: Router,
-    pub metrics: Arc<Metrics>,
-    pub lockers: Lockers,
-    pub load_control: Arc<LoadControl>,
-    pub scratch: Option<Arc<dyn Scratch>>,
-    pub budget: Option<Budget>,
-    pub pinned_memory: PinnedMemory,
 }
 
 impl TxnClient {
@@ -329,26 +285,5 @@ impl TxnClient {
     pub async fn move_leader(&self, key: &Key, to: NodeId) -> TxnResult<()> {
         self.ask(key, RangeBody::Admin(AdminRequest::TransferLeader { to })).await?;
         Ok(())
-    }
-}
-
-impl Client {
-    /// Fetches a fresh timestamp.
-    pub async fn fresh(&self) -> TxnResult<CatalogTimestamp> {
-        self.metrics.timestamps.inc();
-        match self.oracle.try_fresh() {
-            Some(fresh) => Ok(fresh),
-            None => self.oracle.fresh().await,
-        }
-    }
-
-    /// The newest timestamp that is old enough for follower reads: few transactions still commit at or below it.
-    fn settled_before(&self, now: Timestamp) -> Timestamp {
-        let age_ms = self.env.knobs().follower_read_age.as_millis() as u64;
-        Timestamp::new(now.unix_ms().saturating_sub(age_ms), 0)
-    }
-
-    fn buffer(&self) -> Buffer {
-        Buffer::new(self.env.knobs().write_buffer_bytes, self.scratch.clone(), self.budget.as_ref())
     }
 }

@@ -32,9 +32,10 @@ use rpc::KvError;
 use rpc::range::{LockTableId, LockedKey, Mutation, Writes};
 use smallvec::SmallVec;
 
+use self::undecided::Undecided;
 use crate::buffer::{Batch, Write};
 use crate::route::{Route, Shardable};
-use crate::transaction::{Core, Phase};
+use crate::state::{Core, Phase};
 use crate::{CatalogTimestamp, Isolation, TxnError, TxnResult, release};
 
 mod ahead;
@@ -43,8 +44,7 @@ mod locks;
 mod one_range;
 mod runs;
 mod several;
-
-pub(crate) use several::{Written, record};
+mod undecided;
 
 /// The most consecutive timestamps that may be rejected without progress before the commit fails.
 const REFUSALS_MAX: u32 = 16;
@@ -122,7 +122,7 @@ struct Commit<'a> {
     was_pushed: bool,
     version_key: Option<Key>,
     /// Set while a request with an unknown outcome is outstanding, or intents may exist.
-    undecided: Mutex<Option<several::Undecided>>,
+    undecided: Mutex<Option<Undecided>>,
     /// The ranges in which a commit without intents has written, and thereby released the transaction's locks.
     applied_in: SmallVec<[Arc<Route>; 1]>,
     /// Spans whose buffered writes were written ahead or are not needed, in key order.

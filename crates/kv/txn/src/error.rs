@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use keyspace::{Key, RangeId, Timestamp, TxnId};
 use rpc::KvError;
-use rpc::range::Newer;
+use rpc::range::{Newer, RangeReply};
 use thiserror::Error;
 
 pub type TxnResult<T> = Result<T, TxnError>;
@@ -123,4 +123,8 @@ impl From<KvError> for TxnError {
             | KvError::Stopping { .. } => TxnError::Unavailable { why: error.to_string(), range: None },
         }
     }
+}
+
+pub(crate) fn unexpected(reply: &RangeReply) -> TxnError {
+    TxnError::Corrupt { what: format!("unexpected response: {reply:?}") }
 }

@@ -12,9 +12,9 @@ use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::leader::Backoff;
 use rpc::range::{LockMode, LockSpec, LockWait, RangeBody, RangeReply, ReadOp};
 
-use crate::read::unexpected;
+use crate::error::unexpected;
 use crate::route::Sent;
-use crate::transaction::{Core, Phase};
+use crate::state::{Core, Phase};
 use crate::{Conflict, Isolation, Transaction, TxnError, TxnResult};
 
 /// The interval at which a committing transaction is polled.

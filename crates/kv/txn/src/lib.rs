@@ -22,7 +22,8 @@
 //!
 //! | file | contents |
 //! | --- | --- |
-//! | `client.rs`, `transaction.rs`, `snapshot.rs` | the public interface |
+//! | `client.rs`, `options.rs`, `transaction.rs`, `snapshot.rs` | the public interface |
+//! | `shared.rs`, `state.rs` | the state of the node, and of one transaction |
 //! | `load_control.rs` | how many transactions run at once under contention |
 //! | `route/` | the range cache, and sending requests to leaders |
 //! | `buffer/`, `scratch.rs` | the write buffer, in memory and spilled |
@@ -37,8 +38,13 @@
 //! | `fake/` | an in-process cluster for tests (feature `fake`) |
 
 mod client;
+mod options;
+mod registered_snapshot;
+mod shared;
 mod snapshot;
+mod state;
 mod transaction;
+mod vacancies;
 
 mod load_control;
 mod oracle;
@@ -82,15 +88,17 @@ pub use rpc::range::{
     LockMode, LockSpec, LockWait, ScanOp, SequenceOptions, SequenceRequest, SequenceState, Waits,
 };
 
-pub use client::{Isolation, TxnClient, TxnOptions};
+pub use client::TxnClient;
 pub use delegate::DelegatedRead;
 pub use error::{Conflict, TxnError, TxnResult};
 pub use hold::{Keep, LockHandle, TxnSummary};
+pub use options::{Isolation, TxnOptions};
 pub use oracle::{CatalogTimestamp, GuardedTxn, Oracle, SchemaGuard};
 pub use owned::AheadRows;
+pub use registered_snapshot::RegisteredSnapshot;
 pub use route::Directory;
 pub use scan::{Scan, ScanSpec};
 pub use scratch::{MemoryScratch, Scratch, ScratchFile};
 pub use skip_locked::Untracked;
-pub use snapshot::{CommandId, RegisteredSnapshot, Snapshot, WrittenBy};
+pub use snapshot::{CommandId, Snapshot, WrittenBy};
 pub use transaction::{ReadsNow, Savepoint, Transaction};

@@ -8,20 +8,12 @@ use bytes::Bytes;
 use keyspace::cluster_version::V6;
 use keyspace::{Key, Span, Timestamp};
 use rpc::leader::Backoff;
-use rpc::range::{LockMode, LockSpec, LockWait, Newer, RangeBody, RangeReply, ReadOp, ReadReply};
+use rpc::range::{LockSpec, LockWait, Newer, RangeBody, RangeReply, ReadOp, ReadReply};
 
-use crate::read::unexpected;
+use crate::error::unexpected;
 use crate::route::Sent;
-use crate::transaction::Core;
-use crate::{CatalogTimestamp, Conflict, TxnError, TxnResult};
-
-/// A response that has arrived ahead of its request. It is valid until the statement ends or releases a lock.
-pub(crate) struct Reread {
-    pub stamp: CatalogTimestamp,
-    key: Key,
-    mode: LockMode,
-    reply: ReadReply,
-}
+use crate::state::{Core, Reread};
+use crate::{Conflict, TxnError, TxnResult};
 
 impl Core {
     /// True if [`Core::lock_row`] may be used. A transaction with a fixed snapshot must fail after it has waited for a writer,

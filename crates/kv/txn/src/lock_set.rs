@@ -18,7 +18,7 @@ use rpc::range::{LockMode, LockTableId, LockedKey};
 use smallvec::SmallVec;
 
 use crate::CommandId;
-use crate::bulk::Vacancies;
+use crate::vacancies::Vacancies;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Grant {

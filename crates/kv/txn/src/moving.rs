@@ -12,7 +12,7 @@ use keyspace::{Span, Timestamp};
 use rpc::KvError;
 use rpc::range::{RangeBody, RefreshRequest};
 
-use crate::transaction::{Core, State};
+use crate::state::{Core, State};
 use crate::{CatalogTimestamp, GuardedTxn, Isolation, TxnError, TxnResult};
 
 /// The most reads whose refresh is left to their locks.

@@ -14,8 +14,9 @@ use rpc::range::{
 };
 use smallvec::SmallVec;
 
+use crate::error::unexpected;
 use crate::route::{Route, Sent};
-use crate::transaction::Core;
+use crate::state::Core;
 use crate::{Conflict, Isolation, Snapshot, TxnError, TxnResult};
 
 /// How often a constraint check retries when the rows that it locks keep changing.
@@ -368,8 +369,4 @@ impl Found {
 
 pub(crate) fn hull<'k>(keys: impl Iterator<Item = &'k Key> + Clone) -> Option<Span> {
     Some(Span::new(keys.clone().min()?.clone(), keys.max()?.successor()))
-}
-
-pub(crate) fn unexpected(reply: &RangeReply) -> TxnError {
-    TxnError::Corrupt { what: format!("unexpected response: {reply:?}") }
 }

@@ -6,10 +6,10 @@ use env::BoxFuture;
 use keyspace::{Key, Span, TxnId};
 use rpc::range::{KeepLocksRequest, LockMode, RangeBody, ReleaseLocksRequest};
 
-use crate::client::Client;
 use crate::lock_set::Undone;
 use crate::route::Shardable;
-use crate::transaction::Core;
+use crate::shared::Client;
+use crate::state::Core;
 use crate::{TxnError, TxnResult};
 
 /// The most keys in one request of a rollback.

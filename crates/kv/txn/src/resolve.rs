@@ -2,11 +2,14 @@
 //!
 //! This runs in the background. If a range does not respond, its intents and the record stay for readers to resolve.
 
-use keyspace::{Key, Timestamp, TxnId};
-use rpc::range::{RangeBody, RecordOp, ResolveKeys, ResolveRequest};
+use keyspace::{Key, Span, Timestamp, TxnId};
+use rpc::leader::Backoff;
+use rpc::range::{Mutation, RangeBody, RangeReply, RecordOp, RecordRequest, ResolveKeys, ResolveRequest, TxnState};
+use rpc::{KvError, KvResult};
 
-use crate::client::Client;
-use crate::commit::{Written, record};
+use crate::error::unexpected;
+use crate::route::Sent;
+use crate::shared::Client;
 
 /// Resolves `written` batch by batch, so that each request is about as large as a prewrite was.
 ///
@@ -49,4 +52,41 @@ async fn resolve(client: &Client, txn: TxnId, batch: Written, commit_at: Option<
         tracing::debug!(%txn, %error, "could not resolve intents; readers will");
     }
     errors.is_empty()
+}
+
+/// Keys of one batch, in key order.
+#[derive(Clone, Debug)]
+pub(crate) enum Written {
+    Keys(Vec<Key>),
+    /// All keys that the transaction wrote in the span.
+    Within(Span),
+}
+
+/// A batch with more keys is remembered as a span.
+const LISTED_KEYS_MAX: usize = 1024;
+
+impl Written {
+    pub fn of(mutations: &[Mutation]) -> Written {
+        match mutations {
+            [first, .., last] if mutations.len() > LISTED_KEYS_MAX => {
+                Written::Within(Span::new(first.key.clone(), last.key.successor()))
+            }
+            _ => Written::Keys(mutations.iter().map(|mutation| mutation.key.clone()).collect()),
+        }
+    }
+}
+
+/// One operation on a transaction's record.
+pub(crate) async fn record(client: &Client, txn: TxnId, anchor: &Key, op: RecordOp) -> KvResult<TxnState> {
+    let mut backoff = Backoff::new();
+    loop {
+        let route = client.router.route(anchor, &mut backoff).await?;
+        let request = || RangeBody::Record(RecordRequest { txn, anchor: anchor.clone(), op: op.clone() });
+        match client.router.send(&route, &mut backoff, request).await? {
+            Sent::Reply(RangeReply::Record(record)) => return Ok(record.state),
+            Sent::Reply(RangeReply::Committed { at }) => return Ok(TxnState::Committed { at }),
+            Sent::Reply(other) => return Err(KvError::Corrupt { what: unexpected(&other).to_string() }),
+            Sent::Rerouted => {}
+        }
+    }
 }

@@ -14,10 +14,11 @@ use keyspace::{Key, Span, Timestamp};
 use rpc::leader::Backoff;
 use rpc::range::{KeyValue, LockSpec, Newer, RangeReply, ReadOp, ReadReply, ScanOp};
 
-use crate::read::{CHECK_TRIES_MAX, unexpected};
+use crate::error::unexpected;
+use crate::read::CHECK_TRIES_MAX;
 use crate::read_ahead::{ReadAhead, Reply};
 use crate::route::{Route, Sent};
-use crate::transaction::Core;
+use crate::state::Core;
 use crate::{Conflict, Isolation, RegisteredSnapshot, Snapshot, TxnError, TxnResult};
 
 #[derive(Clone, Debug)]

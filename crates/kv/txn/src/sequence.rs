@@ -2,7 +2,7 @@
 
 use rpc::range::{Allocation, RangeBody, RangeReply, SequenceRequest};
 
-use crate::read::unexpected;
+use crate::error::unexpected;
 use crate::{TxnClient, TxnResult};
 
 impl TxnClient {

@@ -12,10 +12,11 @@ use keyspace::{Key, Span, Timestamp};
 use rpc::leader::Backoff;
 use rpc::range::{Candidates, LockMode, RangeBody, RangeReply, ReadResult, ScanOp, SkipLockedRequest};
 
-use crate::read::{hull, unexpected};
+use crate::error::unexpected;
+use crate::read::hull;
 use crate::route::Sent;
 use crate::scan::next_range;
-use crate::transaction::Core;
+use crate::state::Core;
 use crate::{Conflict, Isolation, Snapshot, Transaction, TxnError, TxnResult};
 
 /// While this exists, reads in some spans stay out of the read set: [`Transaction::untracked`].

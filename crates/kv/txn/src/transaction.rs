@@ -4,20 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use env::{BoxFuture, PinnedCharge};
+use env::BoxFuture;
 use keyspace::{Key, Span, Timestamp, TxnId};
-use parking_lot::Mutex;
 use rpc::range::{LockMode, LockSpec, Waits};
 
-use crate::buffer::{Buffer, Write};
-use crate::client::Client;
-use crate::load_control::Slot;
-use crate::lock_row::Reread;
-use crate::lock_set::LockSet;
-use crate::owned::{AheadRows, Owned};
-use crate::read_set::ReadSet;
+use crate::buffer::Write;
+use crate::owned::AheadRows;
+use crate::registered_snapshot::RegisteredSnapshot;
 use crate::scan::{Scan, ScanSpec};
-use crate::snapshot::Boundaries;
+use crate::snapshot::WrittenBy;
+use crate::state::{Core, Phase, SuspendedSnapshot};
 use crate::{
     CatalogTimestamp, CommandId, Conflict, Isolation, SchemaGuard, Snapshot, TxnError, TxnResult, commit, release,
 };
@@ -30,195 +26,6 @@ pub struct Savepoint(pub CommandId);
 /// commit rolls it back in the background.
 pub struct Transaction {
     core: Arc<Core>,
-}
-
-/// The part of a transaction that it shares with its scans and background tasks.
-pub(crate) struct Core {
-    pub client: Arc<Client>,
-    pub id: TxnId,
-    pub isolation: Isolation,
-    pub read_only: bool,
-    /// True for reads AS OF SYSTEM TIME, which belong to no transaction at the leaders (rule 17).
-    pub historic: bool,
-    /// Set if the read timestamp is old enough for follower reads: the timestamp up to which a follower may ask to close.
-    pub settled: Option<Timestamp>,
-    /// The transaction on whose behalf these reads are made, if it is another one.
-    pub reads_for: Option<TxnId>,
-    pub state: Mutex<State>,
-}
-
-pub(crate) struct State {
-    /// The read timestamp of the running top-level statement.
-    pub stamp: CatalogTimestamp,
-    /// The highest timestamp that a nested statement has fetched under READ COMMITTED.
-    pub nested_timestamp: Timestamp,
-    /// The lowest permitted commit timestamp: the highest one at which a constraint was checked or a nested statement read.
-    pub commit_floor: Timestamp,
-    /// The command that new writes and locks are tagged with.
-    pub command: CommandId,
-    pub boundaries: Boundaries,
-    pub statements_begun: u64,
-    /// The value of `statements_begun` when `stamp` was fetched.
-    pub fetched_for: u64,
-    pub buffer: Buffer,
-    pub reads: ReadSet,
-    /// Spans that must not change after a timestamp at any isolation level, each with the statement that pinned it.
-    pub pins: Vec<(CommandId, Timestamp, Span)>,
-    /// Spans that no other transaction reads or writes; see [`Transaction::own`].
-    pub owned: Owned,
-    pub locks: LockSet,
-    /// The size of `locks` before the last request for more.
-    lock_memory: PinnedCharge,
-    /// The result of the last lock request at a later timestamp, for the restart that it has caused.
-    pub reread: Option<Box<Reread>>,
-    /// Reads of locked rows that a restart has not refreshed, each with the timestamp at which it was last known to be valid.
-    pub unrefreshed: Vec<(Span, Timestamp)>,
-    /// True if the transaction is registered in the client's [`Lockers`](crate::lockers::Lockers).
-    is_locker: bool,
-    /// The time that statements have spent waiting.
-    pub waits: Waits,
-    /// See [`Transaction::reads_sent`].
-    pub reads_sent: (u64, u64),
-    /// The count of statement restarts.
-    pub restarts: u64,
-    pub lock_timeout: Option<Duration>,
-    pub guard: Option<Arc<dyn SchemaGuard>>,
-    /// The catalog's version key, if the transaction changes the catalog.
-    pub catalog_change: Option<Key>,
-    /// True if the snapshot was imported from another transaction.
-    pub has_adopted: bool,
-    /// See [`Transaction::read_now`].
-    reads_now: Option<SuspendedSnapshot>,
-    pub phase: Phase,
-    /// Set while the transaction counts for load control.
-    pub slot: Option<Slot>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Phase {
-    Open,
-    /// A commit has begun and is responsible for all cleanup.
-    Committing,
-    Over,
-}
-
-/// A REPEATABLE READ snapshot while a statement reads the latest data.
-#[derive(Clone, Copy, Debug)]
-struct SuspendedSnapshot {
-    /// The timestamp to restore afterwards. `None` keeps the statement's timestamp.
-    stamp: Option<CatalogTimestamp>,
-}
-
-impl State {
-    pub fn new(
-        stamp: CatalogTimestamp,
-        lock_timeout: Option<Duration>,
-        buffer: Buffer,
-        lock_memory: PinnedCharge,
-    ) -> State {
-        State {
-            stamp,
-            nested_timestamp: Timestamp::ZERO,
-            commit_floor: Timestamp::ZERO,
-            command: CommandId::FIRST,
-            boundaries: Boundaries::new(),
-            statements_begun: 0,
-            fetched_for: 1,
-            buffer,
-            reads: ReadSet::default(),
-            pins: Vec::new(),
-            owned: Owned::default(),
-            locks: LockSet::default(),
-            lock_memory,
-            reread: None,
-            unrefreshed: Vec::new(),
-            is_locker: false,
-            waits: Waits::default(),
-            reads_sent: (0, 0),
-            restarts: 0,
-            lock_timeout,
-            guard: None,
-            catalog_change: None,
-            has_adopted: false,
-            reads_now: None,
-            phase: Phase::Open,
-            slot: None,
-        }
-    }
-
-    pub fn snapshot(&self) -> Snapshot {
-        Snapshot { timestamp: self.stamp.at, command: self.command }
-    }
-
-    pub fn next_command(&mut self) -> CommandId {
-        self.command = CommandId(self.command.0 + 1);
-        self.command
-    }
-
-    /// Buffers a write of the statement whose snapshot has the command `author`, by default the current one.
-    pub fn put(&mut self, key: Key, write: Write, author: Option<CommandId>) -> TxnResult<()> {
-        let author = author.unwrap_or(self.command);
-        assert!(author <= self.command, "a write belongs to a command that has begun");
-        self.buffer.put(key, write, self.command, author, &self.boundaries)
-    }
-
-    fn charge_locks(&mut self) {
-        self.lock_memory.set(self.locks.bytes());
-    }
-
-    /// Advances the read timestamp to `stamp`, which was just fetched.
-    pub fn move_to(&mut self, stamp: CatalogTimestamp) {
-        (self.stamp, self.fetched_for) = (stamp, self.statements_begun);
-    }
-
-    pub fn raise_commit_floor(&mut self, to: Timestamp) {
-        self.commit_floor = self.commit_floor.max(to);
-    }
-
-    /// The lowest timestamp at which a new statement may read.
-    pub fn oldest_read(&self) -> Timestamp {
-        let suspended = self.reads_now.and_then(|suspended| suspended.stamp);
-        suspended.map_or(self.stamp.at, |stamp| stamp.at.min(self.stamp.at))
-    }
-}
-
-impl Core {
-    pub fn keeps_snapshot(&self) -> bool {
-        let is_fixed = match self.isolation {
-            Isolation::ReadCommitted => false,
-            Isolation::RepeatableRead => true,
-            // A read-only transaction has no read set, so it cannot be refreshed.
-            Isolation::Serializable => self.read_only,
-        };
-        let state = self.state.lock();
-        (is_fixed || state.has_adopted) && state.reads_now.is_none()
-    }
-
-    /// Records that a request for locks in `span` is about to be sent. Fails if the node has no memory for them.
-    pub fn ask_for_locks_in(&self, span: Span) -> TxnResult<()> {
-        let mut state = self.state.lock();
-        state.charge_locks();
-        state.lock_memory.check()?;
-        state.locks.ask_for_rows(span);
-        state.reread = None;
-        self.may_lock(&mut state);
-        Ok(())
-    }
-
-    /// Registers the transaction as a possible lock holder, so that waiters learn that it is alive.
-    pub fn may_lock(&self, state: &mut State) {
-        if !std::mem::replace(&mut state.is_locker, true) {
-            self.client.lockers.add(self.id);
-        }
-    }
-}
-
-impl Drop for Core {
-    fn drop(&mut self) {
-        if self.state.get_mut().is_locker {
-            self.client.lockers.remove(self.id);
-        }
-    }
 }
 
 impl Transaction {
@@ -351,6 +158,53 @@ impl Transaction {
     /// Moves a transaction that has read nothing yet to a fresh timestamp. It keeps its locks.
     pub async fn renew(&self) -> TxnResult<()> {
         self.core.move_statement().await
+    }
+
+    /// The transaction's read timestamp and its current command. A statement takes it once, after
+    /// [`Transaction::begin_statement`] or [`Transaction::restart_statement`]: a later call may see the statement's own writes.
+    pub fn snapshot(&self) -> Snapshot {
+        self.core.state.lock().snapshot()
+    }
+
+    /// Registers a snapshot that was just taken, for a statement that may run nested statements or stay open as a cursor.
+    pub fn register(&self, snapshot: Snapshot) -> RegisteredSnapshot {
+        RegisteredSnapshot::new(self.core.clone(), snapshot)
+    }
+
+    /// Starts a nested statement. Its snapshot sees all writes so far, and under READ COMMITTED has a fresh timestamp.
+    /// The outer statement's snapshot, scans and restart point do not change.
+    pub async fn nested_snapshot(&self) -> TxnResult<RegisteredSnapshot> {
+        let core = &self.core;
+        let fresh = match core.isolation {
+            Isolation::ReadCommitted if !core.historic => Some(core.client.fresh().await?.at),
+            _ => None,
+        };
+        let snapshot = {
+            let mut state = core.state.lock();
+            let command = state.next_command();
+            if let Some(fresh) = fresh {
+                // `state.stamp` stays, so the commit still checks the schema from the outer statement's timestamp on.
+                state.raise_commit_floor(fresh);
+                state.nested_timestamp = state.nested_timestamp.max(fresh);
+            }
+            Snapshot { timestamp: fresh.unwrap_or(state.stamp.at), command }
+        };
+        Ok(self.register(snapshot))
+    }
+
+    /// True if the snapshot's timestamp was fetched while the current top-level statement was running.
+    pub fn is_fresh(&self, snapshot: Snapshot) -> bool {
+        let core = &self.core;
+        let state = core.state.lock();
+        let is_current = core.read_timestamp(&state, snapshot) >= state.stamp.at;
+        is_current && state.fetched_for == state.statements_begun && !state.has_adopted && !core.historic
+    }
+
+    /// Reports a write to `key` that `snapshot` does not see, as PostgreSQL's `TM_SelfModified` does. It sends no request.
+    pub fn written_since(&self, snapshot: Snapshot, key: &Key) -> TxnResult<Option<WrittenBy>> {
+        let author = self.core.state.lock().buffer.first_author_since(key, snapshot.command)?;
+        Ok(author
+            .map(|author| if author == snapshot.command { WrittenBy::ThisCommand } else { WrittenBy::LaterCommand }))
     }
 
     /// Starts a new command, so that the next [`Transaction::snapshot`] sees all writes so far.

@@ -1,7 +1,7 @@
 //! Money moves between accounts; none is made or lost. Every read of all accounts must find every account, nothing below
 //! zero, and the money that was there at the begin.
 
-use crate::judge::Checked;
+use crate::checked::Checked;
 use crate::text::{Words, write_list};
 use crate::{Call, Level, Operation, Verdict};
 

@@ -1,7 +1,7 @@
 //! Blind inserts, and reads of a whole group: a read that sees an insert sees every insert that was acknowledged before
 //! that one began. Serializability alone allows the opposite order ("causal reverse").
 
-use crate::judge::Checked;
+use crate::checked::Checked;
 use crate::text::{Words, write_list};
 use crate::{Call, Level, Map, Operation, Set, Verdict};
 

@@ -1,7 +1,7 @@
 //! Write skew over predicates. For each key two transactions look into two tables for rows of the key that fit a
 //! condition, and if there are none insert one, each into a table of its own. One of them at most may succeed.
 
-use crate::judge::Checked;
+use crate::checked::Checked;
 use crate::text::{Words, write_list};
 use crate::{Call, Level, Map, Operation, Verdict};
 

@@ -1,27 +1,11 @@
 //! From the text of a file to a verdict, whatever workload it tells of.
 
+use crate::checked::Checked;
 use crate::text::workload;
-use crate::{BadText, Call, History, Operation, Verdict};
-use crate::{append, bank, causal, g2, long_fork, monotonic, register, sequential, set, upsert};
-
-/// An operation that has a checker.
-pub trait Checked: Operation {
-    /// `calls` by their begin; adds what is wrong.
-    fn judge(calls: &[Call<'_, Self>], verdict: &mut Verdict);
-}
-
-impl<O: Checked> History<O> {
-    pub fn check(&self) -> Verdict {
-        match self.calls() {
-            Err(malformed) => Verdict::unknown(O::WORKLOAD, Some(malformed.to_string())),
-            Ok(calls) => {
-                let mut verdict = Verdict::of(O::WORKLOAD, &calls);
-                O::judge(&calls, &mut verdict);
-                verdict
-            }
-        }
-    }
-}
+use crate::{
+    BadText, History, Operation, Verdict, append, bank, causal, g2, long_fork, monotonic, register, sequential, set,
+    upsert,
+};
 
 /// Judges a history that was written with [`History::write_to`].
 pub fn judge_text(text: &str) -> Result<Verdict, BadText> {

@@ -40,6 +40,7 @@
 //! All are near linear in the length of the history, but for [`register`], whose problem is NP-complete and which therefore
 //! works key by key and gives up, with an honest "unknown", after a number of steps.
 
+mod checked;
 mod graph;
 mod history;
 mod judge;
@@ -59,8 +60,9 @@ pub mod sequential;
 pub mod set;
 pub mod upsert;
 
+pub use checked::Checked;
 pub use history::{Call, Event, History, Kind, Malformed, Operation, Outcome, Process};
-pub use judge::{Checked, judge_text};
+pub use judge::judge_text;
 pub use load::Load;
 pub use text::BadText;
 pub use verdict::{Anomaly, Counts, Level, Verdict};

@@ -4,8 +4,8 @@
 //! The caller decides where the keys are stored and how operations are executed: see `sim` and `cairn workload`.
 
 use crate::causal::CausalOp;
+use crate::checked::Checked;
 use crate::g2::G2Op;
-use crate::judge::Checked;
 use crate::long_fork::ForkOp;
 use crate::monotonic::MonotonicOp;
 use crate::register::RegisterOp;

@@ -1,7 +1,7 @@
 //! Single writes to the keys of a group, each key once, and reads of a whole group. Two readers of which one has seen only this
 //! write and the other only that one saw them in different orders: no one order of transactions allows both.
 
-use crate::judge::Checked;
+use crate::checked::Checked;
 use crate::text::{Words, write_list};
 use crate::{Call, Level, Map, Operation, Verdict};
 

@@ -6,7 +6,7 @@
 //! * `disorder`: the database's numbers of the commits are not in the order of the numbers inserted;
 //! * `went-back`: a read finds less than was known to be there before it began.
 
-use crate::judge::Checked;
+use crate::checked::Checked;
 use crate::text::{Words, maybe, write_list};
 use crate::{Call, Level, Operation, Verdict};
 

@@ -14,7 +14,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::judge::Checked;
+use crate::checked::Checked;
 use crate::text::{Words, maybe};
 use crate::{Call, Level, Operation, Outcome, Set, Verdict};
 

@@ -1,7 +1,7 @@
 //! One client writes the parts of a key in consecutive transactions. Others read them in the opposite order, each in
 //! its own transaction. A reader that finds a part then finds every earlier one.
 
-use crate::judge::Checked;
+use crate::checked::Checked;
 use crate::text::{Words, write_list};
 use crate::{Call, Level, Operation, Verdict};
 

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::judge::Checked;
+use crate::checked::Checked;
 use crate::text::{Words, write_list};
 use crate::{Call, Level, Map, Operation, Outcome, Set, Verdict};
 

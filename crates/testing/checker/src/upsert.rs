@@ -1,7 +1,7 @@
 //! Many clients insert a row for one unique key, or increment the existing one. There is never more than one row, only
 //! one client created it, and its count equals the acknowledged operations plus possibly some with an unknown outcome.
 
-use crate::judge::Checked;
+use crate::checked::Checked;
 use crate::text::{Words, maybe, write_list};
 use crate::{Call, Level, Map, Operation, Outcome, Verdict};
 

@@ -23,8 +23,8 @@ use rpc::range::{IngestRequest, RangeBody, RangeReply};
 use super::runs::{Packing, pack};
 use super::{Commit, REQUEST_BYTES_MAX};
 use crate::buffer::{Batch, Write};
+use crate::error::unexpected;
 use crate::owned::AheadRows;
-use crate::read::unexpected;
 use crate::route::Sent;
 use crate::{Isolation, TxnClient, TxnError, TxnOptions, TxnResult};
 

@@ -8,7 +8,7 @@ use rpc::range::{ColocatedPart, ColocatedRequest, RangeBody, RangeReply};
 
 use super::Commit;
 use crate::TxnResult;
-use crate::read::unexpected;
+use crate::error::unexpected;
 
 impl Commit<'_> {
     /// True if the range of the first written key qualifies, so that the others are worth a look.

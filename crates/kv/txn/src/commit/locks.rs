@@ -6,7 +6,7 @@ use keyspace::{Key, Span};
 use rpc::range::{CommitRequest, LockTableId, LockedKey, RangeBody, RangeReply};
 
 use super::Commit;
-use crate::read::unexpected;
+use crate::error::unexpected;
 use crate::route::Shardable;
 use crate::{CommandId, Isolation, TxnResult};
 

@@ -7,7 +7,7 @@ use rpc::leader::Backoff;
 use rpc::range::{CheckKeysReply, CheckKeysRequest, CommitRequest, Mutation, RangeBody, RangeReply};
 
 use super::Commit;
-use crate::read::unexpected;
+use crate::error::unexpected;
 use crate::route::Sent;
 use crate::{TxnError, TxnResult};
 

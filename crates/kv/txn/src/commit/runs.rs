@@ -11,8 +11,8 @@ use rpc::range::{LockTableId, Mutation, PrewriteRunRequest, RangeBody};
 
 use super::Commit;
 use crate::buffer::Buffer;
-use crate::client::Client;
 use crate::route::Route;
+use crate::shared::Client;
 use crate::{CommandId, TxnResult};
 
 /// The most keys of a run that is prewritten. A conflict expands it into that many intents, with one log entry.

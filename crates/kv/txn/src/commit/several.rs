@@ -27,23 +27,22 @@ use std::time::Duration;
 
 use env::{BoxFuture, Mono, buggify, hesitate, moment, probe};
 use futures::stream::{FuturesUnordered, StreamExt};
-use keyspace::{Key, Span, Timestamp, TxnId};
+use keyspace::{Key, Timestamp};
 use rpc::leader::Backoff;
 use rpc::range::{
-    LockedKey, Mutation, PrewriteRequest, RangeBody, RangeReply, RecordOp, RecordRequest, RunOutcome, StageRecord,
-    TxnState,
+    LockedKey, Mutation, PrewriteRequest, RangeBody, RangeReply, RecordOp, RunOutcome, StageRecord, TxnState,
 };
 use rpc::{KvError, KvResult};
 
 use super::Commit;
 use super::locks::LockPage;
 use super::runs::RunShare;
-use crate::client::Client;
-use crate::read::unexpected;
-use crate::resolve;
+use super::undecided::Undecided;
+use crate::error::unexpected;
+use crate::resolve::{Written, record};
 use crate::route::{Route, Sent};
-use crate::transaction::Core;
-use crate::{Conflict, Isolation, TxnError, TxnResult};
+use crate::state::Core;
+use crate::{Conflict, Isolation, TxnError, TxnResult, resolve};
 
 /// The most concurrent prewrites of one commit. With [`super::REQUEST_BYTES_MAX`] this bounds its memory.
 const PARALLEL_MAX: usize = 16;
@@ -58,27 +57,6 @@ const STAGED_KEYS_MAX: usize = 128;
 /// retries. Usually the older one is about to finish. If it waits for this one in turn, both are blocked for this long.
 const GIVE_WAY_AFTER: Duration = Duration::from_secs(2);
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
-
-/// What must be cleaned up, or finished, if a commit is left undecided.
-#[derive(Clone, Debug)]
-pub(super) struct Undecided {
-    anchor: Key,
-    /// The keys of every batch that was sent or is about to be. Batches are the same in each attempt.
-    written: Vec<Written>,
-    /// True if the record was staged or asked to commit, so that the transaction may be committed.
-    may_be_committed: bool,
-}
-
-/// Keys of one batch, in key order.
-#[derive(Clone, Debug)]
-pub(crate) enum Written {
-    Keys(Vec<Key>),
-    /// All keys that the transaction wrote in the span.
-    Within(Span),
-}
-
-/// A batch with more keys is remembered as a span.
-const LISTED_KEYS_MAX: usize = 1024;
 
 const IN_DOUBT: &str = "a commit over several ranges is in doubt until it is decided";
 
@@ -544,56 +522,6 @@ fn stage(shares: &mut [Routed], anchor: &Key, record: StageRecord) -> bool {
     let at_anchor = shares.iter_mut().find(|(route, _, _)| route.contains(anchor));
     at_anchor.expect("the anchor is among the keys written").1.stage = Some(record);
     true
-}
-
-impl Written {
-    fn of(mutations: &[Mutation]) -> Written {
-        match mutations {
-            [first, .., last] if mutations.len() > LISTED_KEYS_MAX => {
-                Written::Within(Span::new(first.key.clone(), last.key.successor()))
-            }
-            _ => Written::Keys(mutations.iter().map(|mutation| mutation.key.clone()).collect()),
-        }
-    }
-}
-
-impl Undecided {
-    /// Aborts the transaction unless it is committed, and resolves its intents.
-    pub(super) fn decide_in_background(self, core: &Arc<Core>) {
-        probe!("outcome_decided_in_the_background");
-        let (client, txn) = (core.client.clone(), core.id);
-        core.client.env.spawn("decide a transaction", async move {
-            let outcome = match record(&client, txn, &self.anchor, RecordOp::Abort).await {
-                Ok(TxnState::Committed { at }) | Err(KvError::TxnCommitted { at }) => Some(at),
-                Ok(TxnState::Aborted) | Err(KvError::TxnAborted) => None,
-                // Readers that meet the intents will query the record again.
-                Ok(_) | Err(_) => return,
-            };
-            resolve::finish(&client, txn, &self.anchor, self.written, outcome).await;
-        });
-    }
-
-    fn resolve_in_background(self, core: &Arc<Core>, commit_at: Option<Timestamp>) {
-        let (client, txn) = (core.client.clone(), core.id);
-        core.client.env.spawn("resolve intents", async move {
-            resolve::finish(&client, txn, &self.anchor, self.written, commit_at).await;
-        });
-    }
-}
-
-/// One operation on a transaction's record.
-pub(crate) async fn record(client: &Client, txn: TxnId, anchor: &Key, op: RecordOp) -> KvResult<TxnState> {
-    let mut backoff = Backoff::new();
-    loop {
-        let route = client.router.route(anchor, &mut backoff).await?;
-        let request = || RangeBody::Record(RecordRequest { txn, anchor: anchor.clone(), op: op.clone() });
-        match client.router.send(&route, &mut backoff, request).await? {
-            Sent::Reply(RangeReply::Record(record)) => return Ok(record.state),
-            Sent::Reply(RangeReply::Committed { at }) => return Ok(TxnState::Committed { at }),
-            Sent::Reply(other) => return Err(KvError::Corrupt { what: unexpected(&other).to_string() }),
-            Sent::Rerouted => {}
-        }
-    }
 }
 
 /// Heartbeats the record during the prewrites. It must not outlive the loop that polls it, because a heartbeat to a

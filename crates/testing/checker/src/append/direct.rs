@@ -12,8 +12,8 @@
 //! * `lost-append`: acknowledged, and not in the longest list that anybody read, by a read that began later. (The cycles that
 //!   follow from it are reported too, and say less.)
 
+use super::txn::{Step, Txn};
 use super::versions::{KeyVersions, Versions, Writer};
-use super::{Step, Txn};
 use crate::{Call, Level, Set, Verdict};
 
 pub(super) fn check(versions: &Versions, verdict: &mut Verdict) {

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::Step;
+use super::txn::Step;
 use super::versions::Versions;
 use crate::graph::{Anti, Kinds, Rule};
 

@@ -1,7 +1,7 @@
 //! Transactions to run: few keys at a time, some of them hot, each replaced by a fresh one when its list has become
 //! long. Short lists keep reads cheap, and fresh keys show what happens at the begin of a list.
 
-use super::{Step, Txn};
+use super::txn::{Step, Txn};
 use crate::load::{Below, Load};
 
 /// Shape of a load.

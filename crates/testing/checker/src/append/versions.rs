@@ -1,7 +1,7 @@
 //! What the reads say together: for each key the order of its elements, who appended each, and who read
 //! which version.
 
-use super::{Step, Txn};
+use super::txn::{Step, Txn};
 use crate::{Call, Map, Outcome};
 
 /// Everything known of a history. Transactions that failed are no nodes of the graph, only what they

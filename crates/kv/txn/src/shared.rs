@@ -1,0 +1,49 @@
+//! The oracle, the router and the budgets that all transactions of a node use.
+
+use std::sync::Arc;
+
+use env::{Budget, Env, PinnedMemory};
+use keyspace::Timestamp;
+
+use crate::TxnResult;
+use crate::buffer::Buffer;
+use crate::load_control::LoadControl;
+use crate::lockers::Lockers;
+use crate::metrics::Metrics;
+use crate::oracle::{CatalogTimestamp, Oracle};
+use crate::route::Router;
+use crate::scratch::Scratch;
+
+/// The state that all transactions of a node share.
+pub(crate) struct Client {
+    pub env: Env,
+    pub oracle: Arc<dyn Oracle>,
+    pub router: Router,
+    pub metrics: Arc<Metrics>,
+    pub lockers: Lockers,
+    pub load_control: Arc<LoadControl>,
+    pub scratch: Option<Arc<dyn Scratch>>,
+    pub budget: Option<Budget>,
+    pub pinned_memory: PinnedMemory,
+}
+
+impl Client {
+    /// Fetches a fresh timestamp.
+    pub async fn fresh(&self) -> TxnResult<CatalogTimestamp> {
+        self.metrics.timestamps.inc();
+        match self.oracle.try_fresh() {
+            Some(fresh) => Ok(fresh),
+            None => self.oracle.fresh().await,
+        }
+    }
+
+    /// The newest timestamp that is old enough for follower reads: few transactions still commit at or below it.
+    pub fn settled_before(&self, now: Timestamp) -> Timestamp {
+        let age_ms = self.env.knobs().follower_read_age.as_millis() as u64;
+        Timestamp::new(now.unix_ms().saturating_sub(age_ms), 0)
+    }
+
+    pub fn buffer(&self) -> Buffer {
+        Buffer::new(self.env.knobs().write_buffer_bytes, self.scratch.clone(), self.budget.as_ref())
+    }
+}

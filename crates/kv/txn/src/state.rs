@@ -1,0 +1,224 @@
+//! The state of an open transaction, which its handle, its scans and its commit share.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use env::PinnedCharge;
+use keyspace::{Key, Span, Timestamp, TxnId};
+use parking_lot::Mutex;
+use rpc::range::{LockMode, ReadReply, Waits};
+
+use crate::buffer::{Buffer, Write};
+use crate::load_control::Slot;
+use crate::lock_set::LockSet;
+use crate::owned::Owned;
+use crate::read_set::ReadSet;
+use crate::shared::Client;
+use crate::snapshot::Boundaries;
+use crate::{CatalogTimestamp, CommandId, Isolation, SchemaGuard, Snapshot, TxnResult};
+
+/// The part of a transaction that it shares with its scans and background tasks.
+pub(crate) struct Core {
+    pub client: Arc<Client>,
+    pub id: TxnId,
+    pub isolation: Isolation,
+    pub read_only: bool,
+    /// True for reads AS OF SYSTEM TIME, which belong to no transaction at the leaders (rule 17).
+    pub historic: bool,
+    /// Set if the read timestamp is old enough for follower reads: the timestamp up to which a follower may ask to close.
+    pub settled: Option<Timestamp>,
+    /// The transaction on whose behalf these reads are made, if it is another one.
+    pub reads_for: Option<TxnId>,
+    pub state: Mutex<State>,
+}
+
+pub(crate) struct State {
+    /// The read timestamp of the running top-level statement.
+    pub stamp: CatalogTimestamp,
+    /// The highest timestamp that a nested statement has fetched under READ COMMITTED.
+    pub nested_timestamp: Timestamp,
+    /// The lowest permitted commit timestamp: the highest one at which a constraint was checked or a nested statement read.
+    pub commit_floor: Timestamp,
+    /// The command that new writes and locks are tagged with.
+    pub command: CommandId,
+    pub boundaries: Boundaries,
+    pub statements_begun: u64,
+    /// The value of `statements_begun` when `stamp` was fetched.
+    pub fetched_for: u64,
+    pub buffer: Buffer,
+    pub reads: ReadSet,
+    /// Spans that must not change after a timestamp at any isolation level, each with the statement that pinned it.
+    pub pins: Vec<(CommandId, Timestamp, Span)>,
+    /// Spans that no other transaction reads or writes; see [`Transaction::own`].
+    pub owned: Owned,
+    pub locks: LockSet,
+    /// The size of `locks` before the last request for more.
+    lock_memory: PinnedCharge,
+    /// The result of the last lock request at a later timestamp, for the restart that it has caused.
+    pub reread: Option<Box<Reread>>,
+    /// Reads of locked rows that a restart has not refreshed, each with the timestamp at which it was last known to be valid.
+    pub unrefreshed: Vec<(Span, Timestamp)>,
+    /// True if the transaction is registered in the client's [`Lockers`](crate::lockers::Lockers).
+    is_locker: bool,
+    /// The time that statements have spent waiting.
+    pub waits: Waits,
+    /// See [`Transaction::reads_sent`].
+    pub reads_sent: (u64, u64),
+    /// The count of statement restarts.
+    pub restarts: u64,
+    pub lock_timeout: Option<Duration>,
+    pub guard: Option<Arc<dyn SchemaGuard>>,
+    /// The catalog's version key, if the transaction changes the catalog.
+    pub catalog_change: Option<Key>,
+    /// True if the snapshot was imported from another transaction.
+    pub has_adopted: bool,
+    /// See [`Transaction::read_now`].
+    pub reads_now: Option<SuspendedSnapshot>,
+    pub phase: Phase,
+    /// Set while the transaction counts for load control.
+    pub slot: Option<Slot>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Phase {
+    Open,
+    /// A commit has begun and is responsible for all cleanup.
+    Committing,
+    Over,
+}
+
+/// A REPEATABLE READ snapshot while a statement reads the latest data.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SuspendedSnapshot {
+    /// The timestamp to restore afterwards. `None` keeps the statement's timestamp.
+    pub stamp: Option<CatalogTimestamp>,
+}
+
+impl State {
+    pub fn new(
+        stamp: CatalogTimestamp,
+        lock_timeout: Option<Duration>,
+        buffer: Buffer,
+        lock_memory: PinnedCharge,
+    ) -> State {
+        State {
+            stamp,
+            nested_timestamp: Timestamp::ZERO,
+            commit_floor: Timestamp::ZERO,
+            command: CommandId::FIRST,
+            boundaries: Boundaries::new(),
+            statements_begun: 0,
+            fetched_for: 1,
+            buffer,
+            reads: ReadSet::default(),
+            pins: Vec::new(),
+            owned: Owned::default(),
+            locks: LockSet::default(),
+            lock_memory,
+            reread: None,
+            unrefreshed: Vec::new(),
+            is_locker: false,
+            waits: Waits::default(),
+            reads_sent: (0, 0),
+            restarts: 0,
+            lock_timeout,
+            guard: None,
+            catalog_change: None,
+            has_adopted: false,
+            reads_now: None,
+            phase: Phase::Open,
+            slot: None,
+        }
+    }
+
+    pub fn snapshot(&self) -> Snapshot {
+        Snapshot { timestamp: self.stamp.at, command: self.command }
+    }
+
+    pub fn next_command(&mut self) -> CommandId {
+        self.command = CommandId(self.command.0 + 1);
+        self.command
+    }
+
+    /// Buffers a write of the statement whose snapshot has the command `author`, by default the current one.
+    pub fn put(&mut self, key: Key, write: Write, author: Option<CommandId>) -> TxnResult<()> {
+        let author = author.unwrap_or(self.command);
+        assert!(author <= self.command, "a write belongs to a command that has begun");
+        self.buffer.put(key, write, self.command, author, &self.boundaries)
+    }
+
+    pub fn charge_locks(&mut self) {
+        self.lock_memory.set(self.locks.bytes());
+    }
+
+    /// Advances the read timestamp to `stamp`, which was just fetched.
+    pub fn move_to(&mut self, stamp: CatalogTimestamp) {
+        (self.stamp, self.fetched_for) = (stamp, self.statements_begun);
+    }
+
+    pub fn raise_commit_floor(&mut self, to: Timestamp) {
+        self.commit_floor = self.commit_floor.max(to);
+    }
+
+    /// The lowest timestamp at which a new statement may read.
+    pub fn oldest_read(&self) -> Timestamp {
+        let suspended = self.reads_now.and_then(|suspended| suspended.stamp);
+        suspended.map_or(self.stamp.at, |stamp| stamp.at.min(self.stamp.at))
+    }
+}
+
+impl Core {
+    /// The timestamp at which a read with `snapshot` is sent.
+    pub fn read_timestamp(&self, state: &State, snapshot: Snapshot) -> Timestamp {
+        match self.isolation {
+            // The whole read set is refreshed from one timestamp.
+            Isolation::Serializable => state.stamp.at,
+            Isolation::ReadCommitted | Isolation::RepeatableRead => snapshot.timestamp,
+        }
+    }
+
+    pub fn keeps_snapshot(&self) -> bool {
+        let is_fixed = match self.isolation {
+            Isolation::ReadCommitted => false,
+            Isolation::RepeatableRead => true,
+            // A read-only transaction has no read set, so it cannot be refreshed.
+            Isolation::Serializable => self.read_only,
+        };
+        let state = self.state.lock();
+        (is_fixed || state.has_adopted) && state.reads_now.is_none()
+    }
+
+    /// Records that a request for locks in `span` is about to be sent. Fails if the node has no memory for them.
+    pub fn ask_for_locks_in(&self, span: Span) -> TxnResult<()> {
+        let mut state = self.state.lock();
+        state.charge_locks();
+        state.lock_memory.check()?;
+        state.locks.ask_for_rows(span);
+        state.reread = None;
+        self.may_lock(&mut state);
+        Ok(())
+    }
+
+    /// Registers the transaction as a possible lock holder, so that waiters learn that it is alive.
+    pub fn may_lock(&self, state: &mut State) {
+        if !std::mem::replace(&mut state.is_locker, true) {
+            self.client.lockers.add(self.id);
+        }
+    }
+}
+
+impl Drop for Core {
+    fn drop(&mut self) {
+        if self.state.get_mut().is_locker {
+            self.client.lockers.remove(self.id);
+        }
+    }
+}
+
+/// A response that has arrived ahead of its request. It is valid until the statement ends or releases a lock.
+pub(crate) struct Reread {
+    pub stamp: CatalogTimestamp,
+    pub key: Key,
+    pub mode: LockMode,
+    pub reply: ReadReply,
+}

@@ -1,0 +1,22 @@
+//! The interface that the checker of each workload implements.
+
+use crate::{Call, History, Operation, Verdict};
+
+/// An operation that has a checker.
+pub trait Checked: Operation {
+    /// `calls` by their begin; adds what is wrong.
+    fn judge(calls: &[Call<'_, Self>], verdict: &mut Verdict);
+}
+
+impl<O: Checked> History<O> {
+    pub fn check(&self) -> Verdict {
+        match self.calls() {
+            Err(malformed) => Verdict::unknown(O::WORKLOAD, Some(malformed.to_string())),
+            Ok(calls) => {
+                let mut verdict = Verdict::of(O::WORKLOAD, &calls);
+                O::judge(&calls, &mut verdict);
+                verdict
+            }
+        }
+    }
+}
