@@ -285,6 +285,15 @@ pub fn copy_batch(rows: &[Row], position: &mut usize) -> Option<Batch> {
     batch.non_empty()
 }
 
+/// An estimate of a row's size in memory.
+pub fn row_bytes(row: &Row) -> usize {
+    size_of::<Row>() + row.iter().map(datum_bytes).sum::<usize>()
+}
+
+pub fn datum_bytes(datum: &Datum) -> usize {
+    size_of::<Datum>() + datum.heap_bytes()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

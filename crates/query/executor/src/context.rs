@@ -3,17 +3,19 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use catalog::{Catalog, SqlResult, TableDescriptor};
 use env::{Budget, Env, Reservation};
 use expr::{Datum, Row};
+use keyspace::Key;
 use txn::{RegisteredSnapshot, Snapshot, Transaction};
 
 use super::pace::Pace;
 use super::row_format::Formats;
 use super::row_places::RowPlaces;
 use super::write::DeferredChecks;
+use crate::batch::row_bytes;
+use crate::spill::{SpillResources, SpillSpace};
 use crate::{CancelToken, Host};
-use catalog::SqlResult;
-use catalog::{Catalog, TableDescriptor};
 
 /// Given to every call of an operator. A correlated subquery runs under a clone of its own, whose parameter slots it fills.
 #[derive(Clone)]
@@ -97,12 +99,38 @@ impl Context {
         self.shared.memory.reservation()
     }
 
+    /// See [`Pace::yield_if_due`].
+    pub async fn yield_if_due(&self) -> SqlResult<()> {
+        self.shared.pace.yield_if_due(&self.shared.env, &self.shared.cancel).await
+    }
+
+    /// The same for a unit of work that may be tiny.
+    #[inline]
+    pub async fn step(&self) -> SqlResult<()> {
+        if self.shared.pace.count_step() { self.yield_if_due().await } else { Ok(()) }
+    }
+
+    /// The `ctid` of the row with this key in the primary index.
+    pub fn ctid_of(&self, key: &Key) -> SqlResult<Datum> {
+        self.shared.places.ctid_of(key, &self.shared.env, &self.shared.memory)
+    }
+
     /// Fills a parameter slot.
     pub fn bind(&mut self, slot: usize, value: Datum) {
         if self.params.len() <= slot {
             self.params.resize(slot + 1, Datum::Null);
         }
         self.params[slot] = value;
+    }
+}
+
+impl SpillResources for Context {
+    fn memory(&self) -> &Budget {
+        &self.shared.memory
+    }
+
+    fn spill_space(&self) -> Option<SpillSpace> {
+        self.shared.host.spill_space()
     }
 }
 
@@ -149,13 +177,4 @@ impl HeldRows {
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
-}
-
-/// An estimate of a row's size in memory.
-pub fn row_bytes(row: &Row) -> usize {
-    size_of::<Row>() + row.iter().map(datum_bytes).sum::<usize>()
-}
-
-pub fn datum_bytes(datum: &Datum) -> usize {
-    size_of::<Datum>() + datum.heap_bytes()
 }

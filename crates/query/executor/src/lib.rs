@@ -41,8 +41,9 @@ pub mod verify;
 pub mod write;
 
 pub use batch::{BATCH_ROWS, Batch, Rows};
+pub use batch::{datum_bytes, row_bytes};
 pub use cancel::{CancelToken, timed_out};
-pub use context::{Context, HeldRows, Shared, datum_bytes, row_bytes};
+pub use context::{Context, HeldRows, Shared};
 pub use demand::Demand;
 pub use eval::may_wait;
 pub use host::Host;

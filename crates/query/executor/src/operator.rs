@@ -11,6 +11,7 @@ use expr::fragment::KeyFilter;
 
 use crate::batch::{Batch, Rows};
 use crate::context::{Context, HeldRows};
+use crate::spill::Run;
 
 pub trait Operator: Send {
     /// Returns at least one row, or `None` at the end and on every later call.
@@ -139,5 +140,11 @@ impl BufferedInput {
             self.buffered = batch.into_iter();
         }
         Ok(self.buffered.next())
+    }
+}
+
+impl Operator for Run {
+    fn next<'a>(&'a mut self, _ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move { self.read() })
     }
 }

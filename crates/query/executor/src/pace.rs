@@ -1,16 +1,17 @@
 //! Keeps a statement that computes without waiting from holding its thread.
 //!
 //! Until a statement yields, neither its timeout nor a cancel request nor any other task of that thread gets to run.
-//! Operators call [`Context::yield_if_due`] for each batch, and [`Context::step`] in loops over rows. Evaluating an
+//! Operators call `Context::yield_if_due` for each batch, and `Context::step` in loops over rows. Evaluating an
 //! expression is a step too.
 
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::time::Duration;
 
+use catalog::SqlResult;
 use env::{Env, Mono};
 
-use super::{CancelToken, Context};
-use catalog::SqlResult;
+use super::CancelToken;
 
 const TIME_SLICE: Duration = Duration::from_millis(2);
 
@@ -30,6 +31,7 @@ pub struct Pace {
 }
 
 /// Counts an event, and says whether it is the last of its period.
+#[inline]
 fn completes(counter: &AtomicU32, period: u32) -> bool {
     let count = (counter.load(Relaxed) + 1) % period;
     counter.store(count, Relaxed);
@@ -49,17 +51,10 @@ impl Pace {
         }
         Ok(())
     }
-}
 
-impl Context {
-    /// See [`Pace::yield_if_due`].
-    pub async fn yield_if_due(&self) -> SqlResult<()> {
-        self.shared.pace.yield_if_due(&self.shared.env, &self.shared.cancel).await
-    }
-
-    /// The same for a unit of work that may be tiny.
+    /// Counts a step, and says whether it is time for [`Pace::yield_if_due`].
     #[inline]
-    pub async fn step(&self) -> SqlResult<()> {
-        if completes(&self.shared.pace.steps, STEPS_PER_CHECK) { self.yield_if_due().await } else { Ok(()) }
+    pub(crate) fn count_step(&self) -> bool {
+        completes(&self.steps, STEPS_PER_CHECK)
     }
 }

@@ -5,13 +5,11 @@
 
 use std::collections::BTreeMap;
 
-use env::Reservation;
+use catalog::SqlResult;
+use env::{Budget, Env, Reservation};
 use expr::Datum;
 use keyspace::Key;
 use parking_lot::Mutex;
-
-use super::Context;
-use catalog::SqlResult;
 
 /// The row numbers of one statement.
 #[derive(Default)]
@@ -29,15 +27,15 @@ const TID_MASK: u64 = (1 << 48) - 1;
 /// The size of a map entry without its key.
 const ENTRY_BYTES: usize = 64;
 
-impl Context {
+impl RowPlaces {
     /// The `ctid` of the row with this key in the primary index.
-    pub fn ctid_of(&self, key: &Key) -> SqlResult<Datum> {
-        let mut numbers = self.shared.places.0.lock();
+    pub(crate) fn ctid_of(&self, key: &Key, env: &Env, memory: &Budget) -> SqlResult<Datum> {
+        let mut numbers = self.0.lock();
         // Numbering starts at random, so that a `ctid` from another statement is unlikely to match.
         let numbers = numbers.get_or_insert_with(|| Numbers {
-            next: self.shared.env.random_u64(),
+            next: env.random_u64(),
             known: BTreeMap::new(),
-            held: self.reservation(),
+            held: memory.reservation(),
         });
         let number = match numbers.known.get(key) {
             Some(number) => *number,

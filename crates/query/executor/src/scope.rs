@@ -6,6 +6,7 @@ use std::time::Duration;
 use catalog::SqlResult;
 use planner::plan::Plan;
 
+use crate::PlanRef;
 use crate::batch::Batch;
 use crate::context::Context;
 use crate::demand::Demand;
@@ -137,3 +138,7 @@ impl CteBuffer {
         Ok(())
     }
 }
+
+/// Opens the operators of a plan. An operator that opens its own inputs is given one, so that it does not depend on the
+/// dispatch over all operators.
+pub type Opener = fn(&PlanRef, &Scope, &Demand) -> SqlResult<BoxOperator>;

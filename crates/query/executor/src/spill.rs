@@ -23,3 +23,11 @@ pub struct SpillSpace {
     pub scratch: Arc<dyn Scratch>,
     pub quota: Budget,
 }
+
+/// The memory and the temporary files that a statement may use.
+pub trait SpillResources: Sync {
+    fn memory(&self) -> &Budget;
+
+    /// `None` if the node cannot write temporary files.
+    fn spill_space(&self) -> Option<SpillSpace>;
+}

@@ -9,9 +9,9 @@ use expr::fragment::KeyFilter;
 use planner::plan::{Node, Partitioning};
 
 use self::pruning::pruned_partitions;
-use super::open_for;
 use crate::operator::KeyFilters;
 use crate::plan_ref::node_part;
+use crate::scope::Opener;
 use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
 pub struct Append {
@@ -20,13 +20,14 @@ pub struct Append {
     partitioning: Option<PlanRef<Partitioning>>,
     current: Option<BoxOperator>,
     scope: Scope,
+    opener: Opener,
     demand: Demand,
     key_filters: KeyFilters,
 }
 
 impl Append {
     /// `plan` is an `Append` or a UNION.
-    pub fn new(plan: &PlanRef, scope: &Scope, demand: &Demand) -> Append {
+    pub fn new(plan: &PlanRef, scope: &Scope, opener: Opener, demand: &Demand) -> Append {
         let pending = match plan.node {
             Node::Append(_) => node_part!(plan, Node::Append(append) => append.inputs.as_slice()).each().collect(),
             _ => [plan.input(0), plan.input(1)].into(),
@@ -40,6 +41,7 @@ impl Append {
             partitioning,
             current: None,
             scope: scope.clone(),
+            opener,
             demand: demand.clone(),
             key_filters: KeyFilters::new(),
         }
@@ -71,7 +73,7 @@ impl Operator for Append {
                 }
                 let Some(input) = self.pending.pop_front() else { return Ok(None) };
                 ctx.step().await?;
-                let input = self.current.insert(open_for(&input, &self.scope, &self.demand)?);
+                let input = self.current.insert((self.opener)(&input, &self.scope, &self.demand)?);
                 self.key_filters.iter().for_each(|(column, filter)| input.restrict(*column, filter));
             }
         })

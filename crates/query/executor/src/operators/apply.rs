@@ -13,11 +13,12 @@ use self::subquery::Subquery;
 use self::value::SubqueryValue;
 use crate::expressions::Evaluator;
 use crate::plan_ref::node_part;
+use crate::scope::Opener;
 use crate::{BoxOperator, Demand, PlanRef, Scope};
 
-pub fn open(outer: BoxOperator, plan: &PlanRef, scope: &Scope, demand: &Demand) -> BoxOperator {
+pub fn open(outer: BoxOperator, plan: &PlanRef, scope: &Scope, opener: Opener, demand: &Demand) -> BoxOperator {
     let node = node_part!(plan, Node::Apply(apply) => apply);
-    let subquery = Subquery::new(node.clone(), Evaluator::for_node(&plan.node), scope);
+    let subquery = Subquery::new(node.clone(), Evaluator::for_node(&plan.node), scope, opener);
     match node.kind {
         ApplyKind::Lateral { left_join, .. } => Box::new(LateralJoin::new(outer, subquery, left_join, demand)),
         _ => Box::new(SubqueryValue::new(outer, subquery, demand)),

@@ -7,9 +7,8 @@
 use catalog::SqlResult;
 use planner::plan::{Node, Plan};
 
-use super::open_for;
 use crate::plan_ref::node_part;
-use crate::scope::{CteBuffer, SharedCte};
+use crate::scope::{CteBuffer, Opener, SharedCte};
 use crate::write::StatementWrites;
 use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope, Spool};
 
@@ -25,7 +24,7 @@ pub struct With {
 }
 
 impl With {
-    pub fn open(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<With> {
+    pub fn open(plan: &PlanRef, scope: &Scope, opener: Opener, demand: &Demand) -> SqlResult<With> {
         let ctes = node_part!(plan, Node::With { ctes, .. } => ctes.as_slice());
         let body = node_part!(plan, Node::With { body, .. } => &**body);
         let mut scope = scope.clone();
@@ -37,14 +36,14 @@ impl With {
         let mut modifying = Vec::new();
         for cte in ctes.each() {
             let of_readers = Demand::adjustable();
-            let operator = open_for(&cte.map(|cte| &cte.plan), &scope, &of_readers)?;
+            let operator = opener(&cte.map(|cte| &cte.plan), &scope, &of_readers)?;
             let buffer = CteBuffer::shared(operator, of_readers, &scope.meter(plan));
             if modifies_rows(&cte.plan) {
                 modifying.push(buffer.clone());
             }
             scope = scope.with_cte(cte.id, buffer);
         }
-        Ok(With { body: open_for(&body, &scope, demand)?, modifying, writes, demand: demand.clone(), ahead: None })
+        Ok(With { body: opener(&body, &scope, demand)?, modifying, writes, demand: demand.clone(), ahead: None })
     }
 
     /// Completes the data-modifying CTEs, and then the statement's writes. The last CTE goes first: an earlier one

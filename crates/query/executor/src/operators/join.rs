@@ -4,29 +4,33 @@
 //! the same key, a nested-loop join with all of them. A merge join is a hash join that holds a [section](merge) at a time.
 //! Right rows that do not fit are [partitioned], or else [spooled].
 
+mod condition;
 mod key_filters;
 mod merge;
 mod partitioned;
 mod probe;
+mod spec;
 mod spooled;
 mod table;
 
 use catalog::SqlResult;
 use expr::fragment::KeyFilter;
-use expr::{Datum, Expr, Row, SqlType};
-use planner::plan::{self, JoinKind, Node};
+use planner::plan::{JoinKind, Node};
 
+pub use self::condition::{JoinCondition, push_left_only};
 use self::key_filters::{KeyCollector, read_left_ahead};
 use self::merge::{Section, Sections};
 use self::probe::Probe;
+use self::spec::JoinSpec;
 use self::spooled::SpooledTable;
 use self::table::JoinTable;
 use super::key_hint::{HINTED_KEYS_MAX, KeyHint};
-use super::{open_for, virtual_scan};
+use super::virtual_scan;
 use crate::deferred_error::DeferredError;
-use crate::expressions::{Evaluator, Predicate};
+use crate::expressions::Evaluator;
 use crate::operator::BufferedInput;
 use crate::plan_ref::node_part;
+use crate::scope::Opener;
 use crate::spill::{Meter, WorkMemory};
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
@@ -46,18 +50,6 @@ pub struct Join {
     error: DeferredError,
 }
 
-/// What the joins of all partitions have in common.
-#[derive(Clone)]
-struct JoinSpec {
-    node: PlanRef<plan::Join>,
-    left_keys: Vec<PlanRef<Expr>>,
-    right_keys: Vec<PlanRef<Expr>>,
-    evaluator: Evaluator,
-    meter: Meter,
-    /// How often the inputs have been partitioned.
-    level: u64,
-}
-
 enum State {
     NotStarted,
     InMemory { table: Box<JoinTable>, memory: WorkMemory, sections: Option<Box<Sections>> },
@@ -66,19 +58,8 @@ enum State {
     Done,
 }
 
-impl JoinSpec {
-    /// True if right rows without a match are returned.
-    fn returns_unmatched(&self) -> bool {
-        matches!(self.node.kind, JoinKind::Right | JoinKind::Full)
-    }
-
-    fn key_types(&self) -> Vec<SqlType> {
-        self.right_keys.iter().map(|key| key.ty()).collect()
-    }
-}
-
 impl Join {
-    pub fn open(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<Join> {
+    pub fn open(plan: &PlanRef, scope: &Scope, opener: Opener, demand: &Demand) -> SqlResult<Join> {
         let node = node_part!(plan, Node::Join(join) => join);
         let keys = node.map(|join| join.equal.as_slice());
         // An outer join needs all rows of the side that it preserves. A hint for the right side reads ahead on the left.
@@ -89,7 +70,7 @@ impl Join {
         });
         let open_input = |input: PlanRef, hint: &Option<KeyHint>, demand: &Demand| match hint {
             Some(_) => Ok(scope.measured(&input, virtual_scan::open(&input, hint.clone(), demand))),
-            None => open_for(&input, scope, demand),
+            None => opener(&input, scope, demand),
         };
         let left = open_input(plan.input(0), &left_hint, demand)?;
         let right = open_input(plan.input(1), &right_hint, &Demand::default())?;
@@ -263,45 +244,5 @@ impl Operator for Join {
             }
             Ok(batch)
         })
-    }
-}
-
-/// The optional condition of a join, over the left row followed by the right row.
-pub struct JoinCondition {
-    predicate: Option<Predicate>,
-    joined: Row,
-}
-
-impl JoinCondition {
-    pub fn new(condition: Option<PlanRef<Expr>>) -> JoinCondition {
-        JoinCondition { predicate: condition.map(Predicate::new), joined: Row::new() }
-    }
-
-    fn is_absent(&self) -> bool {
-        self.predicate.is_none()
-    }
-
-    pub async fn holds(&mut self, ctx: &Context, left: &[Datum], right: &[Datum]) -> SqlResult<bool> {
-        let Some(predicate) = &mut self.predicate else { return Ok(true) };
-        self.joined.clear();
-        self.joined.extend_from_slice(left);
-        self.joined.extend_from_slice(right);
-        predicate.holds(ctx, &self.joined).await
-    }
-}
-
-/// Whether a left row is returned by itself after all its matches have been looked for, and with how many NULLs.
-fn padding(kind: JoinKind, has_match: bool, right_width: usize) -> Option<usize> {
-    match (kind, has_match) {
-        (JoinKind::Semi, true) | (JoinKind::Anti, false) => Some(0),
-        (JoinKind::Left | JoinKind::Full, false) => Some(right_width),
-        _ => None,
-    }
-}
-
-/// Appends the row that a left row yields by itself, if any.
-pub fn push_left_only(output: &mut Batch, kind: JoinKind, left: &[Datum], has_match: bool, right_width: usize) {
-    if let Some(nulls) = padding(kind, has_match, right_width) {
-        output.push(left.iter().cloned().chain(std::iter::repeat_n(Datum::Null, nulls)));
     }
 }

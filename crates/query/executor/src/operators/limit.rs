@@ -4,10 +4,10 @@ use catalog::{SqlError, SqlResult};
 use expr::{Datum, Expr, Row, SortKey};
 use planner::plan::Node;
 
-use super::open_for;
 use crate::expressions::Evaluator;
 use crate::ordering::RowOrder;
 use crate::plan_ref::node_part;
+use crate::scope::Opener;
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
 pub struct Limit {
@@ -36,11 +36,11 @@ struct Ties {
 }
 
 impl Limit {
-    pub fn open(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<Limit> {
+    pub fn open(plan: &PlanRef, scope: &Scope, opener: Opener, demand: &Demand) -> SqlResult<Limit> {
         let input_demand = Demand::adjustable();
         let ties = node_part!(plan, Node::Limit { with_ties, .. } => with_ties).transpose();
         Ok(Limit {
-            input: open_for(&plan.input(0), scope, &input_demand)?,
+            input: opener(&plan.input(0), scope, &input_demand)?,
             input_demand,
             demand: demand.clone(),
             limit: node_part!(plan, Node::Limit { limit, .. } => limit),

@@ -12,9 +12,9 @@ use txn::{LockMode, LockSpec};
 use self::candidates::Candidates;
 use self::skip_locked::{FirstAvailable, open_locking_scan, sole_target};
 use super::limit::limit_count;
-use super::open_for;
 use crate::plan_ref::node_part;
 use crate::row_locks::{Locked, RowLocks};
+use crate::scope::Opener;
 use crate::write::WritePlan;
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
@@ -24,6 +24,7 @@ pub struct LockRows {
     targets: PlanRef<[LockTarget]>,
     limit: PlanRef<Option<Expr>>,
     scope: Scope,
+    opener: Opener,
     demand: Demand,
     /// Produces locked rows, at most `locking_demand` in a batch.
     locking: Option<BoxOperator>,
@@ -33,7 +34,7 @@ pub struct LockRows {
 }
 
 impl LockRows {
-    pub fn open(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<LockRows> {
+    pub fn open(plan: &PlanRef, scope: &Scope, opener: Opener, demand: &Demand) -> SqlResult<LockRows> {
         let (input, targets) = (plan.input(0), node_part!(plan, Node::LockRows { targets, .. } => targets.as_slice()));
         let is_nullable = |target: &&LockTarget| target.key.iter().any(|column| is_null_extended(&input, *column));
         if let Some(target) = targets.iter().find(is_nullable) {
@@ -45,6 +46,7 @@ impl LockRows {
             targets,
             limit: node_part!(plan, Node::LockRows { limit, .. } => limit),
             scope: scope.clone(),
+            opener,
             demand: demand.clone(),
             locking: None,
             locking_demand: Demand::adjustable(),
@@ -60,7 +62,7 @@ impl LockRows {
         {
             return Ok(scan);
         }
-        let candidates = Candidates::new(ctx, open_for(input, &self.scope, &self.demand)?, input, targets);
+        let candidates = Candidates::new(ctx, (self.opener)(input, &self.scope, &self.demand)?, input, targets);
         Ok(match skipping {
             Some(target) => Box::new(FirstAvailable::new(candidates, target, demand)),
             None => {

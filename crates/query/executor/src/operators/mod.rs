@@ -57,15 +57,6 @@ fn shuffled_stage(plan: &PlanRef) -> Option<Stage> {
     Stage::of(plan).filter(|stage| !stage.is_ordered() && !matches!(&plan.node, Node::Join(join) if !shrinks(join)))
 }
 
-/// Opens the operator of a join or an aggregate over these inputs, in place of those of the plan.
-fn open_over(plan: &PlanRef, mut inputs: Vec<BoxOperator>) -> BoxOperator {
-    let (scope, first) = (&Scope::default(), inputs.remove(0));
-    match inputs.pop() {
-        Some(second) => Box::new(join::Join::over(plan, first, second, scope, &Demand::default())),
-        None => Box::new(aggregate::Aggregation::over(plan, first, scope)),
-    }
-}
-
 fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOperator> {
     // A streaming operator passes its consumer's demand on. A blocking one reads all of its input.
     let streamed = || open_for(&plan.input(0), scope, demand);
@@ -82,30 +73,30 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOpe
         Node::Barrier { .. } => streamed()?,
         Node::Project { .. } => Box::new(project::Project::new(streamed()?, plan, demand)),
         Node::ProjectSet { .. } => Box::new(project_set::ProjectSet::new(streamed()?, plan, demand)),
-        Node::Join(_) => Box::new(join::Join::open(plan, scope, demand)?),
+        Node::Join(_) => Box::new(join::Join::open(plan, scope, open_for, demand)?),
         Node::LookupJoin { kind, .. } => Box::new(lookup_join::LookupJoin::new(streamed()?, *kind, plan, demand)),
-        Node::Apply(_) => apply::open(streamed()?, plan, scope, demand),
+        Node::Apply(_) => apply::open(streamed()?, plan, scope, open_for, demand),
         Node::Aggregate { .. } => Box::new(aggregate::Aggregation::over(plan, whole()?, scope)),
         Node::Window { .. } => window::open(whole()?, plan, &scope.meter(plan)),
-        Node::Sort { .. } => Box::new(sort::Sort::open(plan, scope)?),
-        Node::Limit { .. } => Box::new(limit::Limit::open(plan, scope, demand)?),
+        Node::Sort { .. } => Box::new(sort::Sort::new(whole()?, plan, scope)),
+        Node::Limit { .. } => Box::new(limit::Limit::open(plan, scope, open_for, demand)?),
         Node::Distinct { .. } => {
             let on = node_part!(plan, Node::Distinct { on, .. } => on).transpose();
             Box::new(distinct::Distinct::new(whole()?, plan, on, scope.meter(plan)))
         }
         Node::Sample { .. } => Box::new(sample::Sample::new(whole()?, plan)),
-        Node::Append(_) => Box::new(append::Append::new(plan, scope, demand)),
-        Node::SetOperation { kind, all, .. } => set_operation::open(plan, *kind, *all, scope, demand)?,
+        Node::Append(_) => Box::new(append::Append::new(plan, scope, open_for, demand)),
+        Node::SetOperation { kind, all, .. } => set_operation::open(plan, *kind, *all, scope, open_for, demand)?,
         Node::Recursive { id, distinct, .. } => {
-            Box::new(recursive::Recursive::new(streamed()?, plan, *id, *distinct, scope, demand))
+            Box::new(recursive::Recursive::new(streamed()?, plan, *id, *distinct, scope, open_for, demand))
         }
         Node::WorkingTable { id } => Box::new(recursive::WorkingTable::new(scope.working_table(*id))),
-        Node::With { .. } => Box::new(cte::With::open(plan, scope, demand)?),
+        Node::With { .. } => Box::new(cte::With::open(plan, scope, open_for, demand)?),
         Node::CteScan { id } => Box::new(cte::CteScan::new(scope.cte(*id), demand)),
         Node::InitPlan { slot, .. } => {
             Box::new(init_plan::InitPlan::new(*slot, whole()?, open_for(&plan.input(1), scope, demand)?))
         }
-        Node::LockRows { .. } => Box::new(lock_rows::LockRows::open(plan, scope, demand)?),
+        Node::LockRows { .. } => Box::new(lock_rows::LockRows::open(plan, scope, open_for, demand)?),
         Node::Modify(_) => write::open_modify(plan, write::Subplans::new(scope, open_for))?,
     })
 }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::open_for;
 use crate::hash_key::KeySet;
+use crate::scope::Opener;
 use crate::spill::{Meter, Spool};
 use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
@@ -11,6 +11,7 @@ pub struct Recursive {
     id: usize,
     step: PlanRef,
     scope: Scope,
+    opener: Opener,
     demand: Demand,
     /// The current iteration; `None` at the end.
     iteration: Option<BoxOperator>,
@@ -28,6 +29,7 @@ impl Recursive {
         id: usize,
         is_distinct: bool,
         scope: &Scope,
+        opener: Opener,
         demand: &Demand,
     ) -> Recursive {
         let (step, scope, demand) = (plan.input(1), scope.clone(), demand.clone());
@@ -36,6 +38,7 @@ impl Recursive {
             id,
             step,
             scope,
+            opener,
             demand,
             iteration: Some(base),
             produced: Spool::new(&meter),
@@ -56,7 +59,7 @@ impl Operator for Recursive {
                     if !self.produced.is_empty() {
                         let produced = std::mem::replace(&mut self.produced, Spool::new(&self.meter));
                         let scope = self.scope.with_rows(self.id, Arc::new(produced));
-                        self.iteration = Some(open_for(&self.step, &scope, &self.demand)?);
+                        self.iteration = Some((self.opener)(&self.step, &scope, &self.demand)?);
                     }
                     continue;
                 };

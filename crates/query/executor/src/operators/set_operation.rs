@@ -8,20 +8,29 @@ use planner::plan::SetKind;
 use super::append::Append;
 use super::distinct::Distinct;
 use crate::ordering::{RowOrder, Sorted, Sorter};
+use crate::scope::Opener;
 use crate::spill::{Meter, WorkMemory};
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
-pub fn open(plan: &PlanRef, kind: SetKind, all: bool, scope: &Scope, demand: &Demand) -> SqlResult<BoxOperator> {
+pub fn open(
+    plan: &PlanRef,
+    kind: SetKind,
+    all: bool,
+    scope: &Scope,
+    opener: Opener,
+    demand: &Demand,
+) -> SqlResult<BoxOperator> {
     Ok(match (kind, all) {
-        (SetKind::Union, true) => Box::new(Append::new(plan, scope, demand)),
+        (SetKind::Union, true) => Box::new(Append::new(plan, scope, opener, demand)),
         (SetKind::Union, false) => Box::new(Distinct::new(
-            Box::new(Append::new(plan, scope, &Demand::default())),
+            Box::new(Append::new(plan, scope, opener, &Demand::default())),
             plan,
             None,
             scope.meter(plan),
         )),
         _ => {
-            let (left, right) = (super::open(&plan.input(0), scope)?, super::open(&plan.input(1), scope)?);
+            let whole = |input| opener(&plan.input(input), scope, &Demand::default());
+            let (left, right) = (whole(0)?, whole(1)?);
             Box::new(HashSetOperation {
                 rule: Rule { kind, all },
                 left,

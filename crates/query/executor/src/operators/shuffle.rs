@@ -10,6 +10,7 @@
 mod adaptive;
 mod gather;
 mod host;
+mod partitions;
 mod stage;
 mod task;
 mod workers;
@@ -19,11 +20,14 @@ mod proto {
 }
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use catalog::SqlResult;
-use env::BoxFuture;
+use catalog::{SqlError, SqlResult};
+use env::{BoxFuture, Budget};
+use expr::stored::Malformed;
 use keyspace::NodeId;
+use tokio::sync::mpsc;
 
 pub(super) use self::adaptive::Adaptive;
 pub(super) use self::stage::Stage;
@@ -33,8 +37,15 @@ pub use self::workers::Workers;
 pub struct Shuffling {
     /// The fewest rows that a join must hash, or the fewest groups. With 0, a node without peers shuffles too.
     pub rows_min: u64,
-    pub workers: Arc<Workers>,
+    pub workers: Arc<dyn LocalTasks>,
     pub peers: Arc<dyn Peers>,
+}
+
+/// The node of the statement, which runs one partition and repeats those that fail elsewhere.
+pub trait LocalTasks: Send + Sync {
+    /// Starts a task. It ends when the receiver is dropped.
+    fn start(self: Arc<Self>, task: proto::Task, memory: Budget)
+    -> mpsc::Receiver<SqlResult<proto::response::Message>>;
 }
 
 /// The other nodes of the cluster.
@@ -44,3 +55,10 @@ pub trait Peers: Send + Sync {
     /// Delivers a request to [`Workers::serve`] on that node.
     fn request(&self, node: NodeId, request: Vec<u8>) -> BoxFuture<'_, SqlResult<Bytes>>;
 }
+
+fn malformed(_: Malformed) -> SqlError {
+    SqlError::new(sqlstate::INTERNAL_ERROR, "a message of a shuffle is malformed")
+}
+
+/// A request waits this long for a message, so that the gateway can tell a slow task from a dead node.
+const POLL_TIME: Duration = Duration::from_millis(500);

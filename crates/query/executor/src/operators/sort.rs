@@ -5,7 +5,7 @@ use expr::Expr;
 use planner::plan::Node;
 
 use super::limit::limit_count;
-use super::{open, reduction};
+use super::reduction;
 use crate::expressions::Evaluator;
 use crate::ordering::{RowOrder, Sorted, Sorter};
 use crate::{BoxOperator, Context, NextBatch, Operator, PlanRef, Scope};
@@ -18,9 +18,8 @@ pub struct Sort {
 }
 
 impl Sort {
-    pub fn open(plan: &PlanRef, scope: &Scope) -> SqlResult<Sort> {
-        let input = Some(open(&plan.input(0), scope)?);
-        Ok(Sort { plan: plan.clone(), input, scope: scope.clone(), sorted: None })
+    pub fn new(input: BoxOperator, plan: &PlanRef, scope: &Scope) -> Sort {
+        Sort { plan: plan.clone(), input: Some(input), scope: scope.clone(), sorted: None }
     }
 
     async fn sort(&mut self, ctx: &Context) -> SqlResult<Sorted> {

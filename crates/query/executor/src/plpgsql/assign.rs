@@ -6,8 +6,10 @@ use catalog::{SqlError, SqlResult};
 use expr::{Datum, Expr, Row, SqlType};
 use syntax::plpgsql::ast::{Assignment, FragmentId, PathStep, Subscript, Target, VariableId};
 
+use super::Runtime;
 use super::convert::field_of;
-use super::{Interpreter, Runtime, Value};
+use super::interpreter::Interpreter;
+use super::value::Value;
 
 /// A [`PathStep`] with its field resolved or its subscripts evaluated.
 enum Step {

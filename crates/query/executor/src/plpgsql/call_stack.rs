@@ -7,8 +7,8 @@ use expr::{Datum, SqlType};
 use parking_lot::Mutex;
 use syntax::plpgsql::ast::{Fragment, FragmentId, FragmentKind, Statement};
 
-use super::Value;
-use super::program::Source;
+use super::source::Source;
+use super::value::Value;
 
 /// What a call is doing.
 #[derive(Clone, Copy, Debug)]

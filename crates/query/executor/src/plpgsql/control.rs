@@ -9,38 +9,19 @@ use std::sync::Arc;
 use catalog::{SqlError, SqlResult};
 use env::BoxFuture;
 use expr::{ArrayValue, Datum, SqlType};
-use syntax::plpgsql::ScopeId;
 use syntax::plpgsql::ast::{
     Block, Branch, FragmentId, IntegerRange, Loop, LoopKind, Statement, StatementKind, Target, VariableId,
 };
 
 use super::call_stack::Position;
 use super::direct::Progress;
-use super::{GrowStack, Interpreter, Runtime, Value};
+use super::flow::Flow;
+use super::interpreter::Interpreter;
+use super::value::Value;
+use super::{GrowStack, Runtime};
 
 /// A loop that never waits checks this often whether it is cancelled or has to yield.
 const ITERATIONS_PER_CHECK: u32 = 64;
-
-/// How a statement ended.
-pub(super) enum Flow {
-    Next,
-    Exit(ScopeId),
-    Continue(ScopeId),
-    Return(Option<Value>),
-}
-
-impl Flow {
-    /// What it means for a loop whose body has ended this way.
-    #[inline]
-    fn in_loop(self, the_loop: &Loop) -> ControlFlow<Flow> {
-        match self {
-            Flow::Next => Continue(()),
-            Flow::Continue(label) if label == the_loop.label => Continue(()),
-            Flow::Exit(label) if label == the_loop.label => Break(Flow::Next),
-            flow => Break(flow),
-        }
-    }
-}
 
 impl<'a, R: Runtime> Interpreter<'a, R> {
     pub(super) fn statements<'s>(&'s mut self, statements: &'a [Statement]) -> GrowStack<'s, SqlResult<Flow>> {

@@ -7,8 +7,9 @@ use env::BoxFuture;
 use expr::types::RecordColumns;
 use expr::{Datum, Definitions, Expr, Row, SqlType};
 
-use super::program::not_assigned;
-use super::{Runtime, Value};
+use super::Runtime;
+use super::value::Value;
+use super::value::not_assigned;
 use crate::Context;
 
 pub(super) struct Evaluator<'a, R> {
@@ -109,14 +110,6 @@ impl<'a, R: Runtime> Evaluator<'a, R> {
         let columns = columns.unwrap_or_else(|| fields.iter().enumerate().map(anonymous).collect());
         let fields = fields.into_iter().chain(std::iter::repeat(Datum::Null)).take(columns.len()).collect();
         Ok((columns, fields))
-    }
-}
-
-impl Value {
-    pub(super) const NULL: Value = Value { datum: Datum::Null, ty: SqlType::UNKNOWN };
-
-    pub fn text(text: impl Into<Arc<str>>) -> Value {
-        Value { datum: Datum::text(text), ty: SqlType::TEXT }
     }
 }
 

@@ -8,17 +8,12 @@ use expr::{Datum, Row, SqlType};
 use syntax::ast::FetchDirection;
 use syntax::plpgsql::ast::{CursorSource, Direction, FragmentId, Loop, Target, VariableId};
 
+use super::Runtime;
 use super::assign::RowShape;
-use super::control::Flow;
+use super::flow::Flow;
+use super::interpreter::{Interpreter, LoopCursor};
 use super::query::ReadyStatement;
-use super::{Interpreter, Runtime, Value};
-
-/// The source of the rows of a loop over a cursor.
-pub(super) enum LoopCursor {
-    Open(Arc<str>),
-    /// The cursor was read to its end and closed, because the transaction may end.
-    Materialized(SqlType, std::vec::IntoIter<Row>),
-}
+use super::value::Value;
 
 impl<'a, R: Runtime> Interpreter<'a, R> {
     pub(super) async fn open(&mut self, cursor: VariableId, source: &CursorSource) -> SqlResult<()> {

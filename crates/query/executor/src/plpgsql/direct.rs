@@ -6,9 +6,11 @@ use catalog::SqlResult;
 use expr::{Datum, SqlType};
 use syntax::plpgsql::ast::{Assignment, Branch, FragmentId, Statement, StatementKind};
 
+use super::Runtime;
 use super::call_stack::Position;
-use super::control::Flow;
-use super::{Interpreter, Runtime, Value};
+use super::flow::Flow;
+use super::interpreter::Interpreter;
+use super::value::Value;
 
 /// How far a statement list has run.
 pub(super) enum Progress<'a> {

@@ -4,18 +4,12 @@ use catalog::{Retry, Severity, SqlError, SqlResult};
 use expr::{Datum, SqlType};
 use syntax::plpgsql::ast::{Condition, DiagnosticsItem, Exceptions, Statement, Target};
 
+use super::Runtime;
 use super::call_stack::Position;
-use super::control::Flow;
+use super::flow::Flow;
+use super::interpreter::{HandledError, Interpreter};
 use super::raise::error_field;
-use super::{Interpreter, Runtime, Value};
-
-/// An error that a handler has caught.
-#[derive(Clone)]
-pub(super) struct HandledError {
-    pub error: SqlError,
-    /// Where this call was when the error occurred.
-    pub position: Position,
-}
+use super::value::Value;
 
 impl<'a, R: Runtime> Interpreter<'a, R> {
     /// Runs `body` in a subtransaction, and a handler if it fails.

@@ -1,29 +1,14 @@
 //! Evaluates expressions: directly if they are simple, and otherwise as a query.
 
 use catalog::{SqlError, SqlResult};
-use expr::{Datum, Expr, SqlType};
+use expr::{Datum, SqlType};
 use syntax::plpgsql::ast::FragmentId;
 
 use super::call_stack::SqlText;
 use super::integer::IntegerExpression;
-use super::{Interpreter, Rows, Runtime, Value};
-use crate::PlanRef;
-
-/// What a call knows about an expression.
-#[derive(Clone, Default)]
-pub(super) struct CheckedExpression {
-    /// The epoch of the frame in which `simple` is valid.
-    epoch: u64,
-    simple: Option<SimpleExpression>,
-}
-
-#[derive(Clone)]
-struct SimpleExpression {
-    expr: PlanRef<Expr>,
-    ty: SqlType,
-    /// Only made within a loop.
-    integer: Option<IntegerExpression>,
-}
+use super::interpreter::{CheckedExpression, Interpreter, SimpleExpression};
+use super::value::Value;
+use super::{Rows, Runtime};
 
 impl<R: Runtime> Interpreter<'_, R> {
     pub(super) async fn evaluate(&mut self, id: FragmentId) -> SqlResult<Value> {
@@ -83,7 +68,7 @@ impl<R: Runtime> Interpreter<'_, R> {
     #[cold]
     fn check_expression(&mut self, id: FragmentId) -> SqlResult<()> {
         let fragment = &self.program.function().fragments[id];
-        let prepared = self.program.prepared(id, &self.frame, self.runtime);
+        let prepared = self.program.prepared(id, |variable| self.frame.type_in_sql(variable), self.runtime);
         let simple = prepared.and_then(|prepared| self.runtime.simple_expression(&prepared.statement));
         let simple = simple.map_err(|error| SqlText::of(fragment).attribute(error))?.map(|expr| {
             let integer = (self.iterations > 0).then(|| IntegerExpression::compile(&expr, &fragment.variables));

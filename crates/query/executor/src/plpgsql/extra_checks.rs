@@ -4,7 +4,8 @@ use catalog::{Notice, SqlError, SqlResult};
 use expr::Environment;
 use syntax::plpgsql::ast::{Function, Target};
 
-use super::{Interpreter, Runtime};
+use super::Runtime;
+use super::interpreter::Interpreter;
 
 /// A check that is switched on.
 pub(super) struct ExtraCheck {

@@ -1,14 +1,15 @@
 //! The variables of one call.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use catalog::{Catalog, SqlResult};
 use expr::{Datum, SqlType};
-use syntax::plpgsql::ast::{VariableId, VariableType};
+use syntax::plpgsql::ast::VariableId;
 
-use super::convert::{Evaluator, field_of};
-use super::{Program, Runtime, Value};
-use crate::Context;
+use super::convert::Evaluator;
+use super::program::Layout;
+use super::value::Value;
+use super::{Program, Runtime};
 
 pub(super) struct Frame {
     values: Vec<Datum>,
@@ -19,42 +20,6 @@ pub(super) struct Frame {
     catalog: Arc<Catalog>,
     /// Changes whenever bound expressions may have become invalid.
     epoch: u64,
-}
-
-/// The types of a function's variables, for certain types of its arguments.
-pub(super) struct Layout {
-    /// The catalog in which they were resolved.
-    catalog: Weak<Catalog>,
-    declared: Vec<SqlType>,
-    /// The declared types with domains erased.
-    base: Vec<SqlType>,
-}
-
-impl Layout {
-    fn new<R: Runtime>(program: &Program<R>, arguments: &[Value], runtime: &R, ctx: &Context) -> SqlResult<Layout> {
-        let variables = &program.function().variables;
-        let definitions = ctx.shared.host.environment().definitions();
-        let mut declared = program.declared_types(runtime, &ctx.shared.catalog)?.to_vec();
-        for (id, ty) in arguments.iter().map(|argument| argument.ty).chain([SqlType::BOOL]).enumerate() {
-            declared[id] = ty;
-        }
-        for (id, variable) in variables.iter().enumerate() {
-            match &variable.ty {
-                VariableType::Like(other, None) => declared[id] = declared[*other],
-                VariableType::Like(other, Some(field)) => {
-                    declared[id] = field_of(definitions, declared[*other], &variables[*other].name, field)?.ty;
-                }
-                _ => {}
-            }
-        }
-        let base = declared.iter().map(|&ty| definitions.erase_domain(ty)).collect();
-        Ok(Layout { catalog: Arc::downgrade(&ctx.shared.catalog), declared, base })
-    }
-
-    fn serves(&self, catalog: &Arc<Catalog>, arguments: &[Value]) -> bool {
-        self.catalog.as_ptr() == Arc::as_ptr(catalog)
-            && arguments.iter().zip(&self.declared).all(|(argument, ty)| argument.ty == *ty)
-    }
 }
 
 impl Frame {

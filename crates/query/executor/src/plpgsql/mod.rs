@@ -13,67 +13,38 @@ mod direct;
 mod exception;
 mod expression;
 mod extra_checks;
+mod flow;
 mod frame;
 mod integer;
+mod interpreter;
 mod program;
 mod query;
 mod raise;
 mod result;
+mod result_spec;
 mod runtime;
+mod source;
 mod stack;
+mod value;
 
-use std::sync::Arc;
+pub use self::value::Value;
+use catalog::SqlResult;
+use expr::Datum;
 
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, SqlType};
+use self::call_stack::Position;
+use self::convert::Evaluator;
+use self::flow::Flow;
+use self::frame::Frame;
+use self::interpreter::CheckedExpression;
+use self::interpreter::Interpreter;
+use self::interpreter::ResultRows;
 
 pub use self::call_stack::CallStack;
-use self::call_stack::Position;
-use self::control::Flow;
-use self::convert::Evaluator;
-use self::cursor::LoopCursor;
-use self::exception::HandledError;
-use self::expression::CheckedExpression;
 pub use self::extra_checks::check_shadowing;
-use self::frame::Frame;
 pub use self::program::Program;
-use self::query::RunningQuery;
-use self::result::ResultRows;
-pub use self::result::{ResultKind, ResultSpec};
+pub use self::result_spec::{ResultKind, ResultSpec};
 pub use self::runtime::{Parameters, Rows, Runtime};
 pub use self::stack::GrowStack;
-
-/// A value with its type. The type of a `record` names its columns.
-#[derive(Clone, Debug)]
-pub struct Value {
-    pub datum: Datum,
-    pub ty: SqlType,
-}
-
-/// The state of one call.
-struct Interpreter<'a, R: Runtime> {
-    runtime: &'a R,
-    program: &'a Program<R>,
-    result: &'a ResultSpec,
-    frame: Frame,
-    evaluator: Evaluator<'a, R>,
-    /// By fragment.
-    expressions: Vec<CheckedExpression>,
-    /// The parameters of the simple expression being evaluated. A field only to reuse the allocation.
-    params: Vec<Datum>,
-    position: Position,
-    /// Counts the iterations of all loops.
-    iterations: u32,
-    /// The queries of the enclosing FOR loops, innermost last.
-    loop_queries: Vec<RunningQuery<R>>,
-    /// The cursors of the enclosing FOR loops, innermost last.
-    loop_cursors: Vec<LoopCursor>,
-    /// The error whose handler is running.
-    handled_error: Option<HandledError>,
-    /// `ROW_COUNT`
-    row_count: u64,
-    returned: ResultRows,
-}
 
 /// Runs a function. `arguments` has the declared type and the value of each variable of its header.
 ///
@@ -114,20 +85,5 @@ impl<R: Runtime> Interpreter<'_, R> {
             _ => None,
         };
         self.finish(value).await
-    }
-
-    /// Adds the CONTEXT line of this call.
-    fn with_position(&self, error: SqlError) -> SqlError {
-        error.in_context(self.position.describe(self.program.source()))
-    }
-
-    /// Discards what was derived from the catalog and the settings, which a statement may change.
-    fn invalidate(&mut self) {
-        self.evaluator.invalidate();
-        self.frame.invalidate();
-    }
-
-    fn source(&self) -> &Arc<program::Source> {
-        self.program.source()
     }
 }

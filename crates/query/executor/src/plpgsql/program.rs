@@ -10,8 +10,11 @@ use syntax::ast;
 use syntax::plpgsql::ast::{self as pl, FragmentId, Function, VariableType};
 use syntax::plpgsql::{self, Header};
 
-use super::frame::{Frame, Layout};
+use super::convert::field_of;
 use super::runtime::{Parameters, Runtime};
+use super::source::Source;
+use super::value::{Value, not_assigned};
+use crate::Context;
 
 /// How many combinations of variable types one fragment keeps a prepared statement for.
 const VARIANTS_MAX: usize = 16;
@@ -25,13 +28,6 @@ pub struct Program<R: Runtime> {
     declared_types: Mutex<Option<DeclaredTypes>>,
     /// The layout of the last call, which the next one probably has too.
     pub(super) last_layout: Mutex<Option<Arc<Layout>>>,
-}
-
-pub(super) struct Source {
-    pub function: Function,
-    /// The name and argument types, for CONTEXT lines.
-    pub signature: String,
-    conflict: VariableConflict,
 }
 
 struct DeclaredTypes {
@@ -103,9 +99,14 @@ impl<R: Runtime> Program<R> {
     }
 
     /// The fragment prepared for the current types of all variables.
-    pub(super) fn prepared(&self, id: FragmentId, frame: &Frame, runtime: &R) -> SqlResult<Arc<PreparedFragment<R>>> {
+    pub(super) fn prepared(
+        &self,
+        id: FragmentId,
+        type_of: impl Fn(pl::VariableId) -> SqlType,
+        runtime: &R,
+    ) -> SqlResult<Arc<PreparedFragment<R>>> {
         let fragment = &self.function().fragments[id];
-        let types = fragment.variables.iter().map(|&variable| frame.type_in_sql(variable));
+        let types = fragment.variables.iter().map(|&variable| type_of(variable));
         let mut variants = self.variants[id].lock();
         if let Some(variant) =
             variants.iter().rfind(|variant| types.clone().eq(variant.variables.types.iter().copied()))
@@ -187,7 +188,38 @@ impl Variables for FragmentVariables {
     }
 }
 
-pub(super) fn not_assigned(record: &str) -> SqlError {
-    SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, format!("record \"{record}\" is not assigned yet"))
-        .with_detail("The tuple structure of a not-yet-assigned record is indeterminate.")
+/// The types of a function's variables, for certain types of its arguments.
+pub(super) struct Layout {
+    /// The catalog in which they were resolved.
+    pub catalog: Weak<Catalog>,
+    pub declared: Vec<SqlType>,
+    /// The declared types with domains erased.
+    pub base: Vec<SqlType>,
+}
+
+impl Layout {
+    pub fn new<R: Runtime>(program: &Program<R>, arguments: &[Value], runtime: &R, ctx: &Context) -> SqlResult<Layout> {
+        let variables = &program.function().variables;
+        let definitions = ctx.shared.host.environment().definitions();
+        let mut declared = program.declared_types(runtime, &ctx.shared.catalog)?.to_vec();
+        for (id, ty) in arguments.iter().map(|argument| argument.ty).chain([SqlType::BOOL]).enumerate() {
+            declared[id] = ty;
+        }
+        for (id, variable) in variables.iter().enumerate() {
+            match &variable.ty {
+                VariableType::Like(other, None) => declared[id] = declared[*other],
+                VariableType::Like(other, Some(field)) => {
+                    declared[id] = field_of(definitions, declared[*other], &variables[*other].name, field)?.ty;
+                }
+                _ => {}
+            }
+        }
+        let base = declared.iter().map(|&ty| definitions.erase_domain(ty)).collect();
+        Ok(Layout { catalog: Arc::downgrade(&ctx.shared.catalog), declared, base })
+    }
+
+    pub fn serves(&self, catalog: &Arc<Catalog>, arguments: &[Value]) -> bool {
+        self.catalog.as_ptr() == Arc::as_ptr(catalog)
+            && arguments.iter().zip(&self.declared).all(|(argument, ty)| argument.ty == *ty)
+    }
 }

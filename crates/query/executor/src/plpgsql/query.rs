@@ -10,34 +10,15 @@ use syntax::plpgsql::ast::{FragmentId, IntoClause, Loop, Query, Target};
 
 use super::assign::RowShape;
 use super::call_stack::SqlText;
-use super::control::Flow;
-use super::program::{Source, StatementClass};
-use super::{Interpreter, Parameters, Rows, Runtime};
+use super::flow::Flow;
+use super::interpreter::{Interpreter, Origin, RunningQuery};
+use super::program::StatementClass;
+use super::{Parameters, Rows, Runtime};
 use crate::BATCH_ROWS;
 
 /// How many rows a FOR loop fetches at first and later. These are PostgreSQL's numbers: a loop that exits early sees
 /// the same side effects of its query.
 const PREFETCH: (usize, usize) = (10, 50);
-
-/// Where the text of a statement comes from.
-#[derive(Clone)]
-pub(super) enum Origin {
-    Fragment(FragmentId),
-    Dynamic(Arc<str>),
-}
-
-impl Origin {
-    pub fn attribute(&self, source: &Source, error: SqlError) -> SqlError {
-        match self {
-            Origin::Fragment(id) => SqlText::of(&source.function.fragments[*id]).attribute(error),
-            Origin::Dynamic(text) => SqlText::statement(text).attribute(error),
-        }
-    }
-
-    fn fragment(&self) -> Option<FragmentId> {
-        if let Origin::Fragment(id) = self { Some(*id) } else { None }
-    }
-}
 
 /// A statement with the values of its parameters.
 pub(super) struct ReadyStatement<R: Runtime> {
@@ -49,15 +30,10 @@ pub(super) struct ReadyStatement<R: Runtime> {
     is_write: bool,
 }
 
-pub(super) struct RunningQuery<R: Runtime> {
-    pub rows: R::Rows,
-    origin: Origin,
-}
-
 impl<'a, R: Runtime> Interpreter<'a, R> {
     pub(super) fn static_statement(&self, id: FragmentId) -> SqlResult<ReadyStatement<R>> {
         let origin = Origin::Fragment(id);
-        let prepared = self.program.prepared(id, &self.frame, self.runtime);
+        let prepared = self.program.prepared(id, |variable| self.frame.type_in_sql(variable), self.runtime);
         let prepared = prepared.map_err(|error| origin.attribute(self.source(), error))?;
         Ok(ReadyStatement {
             statement: prepared.statement.clone(),
@@ -236,7 +212,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
     fn output_targets(&self, id: FragmentId) -> SqlResult<Vec<Target>> {
         let function = self.program.function();
         let fragment = &function.fragments[id];
-        let prepared = self.program.prepared(id, &self.frame, self.runtime)?;
+        let prepared = self.program.prepared(id, |variable| self.frame.type_in_sql(variable), self.runtime)?;
         let StatementClass::Call(call) = &prepared.class else { return Ok(Vec::new()) };
         let slots = self.runtime.output_slots(&fragment.sql, call, &*prepared.variables);
         let slots = slots

@@ -5,7 +5,8 @@ use expr::SqlState;
 use syntax::plpgsql::ast::{FragmentId, Raise, RaiseLevel, RaiseOption};
 use syntax::plpgsql::condition_code;
 
-use super::{Interpreter, Runtime};
+use super::Runtime;
+use super::interpreter::Interpreter;
 
 impl<R: Runtime> Interpreter<'_, R> {
     pub(super) async fn raise(&mut self, raise: &Raise) -> SqlResult<()> {

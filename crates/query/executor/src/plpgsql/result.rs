@@ -3,39 +3,16 @@
 use std::sync::Arc;
 
 use catalog::{SqlError, SqlResult};
-use env::Reservation;
 use expr::{Datum, SqlType};
 use syntax::plpgsql::ast::{FragmentId, Query, VariableId};
 
 use super::call_stack::Position;
-use super::control::Flow;
-use super::{Interpreter, Rows, Runtime, Value};
+use super::flow::Flow;
+use super::interpreter::Interpreter;
+use super::result_spec::ResultKind;
+use super::value::Value;
+use super::{Rows, Runtime};
 use crate::{BATCH_ROWS, datum_bytes};
-
-/// What a call must return.
-pub struct ResultSpec {
-    pub kind: ResultKind,
-    /// The type of the result, or of each row of a set. It is not polymorphic.
-    pub ty: SqlType,
-    /// The variables that are output parameters.
-    pub outputs: Vec<VariableId>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ResultKind {
-    Value,
-    Set,
-    /// Returns its output parameters as a row.
-    Procedure,
-    Trigger,
-}
-
-/// The rows that a set-returning function has produced so far, charged to the statement's memory budget.
-#[derive(Default)]
-pub(super) struct ResultRows {
-    rows: Vec<Datum>,
-    memory: Option<Reservation>,
-}
 
 impl<R: Runtime> Interpreter<'_, R> {
     pub(super) async fn return_value(&mut self, value: Option<FragmentId>) -> SqlResult<Flow> {

@@ -13,8 +13,8 @@ use foldhash::quality::FixedState;
 use parking_lot::Mutex;
 use txn::ScratchFile;
 
-use super::Meter;
-use crate::{Batch, Context, NextBatch, Operator};
+use super::{Meter, SpillResources};
+use crate::Batch;
 
 /// A block ends with the row that makes it this large. Its buffer then seldom grows beyond 16 KiB.
 pub const BLOCK_BYTES: usize = 15 << 10;
@@ -50,8 +50,8 @@ pub struct RunWriter {
 }
 
 impl SpillFile {
-    pub fn create(ctx: &Context, meter: &Meter) -> SqlResult<SpillFile> {
-        let Some(space) = ctx.shared.host.spill_space() else {
+    pub fn create(resources: &dyn SpillResources, meter: &Meter) -> SqlResult<SpillFile> {
+        let Some(space) = resources.spill_space() else {
             return Err(SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory")
                 .with_detail("The rows do not fit into statement_memory, and this node has no temporary files."));
         };
@@ -140,12 +140,6 @@ impl Run {
         let mut values = Vec::new();
         stored::take_many(&mut &bytes[..], block.rows.len() * self.width, &mut values).map_err(|_| damaged())?;
         Ok(Batch::from_values(values, block.rows.len()))
-    }
-}
-
-impl Operator for Run {
-    fn next<'a>(&'a mut self, _ctx: &'a Context) -> NextBatch<'a> {
-        NextBatch::new(async move { self.read() })
     }
 }
 

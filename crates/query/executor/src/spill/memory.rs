@@ -1,12 +1,13 @@
 //! The share of a statement's memory that one operator may use before it spills.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 use catalog::SqlResult;
 use env::{Budget, Reservation};
 
-use crate::Context;
+use super::SpillResources;
 
 /// Records an operator's use of memory and disk for EXPLAIN ANALYZE. The default records nothing.
 #[derive(Clone, Debug, Default)]
@@ -41,8 +42,8 @@ pub struct WorkMemory {
 }
 
 impl WorkMemory {
-    pub fn new(ctx: &Context, meter: &Meter) -> WorkMemory {
-        WorkMemory { budget: ctx.shared.memory.clone(), held: ctx.reservation(), meter: meter.clone() }
+    pub fn new(resources: &dyn SpillResources, meter: &Meter) -> WorkMemory {
+        WorkMemory { budget: resources.memory().clone(), held: resources.memory().reservation(), meter: meter.clone() }
     }
 
     /// The operator may take half of what others have left to the statement and the node, so that those which start later still find some.

@@ -8,9 +8,9 @@ use catalog::SqlResult;
 use expr::Datum;
 use parking_lot::Mutex;
 
-use super::{Meter, RunWriter, SpillFile, WorkMemory};
+use super::{Meter, RunWriter, SpillFile, SpillResources, WorkMemory};
 use crate::batch::BATCH_BYTES;
-use crate::{BATCH_ROWS, Batch, Context, datum_bytes};
+use crate::{BATCH_ROWS, Batch, datum_bytes};
 
 /// The budget is asked whenever the rows have grown by this much.
 const CHARGE_BYTES: usize = 8 << 10;
@@ -83,29 +83,29 @@ impl Spool {
         self.written.as_ref().map_or(0, RunWriter::rows_written)
     }
 
-    pub fn push(&mut self, ctx: &Context, row: impl IntoIterator<Item = Datum>) -> SqlResult<()> {
+    pub fn push(&mut self, resources: &dyn SpillResources, row: impl IntoIterator<Item = Datum>) -> SqlResult<()> {
         self.tail.push(row.into_iter().inspect(|value| self.bytes += datum_bytes(value)));
-        self.charge(ctx)
+        self.charge(resources)
     }
 
-    pub fn append(&mut self, ctx: &Context, batch: Batch) -> SqlResult<()> {
+    pub fn append(&mut self, resources: &dyn SpillResources, batch: Batch) -> SqlResult<()> {
         self.bytes += batch.bytes();
         self.tail.append(batch);
-        self.charge(ctx)
+        self.charge(resources)
     }
 
-    fn charge(&mut self, ctx: &Context) -> SqlResult<()> {
+    fn charge(&mut self, resources: &dyn SpillResources) -> SqlResult<()> {
         if self.bytes < self.charged + CHARGE_BYTES {
             return Ok(());
         }
-        let memory = self.memory.get_or_insert_with(|| WorkMemory::new(ctx, &self.meter));
+        let memory = self.memory.get_or_insert_with(|| WorkMemory::new(resources, &self.meter));
         if self.written.is_none() && memory.fits(self.bytes) {
             self.charged = self.bytes;
             return Ok(());
         }
         let written = match &mut self.written {
             Some(written) => written,
-            None => self.written.insert(SpillFile::create(ctx, &self.meter)?.begin_run()),
+            None => self.written.insert(SpillFile::create(resources, &self.meter)?.begin_run()),
         };
         std::mem::take(&mut self.tail).iter().try_for_each(|row| written.push(row))?;
         (self.bytes, self.charged) = (0, 0);

@@ -16,8 +16,7 @@ use super::exclusion;
 use super::foreign_key::ReferentialQueue;
 use super::plan::WritePlan;
 use super::queued_rows::QueuedRows;
-use super::trigger::{Firing, TransitionTable, TriggerNumbers};
-use super::writer::Writer;
+use super::trigger::{AssignedColumns, Firing, TransitionTable, TriggerNumbers};
 use crate::{Context, Spool};
 
 /// The AFTER queue that the parts of a statement with data-modifying CTEs share. By default each part has its own.
@@ -123,31 +122,42 @@ impl AfterQueue {
 
     /// Fires the BEFORE STATEMENT triggers of a command in the order of `events`, and queues its AFTER STATEMENT triggers
     /// in the opposite order.
-    pub async fn begin(&mut self, ctx: &Context, writer: &Writer, events: &[TriggerEvent]) -> SqlResult<()> {
+    pub async fn begin(
+        &mut self,
+        ctx: &Context,
+        root: &Arc<WritePlan>,
+        assigned: &AssignedColumns,
+        events: &[TriggerEvent],
+    ) -> SqlResult<()> {
         let first = self.statements.len();
         for event in events {
-            self.begin_event(ctx, writer, *event).await?;
+            self.begin_event(ctx, root, assigned, *event).await?;
         }
         self.statements[first..].reverse();
         Ok(())
     }
 
-    async fn begin_event(&mut self, ctx: &Context, writer: &Writer, event: TriggerEvent) -> SqlResult<()> {
-        let plan = &writer.root;
+    async fn begin_event(
+        &mut self,
+        ctx: &Context,
+        plan: &Arc<WritePlan>,
+        assigned: &AssignedColumns,
+        event: TriggerEvent,
+    ) -> SqlResult<()> {
         let firing = Firing::for_statement(plan, event);
         if let Some(joined) = self.statements.iter_mut().find(|it| it.is_open_for(plan.table.oid, event)) {
-            joined.triggers = firing.select(ctx, TriggerTiming::After, &writer.assigned).await?;
+            joined.triggers = firing.select(ctx, TriggerTiming::After, assigned).await?;
             joined.is_postponed = true;
             return Ok(());
         }
-        firing.fire_statement(ctx, TriggerTiming::Before, &writer.assigned).await?;
+        firing.fire_statement(ctx, TriggerTiming::Before, assigned).await?;
         let capture = |name: fn(&TriggerDescriptor) -> &Option<String>| {
             plan.table.triggers.iter().any(|it| it.events.contains(&event) && name(it).is_some()).then(Arc::default)
         };
         self.statements.push(StatementEvent {
             plan: plan.clone(),
             event,
-            triggers: firing.select(ctx, TriggerTiming::After, &writer.assigned).await?,
+            triggers: firing.select(ctx, TriggerTiming::After, assigned).await?,
             tables: Transition {
                 old: capture(|trigger| &trigger.old_table),
                 new: capture(|trigger| &trigger.new_table),
@@ -159,13 +169,19 @@ impl AfterQueue {
     }
 
     /// Queues the events of stored changes, which are all of one table.
-    pub async fn record(&mut self, ctx: &Context, writer: &Writer, changes: &[Change]) -> SqlResult<()> {
+    pub async fn record(
+        &mut self,
+        ctx: &Context,
+        root: &WritePlan,
+        assigned: &AssignedColumns,
+        changes: &[Change],
+    ) -> SqlResult<()> {
         self.foreign_keys.record(ctx, changes).await?;
         for change in changes {
-            self.capture(ctx, &writer.root, change)?;
+            self.capture(ctx, root, change)?;
             let (plan, event) = (&change.plan, change.event());
             let firing = Firing { plan, event, old: change.old.as_ref(), new: change.new.as_ref() };
-            let triggers = firing.select(ctx, TriggerTiming::After, &writer.assigned).await?;
+            let triggers = firing.select(ctx, TriggerTiming::After, assigned).await?;
             if !triggers.is_empty() {
                 self.queue_row_event(ctx, change, triggers)?;
             }

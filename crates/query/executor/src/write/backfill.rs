@@ -9,8 +9,8 @@ use txn::{LockMode, ScanSpec};
 
 use super::encoded::{Encoded, EncodedEntry};
 use super::exclusion::{ExclusionRead, check_exclusion};
-use super::index::IndexPlan;
 use super::latest::{self, CLAIM, row_lock};
+use super::plan::IndexPlan;
 use super::plan::{WritePlan, missing};
 use crate::Context;
 use crate::row_format::decode_row;

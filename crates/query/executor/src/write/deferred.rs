@@ -4,198 +4,34 @@
 //! final state, and a row that no longer exists is not checked. The list is persistent, so a savepoint copies it in
 //! constant time.
 
-use std::collections::BTreeMap;
+mod queue;
+
 use std::sync::Arc;
 
-use catalog::{
-    ColumnDescriptor, ForeignKeyDescriptor, IndexDescriptor, SqlError, SqlResult, Table, TriggerDescriptor,
-    TriggerEvent,
-};
-use env::Reservation;
-use expr::{Oid, Row};
+use catalog::{ColumnDescriptor, SqlError, SqlResult, Table};
+use expr::Row;
 use imbl::Vector;
 use keyspace::Key;
-use parking_lot::Mutex;
 
+use self::queue::Event;
+pub(super) use self::queue::{Constraint, Work};
+pub use self::queue::{DeferredAtSavepoint, DeferredChecks, Due};
 use super::exclusion;
 use super::plan::WritePlan;
 use super::trigger::Firing;
-use crate::{Context, row_bytes};
-
-/// The deferred events of one transaction.
-#[derive(Default)]
-pub struct DeferredChecks(Mutex<State>);
-
-#[derive(Default)]
-struct State {
-    current: DeferredAtSavepoint,
-    /// The events at the start of the running top-level statement.
-    at_statement: Vector<Arc<Event>>,
-}
-
-/// The state that a savepoint restores.
-#[derive(Clone, Default)]
-pub struct DeferredAtSavepoint {
-    modes: Modes,
-    events: Vector<Arc<Event>>,
-}
-
-/// The effect of SET CONSTRAINTS. A constraint that it does not cover has its declared mode.
-#[derive(Clone, Default)]
-struct Modes {
-    all: Option<bool>,
-    named: BTreeMap<Oid, bool>,
-}
-
-#[derive(Clone, Copy)]
-pub(super) struct Constraint {
-    oid: Oid,
-    /// The table that has the constraint.
-    table: Oid,
-    /// The table whose rows were changed: `table`, or the one that its foreign key references.
-    changed: Oid,
-    is_deferrable: bool,
-    is_initially_deferred: bool,
-}
-
-struct Event {
-    constraint: Constraint,
-    work: Work,
-    /// The partitioned tables above the changed one.
-    ancestors: Vec<Oid>,
-    _memory: Reservation,
-}
-
-pub(super) enum Work {
-    /// The primary keys of referencing rows that were written.
-    Children(Vec<Key>),
-    /// Referenced keys that were deleted or changed.
-    Parents(Vec<Row>),
-    /// The primary keys of rows that were written, for a unique or exclusion constraint.
-    Exclusion(Vec<Key>),
-    /// The rows have the columns of `table`.
-    Trigger { table: Table, event: TriggerEvent, old: Option<Row>, new: Option<Row> },
-}
+use crate::Context;
 
 impl Constraint {
-    fn new(table: &Table, oid: Option<Oid>, is_deferrable: bool, is_initially_deferred: bool) -> Constraint {
-        let oid = oid.unwrap_or(Oid(0));
-        Constraint { oid, table: table.oid, changed: table.oid, is_deferrable, is_initially_deferred }
-    }
-
-    pub fn of_foreign_key(table: &Table, key: &ForeignKeyDescriptor, changed: Oid) -> Constraint {
-        Constraint { changed, ..Constraint::new(table, Some(key.oid), key.deferrable, key.initially_deferred) }
-    }
-
-    pub fn of_index(table: &Table, index: &IndexDescriptor) -> Constraint {
-        Constraint::new(table, index.constraint, index.deferrable, index.initially_deferred)
-    }
-
-    pub fn of_trigger(table: &Table, trigger: &TriggerDescriptor) -> Constraint {
-        Constraint::new(table, trigger.constraint, trigger.deferrable, trigger.initially_deferred)
-    }
-
     /// The transaction's list, if the constraint is deferred at present.
     pub fn deferred_in<'c>(&self, ctx: &'c Context) -> Option<&'c DeferredChecks> {
-        let deferred = ctx.shared.deferred.as_deref().filter(|_| self.is_deferrable)?;
-        let is_deferred = deferred.0.lock().current.modes.defers(self);
-        is_deferred.then_some(deferred)
-    }
-}
-
-impl Modes {
-    fn defers(&self, constraint: &Constraint) -> bool {
-        self.named.get(&constraint.oid).copied().or(self.all).unwrap_or(constraint.is_initially_deferred)
-    }
-}
-
-impl Work {
-    fn bytes(&self) -> usize {
-        match self {
-            Work::Children(keys) | Work::Exclusion(keys) => keys.iter().map(|key| size_of::<Key>() + key.len()).sum(),
-            Work::Parents(values) => values.iter().map(row_bytes).sum(),
-            Work::Trigger { old, new, .. } => old.iter().chain(new).map(row_bytes).sum(),
-        }
+        ctx.shared.deferred.as_deref().filter(|deferred| deferred.defers(self))
     }
 }
 
 impl DeferredChecks {
     pub(super) fn add(&self, ctx: &Context, constraint: Constraint, work: Work) -> SqlResult<()> {
-        let mut memory = ctx.reservation();
-        memory.grow(size_of::<Event>() + work.bytes())?;
-        let parent_of = |table: &Oid| ctx.shared.catalog.table(*table)?.partition_of;
-        let ancestors = std::iter::successors(parent_of(&constraint.changed), parent_of).collect();
-        self.0.lock().current.events.push_back(Arc::new(Event { constraint, work, ancestors, _memory: memory }));
-        Ok(())
+        self.push(&ctx.shared.catalog, ctx.reservation(), constraint, work)
     }
-
-    /// Marks the point that [`DeferredChecks::restart_statement`] returns to.
-    pub fn begin_statement(&self) {
-        let state = &mut *self.0.lock();
-        state.at_statement = state.current.events.clone();
-    }
-
-    pub fn restart_statement(&self) {
-        let state = &mut *self.0.lock();
-        state.current.events = state.at_statement.clone();
-    }
-
-    pub fn at_savepoint(&self) -> DeferredAtSavepoint {
-        self.0.lock().current.clone()
-    }
-
-    pub fn rollback_to(&self, savepoint: DeferredAtSavepoint) {
-        self.0.lock().current = savepoint;
-    }
-
-    /// Discards the events for a retry of the transaction. The modes of SET CONSTRAINTS remain.
-    pub fn forget(&self) {
-        let mut state = self.0.lock();
-        state.current.events.clear();
-        state.at_statement.clear();
-    }
-
-    /// SET CONSTRAINTS; `None` is ALL.
-    pub fn set(&self, constraints: Option<Vec<Oid>>, deferred: bool) {
-        let modes = &mut self.0.lock().current.modes;
-        match constraints {
-            None => *modes = Modes { all: Some(deferred), named: BTreeMap::new() },
-            Some(named) => modes.named.extend(named.into_iter().map(|oid| (oid, deferred))),
-        }
-    }
-
-    /// Whether a change to this table, or to one of its partitions, has a pending event.
-    pub fn concern(&self, table: Oid) -> bool {
-        self.0
-            .lock()
-            .current
-            .events
-            .iter()
-            .any(|event| event.constraint.changed == table || event.ancestors.contains(&table))
-    }
-
-    /// Whether a check of this constraint is pending, so that rows may violate it for now.
-    pub fn has_pending(&self, constraint: Oid) -> bool {
-        self.0.lock().current.events.iter().any(|event| event.constraint.oid == constraint)
-    }
-
-    /// Removes the events that are no longer deferred. At the end of the transaction, that is all of them.
-    pub fn take_due(&self, at_end: bool) -> Due {
-        let DeferredAtSavepoint { modes, events } = &mut self.0.lock().current;
-        if events.is_empty() {
-            return Due { events: Vector::new(), at_end };
-        }
-        let is_due = |event: &Arc<Event>| at_end || !modes.defers(&event.constraint);
-        let (due, deferred) = std::mem::take(events).into_iter().partition(is_due);
-        *events = deferred;
-        Due { events: due, at_end }
-    }
-}
-
-/// Events that must run now.
-pub struct Due {
-    events: Vector<Arc<Event>>,
-    at_end: bool,
 }
 
 impl Due {

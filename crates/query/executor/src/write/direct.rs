@@ -8,7 +8,7 @@ use planner::plan::Modify;
 use planner::plan::write::Operation;
 
 use super::encoded::Encoded;
-use super::index::IndexPlan;
+use super::plan::IndexPlan;
 use super::plan::WritePlan;
 use super::writer::{Writer, row_id};
 use crate::{Batch, Context};

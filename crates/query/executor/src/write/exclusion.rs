@@ -9,22 +9,13 @@ use expr::{Datum, Expr, Row};
 use keyspace::{Key, Span};
 use txn::ScanSpec;
 
-use super::index::IndexPlan;
 use super::latest::{self, CLAIM};
-use super::plan::missing;
+use super::plan::{Exclusion, IndexPlan, missing};
 use crate::row_format::{IndexFormat, decode_row};
 use crate::{BATCH_ROWS, Context};
 
 /// Ends a guard key. No key part begins with this byte, so stored keys remain prefix-free.
 const GUARD: u8 = 0xff;
-
-pub(super) struct Exclusion {
-    /// The operators other than `=`, over two index rows side by side. Two rows conflict if all of them hold.
-    conditions: Vec<Expr>,
-    /// The only other operator is `&&` of ranges. Entries are ordered by lower bound and do not overlap, so a new range
-    /// can overlap one of them only if it overlaps an adjacent one.
-    compares_adjacent: bool,
-}
 
 /// How the other rows are read.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -8,31 +8,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catalog::{IndexDescriptor, SqlError, SqlResult};
-use expr::inverted::OperatorClass;
-use expr::{Datum, Expr, Row, SqlType};
+use expr::{Datum, Row, SqlType};
 use keyspace::Key;
 use planner::plan::write::inverted_classes;
 use smallvec::{SmallVec, smallvec};
 
-use super::exclusion::Exclusion;
 use super::named_key::{key_names, unique_violation};
-use super::plan::{evaluable, position_of};
+use super::plan::Exclusion;
+use super::plan::{IndexPlan, position_of};
+use super::planning::evaluable;
 use crate::Context;
 use crate::row_format::{IndexFormat, TableFormat};
-
-pub(crate) struct IndexPlan {
-    table: Arc<TableFormat>,
-    /// The index's position in the table's descriptor and format.
-    number: usize,
-    /// The columns that its entries depend on, including the primary key.
-    pub(super) columns: Vec<usize>,
-    predicate: Option<Expr>,
-    expressions: Vec<Expr>,
-    /// For an inverted index: how each key part is split into terms.
-    inverted: Vec<OperatorClass>,
-    /// Set for an exclusion constraint, and for a deferrable unique constraint, which is enforced like one.
-    pub(super) exclusion: Option<Exclusion>,
-}
 
 pub(crate) struct Entry {
     pub key: Key,

@@ -107,7 +107,7 @@ impl Modification {
             Writer { is_load, policies, ..Writer::new(root, ctx.snapshot(), &node.operation.assigned_columns()) };
         let queue = subplans.scope.writes.0.clone().unwrap_or_default();
         if !writer.root.triggers.is_empty() {
-            Box::pin(queue.lock().await.begin(ctx, &writer, &node.operation.events())).await?;
+            Box::pin(queue.lock().await.begin(ctx, &writer.root, &writer.assigned, &node.operation.events())).await?;
         }
         is_row_at_a_time &= !is_load;
         let (may_repeat_rows, is_last_write) = (false, false);

@@ -2,7 +2,6 @@
 
 mod hash;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catalog::{
@@ -13,25 +12,14 @@ use expr::keys::{self, KeyColumn};
 use expr::{Datum, Expr, Oid, Row};
 use keyspace::{IndexId, Key};
 
-pub(crate) use self::hash::partition_hash;
-pub use self::hash::supports_hash_partitioning;
 use super::constraints::shown;
 use super::named_key::part_name;
-use super::plan::{WritePlan, evaluable, missing, position_of};
+use super::plan::{ParentLink, Partitioning, WritePlan, missing, position_of};
+use super::planning::evaluable;
 use crate::Context;
 
-/// Finds the partition of a partitioned table that a row belongs to.
-pub(super) struct Partitioning {
-    strategy: PartitionStrategy,
-    key: Vec<Expr>,
-    /// List partitions by encoded value.
-    lists: BTreeMap<Vec<u8>, Oid>,
-    /// Range partitions by encoded lower bound, with their upper bound.
-    ranges: BTreeMap<Vec<u8>, (Vec<u8>, Oid)>,
-    /// Hash partitions: modulus, remainder and table.
-    hashes: Vec<(u32, u32, Oid)>,
-    default: Option<Oid>,
-}
+pub(crate) use self::hash::partition_hash;
+pub use self::hash::supports_hash_partitioning;
 
 /// These bytes precede each part of an encoded key, so that MINVALUE and MAXVALUE sort around all values.
 const MIN_VALUE: u8 = 0;
@@ -117,13 +105,6 @@ fn constant(stored: &StoredExpr) -> SqlResult<&Datum> {
 fn put_value(out: &mut Vec<u8>, part: &Expr, value: &Datum) -> SqlResult<()> {
     out.push(VALUE);
     Ok(keys::put(out, value, &KeyColumn { ty: part.ty(), descending: false, nulls_first: false })?)
-}
-
-/// A partition's link to its partitioned table. The two have the same columns, but perhaps in another order.
-pub(super) struct ParentLink {
-    plan: Arc<WritePlan>,
-    /// For each position in the partition's row, the position in the parent's row. Only one may have a hidden row id.
-    positions: Vec<Option<usize>>,
 }
 
 impl ParentLink {

@@ -8,9 +8,7 @@ use expr::Row;
 use planner::plan::Modify;
 use planner::plan::write::{CheckedRow, PolicyCheck};
 
-use super::change::Change;
 use super::subplans::Subplans;
-use super::writer::Writer;
 use crate::{Context, PlanRef};
 
 pub(super) struct Policies {
@@ -36,20 +34,6 @@ impl Policies {
             }
         }
         Ok(())
-    }
-}
-
-impl Writer {
-    /// Checks the new rows of `changes`.
-    pub async fn check_policies(&self, ctx: &Context, changes: Vec<&Change>) -> SqlResult<()> {
-        let Some(policies) = &self.policies else { return Ok(()) };
-        let (mut inserted, mut updated) = (Vec::new(), Vec::new());
-        for change in changes {
-            let rows = if change.old.is_some() || change.is_move { &mut updated } else { &mut inserted };
-            rows.extend(change.new.clone().map(|row| change.plan.to_ancestor(&self.root, row)));
-        }
-        policies.check(ctx, CheckedRow::Inserted, inserted).await?;
-        policies.check(ctx, CheckedRow::Updated, updated).await
     }
 }
 

@@ -12,8 +12,9 @@ use txn::Snapshot;
 
 use super::change::{Change, differ};
 use super::encoded::{Encoded, EncodedEntry, Extent};
-use super::index::{Entries, IndexPlan};
+use super::index::Entries;
 use super::latest::{self, CLAIM};
+use super::plan::IndexPlan;
 use crate::Context;
 
 #[derive(Clone, Copy, Default)]

@@ -6,10 +6,8 @@ use catalog::SqlResult;
 use expr::Row;
 use planner::plan::write::RowQuery;
 
+use crate::scope::Opener;
 use crate::{Batch, BoxOperator, Context, Demand, PlanRef, Scope, Spool};
-
-/// Opens the operators of a plan.
-pub type Opener = fn(&PlanRef, &Scope, &Demand) -> SqlResult<BoxOperator>;
 
 #[derive(Clone)]
 pub struct Subplans {

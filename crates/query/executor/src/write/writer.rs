@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use catalog::{SqlError, SqlResult, TriggerEvent, TriggerTiming};
 use expr::{Datum, Expr};
 use keyspace::TxnId;
+use planner::plan::write::CheckedRow;
 use txn::{Snapshot, WrittenBy};
 
 use super::after::AfterQueue;
@@ -179,6 +180,18 @@ impl Writer {
         ))
     }
 
+    /// Checks the new rows of `changes` against the row-security policies.
+    pub async fn check_policies(&self, ctx: &Context, changes: Vec<&Change>) -> SqlResult<()> {
+        let Some(policies) = &self.policies else { return Ok(()) };
+        let (mut inserted, mut updated) = (Vec::new(), Vec::new());
+        for change in changes {
+            let rows = if change.old.is_some() || change.is_move { &mut updated } else { &mut inserted };
+            rows.extend(change.new.clone().map(|row| change.plan.to_ancestor(&self.root, row)));
+        }
+        policies.check(ctx, CheckedRow::Inserted, inserted).await?;
+        policies.check(ctx, CheckedRow::Updated, updated).await
+    }
+
     /// Whether a nested statement has run since the command began.
     pub fn has_nested_commands(&self, ctx: &Context) -> bool {
         ctx.txn().snapshot().command != self.snapshot.command
@@ -214,7 +227,7 @@ impl Writer {
             let has_keys = !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
             let has_triggers = !plan.triggers.is_empty() || !self.root.triggers.is_empty();
             if !self.is_load && (has_keys || has_triggers) {
-                Box::pin(queue.record(ctx, self, changes)).await?;
+                Box::pin(queue.record(ctx, &self.root, &self.assigned, changes)).await?;
             }
         }
         Ok(())

@@ -7,7 +7,7 @@ use expr::Datum;
 use planner::plan::Apply;
 
 use crate::expressions::Evaluator;
-use crate::operators::open_for;
+use crate::scope::Opener;
 use crate::{BoxOperator, Context, Demand, HeldRows, PlanRef, Scope, collect};
 
 pub struct Subquery {
@@ -16,6 +16,7 @@ pub struct Subquery {
     pub evaluator: Evaluator,
     inner: PlanRef,
     scope: Scope,
+    opener: Opener,
     /// Has the slots of the current outer row.
     ctx: Option<Context>,
     /// The rows of an uncorrelated subquery.
@@ -23,12 +24,13 @@ pub struct Subquery {
 }
 
 impl Subquery {
-    pub fn new(node: PlanRef<Apply>, evaluator: Evaluator, scope: &Scope) -> Subquery {
+    pub fn new(node: PlanRef<Apply>, evaluator: Evaluator, scope: &Scope, opener: Opener) -> Subquery {
         Subquery {
             inner: node.map(|node| &*node.inner),
             node,
             evaluator,
             scope: scope.clone(),
+            opener,
             ctx: None,
             cached: None,
         }
@@ -59,7 +61,7 @@ impl Subquery {
 
     /// Like [`Subquery::open`], for the row that has been bound.
     pub fn open_bound(&self, demand: &Demand) -> SqlResult<BoxOperator> {
-        open_for(&self.inner, &self.scope, demand)
+        (self.opener)(&self.inner, &self.scope, demand)
     }
 
     pub fn context(&self) -> &Context {

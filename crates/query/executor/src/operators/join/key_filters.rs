@@ -9,7 +9,7 @@ use expr::fragment::KeyFilter;
 use planner::plan::failure::can_fail;
 use planner::plan::{Join, JoinKind, Node, Plan};
 
-use super::JoinSpec;
+use super::spec::JoinSpec;
 use crate::operator::{BufferedInput, KeyFilters};
 use crate::spill::WorkMemory;
 use crate::{Batch, Context};

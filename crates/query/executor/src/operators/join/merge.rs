@@ -7,7 +7,7 @@
 use catalog::SqlResult;
 use expr::{Datum, SqlType, compare};
 
-use super::JoinSpec;
+use super::spec::JoinSpec;
 use super::table::JoinTable;
 use crate::spill::WorkMemory;
 use crate::{Batch, Context, Operator};

@@ -7,7 +7,8 @@ use catalog::SqlResult;
 use expr::key_index::put_key;
 use expr::{Datum, Expr, SqlType};
 
-use super::{Join, JoinSpec};
+use super::Join;
+use super::spec::JoinSpec;
 use crate::operator::BufferedInput;
 use crate::ordering::{RowOrder, Sorter, may_be_ordered};
 use crate::spill::{Partitioner, Run};

@@ -4,7 +4,8 @@ use catalog::{SqlError, SqlResult};
 use expr::Datum;
 use planner::plan;
 
-use super::{JoinCondition, padding};
+use super::JoinCondition;
+use super::condition::padding;
 use crate::{Batch, Context};
 
 /// The right rows of a join, by position.

@@ -8,8 +8,8 @@ use catalog::SqlResult;
 use expr::Datum;
 use expr::key_index::KeyIndex;
 
-use super::JoinSpec;
 use super::probe::Candidates;
+use super::spec::JoinSpec;
 use crate::batch::BATCH_BYTES;
 use crate::hash_key::has_null;
 use crate::spill::{LastBlock, Spool, WorkMemory};

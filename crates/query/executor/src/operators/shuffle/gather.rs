@@ -14,11 +14,11 @@ use keyspace::NodeId;
 use planner::plan::Node;
 use prost::Message as _;
 
+use super::POLL_TIME;
+use super::malformed;
+use super::partitions::Tasks;
 use super::proto::response::Message;
 use super::proto::{Request, Response, Task};
-use super::stage::Tasks;
-use super::task::malformed;
-use super::workers::POLL_TIME;
 use super::{Peers, Shuffling};
 use crate::spill::{Meter, Spool};
 use crate::{BATCH_ROWS, Batch, Context, NextBatch, Operator, PlanRef, Scope};
@@ -102,7 +102,7 @@ impl Gather {
             probe!("shuffle_task_repeated");
         }
         let mut collected = Collected::new(self.tasks.width);
-        let mut messages = self.shuffling.workers.start(task, ctx.shared.memory.clone());
+        let mut messages = self.shuffling.workers.clone().start(task, ctx.shared.memory.clone());
         loop {
             let lost = || SqlError::new(sqlstate::INTERNAL_ERROR, "the task of a shuffle ended without a result");
             if collected.add(ctx, messages.recv().await.ok_or_else(lost)??).await? {

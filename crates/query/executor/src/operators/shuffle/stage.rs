@@ -1,15 +1,16 @@
 //! Recognises the parts of a plan that can be shuffled, and describes their tasks.
 
 use catalog::SqlResult;
-use expr::fragment::{Fragment, Partition, Reduction};
+use expr::fragment::{Partition, Reduction};
 use expr::rows::Layout;
 use expr::{Aggregate, Expr};
-use keyspace::Span;
 use keyspace::cluster_version::V7;
 use planner::plan::{Join, JoinKind, Node, Plan, Scan};
 
 use super::gather::{self, Gather};
-use super::proto::{self, task::Step};
+use super::partitions::Tasks;
+use super::proto;
+use super::proto::task::Step;
 use crate::operator::KeyFilters;
 use crate::plan_ref::node_part;
 use crate::scan::{self, Wanted};
@@ -19,14 +20,6 @@ use crate::{BoxOperator, Context, PlanRef, Scope};
 pub struct Stage {
     top: PlanRef,
     step: PlanRef,
-}
-
-/// The tasks of a stage, which differ only in their partition.
-pub(super) struct Tasks {
-    common: proto::Task,
-    inputs: Vec<(Fragment, Vec<Span>)>,
-    /// The number of values in a tuple of their results.
-    pub width: usize,
 }
 
 impl Stage {
@@ -138,22 +131,4 @@ fn join_step(ctx: &Context, join: &Join) -> Option<proto::Join> {
 /// The layout of rows that an operator produces, which are not decoded from entries.
 fn row_of(width: usize) -> Layout {
     Layout { width, ..Layout::default() }
-}
-
-impl Tasks {
-    /// Adds the inputs to the transaction's read set, and gives the tasks its timestamp.
-    pub fn delegate_reads(&mut self, ctx: &Context) {
-        let read = ctx.txn().delegate_reads(ctx.snapshot(), self.inputs.iter().flat_map(|(_, spans)| spans));
-        (self.common.timestamp, self.common.reader) = (read.at.0, read.reader.map(|txn| txn.0));
-    }
-
-    pub fn of_partition(&self, number: usize, count: usize) -> proto::Task {
-        let input = |(fragment, spans): &(Fragment, Vec<Span>)| {
-            let mut fragment = fragment.clone();
-            fragment.partition.iter_mut().for_each(|it| (it.number, it.count) = (number as u32, count as u32));
-            let spans = spans.iter().map(|span| proto::Span { start: span.start.to_vec(), end: span.end.to_vec() });
-            proto::Input { fragment: fragment.encode(), spans: spans.collect() }
-        };
-        proto::Task { inputs: self.inputs.iter().map(input).collect(), ..self.common.clone() }
-    }
 }

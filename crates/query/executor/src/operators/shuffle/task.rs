@@ -2,10 +2,11 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
-use catalog::{SqlError, SqlResult};
-use env::Budget;
+use catalog::SqlResult;
+use env::{Budget, Env};
 use expr::columnar::{BLOCK_ROWS_MAX, Block};
 use expr::fragment::{Fragment, Reducer, Reduction};
 use expr::program::Program;
@@ -14,30 +15,34 @@ use expr::{Expr, FunctionId, SqlType};
 use keyspace::{Span, Timestamp, TxnId};
 use planner::plan::{self, Field, JoinKey, JoinKind, Node, Plan};
 use tokio::sync::mpsc;
-use txn::{DelegatedRead, ScanSpec};
+use txn::{DelegatedRead, ScanSpec, TxnClient};
 
-use super::Workers;
 use super::host::TaskHost;
+use super::malformed;
 use super::proto::response::Message;
 use super::proto::task::Step;
 use super::proto::{self, End, Task};
-use crate::operators::open_over;
+use crate::operators::{aggregate, join};
 use crate::scan::Part;
-use crate::{Batch, BoxOperator, CancelToken, Context, NextBatch, Operator, PlanRef, Shared};
+use crate::{
+    Batch, BoxOperator, CancelToken, Context, Demand, NextBatch, Operator, PlanRef, Scope, Shared, SpillSpace,
+};
 
 /// The rows of a join may share one large value, and a block holds a copy of it for each of them.
 const BLOCK_BYTES: usize = 1 << 20;
 
 /// Sends the chunks of the task's result.
 pub(super) async fn run(
-    workers: &Workers,
+    env: &Env,
+    client: &TxnClient,
+    spill_space: Option<SpillSpace>,
     task: Task,
     memory: Budget,
     chunks: &mpsc::Sender<SqlResult<Message>>,
 ) -> SqlResult<End> {
     let output = fragment(&task.output)?;
     let read = DelegatedRead { at: Timestamp(task.timestamp), reader: task.reader.map(TxnId) };
-    let ctx = &context(workers, read, &output.program, memory).await?;
+    let ctx = &context(env, client, spill_space, read, &output.program, memory).await?;
     let inputs = task.inputs.iter().map(|input| Input::open(ctx, input)).collect::<SqlResult<Vec<Input>>>()?;
     let plan = PlanRef::new(plan_of(task.step, &inputs)?);
     if plan.width() != output.program.layout.width {
@@ -68,25 +73,28 @@ async fn send(reducer: Reducer<'_>, chunks: &mpsc::Sender<SqlResult<Message>>) -
     Ok(())
 }
 
-pub(super) fn malformed(_: Malformed) -> SqlError {
-    SqlError::new(sqlstate::INTERNAL_ERROR, "a message of a shuffle is malformed")
-}
-
 fn fragment(bytes: &[u8]) -> SqlResult<Fragment> {
     Fragment::decode(bytes).and_then(|fragment| fragment.ok_or(Malformed)).map_err(malformed)
 }
 
 /// The settings and times of the statement are those of `program`.
-async fn context(workers: &Workers, read: DelegatedRead, program: &Program, memory: Budget) -> SqlResult<Context> {
-    let txn = workers.txn.begin(read.options()).await?;
+async fn context(
+    env: &Env,
+    client: &TxnClient,
+    spill_space: Option<SpillSpace>,
+    read: DelegatedRead,
+    program: &Program,
+    memory: Budget,
+) -> SqlResult<Context> {
+    let txn = client.begin(read.options()).await?;
     let shared = Shared {
-        env: workers.env.clone(),
+        env: env.clone(),
         snapshot: Arc::new(txn.register(txn.snapshot())),
         txn: Arc::new(txn),
         catalog: Arc::default(),
         memory,
         cancel: CancelToken::new(),
-        host: Arc::new(TaskHost { settings: program.settings.clone(), spill_space: workers.spill_space.clone() }),
+        host: Arc::new(TaskHost { settings: program.settings.clone(), spill_space }),
         statement_time: program.statement_time,
         transaction_time: program.transaction_time,
         autocommit: false,
@@ -187,5 +195,14 @@ impl Operator for Input {
                 self.batches = page.batches;
             }
         })
+    }
+}
+
+/// Opens the operator of a join or an aggregate over these inputs, in place of those of the plan.
+fn open_over(plan: &PlanRef, mut inputs: Vec<BoxOperator>) -> BoxOperator {
+    let (scope, first) = (&Scope::default(), inputs.remove(0));
+    match inputs.pop() {
+        Some(second) => Box::new(join::Join::over(plan, first, second, scope, &Demand::default())),
+        None => Box::new(aggregate::Aggregation::over(plan, first, scope)),
     }
 }

@@ -16,19 +16,16 @@ use txn::TxnClient;
 
 use super::proto::response::Message;
 use super::proto::{Pending, Request, Response, Task};
-use super::task;
+use super::{LocalTasks, POLL_TIME, task};
 use crate::SpillSpace;
-
-/// A request waits this long for a message, so that the gateway can tell a slow task from a dead node.
-pub(super) const POLL_TIME: Duration = Duration::from_millis(500);
 
 /// The gateway of a task that has had no request for this long is taken for dead.
 const IDLE_TIME: Duration = Duration::from_secs(5);
 
 pub struct Workers {
-    pub(super) env: Env,
-    pub(super) txn: TxnClient,
-    pub(super) spill_space: Option<SpillSpace>,
+    env: Env,
+    txn: TxnClient,
+    spill_space: Option<SpillSpace>,
     /// The budget of all statements of the node.
     memory: Budget,
     /// The tasks of other nodes, by their ids, each with the time of its last request.
@@ -43,18 +40,6 @@ struct Outbox {
 impl Workers {
     pub fn new(env: Env, txn: TxnClient, memory: Budget, spill_space: Option<SpillSpace>) -> Arc<Workers> {
         Arc::new(Workers { env, txn, spill_space, memory, served: Mutex::default() })
-    }
-
-    pub(super) fn start(self: &Arc<Self>, task: Task, memory: Budget) -> mpsc::Receiver<SqlResult<Message>> {
-        let (workers, (sender, receiver)) = (self.clone(), mpsc::channel(1));
-        self.env.spawn("shuffle task", async move {
-            tokio::select! {
-                biased;
-                () = sender.closed() => {}
-                end = task::run(&workers, task, memory, &sender) => drop(sender.send(end.map(Message::End)).await),
-            }
-        });
-        receiver
     }
 
     /// Handles a request of another node.
@@ -86,7 +71,7 @@ impl Workers {
         let (served, now) = (&mut *self.served.lock(), self.env.now());
         if let Some(task) = start.filter(|_| !served.contains_key(&id)) {
             let memory = self.memory.child(usize::try_from(task.memory_bytes).unwrap_or(usize::MAX));
-            served.insert(id, (now, Arc::new(Outbox { messages: self.start(task, memory), sent: 0 }.into())));
+            served.insert(id, (now, Arc::new(Outbox { messages: self.clone().start(task, memory), sent: 0 }.into())));
             self.env.spawn("shuffle expiry", self.clone().expire(id));
         }
         let (requested_at, outbox) = served.get_mut(&id)?;
@@ -100,5 +85,19 @@ impl Workers {
             self.env.sleep(POLL_TIME).await;
         }
         self.served.lock().remove(&id);
+    }
+}
+
+impl LocalTasks for Workers {
+    fn start(self: Arc<Self>, task: Task, memory: Budget) -> mpsc::Receiver<SqlResult<Message>> {
+        let (workers, (sender, receiver)) = (self.clone(), mpsc::channel(1));
+        self.env.spawn("shuffle task", async move {
+            tokio::select! {
+                biased;
+                () = sender.closed() => {}
+                end = task::run(&workers.env, &workers.txn, workers.spill_space.clone(), task, memory, &sender) => drop(sender.send(end.map(Message::End)).await),
+            }
+        });
+        receiver
     }
 }

@@ -8,19 +8,21 @@ use expr::{Datum, Expr, Oid, Row};
 use txn::{LockMode, Snapshot};
 
 use super::children::{Child, Children};
-use super::key::{ForeignKey, original_key};
+use super::key::original_key;
 use super::parent_keys::KeyChanges;
 use crate::hash_key::KeySet;
 use crate::write::after::AfterQueue;
 use crate::write::change::{Change, assign};
-use crate::write::plan::{WritePlan, evaluable, missing, position_of};
+use crate::write::deferred::Work;
+use crate::write::plan::{ForeignKey, WritePlan, missing, position_of};
+use crate::write::planning::evaluable;
 use crate::write::queued_rows::QueuedRows;
 use crate::write::store::StoreOptions;
 use crate::write::writer::Writer;
 use crate::{BATCH_ROWS, Context, row_bytes};
 
 /// Returns the tables in which it changed child rows. Their own events are added to `queue`.
-pub(super) async fn apply(ctx: &Context, changes: &KeyChanges, queue: &mut AfterQueue) -> SqlResult<Vec<Oid>> {
+async fn apply(ctx: &Context, changes: &KeyChanges, queue: &mut AfterQueue) -> SqlResult<Vec<Oid>> {
     let key = &changes.key;
     match changes.action() {
         ReferentialAction::NoAction => key.check_no_action(ctx, &changes.old).await.map(|()| Vec::new()),
@@ -72,7 +74,7 @@ impl<'a> Cascade<'a> {
         let mut writer = Writer::new(self.plan.clone(), ctx.snapshot(), &self.columns);
         if !self.plan.triggers.is_empty() {
             let event = if self.columns.is_empty() { TriggerEvent::Delete } else { TriggerEvent::Update };
-            queue.begin(ctx, &writer, &[event]).await?;
+            queue.begin(ctx, &writer.root, &writer.assigned, &[event]).await?;
         }
         let mut rows = QueuedRows::default();
         let found = self.find(ctx, &mut rows).await?;
@@ -189,4 +191,24 @@ fn new_value(
         Some(domain) => Expr::CheckDomain { arg: Box::new(value), domain, each_element: !declared.is_domain() },
         None => value,
     })
+}
+
+impl AfterQueue {
+    /// Runs the actions that are queued now. The rows that they write queue the next round's events.
+    pub(in crate::write) async fn run_referential_actions(&mut self, ctx: &Context) -> SqlResult<()> {
+        self.foreign_keys.round = self.foreign_keys.round.saturating_add(1);
+        for mut queued in std::mem::take(&mut self.foreign_keys.actions) {
+            while let Some(changes) = queued.next_changes(ctx)? {
+                self.foreign_keys.check_for_cycle(ctx, &changes)?;
+                let constraint = changes.key.constraint(changes.key.descriptor.target);
+                if let (ReferentialAction::NoAction, Some(deferred)) = (changes.action(), constraint.deferred_in(ctx)) {
+                    deferred.add(ctx, constraint, Work::Parents(changes.old))?;
+                } else {
+                    let changed = apply(ctx, &changes, self).await?;
+                    self.foreign_keys.changed_by_actions.extend(changed);
+                }
+            }
+        }
+        Ok(())
+    }
 }

@@ -1,16 +1,19 @@
 //! Finding the rows that reference given parent keys: through an index on the referencing columns if there is a usable
 //! one, otherwise by scanning the child table.
 
+use std::collections::BTreeSet;
+
 use catalog::{IndexState, SqlResult};
 use expr::keys::KeyColumn;
 use expr::{Datum, Row, SqlType};
 use keyspace::{Key, Span};
 use txn::LockMode;
 
-use super::key::{ForeignKey, equal_value};
+use super::key::equal_value;
 use crate::hash_key::{KeyMap, has_null};
 use crate::row_format::{IndexFormat, decode_row};
 use crate::write::latest::{self, row_lock};
+use crate::write::plan::ForeignKey;
 use crate::{Context, Spool};
 
 /// A row of the child table.
@@ -145,5 +148,18 @@ fn merges_values(child: SqlType, parent: SqlType) -> bool {
         SqlType::BPCHAR | SqlType::NAME => child.oid != parent.oid,
         SqlType::FLOAT4 | SqlType::FLOAT8 => !matches!(child.base(), SqlType::FLOAT4 | SqlType::FLOAT8 | SqlType::INT2),
         _ => false,
+    }
+}
+
+impl ForeignKey {
+    /// 23503 if a child row references one of these former parent keys and no parent has that key now.
+    pub async fn check_no_action(&self, ctx: &Context, parent_keys: &[Row]) -> SqlResult<()> {
+        let (mut children, mut positions) = (Children::find(ctx, self, parent_keys).await?, BTreeSet::new());
+        while let Some(batch) = children.next_batch(ctx, None).await? {
+            positions.extend(batch.iter().map(|child| child.parent));
+        }
+        drop(children);
+        let referenced: Vec<Row> = positions.into_iter().map(|position| parent_keys[position].clone()).collect();
+        self.require_parents(ctx, &referenced).await
     }
 }

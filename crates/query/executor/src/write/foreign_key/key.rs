@@ -2,7 +2,6 @@
 //!
 //! The two sides may have different types. As in PostgreSQL, keys are compared in the referenced column's type.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use catalog::{Catalog, ColumnId, ForeignKeyDescriptor, ReferentialAction, SqlError, SqlResult, Table};
@@ -11,31 +10,11 @@ use expr::resolve::{Coercion, Resolver};
 use expr::{BuiltIn, CastMethod, Datum, EvalResult, Expr, Oid, Row, SqlType};
 use keyspace::Key;
 
-use super::children::Children;
-use super::parents::{ParentRead, Parents};
-use crate::row_format::TableFormat;
+use super::parents::ParentRead;
 use crate::write::deferred::Constraint;
 use crate::write::latest;
-use crate::write::plan::{missing, position_of};
+use crate::write::plan::{ChildColumns, ForeignKey, Parents, missing, position_of};
 use crate::{BATCH_ROWS, Context};
-
-pub struct ForeignKey {
-    pub descriptor: ForeignKeyDescriptor,
-    pub child: ChildColumns,
-    pub(super) parent: Parents,
-    /// If the key is [derived](catalog::TableDescriptor::is_derived_key), the one that references the partitioned table.
-    pub(super) declared: Option<Arc<ForeignKey>>,
-    /// The OID of the [`original_key`], which the copies in all partitions of the child table share.
-    pub(super) original: Oid,
-}
-
-/// The referencing columns.
-pub struct ChildColumns {
-    pub format: Arc<TableFormat>,
-    /// Positions in a table row.
-    pub columns: Vec<usize>,
-    pub types: Vec<SqlType>,
-}
 
 impl ChildColumns {
     fn new(ctx: &Context, table: &Table, ids: &[ColumnId]) -> SqlResult<ChildColumns> {
@@ -140,17 +119,6 @@ impl ForeignKey {
             self.check_rows(ctx, rows.iter().map(|(_, row)| row).collect(), ParentRead::Locked).await?;
         }
         Ok(())
-    }
-
-    /// 23503 if a child row references one of these former parent keys and no parent has that key now.
-    pub async fn check_no_action(&self, ctx: &Context, parent_keys: &[Row]) -> SqlResult<()> {
-        let (mut children, mut positions) = (Children::find(ctx, self, parent_keys).await?, BTreeSet::new());
-        while let Some(batch) = children.next_batch(ctx, None).await? {
-            positions.extend(batch.iter().map(|child| child.parent));
-        }
-        drop(children);
-        let referenced: Vec<Row> = positions.into_iter().map(|position| parent_keys[position].clone()).collect();
-        self.require_parents(ctx, &referenced).await
     }
 
     /// The references that have no parent row, in their order.

@@ -7,5 +7,5 @@ mod parent_keys;
 mod parents;
 mod queue;
 
-pub(crate) use key::{ForeignKey, cast};
+pub(crate) use key::cast;
 pub(super) use queue::ReferentialQueue;

@@ -6,7 +6,7 @@ use catalog::{ReferentialAction, SqlResult};
 use env::PinnedCharge;
 use expr::Row;
 
-use super::key::ForeignKey;
+use crate::write::plan::ForeignKey;
 use crate::{Context, Spool, row_bytes};
 
 /// Deleted keys are combined up to this many, because each search for their children may scan a table.

@@ -2,14 +2,14 @@
 
 use bytes::Bytes;
 use catalog::{ColumnId, SqlResult, Table};
-use expr::{Datum, Row, SqlType};
+use expr::{Datum, Row};
 use keyspace::Key;
 use txn::{Conflict, Isolation, LockMode, TxnError};
 
 use crate::Context;
 use crate::row_format::{IndexFormat, TableFormat};
 use crate::write::latest::{self, row_lock};
-use crate::write::plan::{WritePlan, missing, position_of};
+use crate::write::plan::{Parents, WritePlan, missing, position_of};
 
 /// How parent rows are looked up.
 #[derive(Clone, Copy)]
@@ -18,15 +18,6 @@ pub(super) enum ParentRead {
     Locked,
     /// The statement's snapshot, without locks: for validating existing rows.
     Snapshot,
-}
-
-/// The referenced columns. Their table may be partitioned.
-pub(super) struct Parents {
-    pub table: Table,
-    ids: Vec<ColumnId>,
-    /// Positions in a table row.
-    pub columns: Vec<usize>,
-    pub types: Vec<SqlType>,
 }
 
 impl Parents {

@@ -6,19 +6,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use catalog::{ReferentialAction, SqlError, SqlResult};
+use catalog::{SqlError, SqlResult};
 use expr::{Datum, Oid, Row, SqlType};
 
-use super::action;
 use super::children::Children;
-use super::key::ForeignKey;
 use super::parent_keys::{KeyChanges, QueuedKeys};
 use super::parents::ParentRead;
 use crate::hash_key::{KeySet, has_null};
-use crate::write::after::AfterQueue;
 use crate::write::change::{Change, differ};
 use crate::write::deferred::Work;
-use crate::write::plan::WritePlan;
+use crate::write::plan::{ForeignKey, WritePlan};
 use crate::{Context, HeldRows};
 
 /// This many distinct references are looked up while the statement still runs, to bound its memory.
@@ -31,10 +28,10 @@ const CYCLE_CHECK_ROUND: u32 = 100;
 pub(in crate::write) struct ReferentialQueue {
     /// By constraint.
     references: BTreeMap<Oid, PendingReferences>,
-    actions: Vec<QueuedKeys>,
+    pub(super) actions: Vec<QueuedKeys>,
     /// The tables that actions have changed.
-    changed_by_actions: BTreeSet<Oid>,
-    round: u32,
+    pub(super) changed_by_actions: BTreeSet<Oid>,
+    pub(super) round: u32,
     /// The cascading updates seen since [`CYCLE_CHECK_ROUND`].
     cascades: Option<KeySet>,
 }
@@ -164,7 +161,7 @@ impl ReferentialQueue {
     }
 
     /// Keys that a statement swaps would chase each other around a cycle of ON UPDATE CASCADE forever.
-    fn check_for_cycle(&mut self, ctx: &Context, changes: &KeyChanges) -> SqlResult<()> {
+    pub(super) fn check_for_cycle(&mut self, ctx: &Context, changes: &KeyChanges) -> SqlResult<()> {
         if changes.new.is_none() || self.round <= CYCLE_CHECK_ROUND {
             return Ok(());
         }
@@ -182,26 +179,6 @@ impl ReferentialQueue {
 /// all partitions form one action and obey its deferral. An immediate check names the partition, as in PostgreSQL.
 fn acting_key(key: &Arc<ForeignKey>, is_update: bool) -> &Arc<ForeignKey> {
     key.declared.as_ref().filter(|_| key.writes_children(is_update) || key.descriptor.deferrable).unwrap_or(key)
-}
-
-impl AfterQueue {
-    /// Runs the actions that are queued now. The rows that they write queue the next round's events.
-    pub(in crate::write) async fn run_referential_actions(&mut self, ctx: &Context) -> SqlResult<()> {
-        self.foreign_keys.round = self.foreign_keys.round.saturating_add(1);
-        for mut queued in std::mem::take(&mut self.foreign_keys.actions) {
-            while let Some(changes) = queued.next_changes(ctx)? {
-                self.foreign_keys.check_for_cycle(ctx, &changes)?;
-                let constraint = changes.key.constraint(changes.key.descriptor.target);
-                if let (ReferentialAction::NoAction, Some(deferred)) = (changes.action(), constraint.deferred_in(ctx)) {
-                    deferred.add(ctx, constraint, Work::Parents(changes.old))?;
-                } else {
-                    let changed = action::apply(ctx, &changes, self).await?;
-                    self.foreign_keys.changed_by_actions.extend(changed);
-                }
-            }
-        }
-        Ok(())
-    }
 }
 
 impl PendingReferences {

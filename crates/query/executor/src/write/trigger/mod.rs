@@ -5,14 +5,12 @@ mod call;
 
 pub use call::{TransitionTable, TriggerCall};
 use catalog::{SqlResult, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
-use expr::{Datum, Expr, Row};
+use expr::{Datum, Row};
 use smallvec::SmallVec;
 
-use super::plan::{WritePlan, evaluable};
+use super::plan::{Triggers, WritePlan};
+use super::planning::evaluable;
 use crate::Context;
-
-/// The WHEN conditions of a table's triggers, in the order of the descriptors. They are over OLD followed by NEW.
-pub(super) struct Triggers(Vec<Option<Expr>>);
 
 impl Triggers {
     pub fn of(ctx: &Context, table: &Table) -> SqlResult<Triggers> {

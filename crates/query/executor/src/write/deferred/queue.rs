@@ -1,0 +1,192 @@
+//! The deferred events of a transaction, and the modes that SET CONSTRAINTS has chosen.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use catalog::{Catalog, ForeignKeyDescriptor, IndexDescriptor, SqlResult, Table, TriggerDescriptor, TriggerEvent};
+use env::Reservation;
+use expr::{Oid, Row};
+use imbl::Vector;
+use keyspace::Key;
+use parking_lot::Mutex;
+
+use crate::row_bytes;
+
+/// The deferred events of one transaction.
+#[derive(Default)]
+pub struct DeferredChecks(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    current: DeferredAtSavepoint,
+    /// The events at the start of the running top-level statement.
+    at_statement: Vector<Arc<Event>>,
+}
+
+/// The state that a savepoint restores.
+#[derive(Clone, Default)]
+pub struct DeferredAtSavepoint {
+    modes: Modes,
+    events: Vector<Arc<Event>>,
+}
+
+/// The effect of SET CONSTRAINTS. A constraint that it does not cover has its declared mode.
+#[derive(Clone, Default)]
+struct Modes {
+    all: Option<bool>,
+    named: BTreeMap<Oid, bool>,
+}
+
+#[derive(Clone, Copy)]
+pub(in crate::write) struct Constraint {
+    pub(super) oid: Oid,
+    /// The table that has the constraint.
+    pub(super) table: Oid,
+    /// The table whose rows were changed: `table`, or the one that its foreign key references.
+    changed: Oid,
+    is_deferrable: bool,
+    is_initially_deferred: bool,
+}
+
+pub(super) struct Event {
+    pub constraint: Constraint,
+    pub work: Work,
+    /// The partitioned tables above the changed one.
+    ancestors: Vec<Oid>,
+    _memory: Reservation,
+}
+
+pub(in crate::write) enum Work {
+    /// The primary keys of referencing rows that were written.
+    Children(Vec<Key>),
+    /// Referenced keys that were deleted or changed.
+    Parents(Vec<Row>),
+    /// The primary keys of rows that were written, for a unique or exclusion constraint.
+    Exclusion(Vec<Key>),
+    /// The rows have the columns of `table`.
+    Trigger { table: Table, event: TriggerEvent, old: Option<Row>, new: Option<Row> },
+}
+
+impl Constraint {
+    fn new(table: &Table, oid: Option<Oid>, is_deferrable: bool, is_initially_deferred: bool) -> Constraint {
+        let oid = oid.unwrap_or(Oid(0));
+        Constraint { oid, table: table.oid, changed: table.oid, is_deferrable, is_initially_deferred }
+    }
+
+    pub fn of_foreign_key(table: &Table, key: &ForeignKeyDescriptor, changed: Oid) -> Constraint {
+        Constraint { changed, ..Constraint::new(table, Some(key.oid), key.deferrable, key.initially_deferred) }
+    }
+
+    pub fn of_index(table: &Table, index: &IndexDescriptor) -> Constraint {
+        Constraint::new(table, index.constraint, index.deferrable, index.initially_deferred)
+    }
+
+    pub fn of_trigger(table: &Table, trigger: &TriggerDescriptor) -> Constraint {
+        Constraint::new(table, trigger.constraint, trigger.deferrable, trigger.initially_deferred)
+    }
+}
+
+impl Modes {
+    fn defers(&self, constraint: &Constraint) -> bool {
+        self.named.get(&constraint.oid).copied().or(self.all).unwrap_or(constraint.is_initially_deferred)
+    }
+}
+
+impl Work {
+    fn bytes(&self) -> usize {
+        match self {
+            Work::Children(keys) | Work::Exclusion(keys) => keys.iter().map(|key| size_of::<Key>() + key.len()).sum(),
+            Work::Parents(values) => values.iter().map(row_bytes).sum(),
+            Work::Trigger { old, new, .. } => old.iter().chain(new).map(row_bytes).sum(),
+        }
+    }
+}
+
+impl DeferredChecks {
+    /// Whether the constraint is deferred at present.
+    pub(super) fn defers(&self, constraint: &Constraint) -> bool {
+        constraint.is_deferrable && self.0.lock().current.modes.defers(constraint)
+    }
+
+    pub(super) fn push(
+        &self,
+        catalog: &Catalog,
+        mut memory: Reservation,
+        constraint: Constraint,
+        work: Work,
+    ) -> SqlResult<()> {
+        memory.grow(size_of::<Event>() + work.bytes())?;
+        let parent_of = |table: &Oid| catalog.table(*table)?.partition_of;
+        let ancestors = std::iter::successors(parent_of(&constraint.changed), parent_of).collect();
+        self.0.lock().current.events.push_back(Arc::new(Event { constraint, work, ancestors, _memory: memory }));
+        Ok(())
+    }
+
+    /// Marks the point that [`DeferredChecks::restart_statement`] returns to.
+    pub fn begin_statement(&self) {
+        let state = &mut *self.0.lock();
+        state.at_statement = state.current.events.clone();
+    }
+
+    pub fn restart_statement(&self) {
+        let state = &mut *self.0.lock();
+        state.current.events = state.at_statement.clone();
+    }
+
+    pub fn at_savepoint(&self) -> DeferredAtSavepoint {
+        self.0.lock().current.clone()
+    }
+
+    pub fn rollback_to(&self, savepoint: DeferredAtSavepoint) {
+        self.0.lock().current = savepoint;
+    }
+
+    /// Discards the events for a retry of the transaction. The modes of SET CONSTRAINTS remain.
+    pub fn forget(&self) {
+        let mut state = self.0.lock();
+        state.current.events.clear();
+        state.at_statement.clear();
+    }
+
+    /// SET CONSTRAINTS; `None` is ALL.
+    pub fn set(&self, constraints: Option<Vec<Oid>>, deferred: bool) {
+        let modes = &mut self.0.lock().current.modes;
+        match constraints {
+            None => *modes = Modes { all: Some(deferred), named: BTreeMap::new() },
+            Some(named) => modes.named.extend(named.into_iter().map(|oid| (oid, deferred))),
+        }
+    }
+
+    /// Whether a change to this table, or to one of its partitions, has a pending event.
+    pub fn concern(&self, table: Oid) -> bool {
+        self.0
+            .lock()
+            .current
+            .events
+            .iter()
+            .any(|event| event.constraint.changed == table || event.ancestors.contains(&table))
+    }
+
+    /// Whether a check of this constraint is pending, so that rows may violate it for now.
+    pub fn has_pending(&self, constraint: Oid) -> bool {
+        self.0.lock().current.events.iter().any(|event| event.constraint.oid == constraint)
+    }
+
+    /// Removes the events that are no longer deferred. At the end of the transaction, that is all of them.
+    pub fn take_due(&self, at_end: bool) -> Due {
+        let DeferredAtSavepoint { modes, events } = &mut self.0.lock().current;
+        if events.is_empty() {
+            return Due { events: Vector::new(), at_end };
+        }
+        let is_due = |event: &Arc<Event>| at_end || !modes.defers(&event.constraint);
+        let (due, deferred) = std::mem::take(events).into_iter().partition(is_due);
+        *events = deferred;
+        Due { events: due, at_end }
+    }
+}
+
+/// Events that must run now.
+pub struct Due {
+    pub(super) events: Vector<Arc<Event>>,
+    pub(super) at_end: bool,
+}

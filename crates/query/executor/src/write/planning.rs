@@ -1,0 +1,115 @@
+//! Builds the write plan of a table from its descriptor, or takes it from the cache of the statement.
+
+use std::sync::{Arc, OnceLock};
+
+use catalog::{PublishedAction, SearchPath, SqlResult, StoredExpr, Table, TriggerTiming};
+use expr::{Expr, Oid};
+
+use super::plan::ForeignKey;
+use super::plan::IndexPlan;
+use super::plan::Triggers;
+use super::plan::{Check, WritePlan, may_run_statements, missing};
+use super::plan::{ParentLink, Partitioning};
+use crate::Context;
+
+impl WritePlan {
+    pub fn of(ctx: &Context, table: &Table) -> SqlResult<Arc<WritePlan>> {
+        let (cache, catalog) = (&ctx.shared.write_plans, &ctx.shared.catalog);
+        let cached = cache.with(catalog, |plans| plans.get(&table.oid).cloned());
+        if let Some(plan) = cached.filter(|plan| Arc::ptr_eq(&plan.table, table)) {
+            return Ok(plan);
+        }
+        let plan = Arc::new(WritePlan::build(ctx, table)?);
+        cache.with(catalog, |plans| plans.insert(table.oid, plan.clone()));
+        Ok(plan)
+    }
+
+    pub(super) fn by_oid(ctx: &Context, table: Oid) -> SqlResult<Arc<WritePlan>> {
+        WritePlan::of(ctx, ctx.shared.catalog.table(table).ok_or_else(|| missing("table"))?)
+    }
+
+    fn build(ctx: &Context, table: &Table) -> SqlResult<WritePlan> {
+        table.check_supported()?;
+        let format = table.stores_rows().then(|| ctx.shared.formats.get(table, &ctx.shared.catalog)).transpose()?;
+        let indexes = format.as_ref().map(|format| IndexPlan::all(ctx, format)).transpose()?;
+        let (checks, generated) = (checks_of(ctx, table)?, generated_columns(ctx, table)?);
+        let has_before_triggers = |table: &&Table| {
+            table.triggers.iter().any(|trigger| trigger.for_each_row && trigger.timing != TriggerTiming::After)
+        };
+        let is_row_at_a_time = ctx.shared.catalog.partition_tree(table).iter().any(has_before_triggers)
+            || checks.iter().any(|check| may_run_statements(&check.condition));
+        let not_null = table.visible_columns().enumerate().filter(|(_, column)| column.not_null);
+        Ok(WritePlan {
+            table: table.clone(),
+            visible: table.visible_columns().count(),
+            width: table.row_columns().count(),
+            not_null: not_null.map(|(position, _)| position).collect(),
+            checks,
+            generated,
+            format,
+            indexes: indexes.unwrap_or_default(),
+            triggers: Triggers::of(ctx, table)?,
+            partitioning: table.partition_scheme().map(|scheme| Partitioning::of(ctx, table, scheme)).transpose()?,
+            parent: table.partition_of.map(|parent| ParentLink::of(ctx, table, parent)).transpose()?,
+            is_row_at_a_time,
+            replica_identity: [PublishedAction::Update, PublishedAction::Delete]
+                .map(|action| ctx.shared.catalog.check_replica_identity(table, action)),
+            foreign_keys: OnceLock::new(),
+            referencing_keys: OnceLock::new(),
+        })
+    }
+
+    /// The table's own foreign keys.
+    pub(super) fn foreign_keys(&self, ctx: &Context) -> SqlResult<&[Arc<ForeignKey>]> {
+        resolve_once(&self.foreign_keys, || {
+            self.table.foreign_keys.iter().map(|key| ForeignKey::new(ctx, &self.table, key)).collect()
+        })
+    }
+
+    /// The foreign keys that reference the table, oldest first, as PostgreSQL fires them.
+    pub(super) fn referencing_keys(&self, ctx: &Context) -> SqlResult<&[Arc<ForeignKey>]> {
+        resolve_once(&self.referencing_keys, || {
+            let children = self.table.referenced_by.iter().filter_map(|child| ctx.shared.catalog.table(*child));
+            // The partitions of a partitioned table have copies of its foreign keys.
+            let children = children.filter(|child| child.stores_rows());
+            let keys = children.flat_map(|child| child.foreign_keys.iter().map(move |key| (child, key)));
+            let mut keys: Vec<_> = keys.filter(|(_, key)| key.target == self.table.oid).collect();
+            keys.sort_by_key(|(_, key)| key.oid);
+            keys.into_iter().map(|(child, key)| ForeignKey::new(ctx, child, key)).collect()
+        })
+    }
+}
+
+fn resolve_once(
+    cell: &OnceLock<Vec<Arc<ForeignKey>>>,
+    resolve: impl FnOnce() -> SqlResult<Vec<ForeignKey>>,
+) -> SqlResult<&[Arc<ForeignKey>]> {
+    if let Some(keys) = cell.get() {
+        return Ok(keys);
+    }
+    let keys = resolve()?.into_iter().map(Arc::new).collect();
+    Ok(cell.get_or_init(|| keys))
+}
+
+fn checks_of(ctx: &Context, table: &Table) -> SqlResult<Vec<Check>> {
+    let mut checks = Vec::with_capacity(table.checks.len());
+    for check in &table.checks {
+        let condition = evaluable(ctx, table, &check.condition)?;
+        checks.push(Check { name: check.name.clone(), condition, is_validated: check.validated });
+    }
+    checks.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(checks)
+}
+
+fn generated_columns(ctx: &Context, table: &Table) -> SqlResult<Vec<(usize, Expr)>> {
+    let columns = table.visible_columns().enumerate();
+    let generated = columns.filter_map(|(position, column)| Some((position, column.generated.as_ref()?)));
+    generated.map(|(position, stored)| Ok((position, evaluable(ctx, table, stored)?))).collect()
+}
+
+/// A stored expression over a table row, with the current definitions of the domains and functions that it uses.
+pub(super) fn evaluable(ctx: &Context, table: &Table, stored: &StoredExpr) -> SqlResult<Expr> {
+    let mut expr = stored.over_row(table)?;
+    expr.refresh(&ctx.shared.catalog.definitions(&SearchPath::empty(table.database)));
+    Ok(expr)
+}
