@@ -6,12 +6,11 @@
 //! * [`subscribe`] applies the stream of a PostgreSQL server.
 
 pub mod feed;
-mod lsn;
 pub mod publish;
 mod service;
 mod stream;
 pub mod subscribe;
 
-pub use lsn::Lsn;
+pub use catalog::Lsn;
 pub use service::Service;
 pub use stream::TextStyle;

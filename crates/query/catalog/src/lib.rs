@@ -24,6 +24,7 @@ mod format;
 mod guard;
 mod load;
 pub mod locale;
+mod lsn;
 pub mod quote;
 pub mod rows;
 pub mod sequence;
@@ -41,6 +42,7 @@ pub use descriptor::*;
 pub use error::{NO_QUORUM, Notice, Retry, SCHEMA_CHANGED, Severity, SqlError, SqlFailure, SqlResult, TRY_AGAIN};
 pub use guard::{Recorded, TableModes, TableUse, UsedTables};
 pub use load::{CatalogCache, Converter, record_changes};
+pub use lsn::Lsn;
 pub use snapshot::{
     Catalog, CatalogDefinitions, CatalogReads, Named, Principal, Protection, Published, RequiredColumns, Requirement,
     RoleUse, SearchPath,

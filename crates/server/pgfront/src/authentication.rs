@@ -7,8 +7,9 @@ use security::{Login, Method, TlsSession, decoy_salt};
 use sql::{SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use crate::front::{Front, Gateway};
 use crate::wire::Wire;
-use crate::{Front, Gateway, backend, scram};
+use crate::{backend, scram};
 
 /// A client that has sent its startup packet.
 pub(crate) struct Client<'a> {

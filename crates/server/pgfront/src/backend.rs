@@ -132,3 +132,8 @@ impl Formats {
         }
     }
 }
+
+pub(crate) fn fatal(mut error: SqlError) -> SqlError {
+    error.0.severity = Severity::Fatal;
+    error
+}

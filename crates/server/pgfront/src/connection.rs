@@ -20,12 +20,11 @@ use sql::session::{Session, TransactionStatus};
 use sql::{Severity, SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::Front;
-use crate::backend::{self, Formats};
+use crate::backend::{self, Formats, fatal};
+use crate::front::Front;
 use crate::frontend::{self, Bind, Message};
 use crate::output::SocketOutput;
 use crate::replication;
-use crate::startup::fatal;
 use crate::wire::{Wire, WireError};
 
 /// How long a statement goes on after the end of its client's input. A client may close its socket right behind a write,

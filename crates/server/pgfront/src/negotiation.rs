@@ -8,11 +8,13 @@ use std::net::SocketAddr;
 
 use bytes::{Buf, BytesMut};
 use security::{Peekable, Stream, TlsSession};
+use sql::SqlError;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::Front;
+use crate::backend;
+use crate::backend::fatal;
+use crate::front::Front;
 use crate::frontend::ProtocolViolation;
-use crate::startup::refuse;
 use crate::wire::{Wire, WireError};
 
 const CANCEL: u32 = 1234 << 16 | 5678;
@@ -113,5 +115,14 @@ async fn cancel(front: &Front, mut keys: &[u8]) {
         && let Some(gateway) = (front.gateway)()
     {
         gateway.server.cancel_query(keys.get_u32(), keys.get_u32()).await;
+    }
+}
+
+/// Sends a fatal error and closes the connection.
+pub(crate) async fn refuse<S: AsyncRead + AsyncWrite + Unpin>(wire: &Wire<S>, error: SqlError) {
+    let mut out = BytesMut::new();
+    backend::error(&mut out, &fatal(error));
+    if wire.write(&mut out).await.is_ok() {
+        wire.shutdown().await;
     }
 }

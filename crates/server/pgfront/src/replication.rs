@@ -15,9 +15,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Notify;
 
 use crate::backend;
+use crate::backend::fatal;
 use crate::frontend::{self, Message};
 use crate::output::{SocketOutput, client_gone};
-use crate::startup::fatal;
 use crate::wire::{Wire, WireError};
 
 /// The longest time between two requests for a status update.

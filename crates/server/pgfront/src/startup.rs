@@ -5,17 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use env::BoxFuture;
 use pgwire::messages::startup::Authentication;
 use security::{Stream, TlsSession};
 use sql::session::replication::{Command, Replication};
 use sql::session::{Session, Startup};
-use sql::{Severity, SqlError, SqlResult};
+use sql::{SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::authentication::{Client, authenticate};
-use crate::negotiation::{Negotiated, negotiate};
+use crate::front::{Counted, Front};
+use crate::negotiation::{Negotiated, negotiate, refuse};
 use crate::wire::Wire;
-use crate::{Counted, Front, backend, connection};
+use crate::{backend, connection};
 
 /// Longer names of users and databases are truncated, as in PostgreSQL.
 const NAME_BYTES_MAX: usize = 63;
@@ -29,10 +31,28 @@ struct Admitted<'f> {
     slot: Counted<'f>,
 }
 
-pub(crate) async fn serve<S>(front: &Arc<Front>, socket: S, address: Option<SocketAddr>)
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
+/// A client's byte stream.
+trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket for S {}
+
+impl Front {
+    /// Serves one connection to its end. Errors are sent to the client where possible, and are not returned.
+    pub fn serve<S>(self: &Arc<Self>, stream: S, client_address: Option<SocketAddr>) -> BoxFuture<'_, ()>
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        serve_boxed(self, Box::new(stream), client_address)
+    }
+}
+
+/// Neither generic nor `async`, so the code of a connection is generated in this crate and not in each caller's.
+fn serve_boxed(front: &Arc<Front>, socket: Box<dyn Socket>, address: Option<SocketAddr>) -> BoxFuture<'_, ()> {
+    Box::pin(serve(front, socket, address))
+}
+
+async fn serve(front: &Arc<Front>, socket: Box<dyn Socket>, address: Option<SocketAddr>) {
+    let _counted = Counted::among(&front.connections);
     // Boxed, so that an open session does not keep the memory of the handshake.
     let starting = Box::pin(front.env.timeout(front.limits.authentication, start(front, socket, address)));
     let started = tokio::select! {
@@ -66,20 +86,6 @@ where
             None
         }
     }
-}
-
-/// Sends a fatal error and closes the connection.
-pub(crate) async fn refuse<S: AsyncRead + AsyncWrite + Unpin>(wire: &Wire<S>, error: SqlError) {
-    let mut out = BytesMut::new();
-    backend::error(&mut out, &fatal(error));
-    if wire.write(&mut out).await.is_ok() {
-        wire.shutdown().await;
-    }
-}
-
-pub(crate) fn fatal(mut error: SqlError) -> SqlError {
-    error.0.severity = Severity::Fatal;
-    error
 }
 
 /// Opens the session that the startup packet asks for, and writes the greeting up to BackendKeyData.

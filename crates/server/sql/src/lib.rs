@@ -5,26 +5,28 @@
 //! * `commands`: statements without a plan, such as SET, COPY and EXPLAIN.
 //! * `routines`: SQL and PL/pgSQL functions, procedures and triggers.
 //! * `statement`: the one runner of statements, with transaction blocks, portals and retries.
-//! * `functions`: built-in functions that need the session, the catalog or the cluster.
-//! * [`system_views`]: the rows of `pg_catalog`, `information_schema` and `cairn`.
+//! * `session_functions`: built-in functions that need the session, the catalog or the cluster.
+//! * `server_views`: the system views that show the state of the server.
 //! * [`services`]: what the sessions of a node share, and how they reach other nodes.
 //! * `prepared`: parsed statements, their plans, and the statement cache.
 //! * [`monitor`]: statement statistics, table usage, and the names of keys.
-//! * [`ddl`]: statements that change the catalog.
 //! * `settings`: configuration parameters.
+//!
+//! DDL is in the crate `ddl`, and the views of the catalog are in `system_views`.
+//!
+//! The public asynchronous functions return boxed futures, so their code is generated here and not in each caller's crate.
 
 mod background;
 mod commands;
-pub mod ddl;
-mod functions;
 pub mod fuzzing;
 pub mod monitor;
 mod prepared;
 mod routines;
+mod server_views;
 pub mod services;
 pub mod session;
+mod session_functions;
 mod settings;
 mod statement;
-pub mod system_views;
 
 pub use catalog::{NO_QUORUM, Retry, Severity, SqlError, SqlFailure, SqlResult};

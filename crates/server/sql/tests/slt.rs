@@ -140,7 +140,9 @@ fn scripts_hold() {
     let is_own = given.is_none();
     let mut failures = Vec::new();
     let suits_fake = |path: &PathBuf| !NEEDS_REAL_RANGES.iter().any(|name| path.ends_with(name));
-    for path in scripts(&given.unwrap_or(own)).into_iter().filter(suits_fake) {
+    let paths: Vec<PathBuf> = scripts(&given.unwrap_or(own)).into_iter().filter(suits_fake).collect();
+    assert!(!paths.is_empty(), "no script was found that can run without real ranges");
+    for path in paths {
         let shapes = if is_own { vec![Vec::new(), many_ranges()] } else { vec![Vec::new()] };
         for split_keys in shapes {
             let ranges = split_keys.len() + 1;

@@ -12,7 +12,8 @@ use tokio::sync::watch;
 
 use self::ttl::TtlJobs;
 use crate::services::Server;
-use crate::services::job::{JobService, JobsConfig};
+use crate::services::job::JobsConfig;
+use crate::services::job_service::JobService;
 
 impl Server {
     /// Lets this node create and run jobs until `stopping` is set. Call it after [`Server::register_cluster`].

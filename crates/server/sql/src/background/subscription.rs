@@ -19,7 +19,7 @@ use tokio::sync::watch;
 
 use super::session::JobSession;
 use crate::services::Server;
-use crate::services::job::JobService;
+use crate::services::job_service::JobService;
 
 /// How often a node checks that each subscription has a job.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);

@@ -7,11 +7,11 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::{Catalog, Descriptor, SqlError, SqlResult, Table, TableDescriptor};
+use ddl::RowTtl;
 use expr::{Oid, quote_identifier};
 use jobs::{Control, Job, JobKind, JobState, JobUpdate, Jobs, NewJob, is_transient};
 
 use super::session::JobSession;
-use crate::ddl::RowTtl;
 use crate::services::Server;
 
 pub const KIND: &str = "row ttl";

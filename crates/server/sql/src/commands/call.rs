@@ -7,8 +7,9 @@ use planner::plan::Field;
 use syntax::ast::{Call, Name};
 
 use super::cluster;
+use super::fields::text_field;
 use crate::routines;
-use crate::statement::{Command, Execution, Prepared, StatementContext, named, snapshot};
+use crate::statement::{Command, Execution, Prepared, StatementContext, describe, snapshot};
 
 pub async fn run_do(cx: &StatementContext, language: Option<&Name>, body: &str, source: &str) -> SqlResult<Execution> {
     let catalog = snapshot::begin_statement(cx).await?.catalog;
@@ -50,7 +51,7 @@ pub async fn describe(
     if cluster::is_procedure(statement) {
         return Ok((Vec::new(), None));
     }
-    let bound = bind(cx, statement, prepared, &*named::current_catalog(cx).await?)?;
+    let bound = bind(cx, statement, prepared, &*describe::current_catalog(cx).await?)?;
     Ok((bound.params.clone(), fields(&bound)))
 }
 
@@ -59,6 +60,6 @@ fn bind(cx: &StatementContext, statement: &Call, prepared: &Prepared, catalog: &
 }
 
 fn fields(call: &BoundCall) -> Option<Vec<Field>> {
-    let field = |(name, ty): &(String, SqlType)| Field { ty: *ty, ..super::text_field(name) };
+    let field = |(name, ty): &(String, SqlType)| Field { ty: *ty, ..text_field(name) };
     (!call.outputs.is_empty()).then(|| call.outputs.iter().map(field).collect())
 }

@@ -4,8 +4,7 @@ use catalog::{Catalog, SqlError, SqlResult, Table, TableDescriptor};
 use expr::Oid;
 use syntax::ast::{Ddl, ObjectName};
 
-use crate::ddl;
-use crate::statement::{Execution, StatementContext, snapshot, transaction};
+use crate::statement::{Execution, StatementContext, commit, snapshot, transaction};
 
 /// No names means ALL. Checks that are no longer deferred run now.
 pub async fn set(cx: &StatementContext, names: &[ObjectName], deferred: bool) -> SqlResult<Execution> {
@@ -18,7 +17,7 @@ pub async fn set(cx: &StatementContext, names: &[ObjectName], deferred: bool) ->
         constraints = Some(found.collect::<SqlResult<Vec<_>>>()?.concat());
     }
     cx.session().block(|block| block.deferred.set(constraints, deferred));
-    transaction::check_deferred(cx, false).await?;
+    commit::check_deferred(cx, false).await?;
     Ok(Execution::done("SET CONSTRAINTS"))
 }
 

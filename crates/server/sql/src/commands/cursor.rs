@@ -3,7 +3,8 @@
 use catalog::{SqlError, SqlResult};
 use syntax::ast::{DeclareCursor, Fetch, Name};
 
-use crate::statement::cursor::{self, CursorOptions};
+use crate::statement::cursor;
+use crate::statement::cursor::state::CursorOptions;
 use crate::statement::{Command, Execution, Request, StatementContext, transaction};
 
 pub async fn declare(cx: &StatementContext, declare: &DeclareCursor, command: Command<'_>) -> SqlResult<Execution> {

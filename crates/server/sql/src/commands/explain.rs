@@ -14,10 +14,12 @@ use planner::plan::{ExplainStyle, Field, Plan, explain};
 use syntax::ast::{Explain, ExplainFormat, Statement, Utility};
 
 use self::fragments::Fragment;
+use super::fields::text_field;
+use super::prepare;
 use super::schema_change::{self, Analysis, Change};
-use super::{prepare, text_field};
 use crate::prepared::planned_part;
-use crate::statement::execution::{self, Consumer};
+use crate::statement::execution::Consumer;
+use crate::statement::runner;
 use crate::statement::snapshot::StatementSnapshot;
 use crate::statement::{Command, Execution, Prepared, Request, StatementContext, history, newer_relations};
 
@@ -41,7 +43,7 @@ pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_
     let (mut plan, mut profile) = (PlanRef::within(planned, |planned| &planned.plan), Profile::default());
     if statement.distributed {
         let params = invocation.planned.params.len();
-        let ctx = execution::executor_context(cx, &snapshot, invocation);
+        let ctx = runner::executor_context(cx, &snapshot, invocation);
         summary.fragments = Fragment::all(cx, &ctx, &plan, params).await?;
     }
     if statement.analyze {
@@ -54,9 +56,9 @@ pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_
                 (plan, profile) = (if ran.node.is_write() { ran.input(0) } else { ran }, figures);
             }
         } else {
-            let invocation = execution::admit(cx, request, &mut snapshot).await?;
+            let invocation = runner::admit(cx, request, &mut snapshot).await?;
             plan = PlanRef::within(invocation.planned.clone(), |planned| &planned.plan);
-            let mut execution = execution::open(cx, &snapshot, invocation, Consumer::Profiling(&profile)).await?;
+            let mut execution = runner::open(cx, &snapshot, invocation, Consumer::Profiling(&profile)).await?;
             while cx.guard(execution.next(usize::MAX)).await?.is_some() {}
         }
         summary.execution = elapsed(began);

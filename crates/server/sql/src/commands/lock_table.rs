@@ -8,7 +8,7 @@ use syntax::ast::{ObjectName, Statement, TableLockMode};
 use txn::LockMode;
 
 use super::copy;
-use crate::functions::read_only_error;
+use crate::session_functions::read_only_error;
 use crate::statement::{Execution, StatementContext, locks, snapshot, transaction};
 
 /// Locks the tables one after the other, in the order written, as PostgreSQL does.

@@ -9,6 +9,7 @@ mod create_as_execute;
 mod cursor;
 mod discard;
 mod explain;
+mod fields;
 mod job;
 mod lock_table;
 mod maintenance;
@@ -32,8 +33,8 @@ use syntax::ast::{Ddl, JobStatement, Statement, Utility};
 
 use crate::prepared::{Prepared, planned_part};
 use crate::routines;
-use crate::statement::{Command, Dispatch, Execution, ResultWriter, RoutineCall, StatementContext};
-use crate::statement::{audit, named, newer_relations, transaction};
+use crate::statement::{Command, Dispatch, Execution, ResultWriter, RoutineCall, StatementContext, describe};
+use crate::statement::{audit, newer_relations, transaction};
 
 /// Leads the statement runner to commands and routines.
 pub struct Dispatcher;
@@ -81,7 +82,7 @@ impl Dispatch for Dispatcher {
 }
 
 async fn run_ddl(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -> SqlResult<Execution> {
-    if let Some(name) = crate::ddl::needs_own_transaction(statement) {
+    if let Some(name) = ddl::needs_own_transaction(statement) {
         transaction::forbid_block(cx, name)?;
     }
     let tag = match statement {
@@ -146,23 +147,29 @@ fn operates_cluster(utility: &Utility) -> bool {
 }
 
 /// The result columns of a command, for Describe.
-pub async fn result_fields(cx: &StatementContext, prepared: &Prepared) -> SqlResult<Option<Vec<Field>>> {
-    if let Some(Statement::Explain(statement)) = &prepared.statement {
-        return Ok(Some(vec![explain::plan_field(statement)]));
-    }
-    let session = cx.session();
-    Ok(match prepared.utility() {
-        Some(Utility::Show(name)) => Some(variable::fields(cx, name.as_deref())?),
-        Some(Utility::Fetch(fetch)) if !fetch.is_move => {
-            session.portals.with(fetch.cursor.as_str(), |portal| Some(portal.cursor.as_ref()?.fields.clone())).flatten()
+pub fn result_fields<'a>(
+    cx: &'a StatementContext,
+    prepared: &'a Prepared,
+) -> BoxFuture<'a, SqlResult<Option<Vec<Field>>>> {
+    Box::pin(async move {
+        if let Some(Statement::Explain(statement)) = &prepared.statement {
+            return Ok(Some(vec![explain::plan_field(statement)]));
         }
-        Some(Utility::Execute { name, .. }) => {
-            let described = session.statements.get(name.as_str()).ok().and_then(|statement| statement.described);
-            described.and_then(|planned| planned.fields().map(<[Field]>::to_vec))
-        }
-        Some(Utility::Job(statement)) => job::fields(statement),
-        Some(Utility::Call(statement)) => call::describe(cx, statement, prepared).await?.1,
-        _ => None,
+        let session = cx.session();
+        Ok(match prepared.utility() {
+            Some(Utility::Show(name)) => Some(variable::fields(cx, name.as_deref())?),
+            Some(Utility::Fetch(fetch)) if !fetch.is_move => session
+                .portals
+                .with(fetch.cursor.as_str(), |portal| Some(portal.cursor.as_ref()?.fields.clone()))
+                .flatten(),
+            Some(Utility::Execute { name, .. }) => {
+                let described = session.statements.get(name.as_str()).ok().and_then(|statement| statement.described);
+                described.and_then(|planned| planned.fields().map(<[Field]>::to_vec))
+            }
+            Some(Utility::Job(statement)) => job::fields(statement),
+            Some(Utility::Call(statement)) => call::describe(cx, statement, prepared).await?.1,
+            _ => None,
+        })
     })
 }
 
@@ -180,10 +187,6 @@ pub async fn parameter_types(cx: &StatementContext, prepared: &Prepared) -> SqlR
         return Ok(Some([SqlType::BYTEA].into()));
     }
     let Some(inner) = planned_part(statement) else { return Ok(None) };
-    let planned = named::describe(cx, &Arc::new(prepared.part(inner)), false).await?;
+    let planned = describe::describe(cx, &Arc::new(prepared.part(inner)), false).await?;
     Ok(planned.map(|planned| planned.params.as_slice().into()))
-}
-
-fn text_field(name: &str) -> Field {
-    Field { name: name.to_owned(), ty: SqlType::TEXT, origin: None }
 }

@@ -12,6 +12,7 @@
 use std::time::Duration;
 
 use catalog::{Retry, SqlError, SqlResult, TableUse};
+use ddl::as_build_error;
 use executor::write::{BackfillBatch, backfill};
 use expr::Oid;
 use keyspace::{Key, TableId};
@@ -19,10 +20,9 @@ use syntax::ast::{Ddl, IsolationLevel, ObjectName};
 use txn::LockMode;
 
 use super::schema_change::{self, Change, Changed};
-use crate::ddl::as_build_error;
 use crate::services::Modes;
 use crate::statement::retry::{Attempt, Unit, retry, sleep};
-use crate::statement::{Command, StatementContext, locks, snapshot, transaction};
+use crate::statement::{Command, StatementContext, commit, locks, snapshot, transaction};
 
 const ROWS_MAX: u64 = 4096;
 
@@ -84,7 +84,7 @@ async fn in_transaction<T>(cx: &StatementContext, work: impl Future<Output = Sql
     transaction::begin(cx.session(), false, Some(modes));
     let result = work.await;
     match result {
-        Ok(_) => transaction::commit(cx).await?,
+        Ok(_) => commit::commit(cx).await?,
         Err(_) => transaction::abort(cx.session()).await,
     }
     result

@@ -7,8 +7,10 @@ use expr::{Row, SqlType};
 use planner::bind;
 use syntax::ast::{Expr, Name, Statement, TypeName};
 
-use crate::statement::execution::{self, Consumer};
-use crate::statement::named::{self, NamedStatement};
+use crate::statement::describe;
+use crate::statement::execution::Consumer;
+use crate::statement::named::NamedStatement;
+use crate::statement::runner;
 use crate::statement::snapshot::StatementSnapshot;
 use crate::statement::{Command, Execution, Prepared, Request, StatementContext, history};
 
@@ -22,7 +24,7 @@ pub async fn prepare(
     cx.session().statements.check_unused(name)?;
     let mut declared = Vec::with_capacity(types.len());
     if !types.is_empty() {
-        let catalog = named::current_catalog(cx).await?;
+        let catalog = describe::current_catalog(cx).await?;
         let path = cx.search_path(&catalog);
         for ty in types {
             declared.push(bind::bind_type(ty, within.environment(&catalog, &path))?.oid);
@@ -40,9 +42,8 @@ pub async fn execute(cx: &StatementContext, name: &str, args: &[Expr], command: 
     let mut snapshot = history::begin_prepared(cx, &statement.prepared).await?;
     let params = &evaluate(cx, &snapshot, args, statement.param_types(), command).await?;
     let request = Request { described: statement.described.as_deref(), ..Request::new(&statement.prepared, params) };
-    let invocation = execution::admit(cx, request, &mut snapshot).await?;
-    execution::open(cx, &snapshot, invocation, if cx.is_nested() { Consumer::Routine } else { Consumer::Draining })
-        .await
+    let invocation = runner::admit(cx, request, &mut snapshot).await?;
+    runner::open(cx, &snapshot, invocation, if cx.is_nested() { Consumer::Routine } else { Consumer::Draining }).await
 }
 
 /// The statement that EXECUTE names, if it takes as many arguments as were given.

@@ -2,8 +2,11 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, Notice, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN, Table};
+use catalog::{Catalog, Lsn, Notice, Principal, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN, Table};
 use catalog::{RoutineDescriptor, SearchPath, StandardBody, TriggerTiming};
+use changes::subscribe;
+use changes::subscribe::Progress;
+use ddl::{DdlContext, DdlHost, DdlOutcome, Subscriber};
 use env::BoxFuture;
 use executor::{Context, PlanRef, Profile, Scope};
 use expr::{Datum, EvalContext, Expr, Oid, Row, SqlType};
@@ -13,10 +16,9 @@ use planner::bind::Environment;
 use planner::plan::Plan;
 use planner::statistics::TableStatistics;
 use syntax::ast::{Access, Ddl, ObjectKind, SettingValue};
-use txn::Isolation;
+use txn::{Isolation, Transaction};
 
 use super::{constraints, placement_warning, variable};
-use crate::ddl::{self, DdlContext, DdlHost, DdlOutcome};
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::snapshot::{self, StatementSnapshot};
 use crate::statement::{Command, Prepared, StatementContext, audit, locks, transaction};
@@ -207,6 +209,7 @@ impl Host<'_> {
             ids: &self.cx.server().ids,
             used: &snapshot.open.used,
             host: self,
+            subscriber: self,
         }
     }
 }
@@ -300,7 +303,7 @@ impl DdlHost for Host<'_> {
         Ok(value.text_form(ty, &EvalContext { environment: self.ctx.eval().environment, ..EvalContext::detached() }))
     }
 
-    fn borders_at(&self, table: &Table, index: IndexId, values: &[Datum]) -> SqlResult<Vec<Key>> {
+    fn split_keys(&self, table: &Table, index: IndexId, values: &[Datum]) -> SqlResult<Vec<Key>> {
         let format = self.ctx.shared.formats.get(table, &self.ctx.shared.catalog)?;
         let index = format.indexes.iter().find(|format| format.id == index);
         index.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "the index does not exist"))?.split_keys(values)
@@ -312,6 +315,14 @@ impl DdlHost for Host<'_> {
 
     fn stored_setting(&self, catalog: &Catalog, name: &str, values: &[SettingValue]) -> SqlResult<(String, String)> {
         settings::stored_text(catalog, name, values)
+    }
+
+    fn is_setting(&self, name: &str) -> bool {
+        settings::find(name).is_some()
+    }
+
+    fn check_may_set(&self, principal: &Principal<'_>, name: &str) -> SqlResult<()> {
+        settings::check_may_change(principal, name)
     }
 
     fn current_setting(&self, name: &str) -> SqlResult<String> {
@@ -326,7 +337,25 @@ impl DdlHost for Host<'_> {
         self.cx.env().knobs().split_new_tables
     }
 
-    fn works_at(&self, version: u32) -> BoxFuture<'_, bool> {
+    fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool> {
         Box::pin(self.cx.server().is_version_active(version))
+    }
+}
+
+impl Subscriber for Host<'_> {
+    fn check_connection(&self, conninfo: &str) -> SqlResult<()> {
+        subscribe::check_conninfo(conninfo)
+    }
+
+    fn check_target(&self, catalog: &Catalog, table: &Table) -> SqlResult<()> {
+        subscribe::check_replication_target(catalog, table)
+    }
+
+    fn applied_lsn(&self, subscription: Oid) -> BoxFuture<'_, SqlResult<Lsn>> {
+        Box::pin(async move { Ok(Progress::load(&self.cx.server().config.txn, subscription).await?.applied) })
+    }
+
+    fn forget_table(&self, txn: &Transaction, subscription: Oid, table: Oid) -> SqlResult<()> {
+        Progress::forget_table(txn, subscription, table)
     }
 }

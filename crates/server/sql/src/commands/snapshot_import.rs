@@ -29,7 +29,7 @@ pub async fn run(cx: &StatementContext, id: &str) -> SqlResult<Execution> {
     let found = cx.guard(cx.server().find_snapshot(SnapshotId::parse(id).ok_or_else(invalid)?)).await?;
     let shared = found.ok_or_else(invalid)?;
     check_import(&shared, modes, cx.state().database.oid)?;
-    snapshot::open_transaction(cx).await?.txn.adopt_snapshot(shared.stamp)?;
+    snapshot::open_transaction(cx).await?.txn.adopt_snapshot(shared.timestamp)?;
     // The snapshot is fixed, as after a query.
     cx.session().block(|block| block.has_queried = true);
     Ok(Execution::done("SET"))

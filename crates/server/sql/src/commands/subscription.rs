@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use catalog::{Catalog, Notice, SqlError, SqlResult, SubscriptionDescriptor};
 use changes::subscribe::{JOB_KIND, PublishedTable, Publisher, new_job};
+use ddl::{Refresh, refresh_of};
 use jobs::Control;
 use syntax::ast::{AlterSubscription, Ddl, Name, ObjectKind, ObjectName, SubscriptionChange};
 
 use super::schema_change::{self, Change};
-use crate::ddl::subscription::{Refresh, refresh_of};
-use crate::statement::{Command, StatementContext, transaction};
+use crate::statement::{Command, StatementContext, commit, transaction};
 
 const NOT_CONNECTED: &str = "tables were not subscribed, you will have to run ALTER SUBSCRIPTION ... REFRESH PUBLICATION to subscribe the tables";
 
@@ -72,7 +72,7 @@ async fn commit_and_start(
     catalog: &Catalog,
     subscription: &SubscriptionDescriptor,
 ) -> SqlResult<()> {
-    transaction::commit(cx).await?;
+    commit::commit(cx).await?;
     if let Some(service) = cx.server().views().jobs.get() {
         let _created_later = cx.guard(service.jobs.create(&new_job(catalog, subscription))).await;
     }
@@ -82,7 +82,7 @@ async fn commit_and_start(
 /// A slot without a subscription would make the publisher keep its log indefinitely.
 async fn commit_with_slot(cx: &StatementContext, mut publisher: Publisher, slot: &str) -> SqlResult<()> {
     cx.guard(publisher.create_slot(slot)).await?;
-    let committed = transaction::commit(cx).await;
+    let committed = commit::commit(cx).await;
     match &committed {
         Ok(()) => notice(cx, format!("created replication slot \"{slot}\" on publisher")),
         Err(error) if error.state() == sqlstate::STATEMENT_COMPLETION_UNKNOWN => {}
@@ -163,7 +163,7 @@ async fn commit_without_slot(cx: &StatementContext, mut publisher: Publisher, sl
     };
     publisher.close().await;
     notice(cx, outcome);
-    transaction::commit(cx).await
+    commit::commit(cx).await
 }
 
 async fn connect(

@@ -6,7 +6,7 @@ use syntax::ast::{SourceExpr, TransactionMode, Utility};
 
 use crate::services::Modes;
 use crate::settings::{SettingId, Value};
-use crate::statement::{StatementContext, history, transaction};
+use crate::statement::{StatementContext, commit, history, transaction};
 
 /// Returns the command tag; `None` for any other statement.
 pub async fn run(cx: &StatementContext, utility: &Utility) -> SqlResult<Option<&'static str>> {
@@ -93,7 +93,7 @@ async fn end(cx: &StatementContext, commits: bool, chain: bool) -> SqlResult<&'s
     }
     let commits = commits && !explicit.is_some_and(|(_, failed)| failed);
     if commits {
-        transaction::commit(cx).await?;
+        commit::commit(cx).await?;
     } else {
         transaction::abort(session).await;
     }

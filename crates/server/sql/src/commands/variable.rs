@@ -7,7 +7,8 @@ use expr::Datum;
 use planner::plan::Field;
 use syntax::ast::{SetVariable, TransactionMode};
 
-use super::{text_field, transaction_control};
+use super::fields::text_field;
+use super::transaction_control;
 use crate::services::Modes;
 use crate::settings::{self, Definition, Value};
 use crate::statement::{Execution, StatementContext, transaction};

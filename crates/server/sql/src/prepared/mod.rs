@@ -174,7 +174,7 @@ impl Prepared {
     /// The name of a statement without a plan, for messages. `None` for one that changes nothing.
     pub fn command_name(&self) -> Option<String> {
         match self.statement.as_ref()? {
-            Statement::Ddl(ddl) => Some(crate::ddl::command_tag(ddl)),
+            Statement::Ddl(ddl) => Some(ddl::command_tag(ddl)),
             Statement::Utility(utility) if matches!(**utility, Utility::Show(_)) => None,
             Statement::Utility(utility) if matches!(**utility, Utility::Set(_)) => Some("SET".to_owned()),
             Statement::Utility(_) => Some("a utility statement".to_owned()),

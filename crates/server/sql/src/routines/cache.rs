@@ -1,16 +1,19 @@
-//! A session's compiled routines.
+//! Finds routines, and keeps those that a session has compiled.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catalog::{RoutineDescriptor, SqlResult};
+use catalog::{RoutineDescriptor, SqlError, SqlResult};
+use expr::Oid;
 use parking_lot::Mutex;
+
+use crate::statement::StatementContext;
 
 /// The cache is emptied when it reaches this size, which also frees the entries of dropped routines.
 const ENTRIES_MAX: usize = 1024;
 
 /// Compiled routines of one language, by OID and `K`. An entry is valid while the routine's descriptor is unchanged.
-pub(super) struct RoutineCache<K, T>(Mutex<BTreeMap<(expr::Oid, K), Entry<T>>>);
+pub(super) struct RoutineCache<K, T>(Mutex<BTreeMap<(Oid, K), Entry<T>>>);
 
 struct Entry<T> {
     routine: Arc<RoutineDescriptor>,
@@ -45,4 +48,9 @@ impl<K: Ord, T> RoutineCache<K, T> {
         entries.insert(key, Entry { routine: routine.clone(), compiled: compiled.clone() });
         Ok(compiled)
     }
+}
+
+pub(super) fn find(cx: &StatementContext, oid: Oid) -> SqlResult<Arc<RoutineDescriptor>> {
+    let missing = || SqlError::new(sqlstate::UNDEFINED_FUNCTION, format!("function with OID {oid} does not exist"));
+    cx.catalog().routine(oid).cloned().ok_or_else(missing)
 }

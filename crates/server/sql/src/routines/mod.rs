@@ -5,6 +5,7 @@
 mod cache;
 mod header;
 mod plpgsql;
+mod position;
 mod runtime;
 mod signature;
 mod sql_function;
@@ -18,6 +19,7 @@ use catalog::{Language, RoutineDescriptor, SqlError, SqlResult};
 use executor::plpgsql::GrowStack;
 use expr::{Datum, Oid, Row, SqlType};
 
+use self::cache::find;
 pub use self::plpgsql::run_do_block;
 use self::signature::Signature;
 pub use self::trigger::call_trigger;
@@ -86,11 +88,6 @@ async fn run(
         Language::PlPgSql => plpgsql::call(cx, routine, signature, args).await,
         Language::Internal => Err(SqlError::not_supported("calling a function in language internal")),
     }
-}
-
-fn find(cx: &StatementContext, oid: Oid) -> SqlResult<Arc<RoutineDescriptor>> {
-    let missing = || SqlError::new(sqlstate::UNDEFINED_FUNCTION, format!("function with OID {oid} does not exist"));
-    cx.catalog().routine(oid).cloned().ok_or_else(missing)
 }
 
 fn signature(

@@ -10,9 +10,10 @@ use syntax::ast::Name;
 
 use super::cache::RoutineCache;
 use super::header;
+use super::position::{in_body, in_statement};
 use super::runtime::StatementRuntime;
 use super::signature::{Signature, is_procedure};
-use super::validate::{check_plpgsql, in_body, in_statement};
+use super::validate::check_plpgsql;
 use crate::statement::StatementContext;
 
 type Program = plpgsql::Program<StatementRuntime>;

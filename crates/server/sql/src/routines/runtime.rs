@@ -12,7 +12,8 @@ use planner::bind::{self, Environment, NamedRelation, Variables};
 use planner::plan::Field;
 use syntax::ast::{self, FetchDirection, Name};
 
-use super::validate;
+use super::cache::find;
+use super::signature;
 use crate::statement::{Execution, Prepared, StatementContext, Subtransaction};
 
 pub(super) struct StatementRuntime {
@@ -67,7 +68,7 @@ impl Runtime for StatementRuntime {
     }
 
     fn resolve_row_type(&self, table: &[Name]) -> SqlResult<SqlType> {
-        self.with_environment("", |environment| validate::row_type(table, environment))
+        self.with_environment("", |environment| signature::row_type(table, environment))
     }
 
     fn conversion(&self, from: SqlType, to: SqlType) -> SqlResult<Expr> {
@@ -92,7 +93,7 @@ impl Runtime for StatementRuntime {
         let bound = self.with_environment(source, |environment| {
             bind::bind_procedure_call(call, environment.with_variables(variables))
         })?;
-        let routine = super::find(&self.cx, bound.oid)?;
+        let routine = find(&self.cx, bound.oid)?;
         let outputs =
             routine.parameters.iter().zip(&bound.args).enumerate().filter(|(_, (parameter, _))| parameter.is_output());
         let slot = |(index, (parameter, argument)): (usize, (&catalog::Parameter, &Expr))| {

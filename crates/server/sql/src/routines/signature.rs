@@ -1,8 +1,10 @@
 //! The actual types of a routine's parameters and result in one call.
 
-use catalog::{RoutineDescriptor, RoutineKind, SqlResult};
+use catalog::{RoutineDescriptor, RoutineKind, SqlError, SqlResult};
 use expr::resolve::Resolver;
 use expr::{Definitions, Oid, SqlType, TypeCategory};
+use planner::bind::Environment;
+use syntax::ast::Name;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Signature {
@@ -71,4 +73,17 @@ pub(super) fn is_polymorphic(ty: Oid) -> bool {
 
 pub(super) fn is_procedure(routine: &RoutineDescriptor) -> bool {
     routine.kind == RoutineKind::Procedure
+}
+
+/// Resolves `table%ROWTYPE`.
+pub(super) fn row_type(table: &[Name], environment: Environment<'_>) -> SqlResult<SqlType> {
+    let names: Vec<&str> = table.iter().map(Name::as_str).collect();
+    let found = match names[..] {
+        [name] => environment.catalog.resolve_relation(environment.path, None, name),
+        [schema, name] => environment.catalog.resolve_relation(environment.path, Some(schema), name),
+        _ => None,
+    };
+    let missing =
+        || SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation \"{}\" does not exist", names.join(".")));
+    found.and_then(|table| table.row_type()).map(SqlType::from).ok_or_else(missing)
 }

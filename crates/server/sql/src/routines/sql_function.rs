@@ -126,7 +126,7 @@ impl Call<'_> {
 /// Adds the CONTEXT line of a function. A position in its body becomes the internal position.
 fn in_sql_function(routine: &RoutineDescriptor, place: &str, error: SqlError) -> SqlError {
     let place = if error.0.position.is_some() { " during startup" } else { place };
-    super::validate::in_body(&routine.source, error).in_context(format!("SQL function \"{}\"{place}", routine.name))
+    super::position::in_body(&routine.source, error).in_context(format!("SQL function \"{}\"{place}", routine.name))
 }
 
 /// The input parameters of a function, for the binder. A parameter's slot is its position among them.

@@ -9,7 +9,7 @@ use expr::types::{UserTypeKind, user_type};
 use expr::{ArrayValue, Datum, Row, SqlType};
 use planner::bind::NamedRelation;
 
-use super::find;
+use super::cache::find;
 use super::plpgsql::{TriggerKey, program};
 use super::runtime::StatementRuntime;
 use crate::statement::StatementContext;

@@ -6,11 +6,12 @@ use catalog::{Catalog, Language, Notice, RoutineDescriptor, SearchPath, SqlError
 use executor::plpgsql::check_shadowing;
 use expr::{Definitions, SqlType, TypeCategory};
 use planner::bind::{self, Bound, Environment};
-use syntax::ast::{Name, Statement};
+use syntax::ast::Statement;
 use syntax::plpgsql::ast::{Function, VariableType};
 
 use super::header;
-use super::signature::{Signature, is_polymorphic};
+use super::position::{in_body, in_statement};
+use super::signature::{Signature, is_polymorphic, row_type};
 use super::sql_function::Arguments;
 use super::sql_result::ResultConversion;
 use crate::statement::StatementContext;
@@ -145,32 +146,4 @@ pub(super) fn check_plpgsql(catalog: &Catalog, path: &SearchPath, function: &Fun
         }
     }
     Ok(syntax::plpgsql::check_fragments(function, source)?)
-}
-
-/// Resolves `table%ROWTYPE`.
-pub(super) fn row_type(table: &[Name], environment: Environment<'_>) -> SqlResult<SqlType> {
-    let names: Vec<&str> = table.iter().map(Name::as_str).collect();
-    let found = match names[..] {
-        [name] => environment.catalog.resolve_relation(environment.path, None, name),
-        [schema, name] => environment.catalog.resolve_relation(environment.path, Some(schema), name),
-        _ => None,
-    };
-    let missing =
-        || SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation \"{}\" does not exist", names.join(".")));
-    found.and_then(|table| table.row_type()).map(SqlType::from).ok_or_else(missing)
-}
-
-/// Turns a position in a routine's body into an internal position, because the client did not send that text.
-pub(super) fn in_body(body: &str, mut error: SqlError) -> SqlError {
-    if let Some(position) = error.0.position.take() {
-        (error.0.internal_query, error.0.internal_position) = (Some(body.to_owned()), Some(position));
-    }
-    error
-}
-
-/// Turns a position in a body into one in the statement that contains the body, if it does so verbatim.
-pub(super) fn in_statement(statement: &str, body: &str, mut error: SqlError) -> SqlError {
-    let (Some(position), Some(start)) = (error.0.position, statement.find(body)) else { return in_body(body, error) };
-    error.0.position = Some(syntax::position(statement, start as u32) + position - 1);
-    error
 }

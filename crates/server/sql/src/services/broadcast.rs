@@ -8,16 +8,19 @@ use super::Server;
 use super::proto::broadcast::Event;
 use super::proto::{Broadcast, CancelQuery, NotificationsCommitted};
 use catalog::cluster_version::V3;
+use env::BoxFuture;
 
 /// The first byte of a broadcast. The requests of [`peers`](super::peers) use the same RPC and begin with 1.
 pub(crate) const FORMAT: u8 = 2;
 
 impl Server {
     /// Carries out a CancelRequest, on whichever node has the session. The client is not told whether the key was right.
-    pub async fn cancel_query(&self, session: u32, key: u32) {
-        if !self.sessions.cancel(session, key) && self.is_version_active(V3).await {
-            self.broadcast(Event::CancelQuery(CancelQuery { session, key })).await;
-        }
+    pub fn cancel_query(&self, session: u32, key: u32) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if !self.sessions.cancel(session, key) && self.is_version_active(V3).await {
+                self.broadcast(Event::CancelQuery(CancelQuery { session, key })).await;
+            }
+        })
     }
 
     /// Best effort: a node that does not respond promptly misses the event. The cluster version must be at least 3.

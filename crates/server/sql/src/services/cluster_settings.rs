@@ -3,21 +3,22 @@
 //! The node that commits a change tells all others to read the settings again. Each node also reads them every few
 //! seconds, in case it has missed such a message.
 
+pub(super) mod copy;
+
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use catalog::SqlResult;
 use catalog::rows::{parse_setting, setting_key, setting_value};
-use env::{Knobs, Reloadable};
+use env::{BoxFuture, Knobs, Reloadable};
 use keyspace::{Span, Timestamp};
-use parking_lot::Mutex;
 use txn::{Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnOptions};
 
 use super::Server;
 use super::proto::SettingsChanged;
 use super::proto::broadcast::Event;
-use crate::settings::{ClusterValues, Settings};
+use crate::settings::ClusterValues;
 
 /// The settings that override a flag of `cairn start`.
 const KNOBS: [(&str, fn(&Knobs) -> &Reloadable); 4] = [
@@ -26,29 +27,6 @@ const KNOBS: [(&str, fn(&Knobs) -> &Reloadable); 4] = [
     ("cairn.range_load_max", |knobs| &knobs.range_load_max),
     ("cairn.snapshot_rate", |knobs| &knobs.snapshot_rate),
 ];
-
-/// A node's copy.
-#[derive(Default)]
-pub(crate) struct ClusterSettings {
-    /// That of `current`, which every statement compares with its session's.
-    generation: AtomicU64,
-    /// With the timestamp at which they were read.
-    current: Mutex<(Timestamp, Arc<ClusterValues>)>,
-}
-
-impl ClusterSettings {
-    fn values(&self) -> Arc<ClusterValues> {
-        self.current.lock().1.clone()
-    }
-
-    /// Brings a session's defaults up to date, unless it does not follow the cluster.
-    pub fn update(&self, settings: &mut Settings) {
-        let own = settings.cluster_generation();
-        if own != 0 && own != self.generation.load(Ordering::Relaxed) {
-            settings.set_cluster(self.values());
-        }
-    }
-}
 
 impl Server {
     /// The settings that a new session starts with. The first caller on a node waits until they have been read.
@@ -60,16 +38,20 @@ impl Server {
     }
 
     /// `cairn.change_stream_retention`.
-    pub async fn change_stream_retention(&self) -> SqlResult<Duration> {
-        Ok(Duration::from_secs(self.cluster_values().await?.integer_or_default("cairn.change_stream_retention")))
+    pub fn change_stream_retention(&self) -> BoxFuture<'_, SqlResult<Duration>> {
+        Box::pin(async move {
+            Ok(Duration::from_secs(self.cluster_values().await?.integer_or_default("cairn.change_stream_retention")))
+        })
     }
 
     /// Reads the stored settings, and applies them to this node.
-    pub async fn load_settings(&self) -> SqlResult<()> {
-        let txn = self.config.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-        let stored = stored_settings(&txn).await?;
-        self.apply_settings(txn.stamp().at, &stored);
-        Ok(())
+    pub fn load_settings(&self) -> BoxFuture<'_, SqlResult<()>> {
+        Box::pin(async move {
+            let txn = self.config.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
+            let stored = stored_settings(&txn).await?;
+            self.apply_settings(txn.stamp().at, &stored);
+            Ok(())
+        })
     }
 
     fn apply_settings(&self, read_at: Timestamp, stored: &[(String, String)]) {

@@ -1,6 +1,5 @@
-//! What the statements, the view and the runner of jobs share on a node.
+//! Connects jobs, backups and change streams to the server and to the other nodes.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,11 +7,12 @@ use async_trait::async_trait;
 use backup::{ExternalDir, Peers, RangeInfo};
 use bytes::Bytes;
 use catalog::{SqlError, SqlResult};
-use jobs::{Control, Job, Jobs, ProtectedTimestamps, lasting_protection_owner, protection_owner};
+use jobs::{Jobs, ProtectedTimestamps};
+use keyspace::NodeId;
 use keyspace::cluster_version::V6;
-use keyspace::{NodeId, Timestamp};
 
 use super::Server;
+use super::job_service::JobService;
 use super::providers::ClusterView;
 
 /// The first byte of a backup task from another node.
@@ -25,13 +25,6 @@ pub struct JobsConfig {
     pub cluster: u64,
     pub protections: Arc<dyn ProtectedTimestamps>,
     pub external_dir: Option<ExternalDir>,
-}
-
-pub struct JobService {
-    pub(crate) jobs: Jobs,
-    pub(crate) backup: Arc<backup::Service>,
-    pub(crate) changes: Arc<changes::Service>,
-    protections: Arc<dyn ProtectedTimestamps>,
 }
 
 impl JobService {
@@ -65,30 +58,6 @@ impl JobService {
             external_dir: config.external_dir,
         };
         JobService { jobs, backup: Arc::new(backup), changes: Arc::new(changes), protections: config.protections }
-    }
-
-    /// All jobs, each with the end of its hold on the GC threshold.
-    pub(crate) async fn list(&self) -> SqlResult<Vec<(Job, Option<Timestamp>)>> {
-        let jobs = self.jobs.list().await?;
-        // A cluster with nodes of an older release has no jobs, and may not know of protections.
-        let protections = if jobs.is_empty() { Vec::new() } else { self.protections.list().await? };
-        let ends: BTreeMap<String, Timestamp> = protections.into_iter().map(|it| (it.owner, it.expires)).collect();
-        let with_end = |job: Job| {
-            let end = ends.get(&protection_owner(job.id)).or(ends.get(&lasting_protection_owner(job.id))).copied();
-            (job, end)
-        };
-        Ok(jobs.into_iter().map(with_end).collect())
-    }
-
-    /// Canceling a finished job releases the history that it still protects.
-    pub(crate) async fn control(&self, id: u64, control: Control) -> SqlResult<()> {
-        if control == Control::Cancel && self.jobs.get(id).await?.is_finished() {
-            let owner = lasting_protection_owner(id);
-            if self.protections.list().await?.iter().any(|protection| protection.owner == owner) {
-                return self.protections.release(&owner).await;
-            }
-        }
-        self.jobs.control(id, control).await.map(drop)
     }
 }
 

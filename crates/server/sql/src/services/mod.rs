@@ -6,6 +6,7 @@ mod broadcast;
 mod cluster_settings;
 mod cluster_version;
 pub mod job;
+pub(crate) mod job_service;
 mod modes;
 pub(crate) mod monitoring;
 pub(crate) mod notify;

@@ -6,6 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use catalog::builtin::roles;
 use catalog::{Catalog, RoleDescriptor, SqlError, SqlResult};
+use env::BoxFuture;
 use expr::{Datum, EvalContext, Oid, SqlType};
 
 use super::Server;
@@ -67,9 +68,11 @@ pub(crate) fn stored_form(password: &str) -> SqlResult<String> {
 
 impl Server {
     /// What the catalog says about a user who wants to log in. An unknown name has an empty account.
-    pub async fn account(&self, user: &str) -> SqlResult<Account> {
-        let catalog = self.catalogs.at(self.config.txn.oracle().fresh().await?, None).await?;
-        Ok(self.account_in(&catalog, user))
+    pub fn account<'a>(&'a self, user: &'a str) -> BoxFuture<'a, SqlResult<Account>> {
+        Box::pin(async move {
+            let catalog = self.catalogs.at(self.config.txn.oracle().fresh().await?, None).await?;
+            Ok(self.account_in(&catalog, user))
+        })
     }
 
     /// Like [`Server::account`], from the newest cached catalog, so it works without a quorum. `None` if the node has

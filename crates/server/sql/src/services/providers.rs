@@ -9,8 +9,6 @@ use keyspace::{Key, NodeId, Timestamp, TxnId};
 
 use txn::LockMode;
 
-use catalog::SequenceDescriptor;
-use catalog::sequence::SequenceState;
 use catalog::{SqlError, SqlResult};
 
 use crate::monitor::proto::{Database, Session};
@@ -30,7 +28,7 @@ pub struct Views {
     /// `pg_stats` and `pg_class.reltuples`.
     pub statistics: Arc<executor::statistics::StatisticsCache>,
     /// `cairn.jobs`: set when the node starts its job runner.
-    pub jobs: std::sync::OnceLock<Arc<super::job::JobService>>,
+    pub jobs: std::sync::OnceLock<Arc<super::job_service::JobService>>,
 }
 
 pub trait ClusterView: Send + Sync {
@@ -186,11 +184,6 @@ pub struct RangeRow {
     pub keys: u64,
     /// The placement rule of its table that is not met, with the reason.
     pub violation: Option<String>,
-}
-
-/// The current values of sequences.
-pub trait SequenceView: Send + Sync {
-    fn state<'a>(&'a self, sequence: &'a SequenceDescriptor) -> BoxFuture<'a, SqlResult<SequenceState>>;
 }
 
 pub(crate) trait SessionView: Send + Sync {

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catalog::CatalogCache;
+use ddl::IdPool;
 use env::{Budget, Env, Mono};
 use executor::SpillSpace;
 use executor::shuffle::Workers;
@@ -13,12 +14,11 @@ use keyspace::{NodeId, TableId, Timestamp};
 use parking_lot::Mutex;
 use txn::TxnClient;
 
-use super::cluster_settings::ClusterSettings;
+use super::cluster_settings::copy::ClusterSettings;
 use super::notify::{Channels, Publisher};
 use super::providers::{ClusterView, SessionView, Views};
 use super::registry::Registry;
 use super::table_locks::TableLocks;
-use crate::ddl::IdPool;
 use crate::monitor::{StatementStatistics, TableUsage};
 use crate::prepared::StatementCache;
 

@@ -7,15 +7,13 @@
 //! 00400007-068C2A4D5E800000-1      session, transaction, and a counter
 //! ```
 
+mod lookup;
+
 use std::fmt;
 
-use catalog::SqlResult;
 use expr::Oid;
-use keyspace::{NodeId, TxnId};
+use keyspace::TxnId;
 use txn::CatalogTimestamp;
-
-use super::peers::{PeerRequest, PeerResponse};
-use super::{Server, registry};
 
 /// The identifier of an exported snapshot, as clients pass it around.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +27,7 @@ pub(crate) struct SnapshotId {
 /// The properties of a snapshot that an importer checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SharedSnapshot {
-    pub stamp: CatalogTimestamp,
+    pub timestamp: CatalogTimestamp,
     pub database: Oid,
     pub is_serializable: bool,
     pub read_only: bool,
@@ -52,33 +50,6 @@ impl SnapshotId {
         let txn = TxnId(u64::from_str_radix(parts.next()?, 16).ok()?);
         let number = parts.next()?.parse().ok()?;
         parts.next().is_none().then_some(SnapshotId { session, txn, number })
-    }
-}
-
-impl Server {
-    /// The snapshot, wherever it was exported, if that transaction is still open.
-    pub(crate) async fn find_snapshot(&self, id: SnapshotId) -> SqlResult<Option<SharedSnapshot>> {
-        if let Some(snapshot) = self.lend_snapshot(id) {
-            return Ok(Some(snapshot));
-        }
-        let Some(cluster) = self.views().cluster.clone() else { return Ok(None) };
-        let nodes = cluster.nodes().await?;
-        let others = nodes.iter().filter(|row| row.live && row.node != self.config.node.0).map(|row| NodeId(row.node));
-        for node in others.filter(|node| registry::may_be_of(*node, id.session)) {
-            if let PeerResponse::Snapshot(Some(snapshot)) = self.ask(node, &PeerRequest::Snapshot(id)).await? {
-                return Ok(Some(snapshot));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Looks up a snapshot of a local session for an importer. This node protects it from garbage collection until the
-    /// importer's node has reported its own reads, even if the exporting transaction ends at once.
-    pub(crate) fn lend_snapshot(&self, id: SnapshotId) -> Option<SharedSnapshot> {
-        let snapshot = self.sessions.snapshot(id)?;
-        let env = &self.config.env;
-        self.sessions.keep(snapshot.stamp.at, env.now(), env.knobs().node_expiry);
-        Some(snapshot)
     }
 }
 

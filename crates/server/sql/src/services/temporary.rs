@@ -3,14 +3,17 @@
 use std::sync::Arc;
 
 use catalog::{Catalog, SqlResult, temporary};
+use env::BoxFuture;
 
 use super::Server;
 
 impl Server {
     /// Call before the node's first session. The sessions of its previous run may have ended in a crash.
-    pub async fn prepare_for_sessions(self: &Arc<Self>) -> SqlResult<()> {
-        self.learn_table_locks().await?;
-        Ok(temporary::release_node(&self.config.txn, self.config.node).await?)
+    pub fn prepare_for_sessions(self: &Arc<Self>) -> BoxFuture<'_, SqlResult<()>> {
+        Box::pin(async move {
+            self.learn_table_locks().await?;
+            Ok(temporary::release_node(&self.config.txn, self.config.node).await?)
+        })
     }
 
     /// `catalog` is the one that the session held last. What fails here is freed at the node's next start.

@@ -14,10 +14,12 @@ use super::run::end_statement;
 use super::{Output, Session};
 use crate::commands;
 use crate::services::Phase;
-use crate::statement::execution::{self, Consumer};
+use crate::statement::commit;
+use crate::statement::execution::Consumer;
 use crate::statement::named::NamedStatement;
 use crate::statement::portal::Progress;
 use crate::statement::retry::{Attempt, Unit, retry};
+use crate::statement::runner;
 use crate::statement::transaction;
 use crate::statement::{Execution, Placement, Planned, Prepared, Request, ResultShape, ResultWriter, StatementContext};
 
@@ -63,7 +65,7 @@ impl Session {
         self.check_block(prepared)?;
         match described {
             Some(planned) => Ok(planned.fields().map(<[Field]>::to_vec)),
-            None => Box::pin(commands::result_fields(&self.statement_context(Placement::default()), prepared)).await,
+            None => commands::result_fields(&self.statement_context(Placement::default()), prepared).await,
         }
     }
 
@@ -202,7 +204,7 @@ impl Session {
             None => self.context.portals.close_in_block(),
             Some(true) => {}
             Some(false) => {
-                let committed = Box::pin(transaction::commit(&self.statement_context(Placement::default()))).await;
+                let committed = commit_pipeline(&self.statement_context(Placement::default())).await;
                 self.context.state.totals(|totals| totals.count_transaction(committed.is_ok()));
                 self.context.state.set_phase(Phase::Idle, None, self.context.server.now_micros());
                 committed.map_err(|error| self.failed(error, "COMMIT"))?;
@@ -239,10 +241,15 @@ impl Attempt for OpenPortal<'_> {
     type Output = Execution;
 
     async fn run(&mut self, cx: &StatementContext) -> SqlResult<Execution> {
-        execution::start(cx, self.request, Consumer::Portal { first: self.first }, None).await
+        runner::start(cx, self.request, Consumer::Portal { first: self.first }, None).await
     }
 }
 
 fn no_such_portal(name: &str) -> SqlError {
     SqlError::new(sqlstate::INVALID_CURSOR_NAME, format!("portal \"{name}\" does not exist"))
+}
+
+/// Returns a boxed future, so that the code of a commit is not generated again in each crate that awaits [`Session::sync`].
+fn commit_pipeline(cx: &StatementContext) -> BoxFuture<'_, SqlResult<()>> {
+    Box::pin(commit::commit(cx))
 }

@@ -1,10 +1,12 @@
 //! What the console reads without a session. It takes no timestamp, so it works without a quorum.
 
 use catalog::{Catalog, Privileges, SearchPath, Securable, SqlResult, TableDescriptor};
+use env::BoxFuture;
 use expr::{Oid, Row};
+use system_views::VirtualContext;
 
+use crate::server_views::ServerViews;
 use crate::services::Server;
-use crate::system_views::{self, VirtualContext};
 
 /// The size of a table when it was last analysed.
 pub struct SizeEstimate {
@@ -14,11 +16,20 @@ pub struct SizeEstimate {
 
 impl Server {
     /// The rows of a system view, as `SELECT *` would return them to `user` in `database`.
-    pub async fn read_view(&self, catalog: &Catalog, database: Oid, user: Oid, view: Oid) -> SqlResult<Vec<Row>> {
-        catalog.principal(database, user).require(&Securable::Relation(view), Privileges::SELECT)?;
-        let path = SearchPath::empty(database);
-        let cx = VirtualContext { catalog, path: &path, user, views: self.views(), sequences: None, session: 0 };
-        system_views::rows(&cx, view, &[]).await
+    pub fn read_view<'a>(
+        &'a self,
+        catalog: &'a Catalog,
+        database: Oid,
+        user: Oid,
+        view: Oid,
+    ) -> BoxFuture<'a, SqlResult<Vec<Row>>> {
+        Box::pin(async move {
+            catalog.principal(database, user).require(&Securable::Relation(view), Privileges::SELECT)?;
+            let path = SearchPath::empty(database);
+            let host = ServerViews::without_session(self.views());
+            let cx = VirtualContext { catalog, path: &path, user, host: &host };
+            system_views::rows(&cx, view, &[]).await
+        })
     }
 
     /// `None` if this node has no statistics of the table.

@@ -3,12 +3,10 @@
 
 use std::sync::Arc;
 
-use catalog::{
-    Catalog, DatabaseDescriptor, Notice, Privileges, RoleDescriptor, Securable, Severity, SqlError, SqlResult,
-};
+use catalog::{Catalog, DatabaseDescriptor, Notice, Privileges, RoleDescriptor, Securable, SqlError, SqlResult};
 use env::BoxFuture;
 
-use super::{Reported, Session};
+use super::{Reported, Session, fatal};
 use crate::commands::Dispatcher;
 use crate::services::{Server, SessionState, peers};
 use crate::settings::{Identity, Settings};
@@ -43,8 +41,8 @@ impl Server {
                 return Err(fatal(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, "the node is being drained"))
                     .with_hint("Connect to another node of the cluster."));
             }
-            let stamp = self.config.txn.oracle().fresh().await?;
-            let catalog = self.catalogs.at(stamp, None).await?;
+            let timestamp = self.config.txn.oracle().fresh().await?;
+            let catalog = self.catalogs.at(timestamp, None).await?;
             let (role, found) = identify(&catalog, &startup).map_err(fatal)?;
             let (mut settings, warnings) = self.settings_of(&startup, &catalog, role, found).map_err(fatal)?;
             if !startup.is_job {
@@ -165,11 +163,6 @@ async fn check_connection_limits(
         }
     }
     Ok(())
-}
-
-pub(crate) fn fatal(mut error: SqlError) -> SqlError {
-    error.0.severity = Severity::Fatal;
-    error
 }
 
 /// `-c name=value`, `-cname=value` and `--name=value`, as PostgreSQL's command line has them. A backslash keeps the blank

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use catalog::Notice;
-use catalog::{SqlError, SqlResult};
+use catalog::{Severity, SqlError, SqlResult};
 use env::BoxFuture;
 pub use syntax::ast::CopyFormat;
 
@@ -87,7 +87,7 @@ impl Session {
             TransactionStatus::Idle => (of_session?, sqlstate::IDLE_SESSION_TIMEOUT, "idle-session"),
             _ => (in_transaction?, sqlstate::IDLE_IN_TRANSACTION_SESSION_TIMEOUT, "idle-in-transaction"),
         };
-        Some((limit, login::fatal(SqlError::new(state, format!("terminating connection due to {what} timeout")))))
+        Some((limit, fatal(SqlError::new(state, format!("terminating connection due to {what} timeout")))))
     }
 
     /// The settings that ParameterStatus reports at startup. Changes go to [`Output::parameter`].
@@ -186,4 +186,9 @@ impl Drop for Session {
         state.advisory.clone().close(server.clone());
         server.sessions.remove(state);
     }
+}
+
+fn fatal(mut error: SqlError) -> SqlError {
+    error.0.severity = Severity::Fatal;
+    error
 }

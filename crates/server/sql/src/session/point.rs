@@ -33,15 +33,15 @@ pub async fn read_without_transaction(cx: &StatementContext, request: Request<'_
 async fn read(cx: &StatementContext, request: Request<'_>) -> SqlResult<Option<Execution>> {
     let client = &cx.server().config.txn;
     let prefetched = cx.session().transaction().prefetched.take();
-    let stamp = match prefetched.map(|prefetched| prefetched.stamp).or_else(|| client.local_timestamp()) {
-        Some(stamp) => stamp,
+    let timestamp = match prefetched.map(|prefetched| prefetched.timestamp).or_else(|| client.local_timestamp()) {
+        Some(timestamp) => timestamp,
         None => match Box::pin(read_ahead_of_the_timestamp(cx, request)).await? {
             Optimistic::Done(execution) => return Ok(Some(execution)),
-            Optimistic::ReadAt(stamp) => stamp,
+            Optimistic::ReadAt(timestamp) => timestamp,
         },
     };
-    let Some(lookup) = Lookup::plan(cx, request, &snapshot::catalog_at(cx, stamp).await?)? else { return Ok(None) };
-    let value = client.read_one(stamp.at, &lookup.key).await?;
+    let Some(lookup) = Lookup::plan(cx, request, &snapshot::catalog_at(cx, timestamp).await?)? else { return Ok(None) };
+    let value = client.read_one(timestamp.at, &lookup.key).await?;
     lookup.finish(value).map(Some)
 }
 
@@ -57,10 +57,10 @@ async fn read_ahead_of_the_timestamp(cx: &StatementContext, request: Request<'_>
     let assumed = cx.session().catalog().filter(|_| client.cluster_version() >= V6);
     let lookup = assumed.as_ref().and_then(|catalog| Lookup::plan(cx, request, catalog).ok()?);
     let Some((assumed, lookup)) = assumed.zip(lookup) else { return Ok(Optimistic::ReadAt(client.stamp().await?)) };
-    let (stamp, value) = client.read_fresh(&lookup.key).await?;
-    match Arc::ptr_eq(&snapshot::catalog_at(cx, stamp).await?, &assumed) {
+    let (timestamp, value) = client.read_fresh(&lookup.key).await?;
+    match Arc::ptr_eq(&snapshot::catalog_at(cx, timestamp).await?, &assumed) {
         true => lookup.finish(value).map(Optimistic::Done),
-        false => Ok(Optimistic::ReadAt(stamp)),
+        false => Ok(Optimistic::ReadAt(timestamp)),
     }
 }
 

@@ -7,6 +7,7 @@ use catalog::{SqlError, SqlResult, UsedTables};
 pub use changes::Lsn;
 pub use changes::publish::{Command, Decoder, Message, SlotHold};
 use changes::publish::{DecoderOptions, NewSlot, SlotSession, SnapshotAction};
+use env::BoxFuture;
 use expr::{Datum, SqlType};
 use planner::plan::Field;
 use txn::{Isolation, Transaction, TxnOptions};
@@ -37,29 +38,33 @@ type Column = (&'static str, SqlType, Datum);
 
 impl Session {
     /// Fails unless the role may open a replication connection.
-    pub async fn begin_replication(&self) -> SqlResult<Replication> {
-        match may_use_slots(&self.statement_context(Placement::default())).await? {
-            true => Ok(Replication::default()),
-            false => Err(SqlError::permission_denied("must be superuser or replication role to start walsender")),
-        }
+    pub fn begin_replication(&self) -> BoxFuture<'_, SqlResult<Replication>> {
+        Box::pin(async move {
+            match may_use_slots(&self.statement_context(Placement::default())).await? {
+                true => Ok(Replication::default()),
+                false => Err(SqlError::permission_denied("must be superuser or replication role to start walsender")),
+            }
+        })
     }
 
     /// Handles a Query message, like [`Session::simple`].
-    pub async fn replication_query(
-        &mut self,
-        replication: &mut Replication,
-        text: &str,
-        out: &mut dyn Output,
-    ) -> SqlResult<Option<Streaming>> {
-        replication.exported = None;
-        let Some(command) = Command::parse(text) else { return self.simple(text, out).await.map(|()| None) };
-        self.context.state.cancel.start_statement();
-        let cx = self.statement_context(Placement::default());
-        cx.state().begin_statement(text, &Arc::from(text), cx.started_at());
-        match async { run(&cx, replication, command?, out).await }.await {
-            Ok(Some(streaming)) => Ok(Some(streaming)),
-            outcome => self.end_command(outcome.map(drop), text).await.map(|()| None),
-        }
+    pub fn replication_query<'a>(
+        &'a mut self,
+        replication: &'a mut Replication,
+        text: &'a str,
+        out: &'a mut dyn Output,
+    ) -> BoxFuture<'a, SqlResult<Option<Streaming>>> {
+        Box::pin(async move {
+            replication.exported = None;
+            let Some(command) = Command::parse(text) else { return self.simple(text, out).await.map(|()| None) };
+            self.context.state.cancel.start_statement();
+            let cx = self.statement_context(Placement::default());
+            cx.state().begin_statement(text, &Arc::from(text), cx.started_at());
+            match async { run(&cx, replication, command?, out).await }.await {
+                Ok(Some(streaming)) => Ok(Some(streaming)),
+                outcome => self.end_command(outcome.map(drop), text).await.map(|()| None),
+            }
+        })
     }
 
     /// Completes when the running command is canceled, or the session is terminated.
@@ -73,9 +78,16 @@ impl Session {
     }
 
     /// Stores the slot's position and releases it.
-    pub async fn end_streaming(&mut self, hold: &SlotHold, outcome: SqlResult<()>, text: &str) -> SqlResult<()> {
-        let released = hold.finish().await;
-        self.end_command(outcome.and(released), text).await
+    pub fn end_streaming<'a>(
+        &'a mut self,
+        hold: &'a SlotHold,
+        outcome: SqlResult<()>,
+        text: &'a str,
+    ) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let released = hold.finish().await;
+            self.end_command(outcome.and(released), text).await
+        })
     }
 
     async fn end_command(&self, outcome: SqlResult<()>, text: &str) -> SqlResult<()> {
@@ -145,12 +157,12 @@ async fn create_slot(
             let (server, state) = (cx.server(), cx.state());
             let txn = exported.insert(cx.guard(server.config.txn.begin(options)).await?);
             state.set_txn(txn, &UsedTables::new(server.catalogs.clone(), txn.isolation()));
-            let stamp = txn.share_snapshot();
+            let timestamp = txn.share_snapshot();
             let shared =
-                SharedSnapshot { stamp, database: state.database.oid, is_serializable: false, read_only: true };
+                SharedSnapshot { timestamp, database: state.database.oid, is_serializable: false, read_only: true };
             let id = |number| SnapshotId { session: state.id, txn: txn.id(), number }.to_string();
             name = state.share(shared).map(id).map_or(Datum::Null, Datum::text);
-            stamp.at
+            timestamp.at
         }
     };
     let position = cx.guard(slots.create(slot, at)).await?;

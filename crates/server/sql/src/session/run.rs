@@ -4,9 +4,11 @@ use catalog::{SqlError, SqlResult};
 
 use super::record::{self, Produced};
 use super::{Session, point};
-use crate::functions::EvalScope;
-use crate::statement::execution::{self, Consumer};
+use crate::session_functions::EvalScope;
+use crate::statement::commit;
+use crate::statement::execution::Consumer;
 use crate::statement::retry::{Attempt, Unit, retry};
+use crate::statement::runner;
 use crate::statement::{Execution, Placement, Prepared, Request, ResultWriter, StatementContext, StoredResult};
 use crate::statement::{name_location, transaction};
 
@@ -102,7 +104,7 @@ impl Attempt for Drain<'_, '_> {
                 }
                 execution
             }
-            None => execution::start(cx, self.request, Consumer::Draining, Some(self.results)).await?,
+            None => runner::start(cx, self.request, Consumer::Draining, Some(self.results)).await?,
         };
         if let Some(planned) = execution.planned() {
             if planned.locks || planned.calls_volatile_routine {
@@ -116,7 +118,7 @@ impl Attempt for Drain<'_, '_> {
         cx.guard(self.drain(&mut execution)).await?;
         transaction::queue_notifications(cx.session())?;
         if cx.placement().commits && cx.session().block_is(|block| !block.explicit) {
-            transaction::commit(cx).await?;
+            commit::commit(cx).await?;
         }
         Ok(execution)
     }

@@ -6,7 +6,8 @@ use expr::encoding::{Converter, Encoding};
 use expr::{ByteaOutput, DateStyle, IntervalStyle, Oid, TimeZone};
 use syntax::ast::IsolationLevel;
 
-use super::{IDS, Settings, Value, split_identifiers};
+use super::ids::IDS;
+use super::{Settings, Value, split_identifiers};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Active {

@@ -3,7 +3,8 @@
 use catalog::{Catalog, DatabaseDescriptor, RoleDescriptor, SqlError, SqlResult};
 use syntax::ast::SettingValue;
 
-use super::{IDS, Settings, Source, Value, definition, set_text};
+use super::ids::IDS;
+use super::{Settings, Source, Value, definition, set_text};
 
 impl Settings {
     /// `fixed` are the server's own values, `client` those of the start-up message. An invalid value of the client is an

@@ -8,6 +8,7 @@ mod active;
 mod check;
 mod cluster;
 mod definition;
+mod ids;
 mod login;
 mod overrides;
 mod privileges;
@@ -24,20 +25,15 @@ pub(crate) use definition::{Definition, Kind, SettingId, definitions, find};
 pub(crate) use login::stored_text;
 pub(crate) use overrides::Overridden;
 pub(crate) use privileges::{check_may_change, needs_catalog};
-pub(crate) use value::Value;
+pub(crate) use value::{Identity, Value};
 
 use catalog::{Catalog, SqlError, SqlResult};
 use syntax::ast::SettingValue;
 
+use self::ids::IDS;
+
 /// The value of `role` while statements run as the session user.
 const NO_ROLE: &str = "none";
-
-/// A role or a database, with the name that it had when it was looked up. Renaming does not end sessions.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Identity {
-    pub oid: expr::Oid,
-    pub name: Arc<str>,
-}
 
 pub(crate) struct Settings {
     /// What RESET goes back to where it is not the built-in default, and where that value came from.
@@ -376,71 +372,6 @@ fn built_in() -> &'static [Value] {
     });
     &VALUES
 }
-
-/// Ids of the settings that are read often, looked up once.
-struct Ids {
-    role: SettingId,
-    session_authorization: SettingId,
-    is_superuser: SettingId,
-    statement_timeout: SettingId,
-    lock_timeout: SettingId,
-    statement_memory: SettingId,
-    idle_in_transaction: SettingId,
-    idle_session: SettingId,
-    default_isolation: SettingId,
-    default_read_only: SettingId,
-    default_deferrable: SettingId,
-    search_path: SettingId,
-    client_encoding: SettingId,
-    array_nulls: SettingId,
-    quote_all_identifiers: SettingId,
-    time_zone: SettingId,
-    date_style: SettingId,
-    interval_style: SettingId,
-    bytea_output: SettingId,
-    extra_float_digits: SettingId,
-    client_min_messages: SettingId,
-    optimizer: SettingId,
-    shuffle_rows: SettingId,
-    replication_role: SettingId,
-    row_security: SettingId,
-    enable_seqscan: SettingId,
-    track: SettingId,
-    track_utility: SettingId,
-    log_min_duration: SettingId,
-}
-
-static IDS: std::sync::LazyLock<Ids> = std::sync::LazyLock::new(|| Ids {
-    role: SettingId::of("role"),
-    session_authorization: SettingId::of("session_authorization"),
-    is_superuser: SettingId::of("is_superuser"),
-    statement_timeout: SettingId::of("statement_timeout"),
-    lock_timeout: SettingId::of("lock_timeout"),
-    statement_memory: SettingId::of("statement_memory"),
-    idle_in_transaction: SettingId::of("idle_in_transaction_session_timeout"),
-    idle_session: SettingId::of("idle_session_timeout"),
-    default_isolation: SettingId::of("default_transaction_isolation"),
-    default_read_only: SettingId::of("default_transaction_read_only"),
-    default_deferrable: SettingId::of("default_transaction_deferrable"),
-    search_path: SettingId::of("search_path"),
-    client_encoding: SettingId::of("client_encoding"),
-    array_nulls: SettingId::of("array_nulls"),
-    quote_all_identifiers: SettingId::of("quote_all_identifiers"),
-    time_zone: SettingId::of("TimeZone"),
-    date_style: SettingId::of("DateStyle"),
-    interval_style: SettingId::of("IntervalStyle"),
-    bytea_output: SettingId::of("bytea_output"),
-    extra_float_digits: SettingId::of("extra_float_digits"),
-    client_min_messages: SettingId::of("client_min_messages"),
-    replication_role: SettingId::of("session_replication_role"),
-    row_security: SettingId::of("row_security"),
-    enable_seqscan: SettingId::of("enable_seqscan"),
-    optimizer: SettingId::of("cairn.optimizer"),
-    shuffle_rows: SettingId::of("cairn.shuffle_rows"),
-    track: SettingId::of("pg_stat_statements.track"),
-    track_utility: SettingId::of("pg_stat_statements.track_utility"),
-    log_min_duration: SettingId::of("log_min_duration_statement"),
-});
 
 #[cfg(test)]
 mod tests {

@@ -3,7 +3,8 @@
 use catalog::{Catalog, Principal, Privileges, Securable, SqlError, SqlResult};
 
 use super::definition::{self, Context};
-use super::{IDS, Identity, SettingId, Settings, Value};
+use super::ids::IDS;
+use super::{Identity, SettingId, Settings, Value};
 
 /// Fails with 42501 for a parameter that is reserved for superusers, unless SET on it was granted to the role.
 pub(crate) fn check_may_change(principal: &Principal<'_>, name: &str) -> SqlResult<()> {

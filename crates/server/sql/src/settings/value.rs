@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use super::Identity;
 use super::definition::{Definition, Kind, Unit};
 use catalog::{RoleDescriptor, SqlError, SqlResult};
 
@@ -202,6 +201,13 @@ fn parse_enum(definition: &Definition, words: &[&'static str], text: &str) -> Sq
         format!("invalid value for parameter \"{}\": \"{text}\"", definition.name),
     )
     .with_hint(format!("Available values: {}.", words.join(", "))))
+}
+
+/// A role or a database, with the name that it had when it was looked up. Renaming does not end sessions.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Identity {
+    pub oid: expr::Oid,
+    pub name: Arc<str>,
 }
 
 #[cfg(test)]

@@ -1,10 +1,10 @@
 //! Splits the ranges of new tables and indexes once their transaction has committed. A failure is only logged.
 
 use catalog::{Catalog, SqlError, SqlResult, Table};
+use ddl::AfterCommit;
 use env::BoxFuture;
 use keyspace::{IndexId, Key, Timestamp, TxnId};
 
-use crate::ddl::AfterCommit;
 use crate::services::Server;
 
 /// Ranges are split further when their load calls for it.

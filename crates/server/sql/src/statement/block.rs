@@ -7,18 +7,18 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use catalog::{Catalog, SqlError, SqlResult, TableModes, TableUse, UsedTables};
+use ddl::AfterCommit;
 use executor::write::{DeferredAtSavepoint, DeferredChecks};
 use keyspace::Timestamp;
 use syntax::ast::{IsolationLevel, TransactionMode};
 use txn::{Isolation, Savepoint, Transaction};
 
 use super::audit;
-use crate::ddl::AfterCommit;
-use crate::functions::BlockStatus;
 use crate::services::Modes;
 use crate::services::advisory::AtSavepoint;
 use crate::services::notify::{Pending, PendingMark};
 use crate::services::table_locks::Announcer;
+use crate::session_functions::BlockStatus;
 use crate::settings::Layers;
 
 pub struct Block {

@@ -8,8 +8,8 @@ use expr::Oid;
 use syntax::ast::ObjectName;
 
 use super::{Planned, SessionContext};
-use crate::functions::EvalScope;
 use crate::services::{Server, SessionState};
+use crate::session_functions::EvalScope;
 
 /// A statement's session, time limit and nesting. It is cheap to clone, and does not keep the transaction alive.
 #[derive(Clone)]

@@ -1,6 +1,7 @@
 //! Cursors: portals that SQL can fetch from, also backwards.
 
 mod current_of;
+pub mod state;
 
 use catalog::{SqlError, SqlResult};
 use executor::HeldRows;
@@ -9,51 +10,14 @@ use planner::plan::Field;
 use syntax::ast::FetchDirection;
 
 pub use self::current_of::fill_current_of;
-use super::execution::{self, Consumer};
+use self::state::{Cursor, CursorOptions, no_such_cursor};
+use super::execution::Consumer;
 use super::portal::Progress;
+use super::runner;
 use super::{Execution, Request, StatementContext, history, transaction};
 
 /// Rows read at a time when a cursor moves.
 const STEP: usize = 1024;
-
-#[derive(Clone, Copy, Default)]
-pub struct CursorOptions {
-    pub hold: bool,
-    /// `None` allows scrolling unless the query locks rows.
-    pub scroll: Option<bool>,
-    pub binary: bool,
-}
-
-pub struct Cursor {
-    pub options: CursorOptions,
-    pub declared_at: i64,
-    pub fields: Vec<Field>,
-    /// All rows read so far, if the cursor can scroll. Here they have the keys for WHERE CURRENT OF after `fields`.
-    seen: Option<HeldRows>,
-    /// The row that the cursor is on, if it cannot scroll.
-    current: Option<Row>,
-    /// 0 is before the first row, n is on the nth.
-    position: u64,
-}
-
-impl Cursor {
-    pub fn is_scrollable(&self) -> bool {
-        self.seen.is_some()
-    }
-
-    /// The row that the cursor is on, with its keys.
-    fn current_row(&self) -> Option<&Row> {
-        match &self.seen {
-            Some(seen) => seen.rows().get(self.position.checked_sub(1)? as usize),
-            None => self.current.as_ref(),
-        }
-    }
-
-    /// True if `ahead` rows past its position is after the last row.
-    fn at_end(&self, ahead: u64) -> bool {
-        self.seen.as_ref().is_some_and(|seen| self.position + ahead > seen.len() as u64)
-    }
-}
 
 pub async fn open(cx: &StatementContext, name: &str, request: Request<'_>, options: CursorOptions) -> SqlResult<()> {
     let portals = &cx.session.portals;
@@ -62,14 +26,14 @@ pub async fn open(cx: &StatementContext, name: &str, request: Request<'_>, optio
         Some(syntax::ast::Statement::Query(query)) => {
             let request = Request { prepared: request.prepared.for_cursor(query), ..request };
             let mut snapshot = history::begin_prepared(cx, request.prepared).await?;
-            let invocation = execution::admit(cx, request, &mut snapshot).await?;
+            let invocation = runner::admit(cx, request, &mut snapshot).await?;
             if invocation.planned.writes {
                 let message = "DECLARE CURSOR must not contain data-modifying statements in WITH";
                 return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
-            execution::open(cx, &snapshot, invocation, Consumer::Portal { first: 0 }).await?
+            runner::open(cx, &snapshot, invocation, Consumer::Portal { first: 0 }).await?
         }
-        _ => Box::pin(execution::start(cx, request, Consumer::Routine, None)).await?,
+        _ => Box::pin(runner::start(cx, request, Consumer::Routine, None)).await?,
     };
     let Some(fields) = execution.fields().map(<[Field]>::to_vec) else {
         return Err(SqlError::new(
@@ -104,10 +68,6 @@ pub async fn fetch(cx: &StatementContext, name: &str, direction: FetchDirection)
 
 pub fn close(cx: &StatementContext, name: &str) -> SqlResult<()> {
     if cx.session.portals.close(name) { Ok(()) } else { Err(no_such_cursor(name)) }
-}
-
-fn no_such_cursor(name: &str) -> SqlError {
-    SqlError::new(sqlstate::INVALID_CURSOR_NAME, format!("cursor \"{name}\" does not exist"))
 }
 
 /// Moves a cursor, which is before the first row (position 0), on a row, or after the last row.

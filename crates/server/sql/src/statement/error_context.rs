@@ -8,7 +8,7 @@ use keyspace::{Key, RangeId, table_span};
 use txn::TxnError;
 
 use super::{SessionContext, privileges};
-use crate::functions::Functions;
+use crate::session_functions::Functions;
 
 /// A key that turns out to exist at commit is reported as the statement that wrote it would have reported it.
 pub(super) fn commit_error(session: &SessionContext, error: TxnError) -> SqlError {

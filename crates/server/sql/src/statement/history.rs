@@ -31,7 +31,7 @@ pub async fn begin_prepared(cx: &StatementContext, prepared: &Prepared) -> SqlRe
 }
 
 /// The timestamp at which a statement is planned while no transaction is open.
-pub async fn planning_stamp(
+pub async fn planning_timestamp(
     cx: &StatementContext,
     prepared: &Prepared,
     prefetches: bool,
@@ -41,9 +41,9 @@ pub async fn planning_stamp(
         return Ok(CatalogTimestamp { at, catalog: Timestamp::ZERO, unsettled: true });
     }
     let table_lock_ends = cx.server().table_locks.ends();
-    let stamp = cx.guard(cx.server().config.txn.stamp()).await?;
-    cx.session.transaction().prefetched = prefetches.then_some(Prefetched { stamp, table_lock_ends });
-    Ok(stamp)
+    let timestamp = cx.guard(cx.server().config.txn.stamp()).await?;
+    cx.session.transaction().prefetched = prefetches.then_some(Prefetched { timestamp, table_lock_ends });
+    Ok(timestamp)
 }
 
 /// Makes the block, if there is one, read at this timestamp.

@@ -8,13 +8,14 @@ use executor::shuffle::Shuffling;
 use executor::write::TriggerCall;
 use executor::{Context, Host, SpillSpace};
 use expr::{Datum, Environment, EvalContext, Expr, FunctionId, Oid, Row, SqlType};
+use system_views::VirtualContext;
 
 use super::context::Caller;
 use super::snapshot::StatementSnapshot;
 use super::{Planned, RoutineCall, StatementContext};
-use crate::functions::{self, Functions};
 use crate::monitor::proto::Progress;
-use crate::system_views::{self, VirtualContext};
+use crate::server_views::ServerViews;
+use crate::session_functions::{self, Functions};
 
 struct SessionHost {
     cx: StatementContext,
@@ -94,7 +95,7 @@ impl Host for SessionHost {
         function: FunctionId,
         args: &'a [Datum],
     ) -> Option<BoxFuture<'a, SqlResult<Datum>>> {
-        functions::blocking::call(&self.functions, ctx, function, args)
+        session_functions::blocking::call(&self.functions, ctx, function, args)
             .or_else(|| super::text_search::call(|| self.caller(ctx, None), ctx, function, args))
             .or_else(|| super::replication::call(|| self.caller(ctx, None), ctx, function, args))
     }
@@ -149,14 +150,8 @@ impl Host for SessionHost {
     fn virtual_rows<'a>(&'a self, table: Oid, equal: &'a [(ColumnId, Datum)]) -> BoxFuture<'a, SqlResult<Vec<Row>>> {
         let Functions { server, state, catalog, .. } = &self.functions;
         Box::pin(async move {
-            let cx = VirtualContext {
-                catalog,
-                path: self.functions.path(),
-                user: state.role().oid,
-                views: server.views(),
-                sequences: Some(&**server),
-                session: state.id,
-            };
+            let host = ServerViews::of_session(server, state.id);
+            let cx = VirtualContext { catalog, path: self.functions.path(), user: state.role().oid, host: &host };
             system_views::rows(&cx, table, equal).await
         })
     }
@@ -194,5 +189,12 @@ impl Host for SessionHost {
 
     fn is_replica(&self) -> bool {
         self.functions.active.is_replica
+    }
+}
+
+impl StatementSnapshot {
+    /// A context for work of the executor that has no cached plan.
+    pub fn executor(&self, cx: &StatementContext) -> Context {
+        executor_context(cx, self, None)
     }
 }

@@ -7,16 +7,18 @@
 //! ```
 //!
 //! * [`StatementContext`] is what one statement runs in. [`StatementContext::nested`] makes one for a routine's body.
-//! * [`Execution`] is a started statement. A simple query drains it; a portal or a cursor keeps it.
+//! * [`runner`] starts a statement, which is then an [`Execution`]. A simple query drains it; a portal or a cursor keeps it.
 //! * [`retry`] is the only loop that runs a statement or a transaction again. Nested statements never retry.
-//! * [`transaction`] begins, commits and rolls back the session's [`Block`](block::Block).
+//! * [`transaction`] begins and rolls back the session's [`Block`](block::Block), and [`commit`] commits it.
 //! * Statements without a plan, and routines, are implemented above this module and reached through [`Dispatch`].
 
 mod after_commit;
 pub mod audit;
 pub mod block;
+pub mod commit;
 mod context;
 pub mod cursor;
+pub mod describe;
 mod dispatch;
 mod error_context;
 pub mod execution;
@@ -36,7 +38,9 @@ mod restricted;
 mod results;
 pub mod retry;
 mod row_buffer;
+pub mod runner;
 mod session_context;
+mod settings_guard;
 mod single_row;
 pub mod snapshot;
 mod text_search;

@@ -7,7 +7,7 @@ use catalog::{SqlError, SqlResult};
 use expr::SqlType;
 use parking_lot::Mutex;
 
-use super::{Planned, Prepared, Request, StatementContext, history, newer_relations, planning, snapshot};
+use super::{Planned, Prepared};
 use crate::services::providers::PreparedRow;
 
 #[derive(Default)]
@@ -27,45 +27,10 @@ pub struct NamedStatement {
 }
 
 impl NamedStatement {
-    /// Plans the statement, which reports its errors and fixes its types.
-    pub async fn new(cx: &StatementContext, prepared: Arc<Prepared>, prefetches: bool) -> SqlResult<NamedStatement> {
-        let described = describe(cx, &prepared, prefetches).await?;
-        Ok(NamedStatement { prepared, described, inner_params: None, from_sql: false, prepared_at: cx.started_at })
-    }
-
     pub fn param_types(&self) -> &[SqlType] {
         let of_plan = self.described.as_ref().map(|planned| &planned.params[..]);
         of_plan.or(self.inner_params.as_deref()).unwrap_or_default()
     }
-}
-
-/// The statement's plan as of now, without beginning a transaction. `None` if it has no plan.
-///
-/// If `prefetches`, the timestamp that is fetched for this also serves the statement's execution.
-pub async fn describe(
-    cx: &StatementContext,
-    prepared: &Arc<Prepared>,
-    prefetches: bool,
-) -> SqlResult<Option<Arc<Planned>>> {
-    if !prepared.is_planned() || cx.session.block_is(|block| block.failed) {
-        return Ok(None);
-    }
-    if let Some(open) = cx.session.open() {
-        snapshot::catalog_of(cx, &open).await?;
-        let mut snapshot = snapshot::current(cx, open);
-        return Ok(Some(newer_relations::plan(cx, Request::new(prepared, &[]), &mut snapshot).await?.planned));
-    }
-    let catalog = snapshot::catalog_at(cx, history::planning_stamp(cx, prepared, prefetches).await?).await?;
-    planning::plan(cx, prepared, &catalog).map(Some)
-}
-
-/// The catalog as a statement would see it now, without beginning a transaction.
-pub async fn current_catalog(cx: &StatementContext) -> SqlResult<Arc<catalog::Catalog>> {
-    let stamp = match cx.session.open() {
-        Some(open) => open.txn.stamp(),
-        None => cx.guard(cx.server().config.txn.stamp()).await?,
-    };
-    snapshot::catalog_at(cx, stamp).await
 }
 
 impl NamedStatements {

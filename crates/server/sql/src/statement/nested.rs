@@ -2,20 +2,21 @@
 
 use std::sync::Arc;
 
-use catalog::{RoutineDescriptor, SqlError, SqlResult};
+use catalog::{SqlError, SqlResult};
 use executor::Context;
 use executor::write::TransitionTable;
 use expr::functions::Volatility;
-use expr::{Datum, Oid, Row};
+use expr::{Datum, Row};
 use planner::plan::Field;
 use syntax::ast::FetchDirection;
 
-use super::cursor::{self, CursorOptions};
-use super::execution::{self, Consumer};
+use super::commit;
+use super::cursor::state::CursorOptions;
+use super::execution::Consumer;
 use super::{Execution, Placement, Planned, Prepared, Request, SessionContext, StatementContext};
+use super::{cursor, runner};
 use super::{host, planning, snapshot, transaction};
-use crate::services::{Effect, SessionState};
-use crate::settings::{Identity, Overridden};
+use crate::services::Effect;
 
 const DEPTH_MAX: u16 = 1000;
 
@@ -52,7 +53,7 @@ impl StatementContext {
             pace.yield_if_due(self.env(), &self.state().cancel).await?;
         }
         // An exception handler can read the DETAIL. Only statements that write violate constraints.
-        let started = execution::start(self, Request::new(prepared, params), Consumer::Routine, None).await;
+        let started = runner::start(self, Request::new(prepared, params), Consumer::Routine, None).await;
         started.map_err(|error| self.session.hide_values(error))
     }
 
@@ -71,35 +72,6 @@ impl StatementContext {
 
     pub fn session_cache<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
         self.session.cache()
-    }
-
-    /// Applies a routine's SET clauses until the guard is dropped.
-    pub fn override_settings(&self, values: &[(String, String)]) -> SqlResult<SettingsGuard> {
-        let catalog = self.catalog();
-        let mut guard = SettingsGuard { state: self.session.state.clone(), overridden: Vec::new(), definer: None };
-        for (name, text) in values {
-            guard.overridden.push(self.state().settings(|settings| settings.override_with(&catalog, name, text))?);
-        }
-        Ok(guard)
-    }
-
-    /// Applies a routine's SECURITY DEFINER and its SET clauses until the guard is dropped.
-    pub fn enter_routine(&self, routine: &RoutineDescriptor) -> SqlResult<Option<SettingsGuard>> {
-        if !routine.security_definer {
-            return (!routine.settings.is_empty()).then(|| self.override_settings(&routine.settings)).transpose();
-        }
-        let (catalog, mut guard) = (self.catalog(), self.act_as(routine.owner));
-        for (name, text) in &routine.settings {
-            guard.overridden.push(self.state().settings(|settings| settings.override_with(&catalog, name, text))?);
-        }
-        Ok(Some(guard))
-    }
-
-    /// Makes `role` the current role until the guard is dropped. SET ROLE fails meanwhile.
-    pub(super) fn act_as(&self, role: Oid) -> SettingsGuard {
-        let name = self.catalog().role_by_oid(role).map(|role| role.name.as_str().into()).unwrap_or_default();
-        let outer = self.state().settings(|settings| settings.replace_definer(Some(Identity { oid: role, name })));
-        SettingsGuard { state: self.session.state.clone(), overridden: Vec::new(), definer: Some(outer) }
     }
 
     pub async fn begin_subtransaction(&self) -> SqlResult<Subtransaction> {
@@ -128,7 +100,7 @@ impl StatementContext {
         let modes = self.session.block(|block| block.modes).filter(|_| chain);
         self.state().note_effect(Effect::Irreversible);
         let ended = if commits {
-            transaction::commit(self).await
+            commit::commit(self).await
         } else {
             transaction::abort(&self.session).await;
             Ok(())
@@ -159,26 +131,6 @@ impl StatementContext {
 
     pub fn has_cursor(&self, name: &str) -> bool {
         self.session.portals.contains(name)
-    }
-}
-
-/// Restores the current role, and the settings that a routine's SET clauses have replaced.
-#[must_use]
-pub struct SettingsGuard {
-    state: Arc<SessionState>,
-    overridden: Vec<Overridden>,
-    /// The definer of the enclosing routine, if this guard has replaced it.
-    definer: Option<Option<Identity>>,
-}
-
-impl Drop for SettingsGuard {
-    fn drop(&mut self) {
-        while let Some(overridden) = self.overridden.pop() {
-            self.state.settings(|settings| settings.undo_override(overridden));
-        }
-        if let Some(outer) = self.definer.take() {
-            self.state.settings(|settings| settings.replace_definer(outer));
-        }
     }
 }
 

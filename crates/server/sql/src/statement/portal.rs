@@ -11,10 +11,9 @@ use catalog::{SqlError, SqlResult};
 use expr::Datum;
 use parking_lot::Mutex;
 
-use super::cursor::Cursor;
-use super::execution::without_restart;
+use super::cursor::state::Cursor;
 use super::results::StoredResult;
-use super::{Execution, Planned, Prepared, StatementContext};
+use super::{Execution, Planned, Prepared};
 use crate::services::providers::CursorRow;
 
 pub struct Portal {
@@ -151,19 +150,10 @@ impl Portals {
         self.0.lock().by_name.retain(|_, portal| keep(portal));
     }
 
-    /// Reads running portals to their end. Returns true if there was one.
-    pub(super) async fn materialize(&self, cx: &StatementContext, only_holdable: bool) -> SqlResult<bool> {
+    /// The names of the portals that still need their transaction.
+    pub(super) fn running(&self, only_holdable: bool) -> Vec<String> {
         let is_meant = |portal: &Portal| portal.is_running() && (portal.is_holdable() || !only_holdable);
-        let names: Vec<String> =
-            self.0.lock().by_name.iter().filter(|(_, portal)| is_meant(portal)).map(|(name, _)| name.clone()).collect();
-        for name in &names {
-            if let Some(mut portal) = self.borrow(name)
-                && let Progress::Running(execution) = &mut portal.progress
-            {
-                Box::pin(cx.guard(execution.materialize())).await.map_err(without_restart)?;
-            }
-        }
-        Ok(!names.is_empty())
+        self.0.lock().by_name.iter().filter(|(_, portal)| is_meant(portal)).map(|(name, _)| name.clone()).collect()
     }
 
     pub(super) fn cursor_rows(&self) -> Vec<CursorRow> {

@@ -6,11 +6,11 @@ use changes::{Lsn, TextStyle};
 use env::BoxFuture;
 use executor::Context;
 use expr::{Datum, FunctionId, SqlType, functions};
+use system_views::listed_columns_and_filter;
 
 use super::StatementContext;
-use crate::functions::{flag, integer, text};
 use crate::services::Effect;
-use crate::system_views::replication::listed_columns_and_filter;
+use crate::session_functions::{flag, integer, text};
 
 /// Starts the call if the function is one of these. The result of a set-returning one is an array of its rows.
 pub(super) fn call<'a>(

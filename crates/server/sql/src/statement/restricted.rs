@@ -11,7 +11,7 @@ use catalog::{SqlError, SqlResult};
 use expr::Oid;
 use syntax::ast::{Statement, Utility};
 
-use super::nested::SettingsGuard;
+use super::settings_guard::SettingsGuard;
 use super::{SessionContext, StatementContext};
 use crate::settings::Layers;
 

@@ -9,14 +9,14 @@ use parking_lot::{Mutex, MutexGuard};
 use txn::{CatalogTimestamp, Waits};
 
 use super::Dispatch;
-use super::block::{Block, Open};
+use super::block::{Block, BlockMark, Open};
 use super::named::NamedStatements;
 use super::portal::Portals;
-use super::snapshot::RestartPoint;
-use crate::functions::{EvalScope, Functions};
 use crate::prepared::PlanSettings;
 use crate::services::notify::Listener;
 use crate::services::{Server, SessionState};
+use crate::session_functions::{EvalScope, Functions};
+use crate::settings::Layers;
 
 /// Only the session's own task takes these locks, and never across an await. They exist because statements nest.
 pub struct SessionContext {
@@ -46,7 +46,7 @@ pub struct TransactionState {
 /// A timestamp that Parse has fetched, and that also serves the Execute which had already arrived.
 #[derive(Clone, Copy)]
 pub struct Prefetched {
-    pub stamp: CatalogTimestamp,
+    pub timestamp: CatalogTimestamp,
     /// [`TableLocks::ends`](crate::services::table_locks::TableLocks::ends) before the timestamp was fetched.
     pub table_lock_ends: u64,
 }
@@ -145,4 +145,12 @@ impl SessionContext {
     pub fn clear_caches(&self) {
         let _dropped_without_the_lock = std::mem::take(&mut *self.caches.lock());
     }
+}
+
+/// The session state that nested statements may change, as it was before the first of them.
+pub struct RestartPoint {
+    pub(super) catalog: Option<Arc<Catalog>>,
+    pub(super) settings: Layers,
+    pub(super) block: Option<BlockMark>,
+    pub(super) portals: u64,
 }

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use catalog::{Catalog, SqlError, SqlResult, TRY_AGAIN, UsedTables};
-use executor::Context;
 use txn::{Isolation, Snapshot, TxnOptions};
 
-use super::block::{BlockMark, Open};
-use super::{StatementContext, host, privileges, transaction};
+use super::block::Open;
+use super::session_context::RestartPoint;
+use super::{StatementContext, privileges, transaction};
 use crate::services::table_locks::Announcer;
-use crate::settings::Layers;
 
 /// Everything that a statement sees.
 #[derive(Clone)]
@@ -17,21 +16,6 @@ pub struct StatementSnapshot {
     pub open: Open,
     pub catalog: Arc<Catalog>,
     pub reads: Snapshot,
-}
-
-impl StatementSnapshot {
-    /// A context for work of the executor that has no cached plan.
-    pub fn executor(&self, cx: &StatementContext) -> Context {
-        host::executor_context(cx, self, None)
-    }
-}
-
-/// The session state that nested statements may change, as it was before the first of them.
-pub struct RestartPoint {
-    catalog: Option<Arc<Catalog>>,
-    settings: Layers,
-    block: Option<BlockMark>,
-    portals: u64,
 }
 
 /// Begins a statement in the block's transaction, which begins too if it has not yet.
@@ -100,7 +84,7 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
     };
     let server = cx.server();
     let txn = match prefetched {
-        Some(prefetched) => server.config.txn.begin_at(prefetched.stamp, options)?,
+        Some(prefetched) => server.config.txn.begin_at(prefetched.timestamp, options)?,
         None if is_explicit => cx.guard(server.config.txn.begin_block(options)).await?,
         None => cx.guard(server.config.txn.begin(options)).await?,
     };
@@ -118,9 +102,9 @@ pub async fn catalog_of(cx: &StatementContext, open: &Open) -> SqlResult<Arc<Cat
     catalog_at(cx, open.txn.stamp()).await
 }
 
-pub async fn catalog_at(cx: &StatementContext, stamp: txn::CatalogTimestamp) -> SqlResult<Arc<Catalog>> {
+pub async fn catalog_at(cx: &StatementContext, timestamp: txn::CatalogTimestamp) -> SqlResult<Arc<Catalog>> {
     let held = cx.session.catalog();
-    let catalog = cx.guard(cx.server().catalogs.at(stamp, held.as_ref())).await?;
+    let catalog = cx.guard(cx.server().catalogs.at(timestamp, held.as_ref())).await?;
     if !held.is_some_and(|held| Arc::ptr_eq(&held, &catalog)) {
         cx.session.set_catalog(Some(catalog.clone()));
     }

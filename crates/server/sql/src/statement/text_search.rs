@@ -8,7 +8,7 @@ use executor::{BATCH_ROWS, Context};
 use expr::{Datum, FunctionId, LexemeCounts, Rewriter, SqlType, Volatility, functions};
 
 use super::{Execution, Prepared, StatementContext};
-use crate::functions::text;
+use crate::session_functions::text;
 
 /// Starts the call if the function is one of these. The result of `ts_stat` is an array of its rows.
 pub(super) fn call<'a>(

@@ -1,14 +1,11 @@
-//! Begins and ends the session's transaction block and its savepoints.
-
-use std::sync::Arc;
+//! Begins and rolls back the session's transaction block and its savepoints.
 
 use catalog::{Notice, SqlError, SqlResult};
-use executor::write::Due;
-use txn::Transaction;
 
 use super::block::{Block, SessionMark};
-use super::retry::{Attempt, Unit, retry};
-use super::{SessionContext, StatementContext, after_commit, error_context, snapshot};
+use super::execution::without_restart;
+use super::portal::Progress;
+use super::{SessionContext, StatementContext};
 use crate::services::{Modes, Phase};
 
 /// Opens an implicit block unless there is a block.
@@ -26,64 +23,6 @@ pub fn begin(session: &SessionContext, explicit: bool, modes: Option<Modes>) {
     state.block = Some(Block::new(explicit, modes, settings, catalog, session.server.now_micros()));
 }
 
-/// Commits the block, if there is one. The block is over after an error too.
-pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
-    let session = &cx.session;
-    if !session.has_block() {
-        return Ok(());
-    }
-    if let Err(error) = prepare_commit(cx).await {
-        abort(session).await;
-        return Err(error);
-    }
-    session.portals.close_before_commit();
-    let Some(mut block) = session.transaction().block.take() else { return Ok(()) };
-    // The announcer withdraws the transaction's table locks when it is dropped, which must be after the commit.
-    let (txn, _announcer) = block.take_open().map(|open| open.for_commit(session.catalog().as_deref())).unzip();
-    let committed = match txn.transpose() {
-        Ok(txn) => commit_transaction(session, txn, &block).await,
-        Err(error) => Err(error),
-    };
-    // A change that may have been committed is logged too.
-    if committed.as_ref().err().is_none_or(|error| error.state() == sqlstate::STATEMENT_COMPLETION_UNKNOWN) {
-        block.audit.iter().for_each(|entry| entry.write(session));
-    }
-    release_advisory_locks(session).await;
-    if committed.is_ok() {
-        if let Some(private) = session.catalog().filter(|catalog| catalog.version().is_none()) {
-            session.set_catalog(private.after_commit());
-        }
-        session.portals.keep_after_commit();
-        session.state.settings(|settings| settings.end_transaction());
-        if !block.after_commit.is_empty() {
-            Box::pin(after_commit::run(&session.server, block.after_commit)).await;
-        }
-    } else {
-        session.set_catalog(block.catalog());
-        session.portals.close_in_block();
-        session.state.settings(|settings| settings.restore(block.settings().clone()));
-    }
-    committed
-}
-
-/// The steps of a commit that run SQL, and so may fail like a statement.
-async fn prepare_commit(cx: &StatementContext) -> SqlResult<()> {
-    check_deferred(cx, true).await?;
-    cx.session.portals.materialize(cx, true).await?;
-    let has_actions =
-        |catalog: &catalog::Catalog| catalog.version().is_none() && crate::ddl::has_commit_actions(catalog);
-    let may_have_written = cx.session.block_is(|block| block.open().is_some() && !block.never_writes());
-    if may_have_written && cx.session.transaction().catalog.as_deref().is_some_and(has_actions) {
-        cx.session.dispatch.end_temporary_tables(cx).await?;
-    }
-    queue_notifications(&cx.session)
-}
-
-async fn commit_transaction(session: &SessionContext, txn: Option<Transaction>, block: &Block) -> SqlResult<()> {
-    let committed = session.listener.commit(txn, &block.notifications).await;
-    committed.map_err(|error| error_context::commit_error(session, error))
-}
-
 /// Rolls back and closes the block, if there is one.
 pub async fn abort(session: &SessionContext) {
     let Some(mut block) = session.transaction().block.take() else { return };
@@ -98,7 +37,7 @@ pub async fn abort(session: &SessionContext) {
 }
 
 /// The outcome of the transaction is already decided. A release that fails is repeated at the end of the next statement.
-async fn release_advisory_locks(session: &SessionContext) {
+pub(super) async fn release_advisory_locks(session: &SessionContext) {
     if let Err(error) = session.state.advisory.end_transaction(&session.server).await {
         tracing::warn!(%error, "could not release the advisory locks of a transaction");
     }
@@ -175,7 +114,7 @@ pub fn notify(session: &SessionContext, channel: &str, payload: &str) -> SqlResu
 
 /// Reads open portals to their end, before a top-level statement changes what they would see.
 pub async fn materialize_portals(cx: &StatementContext) -> SqlResult<()> {
-    if !cx.is_nested() && cx.session.portals.materialize(cx, false).await? {
+    if !cx.is_nested() && read_portals(cx, false).await? {
         // Their side effects are not the running statement's, and remain if it restarts.
         queue_notifications(&cx.session)?;
         cx.state().advisory.end_statement(cx.server(), false).await?;
@@ -184,39 +123,23 @@ pub async fn materialize_portals(cx: &StatementContext) -> SqlResult<()> {
     Ok(())
 }
 
+/// Reads running portals to their end. Returns true if there was one.
+pub(super) async fn read_portals(cx: &StatementContext, only_holdable: bool) -> SqlResult<bool> {
+    let names = cx.session.portals.running(only_holdable);
+    for name in &names {
+        if let Some(mut portal) = cx.session.portals.borrow(name)
+            && let Progress::Running(execution) = &mut portal.progress
+        {
+            Box::pin(cx.guard(execution.materialize())).await.map_err(without_restart)?;
+        }
+    }
+    Ok(!names.is_empty())
+}
+
 /// Call before a portal continues: while it waits, sessions that want this one's advisory locks wait for its transaction.
 pub fn resume_statement(session: &SessionContext) {
     if let Some(id) = session.block(|block| block.open().map(|open| open.txn.id())).flatten() {
         session.state.advisory.begin_statement(&session.server, id);
-    }
-}
-
-/// Runs the deferred checks and triggers that are due; all of them if `at_commit`.
-///
-/// They form a statement of their own, so under READ COMMITTED they see what has been committed by now.
-pub async fn check_deferred(cx: &StatementContext, at_commit: bool) -> SqlResult<()> {
-    // A deferred trigger may queue further events.
-    while let Some(due) = cx.session.block(|block| block.deferred.take_due(at_commit)).filter(|due| !due.is_empty()) {
-        if !cx.is_nested() {
-            cx.session.transaction().retries.restart_point = None;
-        }
-        // Boxed, because every statement's future contains a commit.
-        Box::pin(retry(cx, Unit::Step, &mut DeferredChecks(due))).await?;
-    }
-    Ok(())
-}
-
-struct DeferredChecks(Due);
-
-impl Attempt for DeferredChecks {
-    type Output = ();
-
-    async fn run(&mut self, cx: &StatementContext) -> SqlResult<()> {
-        let mut ctx = snapshot::begin_statement(cx).await?.executor(cx);
-        if let Some(shared) = Arc::get_mut(&mut ctx.shared) {
-            shared.autocommit = false;
-        }
-        cx.guard(self.0.check(&ctx)).await
     }
 }
 
@@ -254,7 +177,7 @@ pub fn forbid_block(cx: &StatementContext, what: &str) -> SqlResult<()> {
 /// Fails in a read-only transaction.
 pub fn require_read_write(cx: &StatementContext, what: &str) -> SqlResult<()> {
     if cx.session.block_is(|block| block.modes.read_only) {
-        Err(crate::functions::read_only_error(what))
+        Err(crate::session_functions::read_only_error(what))
     } else {
         Ok(())
     }

@@ -13,7 +13,7 @@ use executor::{BATCH_ROWS, Batch};
 use futures::future::{poll_immediate, ready};
 
 use super::rows::RowReader;
-use crate::functions::EvalScope;
+use crate::session_functions::EvalScope;
 use crate::statement::Output;
 
 /// A batch of wide lines ends at about this size.

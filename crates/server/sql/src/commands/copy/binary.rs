@@ -1,6 +1,6 @@
 //! COPY's binary format: a signature, then for each row its fields with their lengths.
 
-use super::{Fields, bad_format};
+use super::fields::{Fields, bad_format};
 use catalog::SqlError;
 use catalog::SqlResult;
 

@@ -1,11 +1,11 @@
-//! The columns of a table that COPY reads or writes.
+//! The columns of a table that COPY reads or writes, and the query that stands for the statement.
 
 use expr::SqlType;
 
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::{ColumnDescriptor, Table};
-use syntax::ast::Name;
+use syntax::ast::{Name, Query, QueryBody};
 
 pub(crate) struct Column {
     pub name: Name,
@@ -41,4 +41,10 @@ pub(crate) fn copied_columns(table: &Table, names: &[Name]) -> SqlResult<Vec<Col
         columns.push(Column { name: name.clone(), ty: column.ty });
     }
     Ok(columns)
+}
+
+/// A query without further clauses.
+pub(super) fn query(body: QueryBody) -> Query {
+    let (order_by, locking) = (Vec::new(), Vec::new());
+    Query { with: None, body, order_by, limit: None, offset: None, with_ties: false, locking, at: 0 }
 }

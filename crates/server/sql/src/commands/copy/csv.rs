@@ -1,8 +1,8 @@
 //! COPY's CSV format.
 
+use super::fields::{Fields, bad_format};
 use super::options::Options;
 use super::search::ordinary_prefix;
-use super::{Fields, bad_format};
 use catalog::SqlResult;
 
 /// Flags for each column that is copied.

@@ -10,14 +10,14 @@ use std::sync::Arc;
 use expr::{Datum, Oid, SqlType};
 
 use super::batches::{Batches, ParsedLines};
-use super::columns::{Column, copied_columns};
+use super::columns::{Column, copied_columns, query};
 use super::csv::Forced;
 use super::options::Options;
 use super::rows::RowReader;
 use crate::commands::maintenance::require_rows;
 use crate::monitor::proto::Progress;
-use crate::statement::{Prepared, Request, ResultWriter, StatementContext};
-use crate::statement::{execution, snapshot, transaction};
+use crate::statement::{Prepared, Request, ResultWriter, StatementContext, runner};
+use crate::statement::{snapshot, transaction};
 use catalog::{Catalog, RelationKind, SqlError, SqlResult, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use executor::write::{Modification, Subplans};
 use executor::{Batch, Context, PlanRef, Scope};
@@ -46,7 +46,7 @@ pub async fn run(
         let declared: Vec<Oid> = columns.iter().map(|column| column.ty.oid).collect();
         let prepared =
             Arc::new(Prepared::new(within.source.clone(), insert(name, &columns, copy.filter.as_ref()), declared));
-        let invocation = execution::admit(cx, Request::new(&prepared, &[]), &mut snapshot).await?;
+        let invocation = runner::admit(cx, Request::new(&prepared, &[]), &mut snapshot).await?;
         // The table may have been altered while the statement waited for its lock.
         if cx.find_table(&snapshot.catalog, name)? == table {
             break (table, columns, invocation);
@@ -59,7 +59,7 @@ pub async fn run(
         null: options.force_null.flags("FORCE_NULL", &names)?,
     };
     let plan = PlanRef::within(invocation.planned.clone(), |planned| &planned.plan);
-    let ctx = execution::executor_context(cx, &snapshot, invocation);
+    let ctx = runner::executor_context(cx, &snapshot, invocation);
     let out = client.begin_copy();
     let work = async {
         out.copy_in(options.format, columns.len()).await?;
@@ -116,7 +116,7 @@ fn check_target(cx: &StatementContext, catalog: &Catalog, table: &Table) -> SqlR
 /// `INSERT INTO name (columns) VALUES ($1, …)`; with a filter `… SELECT * FROM (VALUES ($1, …)) AS name (columns) WHERE …`.
 fn insert(name: &ObjectName, columns: &[Column], filter: Option<&Expr>) -> Statement {
     let params = (1..=columns.len() as u32).map(|number| Expr::new(ExprKind::Param(number), 0)).collect();
-    let values = super::query(QueryBody::Values(vec![params]));
+    let values = query(QueryBody::Values(vec![params]));
     let source = match filter {
         None => values,
         Some(filter) => {
@@ -126,7 +126,7 @@ fn insert(name: &ObjectName, columns: &[Column], filter: Option<&Expr>) -> State
             let all = Target { expr: Expr::new(ExprKind::Star(Vec::new()), 0), alias: None };
             let select =
                 Select { targets: vec![all], from: vec![from], filter: Some(filter.clone()), ..Select::default() };
-            super::query(QueryBody::Select(Box::new(select)))
+            query(QueryBody::Select(Box::new(select)))
         }
     };
     let target = |column: &Column| AssignTarget { column: column.name.clone(), indirection: Vec::new() };

@@ -2,7 +2,7 @@
 
 use expr::encoding::Converter;
 
-use super::bad_format;
+use super::fields::bad_format;
 use super::search::ordinary_prefix;
 use catalog::SqlError;
 use catalog::SqlResult;

@@ -8,9 +8,10 @@ use expr::{Datum, EvalContext};
 
 use super::columns::Column;
 use super::csv::Forced;
+use super::fields::{Fields, bad_format};
 use super::lines::Lines;
 use super::options::Options;
-use super::{Fields, bad_format, binary, csv, text};
+use super::{binary, csv, text};
 use catalog::{SqlError, SqlResult};
 use syntax::ast::{CopyFormat, CopyHeader};
 

@@ -2,7 +2,7 @@
 
 use expr::encoding::utf8_text;
 
-use super::Fields;
+use super::fields::Fields;
 use super::search::ordinary_prefix;
 use catalog::SqlResult;
 

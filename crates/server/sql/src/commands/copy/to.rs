@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use expr::{Datum, EvalContext};
 
-use super::columns::copied_columns;
+use super::columns::{copied_columns, query};
 use super::options::Options;
 use super::{binary, csv, text};
 use crate::commands::maintenance::require_rows;
 use crate::monitor::proto::Progress;
-use crate::statement::execution::{self, Consumer};
+use crate::statement::execution::Consumer;
+use crate::statement::runner;
 use crate::statement::{Prepared, Request, ResultWriter, StatementContext, history, snapshot};
 use catalog::Catalog;
 use catalog::RelationKind;
@@ -52,7 +53,7 @@ pub async fn run(
             (prepare(table_query(cx, &snapshot.catalog, name, columns)?), snapshot)
         }
     };
-    let invocation = execution::admit(cx, Request::new(&prepared, &[]), &mut snapshot).await?;
+    let invocation = runner::admit(cx, Request::new(&prepared, &[]), &mut snapshot).await?;
     let Some(fields) = invocation.planned.fields().map(<[Field]>::to_vec) else {
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "COPY query must have a RETURNING clause"));
     };
@@ -62,7 +63,7 @@ pub async fn run(
     // No row can be taken back, so a statement that may restart must have finished before the first is sent.
     let may_restart = invocation.planned.locks || invocation.planned.calls_volatile_routine;
     let consumer = if may_restart { Consumer::Portal { first: usize::MAX } } else { Consumer::Draining };
-    let mut execution = execution::open(cx, &snapshot, invocation, consumer).await?;
+    let mut execution = runner::open(cx, &snapshot, invocation, consumer).await?;
     let (scope, out) = (cx.eval_scope(), client.begin_copy());
     let work = async {
         out.copy_out(options.format, fields.len())?;
@@ -118,7 +119,7 @@ pub(crate) fn select(name: &ObjectName, columns: &[Name], only: bool) -> Query {
         from: vec![TableRef::Relation { name: name.clone(), only, alias: None, sampled: None }],
         ..Select::default()
     };
-    super::query(QueryBody::Select(Box::new(select)))
+    query(QueryBody::Select(Box::new(select)))
 }
 
 /// Messages for the client, one for each row.

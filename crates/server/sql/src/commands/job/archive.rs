@@ -9,7 +9,7 @@ use syntax::ast::{Name, ObjectName, RestoreScope, Setting};
 
 use super::options::{self, Options};
 use crate::services::EPOCH_MS;
-use crate::services::job::JobService;
+use crate::services::job_service::JobService;
 use crate::statement::StatementContext;
 
 pub async fn back_up(

@@ -13,7 +13,7 @@ use jobs::Control;
 use planner::plan::Field;
 use syntax::ast::{JobAction, JobStatement, SourceExpr};
 
-use crate::services::job::JobService;
+use crate::services::job_service::JobService;
 use crate::statement::{Command, Execution, StatementContext, history, transaction};
 
 pub async fn run(cx: &StatementContext, statement: &JobStatement, command: Command<'_>) -> SqlResult<Execution> {

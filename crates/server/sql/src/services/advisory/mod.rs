@@ -10,150 +10,37 @@
 //!
 //! A lock ends with its unlock, its transaction, its session, or the death or restart of its node.
 //!
-//! The session's transaction and the owner have different ids, so a [`Link`] connects them for the deadlock detector.
+//! The session's transaction and the owner have different ids, so a link connects them for the deadlock detector.
 //! While a statement runs, the owner waits for the transaction. While an advisory lock is awaited, the transaction
 //! waits for the owner.
 //!
 //! A session never waits for itself: its locks of both scopes have one owner and are counted. A lock that is held in
 //! both modes stays exclusive until both are released, or until ROLLBACK TO undoes the upgrade.
 
+mod name;
 mod record;
+mod state;
 
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
 use env::BoxFuture;
 use keyspace::TxnId;
-use tokio::sync::Mutex;
-use txn::{Isolation, LockMode, LockSpec, LockWait, Savepoint, Transaction, TxnError, TxnOptions};
+use txn::{Isolation, LockMode, LockSpec, LockWait, Savepoint, TxnError, TxnOptions};
 
-pub(crate) use self::record::LockName;
+pub(crate) use self::name::LockName;
+pub(crate) use self::state::{AdvisoryLocks, AtSavepoint, Scope, Wanted};
+use self::state::{Count, Counts, Held, Queues};
 use super::Server;
 use catalog::{SqlError, SqlResult};
 
 /// The polling interval of a session at the head of the queue whose record still names another holder.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Scope {
-    Session,
-    Transaction,
-}
-
-/// The request of one function call.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Wanted {
-    pub name: LockName,
-    pub is_shared: bool,
-    pub scope: Scope,
-    pub wait: bool,
-}
-
-/// The advisory locks of one session.
-pub(crate) struct AdvisoryLocks {
-    /// False while the session holds no advisory lock, which spares most sessions all further work.
-    is_used: AtomicBool,
-    owner: AtomicU64,
-    held: Mutex<Held>,
-    /// The same table as in `held`, which stays locked while the session waits for a lock.
-    locks: LockTable,
-    link: parking_lot::Mutex<Option<Link>>,
-}
-
-impl Default for AdvisoryLocks {
-    fn default() -> AdvisoryLocks {
-        let held = Held::default();
-        let locks = held.locks.clone();
-        let (is_used, owner) = (AtomicBool::new(false), AtomicU64::new(0));
-        AdvisoryLocks { is_used, owner, held: Mutex::new(held), locks, link: parking_lot::Mutex::default() }
-    }
-}
-
-type LockTable = Arc<parking_lot::Mutex<BTreeMap<LockName, Counts>>>;
-
-/// See [`ClusterView::link`](crate::services::providers::ClusterView::link).
-type Link = BoxFuture<'static, Vec<TxnId>>;
-
-#[derive(Default)]
-struct Held {
-    owner: Option<Transaction>,
-    /// Includes locks with a count of zero: those being acquired, and those left by a cancelled statement.
-    locks: LockTable,
-    /// The locks that the running statement has taken. A retry releases them.
-    taken: Vec<Wanted>,
-    /// The number of session-scoped acquisitions, which savepoints do not undo.
-    taken_by_session: u64,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Counts {
-    session: Count,
-    transaction: Count,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Count {
-    exclusive: u32,
-    shared: u32,
-}
-
-/// The locks of a block at a savepoint.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct AtSavepoint {
-    counts: BTreeMap<LockName, Count>,
-    /// `None`: nothing was held.
-    queues: Option<Queues>,
-}
-
-/// The owner's position in the queues at a savepoint.
-#[derive(Clone, Copy, Debug)]
-struct Queues {
-    owner: TxnId,
-    savepoint: Savepoint,
-    taken_by_session: u64,
-}
-
-impl Counts {
-    fn is_zero(&self) -> bool {
-        *self == Counts::default()
-    }
-
-    /// True if the held modes include this one.
-    fn covers(&self, is_shared: bool) -> bool {
-        self.session.exclusive + self.transaction.exclusive > 0
-            || is_shared && self.session.shared + self.transaction.shared > 0
-    }
-
-    fn of(&mut self, scope: Scope, is_shared: bool) -> &mut u32 {
-        let count = match scope {
-            Scope::Session => &mut self.session,
-            Scope::Transaction => &mut self.transaction,
-        };
-        if is_shared { &mut count.shared } else { &mut count.exclusive }
-    }
-}
-
 impl AdvisoryLocks {
-    /// The id under which the session is queued; zero if it never had a lock.
-    pub fn owner(&self) -> TxnId {
-        TxnId(self.owner.load(Ordering::Relaxed))
-    }
-
-    /// The locks that are held, once for each mode: the name, and whether the mode is shared.
-    pub fn list(&self) -> Vec<(LockName, bool)> {
-        let mut list = Vec::new();
-        for (name, Counts { session, transaction }) in self.locks.lock().iter() {
-            let modes =
-                [(false, session.exclusive + transaction.exclusive), (true, session.shared + transaction.shared)];
-            list.extend(modes.into_iter().filter(|(_, count)| *count > 0).map(|(is_shared, _)| (*name, is_shared)));
-        }
-        list
-    }
-
     // ---- deadlocks ----
 
     /// Records that the session holds its advisory locks at least until the statement of `txn` that now begins has

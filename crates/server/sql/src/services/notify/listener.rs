@@ -10,7 +10,7 @@ use txn::{Transaction, TxnResult};
 
 use super::channels::Subscription;
 use super::mailbox::Mailbox;
-use super::{Notification, Pending, publisher, reader};
+use super::{Notification, Pending, reader, send};
 use crate::services::Server;
 
 pub(crate) struct Listener {
@@ -83,7 +83,7 @@ impl Listener {
             let (added, removed) = pending.channel_changes(&self.subscribed.lock().channels);
             // A transaction receives its own notifications, so it subscribes before it commits.
             self.subscribe(&added).await?;
-            let committed = publisher::commit(&self.server, txn, self.database, pending.sent()).await;
+            let committed = send::commit(&self.server, txn, self.database, pending.sent()).await;
             self.unsubscribe(if committed.is_ok() { &removed } else { &added });
             committed
         })

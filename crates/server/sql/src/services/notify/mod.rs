@@ -16,6 +16,7 @@ mod mailbox;
 mod pending;
 mod publisher;
 mod reader;
+mod send;
 
 use std::sync::Arc;
 

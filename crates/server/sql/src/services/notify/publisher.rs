@@ -1,30 +1,11 @@
-//! The sending side of a node: appends to the notification log, wakes the readers, and trims the log afterwards.
+//! The state of a node's sending side: the positions that it has reserved in the log, and its background tasks.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Weak};
-use std::time::Duration;
 
-use env::Env;
-use expr::Oid;
 use keyspace::Timestamp;
 use parking_lot::Mutex;
-use txn::{Transaction, TxnResult};
 
-use super::Notification;
-use super::log::{self, Position};
-use crate::services::proto::broadcast::Event;
-use crate::services::proto::{NotificationBatch, NotificationsCommitted};
-use crate::services::{Server, proto};
-use catalog::cluster_version::V3;
-
-/// Notifications in one row of the log, which is then at most 256 KiB long.
-const BATCH_NOTIFICATIONS: usize = 32;
-
-/// Commits within this time share one wake-up of the other nodes.
-const WAKE_INTERVAL: Duration = Duration::from_millis(2);
-
-/// Times that the log is trimmed after the node's last notification, which by then has expired.
-const TRIM_ROUNDS: u32 = 3;
+use super::log::Position;
 
 #[derive(Default)]
 pub(crate) struct Publisher(Mutex<State>);
@@ -43,71 +24,15 @@ struct State {
 }
 
 /// Consecutive positions of the log, in flight until this is dropped.
-struct Reservation<'a> {
+pub(super) struct Reservation<'a> {
     publisher: &'a Publisher,
-    first: Position,
-    oldest_in_flight: u64,
-}
-
-/// Commits `txn` and `notifications` atomically.
-pub(crate) async fn commit(
-    server: &Arc<Server>,
-    txn: Option<Transaction>,
-    database: Oid,
-    notifications: &[Notification],
-) -> TxnResult<()> {
-    if notifications.is_empty() {
-        return super::commit(txn).await;
-    }
-    if !server.is_version_active(V3).await {
-        // During an upgrade from release 904027d, notifications stay on their node, as they did in that release.
-        super::commit(txn).await?;
-        server.channels.deliver(database, Timestamp::MAX, notifications);
-        return Ok(());
-    }
-    let txn = match txn {
-        Some(txn) if txn.is_writer() => txn,
-        // A transaction that has only read may be read-only, and must not fail because its reads are out of date.
-        reader => {
-            super::commit(reader).await?;
-            log::begin_write(&server.config.txn).await?
-        }
-    };
-    let committed_at = append_and_commit(server, txn, database, notifications).await;
-    keep_trimming(server);
-    announce(server, committed_at?);
-    Ok(())
-}
-
-async fn append_and_commit(
-    server: &Server,
-    txn: Transaction,
-    database: Oid,
-    notifications: &[Notification],
-) -> TxnResult<Timestamp> {
-    let batches = notifications.chunks(BATCH_NOTIFICATIONS);
-    let reservation = server.publisher.reserve(batches.len() as u64, txn.id().start());
-    for (sequence, batch) in (reservation.first.sequence..).zip(batches) {
-        let stored = |it: &Notification| proto::Notification {
-            channel: it.channel.to_string(),
-            payload: it.payload.to_string(),
-        };
-        let batch = NotificationBatch {
-            database: database.0,
-            sender: batch[0].sender,
-            oldest_in_flight: reservation.oldest_in_flight,
-            notifications: batch.iter().map(stored).collect(),
-        };
-        log::append(&txn, server.config.node, Position { sequence, ..reservation.first }, &batch)?;
-    }
-    // The order of delivery, and the meaning of `oldest_in_flight`, rest on a timestamp fetched after the reservation.
-    txn.require_later_commit();
-    txn.commit().await
+    pub(super) first: Position,
+    pub(super) oldest_in_flight: u64,
 }
 
 impl Publisher {
     /// `timestamp` is any that this process has fetched.
-    fn reserve(&self, rows: u64, timestamp: Timestamp) -> Reservation<'_> {
+    pub(super) fn reserve(&self, rows: u64, timestamp: Timestamp) -> Reservation<'_> {
         let mut state = self.0.lock();
         let first = state.next.unwrap_or(Position { epoch: timestamp.0, sequence: 0 });
         state.next = Some(Position { sequence: first.sequence + rows, ..first });
@@ -116,15 +41,27 @@ impl Publisher {
         Reservation { publisher: self, first, oldest_in_flight }
     }
 
+    /// Records a commit of which the other nodes must be told. If this returns true the announcing task must start.
+    pub(super) fn add_unannounced(&self, committed_at: Timestamp) -> bool {
+        let mut state = self.0.lock();
+        state.unannounced = state.unannounced.max(Some(committed_at));
+        !std::mem::replace(&mut state.is_announcing, true)
+    }
+
+    /// If this returns true the trimming task must start.
+    pub(super) fn set_trim_rounds(&self, rounds: u32) -> bool {
+        std::mem::replace(&mut self.0.lock().trim_rounds, rounds) == 0
+    }
+
     /// If this returns `None` the announcing task must end.
-    fn take_unannounced(&self) -> Option<Timestamp> {
+    pub(super) fn take_unannounced(&self) -> Option<Timestamp> {
         let mut state = self.0.lock();
         state.is_announcing = state.unannounced.is_some();
         state.unannounced.take()
     }
 
     /// If this returns false the trimming task must end.
-    fn finish_trim_round(&self) -> bool {
+    pub(super) fn finish_trim_round(&self) -> bool {
         let mut state = self.0.lock();
         state.trim_rounds -= 1;
         state.trim_rounds > 0
@@ -134,48 +71,5 @@ impl Publisher {
 impl Drop for Reservation<'_> {
     fn drop(&mut self) {
         self.publisher.0.lock().in_flight.remove(&self.first.sequence);
-    }
-}
-
-/// Wakes the readers of all nodes, without waiting for them.
-fn announce(server: &Arc<Server>, committed_at: Timestamp) {
-    server.channels.note_commit(committed_at);
-    let mut state = server.publisher.0.lock();
-    state.unannounced = state.unannounced.max(Some(committed_at));
-    let is_running = std::mem::replace(&mut state.is_announcing, true);
-    drop(state);
-    if !is_running {
-        server.config.env.spawn("notification wake-ups", run_announcer(server.clone()));
-    }
-}
-
-async fn run_announcer(server: Arc<Server>) {
-    let env = &server.config.env;
-    while let Some(Timestamp(timestamp)) = server.publisher.take_unannounced() {
-        let (server, event) = (server.clone(), Event::NotificationsCommitted(NotificationsCommitted { timestamp }));
-        // In its own task, so that an unreachable node does not delay the next wake-up of the others.
-        env.spawn("notification wake-up", async move { server.broadcast(event).await });
-        env.sleep(WAKE_INTERVAL).await;
-    }
-}
-
-fn keep_trimming(server: &Arc<Server>) {
-    let rounds_left = std::mem::replace(&mut server.publisher.0.lock().trim_rounds, TRIM_ROUNDS);
-    if rounds_left == 0 {
-        let env = &server.config.env;
-        env.spawn("notification trimming", run_trimmer(env.clone(), Arc::downgrade(server)));
-    }
-}
-
-async fn run_trimmer(env: Env, server: Weak<Server>) {
-    loop {
-        env.sleep(log::RETENTION).await;
-        let Some(server) = server.upgrade() else { return };
-        if let Err(error) = log::trim(&server.config.txn).await {
-            tracing::debug!(%error, "the notification log will be trimmed later");
-        }
-        if !server.publisher.finish_trim_round() {
-            return;
-        }
     }
 }

@@ -249,7 +249,7 @@ fn take_announcement(rest: &mut &[u8]) -> Option<Announcement> {
 }
 
 fn put_snapshot(out: &mut Vec<u8>, snapshot: &SharedSnapshot) {
-    let SharedSnapshot { stamp: CatalogTimestamp { at, catalog, unsettled }, database, is_serializable, read_only } =
+    let SharedSnapshot { timestamp: CatalogTimestamp { at, catalog, unsettled }, database, is_serializable, read_only } =
         snapshot;
     [at.0, catalog.0, u64::from(database.0)].iter().for_each(|number| put_uint(out, *number));
     [unsettled, is_serializable, read_only].iter().for_each(|flag| put_uint(out, u64::from(**flag)));
@@ -260,7 +260,12 @@ fn take_snapshot(rest: &mut &[u8]) -> Option<SharedSnapshot> {
     let database = take_oid(rest)?;
     let mut flag = || Some(take_uint(rest)? != 0);
     let (unsettled, is_serializable, read_only) = (flag()?, flag()?, flag()?);
-    Some(SharedSnapshot { stamp: CatalogTimestamp { at, catalog, unsettled }, database, is_serializable, read_only })
+    Some(SharedSnapshot {
+        timestamp: CatalogTimestamp { at, catalog, unsettled },
+        database,
+        is_serializable,
+        read_only,
+    })
 }
 
 fn take_session(rest: &mut &[u8]) -> Option<u32> {
@@ -315,8 +320,8 @@ mod tests {
             PeerResponse::SessionCounts(SessionCounts { of_role: 3, of_database: 300 }),
         ];
         let users = [PeerResponse::User(None), PeerResponse::User(Some(Oid(u32::MAX)))];
-        let stamp = CatalogTimestamp { at: Timestamp(1 << 60), catalog: Timestamp(7), unsettled: false };
-        let shared = SharedSnapshot { stamp, database: Oid(5), is_serializable: true, read_only: false };
+        let timestamp = CatalogTimestamp { at: Timestamp(1 << 60), catalog: Timestamp(7), unsettled: false };
+        let shared = SharedSnapshot { timestamp, database: Oid(5), is_serializable: true, read_only: false };
         let snapshots = [PeerResponse::Snapshot(None), PeerResponse::Snapshot(Some(shared))];
         let short = [PeerResponse::Done, PeerResponse::Failed, PeerResponse::Announced(vec![lock, lock])];
         for response in short.into_iter().chain(lists).chain(users).chain(snapshots) {

@@ -4,24 +4,14 @@
 //! outlives its transaction costs time and nothing else.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering, fence};
-use std::time::Duration;
 
 use expr::Oid;
 use keyspace::{NodeId, TxnId};
 use parking_lot::Mutex;
 use txn::LockMode;
 
-use crate::services::Server;
-use crate::services::peers::{PeerRequest, PeerResponse};
-use catalog::SqlResult;
-
-/// The pause between two attempts to reach a node.
-pub(crate) const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-
-/// Attempts at a withdrawal. A node also forgets an announcement by itself once the owner's session has ended.
-const WITHDRAWALS_MAX: u32 = 100;
+use catalog::{Table, TableUse};
 
 /// `owner`, of a session on `node`, locks `table` or is about to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,45 +84,15 @@ impl TableLocks {
     }
 }
 
-/// Withdraws locally at once, and on other nodes in the background.
-pub(crate) fn withdraw(server: &Arc<Server>, owner: TxnId, tables: BTreeSet<Oid>) {
-    server.table_locks.withdraw(owner, &tables);
-    if server.views().cluster.is_none() {
-        return;
-    }
-    let server = server.clone();
-    let env = server.config.env.clone();
-    env.clone().spawn("withdraw table locks", async move {
-        let request = PeerRequest::Withdraw { owner, tables: tables.into_iter().collect() };
-        for _ in 0..WITHDRAWALS_MAX {
-            if send_to_all(&server, &request).await.is_ok() {
-                return;
-            }
-            env.sleep(RETRY_INTERVAL * 10).await;
-        }
-    });
-}
-
-async fn send_to_all(server: &Arc<Server>, request: &PeerRequest) -> SqlResult<()> {
-    let Some(cluster) = server.views().cluster.clone() else { return Ok(()) };
-    for node in cluster.nodes().await?.iter().filter(|row| row.live && row.node != server.config.node.0) {
-        server.ask(NodeId(node.node), request).await?;
-    }
-    Ok(())
-}
-
-impl Server {
-    /// Fetches the announcements of all other nodes, before this node's first session. Later announcers already know
-    /// this node.
-    pub async fn learn_table_locks(self: &Arc<Self>) -> SqlResult<()> {
-        let Some(cluster) = self.views().cluster.clone() else { return Ok(()) };
-        for node in cluster.nodes().await?.iter().filter(|row| row.live && row.node != self.config.node.0) {
-            if let PeerResponse::Announced(list) = self.ask(NodeId(node.node), &PeerRequest::Announced).await? {
-                list.into_iter().for_each(|announcement| self.table_locks.announce(announcement));
-            }
-        }
-        Ok(())
-    }
+/// The tables and weak lock modes that a use of `table` implies. Foreign key checks read the referenced table.
+pub(crate) fn modes_of(table: &Table, how: TableUse) -> impl Iterator<Item = (Oid, LockMode)> {
+    let own = match how {
+        TableUse::Read => LockMode::AccessShare,
+        TableUse::Lock => LockMode::RowShare,
+        TableUse::Write | TableUse::Define => LockMode::RowExclusive,
+    };
+    let targets = table.foreign_keys.iter().filter(move |_| how == TableUse::Write).map(|key| key.target);
+    std::iter::once((table.oid, own)).chain(targets.map(|target| (target, LockMode::RowShare)))
 }
 
 #[cfg(test)]

@@ -15,29 +15,26 @@ mod announced;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use catalog::rows::table_lock_key;
-use catalog::{SqlError, SqlResult, Table, TableUse};
+use catalog::{SqlError, SqlResult};
+use env::BoxFuture;
 use expr::Oid;
 use futures::future::join_all;
 use keyspace::{NodeId, TxnId};
 use parking_lot::Mutex;
 use txn::{LockMode, TxnError};
 
-pub(crate) use self::announced::{Announcement, TableLocks};
+pub(crate) use self::announced::{Announcement, TableLocks, modes_of};
 use super::Server;
-use super::peers::PeerRequest;
+use super::peers::{PeerRequest, PeerResponse};
 
-/// The tables and weak lock modes that a use of `table` implies. Foreign key checks read the referenced table.
-pub(crate) fn modes_of(table: &Table, how: TableUse) -> impl Iterator<Item = (Oid, LockMode)> {
-    let own = match how {
-        TableUse::Read => LockMode::AccessShare,
-        TableUse::Lock => LockMode::RowShare,
-        TableUse::Write | TableUse::Define => LockMode::RowExclusive,
-    };
-    let targets = table.foreign_keys.iter().filter(move |_| how == TableUse::Write).map(|key| key.target);
-    std::iter::once((table.oid, own)).chain(targets.map(|target| (target, LockMode::RowShare)))
-}
+/// The pause between two attempts to reach a node.
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Attempts at a withdrawal. A node also forgets an announcement by itself once the owner's session has ended.
+const WITHDRAWALS_MAX: u32 = 100;
 
 /// The table locks that one transaction has announced. Dropping it withdraws them.
 pub(crate) struct Announcer {
@@ -80,7 +77,7 @@ impl Announcer {
             if response.is_ok() || !is_live || cluster.is_session_over(node, self.owner.start()) {
                 return Ok(());
             }
-            self.server.config.env.sleep(announced::RETRY_INTERVAL).await;
+            self.server.config.env.sleep(RETRY_INTERVAL).await;
         }
     }
 }
@@ -89,12 +86,26 @@ impl Drop for Announcer {
     fn drop(&mut self) {
         let tables: BTreeSet<Oid> = std::mem::take(self.modes.get_mut()).into_keys().collect();
         if !tables.is_empty() {
-            announced::withdraw(&self.server, self.owner, tables);
+            withdraw(&self.server, self.owner, tables);
         }
     }
 }
 
 impl Server {
+    /// Fetches the announcements of all other nodes, before this node's first session. Later announcers already know
+    /// this node.
+    pub fn learn_table_locks(self: &Arc<Self>) -> BoxFuture<'_, SqlResult<()>> {
+        Box::pin(async move {
+            let Some(cluster) = self.views().cluster.clone() else { return Ok(()) };
+            for node in cluster.nodes().await?.iter().filter(|row| row.live && row.node != self.config.node.0) {
+                if let PeerResponse::Announced(list) = self.ask(NodeId(node.node), &PeerRequest::Announced).await? {
+                    list.into_iter().for_each(|announcement| self.table_locks.announce(announcement));
+                }
+            }
+            Ok(())
+        })
+    }
+
     /// Applies an announcement on this node. Later statements find it, and transactions that already use the table hold
     /// their weak lock when this returns.
     pub(crate) fn enter_users(
@@ -110,4 +121,31 @@ impl Server {
             entered.map(|_| ()).map_err(SqlError::from)
         }
     }
+}
+
+/// Withdraws locally at once, and on other nodes in the background.
+fn withdraw(server: &Arc<Server>, owner: TxnId, tables: BTreeSet<Oid>) {
+    server.table_locks.withdraw(owner, &tables);
+    if server.views().cluster.is_none() {
+        return;
+    }
+    let server = server.clone();
+    let env = server.config.env.clone();
+    env.clone().spawn("withdraw table locks", async move {
+        let request = PeerRequest::Withdraw { owner, tables: tables.into_iter().collect() };
+        for _ in 0..WITHDRAWALS_MAX {
+            if send_to_all(&server, &request).await.is_ok() {
+                return;
+            }
+            env.sleep(RETRY_INTERVAL * 10).await;
+        }
+    });
+}
+
+async fn send_to_all(server: &Arc<Server>, request: &PeerRequest) -> SqlResult<()> {
+    let Some(cluster) = server.views().cluster.clone() else { return Ok(()) };
+    for node in cluster.nodes().await?.iter().filter(|row| row.live && row.node != server.config.node.0) {
+        server.ask(NodeId(node.node), request).await?;
+    }
+    Ok(())
 }

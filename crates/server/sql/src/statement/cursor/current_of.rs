@@ -4,7 +4,7 @@ use catalog::{SqlError, SqlResult};
 use expr::{Datum, Expr};
 use planner::bind::CurrentOf;
 
-use super::no_such_cursor;
+use super::state::no_such_cursor;
 use crate::statement::StatementContext;
 use crate::statement::planning::Invocation;
 use crate::statement::portal::Portal;

@@ -1,0 +1,113 @@
+//! Checks the definitions that a statement has saved, and gives new objects their first ACL.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use catalog::cluster_version::V5;
+use catalog::{
+    Acl, CastConversion, Descriptor, Privileges, RelationKind, Securable, SqlResult, TypeDefinition, builtin,
+};
+use expr::Oid;
+use syntax::ast::Ddl;
+
+use super::defaults;
+use crate::Editor;
+
+pub async fn check_and_protect(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
+    let saved: Vec<Descriptor> =
+        std::mem::take(&mut editor.saved).into_iter().filter_map(|id| editor.descriptor(id)).collect();
+    for descriptor in saved {
+        let before = editor.cx.catalog.get(descriptor.kind(), descriptor.oid()).map(|(_, before)| before);
+        if !editor.principal().is_superuser() {
+            check_definition(editor, statement, before.as_ref(), &descriptor)?;
+        }
+        if before.is_none() && descriptor.protection().is_some() {
+            set_first_acl(editor, descriptor).await;
+        }
+    }
+    editor.saved.clear();
+    Ok(())
+}
+
+fn check_definition(
+    editor: &Editor<'_>,
+    statement: &Ddl,
+    before: Option<&Descriptor>,
+    after: &Descriptor,
+) -> SqlResult<()> {
+    // OR REPLACE has found an object that exists.
+    match (statement, before) {
+        (Ddl::CreateView(_), Some(Descriptor::Relation(view))) => {
+            editor.require_owner(view.owner, || format!("view {}", view.name))?
+        }
+        (Ddl::CreateRoutine(_) | Ddl::CreateAggregate(_), Some(Descriptor::Routine(routine))) => {
+            editor.require_owner(routine.owner, || format!("function {}", routine.name))?;
+        }
+        _ => {}
+    }
+    let known = before.map(uses).unwrap_or_default();
+    let principal = editor.principal();
+    uses(after).difference(&known).try_for_each(|used| principal.require(used, Privileges::USAGE | Privileges::EXECUTE))
+}
+
+/// The types and the language on which a definition needs USAGE, and the functions on which it needs EXECUTE.
+fn uses(descriptor: &Descriptor) -> BTreeSet<Securable> {
+    let (types, functions): (Vec<Oid>, Vec<Oid>) = match descriptor {
+        Descriptor::Relation(table) => (
+            table.visible_columns().map(|column| column.declared_type().oid).collect(),
+            table.triggers.iter().filter(|trigger| trigger.parent.is_none()).map(|trigger| trigger.function).collect(),
+        ),
+        Descriptor::Type(ty) => match &ty.kind {
+            TypeDefinition::Enum(_) => Default::default(),
+            TypeDefinition::Domain(domain) => (vec![domain.base.oid], Vec::new()),
+            TypeDefinition::Range(range) => (Vec::new(), range.difference.into_iter().collect()),
+        },
+        Descriptor::Routine(routine) => {
+            let (aggregate, parameters) =
+                (routine.aggregate(), routine.parameters.iter().map(|parameter| parameter.ty));
+            let steps = aggregate.into_iter().flat_map(|it| [Some(it.transition), it.finish, it.combine]).flatten();
+            (parameters.chain([routine.result]).chain(aggregate.map(|it| it.state_type)).collect(), steps.collect())
+        }
+        Descriptor::Operator(it) => (it.left.into_iter().chain([it.right, it.result]).collect(), vec![it.function]),
+        Descriptor::Cast(cast) => match cast.conversion {
+            CastConversion::Function(function) => (vec![cast.from, cast.to], vec![function]),
+            CastConversion::InOut | CastConversion::Binary => (vec![cast.from, cast.to], Vec::new()),
+        },
+        _ => Default::default(),
+    };
+    let language = match descriptor {
+        Descriptor::Routine(routine) => Securable::trusted_language(routine.language.name()),
+        _ => None,
+    };
+    let types = types.into_iter().map(|ty| Securable::Type(ty).canonical());
+    types.chain(functions.into_iter().map(Securable::Routine)).chain(language).collect()
+}
+
+/// Nodes of an older version enforce no privileges. Until the last one is gone, a new object is therefore as open as the
+/// old ones, so that all nodes treat it alike.
+async fn set_first_acl(editor: &mut Editor<'_>, mut descriptor: Descriptor) {
+    let Some((class, owner, is_untouched)) =
+        descriptor.protection().map(|it| (it.class, it.owner, it.acl.items.is_none()))
+    else {
+        return;
+    };
+    let is_open = class.public_default() == class.all() || editor.catalog.is_temporary(&descriptor);
+    let acl = if !is_open && !editor.cx.host.is_version_active(V5).await {
+        Some(Acl::LEGACY).filter(|_| is_untouched || owner == builtin::roles::DATABASE_OWNER)
+    } else {
+        defaults::for_new_object(editor, class, owner, descriptor.schema()).filter(|_| is_untouched).map(Acl::of)
+    };
+    let Some(acl) = acl else { return };
+    match &mut descriptor {
+        Descriptor::Relation(table) if table.kind == RelationKind::Composite => Arc::make_mut(table).row_type_acl = acl,
+        // Older nodes do not know the predefined role that owns `public`.
+        Descriptor::Schema(schema) if owner == builtin::roles::DATABASE_OWNER && acl.is_legacy => {
+            let schema = Arc::make_mut(schema);
+            schema.owner =
+                editor.catalog.database_by_oid(schema.database).map_or(builtin::ROOT, |database| database.owner);
+            schema.acl = acl;
+        }
+        other => other.set_acl(acl),
+    }
+    editor.save(descriptor);
+}

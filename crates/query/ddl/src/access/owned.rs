@@ -1,0 +1,207 @@
+//! What depends on a role: REASSIGN OWNED, DROP OWNED, and the checks of DROP ROLE.
+
+use std::collections::BTreeMap;
+
+use catalog::{
+    Acl, AclItem, Catalog, Descriptor, DescriptorKind, ObjectId, RelationKind, Retry, RoleDescriptor, RoleUse,
+    SCHEMA_CHANGED, SequenceDescriptor, SqlError, SqlResult, builtin,
+};
+use expr::Oid;
+use syntax::ast::{DropBehavior, DropObjects, RoleName};
+
+use super::acl::{self, AclEdit};
+use super::defaults;
+use super::grant::class_name;
+use super::ownership;
+use crate::Editor;
+use crate::editor::roles;
+use crate::removal::cascade;
+
+pub fn reassign(editor: &mut Editor<'_>, roles: &[RoleName], to: &RoleName) -> SqlResult<()> {
+    let roles = resolve(editor, roles, "reassign ownership of", "reassign")?;
+    let new_owner = roles::find(editor, to)?.oid;
+    if !editor.principal().has_privileges_of(new_owner) {
+        return Err(SqlError::permission_denied("permission denied to reassign objects"));
+    }
+    for (_, used) in uses_here(editor, &roles) {
+        let RoleUse::Owner(id) = used else { continue };
+        let Some(mut descriptor) = editor.descriptor(id) else { continue };
+        if id.0 == DescriptorKind::Database {
+            editor.require_create_db("change owner of database")?;
+        }
+        ownership::check_needs_no_superuser(editor, &descriptor, new_owner)?;
+        descriptor.set_owner(new_owner);
+        editor.save(descriptor);
+    }
+    Ok(())
+}
+
+/// Drops the roles' objects in the current database, and revokes their privileges there and on shared objects.
+pub fn drop(editor: &mut Editor<'_>, roles: &[RoleName], behavior: DropBehavior) -> SqlResult<()> {
+    let roles = resolve(editor, roles, "drop", "drop")?;
+    let mut objects = Vec::new();
+    for (role, used) in uses_here(editor, &roles) {
+        match used {
+            // Dropping a subscription also drops its slot on the publisher, which DROP SUBSCRIPTION does.
+            RoleUse::Owner((DescriptorKind::Database | DescriptorKind::Subscription, _)) => {}
+            RoleUse::Owner((_, oid)) => {
+                objects.extend(editor.catalog.object(oid).filter(|it| !is_part_of_table(editor, *it)))
+            }
+            RoleUse::Privileges(object) => {
+                let Some(protection) = editor.catalog.protection(editor.database(), &object) else { continue };
+                let items = Some(without(editor, protection.owner, &protection.items(), role)?);
+                let changed = Acl { items, is_legacy: protection.is_legacy() };
+                acl::save(editor, &object, changed);
+            }
+            RoleUse::ColumnPrivileges { table, column } => {
+                let mut table = editor.edit_table(table);
+                let items = without(editor, table.owner, table.column_acl(column), role)?;
+                table.set_column_acl(column, items);
+                editor.save(table);
+            }
+            RoleUse::Policy { table, policy } => objects.extend(leave_policy(editor, table, policy, role)),
+            RoleUse::DefaultOwner(entry) | RoleUse::DefaultPrivileges(entry) => {
+                leave_default_acl(editor, entry.oid, role)
+            }
+        }
+    }
+    cascade::drop_all(editor, &objects, behavior)
+}
+
+fn resolve(editor: &Editor<'_>, names: &[RoleName], action: &str, verb: &str) -> SqlResult<Vec<Oid>> {
+    let resolve_one = |name| {
+        let role = roles::find(editor, name)?;
+        if !editor.principal().has_privileges_of(role.oid) {
+            return Err(SqlError::permission_denied(format!("permission denied to {verb} objects")));
+        }
+        if is_pinned(role.oid) {
+            let message = format!(
+                "cannot {action} objects owned by role {} because they are required by the database system",
+                role.name
+            );
+            return Err(SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message));
+        }
+        Ok(role.oid)
+    };
+    names.iter().map(resolve_one).collect()
+}
+
+fn is_pinned(role: Oid) -> bool {
+    role == builtin::ROOT || builtin::roles::by_oid(role).is_some()
+}
+
+/// The uses of the roles in the current database and among the shared objects.
+fn uses_here(editor: &Editor<'_>, roles: &[Oid]) -> Vec<(Oid, RoleUse)> {
+    let uses = editor.catalog.role_uses().filter(|(role, ..)| roles.contains(role));
+    uses.filter(|(_, database, _)| database.is_none_or(|it| it == editor.database()))
+        .map(|(role, _, used)| (role, used))
+        .collect()
+}
+
+/// A column's sequence has the owner of its table, and is dropped with it.
+fn is_part_of_table(editor: &Editor<'_>, object: ObjectId) -> bool {
+    let relation = editor.catalog.table(object.oid());
+    relation.is_some_and(|it| matches!(it.kind, RelationKind::Sequence(SequenceDescriptor { owned_by: Some(_), .. })))
+}
+
+fn without(editor: &Editor<'_>, owner: Oid, items: &[AclItem], role: Oid) -> SqlResult<Vec<AclItem>> {
+    let mut edit = AclEdit { catalog: &editor.catalog, database: editor.database(), owner, items: items.to_vec() };
+    edit.revoke_all(role)?;
+    // The role may have granted a column's privilege by a grant option on the table.
+    edit.items.retain(|item| item.grantor != role);
+    Ok(edit.items)
+}
+
+/// Removes a role from a policy. Returns the policy if it has no role left, and must be dropped.
+fn leave_policy(editor: &mut Editor<'_>, table: Oid, oid: Oid, role: Oid) -> Option<ObjectId> {
+    let mut table = editor.edit_table(table);
+    let roles = &mut table.policies.iter_mut().find(|policy| policy.oid == oid)?.roles;
+    roles.retain(|known| *known != role);
+    let unused = roles.is_empty().then_some(ObjectId::Policy { table: table.oid, policy: oid });
+    editor.save(table);
+    unused
+}
+
+fn leave_default_acl(editor: &mut Editor<'_>, oid: Oid, role: Oid) {
+    defaults::edit_entries(editor, |entries| {
+        entries.retain_mut(|entry| {
+            entry.items.retain(|item| entry.oid != oid || item.grantee != role);
+            entry.oid != oid || entry.role != role && entry.items != entry.initial_items()
+        });
+    });
+}
+
+/// Fails with 2BP01 if a role owns an object or is named in an ACL or a policy, in any database.
+pub fn check_unused(editor: &Editor<'_>, role: &RoleDescriptor) -> SqlResult<()> {
+    let in_use = |message| SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message);
+    if is_pinned(role.oid) {
+        return Err(in_use(format!("cannot drop role {} because it is required by the database system", role.name)));
+    }
+    let (mut lines, mut elsewhere) = (Vec::new(), BTreeMap::<Oid, usize>::new());
+    for (_, database, used) in editor.catalog.role_uses().filter(|(oid, ..)| *oid == role.oid) {
+        match database.filter(|database| *database != editor.database()) {
+            Some(database) => *elsewhere.entry(database).or_default() += 1,
+            None => lines.push(describe(editor, &used)),
+        }
+    }
+    for (database, count) in elsewhere {
+        let name = editor.catalog.database_by_oid(database).map_or("", |database| &database.name);
+        lines.push(format!("{count} {} in database {name}", if count == 1 { "object" } else { "objects" }));
+    }
+    if lines.is_empty() {
+        return Ok(());
+    }
+    Err(in_use(format!("role \"{}\" cannot be dropped because some objects depend on it", role.name))
+        .with_detail(lines.join("\n")))
+}
+
+/// Waits for the transactions that rely on the roles which the statement has dropped. The statement runs again if one of
+/// them has given such a role an object or a privilege.
+pub(super) async fn check_no_new_uses(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {
+    editor.flush().await?;
+    let (cx, cache) = (&editor.cx, editor.cx.used.cache());
+    let now = cache.at(cache.client().oracle().fresh().await?, None).await?;
+    let then = cache.at(cx.txn.stamp(), None).await?;
+    for role in drop.names.iter().filter_map(|name| cx.catalog.role(name.name.as_str())) {
+        let uses = |catalog: &Catalog| catalog.role_uses().filter(|(oid, ..)| *oid == role.oid).count();
+        if uses(&now) > uses(&then) {
+            return Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED)
+                .with_detail(format!("A concurrent transaction made an object depend on role \"{}\".", role.name))
+                .retryable(Retry::Statement));
+        }
+    }
+    Ok(())
+}
+
+fn describe(editor: &Editor<'_>, used: &RoleUse) -> String {
+    let of_default = |entry: &catalog::DefaultAcl| {
+        let schema =
+            entry.schema.map(|schema| format!(" in schema {}", editor.schema_name(schema))).unwrap_or_default();
+        format!(
+            "default privileges on new {}s belonging to role {}{schema}",
+            class_name(entry.class),
+            editor.role_name(entry.role)
+        )
+    };
+    match used {
+        RoleUse::Owner(id) => match editor.descriptor(*id) {
+            Some(Descriptor::Database(database)) => format!("owner of database {}", database.name),
+            _ => format!("owner of {}", editor.catalog.object(id.1).map(|it| editor.describe(it)).unwrap_or_default()),
+        },
+        RoleUse::Privileges(object) => match object.descriptor().and_then(|(_, oid)| editor.catalog.object(oid)) {
+            Some(stored) => format!("privileges for {}", editor.describe(stored)),
+            None => {
+                let (kind, name) = editor.catalog.securable_name(editor.database(), object);
+                format!("privileges for {kind} {name}")
+            }
+        },
+        &RoleUse::ColumnPrivileges { table, column } => {
+            format!("privileges for {}", editor.describe(ObjectId::Column { table, column }))
+        }
+        &RoleUse::Policy { table, policy } => {
+            format!("target of {}", editor.describe(ObjectId::Policy { table, policy }))
+        }
+        RoleUse::DefaultOwner(entry) => format!("owner of {}", of_default(entry)),
+        RoleUse::DefaultPrivileges(entry) => format!("privileges for {}", of_default(entry)),
+    }
+}

@@ -1,0 +1,162 @@
+//! The interface between DDL and the statement runner.
+
+use std::sync::Arc;
+
+use catalog::{
+    Catalog, ColumnId, Lsn, Notice, Principal, RoutineDescriptor, SearchPath, SqlResult, StandardBody, Table,
+    UsedTables,
+};
+use env::BoxFuture;
+use expr::{Datum, Expr, Oid, Row, SqlType};
+use keyspace::{IndexId, Key, NodeId};
+use planner::bind::Environment;
+use planner::plan::Plan;
+use planner::statistics::TableStatistics;
+use syntax::ast::SettingValue;
+use txn::Transaction;
+
+use crate::IdPool;
+
+/// The transaction and session state in which a DDL statement runs.
+pub struct DdlContext<'a> {
+    pub txn: &'a Transaction,
+    /// The statement's source text, for error positions.
+    pub source: &'a str,
+    /// The catalog as the transaction sees it before the statement.
+    pub catalog: &'a Arc<Catalog>,
+    pub path: &'a SearchPath,
+    /// The current role.
+    pub user: Oid,
+    pub ids: &'a IdPool,
+    pub used: &'a UsedTables,
+    pub host: &'a dyn DdlHost,
+    pub subscriber: &'a dyn Subscriber,
+}
+
+/// The services that DDL needs from the executor and the session.
+pub trait DdlHost: Send + Sync {
+    /// Evaluates an expression that has no column references and calls no user function.
+    fn evaluate(&self, expr: &Expr) -> SqlResult<Datum>;
+
+    /// Runs a plan in the transaction and passes its rows to `each` in batches. Returns the row count.
+    fn run<'a>(
+        &'a self,
+        catalog: &'a Arc<Catalog>,
+        plan: &'a Plan,
+        each: &'a mut (dyn FnMut(Vec<Row>) -> SqlResult<()> + Send),
+    ) -> BoxFuture<'a, SqlResult<u64>>;
+
+    /// The planner's statistics of a table, if it has any.
+    fn statistics<'a>(&'a self, table: &'a Table) -> BoxFuture<'a, SqlResult<Option<Arc<TableStatistics>>>>;
+
+    /// Gives `new` the statistics of `old`, from which it has copied `rows` rows, except those of the `changed` columns.
+    fn inherit_statistics<'a>(
+        &'a self,
+        old: &'a Table,
+        new: &'a Table,
+        rows: u64,
+        changed: Vec<ColumnId>,
+    ) -> BoxFuture<'a, SqlResult<()>>;
+
+    /// The statement's execution context, reading from another catalog.
+    fn executor_context(&self, catalog: &Arc<Catalog>) -> SqlResult<executor::Context>;
+
+    /// The binder's environment with the statement's parameters and variables, for a query that runs once.
+    fn query_environment<'a>(&'a self, catalog: &'a Catalog, path: &'a SearchPath, source: &'a str) -> Environment<'a>;
+
+    /// Fails once the statement is cancelled.
+    fn check_cancellation(&self) -> SqlResult<()>;
+
+    /// Runs functions as `owner` until the result is dropped.
+    fn restrict_to(&self, owner: Oid) -> Box<dyn Send>;
+
+    /// A value's text form, independent of the session's settings.
+    fn to_text(&self, value: &Datum, ty: SqlType) -> SqlResult<String>;
+
+    /// The split keys, one per shard, in front of the index entries that begin with `values`.
+    fn split_keys(&self, table: &Table, index: IndexId, values: &[Datum]) -> SqlResult<Vec<Key>>;
+
+    /// The verifier that is stored in place of a password.
+    fn password_verifier(&self, password: &str) -> SqlResult<String>;
+
+    /// Validates `SET name = values`, and returns the parameter's canonical name and the text to store.
+    fn stored_setting(&self, catalog: &Catalog, name: &str, values: &[SettingValue]) -> SqlResult<(String, String)>;
+
+    /// True if this is the name of a built-in configuration parameter.
+    fn is_setting(&self, name: &str) -> bool;
+
+    /// Fails with 42501 unless the role may change this configuration parameter.
+    fn check_may_set(&self, principal: &Principal<'_>, name: &str) -> SqlResult<()>;
+
+    /// The session's value of a configuration parameter, as SHOW prints it.
+    fn current_setting(&self, name: &str) -> SqlResult<String>;
+
+    /// The checks of `check_function_bodies`. `statement` is the text of the CREATE statement, for error positions.
+    fn validate_routine(
+        &self,
+        catalog: &Catalog,
+        path: &SearchPath,
+        routine: &RoutineDescriptor,
+        statement: &str,
+    ) -> SqlResult<()>;
+
+    /// Binds the `RETURN expression` or `BEGIN ATOMIC … END` of a routine.
+    fn standard_body(
+        &self,
+        catalog: &Catalog,
+        path: &SearchPath,
+        routine: &RoutineDescriptor,
+        text: &str,
+    ) -> SqlResult<StandardBody>;
+
+    /// The node that runs the session.
+    fn node(&self) -> NodeId;
+
+    /// Sends a notice to the client.
+    fn notice(&self, notice: Notice);
+
+    /// `Knobs::split_new_tables`.
+    fn split_new_tables(&self) -> u32;
+
+    /// True if every node supports this cluster version.
+    fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool>;
+}
+
+/// The services that CREATE and ALTER SUBSCRIPTION need from logical replication.
+pub trait Subscriber: Send + Sync {
+    /// Fails unless a subscription can use this connection string.
+    fn check_connection(&self, conninfo: &str) -> SqlResult<()>;
+
+    /// Fails unless a subscription can write to this relation.
+    fn check_target(&self, catalog: &Catalog, table: &Table) -> SqlResult<()>;
+
+    /// The position up to which a subscription has applied changes.
+    fn applied_lsn(&self, subscription: Oid) -> BoxFuture<'_, SqlResult<Lsn>>;
+
+    /// Removes the record that a subscription has copied a table.
+    fn forget_table(&self, txn: &Transaction, subscription: Oid, table: Oid) -> SqlResult<()>;
+}
+
+/// The result of a DDL statement.
+pub struct DdlOutcome {
+    /// The tag of the CommandComplete message.
+    pub tag: String,
+    /// The catalog with the statement's changes, for the transaction's next statement.
+    pub catalog: Arc<Catalog>,
+    pub after_commit: Vec<AfterCommit>,
+    /// A write-only index that the caller must backfill, and then pass to [`end_index_build`](super::end_index_build).
+    pub unfinished: Option<Oid>,
+    /// The tables whose AFTER TRUNCATE triggers the caller must fire, once nested statements see `catalog`.
+    pub truncated: Vec<Table>,
+}
+
+/// Work to do if and when the transaction commits.
+#[derive(Clone, Debug)]
+pub enum AfterCommit {
+    /// Split ranges at these keys.
+    SplitAt(Vec<Key>),
+    /// Split a table into this many ranges at the row ids that the next inserts will get.
+    SplitRowIds { table: Table, ranges: u32 },
+    /// Split a sharded index between its shards, if several nodes can serve them.
+    SplitShards { table: Table, index: IndexId },
+}

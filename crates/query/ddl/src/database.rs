@@ -1,0 +1,295 @@
+//! CREATE, ALTER and DROP DATABASE.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use catalog::cluster_version::V3;
+use catalog::locale::Locale;
+use catalog::{
+    Catalog, DatabaseDescriptor, Descriptor, DescriptorKind, ObjectId, SqlError, SqlResult, builtin, public_schema,
+};
+use expr::Oid;
+use syntax::ast::{CreateDatabase, DatabaseChange, DropObjects, Name, SetVariable, SettingValueOrDefault};
+
+use crate::editor::roles;
+use crate::removal::remove;
+use crate::{Editor, options, settings};
+
+pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResult<()> {
+    let mut database = DatabaseDescriptor::new(editor.oid().await?, &create.name.text, editor.cx.user);
+    let (mut locale, mut collate, mut ctype, mut template) = (None, None, None, None);
+    for (option, value) in options(&create.options)? {
+        if set_access_option(&mut database, option, value.as_deref())? {
+            continue;
+        }
+        let Some(value) = value else { continue };
+        match option {
+            "owner" => database.owner = roles::named(editor, &value)?.oid,
+            "template" => template = Some(value),
+            "encoding" => check_encoding(&value)?,
+            "tablespace" => check_tablespace(&value)?,
+            "locale" => locale = Some(value),
+            "lc_collate" => collate = Some(value),
+            "lc_ctype" => ctype = Some(value),
+            "locale_provider" => check_one_of(
+                &value,
+                ["libc", "icu"],
+                sqlstate::INVALID_OBJECT_DEFINITION,
+                "unrecognized locale provider",
+            )?,
+            "strategy" => check_one_of(
+                &value,
+                ["wal_log", "file_copy"],
+                sqlstate::INVALID_PARAMETER_VALUE,
+                "invalid create database strategy",
+            )?,
+            "icu_locale" | "icu_rules" => warn_of_locale(editor, &value),
+            // It only serves to detect changes of a collation library, and Cairn uses none.
+            "collation_version" => {}
+            "oid" => return Err(SqlError::not_supported("choosing the OID of a database")),
+            _ => return Err(unrecognized(option)),
+        }
+    }
+    check_template(editor, template.as_deref().unwrap_or("template1"))?;
+    check_free(editor, &database.name)?;
+    let (collate, ctype) = (collate.or_else(|| locale.clone()), ctype.or(locale));
+    database.collate = stored_locale(editor, collate.as_deref())?;
+    database.ctype = if ctype == collate { database.collate.clone() } else { stored_locale(editor, ctype.as_deref())? };
+    let public = public_schema(editor.oid().await?, &database);
+    save(editor, database).await?;
+    for descriptor in public {
+        editor.save(descriptor);
+    }
+    Ok(())
+}
+
+pub async fn alter(editor: &mut Editor<'_>, name: &Name, change: &DatabaseChange) -> SqlResult<()> {
+    let given = match change {
+        DatabaseChange::Set(variable) => return set_variable(editor, name, None, variable).await,
+        DatabaseChange::Options(given) => given,
+    };
+    let mut database = DatabaseDescriptor::clone(&*named(editor, &name.text)?);
+    for (option, value) in options(given)? {
+        if option == "tablespace" {
+            value.as_deref().map_or(Ok(()), check_tablespace)?;
+        } else if !set_access_option(&mut database, option, value.as_deref())? {
+            return Err(unrecognized(option));
+        }
+    }
+    if database.refuses_connections && database.oid == editor.database() {
+        return Err(SqlError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            "cannot disallow connections for current database",
+        ));
+    }
+    save(editor, database).await
+}
+
+/// `ALTER DATABASE … SET`, or with a role `ALTER ROLE … IN DATABASE … SET`.
+pub async fn set_variable(
+    editor: &mut Editor<'_>,
+    name: &Name,
+    of_role: Option<Oid>,
+    variable: &SetVariable,
+) -> SqlResult<()> {
+    let mut database = DatabaseDescriptor::clone(&*named(editor, &name.text)?);
+    match of_role {
+        None => settings::assign(editor, &mut database.settings, variable)?,
+        Some(oid) => {
+            editor.rely_on((DescriptorKind::Role, oid));
+            let mut settings = database.settings_of(oid).to_vec();
+            settings::assign(editor, &mut settings, variable)?;
+            database.set_settings_of(oid, settings);
+        }
+    }
+    save(editor, database).await
+}
+
+/// An older node would skip the fields that govern logins, and so admit sessions that it must refuse or configure.
+async fn save(editor: &mut Editor<'_>, database: DatabaseDescriptor) -> SqlResult<()> {
+    let needs_v3 = database.is_template
+        || database.refuses_connections
+        || database.connection_limit.is_some()
+        || !database.settings.is_empty()
+        || !database.role_settings.is_empty();
+    if needs_v3 {
+        editor.require_version(V3, "configuring a database").await?;
+    }
+    editor.save(Descriptor::Database(Arc::new(database)));
+    Ok(())
+}
+
+/// The options with their values as text; `None` is DEFAULT.
+fn options(given: &[(String, SettingValueOrDefault)]) -> SqlResult<Vec<(&str, Option<String>)>> {
+    let mut seen = BTreeSet::new();
+    if !given.iter().all(|(name, _)| seen.insert(name)) {
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "conflicting or redundant options"));
+    }
+    Ok(given.iter().map(|(name, value)| (name.as_str(), value.as_ref().map(|value| value.to_text()))).collect())
+}
+
+/// Applies an option that both CREATE and ALTER take. Returns false if it is another one.
+fn set_access_option(database: &mut DatabaseDescriptor, option: &str, value: Option<&str>) -> SqlResult<bool> {
+    let requires = |what: &str| {
+        SqlError::new(sqlstate::SYNTAX_ERROR, format!("{} requires {what} value", option.replace(' ', "_")))
+    };
+    let flag = |default: bool| value.map_or(Some(default), options::boolean).ok_or_else(|| requires("a Boolean"));
+    match option {
+        "is_template" => database.is_template = flag(false)?,
+        "allow_connections" => database.refuses_connections = !flag(true)?,
+        "connection limit" | "connection_limit" => {
+            let limit = value.map_or(Ok(-1), str::parse::<i32>).map_err(|_| requires("an integer"))?;
+            if limit < -1 {
+                return Err(SqlError::new(
+                    sqlstate::INVALID_PARAMETER_VALUE,
+                    format!("invalid connection limit: {limit}"),
+                ));
+            }
+            database.connection_limit = Some(limit).filter(|limit| *limit >= 0);
+        }
+        _ => return Ok(false),
+    }
+    Ok(true)
+}
+
+fn unrecognized(option: &str) -> SqlError {
+    SqlError::new(sqlstate::SYNTAX_ERROR, format!("option \"{option}\" not recognized"))
+}
+
+/// The locale's name if Cairn sorts as it does; `None` for the default locale.
+///
+/// A regional locale is replaced with a warning and not refused, because the installation scripts of many applications
+/// and dumps made with `--create` name one.
+fn stored_locale(editor: &Editor<'_>, name: Option<&str>) -> SqlResult<Option<String>> {
+    let Some(name) = name.filter(|name| !name.is_empty()) else { return Ok(None) };
+    match Locale::parse(name) {
+        Some(Locale::C) => Ok(Some("C".to_owned())),
+        Some(Locale::CUtf8) => Ok(Some(name.to_owned())),
+        Some(Locale::Regional) => {
+            warn_of_locale(editor, name);
+            Ok(None)
+        }
+        None => Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("invalid locale name: \"{name}\""))),
+    }
+}
+
+fn warn_of_locale(editor: &Editor<'_>, name: &str) {
+    editor.warning(
+        sqlstate::WARNING,
+        format!("locale \"{name}\" is not supported; the database sorts text by code point"),
+    );
+}
+
+fn check_one_of(value: &str, words: [&str; 2], state: &'static str, message: &str) -> SqlResult<()> {
+    if words.iter().any(|word| word.eq_ignore_ascii_case(value)) {
+        return Ok(());
+    }
+    Err(SqlError::new(state, format!("{message}: {value}")))
+}
+
+fn check_tablespace(name: &str) -> SqlResult<()> {
+    match name {
+        "pg_default" => Ok(()),
+        "pg_global" => {
+            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "pg_global cannot be used as default tablespace"))
+        }
+        _ => Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("tablespace \"{name}\" does not exist"))),
+    }
+}
+
+/// A new database is empty, as `template0` and `template1` are; the content of another one is not copied.
+fn check_template(editor: &Editor<'_>, template: &str) -> SqlResult<()> {
+    let is_empty = match editor.catalog.database(template) {
+        Some(database) => contents(&editor.catalog, database.oid).is_empty(),
+        None if matches!(template, "template0" | "template1") => true,
+        None => {
+            let message = format!("template database \"{template}\" does not exist");
+            return Err(SqlError::new(sqlstate::INVALID_CATALOG_NAME, message));
+        }
+    };
+    if is_empty { Ok(()) } else { Err(SqlError::not_supported("copying a database that is not empty")) }
+}
+
+fn check_encoding(encoding: &str) -> SqlResult<()> {
+    let plain: String = encoding.chars().filter(char::is_ascii_alphanumeric).collect();
+    match plain.to_ascii_lowercase().as_str() {
+        "utf8" | "unicode" | "6" => Ok(()),
+        _ => Err(SqlError::not_supported(format!("encoding \"{encoding}\"")).with_hint("Use UTF8.")),
+    }
+}
+
+pub fn drop_databases(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {
+    for name in &drop.names {
+        let name = &name.name.text;
+        let Some(database) = editor.catalog.database(name).cloned() else {
+            let message = format!("database \"{name}\" does not exist");
+            if drop.if_exists {
+                editor.notice(sqlstate::SUCCESSFUL_COMPLETION, format!("{message}, skipping"));
+                continue;
+            }
+            return Err(SqlError::new(sqlstate::INVALID_CATALOG_NAME, message));
+        };
+        if database.oid == editor.database() {
+            return Err(SqlError::new(sqlstate::OBJECT_IN_USE, "cannot drop the currently open database"));
+        }
+        if database.is_template {
+            return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, "cannot drop a template database"));
+        }
+        check_no_subscriptions(editor, &database)?;
+        drop_database(editor, database.oid);
+    }
+    Ok(())
+}
+
+fn check_no_subscriptions(editor: &Editor<'_>, database: &DatabaseDescriptor) -> SqlResult<()> {
+    let detail = match editor.catalog.subscriptions(database.oid).len() {
+        0 => return Ok(()),
+        1 => "There is 1 subscription.".to_owned(),
+        count => format!("There are {count} subscriptions."),
+    };
+    let message = format!("database \"{}\" is being used by logical replication subscription", database.name);
+    Err(SqlError::new(sqlstate::OBJECT_IN_USE, message).with_detail(detail))
+}
+
+/// Nothing outside a database depends on an object in it.
+fn drop_database(editor: &mut Editor<'_>, database: Oid) {
+    let schemas = editor.catalog.schemas(database).into_iter().map(|schema| schema.oid);
+    let schemas: Vec<ObjectId> =
+        schemas.filter(|oid| !builtin::is_builtin_schema(*oid)).map(ObjectId::Schema).collect();
+    let mut objects = contents(&editor.catalog, database);
+    objects.extend(editor.catalog.extensions(database).into_iter().map(|it| ObjectId::Extension(it.oid)));
+    objects.extend(editor.catalog.casts(database).into_iter().map(|cast| ObjectId::Cast(cast.oid)));
+    objects.extend(editor.catalog.publications(database).into_iter().map(|it| ObjectId::Publication(it.oid)));
+    for object in objects.into_iter().chain(schemas) {
+        remove::descriptor(editor, object.descriptor());
+    }
+    remove::descriptor(editor, (DescriptorKind::Database, database));
+}
+
+/// The objects in the user schemas of a database.
+fn contents(catalog: &Catalog, database: Oid) -> Vec<ObjectId> {
+    let schemas = catalog.schemas(database).into_iter().filter(|schema| !builtin::is_builtin_schema(schema.oid));
+    schemas.flat_map(|schema| catalog.dependents(ObjectId::Schema(schema.oid))).map(|edge| edge.dependent).collect()
+}
+
+fn check_free(editor: &Editor<'_>, name: &str) -> SqlResult<()> {
+    if editor.catalog.database(name).is_some() {
+        return Err(SqlError::new(sqlstate::DUPLICATE_DATABASE, format!("database \"{name}\" already exists")));
+    }
+    Ok(())
+}
+
+pub fn named(editor: &Editor<'_>, name: &str) -> SqlResult<Arc<DatabaseDescriptor>> {
+    let database = editor.catalog.database(name).cloned();
+    database.ok_or_else(|| SqlError::new(sqlstate::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist")))
+}
+
+pub fn rename(editor: &mut Editor<'_>, name: &Name, to: &str) -> SqlResult<()> {
+    let database = named(editor, name.as_str())?;
+    if database.oid == editor.database() {
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "current database cannot be renamed"));
+    }
+    check_free(editor, to)?;
+    editor.save(DatabaseDescriptor { name: to.to_owned(), ..Arc::unwrap_or_clone(database) });
+    Ok(())
+}

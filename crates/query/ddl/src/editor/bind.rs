@@ -1,0 +1,127 @@
+//! Binds the types, expressions and queries in a DDL statement against the catalog as changed so far.
+
+use catalog::{Deparser, SqlError, SqlResult, StoredExpr, StoredQuery, TableDescriptor};
+use expr::casts::CastContext;
+use expr::resolve::Resolver;
+use expr::{Collation, Datum, Definitions, Expr, Oid, SqlType};
+use planner::bind::{self, Bound, Definition, Environment};
+use syntax::ast::{self, Name, Query, SourceExpr, Statement, TypeName};
+
+use crate::Editor;
+
+impl Editor<'_> {
+    pub fn definitions(&self) -> impl Definitions + '_ {
+        self.catalog.definitions(&self.path)
+    }
+
+    pub fn deparser(&self) -> Deparser<'_> {
+        Deparser::new(&self.catalog, &self.path)
+    }
+
+    pub fn environment(&self) -> Environment<'_> {
+        Environment::new(&self.catalog, &self.path, self.cx.source)
+    }
+
+    /// Binds a part of a definition. Its literals are read at once, so that they mean the same in every session.
+    pub fn bind_stored<T>(&self, source: &str, bind: impl FnOnce(Environment<'_>) -> SqlResult<T>) -> SqlResult<T> {
+        let session = self.cx.host.executor_context(&self.snapshot())?;
+        bind(Environment::new(&self.catalog, &self.path, source).read_literals_in(session.eval()))
+    }
+
+    // ---- types ----
+
+    /// The type that a name means, which can be a domain.
+    pub fn bind_type(&self, ty: &TypeName) -> SqlResult<SqlType> {
+        bind::bind_type(ty, self.environment())
+    }
+
+    /// The name of a type in a message.
+    pub fn type_name(&self, ty: Oid) -> String {
+        self.definitions().describe_type(ty)
+    }
+
+    /// The OID of the collation in a COLLATE clause for a value of type `ty`; `None` for the default collation.
+    pub fn bind_collation(&self, ty: SqlType, name: Option<&[Name]>) -> SqlResult<Option<Oid>> {
+        let Some(name) = name else { return Ok(None) };
+        let collation = bind::bind_collation(name, self.environment())?;
+        if !self.definitions().erase_domain(ty).is_collatable() {
+            let message = format!("collations are not supported by type {}", self.type_name(ty.oid));
+            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
+        }
+        Ok((collation != Collation::DEFAULT).then(|| collation.oid()))
+    }
+
+    pub fn can_convert(&self, from: Oid, to: Oid, context: CastContext) -> bool {
+        Resolver::new(&self.definitions()).can_coerce(from, to, context)
+    }
+
+    // ---- expressions ----
+
+    pub fn bind_expr(&self, written: &ast::Expr, usage: Definition<'_>) -> SqlResult<Expr> {
+        self.bind_stored(self.cx.source, |environment| bind::bind_definition(written, usage, environment))
+    }
+
+    /// `None` if the context allows no conversion.
+    pub fn convert(&self, expr: Expr, to: SqlType, context: CastContext) -> SqlResult<Option<Expr>> {
+        self.bind_stored(self.cx.source, |environment| bind::coerce_definition(expr, to, context, environment))
+    }
+
+    /// The default of a column or domain.
+    pub fn bind_default(&self, default: &SourceExpr, column: &str, ty: SqlType) -> SqlResult<Expr> {
+        self.assign_default(self.bind_expr(&default.expr, Definition::Default)?, column, ty)
+    }
+
+    /// Converts a default or generation expression to the type of its column.
+    pub fn assign_default(&self, default: Expr, column: &str, ty: SqlType) -> SqlResult<Expr> {
+        let own = default.ty();
+        self.convert(default, ty, CastContext::Assignment)?.ok_or_else(|| {
+            let (wanted, own) = (self.type_name(ty.oid), self.type_name(own.oid));
+            SqlError::new(
+                sqlstate::DATATYPE_MISMATCH,
+                format!("column \"{column}\" is of type {wanted} but default expression is of type {own}"),
+            )
+            .with_hint("You will need to rewrite or cast the expression.")
+        })
+    }
+
+    /// Evaluates a partition bound or split key as a value of the key column `column`.
+    pub fn constant(&self, written: &ast::Expr, column: &str, ty: SqlType, context: CastContext) -> SqlResult<Datum> {
+        let Some(value) = self.convert(self.bind_expr(written, Definition::PartitionBound)?, ty, context)? else {
+            let message =
+                format!("specified value cannot be cast to type {} for column \"{column}\"", self.type_name(ty.oid));
+            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
+        };
+        self.cx.host.evaluate(&value)
+    }
+
+    /// Binds an expression of the table `before` again, as if its text had been written for the table of `usage`.
+    pub fn rebind(&self, expr: &StoredExpr, before: &TableDescriptor, usage: Definition<'_>) -> SqlResult<Expr> {
+        let text = self.deparser().expression(expr, before);
+        let written = syntax::parse_expression(&text)?;
+        self.bind_stored(&text, |environment| bind::bind_definition(&written, usage, environment))
+            .map_err(without_position)
+    }
+
+    // ---- queries ----
+
+    /// A query that runs once and is not stored.
+    pub fn bind_query(&self, query: &Query) -> SqlResult<Bound> {
+        let environment = self.cx.host.query_environment(&self.catalog, &self.path, self.cx.source);
+        bind::bind(&Statement::Query(Box::new(query.clone())), environment)
+    }
+
+    /// The query of a view, from its own text.
+    pub fn bind_view(&self, text: &str) -> SqlResult<(Bound, StoredQuery)> {
+        self.bind_stored(text, bind::bind_view).map_err(|mut error| {
+            let offset = self.cx.source.find(text).map(|start| self.cx.source[..start].chars().count() as u32);
+            error.0.position = error.0.position.zip(offset).map(|(position, offset)| position + offset);
+            error
+        })
+    }
+}
+
+/// For an error in text that the client did not send.
+fn without_position(mut error: SqlError) -> SqlError {
+    error.0.position = None;
+    error
+}

@@ -1,0 +1,380 @@
+//! The changes of one statement. They are made on a copy of the catalog, then locked, then written.
+
+pub mod bind;
+mod collations;
+pub mod comments;
+pub mod kinds;
+pub mod lookup;
+mod presplit;
+pub mod roles;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use catalog::cluster_version::V5;
+use catalog::rows::{descriptor_key, name_key, name_value};
+use catalog::{
+    Catalog, Descriptor, DescriptorId, DescriptorKind, Notice, ObjectId, RelationKind, Retry, SCHEMA_CHANGED,
+    SearchPath, SqlError, SqlResult, TRY_AGAIN, Table, TableDescriptor, builtin, rows,
+};
+use expr::{Oid, types};
+use keyspace::{IndexId, Key, TableId, index_span, table_span};
+use txn::{LockMode, LockSpec, LockWait};
+
+use crate::{AfterCommit, DdlContext, DdlOutcome};
+
+pub struct Editor<'a> {
+    pub cx: DdlContext<'a>,
+    /// The catalog with the statement's changes so far.
+    pub catalog: Catalog,
+    /// The session's search path. CREATE SCHEMA extends it for its elements.
+    pub path: SearchPath,
+    /// See [`DdlOutcome::unfinished`].
+    pub unfinished: Option<Oid>,
+    /// See [`DdlOutcome::truncated`].
+    pub truncated: Vec<Table>,
+    /// The number of rows that the statement stored from a query, for its command tag.
+    pub selected: Option<u64>,
+    /// The earlier descriptors of the tables whose primary key the statement has dropped.
+    pub lost_primary_key: Vec<Table>,
+    /// The descriptors that were saved since access control last looked at them.
+    pub saved: BTreeSet<DescriptorId>,
+    locks: BTreeMap<Key, LockMode>,
+    writes: BTreeMap<Key, Option<Bytes>>,
+    /// See [`Editor::lock_with_dependents`].
+    exclusive: BTreeSet<ObjectId>,
+    /// The highest cluster version that a saved descriptor needs.
+    required_version: Option<u32>,
+    /// The storage ids that temporary relations have claimed (true) or released (false).
+    temporary_storage: BTreeMap<TableId, bool>,
+    after_commit: Vec<AfterCommit>,
+    /// The descriptors in `writes`.
+    changed: BTreeSet<DescriptorId>,
+}
+
+impl<'a> Editor<'a> {
+    pub fn new(cx: DdlContext<'a>) -> Editor<'a> {
+        Editor {
+            catalog: Catalog::clone(cx.catalog),
+            path: cx.path.clone(),
+            cx,
+            unfinished: None,
+            truncated: Vec::new(),
+            selected: None,
+            lost_primary_key: Vec::new(),
+            saved: BTreeSet::new(),
+            locks: BTreeMap::new(),
+            writes: BTreeMap::new(),
+            exclusive: BTreeSet::new(),
+            required_version: None,
+            temporary_storage: BTreeMap::new(),
+            after_commit: Vec::new(),
+            changed: BTreeSet::new(),
+        }
+    }
+
+    /// A shared copy of the catalog as changed so far.
+    pub fn snapshot(&self) -> Arc<Catalog> {
+        Arc::new(self.catalog.clone())
+    }
+
+    // ---- identifiers ----
+
+    pub async fn oid(&self) -> SqlResult<Oid> {
+        let oid = self.cx.ids.oid_for(self.cx.catalog).await?;
+        if oid > types::OBJECT_OID_MAX {
+            return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "the cluster has used all object identifiers"));
+        }
+        Ok(oid)
+    }
+
+    pub async fn storage(&self) -> SqlResult<TableId> {
+        Ok(self.cx.ids.storage().await?)
+    }
+
+    /// A storage id for a table's rows. It is private until the commit, so rows can be written to it in advance.
+    pub async fn table_storage(&self) -> SqlResult<TableId> {
+        let storage = self.storage().await?;
+        self.cx.txn.own(table_span(storage), Some(rows::ahead_rows(storage, None)));
+        Ok(storage)
+    }
+
+    /// Declares a new index private until the commit, so that its entries can be written in advance.
+    pub fn own_index(&self, storage: TableId, index: IndexId) {
+        self.cx.txn.own(index_span(storage, index), Some(rows::ahead_rows(storage, Some(index))));
+    }
+
+    // ---- locks ----
+
+    /// Keeps other transactions from changing a descriptor or depending on it.
+    pub fn lock(&mut self, id: DescriptorId) {
+        self.lock_descriptor(id, LockMode::Update);
+    }
+
+    /// Keeps other transactions from changing a descriptor. They may still depend on it.
+    pub fn rely_on(&mut self, id: DescriptorId) {
+        self.lock_descriptor(id, LockMode::KeyShare);
+    }
+
+    /// Like [`Editor::lock`], and restarts the statement if the object's dependents have changed since its snapshot.
+    /// The lock alone cannot detect that, because adding a dependent does not write the object's row.
+    pub fn lock_with_dependents(&mut self, object: ObjectId) {
+        self.lock(object.descriptor());
+        self.exclusive.insert(object);
+    }
+
+    fn lock_descriptor(&mut self, (kind, oid): DescriptorId, mode: LockMode) {
+        if self.catalog.get(kind, oid).is_some_and(|(_, descriptor)| !self.catalog.is_temporary(&descriptor)) {
+            self.lock_key(descriptor_key(kind, oid), mode);
+        }
+    }
+
+    fn lock_key(&mut self, key: Key, mode: LockMode) {
+        let held = self.locks.entry(key).or_insert(mode);
+        *held = mode.max(*held);
+    }
+
+    // ---- changes ----
+
+    pub fn descriptor(&self, (kind, oid): DescriptorId) -> Option<Descriptor> {
+        self.catalog.get(kind, oid).map(|(_, descriptor)| descriptor)
+    }
+
+    pub fn is_temporary(&self, object: ObjectId) -> bool {
+        self.descriptor(object.descriptor()).is_some_and(|descriptor| self.catalog.is_temporary(&descriptor))
+    }
+
+    /// Adds or replaces a descriptor, and locks the objects on which it has come to depend.
+    pub fn save(&mut self, descriptor: impl Into<Descriptor>) {
+        let descriptor = descriptor.into();
+        let (id, old) = (descriptor.id(), self.descriptor(descriptor.id()));
+        let of_collations = collations::is_linguistic(&descriptor).then_some(V5);
+        self.required_version = self.required_version.max(descriptor.required_version()).max(of_collations);
+        self.lock(id);
+        self.catalog.put_own(descriptor.clone());
+        self.saved.insert(id);
+        if self.catalog.is_temporary(&descriptor) {
+            return self.move_temporary_storage(old.as_ref(), Some(&descriptor));
+        }
+        let known = old.as_ref().map(|old| self.referenced_by(old)).unwrap_or_default();
+        self.referenced_by(&descriptor).difference(&known).for_each(|referenced| self.rely_on(*referenced));
+        self.write_names(old.as_ref(), Some(&descriptor));
+        self.write_descriptor(&descriptor, Some(self.catalog.encode(&descriptor).into()));
+    }
+
+    /// The other descriptors that must exist as long as this one does.
+    fn referenced_by(&self, descriptor: &Descriptor) -> BTreeSet<DescriptorId> {
+        let holder = |object: ObjectId| match object
+            .extension()
+            .and_then(|name| self.catalog.extension(self.database(), name))
+        {
+            Some(extension) => (DescriptorKind::Extension, extension.oid),
+            None => object.descriptor(),
+        };
+        let owner =
+            descriptor.owner().filter(|owner| *owner != builtin::ROOT).map(|owner| (DescriptorKind::Role, owner));
+        let objects = descriptor.dependencies().into_iter().map(|edge| holder(edge.referenced));
+        objects.chain(owner).filter(|id| *id != descriptor.id()).collect()
+    }
+
+    pub fn save_table(&mut self, mut table: TableDescriptor) -> Table {
+        table.record_min_version();
+        let before = self.catalog.table(table.oid).cloned();
+        collations::record_versions(&mut table, before.as_deref());
+        let table = Arc::new(table);
+        self.after_commit.extend(presplit::of_table(&self.cx, &table, before.as_ref()));
+        self.save(Descriptor::Relation(table.clone()));
+        table
+    }
+
+    /// Saves the views on a relation again. Nodes of earlier releases read a view as text with current names in it, and
+    /// a view that they wrote must be stored in bound form before those names change.
+    pub fn resave_views_on(&mut self, relation: Oid) {
+        for view in self.catalog.views_on(relation).into_iter().cloned().collect::<Vec<_>>() {
+            self.save(Descriptor::Relation(view));
+        }
+    }
+
+    /// Removes a descriptor and its names, if it exists.
+    pub fn delete(&mut self, id: DescriptorId) {
+        let Some(old) = self.descriptor(id) else { return };
+        if self.catalog.is_temporary(&old) {
+            self.move_temporary_storage(Some(&old), None);
+        } else {
+            self.lock(id);
+            self.write_names(Some(&old), None);
+            self.write_descriptor(&old, None);
+        }
+        self.catalog.remove_own(id.0, id.1);
+    }
+
+    fn move_temporary_storage(&mut self, before: Option<&Descriptor>, after: Option<&Descriptor>) {
+        let [before, after] = [before, after].map(|descriptor| match descriptor {
+            Some(Descriptor::Relation(table)) => table.storage(),
+            _ => None,
+        });
+        if before != after {
+            self.temporary_storage.extend(before.map(|storage| (storage, false)));
+            self.temporary_storage.extend(after.map(|storage| (storage, true)));
+        }
+    }
+
+    fn write_descriptor(&mut self, descriptor: &Descriptor, value: Option<Bytes>) {
+        if let Descriptor::Relation(table) = descriptor {
+            self.cx.used.define(table);
+        }
+        self.writes.insert(descriptor_key(descriptor.kind(), descriptor.oid()), value);
+        self.changed.insert(descriptor.id());
+    }
+
+    /// Name rows make two transactions that take the same name conflict.
+    fn write_names(&mut self, before: Option<&Descriptor>, after: Option<&Descriptor>) {
+        let [before, after] = [before, after].map(|descriptor| {
+            let names = descriptor.map(Descriptor::names).unwrap_or_default().into_iter();
+            names.map(|it| (name_key(it.class, it.parent, &it.name), it.oid)).collect::<BTreeMap<Key, Oid>>()
+        });
+        for (key, oid) in after.iter().filter(|(key, oid)| before.get(*key) != Some(oid)) {
+            self.lock_key(key.clone(), LockMode::Update);
+            self.writes.insert(key.clone(), Some(name_value(*oid)));
+        }
+        for key in before.keys().filter(|key| !after.contains_key(*key)) {
+            self.lock_key(key.clone(), LockMode::Update);
+            self.writes.insert(key.clone(), None);
+        }
+    }
+
+    /// Writes a row that no other transaction writes, and that therefore needs no lock.
+    pub fn write_row(&mut self, key: Key, value: Bytes) {
+        self.writes.insert(key, Some(value));
+    }
+
+    /// Schedules the rows under a storage id for garbage collection (protocol rule 35).
+    pub fn drop_storage(&mut self, storage: TableId) {
+        self.write_row(rows::dropped_key(storage, None), rows::dropped_value());
+    }
+
+    /// Schedules the entries of one index for garbage collection.
+    pub fn drop_index(&mut self, storage: TableId, index: IndexId) {
+        self.write_row(rows::dropped_key(storage, Some(index)), rows::dropped_value());
+    }
+
+    /// Gives a table or materialized view new, empty storage.
+    pub async fn replace_storage(&mut self, table: &mut TableDescriptor) -> SqlResult<()> {
+        if let RelationKind::Table { storage } | RelationKind::MaterializedView { storage, .. } = &mut table.kind {
+            self.drop_storage(*storage);
+            *storage = self.table_storage().await?;
+        }
+        Ok(())
+    }
+
+    pub fn after_commit(&mut self, action: AfterCommit) {
+        self.after_commit.push(action);
+    }
+
+    // ---- messages ----
+
+    pub fn notice(&self, state: &'static str, message: impl Into<String>) {
+        self.notice_error(SqlError::new(state, message));
+    }
+
+    pub fn notice_error(&self, error: SqlError) {
+        self.cx.host.notice(Notice { severity: "NOTICE", error });
+    }
+
+    pub fn warning(&self, state: &'static str, message: impl Into<String>) {
+        self.cx.host.notice(Notice { severity: "WARNING", error: SqlError::new(state, message) });
+    }
+
+    // ---- writing ----
+
+    /// Takes the locks and writes the changes so far to the transaction's buffer.
+    pub async fn flush(&mut self) -> SqlResult<()> {
+        self.check_cluster_version().await?;
+        self.check_temporary_dependencies()?;
+        // This includes the relations that the statement reached through dependencies.
+        self.changed
+            .iter()
+            .filter_map(|(_, oid)| self.cx.catalog.table(*oid))
+            .try_for_each(|table| table.check_supported())?;
+        let mut modes: BTreeMap<LockMode, Vec<Key>> = BTreeMap::new();
+        for (key, mode) in std::mem::take(&mut self.locks) {
+            modes.entry(mode).or_default().push(key);
+        }
+        for (mode, keys) in modes.into_iter().rev() {
+            let lock = LockSpec { mode, wait: LockWait::Block { timeout: None }, absent_too: true };
+            self.cx.txn.get(self.cx.txn.snapshot().with_own_writes(), &keys, Some(lock)).await?;
+        }
+        self.check_dependents().await?;
+        for (key, value) in std::mem::take(&mut self.writes) {
+            let is_deleted = value.is_none();
+            self.cx.txn.put(key, value, is_deleted)?;
+        }
+        for (storage, is_claimed) in std::mem::take(&mut self.temporary_storage) {
+            let record = if is_claimed { catalog::temporary::claim } else { catalog::temporary::release };
+            record(self.cx.txn, self.cx.host.node(), storage)?;
+        }
+        if !self.changed.is_empty() {
+            catalog::record_changes(self.cx.txn, std::mem::take(&mut self.changed)).await?;
+        }
+        Ok(())
+    }
+
+    async fn check_cluster_version(&mut self) -> SqlResult<()> {
+        match self.required_version.take() {
+            Some(version) => self.require_version(version, "this statement").await,
+            None => Ok(()),
+        }
+    }
+
+    /// Fails with 0A000 unless every node supports the cluster version that `feature` needs.
+    pub async fn require_version(&self, version: u32, feature: &str) -> SqlResult<()> {
+        if self.cx.host.is_version_active(version).await {
+            return Ok(());
+        }
+        Err(SqlError::not_supported(format!("{feature} in a cluster with nodes of an older version"))
+            .with_detail(format!("It requires cluster version {version}."))
+            .with_hint("Upgrade all nodes, and decommission those that are gone."))
+    }
+
+    /// Other sessions could not resolve a reference to a temporary object.
+    fn check_temporary_dependencies(&self) -> SqlResult<()> {
+        if self.catalog.temporary_schema().is_none() {
+            return Ok(());
+        }
+        let mut edges = self.changed.iter().filter_map(|id| self.descriptor(*id)).flat_map(|it| it.dependencies());
+        let Some(edge) = edges.find(|edge| self.is_temporary(edge.referenced)) else { return Ok(()) };
+        let [dependent, referenced] = [edge.dependent, edge.referenced].map(|object| self.describe(object));
+        Err(SqlError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            format!("permanent {dependent} cannot depend on temporary {referenced}"),
+        ))
+    }
+
+    async fn check_dependents(&mut self) -> SqlResult<()> {
+        let exclusive = std::mem::take(&mut self.exclusive);
+        if exclusive.is_empty() {
+            return Ok(());
+        }
+        let cache = self.cx.used.cache();
+        let now = cache.at(cache.client().oracle().fresh().await?, None).await?;
+        let then = cache.at(self.cx.txn.stamp(), None).await?;
+        if now.base() == then.base() {
+            return Ok(());
+        }
+        let Some(changed) = exclusive.into_iter().find(|it| now.dependents(*it) != then.dependents(*it)) else {
+            return Ok(());
+        };
+        let object = catalog::Deparser::new(&then, &self.path).describe(changed);
+        Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED)
+            .with_detail(format!("A concurrent transaction changed the objects that depend on {object}."))
+            .with_hint(TRY_AGAIN)
+            .retryable(Retry::Statement))
+    }
+
+    pub async fn finish(mut self, tag: String) -> SqlResult<DdlOutcome> {
+        self.flush().await?;
+        let Editor { catalog, after_commit, unfinished, truncated, .. } = self;
+        Ok(DdlOutcome { tag, catalog: Arc::new(catalog), after_commit, unfinished, truncated })
+    }
+}

@@ -1,0 +1,65 @@
+//! CREATE INDEX.
+//!
+//! The index is built within the transaction. With CONCURRENTLY it is only defined here, as write-only, and the caller
+//! backfills it in transactions of its own.
+
+use catalog::{IndexState, ObjectId, SqlError, SqlResult, TableDescriptor};
+use expr::Oid;
+use syntax::ast::{CreateIndex, DropBehavior};
+
+use crate::editor::lookup;
+use crate::relation::index::define;
+use crate::relation::index::spec::IndexSpec;
+use crate::relation::{partitions, rewrite};
+use crate::removal::cascade;
+use crate::{Editor, table};
+
+pub async fn create(editor: &mut Editor<'_>, create: &CreateIndex) -> SqlResult<()> {
+    let old = editor.user_relation(&create.table)?;
+    if !old.is_table() && !old.stores_rows() {
+        return Err(lookup::wrong_relation_kind(format!("cannot create index on relation \"{}\"", old.name), &old));
+    }
+    if create.concurrently && !old.stores_rows() {
+        let message = format!("cannot create index on partitioned table \"{}\" concurrently", old.name);
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    }
+    if let Some(name) = &create.name
+        && editor.skips_existing(old.schema, name.as_str(), create.if_not_exists)?
+    {
+        return Ok(());
+    }
+    // No other session can write to a temporary table.
+    let is_online = create.concurrently && !old.is_temporary();
+    // Reading the table would conflict with the writers that CONCURRENTLY lets run.
+    if !is_online {
+        rewrite::keep_rows(editor, &old);
+    }
+    let has_rows = is_online || !rewrite::is_empty(editor, &old).await?;
+    let mut table = TableDescriptor::clone(&old);
+    let index = define::add(editor, &mut table, &IndexSpec::of_statement(create), has_rows).await?;
+    if is_online || (create.only && partitions::has_partitions(&old)) {
+        index.state = IndexState::WriteOnly;
+    }
+    let id = index.id;
+    editor.unfinished = is_online.then_some(index.oid);
+    let table = editor.save_table(table);
+    if has_rows && !is_online {
+        rewrite::build_index(editor, &table, id).await?;
+    }
+    if create.only { Ok(()) } else { table::alter::propagate(editor, table.oid).await }
+}
+
+pub fn end_build(editor: &mut Editor<'_>, oid: Oid, succeeded: bool) -> SqlResult<()> {
+    let Some((table, _)) = editor.catalog.index(oid) else {
+        return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, "the index was dropped while it was being built"));
+    };
+    let mut table = TableDescriptor::clone(table);
+    if !succeeded {
+        return cascade::drop_all(editor, &[ObjectId::Index { table: table.oid, index: oid }], DropBehavior::Restrict);
+    }
+    for index in table.indexes.iter_mut().filter(|index| index.oid == oid) {
+        index.state = IndexState::Public;
+    }
+    editor.save_table(table);
+    Ok(())
+}

@@ -1,0 +1,99 @@
+//! REINDEX: secondary indexes are built again from the rows, under new index ids.
+//!
+//! The primary index holds the rows themselves. It is rebuilt, with the whole table, only if its sort keys are outdated.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use catalog::{IndexDescriptor, IndexState, RelationKind, SqlError, SqlResult, Table, TableDescriptor};
+use expr::Oid;
+use keyspace::IndexId;
+use syntax::ast::{ObjectName, Reindex, ReindexKind};
+
+use crate::Editor;
+use crate::editor::lookup;
+use crate::relation::index::define;
+use crate::relation::{partitions, rewrite};
+
+pub async fn reindex(editor: &mut Editor<'_>, reindex: &Reindex) -> SqlResult<()> {
+    let name = &reindex.name;
+    let tables: Vec<Table> = match reindex.kind {
+        ReindexKind::Index => {
+            let Some((table, index)) = editor.find_index(name)? else {
+                return Err(wrong_kind(editor, name, "an index"));
+            };
+            let mut parts = BTreeSet::from([index]);
+            for member in partitions::tree(editor, &table) {
+                let is_part =
+                    |it: &&IndexDescriptor| it.oid == index || it.parent.is_some_and(|parent| parts.contains(&parent));
+                if let Some(part) = member.indexes.iter().find(is_part).map(|part| part.oid) {
+                    parts.insert(part);
+                    rebuild(editor, &member, Some(part)).await?;
+                }
+            }
+            return Ok(());
+        }
+        ReindexKind::Table => match editor.find_relation(name) {
+            Some(table) if table.is_table() || table.stores_rows() || table.kind == RelationKind::Virtual => {
+                partitions::tree(editor, &table)
+            }
+            _ => return Err(wrong_kind(editor, name, "a table or materialized view")),
+        },
+        ReindexKind::Schema => {
+            editor.catalog.relations_in(editor.schema_named(name.name.as_str())?).into_iter().cloned().collect()
+        }
+        ReindexKind::Database | ReindexKind::System => {
+            if editor.catalog.database(name.name.as_str()).is_none_or(|database| database.oid != editor.database()) {
+                return Err(SqlError::new(
+                    sqlstate::FEATURE_NOT_SUPPORTED,
+                    "can only reindex the currently open database",
+                ));
+            }
+            // System catalogs are computed, and have no indexes.
+            let relations = editor.catalog.relations(editor.database()).into_iter();
+            relations.filter(|_| reindex.kind == ReindexKind::Database).cloned().collect()
+        }
+    };
+    for table in &tables {
+        rebuild(editor, table, None).await?;
+    }
+    Ok(())
+}
+
+/// Rebuilds the index `only`, or all indexes of the table. An invalid index becomes valid.
+async fn rebuild(editor: &mut Editor<'_>, old: &Table, only: Option<Oid>) -> SqlResult<()> {
+    let Some(storage) = old.storage().filter(|_| old.stores_rows()) else { return Ok(()) };
+    let _as_owner = editor.cx.host.restrict_to(old.owner);
+    let mut table = TableDescriptor::clone(old);
+    if old.primary().is_some_and(|primary| old.is_outdated(primary)) {
+        rewrite::keep_rows(editor, old);
+        editor.replace_storage(&mut table).await?;
+        let table = editor.save_table(table);
+        return rewrite::copy_rows(editor, old, &table, &BTreeMap::new()).await;
+    }
+    let mut rebuilt: Vec<IndexId> = Vec::new();
+    for (position, index) in old.indexes.iter().enumerate().skip(1) {
+        if only.is_none_or(|only| only == index.oid) {
+            let id = define::new_id(editor, &mut table, true).await?;
+            editor.drop_index(storage, index.id);
+            table.indexes[position].id = id;
+            table.indexes[position].state = IndexState::Public;
+            rebuilt.push(id);
+        }
+    }
+    if rebuilt.is_empty() {
+        return Ok(());
+    }
+    rewrite::keep_rows(editor, old);
+    let table = editor.save_table(table);
+    for id in rebuilt {
+        rewrite::build_index(editor, &table, id).await?;
+    }
+    Ok(())
+}
+
+fn wrong_kind(editor: &Editor<'_>, name: &ObjectName, wanted: &str) -> SqlError {
+    if editor.find_relation(name).is_none() && !editor.find_index(name).is_ok_and(|index| index.is_some()) {
+        return lookup::no_relation(name);
+    }
+    SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is not {wanted}", name.name))
+}

@@ -1,0 +1,180 @@
+//! Statements that change the catalog.
+//!
+//! DDL is an ordinary transaction: it reads the catalog at the transaction's snapshot, and writes descriptor and name
+//! rows along with the transaction's other writes. A statement runs in three steps:
+//!
+//! 1. *Edit.* The statement changes a private copy of the catalog through an `Editor`. Invalid statements fail here,
+//!    before any catalog row is locked or written.
+//! 2. *Lock and write.* The changed rows are locked in one request, in key order, so only statements on the same
+//!    object wait for each other. A row that changed after the read timestamp restarts the statement. The rows then
+//!    go to the transaction's write buffer.
+//! 3. *Process rows.* Existing rows are validated, indexed or rewritten as the change requires.
+//!
+//! A new statement needs its tag in `command.rs`, its table locks in `locks.rs`, the privileges that it needs in
+//! `access/authorize.rs`, and an arm in `dispatch` below.
+//!
+//! The modules form three layers:
+//!
+//! * `editor` and `options` look up names and check clauses.
+//! * `relation` edits the parts of a relation's descriptor, and `removal` drops objects with their dependents.
+//! * The others implement statements. [`DdlHost`] and [`Subscriber`] lead them to the session that runs them.
+
+mod access;
+mod address;
+mod collation;
+mod command;
+mod context;
+mod database;
+mod editor;
+mod extension;
+mod ids;
+mod index;
+mod locks;
+mod names;
+mod object;
+mod options;
+mod policy;
+mod publication;
+mod relation;
+mod removal;
+mod role;
+mod routine;
+mod schema;
+mod sequence;
+mod settings;
+mod subscription;
+mod table;
+mod trigger;
+mod user_type;
+mod view;
+
+use catalog::{SqlError, SqlResult};
+use env::BoxFuture;
+use expr::Oid;
+use syntax::ast::{CreateSchema, Ddl};
+
+pub use self::access::authorize_before_locking;
+pub use self::command::{command_tag, forbids_pending_events, needs_own_transaction, runs_query};
+pub use self::context::{AfterCommit, DdlContext, DdlHost, DdlOutcome, Subscriber};
+use self::editor::Editor;
+pub use self::ids::IdPool;
+pub use self::locks::locks_needed;
+pub use self::options::ttl::RowTtl;
+pub use self::relation::rewrite::as_build_error;
+pub use self::subscription::{Refresh, refresh_of};
+pub use self::table::temporary::has_commit_actions;
+use self::user_type::{composite, domain, enumeration};
+
+/// Runs a statement. The caller holds the table locks of [`locks_needed`].
+pub fn execute<'a>(context: DdlContext<'a>, statement: &'a Ddl) -> BoxFuture<'a, SqlResult<DdlOutcome>> {
+    Box::pin(async move {
+        let mut editor = Editor::new(context);
+        run(&mut editor, statement).await?;
+        table::alter::restore_primary_indexes(&mut editor).await?;
+        options::ttl::check_tables(&editor).await?;
+        let tag = editor.selected.map_or_else(|| command_tag(statement), |rows| format!("SELECT {rows}"));
+        editor.finish(tag).await
+    })
+}
+
+/// Publishes an index that was built concurrently, or drops one whose build failed.
+pub fn end_index_build(context: DdlContext<'_>, index: Oid, succeeded: bool) -> BoxFuture<'_, SqlResult<DdlOutcome>> {
+    Box::pin(async move {
+        let mut editor = Editor::new(context);
+        index::create::end_build(&mut editor, index, succeeded)?;
+        editor.finish(String::new()).await
+    })
+}
+
+/// Runs the ON COMMIT actions of the session's temporary tables.
+pub fn end_transaction(context: DdlContext<'_>) -> BoxFuture<'_, SqlResult<DdlOutcome>> {
+    Box::pin(async move {
+        let mut editor = Editor::new(context);
+        table::temporary::run_commit_actions(&mut editor).await?;
+        editor.finish(String::new()).await
+    })
+}
+
+/// Drops the session's temporary objects.
+pub fn discard_temporary(context: DdlContext<'_>) -> BoxFuture<'_, SqlResult<DdlOutcome>> {
+    Box::pin(async move {
+        let mut editor = Editor::new(context);
+        table::temporary::discard(&mut editor)?;
+        editor.finish(String::new()).await
+    })
+}
+
+async fn run(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
+    access::authorize(editor, statement)?;
+    dispatch(editor, statement).await?;
+    access::complete(editor, statement).await
+}
+
+async fn dispatch(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
+    match statement {
+        Ddl::CreateTable(create) => table::create::create(editor, create).await,
+        Ddl::CreateTableAs(create) if create.materialized => view::materialized::create(editor, create).await,
+        Ddl::CreateTableAs(create) => table::create_as::create(editor, create).await,
+        // The session replaces EXECUTE by the prepared query before the statement comes here.
+        Ddl::CreateTableAsExecute(_) => Err(SqlError::not_supported("EXECUTE in this context")),
+        Ddl::CreateIndex(create) => index::create::create(editor, create).await,
+        Ddl::CreateView(create) => view::create::create(editor, create).await,
+        Ddl::CreateSequence(create) => sequence::create(editor, create).await,
+        Ddl::CreateSchema(create) => create_schema(editor, create).await,
+        Ddl::CreateDatabase(create) => database::create(editor, create).await,
+        Ddl::CreateRole(create) => role::create(editor, create).await,
+        Ddl::CreateExtension { name, if_not_exists, schema, version, .. } => {
+            extension::create(editor, name, *if_not_exists, schema.as_ref(), version.as_deref()).await
+        }
+        Ddl::CreateEnum { name, labels } => enumeration::create(editor, name, labels).await,
+        Ddl::CreateComposite { name, attributes } => composite::create(editor, name, attributes).await,
+        Ddl::CreateRange { name, definitions } => user_type::range::create(editor, name, definitions).await,
+        Ddl::CreateRoutine(create) => routine::create::create(editor, create).await,
+        Ddl::CreateAggregate(create) => routine::aggregate::create(editor, create).await,
+        Ddl::CreateOperator { name, definitions } => routine::operator::create(editor, name, definitions).await,
+        Ddl::CreateCast(create) => routine::cast::create(editor, create).await,
+        Ddl::CreateDomain(create) => domain::create(editor, create).await,
+        Ddl::CreateTrigger(create) => trigger::create(editor, create).await,
+        Ddl::AlterRoutine { object, options } => routine::attributes::alter(editor, object, options),
+        Ddl::AlterEnum(alter) => enumeration::alter(editor, alter).await,
+        Ddl::AlterComposite { name, changes } => composite::alter(editor, name, changes),
+        Ddl::AlterDomain { name, change } => domain::alter(editor, name, change).await,
+        Ddl::UpdateExtension { name, version } => extension::update(editor, name, version.as_deref()),
+        Ddl::RefreshMaterializedView { name, concurrently, with_data } => {
+            view::materialized::refresh(editor, name, *concurrently, *with_data).await
+        }
+        Ddl::AlterTable(alter) => table::alter::alter(editor, alter).await,
+        Ddl::AlterSequence { name, if_exists, options } => sequence::alter(editor, name, *if_exists, options).await,
+        Ddl::AlterDatabase { name, change } => database::alter(editor, name, change).await,
+        Ddl::AlterRole(alter) => role::alter(editor, alter).await,
+        Ddl::Rename(change) => object::rename::rename(editor, change),
+        Ddl::SetSchema { object, if_exists, schema } => {
+            object::set_schema::set_schema(editor, object, *if_exists, schema)
+        }
+        Ddl::OwnerTo { object, owner } => object::owner::set_owner(editor, object, owner),
+        Ddl::Drop(objects) => object::drop::drop_objects(editor, objects),
+        Ddl::DropRoutines(drop) => object::drop::drop_references(editor, &drop.objects, drop.if_exists, drop.behavior),
+        Ddl::Truncate(truncate) => table::truncate::truncate(editor, truncate).await,
+        Ddl::Reindex(reindex) => index::reindex::reindex(editor, reindex).await,
+        Ddl::Comment { object, text } => object::comment::set(editor, object, text.as_deref()),
+        Ddl::Access(statement) => access::run(editor, statement).await,
+        Ddl::CreateCollation(create) => collation::create(editor, create).await,
+        Ddl::RefreshCollationVersion(name) => collation::refresh_version(editor, name),
+        Ddl::CreatePublication(create) => publication::create(editor, create).await,
+        Ddl::AlterPublication { name, change } => publication::alter(editor, name, change).await,
+        Ddl::CreateSubscription(create) => subscription::create(editor, create).await,
+        Ddl::AlterSubscription(alter) => subscription::alter(editor, alter).await,
+    }
+}
+
+/// The elements run as the schema's owner, with the new schema first in the search path.
+async fn create_schema(editor: &mut Editor<'_>, create: &CreateSchema) -> SqlResult<()> {
+    let Some(schema) = schema::create(editor, create).await? else { return Ok(()) };
+    let first = editor.path.schemas.len() - editor.path.explicit().len();
+    editor.path.schemas.insert(first, schema.oid);
+    editor.cx.user = schema.owner;
+    for element in schema::elements(create, &schema.name)? {
+        Box::pin(run(editor, element)).await?;
+    }
+    Ok(())
+}

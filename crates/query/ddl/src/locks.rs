@@ -1,0 +1,195 @@
+//! The table locks that a DDL statement takes before it runs.
+//!
+//! They wait for open writers and block new ones. Unlike in PostgreSQL they do not block readers, which read the schema
+//! and the rows at their own snapshot.
+
+use std::collections::BTreeSet;
+
+use catalog::{Catalog, SearchPath, Table};
+use expr::Oid;
+use syntax::ast::{
+    AlterTableAction, ColumnChange, ColumnConstraintKind, ColumnDefinition, Ddl, DropBehavior, ObjectKind, ObjectName,
+    ReindexKind, TableConstraint, TableConstraintKind, TableElement,
+};
+use txn::LockMode;
+
+use crate::relation::foreign_keys;
+
+/// Readers are never blocked, so EXCLUSIVE is the strongest mode that DDL needs.
+const ACCESS_EXCLUSIVE: LockMode = LockMode::Exclusive;
+
+/// The tables to lock, in order. A caller that had to wait for one must reload the catalog and call this again.
+pub fn locks_needed(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Vec<(Table, LockMode)> {
+    let mut named = Vec::new();
+    tables_of(statement, &mut |name, mode| named.extend(table_behind(catalog, path, name).map(|table| (table, mode))));
+    let reached = reached_by_cascade(statement, catalog, path).into_iter().map(|table| (table, ACCESS_EXCLUSIVE));
+    let mut locks = Vec::new();
+    let linked =
+        named.first().filter(|_| changes_partitions(statement)).map(|(table, _)| linked_tables(catalog, table));
+    for (table, mode) in named.into_iter().chain(reached).filter(|(table, _)| !table.is_temporary()) {
+        // A change of the list of partitions affects the default partition, but not the others.
+        let members = match table.partition_scheme().filter(|_| changes_partitions(statement)) {
+            Some(scheme) => {
+                [&table].into_iter().chain(scheme.default_partition().and_then(|oid| catalog.table(oid))).collect()
+            }
+            None => catalog.partition_tree(&table),
+        };
+        locks.extend(members.into_iter().map(|member| (member.clone(), mode)));
+    }
+    locks.extend(linked.into_iter().flatten().map(|table| (table, LockMode::ShareRowExclusive)));
+    locks
+}
+
+/// The other ends of the foreign keys from and to a partitioned table. A partition that comes or goes is validated
+/// against their rows.
+fn linked_tables(catalog: &Catalog, table: &Table) -> Vec<Table> {
+    let ends = table.foreign_keys.iter().map(|key| key.target).chain(table.referenced_by.iter().copied());
+    let ends: BTreeSet<Oid> = ends.collect();
+    let members = ends.into_iter().filter_map(|oid| catalog.table(oid)).flat_map(|end| catalog.partition_tree(end));
+    members.filter(|member| !member.is_temporary()).cloned().collect()
+}
+
+fn changes_partitions(statement: &Ddl) -> bool {
+    use AlterTableAction::{AttachPartition, DetachPartition};
+    match statement {
+        Ddl::CreateTable(create) => create.partition_of.is_some(),
+        Ddl::AlterTable(alter) => matches!(alter.actions[..], [AttachPartition { .. } | DetachPartition { .. }]),
+        _ => false,
+    }
+}
+
+/// Tables that the statement affects without naming them.
+fn reached_by_cascade(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Vec<Table> {
+    match statement {
+        Ddl::Truncate(truncate) if truncate.behavior == DropBehavior::Cascade => {
+            let mut tables: Vec<Table> =
+                truncate.tables.iter().filter_map(|name| table_behind(catalog, path, name)).collect();
+            let named = tables.len();
+            let mut known: BTreeSet<Oid> = tables.iter().map(|table| table.oid).collect();
+            let mut next = 0;
+            while let Some(parent) = tables.get(next).cloned() {
+                let children = parent.referenced_by.iter().filter(|child| known.insert(**child));
+                tables.extend(children.filter_map(|child| catalog.table(*child)).cloned());
+                next += 1;
+            }
+            tables.split_off(named)
+        }
+        Ddl::Drop(drop) if drop.kind == ObjectKind::Schema && drop.behavior == DropBehavior::Cascade => {
+            let schema = |name: &ObjectName| catalog.schema(path.database, name.name.as_str());
+            let relations = drop.names.iter().filter_map(schema).flat_map(|schema| catalog.relations_in(schema.oid));
+            relations.filter(|table| table.is_table()).cloned().collect()
+        }
+        Ddl::AlterTable(alter) => {
+            let Some(table) = table_behind(catalog, path, &alter.name) else { return Vec::new() };
+            let retyped = alter.actions.iter().filter_map(|action| match action {
+                AlterTableAction::AlterColumn { name, change: ColumnChange::SetType { .. } } => {
+                    table.column_named(name.as_str())
+                }
+                _ => None,
+            });
+            // The foreign keys on such a column are validated again, so their other ends must not change.
+            let keys = retyped.flat_map(|column| foreign_keys::on_column(catalog, table.oid, column.id));
+            let ends = keys.flat_map(|(child, key)| [child.oid, key.target]).filter(|oid| *oid != table.oid);
+            ends.filter_map(|oid| catalog.table(oid).cloned()).collect()
+        }
+        Ddl::Reindex(reindex) => {
+            let database = path.database;
+            let relations = match (reindex.kind, catalog.schema(database, reindex.name.name.as_str())) {
+                (ReindexKind::Schema, Some(schema)) => catalog.relations_in(schema.oid),
+                (ReindexKind::Database, _) => catalog.relations(database),
+                _ => Vec::new(),
+            };
+            relations.into_iter().filter(|table| table.indexes.len() > 1).cloned().collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// The table with this name, or the table of the index with this name. The statement itself reports unknown names.
+fn table_behind(catalog: &Catalog, path: &SearchPath, name: &ObjectName) -> Option<Table> {
+    let (schema, name) = (name.schema.as_ref().map(|schema| schema.as_str()), name.name.as_str());
+    let table = catalog.resolve_relation(path, schema, name);
+    let table = table.or_else(|| catalog.index_by_name(path, schema, name).map(|(table, _)| table));
+    table.filter(|table| table.is_table() || table.stores_rows()).cloned()
+}
+
+fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
+    let is_of_table = |kind| {
+        matches!(
+            kind,
+            ObjectKind::Table
+                | ObjectKind::Index
+                | ObjectKind::Column
+                | ObjectKind::Constraint
+                | ObjectKind::Trigger
+                | ObjectKind::MaterializedView
+        )
+    };
+    match statement {
+        Ddl::CreateTable(create) => {
+            create.partition_of.iter().for_each(|clause| found(&clause.parent, ACCESS_EXCLUSIVE));
+            for element in &create.elements {
+                match element {
+                    TableElement::Column(column) => of_column(column, found),
+                    TableElement::Constraint(constraint) => of_constraint(constraint, found),
+                    TableElement::Like { .. } => {}
+                }
+            }
+        }
+        Ddl::CreateTrigger(create) => found(&create.table, LockMode::ShareRowExclusive),
+        Ddl::RefreshMaterializedView { name, .. } => found(name, ACCESS_EXCLUSIVE),
+        Ddl::CreateIndex(create) if create.concurrently => found(&create.table, LockMode::ShareUpdateExclusive),
+        Ddl::CreateIndex(create) => found(&create.table, LockMode::TableShare),
+        Ddl::AlterTable(alter) if is_of_table(alter.kind) => {
+            let modes = alter.actions.iter().map(mode_of);
+            found(&alter.name, modes.reduce(LockMode::with).unwrap_or(ACCESS_EXCLUSIVE));
+            for action in &alter.actions {
+                match action {
+                    AlterTableAction::AddColumn { column, .. } => of_column(column, found),
+                    AlterTableAction::AddConstraint(constraint) => of_constraint(constraint, found),
+                    AlterTableAction::AttachPartition { partition, .. }
+                    | AlterTableAction::DetachPartition { partition, .. } => found(partition, ACCESS_EXCLUSIVE),
+                    _ => {}
+                }
+            }
+        }
+        Ddl::Rename(rename) if is_of_table(rename.object.kind) => found(&rename.object.name, ACCESS_EXCLUSIVE),
+        Ddl::SetSchema { object, .. } | Ddl::OwnerTo { object, .. } if is_of_table(object.kind) => {
+            found(&object.name, ACCESS_EXCLUSIVE);
+        }
+        Ddl::Drop(drop) if is_of_table(drop.kind) => drop.names.iter().for_each(|name| found(name, ACCESS_EXCLUSIVE)),
+        Ddl::Reindex(reindex) if matches!(reindex.kind, ReindexKind::Index | ReindexKind::Table) => {
+            found(&reindex.name, LockMode::TableShare);
+        }
+        Ddl::Truncate(truncate) => truncate.tables.iter().for_each(|name| found(name, ACCESS_EXCLUSIVE)),
+        _ => {}
+    }
+}
+
+/// The lock that a subcommand of ALTER TABLE needs on the table itself.
+fn mode_of(action: &AlterTableAction) -> LockMode {
+    match action {
+        AlterTableAction::ValidateConstraint { .. }
+        | AlterTableAction::SetOptions(_)
+        | AlterTableAction::ResetOptions(_) => LockMode::ShareUpdateExclusive,
+        AlterTableAction::SetTriggerState { .. }
+        | AlterTableAction::AddConstraint(TableConstraint { kind: TableConstraintKind::ForeignKey { .. }, .. }) => {
+            LockMode::ShareRowExclusive
+        }
+        _ => ACCESS_EXCLUSIVE,
+    }
+}
+
+fn of_column(column: &ColumnDefinition, found: &mut dyn FnMut(&ObjectName, LockMode)) {
+    for constraint in &column.constraints {
+        if let ColumnConstraintKind::References(references) = &constraint.kind {
+            found(&references.table, LockMode::ShareRowExclusive);
+        }
+    }
+}
+
+fn of_constraint(constraint: &TableConstraint, found: &mut dyn FnMut(&ObjectName, LockMode)) {
+    if let TableConstraintKind::ForeignKey { references, .. } = &constraint.kind {
+        found(&references.table, LockMode::ShareRowExclusive);
+    }
+}

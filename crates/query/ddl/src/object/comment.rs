@@ -1,0 +1,36 @@
+//! COMMENT ON.
+
+use catalog::{ObjectId, SqlResult};
+use expr::types;
+use expr::types::UserTypeKind;
+use syntax::ast::{ObjectKind, ObjectReference};
+
+use crate::editor::comments::{CommentKey, put};
+use crate::editor::{kinds, roles};
+use crate::{Editor, address, database, extension};
+
+pub fn set(editor: &mut Editor<'_>, object: &ObjectReference, text: Option<&str>) -> SqlResult<()> {
+    let key = resolve(editor, object)?;
+    put(editor, key, text.filter(|text| !text.is_empty()));
+    Ok(())
+}
+
+fn resolve(editor: &mut Editor<'_>, object: &ObjectReference) -> SqlResult<CommentKey> {
+    let name = object.name.name.as_str();
+    let id = match object.kind {
+        ObjectKind::Database => return Ok((database::named(editor, name)?.oid, 0)),
+        ObjectKind::Role => return Ok((roles::named(editor, name)?.oid, 0)),
+        ObjectKind::Extension if name == extension::PLPGSQL => return Ok((extension::PLPGSQL_OID, 0)),
+        _ => address::resolve(editor, object).map_err(kinds::in_terms_of_alter)?,
+    };
+    editor.rely_on(id.descriptor());
+    Ok(match id {
+        ObjectId::Column { table, column } => {
+            (table, editor.table(table).column(column).map_or(0, |column| column.attnum))
+        }
+        ObjectId::Relation(oid) if object.kind == ObjectKind::Type => {
+            (types::user_type(UserTypeKind::Composite, oid).oid, 0)
+        }
+        other => (other.oid(), 0),
+    })
+}

@@ -1,0 +1,86 @@
+//! CHECK constraints.
+
+use catalog::{CheckDescriptor, SqlError, SqlResult, StoredExpr, TableDescriptor};
+use planner::bind::Definition;
+use syntax::ast::{ColumnConstraint, ColumnConstraintKind, Name, SourceExpr};
+
+use crate::relation::columns;
+use crate::{Editor, names};
+
+/// Adds a constraint to the descriptor. The caller validates existing rows.
+pub async fn add<'t>(
+    editor: &Editor<'_>,
+    table: &'t mut TableDescriptor,
+    name: Option<&Name>,
+    condition: &SourceExpr,
+    no_inherit: bool,
+) -> SqlResult<&'t mut CheckDescriptor> {
+    check_inheritable(table, no_inherit)?;
+    let condition = StoredExpr::of_row(table, editor.bind_expr(&condition.expr, Definition::Check(table))?);
+    let name = match name {
+        Some(name) => {
+            if editor.catalog.table(table.oid).is_none() && names::has_constraint(table, name.as_str()) {
+                let message = format!("check constraint \"{name}\" already exists");
+                return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
+            }
+            check_constraint_name(table, name.as_str())?;
+            name.text.clone()
+        }
+        None => {
+            let only = match condition.columns()[..] {
+                [column] => table.column(column).map(|column| column.name.as_str()),
+                _ => None,
+            };
+            names::choose_constraint(&editor.catalog, table, only, "check")
+        }
+    };
+    table.checks.push(CheckDescriptor { no_inherit, ..CheckDescriptor::new(editor.oid().await?, &name, condition) });
+    Ok(table.checks.last_mut().expect("it was just pushed"))
+}
+
+/// Adds the CHECK constraints among those of a column.
+pub async fn add_of_column(
+    editor: &Editor<'_>,
+    table: &mut TableDescriptor,
+    constraints: &[ColumnConstraint],
+) -> SqlResult<()> {
+    for constraint in constraints {
+        if let ColumnConstraintKind::Check { condition, no_inherit } = &constraint.kind {
+            add(editor, table, constraint.name.as_ref(), condition, *no_inherit).await?;
+        }
+    }
+    Ok(())
+}
+
+/// A constraint of `source` with a new OID, over the columns of `target` that have the same names.
+pub async fn copy(
+    editor: &Editor<'_>,
+    check: &CheckDescriptor,
+    source: &TableDescriptor,
+    target: &TableDescriptor,
+) -> SqlResult<CheckDescriptor> {
+    check_inheritable(target, check.no_inherit)?;
+    check_constraint_name(target, &check.name)?;
+    let condition = check.condition.with_columns(columns::by_name(source, target));
+    Ok(CheckDescriptor {
+        no_inherit: check.no_inherit,
+        ..CheckDescriptor::new(editor.oid().await?, &check.name, condition)
+    })
+}
+
+/// Fails if the table has a constraint of any kind with this name.
+pub fn check_constraint_name(table: &TableDescriptor, name: &str) -> SqlResult<()> {
+    if names::has_constraint(table, name) {
+        let message = format!("constraint \"{name}\" for relation \"{}\" already exists", table.name);
+        return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
+    }
+    Ok(())
+}
+
+fn check_inheritable(table: &TableDescriptor, no_inherit: bool) -> SqlResult<()> {
+    if no_inherit && table.partition_scheme().is_some() {
+        let message = format!("cannot add NO INHERIT constraint to partitioned table \"{}\"", table.name);
+        return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+    }
+    Ok(())
+}

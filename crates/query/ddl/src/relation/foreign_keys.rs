@@ -1,0 +1,262 @@
+//! FOREIGN KEY constraints. The referenced table lists the referencing ones in `referenced_by`.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use catalog::cluster_version::V5;
+use catalog::{
+    Catalog, ColumnId, Dependency, DescriptorKind, ForeignKeyDescriptor, IndexDescriptor, ObjectId, Persistence,
+    SqlError, SqlResult, Table, TableDescriptor,
+};
+use expr::casts::CastContext;
+use expr::{Oid, SqlType};
+use syntax::ast::{ColumnConstraint, ColumnConstraintKind, Deferral, Name, ObjectName, References, ReferentialAction};
+
+use crate::relation::checks;
+use crate::{Editor, names};
+
+/// Adds a validated constraint to the descriptor. The caller checks existing rows.
+pub async fn add<'t>(
+    editor: &mut Editor<'_>,
+    table: &'t mut TableDescriptor,
+    name: Option<&Name>,
+    columns: &[Name],
+    references: &References,
+    deferral: Deferral,
+) -> SqlResult<&'t mut ForeignKeyDescriptor> {
+    let target = referenced_table(editor, table, &references.table)?;
+    if target.partition_scheme().is_some() {
+        editor.require_version(V5, "a foreign key that references a partitioned table").await?;
+    }
+    let own = find_key_columns(table, columns)?;
+    let theirs = referenced_columns(&target, &references.columns)?;
+    check_actions(table, &own, references)?;
+    if own.len() != theirs.len() {
+        return Err(SqlError::new(
+            sqlstate::INVALID_FOREIGN_KEY,
+            "number of referencing and referenced columns for foreign key disagree",
+        ));
+    }
+    check_unique(&target, &theirs)?;
+    let name = match name {
+        Some(name) => checks::check_constraint_name(table, name.as_str()).map(|()| name.text.clone())?,
+        None => choose_name(editor, table, &own),
+    };
+    let key = ForeignKeyDescriptor {
+        on_delete: references.on_delete,
+        delete_set_columns: delete_set_columns(table, &own, &references.delete_set_columns)?,
+        on_update: references.on_update,
+        match_full: references.match_full,
+        deferrable: deferral.deferrable,
+        initially_deferred: deferral.initially_deferred,
+        ..ForeignKeyDescriptor::new(editor.oid().await?, &name, own, target.oid, theirs)
+    };
+    check_comparable(editor, table, &key, &target)?;
+    Ok(install(editor, table, key))
+}
+
+/// Adds the REFERENCES constraints among those of a column.
+pub async fn add_of_column(
+    editor: &mut Editor<'_>,
+    table: &mut TableDescriptor,
+    column: &Name,
+    constraints: &[ColumnConstraint],
+) -> SqlResult<()> {
+    for constraint in constraints {
+        if let ColumnConstraintKind::References(references) = &constraint.kind {
+            add(editor, table, constraint.name.as_ref(), std::slice::from_ref(column), references, constraint.deferral)
+                .await?;
+        }
+    }
+    Ok(())
+}
+
+/// Adds a finished constraint to `table`, and records it in the referenced table.
+pub fn install<'t>(
+    editor: &mut Editor<'_>,
+    table: &'t mut TableDescriptor,
+    key: ForeignKeyDescriptor,
+) -> &'t mut ForeignKeyDescriptor {
+    if key.target == table.oid {
+        if !table.referenced_by.contains(&table.oid) {
+            table.referenced_by.push(table.oid);
+        }
+    } else if editor.table(key.target).referenced_by.contains(&table.oid) {
+        editor.lock((DescriptorKind::Relation, key.target));
+    } else {
+        let mut target = editor.edit_table(key.target);
+        target.referenced_by.push(table.oid);
+        editor.save_table(target);
+    }
+    table.foreign_keys.push(key);
+    table.foreign_keys.last_mut().expect("it was just pushed")
+}
+
+/// Records that `referencing` no longer has a foreign key to `target`.
+pub fn forget_reference(editor: &mut Editor<'_>, target: Oid, referencing: Oid) {
+    if editor.catalog.table(target).is_some_and(|target| target.referenced_by.contains(&referencing)) {
+        let mut target = editor.edit_table(target);
+        target.referenced_by.retain(|oid| *oid != referencing);
+        editor.save_table(target);
+    }
+}
+
+/// The foreign keys that have this column on either side, each with its referencing table.
+pub fn on_column(catalog: &Catalog, table: Oid, column: ColumnId) -> Vec<(&Table, &ForeignKeyDescriptor)> {
+    let key_of = |edge: Dependency| {
+        let ObjectId::Constraint { table, constraint } = edge.dependent else { return None };
+        let table = catalog.table(table)?;
+        Some((table, table.foreign_keys.iter().find(|key| key.oid == constraint)?))
+    };
+    catalog.dependents(ObjectId::Column { table, column }).into_iter().filter_map(key_of).collect()
+}
+
+fn referenced_table(editor: &Editor<'_>, table: &TableDescriptor, name: &ObjectName) -> SqlResult<Table> {
+    // A new table is not in the catalog yet, and can hide one that is later in the search path.
+    let is_self = name.name.text == table.name
+        && match editor.qualifier(name)? {
+            Some(schema) => editor.schema_named(schema)? == table.schema,
+            None => {
+                let rank = |schema| editor.path.schemas.iter().position(|known| *known == schema);
+                let is_first = |found: Table| {
+                    table.is_temporary() || rank(table.schema).is_some_and(|own| Some(own) <= rank(found.schema))
+                };
+                editor.find_relation(name).is_none_or(is_first)
+            }
+        };
+    let target = if is_self { Arc::new(table.clone()) } else { editor.user_relation(name)? };
+    if !target.is_table() {
+        let message = format!("referenced relation \"{}\" is not a table", target.name);
+        return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
+    }
+    let rule = match (table.persistence, target.persistence) {
+        (Persistence::Permanent, Persistence::Permanent)
+        | (Persistence::Unlogged, Persistence::Permanent | Persistence::Unlogged)
+        | (Persistence::Temporary(_), Persistence::Temporary(_)) => return Ok(target),
+        (Persistence::Permanent, _) => "permanent tables may reference only permanent",
+        (Persistence::Unlogged, _) => "unlogged tables may reference only permanent or unlogged",
+        (Persistence::Temporary(_), _) => "temporary tables may reference only temporary",
+    };
+    Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, format!("constraints on {rule} tables")))
+}
+
+fn referenced_columns(target: &TableDescriptor, names: &[Name]) -> SqlResult<Vec<ColumnId>> {
+    if !names.is_empty() {
+        return find_key_columns(target, names);
+    }
+    let Some(index) = target.indexes.iter().find(|index| index.primary) else {
+        let message = format!("there is no primary key for referenced table \"{}\"", target.name);
+        return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, message));
+    };
+    if index.deferrable {
+        let message = format!("cannot use a deferrable primary key for referenced table \"{}\"", target.name);
+        return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+    }
+    Ok(index.columns.iter().map(|part| part.column).collect())
+}
+
+fn find_key_columns(table: &TableDescriptor, names: &[Name]) -> SqlResult<Vec<ColumnId>> {
+    let find = |name: &Name| {
+        let column = table.column_named(name.as_str()).map(|column| column.id);
+        column.ok_or_else(|| {
+            SqlError::new(
+                sqlstate::UNDEFINED_COLUMN,
+                format!("column \"{name}\" referenced in foreign key constraint does not exist"),
+            )
+        })
+    };
+    names.iter().map(find).collect()
+}
+
+fn delete_set_columns(table: &TableDescriptor, key: &[ColumnId], names: &[Name]) -> SqlResult<Vec<ColumnId>> {
+    let mut columns = Vec::new();
+    for (id, name) in find_key_columns(table, names)?.into_iter().zip(names) {
+        if !key.contains(&id) {
+            let message = format!("column \"{name}\" referenced in ON DELETE SET action must be part of foreign key");
+            return Err(SqlError::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
+        }
+        if !columns.contains(&id) {
+            columns.push(id);
+        }
+    }
+    Ok(columns)
+}
+
+fn check_unique(target: &TableDescriptor, columns: &[ColumnId]) -> SqlResult<()> {
+    let distinct: BTreeSet<ColumnId> = columns.iter().copied().collect();
+    if distinct.len() != columns.len() {
+        return Err(SqlError::new(
+            sqlstate::INVALID_FOREIGN_KEY,
+            "foreign key referenced-columns list must not contain duplicates",
+        ));
+    }
+    if target.unique_index_on(columns).is_some() {
+        return Ok(());
+    }
+    let covers =
+        |index: &IndexDescriptor| index.columns.iter().map(|part| part.column).collect::<BTreeSet<_>>() == distinct;
+    if target.indexes.iter().any(|index| index.unique && index.deferrable && covers(index)) {
+        let message = format!("cannot use a deferrable unique constraint for referenced table \"{}\"", target.name);
+        return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+    }
+    Err(SqlError::new(
+        sqlstate::INVALID_FOREIGN_KEY,
+        format!("there is no unique constraint matching given keys for referenced table \"{}\"", target.name),
+    ))
+}
+
+/// No action may assign to a generated column.
+fn check_actions(table: &TableDescriptor, columns: &[ColumnId], references: &References) -> SqlResult<()> {
+    use ReferentialAction::{Cascade, SetDefault, SetNull};
+    if columns.iter().filter_map(|id| table.column(*id)).all(|column| column.generated.is_none()) {
+        return Ok(());
+    }
+    let event = match (references.on_update, references.on_delete) {
+        (Cascade | SetNull | SetDefault, _) => "ON UPDATE",
+        (_, SetNull | SetDefault) => "ON DELETE",
+        _ => return Ok(()),
+    };
+    Err(SqlError::new(
+        sqlstate::SYNTAX_ERROR,
+        format!("invalid {event} action for foreign key constraint containing generated column"),
+    ))
+}
+
+pub fn choose_name(editor: &Editor<'_>, table: &TableDescriptor, columns: &[ColumnId]) -> String {
+    let columns = columns.iter().filter_map(|id| table.column(*id)).map(|column| column.name.as_str());
+    names::choose_constraint(&editor.catalog, table, Some(&names::join_columns(columns)), "fkey")
+}
+
+/// PostgreSQL's rule: the referenced column's index compares the two types, or the referencing type is implicitly cast.
+fn can_reference(editor: &Editor<'_>, own: SqlType, referenced: SqlType) -> bool {
+    const FAMILIES: [&[SqlType]; 3] = [
+        &[SqlType::INT2, SqlType::INT4, SqlType::INT8],
+        &[SqlType::FLOAT4, SqlType::FLOAT8],
+        &[SqlType::DATE, SqlType::TIMESTAMP, SqlType::TIMESTAMPTZ],
+    ];
+    FAMILIES.iter().any(|family| family.contains(&own.base()) && family.contains(&referenced.base()))
+        || editor.can_convert(own.oid, referenced.oid, CastContext::Implicit)
+}
+
+/// Fails with 42804 unless each column can reference its counterpart.
+pub fn check_comparable(
+    editor: &Editor<'_>,
+    table: &TableDescriptor,
+    key: &ForeignKeyDescriptor,
+    target: &TableDescriptor,
+) -> SqlResult<()> {
+    let pairs = key.columns.iter().zip(&key.target_columns);
+    let mut pairs = pairs.filter_map(|(own, theirs)| table.column(*own).zip(target.column(*theirs)));
+    let Some((own, theirs)) = pairs.find(|(own, theirs)| !can_reference(editor, own.ty, theirs.ty)) else {
+        return Ok(());
+    };
+    let [own_type, their_type] = [own, theirs].map(|column| editor.type_name(column.declared_type().oid));
+    Err(SqlError::new(
+        sqlstate::DATATYPE_MISMATCH,
+        format!("foreign key constraint \"{}\" cannot be implemented", key.name),
+    )
+    .with_detail(format!(
+        "Key columns \"{}\" and \"{}\" are of incompatible types: {own_type} and {their_type}.",
+        own.name, theirs.name
+    )))
+}

@@ -1,0 +1,12 @@
+//! The parts of a relation's descriptor, and the work on its existing rows. The statements on tables, indexes, views and
+//! types are built from these.
+
+pub mod checks;
+pub mod columns;
+pub mod foreign_keys;
+pub mod index;
+pub mod partitions;
+pub mod rewrite;
+pub mod sequences;
+pub mod triggers;
+pub mod whole_row;

@@ -1,0 +1,98 @@
+//! The partitions of a table, and the rules that a partition key imposes on its table.
+
+use catalog::{
+    ColumnDescriptor, ColumnId, IndexDescriptor, Partition, PartitionScheme, RelationKind, SqlError, SqlResult,
+    StoredExpr, Table, TableDescriptor,
+};
+use expr::Oid;
+
+use crate::Editor;
+use crate::relation::columns;
+use crate::relation::columns::ColumnType;
+
+/// The columns that the key reads.
+pub fn key_columns(scheme: &PartitionScheme) -> Vec<ColumnId> {
+    let plain = scheme.columns.iter().map(|part| part.column).filter(|id| id.expression_position().is_none());
+    plain.chain(scheme.expressions.iter().flat_map(StoredExpr::columns)).collect()
+}
+
+pub fn check_not_in_key(table: &TableDescriptor, column: &ColumnDescriptor, verb: &str) -> SqlResult<()> {
+    if table.partition_scheme().is_some_and(|scheme| key_columns(scheme).contains(&column.id)) {
+        let (column, table) = (&column.name, &table.name);
+        let message = format!(
+            "cannot {verb} column \"{column}\" because it is part of the partition key of relation \"{table}\""
+        );
+        return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+    }
+    Ok(())
+}
+
+/// Each partition enforces uniqueness on its own, which suffices only if equal keys belong to the same partition.
+pub fn check_index(table: &TableDescriptor, index: &IndexDescriptor) -> SqlResult<()> {
+    let Some(scheme) = table.partition_scheme() else { return Ok(()) };
+    if !index.exclusion.is_empty() {
+        return Err(SqlError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "exclusion constraints are not supported on partitioned tables",
+        ));
+    }
+    let kind = if index.primary { "PRIMARY KEY" } else { "UNIQUE" };
+    for part in scheme.columns.iter().filter(|_| index.unique) {
+        let Some(column) = table.column(part.column) else {
+            return Err(SqlError::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                format!("unsupported {kind} constraint with partition key definition"),
+            )
+            .with_detail(format!("{kind} constraints cannot be used when partition keys include expressions.")));
+        };
+        if index.columns.iter().all(|key| key.column != column.id) {
+            let (table, column) = (&table.name, &column.name);
+            return Err(SqlError::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "unique constraint on partitioned table must include all partitioning columns",
+            )
+            .with_detail(format!(
+                "{kind} constraint on table \"{table}\" lacks column \"{column}\" which is part of the partition key."
+            )));
+        }
+    }
+    Ok(())
+}
+
+pub fn has_partitions(table: &TableDescriptor) -> bool {
+    table.partition_scheme().is_some_and(|scheme| !scheme.partitions.is_empty())
+}
+
+/// A table and its partitions at all levels, parents first.
+pub fn tree(editor: &Editor<'_>, table: &Table) -> Vec<Table> {
+    editor.catalog.partition_tree(table).into_iter().cloned().collect()
+}
+
+/// Changes the list of a partitioned table's partitions.
+pub fn edit_partitions(editor: &mut Editor<'_>, parent: Oid, edit: impl FnOnce(&mut Vec<Partition>)) {
+    let mut parent = editor.edit_table(parent);
+    if let RelationKind::Partitioned(scheme) = &mut parent.kind {
+        edit(&mut scheme.partitions);
+    }
+    editor.save_table(parent);
+}
+
+/// Copies the parent's columns that the partition lacks, and returns their ids. Identity is not inherited.
+pub fn add_missing_columns(
+    editor: &Editor<'_>,
+    table: &mut TableDescriptor,
+    parent: &TableDescriptor,
+) -> SqlResult<Vec<ColumnId>> {
+    let missing: Vec<&ColumnDescriptor> =
+        parent.visible_columns().filter(|it| table.column_named(&it.name).is_none()).collect();
+    let ids = missing.iter().map(|column| columns::define(editor, table, &column.name, ColumnType::of(column)));
+    let ids = ids.collect::<SqlResult<Vec<_>>>()?;
+    let map = columns::by_name(parent, table);
+    for column in missing {
+        let copy = columns::column_mut(table, map(column.id));
+        copy.not_null = column.not_null;
+        copy.default = column.default.clone().filter(|_| column.identity.is_none());
+        copy.generated = column.generated.as_ref().map(|generated| generated.with_columns(&map));
+    }
+    Ok(ids)
+}

@@ -1,0 +1,201 @@
+//! The work that a schema change does on existing rows: rewriting, indexing and validating them.
+//!
+//! A rewrite is an ordinary plan. It scans the table by its old descriptor and loads the rows under a new storage id by
+//! the new one, which builds every index and checks every constraint. Readers at earlier timestamps still find the old
+//! rows under the old id. A new index is built by the same plan, which then writes only that index's entries.
+
+use std::collections::BTreeMap;
+
+use catalog::{
+    CheckDescriptor, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, SqlError, SqlResult, Table,
+    TableDescriptor,
+};
+use expr::{CastMethod, Datum, Expr, Oid, SqlType};
+use keyspace::{IndexId, index_span};
+use planner::bind::{self, Bound};
+use planner::optimise::{Planning, optimise};
+use planner::plan::{Field, Node, Plan, Scan};
+use txn::ScanSpec;
+
+use crate::Editor;
+
+/// Makes the transaction fail if another one writes to the table before it commits. A statement calls this before it
+/// draws a conclusion about all rows.
+pub fn keep_rows(editor: &Editor<'_>, table: &TableDescriptor) {
+    if let Some(storage) = table.storage().filter(|_| table.stores_rows()) {
+        editor.cx.txn.pin(index_span(storage, IndexId::PRIMARY));
+    }
+}
+
+/// Makes concurrent transactions that have written to the table fail, because they did not check a new constraint that is
+/// stored outside its descriptor.
+pub fn abort_stale_writers(editor: &mut Editor<'_>, table: Oid) {
+    let mut table = editor.edit_table(table);
+    table.constraint_epoch = Some(table.constraint_epoch.map_or(1, |epoch| epoch.wrapping_add(1)));
+    editor.save_table(table);
+}
+
+/// True if the relation stores no row that this transaction can see.
+pub async fn is_empty(editor: &Editor<'_>, table: &TableDescriptor) -> SqlResult<bool> {
+    let Some(storage) = table.storage().filter(|_| table.stores_rows()) else { return Ok(true) };
+    let (txn, span) = (editor.cx.txn, index_span(storage, IndexId::PRIMARY));
+    let mut scan = txn.scan(ScanSpec { rows_max: 1, ..ScanSpec::new(txn.snapshot().with_own_writes(), span) });
+    Ok(scan.next_page().await?.is_empty())
+}
+
+/// Copies the rows of `old` to the storage of `new`, which is saved already. `values` computes columns from the visible
+/// columns of `old`; the others keep their values.
+pub async fn copy_rows(
+    editor: &mut Editor<'_>,
+    old: &Table,
+    new: &Table,
+    values: &BTreeMap<ColumnId, Expr>,
+) -> SqlResult<()> {
+    let value = |column: &ColumnDescriptor| {
+        let kept = old
+            .visible_columns()
+            .position(|old| old.id == column.id)
+            .map(|index| Expr::Column { index, ty: column.ty });
+        values.get(&column.id).cloned().or(kept).unwrap_or(Expr::Const { value: Datum::Null, ty: column.ty })
+    };
+    let exprs = new.visible_columns().map(value).collect();
+    let input = Box::new(whole_scan(editor, old, old.visible_columns().collect()).await?);
+    let rows = Plan::new(Node::Project { input, exprs }, new.visible_columns().map(field).collect());
+    let copied = load(editor, new, &bind::load_rows(new, rows, None)).await?;
+    editor.cx.host.inherit_statistics(old, new, copied, values.keys().copied().collect()).await
+}
+
+/// Writes the entries of a new index of `table`, which is saved already.
+pub async fn build_index(editor: &mut Editor<'_>, table: &Table, index: IndexId) -> SqlResult<()> {
+    editor.own_index(table.storage().expect("only a relation with rows builds an index"), index);
+    let is_part_of = |index: &IndexDescriptor, column: ColumnId| {
+        !index.is_plain() || index.include.contains(&column) || index.columns.iter().any(|part| part.column == column)
+    };
+    let indexes = || table.index(index).into_iter().chain(table.index(IndexId::PRIMARY));
+    let read: Vec<_> =
+        table.row_columns().filter(|column| indexes().any(|index| is_part_of(index, column.id))).collect();
+    let value = |column: &ColumnDescriptor| match read.iter().position(|read| read.id == column.id) {
+        Some(index) => Expr::Column { index, ty: column.ty },
+        None => Expr::Const { value: Datum::Null, ty: column.ty },
+    };
+    let exprs = table.row_columns().map(value).collect();
+    let rows = whole_scan(editor, table, read).await?.project(exprs);
+    load(editor, table, &bind::load_rows(table, rows, Some(index))).await.map(drop)
+}
+
+/// Stores the result of a query in a table that is saved already. Returns the row count.
+pub async fn load_query(editor: &mut Editor<'_>, table: &Table, mut query: Bound) -> SqlResult<u64> {
+    editor.catalog.authorize(&editor.path, &query.privileges)?;
+    let mut statistics = BTreeMap::new();
+    for (source, how) in &query.tables {
+        editor.cx.used.record(source, *how);
+        statistics.insert(source.oid, editor.cx.host.statistics(source).await?);
+    }
+    query.plan.attach_statistics(&mut |source| statistics.get(&source.oid)?.clone());
+    let plan = bind::load_rows(table, query.plan, None);
+    let plan =
+        optimise(plan, &mut Planning { slots: query.slots, cancellation: &|| editor.cx.host.check_cancellation() })?;
+    load(editor, table, &plan).await
+}
+
+async fn load(editor: &mut Editor<'_>, table: &Table, plan: &Plan) -> SqlResult<u64> {
+    editor.flush().await?;
+    let result = editor.cx.host.run(&editor.snapshot(), plan, &mut |_| Ok(())).await;
+    result.map_err(|error| match (error.state(), &error.0.constraint, &error.0.column) {
+        _ if error.0.table.as_ref().is_some_and(|name| *name != table.name) => error,
+        (sqlstate::CHECK_VIOLATION, Some(name), _) if error.0.table.is_some() => check_violation(editor, table, name),
+        (sqlstate::NOT_NULL_VIOLATION, _, Some(column)) => null_violation(editor, table, column),
+        _ => as_build_error(error, table),
+    })
+}
+
+/// Rewords a conflict between two rows as the failure to build an index.
+pub fn as_build_error(mut error: SqlError, table: &TableDescriptor) -> SqlError {
+    let (what, from, to) = match error.state() {
+        sqlstate::UNIQUE_VIOLATION => ("unique index", " already exists.", " is duplicated."),
+        sqlstate::EXCLUSION_VIOLATION => ("exclusion constraint", " with existing key ", " with key "),
+        _ => return error,
+    };
+    error.0.message = format!("could not create {what} \"{}\"", error.0.constraint.as_deref().unwrap_or_default());
+    error.0.detail = error.0.detail.map(|detail| detail.replace(from, to));
+    error.0.table = Some(table.name.clone());
+    error
+}
+
+/// Fails with 23514 if a row violates the constraint.
+pub async fn validate_check(editor: &Editor<'_>, table: &Table, check: &CheckDescriptor) -> SqlResult<()> {
+    let violated = Expr::Not(Box::new(check.condition.over_row(table)?));
+    if any_row(editor, table, violated).await? { Err(check_violation(editor, table, &check.name)) } else { Ok(()) }
+}
+
+/// Fails with 23503 if a row of `table` lacks its parent.
+pub async fn validate_foreign_key(editor: &Editor<'_>, table: &Table, key: &ForeignKeyDescriptor) -> SqlResult<()> {
+    keep_rows(editor, table);
+    let context = editor.cx.host.executor_context(&editor.snapshot())?;
+    executor::verify::validate_foreign_key(&context, table, key).await
+}
+
+/// Fails with 23502 if the column holds a NULL.
+pub async fn validate_not_null(editor: &Editor<'_>, table: &Table, column: ColumnId) -> SqlResult<()> {
+    let Some((index, column)) = table.visible_columns().enumerate().find(|(_, it)| it.id == column) else {
+        return Ok(());
+    };
+    if any_row(editor, table, is_null(Expr::Column { index, ty: column.ty })).await? {
+        return Err(null_violation(editor, table, &column.name));
+    }
+    Ok(())
+}
+
+/// True for NULL itself. `IS NULL` would also be true for a row whose fields are all NULL.
+pub fn is_null(value: Expr) -> Expr {
+    let is_row = value.ty().is_row();
+    let arg = if is_row {
+        Expr::Cast { arg: Box::new(value), method: CastMethod::InOut, ty: SqlType::TEXT, explicit: true }
+    } else {
+        value
+    };
+    Expr::IsNull { arg: Box::new(arg), negated: false }
+}
+
+/// True if a row satisfies a condition over [`TableDescriptor::row_columns`].
+pub async fn any_row(editor: &Editor<'_>, table: &Table, mut condition: Expr) -> SqlResult<bool> {
+    condition.refresh(&editor.definitions());
+    let rows = scan(table, table.row_columns()).filter(condition);
+    let (fields, one) = (rows.fields.clone(), Expr::Const { value: Datum::Int8(1), ty: SqlType::INT8 });
+    let first =
+        Plan::new(Node::Limit { input: Box::new(rows), limit: Some(one), offset: None, with_ties: None }, fields);
+    Ok(editor.cx.host.run(&editor.snapshot(), &first, &mut |_| Ok(())).await? > 0)
+}
+
+fn check_violation(editor: &Editor<'_>, table: &Table, constraint: &str) -> SqlError {
+    let message = format!("check constraint \"{constraint}\" of relation \"{}\" is violated by some row", table.name);
+    SqlError::new(sqlstate::CHECK_VIOLATION, message)
+        .on_table(editor.schema_name(table.schema), &table.name)
+        .on_constraint(constraint)
+}
+
+fn null_violation(editor: &Editor<'_>, table: &Table, column: &str) -> SqlError {
+    let message = format!("column \"{column}\" of relation \"{}\" contains null values", table.name);
+    SqlError::new(sqlstate::NOT_NULL_VIOLATION, message)
+        .on_table(editor.schema_name(table.schema), &table.name)
+        .on_column(column)
+}
+
+fn field(column: &ColumnDescriptor) -> Field {
+    Field { name: column.name.clone(), ty: column.ty, origin: None }
+}
+
+/// A scan that the ranges may run in columns, and in parallel.
+async fn whole_scan(editor: &Editor<'_>, table: &Table, columns: Vec<&ColumnDescriptor>) -> SqlResult<Plan> {
+    let (statistics, mut plan) = (editor.cx.host.statistics(table).await?, scan(table, columns.into_iter()));
+    if let Node::Scan(scan) = &mut plan.node {
+        scan.rows_read = statistics.as_ref().map_or(f64::INFINITY, |statistics| statistics.rows);
+        scan.statistics = statistics;
+    }
+    Ok(plan)
+}
+
+fn scan<'c>(table: &Table, columns: impl Iterator<Item = &'c ColumnDescriptor>) -> Plan {
+    let (ids, fields) = columns.map(|column| (column.id, field(column))).unzip();
+    Plan::new(Node::Scan(Scan::new(table.clone(), ids)), fields)
+}

@@ -1,0 +1,172 @@
+//! Finds and reports everything that is dropped with an object, by PostgreSQL's rules and in its order.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use catalog::{Catalog, DependencyKind, DescriptorKind, ObjectId, SqlError, SqlResult, Table};
+use syntax::ast::DropBehavior;
+
+use crate::Editor;
+use crate::relation::partitions;
+use crate::removal::remove;
+
+/// The number of objects that a DETAIL lists.
+const REPORTED_MAX: usize = 100;
+
+/// Drops objects with their dependents, or fails with the list of the dependents that need CASCADE.
+pub fn drop_all(editor: &mut Editor<'_>, roots: &[ObjectId], behavior: DropBehavior) -> SqlResult<()> {
+    let closure = Closure::of(editor, roots)?;
+    report(editor, &closure, roots, behavior)?;
+    remove::all(editor, &closure.order);
+    Ok(())
+}
+
+/// Drops objects with their dependents, without a notice.
+pub fn drop_silently(editor: &mut Editor<'_>, roots: &[ObjectId]) -> SqlResult<()> {
+    let closure = Closure::of(editor, roots)?;
+    remove::all(editor, &closure.order);
+    Ok(())
+}
+
+/// The error for dropping a part of the implementation of another object.
+pub fn required_by(object: &str, owner: &str) -> SqlError {
+    SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, format!("cannot drop {object} because {owner} requires it"))
+        .with_hint(format!("You can drop {owner} instead."))
+}
+
+#[derive(Default)]
+struct Closure {
+    /// Dependents come before the objects that they depend on.
+    order: Vec<ObjectId>,
+    /// The object through which each one was first reached; `None` for a root.
+    causes: BTreeMap<ObjectId, Option<ObjectId>>,
+    /// The objects that need no CASCADE: roots, and automatic or internal dependents.
+    implicit: BTreeSet<ObjectId>,
+}
+
+impl Closure {
+    fn of(editor: &Editor<'_>, roots: &[ObjectId]) -> SqlResult<Closure> {
+        let mut closure = Closure { implicit: roots.iter().copied().collect(), ..Closure::default() };
+        for &root in roots {
+            match owners(&editor.catalog, root).first() {
+                Some(owner) if !closure.implicit.contains(owner) => {
+                    return Err(required_by(&editor.describe(root), &editor.describe(*owner)));
+                }
+                _ => closure.visit(&editor.catalog, root, None),
+            }
+        }
+        Ok(closure)
+    }
+
+    fn visit(&mut self, catalog: &Catalog, object: ObjectId, cause: Option<ObjectId>) {
+        if self.causes.contains_key(&object) {
+            return;
+        }
+        // An object cannot go without its owner. A partition's index or trigger can go with the partition.
+        let is_inherited =
+            |owner: &ObjectId| !matches!(object, ObjectId::Relation(_)) && owner.descriptor() != object.descriptor();
+        let owner = owners(catalog, object).into_iter().find(|owner| !is_inherited(owner) && !self.contains(*owner));
+        if let Some(owner) = owner {
+            self.visit(catalog, owner, cause);
+            return self.visit(catalog, object, cause);
+        }
+        self.causes.insert(object, cause);
+        for edge in catalog.dependents(object).into_iter().rev() {
+            if edge.kind != DependencyKind::Normal || is_copied_key(catalog, edge.dependent) {
+                self.implicit.insert(edge.dependent);
+            }
+            // Chains of views can be arbitrarily long.
+            stacker::maybe_grow(64 << 10, 1 << 20, || self.visit(catalog, edge.dependent, Some(object)));
+        }
+        self.order.push(object);
+    }
+
+    fn contains(&self, object: ObjectId) -> bool {
+        self.causes.contains_key(&object) || self.contains_table_of(object)
+    }
+
+    fn contains_table_of(&self, part: ObjectId) -> bool {
+        let (kind, table) = part.descriptor();
+        let table = ObjectId::Relation(table);
+        kind == DescriptorKind::Relation && part != table && self.causes.contains_key(&table)
+    }
+
+    /// The objects that need CASCADE, each with the object that it depends on.
+    fn cascaded(&self) -> Vec<(ObjectId, ObjectId)> {
+        let explicit =
+            self.order.iter().rev().filter(|it| !self.implicit.contains(it) && !self.contains_table_of(**it));
+        explicit.filter_map(|object| Some((*object, self.causes[object]?))).collect()
+    }
+}
+
+/// True for a partition's copy of a foreign key. It goes with the key of the partitioned table, which is reported instead.
+fn is_copied_key(catalog: &Catalog, object: ObjectId) -> bool {
+    let ObjectId::Constraint { table, constraint } = object else { return false };
+    let is_copy = |table: &Table| Some(table.declared_key(table.foreign_key(constraint)?).parent.is_some());
+    catalog.table(table).and_then(is_copy).unwrap_or(false)
+}
+
+/// The objects of whose implementation `object` is a part.
+fn owners(catalog: &Catalog, object: ObjectId) -> Vec<ObjectId> {
+    match object {
+        ObjectId::Column { table, column } => {
+            let scheme = catalog.table(table).and_then(|table| table.partition_scheme());
+            let is_key = scheme.is_some_and(|scheme| partitions::key_columns(scheme).contains(&column));
+            is_key.then_some(ObjectId::Relation(table)).into_iter().collect()
+        }
+        _ => {
+            let edges = catalog.dependencies_of(object).into_iter();
+            edges.filter(|edge| edge.kind == DependencyKind::Internal).map(|edge| edge.referenced).collect()
+        }
+    }
+}
+
+fn report(editor: &Editor<'_>, closure: &Closure, roots: &[ObjectId], behavior: DropBehavior) -> SqlResult<()> {
+    let cascaded = closure.cascaded();
+    if cascaded.is_empty() {
+        return Ok(());
+    }
+    if behavior == DropBehavior::Restrict {
+        let error = match roots {
+            [root] => SqlError::new(
+                sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
+                format!("cannot drop {} because other objects depend on it", editor.describe(*root)),
+            ),
+            _ => SqlError::new(
+                sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
+                "cannot drop desired object(s) because other objects depend on them",
+            ),
+        };
+        let line =
+            |object, cause| format!("{} depends on {}", editor.describe(object), describe_cause(editor, object, cause));
+        return Err(error
+            .with_detail(listing(&cascaded, line))
+            .with_hint("Use DROP ... CASCADE to drop the dependent objects too."));
+    }
+    let lines = listing(&cascaded, |object, _| format!("drop cascades to {}", editor.describe(object)));
+    editor.notice_error(match cascaded.len() {
+        1 => SqlError::new(sqlstate::SUCCESSFUL_COMPLETION, lines),
+        count => SqlError::new(sqlstate::SUCCESSFUL_COMPLETION, format!("drop cascades to {count} other objects"))
+            .with_detail(lines),
+    });
+    Ok(())
+}
+
+/// A column depends on its declared type, which can be the row type or the array type of `cause`.
+fn describe_cause(editor: &Editor<'_>, object: ObjectId, cause: ObjectId) -> String {
+    if let ObjectId::Column { table, column } = object
+        && let Some(ty) = editor.table(table).column(column).map(|column| column.declared_type().oid)
+        && ObjectId::of_type(ty) == Some(cause)
+    {
+        return editor.describe(ObjectId::Type(ty));
+    }
+    editor.describe(cause)
+}
+
+fn listing(objects: &[(ObjectId, ObjectId)], line: impl Fn(ObjectId, ObjectId) -> String) -> String {
+    let mut lines: Vec<String> =
+        objects.iter().take(REPORTED_MAX).map(|(object, cause)| line(*object, *cause)).collect();
+    if objects.len() > REPORTED_MAX {
+        lines.push(format!("and {} other objects (see server log for list)", objects.len() - REPORTED_MAX));
+    }
+    lines.join("\n")
+}

@@ -1,0 +1,251 @@
+//! CREATE, ALTER and DROP ROLE.
+
+use std::mem::discriminant;
+use std::sync::Arc;
+
+use catalog::{DatabaseDescriptor, DescriptorKind, Membership, RoleDescriptor, SqlError, SqlResult, builtin};
+use expr::{Datum, Oid, SqlType};
+use syntax::ast::{AlterRole, CreateRole, DropObjects, Name, RoleChange, RoleName, RoleOption, SetVariable};
+
+use crate::access::{membership, owned};
+use crate::editor::roles::{Role, check_name, check_not_predefined, find, named, session_user};
+use crate::removal::remove;
+use crate::settings::assign;
+use crate::{Editor, database};
+
+/// A node of an earlier cluster version would admit a role without asking for its password.
+const PASSWORDS_SINCE: u32 = 4;
+
+/// Fails with `message` unless the current role has CREATEROLE.
+fn require_create_role(editor: &Editor<'_>, message: &str) -> SqlResult<()> {
+    match editor.principal().has_attribute(|role| role.create_role) {
+        true => Ok(()),
+        false => Err(SqlError::permission_denied(message)),
+    }
+}
+
+pub async fn create(editor: &mut Editor<'_>, create: &CreateRole) -> SqlResult<()> {
+    let name = &create.name.text;
+    let mut role = RoleDescriptor { login: create.login, ..RoleDescriptor::new(editor.oid().await?, name) };
+    apply(editor, &mut role, &create.options).await?;
+    match role {
+        RoleDescriptor { superuser: true, .. } => editor.require_superuser("create superusers")?,
+        RoleDescriptor { replication: true, .. } => editor.require_superuser("create replication users")?,
+        RoleDescriptor { bypass_rls: true, .. } => editor.require_superuser("create bypassrls users")?,
+        _ => require_create_role(editor, "permission denied to create role")?,
+    }
+    check_name(name)?;
+    check_free(editor, name)?;
+    editor.save(role.clone());
+    apply_memberships(editor, &role, &create.options)
+}
+
+fn check_free(editor: &Editor<'_>, name: &str) -> SqlResult<()> {
+    match editor.catalog.role(name) {
+        Some(_) => Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, format!("role \"{name}\" already exists"))),
+        None => Ok(()),
+    }
+}
+
+/// Applies the options that set attributes.
+async fn apply(editor: &Editor<'_>, role: &mut RoleDescriptor, options: &[RoleOption]) -> SqlResult<()> {
+    for (position, option) in options.iter().enumerate() {
+        if options[..position].iter().any(|earlier| discriminant(earlier) == discriminant(option)) {
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "conflicting or redundant options"));
+        }
+        match option {
+            RoleOption::Superuser(yes) => role.superuser = *yes,
+            RoleOption::CreateDb(yes) => role.create_db = *yes,
+            RoleOption::CreateRole(yes) => role.create_role = *yes,
+            RoleOption::Inherit(yes) => role.inherit = *yes,
+            RoleOption::Login(yes) => role.login = *yes,
+            RoleOption::Replication(yes) => role.replication = *yes,
+            RoleOption::BypassRls(yes) => role.bypass_rls = *yes,
+            RoleOption::ConnectionLimit(limit) => {
+                let limit = i32::try_from(*limit).ok().filter(|limit| *limit >= -1);
+                let invalid = || SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid connection limit");
+                role.connection_limit = limit.ok_or_else(invalid)?;
+            }
+            RoleOption::Password(password) => role.password = verifier(editor, password.as_deref()).await?,
+            RoleOption::ValidUntil(until) => role.valid_until = Some(absolute_time(editor, until)?),
+            RoleOption::InRole(_) | RoleOption::Role(_) | RoleOption::Admin(_) => {}
+        }
+    }
+    Ok(())
+}
+
+fn apply_memberships(editor: &mut Editor<'_>, role: &RoleDescriptor, options: &[RoleOption]) -> SqlResult<()> {
+    let grantor = editor.cx.user;
+    for option in options {
+        match option {
+            RoleOption::InRole(groups) => {
+                for group in groups {
+                    let (group, member) = (find(editor, group)?, RoleName::Named(Name::new(&role.name, 0)));
+                    membership::require_admin(editor, &group)?;
+                    membership::grant(editor, &[member], Membership { role: group.oid, admin: false, grantor })?;
+                }
+            }
+            RoleOption::Role(members) | RoleOption::Admin(members) => {
+                let admin = matches!(option, RoleOption::Admin(_));
+                membership::grant(editor, members, Membership { role: role.oid, admin, grantor })?;
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+async fn verifier(editor: &Editor<'_>, password: Option<&str>) -> SqlResult<Option<String>> {
+    let Some(password) = password else { return Ok(None) };
+    if password.is_empty() {
+        editor.notice(sqlstate::SUCCESSFUL_COMPLETION, "empty string is not a valid password, clearing password");
+        return Ok(None);
+    }
+    editor.require_version(PASSWORDS_SINCE, "a password").await?;
+    editor.cx.host.password_verifier(password).map(Some)
+}
+
+/// A time as the session reads it, in a form that means the same in every session.
+fn absolute_time(editor: &Editor<'_>, text: &str) -> SqlResult<String> {
+    let session = editor.cx.host.executor_context(&editor.snapshot())?;
+    editor.cx.host.to_text(&Datum::parse(text, SqlType::TIMESTAMPTZ, &session.eval())?, SqlType::TIMESTAMPTZ)
+}
+
+pub async fn alter(editor: &mut Editor<'_>, alter: &AlterRole) -> SqlResult<()> {
+    let is_all =
+        matches!(&alter.name, RoleName::Named(name) if name.text == "all") && editor.catalog.role("all").is_none();
+    if let (true, RoleChange::Set { database, variable }) = (is_all, &alter.change) {
+        return set_for_all(editor, database.as_ref(), variable).await;
+    }
+    let mut role = RoleDescriptor::clone(&*find(editor, &alter.name)?);
+    check_not_predefined(&role, "Cannot alter reserved roles.")?;
+    match &alter.change {
+        RoleChange::Options(options) => {
+            authorize_options(editor, &role, options)?;
+            apply(editor, &mut role, options).await?;
+            if role.oid == builtin::ROOT && !role.superuser {
+                return Err(SqlError::permission_denied("permission denied to alter role")
+                    .with_detail("The bootstrap user must have the SUPERUSER attribute."));
+            }
+            editor.save(role.clone());
+            apply_memberships(editor, &role, options)
+        }
+        RoleChange::Members { revoke, members } => {
+            membership::require_admin(editor, &role)?;
+            let added = Membership { role: role.oid, admin: false, grantor: editor.cx.user };
+            if *revoke {
+                membership::revoke(editor, &role, members, false)
+            } else {
+                membership::grant(editor, members, added)
+            }
+        }
+        RoleChange::Set { database, variable } => set(editor, role, database.as_ref(), variable).await,
+    }
+}
+
+/// Any role may change its own password.
+fn authorize_options(editor: &Editor<'_>, role: &RoleDescriptor, options: &[RoleOption]) -> SqlResult<()> {
+    let names = |option: RoleOption| options.iter().any(|named| discriminant(named) == discriminant(&option));
+    if role.superuser || names(RoleOption::Superuser(true)) {
+        editor.require_superuser("alter superuser roles or change superuser attribute")
+    } else if role.replication || names(RoleOption::Replication(true)) {
+        editor.require_superuser("alter replication roles or change replication attribute")
+    } else if names(RoleOption::BypassRls(true)) {
+        editor.require_superuser("change bypassrls attribute")
+    } else if role.oid == editor.cx.user && matches!(options, [RoleOption::Password(_)]) {
+        Ok(())
+    } else {
+        require_create_role(editor, "permission denied")
+    }
+}
+
+async fn set(
+    editor: &mut Editor<'_>,
+    mut role: RoleDescriptor,
+    database: Option<&Name>,
+    variable: &SetVariable,
+) -> SqlResult<()> {
+    if role.superuser {
+        editor.require_superuser("alter superusers")?;
+    } else if role.oid != editor.cx.user {
+        require_create_role(editor, "permission denied")?;
+    }
+    if let Some(name) = database {
+        return database::set_variable(editor, name, Some(role.oid), variable).await;
+    }
+    assign(editor, &mut role.settings, variable)?;
+    editor.save(role);
+    Ok(())
+}
+
+/// `ALTER ROLE ALL IN DATABASE … SET` is `ALTER DATABASE … SET`.
+async fn set_for_all(editor: &mut Editor<'_>, database: Option<&Name>, variable: &SetVariable) -> SqlResult<()> {
+    let Some(name) = database else {
+        return Err(SqlError::not_supported("ALTER ROLE ALL SET").with_hint("Use ALTER DATABASE … SET."));
+    };
+    editor.require_owner(database::named(editor, name.as_str())?.owner, || format!("database {name}"))?;
+    database::set_variable(editor, name, None, variable).await
+}
+
+pub fn drop_roles(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {
+    require_create_role(editor, "permission denied to drop role")?;
+    for name in &drop.names {
+        let name = &name.name.text;
+        let Some(role) = editor.catalog.role(name).cloned() else {
+            let message = format!("role \"{name}\" does not exist");
+            if drop.if_exists {
+                editor.notice(sqlstate::SUCCESSFUL_COMPLETION, format!("{message}, skipping"));
+                continue;
+            }
+            return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, message));
+        };
+        if role.oid == editor.cx.user {
+            return Err(SqlError::new(sqlstate::OBJECT_IN_USE, "current user cannot be dropped"));
+        }
+        if role.name == session_user(editor)? {
+            return Err(SqlError::new(sqlstate::OBJECT_IN_USE, "session user cannot be dropped"));
+        }
+        if role.superuser {
+            editor.require_superuser("drop superusers")?;
+        }
+        owned::check_unused(editor, &role)?;
+        forget_member_of(editor, role.oid);
+        forget_settings_of(editor, role.oid);
+        remove::descriptor(editor, (DescriptorKind::Role, role.oid));
+    }
+    Ok(())
+}
+
+fn forget_member_of(editor: &mut Editor<'_>, group: Oid) {
+    let is_in = |role: &&Role| role.member_of.iter().any(|membership| membership.role == group);
+    let members = editor.catalog.roles().into_iter().filter(is_in).map(|role| RoleDescriptor::clone(role));
+    for mut member in members.collect::<Vec<_>>() {
+        member.member_of.retain(|membership| membership.role != group);
+        editor.save(member);
+    }
+}
+
+fn forget_settings_of(editor: &mut Editor<'_>, role: Oid) {
+    let databases = editor.catalog.databases().into_iter().filter(|database| !database.settings_of(role).is_empty());
+    for mut database in databases.map(|database| DatabaseDescriptor::clone(database)).collect::<Vec<_>>() {
+        database.set_settings_of(role, Vec::new());
+        editor.save(database);
+    }
+}
+
+pub fn rename(editor: &mut Editor<'_>, name: &Name, to: &str) -> SqlResult<()> {
+    let role = named(editor, name.as_str())?;
+    if role.name == session_user(editor)? {
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "session user cannot be renamed"));
+    }
+    if role.oid == editor.cx.user {
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "current user cannot be renamed"));
+    }
+    check_name(&role.name).and_then(|()| check_name(to)).and_then(|()| check_free(editor, to))?;
+    if role.superuser {
+        editor.require_superuser("rename superusers")?;
+    }
+    require_create_role(editor, "permission denied to rename role")?;
+    editor.save(RoleDescriptor { name: to.to_owned(), ..Arc::unwrap_or_clone(role) });
+    Ok(())
+}

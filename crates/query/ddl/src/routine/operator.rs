@@ -1,0 +1,109 @@
+//! CREATE OPERATOR.
+
+use catalog::{OperatorDescriptor, SqlError, SqlResult};
+use expr::{Definitions, Oid};
+use syntax::ast::{self, ObjectName, ObjectReference, Signature};
+
+use crate::Editor;
+use crate::editor::lookup;
+use crate::options::definition::DefinitionList;
+use crate::routine::signature;
+
+/// The user-defined operator that a DROP, ALTER or COMMENT names.
+pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<Oid> {
+    let Some(Signature::Operands(left, Some(right))) = object.signature.as_deref() else {
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "postfix operators are not supported"));
+    };
+    let left = left.as_ref().map(|ty| editor.bind_type(ty)).transpose()?.map(|ty| ty.oid);
+    let (symbol, right) = (object.name.name.as_str(), editor.bind_type(right)?.oid);
+    let shown =
+        format!("{} {symbol} {}", left.map(|ty| editor.type_name(ty)).unwrap_or_default(), editor.type_name(right));
+    match find(editor, editor.qualifier(&object.name)?, symbol, left, right) {
+        Some(oid) if editor.catalog.operator(oid).is_some() => Ok(oid),
+        Some(_) => Err(SqlError::new(
+            sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
+            format!("cannot drop operator {} because it is required by the database system", shown.trim()),
+        )),
+        None => Err(SqlError::new(sqlstate::UNDEFINED_FUNCTION, format!("operator does not exist: {}", shown.trim()))),
+    }
+}
+
+pub fn find(editor: &Editor<'_>, schema: Option<&str>, symbol: &str, left: Option<Oid>, right: Oid) -> Option<Oid> {
+    let mut operators = editor.definitions().operators(schema, symbol).into_iter();
+    operators.find(|operator| (operator.left, operator.right) == (left, right)).map(|operator| operator.oid)
+}
+
+pub fn check_free(editor: &Editor<'_>, operator: &OperatorDescriptor) -> SqlResult<()> {
+    match find(editor, Some(editor.schema_name(operator.schema)), &operator.name, operator.left, operator.right) {
+        Some(_) => {
+            Err(SqlError::new(sqlstate::DUPLICATE_FUNCTION, format!("operator {} already exists", operator.name)))
+        }
+        None => Ok(()),
+    }
+}
+
+pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[ast::Definition]) -> SqlResult<()> {
+    const ATTRIBUTES: &[&str] = &[
+        "leftarg",
+        "rightarg",
+        "function",
+        "procedure",
+        "commutator",
+        "negator",
+        "restrict",
+        "join",
+        "hashes",
+        "merges",
+    ];
+    let list = DefinitionList(definitions);
+    for name in list.unknown(ATTRIBUTES) {
+        editor.warning(sqlstate::SYNTAX_ERROR, format!("operator attribute \"{name}\" not recognized"));
+    }
+    let Some(function) = list.name("function")?.or(list.name("procedure")?) else {
+        return Err(SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, "operator function must be specified"));
+    };
+    let left = list.ty(editor, "leftarg")?;
+    let Some(right) = list.ty(editor, "rightarg")? else {
+        return Err(SqlError::new(
+            sqlstate::INVALID_FUNCTION_DEFINITION,
+            "operator right argument type must be specified",
+        ));
+    };
+    let function = signature::exact(editor, &function, &left.into_iter().chain([right]).collect::<Vec<_>>())?;
+    let (schema, oid) = (editor.creation_schema(name).await?, editor.oid().await?);
+    // PostgreSQL creates a placeholder for a related operator that does not exist yet. These are only planner hints.
+    let related = |attribute, left: Option<Oid>, right| -> SqlResult<Option<Oid>> {
+        Ok(list.name(attribute)?.and_then(|it| find(editor, lookup::schema_of(&it), it.name.as_str(), left, right)))
+    };
+    let estimator = |attribute| -> SqlResult<Option<Oid>> {
+        Ok(list
+            .text(attribute)?
+            .and_then(|name| editor.definitions().functions(None, &name).first().map(|it| Oid(it.id().0))))
+    };
+    let is_own_commutator =
+        left == Some(right) && list.text("commutator")?.is_some_and(|symbol| symbol == name.name.text);
+    let operator = OperatorDescriptor {
+        oid,
+        database: editor.database(),
+        schema,
+        name: name.name.text.clone(),
+        owner: editor.cx.user,
+        left,
+        right,
+        result: function.result(),
+        function: Oid(function.id().0),
+        commutator: if is_own_commutator {
+            Some(oid)
+        } else {
+            related("commutator", Some(right), left.unwrap_or(right))?
+        },
+        negator: related("negator", left, right)?,
+        restrict: estimator("restrict")?,
+        join: estimator("join")?,
+        hashes: list.flag("hashes")?,
+        merges: list.flag("merges")?,
+    };
+    check_free(editor, &operator)?;
+    editor.save(operator);
+    Ok(())
+}

@@ -1,0 +1,182 @@
+//! CREATE and ALTER SEQUENCE.
+
+use bytes::Bytes;
+use catalog::cluster_version::V3;
+use catalog::sequence::{SequenceState, value_key};
+use catalog::{ColumnId, RelationKind, SequenceDescriptor, SqlError, SqlResult, Table, TableDescriptor, rows};
+use expr::{Oid, SqlType};
+use keyspace::TableId;
+use syntax::ast::{CreateSequence, ObjectKind, ObjectName, ObjectReference, SequenceOption};
+use txn::{Isolation, Transaction, TxnError, TxnOptions};
+
+use crate::relation::sequences::{Owner, SequenceSpec, persistence, save};
+use crate::{Editor, address};
+
+pub async fn create(editor: &mut Editor<'_>, create: &CreateSequence) -> SqlResult<()> {
+    let destination = editor.destination(&create.name, create.persistence).await?;
+    let (schema, name) = (destination.schema, create.name.name.as_str());
+    if editor.skips_existing(schema, name, create.if_not_exists)? {
+        return Ok(());
+    }
+    let mut sequence = spec(editor, SequenceSpec::new(SqlType::INT8), &create.options)?;
+    let owner = sequence.take_owner();
+    let restart = sequence.restart.flatten();
+    let mut descriptor = sequence.into_descriptor(editor.storage().await?);
+    if let Some(at) = restart {
+        check_in_range(&descriptor, at, "RESTART")?;
+        write_ahead(editor, descriptor.storage, at).await?;
+    }
+    if let Some(owner) = owner {
+        descriptor.owned_by = find_owner(editor, &owner, schema, editor.cx.user)?;
+    }
+    let relation = editor.new_relation(&destination, name, RelationKind::Sequence(descriptor)).await?;
+    save(editor, relation);
+    Ok(())
+}
+
+fn spec(editor: &Editor<'_>, base: SequenceSpec, options: &[SequenceOption]) -> SqlResult<SequenceSpec> {
+    if let Some(SequenceOption::SequenceName(_)) =
+        options.iter().find(|option| matches!(option, SequenceOption::SequenceName(_)))
+    {
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "invalid sequence option SEQUENCE NAME"));
+    }
+    base.with(editor, options)
+}
+
+pub async fn alter(
+    editor: &mut Editor<'_>,
+    name: &ObjectName,
+    if_exists: bool,
+    options: &[SequenceOption],
+) -> SqlResult<()> {
+    let object = ObjectReference::new(ObjectKind::Sequence, name.clone());
+    match address::resolve_for_alter(editor, &object, if_exists)? {
+        Some(sequence) => change(editor, &editor.table(sequence.oid()), options).await,
+        None => Ok(()),
+    }
+}
+
+/// Applies options to an existing sequence. RESTART gives it a new storage id, so that a rollback undoes it.
+pub async fn change(editor: &mut Editor<'_>, table: &Table, options: &[SequenceOption]) -> SqlResult<()> {
+    let RelationKind::Sequence(old) = &table.kind else { unreachable!("the caller has checked the kind") };
+    let mut sequence = spec(editor, SequenceSpec::of(old), options)?;
+    let owner = sequence.take_owner();
+    let is_identity =
+        |(owner, column)| editor.table(owner).column(column).and_then(|it| it.identity_sequence()) == Some(table.oid);
+    if owner.is_some() && old.owned_by.is_some_and(is_identity) {
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "cannot change ownership of identity sequence"));
+    }
+    let restart = sequence.restart;
+    let mut descriptor = sequence.into_descriptor(old.storage);
+    descriptor.owned_by = match owner {
+        Some(owner) => find_owner(editor, &owner, table.schema, table.owner)?,
+        None => old.owned_by,
+    };
+    if let Some(at) = restart {
+        let at = at.unwrap_or(descriptor.start);
+        check_in_range(&descriptor, at, "RESTART")?;
+        restart_at(editor, &mut descriptor, at).await?;
+    } else if (descriptor.start, descriptor.min, descriptor.max) != (old.start, old.min, old.max) {
+        keep_position(editor, old, &descriptor).await?;
+    }
+    let mut changed = TableDescriptor::clone(table);
+    changed.kind = RelationKind::Sequence(descriptor);
+    if let Some(persistence) = persistence(options) {
+        if table.is_temporary() {
+            let message = format!("cannot change logged status of table \"{}\" because it is temporary", table.name);
+            return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+        }
+        changed.persistence = persistence;
+    }
+    save(editor, changed);
+    Ok(())
+}
+
+/// Makes `at` the next value, under a new storage id.
+async fn restart_at(editor: &mut Editor<'_>, descriptor: &mut SequenceDescriptor, at: i64) -> SqlResult<()> {
+    editor.drop_storage(descriptor.storage);
+    descriptor.storage = editor.storage().await?;
+    // A sequence without a stored state is at its start value.
+    if at != descriptor.start {
+        write_ahead(editor, descriptor.storage, at).await?;
+    }
+    Ok(())
+}
+
+/// Stores the state of a restarted sequence before the statement's transaction commits.
+///
+/// `nextval` runs outside that transaction, so it would not see a buffered state, and the commit would overwrite its
+/// allocations. A marker lets garbage collection clear the state if the transaction aborts ([`txn::AheadRows`]).
+async fn write_ahead(editor: &mut Editor<'_>, storage: TableId, next: i64) -> SqlResult<()> {
+    let ahead = rows::ahead_rows(storage, None);
+    let state = SequenceState { last_value: next, is_called: false };
+    let txn = begin(editor).await?;
+    txn.put(ahead.note.0, Some(ahead.note.1), false)?;
+    txn.put(value_key(storage), Some(state.encode()), false)?;
+    txn.commit().await?;
+    editor.write_row(ahead.claim, Bytes::new());
+    Ok(())
+}
+
+/// Without RESTART a sequence continues from its current value, which must be within the new bounds. An unused
+/// sequence is at its old start value, which is stored before the descriptor gets a new one.
+async fn keep_position(editor: &Editor<'_>, old: &SequenceDescriptor, new: &SequenceDescriptor) -> SqlResult<()> {
+    let leaders_count = editor.cx.host.is_version_active(V3).await;
+    let state = old.current_state(editor.cx.used.cache().client(), leaders_count).await?;
+    check_in_range(new, state.last_value, "RESTART")?;
+    if new.start == old.start || state != SequenceState::initial(old) {
+        return Ok(());
+    }
+    let txn = begin(editor).await?;
+    txn.put_new(value_key(old.storage), state.encode())?;
+    match txn.commit().await {
+        // A state was stored already.
+        Ok(_) | Err(TxnError::KeyExists { .. }) => Ok(()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// A transaction that is independent of the statement's.
+async fn begin(editor: &Editor<'_>) -> SqlResult<Transaction> {
+    let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
+    Ok(editor.cx.used.cache().client().begin(options).await?)
+}
+
+/// `schema` and `role` are the sequence's.
+fn find_owner(editor: &Editor<'_>, owner: &Owner, schema: Oid, role: Oid) -> SqlResult<Option<(Oid, ColumnId)>> {
+    let Some((table_name, column_name)) = owner else { return Ok(None) };
+    let table = editor.relation(table_name)?;
+    if !table.is_table() {
+        return Err(SqlError::new(
+            sqlstate::WRONG_OBJECT_TYPE,
+            format!("sequence cannot be owned by relation \"{}\"", table.name),
+        ));
+    }
+    if table.owner != role {
+        let message = "sequence must have same owner as table it is linked to";
+        return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+    }
+    if table.schema != schema {
+        return Err(SqlError::new(
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            "sequence must be in same schema as table it is linked to",
+        ));
+    }
+    let Some(column) = table.column_named(&column_name.text) else {
+        let message = format!("column \"{column_name}\" of relation \"{}\" does not exist", table.name);
+        return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, message));
+    };
+    Ok(Some((table.oid, column.id)))
+}
+
+fn check_in_range(descriptor: &SequenceDescriptor, value: i64, what: &str) -> SqlResult<()> {
+    if value < descriptor.min {
+        let message = format!("{what} value ({value}) cannot be less than MINVALUE ({})", descriptor.min);
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+    }
+    if value > descriptor.max {
+        let message = format!("{what} value ({value}) cannot be greater than MAXVALUE ({})", descriptor.max);
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+    }
+    Ok(())
+}

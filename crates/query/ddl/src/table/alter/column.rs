@@ -1,0 +1,207 @@
+//! ADD COLUMN, DROP COLUMN and ALTER COLUMN.
+
+use catalog::{
+    ColumnDescriptor, ColumnId, ObjectId, SqlError, SqlResult, StoredExpr, SystemColumn, Table, TableDescriptor,
+    Volatility,
+};
+use expr::{Expr, Oid};
+use planner::bind;
+use syntax::ast::{ColumnChange, ColumnDefinition, DropBehavior, Name, SequenceOption};
+
+use crate::editor::lookup;
+use crate::relation::columns::ColumnType;
+use crate::relation::{columns, partitions, whole_row};
+use crate::removal::cascade;
+use crate::table::alter::alteration::Alteration;
+use crate::user_type::composite;
+use crate::{Editor, options, sequence};
+
+impl Alteration {
+    /// Returns the column's default.
+    pub(super) async fn add_column(
+        &mut self,
+        editor: &mut Editor<'_>,
+        definition: &ColumnDefinition,
+    ) -> SqlResult<Option<StoredExpr>> {
+        let mut table = self.table(editor);
+        let id = columns::add(editor, &mut table, definition).await?;
+        columns::add_generated(editor, &mut table, &[definition])?;
+        let column = columns::column_mut(&mut table, id);
+        if column.identity.is_some() && partitions::has_partitions(&self.original) {
+            return Err(SqlError::new(
+                sqlstate::INVALID_TABLE_DEFINITION,
+                "cannot recursively add identity column to table that has child tables",
+            ));
+        }
+        if column.default.is_some() || column.generated.is_some() {
+            composite::check_not_stored(editor, &self.original)?;
+        }
+        composite::check_extensible(editor, &self.original)?;
+        self.fill_new_column(editor, column)?;
+        let default = column.default.clone();
+        whole_row::add_column(&mut table, id);
+        editor.save_table(table);
+        editor.resave_views_on(self.original.oid);
+        Ok(default)
+    }
+
+    /// Gives existing rows the default. A constant is recorded in the descriptor; anything else needs a rewrite.
+    pub(super) fn fill_new_column(&mut self, editor: &Editor<'_>, column: &mut ColumnDescriptor) -> SqlResult<()> {
+        if column.generated.is_some() {
+            self.must_rewrite = true;
+            return Ok(());
+        }
+        let default = bind::column_default(&editor.catalog, &editor.path, column)?;
+        if default.volatility() == Volatility::Volatile || default.calls_routine() || column.domain.is_some() {
+            self.rewrite_column(column.id, default);
+            return Ok(());
+        }
+        let value = editor.cx.host.evaluate(&default)?;
+        if !self.is_empty && !value.is_null() {
+            if column.ty.capabilities().needs_catalog {
+                self.must_rewrite = true;
+            } else {
+                column.missing = Some(editor.cx.host.to_text(&value, column.ty)?);
+            }
+            self.values.insert(column.id, Expr::Const { value, ty: column.ty });
+        }
+        Ok(())
+    }
+
+    pub(super) fn rewrite_column(&mut self, column: ColumnId, value: Expr) {
+        self.values.insert(column, value);
+        self.must_rewrite = true;
+    }
+
+    pub(super) async fn alter_column(
+        &mut self,
+        editor: &mut Editor<'_>,
+        name: &Name,
+        change: &ColumnChange,
+    ) -> SqlResult<()> {
+        let mut table = self.table(editor);
+        let column = user_column(&table, name, "alter")?.clone();
+        let id = column.id;
+        let is = |what: &str| format!("column \"{name}\" of relation \"{}\" {what}", self.original.name);
+        let wrong_state = |what: &str| SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, is(what));
+        match change {
+            ColumnChange::SetDefault(_) | ColumnChange::DropDefault | ColumnChange::DropNotNull
+                if column.identity.is_some() =>
+            {
+                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, is("is an identity column")));
+            }
+            ColumnChange::SetDefault(_) if column.generated.is_some() => {
+                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, is("is a generated column")));
+            }
+            ColumnChange::DropDefault if column.generated.is_some() => {
+                let error = SqlError::new(sqlstate::SYNTAX_ERROR, is("is a generated column"));
+                return Err(error.with_hint("Use ALTER TABLE ... ALTER COLUMN ... DROP EXPRESSION instead."));
+            }
+            ColumnChange::SetDefault(default) => {
+                columns::set_default(editor, columns::column_mut(&mut table, id), default)?
+            }
+            ColumnChange::DropDefault => columns::column_mut(&mut table, id).default = None,
+            ColumnChange::SetNotNull => columns::column_mut(&mut table, id).not_null = true,
+            ColumnChange::DropNotNull => drop_not_null(editor, &mut table, &column)?,
+            ColumnChange::SetType { ty, collation, using } => {
+                let to = ColumnType::bind(editor, ty, collation.as_deref(), name.as_str())?;
+                if let Some(sequence) = column.identity_sequence() {
+                    columns::check_identity_type(to.declared)?;
+                    sequence::change(editor, &editor.table(sequence), &[SequenceOption::As(ty.clone())]).await?;
+                }
+                self.set_type(editor, &mut table, &column, to, using.as_ref()).await?;
+            }
+            ColumnChange::AddIdentity { always, options } => {
+                columns::check_identity_type(column.declared_type())?;
+                if column.identity.is_some() {
+                    return Err(wrong_state("is already an identity column"));
+                } else if column.default.is_some() || column.generated.is_some() {
+                    return Err(wrong_state("already has a default value"));
+                } else if !column.not_null {
+                    return Err(wrong_state("must be declared NOT NULL before identity can be added"));
+                }
+                columns::own_sequence(editor, &mut table, id, options, Some(columns::identity(*always))).await?;
+            }
+            ColumnChange::SetIdentity { always, options } => {
+                let sequence = column.identity_sequence().ok_or_else(|| wrong_state("is not an identity column"))?;
+                columns::column_mut(&mut table, id).identity = always.map(columns::identity).or(column.identity);
+                alter_identity_sequence(editor, sequence, options).await?;
+            }
+            ColumnChange::DropIdentity { if_exists } => {
+                return match column.identity_sequence() {
+                    Some(sequence) => drop_identity(editor, table, id, sequence),
+                    None => editor.skip_or_fail(*if_exists, wrong_state("is not an identity column")),
+                };
+            }
+            ColumnChange::DropExpression { if_exists } => {
+                if columns::column_mut(&mut table, id).generated.take().is_none() {
+                    return editor.skip_or_fail(*if_exists, wrong_state("is not a stored generated column"));
+                }
+            }
+            ColumnChange::Hint(hint) => options::column::apply(editor, columns::column_mut(&mut table, id), hint)?,
+        }
+        editor.save_table(table);
+        Ok(())
+    }
+}
+
+pub(super) fn drop(
+    editor: &mut Editor<'_>,
+    table: &Table,
+    name: &Name,
+    if_exists: bool,
+    behavior: DropBehavior,
+) -> SqlResult<()> {
+    let column = match user_column(table, name, "drop") {
+        Ok(column) => column,
+        Err(error) => return editor.skip_or_fail(if_exists && lookup::is_missing(&error), error),
+    };
+    partitions::check_not_in_key(table, column, "drop")?;
+    composite::check_reducible(editor, table)?;
+    let mut narrowed = TableDescriptor::clone(table);
+    whole_row::remove_column(&mut narrowed, column.id);
+    editor.save_table(narrowed);
+    cascade::drop_all(editor, &[ObjectId::Column { table: table.oid, column: column.id }], behavior)
+}
+
+fn user_column<'t>(table: &'t TableDescriptor, name: &Name, verb: &str) -> SqlResult<&'t ColumnDescriptor> {
+    if table.column_named(name.as_str()).is_none() && SystemColumn::named(name.as_str()).is_some() {
+        let message = format!("cannot {verb} system column \"{name}\"");
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    }
+    columns::named(table, name.as_str())
+}
+
+fn drop_not_null(editor: &Editor<'_>, table: &mut TableDescriptor, column: &ColumnDescriptor) -> SqlResult<()> {
+    let name = &column.name;
+    for index in table.indexes.iter().filter(|index| index.columns.iter().any(|part| part.column == column.id)) {
+        if index.primary {
+            let message = format!("column \"{name}\" is in a primary key");
+            return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+        }
+        if Some(index.oid) == table.replica_index {
+            let message = format!("column \"{name}\" is in index used as replica identity");
+            return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+        }
+    }
+    if table.partition_of.is_some_and(|parent| editor.table(parent).column_named(name).is_some_and(|it| it.not_null)) {
+        let message = format!("column \"{name}\" is marked NOT NULL in parent table");
+        return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+    }
+    columns::column_mut(table, column.id).not_null = false;
+    Ok(())
+}
+
+async fn alter_identity_sequence(editor: &mut Editor<'_>, sequence: Oid, options: &[SequenceOption]) -> SqlResult<()> {
+    if options.iter().any(|option| matches!(option, SequenceOption::As(_) | SequenceOption::OwnedBy(_))) {
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "this sequence option is not supported here"));
+    }
+    if options.is_empty() { Ok(()) } else { sequence::change(editor, &editor.table(sequence), options).await }
+}
+
+fn drop_identity(editor: &mut Editor<'_>, mut table: TableDescriptor, id: ColumnId, sequence: Oid) -> SqlResult<()> {
+    let column = columns::column_mut(&mut table, id);
+    (column.identity, column.default) = (None, None);
+    editor.save_table(table);
+    cascade::drop_all(editor, &[ObjectId::Relation(sequence)], DropBehavior::Restrict)
+}

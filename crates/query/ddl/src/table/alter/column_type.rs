@@ -1,0 +1,144 @@
+//! ALTER COLUMN … TYPE.
+
+use catalog::quote::quote_ident;
+use catalog::{ColumnDescriptor, ColumnId, SqlError, SqlResult, StoredExpr, TableDescriptor};
+use expr::casts::CastContext;
+use expr::{Definitions, Expr, SqlType};
+use planner::bind::Definition;
+use syntax::ast::SourceExpr;
+
+use crate::relation::columns::{ColumnType, check_unused};
+use crate::relation::index::define;
+use crate::relation::{columns, partitions, whole_row};
+use crate::table::alter::alteration::Alteration;
+use crate::user_type::composite;
+use crate::{Editor, options};
+
+impl Alteration {
+    pub(super) async fn set_type(
+        &mut self,
+        editor: &mut Editor<'_>,
+        table: &mut TableDescriptor,
+        column: &ColumnDescriptor,
+        to: ColumnType,
+        using: Option<&SourceExpr>,
+    ) -> SqlResult<()> {
+        let (id, name) = (column.id, &column.name);
+        let Some(index) = self.original.visible_columns().position(|old| old.id == id) else {
+            return columns::named(&self.original, name).map(drop);
+        };
+        if self.retyped.contains(&id) {
+            let message = format!("cannot alter type of column \"{name}\" twice");
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        partitions::check_not_in_key(table, column, "alter")?;
+        columns::check_not_recursive(editor, table, to.declared)?;
+        let value = match using {
+            Some(_) if column.generated.is_some() => {
+                return Err(SqlError::new(
+                    sqlstate::INVALID_COLUMN_DEFINITION,
+                    "cannot specify USING when altering type of generated column",
+                ));
+            }
+            Some(using) => editor.bind_expr(&using.expr, Definition::Transform(&self.original))?,
+            None => Expr::Column { index, ty: column.ty },
+        };
+        let value = editor.convert(value, to.declared, CastContext::Assignment)?;
+        let value = value.ok_or_else(|| not_castable(editor, name, to.declared, using.is_some()))?;
+        let before = table.clone();
+        let changed = columns::column_mut(table, id);
+        to.assign_to(editor, changed);
+        if using.is_none() && changed == column {
+            return Ok(());
+        }
+        check_unused(editor, &before, column)?;
+        composite::check_not_stored(editor, &before)?;
+        // The functions that they call would still see the old row type while the rows are rewritten.
+        if whole_row::is_checked_or_indexed(&before) {
+            return Err(SqlError::not_supported("changing a column's type while a check or index uses the whole row"));
+        }
+        convert_expressions(editor, changed)?;
+        options::column::reset_storage(changed);
+        self.retyped.insert(id);
+        if using.is_some() || !keeps_values(column, changed) {
+            changed.missing = None;
+            self.rewrite_column(id, value);
+        }
+        whole_row::retype_column(table, id);
+        self.rebind(editor, &before, table, id)
+    }
+
+    /// Binds the checks and indexes that use a column again, because its new type can select other operators.
+    fn rebind(
+        &mut self,
+        editor: &Editor<'_>,
+        before: &TableDescriptor,
+        table: &mut TableDescriptor,
+        id: ColumnId,
+    ) -> SqlResult<()> {
+        let after = table.clone();
+        let rebind = |usage, expr: &mut StoredExpr| -> SqlResult<bool> {
+            let uses_column = expr.columns().contains(&id);
+            if uses_column {
+                *expr = StoredExpr::of_row(&after, editor.rebind(expr, before, usage)?);
+            }
+            Ok(uses_column)
+        };
+        for check in &mut table.checks {
+            rebind(Definition::Check(&after), &mut check.condition)?;
+        }
+        for index in table.indexes.iter_mut().filter(|index| index.used_columns().contains(&id)) {
+            for key in &mut index.expressions {
+                self.must_rewrite |= rebind(Definition::IndexKey(&after), key)?;
+            }
+            if let Some(predicate) = &mut index.predicate {
+                self.must_rewrite |= rebind(Definition::IndexPredicate(&after), predicate)?;
+            }
+            define::check_keys(editor, &after, index)?;
+        }
+        Ok(())
+    }
+}
+
+/// Converts the default or generation expression to the column's new type.
+fn convert_expressions(editor: &Editor<'_>, column: &mut ColumnDescriptor) -> SqlResult<()> {
+    let (name, to) = (column.name.clone(), column.declared_type());
+    for (what, stored) in [("default", &mut column.default), ("generation expression", &mut column.generated)] {
+        let Some(stored) = stored else { continue };
+        let mut value = stored.to_expr()?;
+        while let Expr::Cast { arg, explicit: false, .. } | Expr::CheckDomain { arg, .. } = value {
+            value = *arg;
+        }
+        let Some(converted) = editor.convert(value, to, CastContext::Assignment)? else {
+            let message = format!(
+                "{what} for column \"{name}\" cannot be cast automatically to type {}",
+                editor.type_name(to.oid)
+            );
+            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
+        };
+        *stored = StoredExpr::new(converted);
+    }
+    Ok(())
+}
+
+fn not_castable(editor: &Editor<'_>, column: &str, to: SqlType, has_using: bool) -> SqlError {
+    let ty = editor.type_name(to.oid);
+    if has_using {
+        return SqlError::new(
+            sqlstate::DATATYPE_MISMATCH,
+            format!("result of USING clause for column \"{column}\" cannot be cast automatically to type {ty}"),
+        )
+        .with_hint("You might need to add an explicit cast.");
+    }
+    let cast = format!("{}::{}", quote_ident(column), editor.definitions().format_type(to.oid, Some(to.typmod)));
+    SqlError::new(sqlstate::DATATYPE_MISMATCH, format!("column \"{column}\" cannot be cast automatically to type {ty}"))
+        .with_hint(format!("You might need to specify \"USING {cast}\"."))
+}
+
+/// True if every stored value and index key of the old type is valid as it is for the new one.
+fn keeps_values(old: &ColumnDescriptor, new: &ColumnDescriptor) -> bool {
+    let (from, to) = (old.ty, new.ty);
+    let is_text = |ty: SqlType| matches!(ty.base(), SqlType::TEXT | SqlType::VARCHAR);
+    let is_wider = is_text(from) && is_text(to) && (to.typmod < 0 || (from.typmod >= 0 && to.typmod >= from.typmod));
+    new.domain.is_none() && from.collation == to.collation && (from == to || is_wider)
+}

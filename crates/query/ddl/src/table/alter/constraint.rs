@@ -1,0 +1,225 @@
+//! ADD, DROP, ALTER and VALIDATE CONSTRAINT.
+
+use std::collections::BTreeSet;
+
+use catalog::{IndexColumn, IndexDescriptor, IndexState, ObjectId, SqlError, SqlResult, Table, TableDescriptor};
+use syntax::ast::{ColumnDefinition, Deferral, DropBehavior, Name, TableConstraint, TableConstraintKind};
+
+use crate::relation::index::spec::IndexSpec;
+use crate::relation::index::{define, spec};
+use crate::relation::{checks, foreign_keys, partitions};
+use crate::removal::cascade;
+use crate::table::alter::alteration::{Alteration, Scope};
+use crate::{Editor, names};
+
+impl Alteration {
+    pub(super) async fn add_constraint(
+        &mut self,
+        editor: &mut Editor<'_>,
+        constraint: &TableConstraint,
+    ) -> SqlResult<()> {
+        let mut table = self.table(editor);
+        let (name, validated) = (constraint.name.as_ref(), !constraint.not_valid);
+        match &constraint.kind {
+            TableConstraintKind::Check { condition, no_inherit } => {
+                checks::add(editor, &mut table, name, condition, *no_inherit).await?.validated = validated;
+            }
+            TableConstraintKind::ForeignKey { .. } if !validated && table.partition_scheme().is_some() => {
+                let message = format!("cannot add NOT VALID foreign key on partitioned table \"{}\"", table.name);
+                return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
+            }
+            TableConstraintKind::ForeignKey { columns, references } => {
+                foreign_keys::add(editor, &mut table, name, columns, references, constraint.deferral)
+                    .await?
+                    .validated = validated;
+            }
+            TableConstraintKind::UsingIndex { primary, index } => {
+                self.use_index(editor, &mut table, constraint, *primary, index).await?;
+            }
+            _ => {
+                self.add_indexes(editor, &mut table, IndexSpec::of_constraint(constraint).into_iter().collect()).await?
+            }
+        }
+        editor.save_table(table);
+        Ok(())
+    }
+
+    /// The PRIMARY KEY and UNIQUE constraints of an added column.
+    pub(super) async fn add_column_keys(
+        &mut self,
+        editor: &mut Editor<'_>,
+        column: &ColumnDefinition,
+    ) -> SqlResult<()> {
+        let mut table = self.table(editor);
+        self.add_indexes(editor, &mut table, IndexSpec::of_column(&column.name, &column.constraints)).await?;
+        editor.save_table(table);
+        Ok(())
+    }
+
+    /// The CHECK and REFERENCES constraints of an added column.
+    pub(super) async fn add_column_constraints(
+        &mut self,
+        editor: &mut Editor<'_>,
+        column: &ColumnDefinition,
+    ) -> SqlResult<()> {
+        let mut table = self.table(editor);
+        checks::add_of_column(editor, &mut table, &column.constraints).await?;
+        foreign_keys::add_of_column(editor, &mut table, &column.name, &column.constraints).await?;
+        editor.save_table(table);
+        Ok(())
+    }
+
+    async fn add_indexes(
+        &mut self,
+        editor: &Editor<'_>,
+        table: &mut TableDescriptor,
+        specs: Vec<IndexSpec<'_>>,
+    ) -> SqlResult<()> {
+        let lacks_partitions = self.scope == Scope::Named { only: true } && partitions::has_partitions(table);
+        for spec in spec::distinct(specs) {
+            let index = define::add(editor, table, &spec, !self.is_empty).await?;
+            if lacks_partitions {
+                index.state = IndexState::WriteOnly;
+            }
+        }
+        Ok(())
+    }
+
+    /// `ADD CONSTRAINT … USING INDEX`: the index becomes the constraint's.
+    async fn use_index(
+        &mut self,
+        editor: &Editor<'_>,
+        table: &mut TableDescriptor,
+        constraint: &TableConstraint,
+        primary: bool,
+        name: &Name,
+    ) -> SqlResult<()> {
+        let Some(position) = table.indexes.iter().position(|index| index.name == name.text) else {
+            return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("index \"{name}\" does not exist")));
+        };
+        check_usable(table, &table.indexes[position])?;
+        let to = constraint.name.as_ref().unwrap_or(name).as_str();
+        checks::check_constraint_name(table, to)?;
+        if to != name.as_str() {
+            let message = format!("ALTER TABLE / ADD CONSTRAINT USING INDEX will rename index \"{name}\" to \"{to}\"");
+            editor.notice(sqlstate::SUCCESSFUL_COMPLETION, message);
+            editor.check_free(table.schema, to)?;
+        }
+        let Deferral { deferrable, initially_deferred } = constraint.deferral;
+        let mut index = table.indexes.remove(position);
+        if deferrable && index.shards.is_some() {
+            return Err(SqlError::not_supported("hash_shards on a deferrable constraint"));
+        }
+        (index.name, index.constraint) = (to.to_owned(), Some(editor.oid().await?));
+        // The entries of a primary or deferrable index have another format.
+        self.must_rewrite |= primary || deferrable;
+        define::place(table, IndexDescriptor { primary, deferrable, initially_deferred, ..index }).map(|_| ())
+    }
+}
+
+fn check_usable(table: &TableDescriptor, index: &IndexDescriptor) -> SqlResult<()> {
+    let name = &index.name;
+    if table.partition_scheme().is_some() {
+        return Err(SqlError::not_supported("ALTER TABLE / ADD CONSTRAINT USING INDEX on a partitioned table"));
+    }
+    if index.constraint.is_some() {
+        let message = format!("index \"{name}\" is already associated with a constraint");
+        return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+    }
+    if index.state != IndexState::Public {
+        let message = format!("index \"{name}\" is not valid");
+        return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+    }
+    let is_special = |part: &IndexColumn| {
+        part.descending || part.nulls_first || part.operator_class.is_some() || part.collation.is_some()
+    };
+    let message = match index.columns.iter().position(is_special) {
+        _ if !index.unique => format!("\"{name}\" is not a unique index"),
+        _ if !index.expressions.is_empty() => format!("index \"{name}\" contains expressions"),
+        _ if index.predicate.is_some() => format!("\"{name}\" is a partial index"),
+        Some(position) => {
+            format!("index \"{name}\" column number {} does not have default sorting behavior", position + 1)
+        }
+        None => return Ok(()),
+    };
+    Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message)
+        .with_detail("Cannot create a primary key or unique constraint using such an index."))
+}
+
+pub(super) fn drop(
+    editor: &mut Editor<'_>,
+    table: &Table,
+    name: &Name,
+    if_exists: bool,
+    behavior: DropBehavior,
+) -> SqlResult<()> {
+    let Some((constraint, _)) = table.constraints().find(|(_, known)| *known == name.as_str()) else {
+        return editor.skip_or_fail(if_exists, no_constraint(table, name.as_str()));
+    };
+    // A partition's copies are found by the link to their parent, which is gone after the drop.
+    let mut roots = vec![ObjectId::Constraint { table: table.oid, constraint }];
+    let mut dropped = BTreeSet::from([constraint]);
+    for partition in partitions::tree(editor, table).iter().skip(1) {
+        let is_check = table.checks.iter().any(|check| check.oid == constraint);
+        let check = partition.checks.iter().find(|check| is_check && check.name == name.text).map(|check| check.oid);
+        let key = partition.foreign_keys.iter().find(|key| key.parent.is_some_and(|parent| dropped.contains(&parent)));
+        if let Some(constraint) = check.or(key.map(|key| key.oid)) {
+            dropped.insert(constraint);
+            roots.push(ObjectId::Constraint { table: partition.oid, constraint });
+        }
+    }
+    cascade::drop_all(editor, &roots, behavior)
+}
+
+pub(super) fn validate(editor: &mut Editor<'_>, table: &Table, name: &Name) -> SqlResult<()> {
+    let mut changed = TableDescriptor::clone(table);
+    let checks = changed.checks.iter_mut().map(|check| (&check.name, &mut check.validated));
+    let keys = changed.foreign_keys.iter_mut().map(|key| (&key.name, &mut key.validated));
+    let Some((_, validated)) = checks.chain(keys).find(|(known, _)| **known == name.text) else {
+        return Err(wrong_constraint(table, name, "a foreign key or check constraint"));
+    };
+    if !std::mem::replace(validated, true) {
+        editor.save_table(changed);
+    }
+    Ok(())
+}
+
+/// `is_named` is false if the change is passed on from a partitioned table.
+pub(super) fn set_deferral(
+    editor: &mut Editor<'_>,
+    table: &Table,
+    name: &Name,
+    deferral: Deferral,
+    is_named: bool,
+) -> SqlResult<()> {
+    let mut changed = TableDescriptor::clone(table);
+    let Some(key) = changed.foreign_keys.iter_mut().find(|key| key.name == name.text) else {
+        return Err(wrong_constraint(table, name, "a foreign key constraint"));
+    };
+    if key.parent.is_some() && is_named {
+        let message = format!("cannot alter constraint \"{name}\" on relation \"{}\"", table.name);
+        return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            .with_hint("You may alter the constraint it derives from, instead."));
+    }
+    (key.deferrable, key.initially_deferred) = (deferral.deferrable, deferral.initially_deferred);
+    editor.save_table(changed);
+    Ok(())
+}
+
+/// The error for a constraint that does not exist, or is not of the kind `wanted`.
+fn wrong_constraint(table: &TableDescriptor, name: &Name, wanted: &str) -> SqlError {
+    if !names::has_constraint(table, name.as_str()) {
+        return no_constraint(table, name.as_str());
+    }
+    SqlError::new(
+        sqlstate::WRONG_OBJECT_TYPE,
+        format!("constraint \"{name}\" of relation \"{}\" is not {wanted}", table.name),
+    )
+}
+
+fn no_constraint(table: &TableDescriptor, name: &str) -> SqlError {
+    SqlError::new(
+        sqlstate::UNDEFINED_OBJECT,
+        format!("constraint \"{name}\" of relation \"{}\" does not exist", table.name),
+    )
+}

@@ -1,0 +1,103 @@
+//! The last step of ALTER TABLE. It compares the new descriptor with the original, and does what the difference requires of
+//! the existing rows.
+
+use std::collections::BTreeMap;
+
+use catalog::{ForeignKeyDescriptor, SqlResult, Table, TableDescriptor};
+use expr::Oid;
+
+use crate::Editor;
+use crate::relation::{foreign_keys, rewrite};
+use crate::table::alter::alteration::Alteration;
+use crate::table::derived_keys;
+
+impl Alteration {
+    pub(super) async fn finish(mut self, editor: &mut Editor<'_>) -> SqlResult<()> {
+        derived_keys::update(editor, self.original.oid).await?;
+        let mut table = self.table(editor);
+        if !table.is_table() && !table.stores_rows() {
+            return Ok(());
+        }
+        editor.lost_primary_key.retain(|lost| lost.oid != table.oid);
+        if table.primary().is_some_and(|index| index.constraint.is_none()) && table.row_id().is_none() {
+            // The primary key was dropped.
+            table.indexes.remove(0);
+            table.add_row_id();
+        }
+        let key_format = |table: &TableDescriptor| {
+            table.primary().map(|index| (index.columns.clone(), index.shards, index.include.clone()))
+        };
+        let has_new_key = key_format(&self.original) != key_format(&table);
+        self.must_rewrite = (self.must_rewrite || has_new_key) && !self.is_empty;
+        if self.must_rewrite || has_new_key {
+            editor.replace_storage(&mut table).await?;
+            table.columns.iter_mut().for_each(|column| column.missing = None);
+        }
+        let table = if table == *editor.table(table.oid) { editor.table(table.oid) } else { editor.save_table(table) };
+        let foreign_keys = self.foreign_keys_to_validate(editor, &table)?;
+        if self.is_empty {
+            return Ok(());
+        }
+        editor.flush().await?;
+        if self.must_rewrite {
+            rewrite::copy_rows(editor, &self.original, &table, &self.values).await?;
+        } else {
+            self.process_in_place(editor, &table).await?;
+        }
+        for (child, key) in &foreign_keys {
+            if child.oid != table.oid {
+                rewrite::keep_rows(editor, child);
+            }
+            let context = editor.cx.host.executor_context(&editor.snapshot())?;
+            executor::verify::validate_foreign_key(&context, child, key).await?;
+        }
+        Ok(())
+    }
+
+    async fn process_in_place(&self, editor: &mut Editor<'_>, table: &Table) -> SqlResult<()> {
+        let original = &self.original;
+        for index in table.indexes.iter().filter(|index| original.index(index.id).is_none()) {
+            rewrite::build_index(editor, table, index.id).await?;
+        }
+        for column in table.visible_columns().filter(|column| column.not_null) {
+            if !original.column(column.id).map_or(column.missing.is_some(), |old| old.not_null) {
+                rewrite::validate_not_null(editor, table, column.id).await?;
+            }
+        }
+        for check in table.checks.iter().filter(|check| check.validated) {
+            if !original
+                .checks
+                .iter()
+                .any(|old| old.oid == check.oid && old.validated && old.condition == check.condition)
+            {
+                rewrite::validate_check(editor, table, check).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The foreign keys that are newly valid or have a rewritten column on either side, each with its referencing table.
+    fn foreign_keys_to_validate(
+        &self,
+        editor: &Editor<'_>,
+        table: &Table,
+    ) -> SqlResult<Vec<(Table, ForeignKeyDescriptor)>> {
+        let was_valid = |key: &ForeignKeyDescriptor| {
+            self.original.foreign_keys.iter().any(|old| old.oid == key.oid && old.validated)
+        };
+        let new =
+            table.foreign_keys.iter().filter(|key| key.validated && !was_valid(key) && !table.is_derived_key(key));
+        let mut keys: BTreeMap<Oid, _> = new.map(|key| (key.oid, (table.clone(), key.clone()))).collect();
+        for column in &self.retyped {
+            for (child, key) in foreign_keys::on_column(&editor.catalog, table.oid, *column) {
+                foreign_keys::check_comparable(editor, child, key, &editor.table(key.target))?;
+                // A key to a partitioned table is validated once all partitions have the new type.
+                let is_due = key.validated && child.stores_rows() && !child.is_derived_key(key);
+                if is_due && self.values.contains_key(column) && editor.table(key.target).stores_rows() {
+                    keys.insert(key.oid, (child.clone(), key.clone()));
+                }
+            }
+        }
+        Ok(keys.into_values().collect())
+    }
+}

@@ -1,0 +1,215 @@
+//! ALTER TABLE. Its subcommands change the descriptor in PostgreSQL's order, and then existing rows are processed once.
+
+mod alteration;
+mod column;
+mod column_type;
+mod constraint;
+mod existing_rows;
+pub mod index;
+mod inherit;
+mod order;
+mod settings;
+
+use std::collections::BTreeSet;
+
+use catalog::{ObjectId, SqlError, SqlResult, TableDescriptor};
+use expr::Oid;
+use syntax::ast::{AlterTable, AlterTableAction, ColumnChange, ObjectKind, ObjectReference};
+
+use self::alteration::{AddedColumns, Alteration, Scope};
+use self::order::Step;
+use crate::access::ownership;
+use crate::editor::{kinds, lookup, roles};
+use crate::relation::{columns, partitions, triggers};
+use crate::table::partition::attach;
+use crate::table::{derived_keys, split};
+use crate::{AfterCommit, Editor, address};
+
+pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()> {
+    let object = ObjectReference::new(alter.kind, alter.name.clone());
+    match address::resolve_for_alter(editor, &object, alter.if_exists)? {
+        None => Ok(()),
+        Some(ObjectId::Index { table, index }) => index::alter(editor, table, index, &alter.actions),
+        Some(_) if alter.kind == ObjectKind::Index => Err(kinds::is_not(alter.name.name.as_str(), ObjectKind::Index)),
+        Some(found) => {
+            let table = editor.table(found.oid());
+            alter.actions.iter().try_for_each(|action| check_applies(&table, action, alter.only))?;
+            let mut added = AddedColumns::new();
+            alter_one(editor, table.oid, &alter.actions, Scope::Named { only: alter.only }, &mut added).await?;
+            if !alter.only {
+                alter_partitions(editor, table.oid, &alter.actions, added).await?;
+            }
+            for action in &alter.actions {
+                if let AlterTableAction::AlterColumn { name, change: ColumnChange::SetType { .. } } = action {
+                    derived_keys::follow_retype(editor, &editor.table(table.oid), name.as_str()).await?;
+                }
+            }
+            Ok(())
+        }
+    }
+}
+
+/// Gives the partitions of a table, at all levels, the columns, constraints, indexes and triggers that they lack.
+pub async fn propagate(editor: &mut Editor<'_>, table: Oid) -> SqlResult<()> {
+    alter_partitions(editor, table, &[], AddedColumns::new()).await
+}
+
+/// [`propagate`] for a table that has just become a partition.
+pub async fn adopt(editor: &mut Editor<'_>, partition: Oid) -> SqlResult<()> {
+    alter_one(editor, partition, &[], Scope::Partition, &mut AddedColumns::new()).await?;
+    propagate(editor, partition).await
+}
+
+/// Moves the rows of the tables that lost their primary key to a DROP … CASCADE under a hidden row id.
+pub async fn restore_primary_indexes(editor: &mut Editor<'_>) -> SqlResult<()> {
+    while let Some(table) = editor.lost_primary_key.pop() {
+        if editor.catalog.table(table.oid).is_some() {
+            Alteration::begin(editor, table, Scope::Named { only: true }, true).await?.finish(editor).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn alter_partitions(
+    editor: &mut Editor<'_>,
+    table: Oid,
+    actions: &[AlterTableAction],
+    mut added: AddedColumns,
+) -> SqlResult<()> {
+    let is_local = |action| {
+        matches!(action, &AlterTableAction::AttachPartition { .. } | &AlterTableAction::DetachPartition { .. })
+    };
+    if actions.iter().any(is_local) {
+        return Ok(());
+    }
+    for partition in partitions::tree(editor, &editor.table(table)).iter().skip(1) {
+        alter_one(editor, partition.oid, actions, Scope::Partition, &mut added).await?;
+    }
+    Ok(())
+}
+
+async fn alter_one(
+    editor: &mut Editor<'_>,
+    table: Oid,
+    actions: &[AlterTableAction],
+    scope: Scope,
+    added: &mut AddedColumns,
+) -> SqlResult<()> {
+    let lost = editor.lost_primary_key.iter().position(|lost| lost.oid == table);
+    let original = lost.map(|position| editor.lost_primary_key.remove(position)).unwrap_or_else(|| editor.table(table));
+    let must_keep_rows = !only_validates(editor, &original, actions).await?;
+    let mut alteration = Alteration::begin(editor, original, scope, must_keep_rows).await?;
+    // The positions of ADD COLUMN IF NOT EXISTS subcommands whose column exists. Their constraints are skipped too.
+    let mut skipped = BTreeSet::new();
+    for (position, step) in order::steps(actions) {
+        match step {
+            _ if skipped.contains(&position) => {}
+            Step::Action(action) if scope == Scope::Partition => alteration.apply_inherited(editor, action).await?,
+            _ if scope == Scope::Partition => {}
+            Step::Action(AlterTableAction::AddColumn { if_not_exists, column }) => {
+                if let Err(error) = columns::check_not_taken(&editor.table(table), column.name.as_str()) {
+                    editor.skip_or_fail(*if_not_exists, error)?;
+                    skipped.insert(position);
+                } else {
+                    let default = alteration.add_column(editor, column).await?;
+                    added.insert(column.name.as_str().to_owned(), default);
+                }
+            }
+            Step::Action(action) => alteration.apply(editor, action).await?,
+            Step::ColumnKeys(column) => alteration.add_column_keys(editor, column).await?,
+            Step::ColumnConstraints(column) => alteration.add_column_constraints(editor, column).await?,
+        }
+    }
+    if scope == Scope::Partition {
+        alteration.inherit(editor, added).await?;
+    }
+    alteration.finish(editor).await
+}
+
+/// True if the statement only validates committed constraints. Concurrent writers enforce those themselves, so they need
+/// not conflict with it.
+async fn only_validates(editor: &Editor<'_>, table: &TableDescriptor, actions: &[AlterTableAction]) -> SqlResult<bool> {
+    if actions.is_empty() || !actions.iter().all(|action| matches!(action, AlterTableAction::ValidateConstraint { .. }))
+    {
+        return Ok(false);
+    }
+    let committed = editor.cx.used.cache().at(editor.cx.txn.stamp(), None).await?;
+    let Some(committed) = committed.table(table.oid) else { return Ok(false) };
+    Ok(table.constraint_oids().all(|constraint| committed.constraint_name(constraint).is_some()))
+}
+
+/// Fails unless the subcommand applies to this kind of relation.
+fn check_applies(table: &TableDescriptor, action: &AlterTableAction, only: bool) -> SqlResult<()> {
+    use AlterTableAction as Action;
+    use ObjectKind::{MaterializedView, Sequence, View};
+    let (name, also): (&str, &[ObjectKind]) = match action {
+        Action::NotSupported(what) => return Err(SqlError::not_supported(what)),
+        Action::OwnerTo(_) => return Ok(()),
+        Action::AddColumn { .. } => ("ADD COLUMN", &[]),
+        Action::DropColumn { .. } => ("DROP COLUMN", &[]),
+        Action::AlterColumn { change, .. } => match change {
+            ColumnChange::SetDefault(_) | ColumnChange::DropDefault => ("ALTER COLUMN ... SET DEFAULT", &[View]),
+            ColumnChange::Hint(_) => ("ALTER COLUMN ... SET", &[MaterializedView]),
+            ColumnChange::SetNotNull => ("ALTER COLUMN ... SET NOT NULL", &[]),
+            ColumnChange::DropNotNull => ("ALTER COLUMN ... DROP NOT NULL", &[]),
+            ColumnChange::SetType { .. } => ("ALTER COLUMN ... SET DATA TYPE", &[]),
+            _ => ("ALTER COLUMN", &[]),
+        },
+        Action::AddConstraint(_) => ("ADD CONSTRAINT", &[]),
+        Action::DropConstraint { .. } => ("DROP CONSTRAINT", &[]),
+        Action::ValidateConstraint { .. } => ("VALIDATE CONSTRAINT", &[]),
+        Action::AlterConstraint { .. } => ("ALTER CONSTRAINT", &[]),
+        Action::SetOptions(_) => ("SET", &[View, MaterializedView]),
+        Action::ResetOptions(_) => ("RESET", &[View, MaterializedView]),
+        Action::SetLogged(_) => ("SET LOGGED", &[Sequence]),
+        Action::SetTablespace(_) | Action::SetAccessMethod(_) | Action::SetWithout => ("SET", &[MaterializedView]),
+        Action::ClusterOn(_) => ("CLUSTER ON", &[MaterializedView]),
+        Action::ReplicaIdentity(_) => ("REPLICA IDENTITY", &[MaterializedView]),
+        Action::SetRowSecurity(_) => ("ENABLE ROW SECURITY", &[]),
+        Action::ForceRowSecurity(_) => ("FORCE ROW SECURITY", &[]),
+        Action::SplitAt(_) => ("SPLIT AT", &[]),
+        Action::SetTriggerState { .. } => ("ENABLE TRIGGER", &[]),
+        Action::AttachPartition { .. } | Action::AttachIndex(_) => ("ATTACH PARTITION", &[]),
+        Action::DetachPartition { .. } => ("DETACH PARTITION", &[]),
+    };
+    if !table.is_table() && !also.contains(&kinds::kind_of(table)) {
+        let message = format!("ALTER action {name} cannot be performed on relation \"{}\"", table.name);
+        return Err(lookup::wrong_relation_kind(message, table));
+    }
+    inherit::check_action(table, action, only)
+}
+
+impl Alteration {
+    async fn apply(&mut self, editor: &mut Editor<'_>, action: &AlterTableAction) -> SqlResult<()> {
+        let table = editor.table(self.original.oid);
+        match action {
+            AlterTableAction::DropColumn { name, if_exists, behavior } => {
+                column::drop(editor, &table, name, *if_exists, *behavior)
+            }
+            AlterTableAction::AlterColumn { name, change } => self.alter_column(editor, name, change).await,
+            AlterTableAction::AddConstraint(constraint) => self.add_constraint(editor, constraint).await,
+            AlterTableAction::DropConstraint { name, if_exists, behavior } => {
+                constraint::drop(editor, &table, name, *if_exists, *behavior)
+            }
+            AlterTableAction::ValidateConstraint { name } => constraint::validate(editor, &table, name),
+            AlterTableAction::AlterConstraint { name, deferral } => {
+                constraint::set_deferral(editor, &table, name, *deferral, self.scope != Scope::Partition)
+            }
+            AlterTableAction::OwnerTo(role) => ownership::of_relation(editor, &table, roles::find(editor, role)?.oid),
+            AlterTableAction::SetTriggerState { triggers, state } => {
+                triggers::set_state(editor, &table, triggers, *state)
+            }
+            AlterTableAction::AttachPartition { partition, bound } => {
+                Box::pin(attach::attach(editor, &table, partition, bound)).await
+            }
+            AlterTableAction::DetachPartition { partition, concurrently } => {
+                attach::detach(editor, &table, partition, *concurrently).await
+            }
+            AlterTableAction::SplitAt(rows) => {
+                editor.after_commit(AfterCommit::SplitAt(split::keys(editor, &table, rows)?));
+                Ok(())
+            }
+            other => settings::apply(editor, TableDescriptor::clone(&table), other),
+        }
+    }
+}

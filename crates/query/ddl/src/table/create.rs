@@ -1,0 +1,177 @@
+//! CREATE TABLE.
+
+use catalog::{OnCommit, Persistence, RelationKind, SqlError, SqlResult, Table, TableDescriptor};
+use keyspace::IndexId;
+use syntax::ast::{
+    self, ColumnConstraint, CreateTable, Name, TableConstraint, TableConstraintKind, TableElement, TableStorage,
+};
+
+use crate::editor::lookup::Destination;
+use crate::relation::index::spec::IndexSpec;
+use crate::relation::index::{define, spec};
+use crate::relation::{checks, columns, foreign_keys};
+use crate::table::derived_keys;
+use crate::table::like::LikeSource;
+use crate::table::partition::{attach, scheme};
+use crate::{Editor, options};
+
+pub async fn create(editor: &mut Editor<'_>, create: &CreateTable) -> SqlResult<()> {
+    if !create.inherits.is_empty() {
+        return Err(SqlError::not_supported("table inheritance"));
+    }
+    let destination = editor.destination(&create.name, create.persistence).await?;
+    if editor.skips_existing(destination.schema, create.name.name.as_str(), create.if_not_exists)? {
+        return Ok(());
+    }
+    let kind = match &create.partition_by {
+        Some(clause) => RelationKind::Partitioned(scheme::without_key(clause, &create.storage)?),
+        None => RelationKind::Table { storage: editor.table_storage().await? },
+    };
+    let mut table = start(editor, destination, &create.name.name, kind, &create.storage).await?;
+    let parent = create.partition_of.as_ref().map(|clause| attach::parent_named(editor, &clause.parent)).transpose()?;
+    if let Some((parent, clause)) = parent.as_ref().zip(create.partition_of.as_ref()) {
+        attach::copy_columns(editor, &mut table, parent, &clause.columns).await?;
+    }
+    let sources = add_columns(editor, &mut table, &create.elements).await?;
+    if let Some(clause) = &create.partition_by {
+        scheme::set_key(editor, &mut table, clause)?;
+    }
+    add_constraints(editor, &mut table, create, &sources).await?;
+    let table = finish(editor, table);
+    sources.iter().for_each(|source| source.copy_comments(editor, &table));
+    derived_keys::update(editor, table.oid).await?;
+    match parent.zip(create.partition_of.as_ref()) {
+        Some((parent, clause)) => attach::link(editor, parent.oid, table.oid, &clause.bound).await,
+        None => Ok(()),
+    }
+}
+
+/// A table or materialized view without columns, with its storage clauses applied.
+pub async fn start(
+    editor: &Editor<'_>,
+    mut destination: Destination,
+    name: &Name,
+    kind: RelationKind,
+    storage: &TableStorage,
+) -> SqlResult<TableDescriptor> {
+    if let Some(action) = storage.on_commit {
+        let Persistence::Temporary(on_commit) = &mut destination.persistence else {
+            return Err(SqlError::new(
+                sqlstate::INVALID_TABLE_DEFINITION,
+                "ON COMMIT can only be used on temporary tables",
+            ));
+        };
+        *on_commit = match action {
+            ast::OnCommit::PreserveRows => OnCommit::PreserveRows,
+            ast::OnCommit::DeleteRows => OnCommit::DeleteRows,
+            ast::OnCommit::Drop => OnCommit::Drop,
+        };
+    }
+    options::check_table_access_method(storage.access_method.as_ref())?;
+    options::check_tablespace(storage.tablespace.as_ref())?;
+    let options = options::table::of_table(&storage.options)?;
+    Ok(TableDescriptor { options, ..editor.new_relation(&destination, name.as_str(), kind).await? })
+}
+
+/// Saves a new table. Without a primary key, its rows are stored under a hidden row id.
+pub fn finish(editor: &mut Editor<'_>, mut table: TableDescriptor) -> Table {
+    if table.index(IndexId::PRIMARY).is_none() {
+        table.add_row_id();
+    }
+    editor.save_table(table)
+}
+
+/// Returns the LIKE clauses, whose constraints and indexes are still to be copied.
+async fn add_columns<'a>(
+    editor: &mut Editor<'_>,
+    table: &mut TableDescriptor,
+    elements: &'a [TableElement],
+) -> SqlResult<Vec<LikeSource<'a>>> {
+    let (mut sources, mut definitions) = (Vec::new(), Vec::new());
+    for element in elements {
+        match element {
+            TableElement::Column(column) => {
+                columns::add(editor, table, column).await?;
+                definitions.push(column);
+            }
+            TableElement::Like { table: name, options } => {
+                let source = LikeSource::new(editor, name, options)?;
+                source.copy_columns(editor, table).await?;
+                sources.push(source);
+            }
+            TableElement::Constraint(_) => {}
+        }
+    }
+    columns::add_generated(editor, table, &definitions)?;
+    Ok(sources)
+}
+
+/// The constraints of a column or of the table, in the order in which they were written.
+enum Constraints<'a> {
+    Column(&'a Name, &'a [ColumnConstraint]),
+    Table(&'a TableConstraint),
+}
+
+fn constraints_of(create: &CreateTable) -> Vec<Constraints<'_>> {
+    let inherited = create.partition_of.iter().flat_map(|clause| &clause.columns);
+    let own = create.elements.iter().filter_map(|element| match element {
+        TableElement::Column(column) => Some(Constraints::Column(&column.name, &column.constraints)),
+        TableElement::Constraint(constraint) => Some(Constraints::Table(constraint)),
+        TableElement::Like { .. } => None,
+    });
+    inherited.map(|column| Constraints::Column(&column.name, &column.constraints)).chain(own).collect()
+}
+
+/// Foreign keys come last, because they can reference the table's own keys.
+async fn add_constraints(
+    editor: &mut Editor<'_>,
+    table: &mut TableDescriptor,
+    create: &CreateTable,
+    sources: &[LikeSource<'_>],
+) -> SqlResult<()> {
+    let all = constraints_of(create);
+    let mut indexes = Vec::new();
+    for constraints in &all {
+        match *constraints {
+            Constraints::Column(name, constraints) => {
+                checks::add_of_column(editor, table, constraints).await?;
+                indexes.extend(IndexSpec::of_column(name, constraints));
+            }
+            Constraints::Table(constraint) => match &constraint.kind {
+                TableConstraintKind::Check { condition, no_inherit } => {
+                    checks::add(editor, table, constraint.name.as_ref(), condition, *no_inherit).await?;
+                }
+                TableConstraintKind::UsingIndex { .. } => {
+                    return Err(SqlError::new(
+                        sqlstate::FEATURE_NOT_SUPPORTED,
+                        "cannot use an existing index in CREATE TABLE",
+                    ));
+                }
+                _ => indexes.extend(IndexSpec::of_constraint(constraint)),
+            },
+        }
+    }
+    for spec in spec::distinct(indexes) {
+        define::add(editor, table, &spec, false).await?;
+    }
+    for source in sources {
+        source.copy_constraints(editor, table).await?;
+    }
+    for constraints in all {
+        match constraints {
+            Constraints::Column(name, constraints) => {
+                foreign_keys::add_of_column(editor, table, name, constraints).await?
+            }
+            Constraints::Table(TableConstraint {
+                name,
+                kind: TableConstraintKind::ForeignKey { columns, references },
+                deferral,
+                ..
+            }) => {
+                foreign_keys::add(editor, table, name.as_ref(), columns, references, *deferral).await?;
+            }
+            Constraints::Table(_) => {}
+        }
+    }
+    Ok(())
+}

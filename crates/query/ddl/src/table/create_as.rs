@@ -1,0 +1,45 @@
+//! CREATE TABLE … AS, and the parts of it that a materialized view shares.
+
+use catalog::{RelationKind, SqlError, SqlResult};
+use planner::bind::Bound;
+use syntax::ast::{CreateTableAs, Name};
+
+use crate::editor::lookup::Destination;
+use crate::relation::columns::ColumnType;
+use crate::relation::{columns, rewrite};
+use crate::{Editor, table};
+
+pub async fn create(editor: &mut Editor<'_>, create: &CreateTableAs) -> SqlResult<()> {
+    let destination = editor.destination(&create.name, create.persistence).await?;
+    if editor.skips_existing(destination.schema, create.name.name.as_str(), create.if_not_exists)? {
+        return Ok(());
+    }
+    let bound = editor.bind_query(&create.query.query)?;
+    let kind = RelationKind::Table { storage: editor.table_storage().await? };
+    create_from(editor, create, destination, kind, bound).await
+}
+
+/// Creates a relation with the columns of a query, and with its rows unless the statement says WITH NO DATA.
+pub async fn create_from(
+    editor: &mut Editor<'_>,
+    create: &CreateTableAs,
+    destination: Destination,
+    kind: RelationKind,
+    query: Bound,
+) -> SqlResult<()> {
+    let mut table = table::create::start(editor, destination, &create.name.name, kind, &create.storage).await?;
+    if create.columns.len() > query.plan.fields.len() {
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "too many column names were specified"));
+    }
+    for (position, field) in query.plan.fields.iter().enumerate() {
+        let name = create.columns.get(position).map_or(field.name.as_str(), Name::as_str);
+        let ty = ColumnType::of_output(editor, &query.plan, position);
+        columns::check_storable(editor, ty.declared, name)?;
+        columns::define(editor, &mut table, name, ty)?;
+    }
+    let table = table::create::finish(editor, table);
+    if create.with_data {
+        editor.selected = Some(rewrite::load_query(editor, &table, query).await?);
+    }
+    Ok(())
+}

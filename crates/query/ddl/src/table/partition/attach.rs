@@ -1,0 +1,223 @@
+//! PARTITION OF, ATTACH PARTITION and DETACH PARTITION.
+
+use std::collections::BTreeSet;
+
+use catalog::{
+    CheckDescriptor, ObjectId, Partition, PartitionScheme, RelationKind, SqlError, SqlResult, Table, TableDescriptor,
+};
+use expr::Oid;
+use syntax::ast::{self, ColumnConstraint, ColumnConstraintKind, ObjectKind, ObjectName, PartitionColumn};
+
+use crate::editor::kinds;
+use crate::relation::partitions::add_missing_columns;
+use crate::relation::{columns, partitions, rewrite};
+use crate::removal::cascade;
+use crate::table::derived_keys;
+use crate::table::partition::bound;
+use crate::{Editor, table};
+
+pub fn parent_named(editor: &Editor<'_>, name: &ObjectName) -> SqlResult<Table> {
+    let parent = editor.user_relation(name)?;
+    match parent.kind {
+        RelationKind::Partitioned(_) => Ok(parent),
+        RelationKind::Table { .. } => {
+            Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, format!("\"{}\" is not partitioned", parent.name)))
+        }
+        _ => Err(SqlError::new(
+            sqlstate::WRONG_OBJECT_TYPE,
+            format!("inherited relation \"{}\" is not a table or foreign table", parent.name),
+        )),
+    }
+}
+
+/// Gives a new partition the columns of its parent, with the constraints that it adds to them.
+pub async fn copy_columns(
+    editor: &mut Editor<'_>,
+    table: &mut TableDescriptor,
+    parent: &TableDescriptor,
+    additions: &[PartitionColumn],
+) -> SqlResult<()> {
+    check_persistence(parent, table, "create")?;
+    add_missing_columns(editor, table, parent)?;
+    let mut seen = BTreeSet::new();
+    for addition in additions {
+        if !seen.insert(addition.name.as_str()) {
+            let message = format!("column \"{}\" specified more than once", addition.name);
+            return Err(SqlError::new(sqlstate::DUPLICATE_COLUMN, message));
+        }
+        let Some(column) = table.column_named(addition.name.as_str()) else {
+            let message = format!("column \"{}\" does not exist", addition.name);
+            return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, message));
+        };
+        let is_computed = |it: &ColumnConstraint| {
+            matches!(it.kind, ColumnConstraintKind::Identity { .. } | ColumnConstraintKind::GeneratedStored(_))
+        };
+        if addition.constraints.iter().any(is_computed) {
+            return Err(SqlError::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "identity and generated columns are not supported on partitions",
+            ));
+        }
+        columns::apply_constraints(editor, table, column.id, &addition.constraints).await?;
+    }
+    Ok(())
+}
+
+pub async fn attach(
+    editor: &mut Editor<'_>,
+    parent: &Table,
+    name: &ObjectName,
+    bound: &ast::PartitionBound,
+) -> SqlResult<()> {
+    check_partitioned(parent)?;
+    let table = kinds::relation(editor, ObjectKind::Table, name)?;
+    if table.partition_of.is_some() {
+        let message = format!("\"{}\" is already a partition", table.name);
+        return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
+    }
+    if partitions::tree(editor, &table).iter().any(|member| member.oid == parent.oid) {
+        return Err(SqlError::new(sqlstate::DUPLICATE_TABLE, "circular inheritance not allowed")
+            .with_detail(format!("\"{}\" is already a child of \"{}\".", parent.name, table.name)));
+    }
+    check_persistence(parent, &table, "attach")?;
+    check_columns(parent, &table)?;
+    check_constraints(parent, &table)?;
+    link(editor, parent.oid, table.oid, bound).await
+}
+
+/// Makes a saved table a partition, and checks that its rows and those of the default partition are where they belong.
+pub async fn link(editor: &mut Editor<'_>, parent: Oid, table: Oid, written: &ast::PartitionBound) -> SqlResult<()> {
+    let mut partition = editor.edit_table(table);
+    let bound = bound::bind(editor, &editor.table(parent), &partition.name, written)?;
+    let default = editor.table(parent).partition_scheme().and_then(PartitionScheme::default_partition);
+    editor.lock_with_dependents(ObjectId::Relation(parent));
+    partitions::edit_partitions(editor, parent, |partitions| partitions.push(Partition { table, bound }));
+    partition.partition_of = Some(parent);
+    editor.save_table(partition);
+    table::alter::adopt(editor, table).await?;
+    derived_keys::follow_attach(editor, parent).await?;
+    validate(editor, table).await?;
+    let Some(default) = default else { return Ok(()) };
+    validate(editor, default).await.map_err(|error| match error.state() {
+        sqlstate::CHECK_VIOLATION => {
+            let default = &editor.table(default).name;
+            SqlError::new(
+                sqlstate::CHECK_VIOLATION,
+                format!(
+                    "updated partition constraint for default partition \"{default}\" would be violated by some row"
+                ),
+            )
+        }
+        _ => error,
+    })
+}
+
+async fn validate(editor: &mut Editor<'_>, partition: Oid) -> SqlResult<()> {
+    let partition = editor.table(partition);
+    for member in partitions::tree(editor, &partition) {
+        rewrite::keep_rows(editor, &member);
+        rewrite::abort_stale_writers(editor, member.oid);
+    }
+    editor.flush().await?;
+    let context = editor.cx.host.executor_context(&editor.snapshot())?;
+    executor::verify::validate_partition(&context, &editor.table(partition.oid)).await
+}
+
+/// The table keeps its indexes and constraints as its own, and loses the triggers that it inherited.
+pub async fn detach(editor: &mut Editor<'_>, parent: &Table, name: &ObjectName, concurrently: bool) -> SqlResult<()> {
+    check_partitioned(parent)?;
+    if concurrently && parent.partition_scheme().and_then(PartitionScheme::default_partition).is_some() {
+        return Err(SqlError::new(
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            "cannot detach partitions concurrently when a default partition exists",
+        ));
+    }
+    let old = editor.user_relation(name)?;
+    if old.partition_of != Some(parent.oid) {
+        let message = format!("relation \"{}\" is not a partition of relation \"{}\"", old.name, parent.name);
+        return Err(SqlError::new(sqlstate::UNDEFINED_TABLE, message));
+    }
+    partitions::edit_partitions(editor, parent.oid, |partitions| {
+        partitions.retain(|partition| partition.table != old.oid)
+    });
+    let mut table = TableDescriptor { partition_of: None, ..TableDescriptor::clone(&old) };
+    table.indexes.iter_mut().for_each(|index| index.parent = None);
+    table.checks.iter_mut().for_each(|check| check.inherited = false);
+    table.foreign_keys.iter_mut().filter(|key| !old.is_derived_key(key)).for_each(|key| key.parent = None);
+    editor.save_table(table);
+    let inherited = old.triggers.iter().filter(|trigger| trigger.parent.is_some());
+    let inherited: Vec<ObjectId> =
+        inherited.map(|trigger| ObjectId::Trigger { table: old.oid, trigger: trigger.oid }).collect();
+    cascade::drop_silently(editor, &inherited)?;
+    derived_keys::follow_detach(editor, parent, &old).await
+}
+
+fn check_partitioned(table: &TableDescriptor) -> SqlResult<()> {
+    match table.partition_scheme() {
+        Some(_) => Ok(()),
+        None => Err(SqlError::new(
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            format!("table \"{}\" is not partitioned", table.name),
+        )),
+    }
+}
+
+fn check_persistence(parent: &TableDescriptor, table: &TableDescriptor, verb: &str) -> SqlResult<()> {
+    let [own, other] = [table, parent].map(|it| if it.is_temporary() { "temporary" } else { "permanent" });
+    if own != other {
+        let message = format!("cannot {verb} a {own} relation as partition of {other} relation \"{}\"", parent.name);
+        return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
+    }
+    Ok(())
+}
+
+fn check_columns(parent: &TableDescriptor, table: &TableDescriptor) -> SqlResult<()> {
+    let child = &table.name;
+    if let Some(extra) = table.visible_columns().find(|column| parent.column_named(&column.name).is_none()) {
+        return Err(SqlError::new(
+            sqlstate::DATATYPE_MISMATCH,
+            format!("table \"{child}\" contains column \"{}\" not found in parent \"{}\"", extra.name, parent.name),
+        )
+        .with_detail("The new partition may contain only the columns present in parent."));
+    }
+    let map = columns::by_name(parent, table);
+    for wanted in parent.visible_columns() {
+        let name = &wanted.name;
+        let column = table.column_named(name).ok_or_else(|| {
+            SqlError::new(sqlstate::DATATYPE_MISMATCH, format!("child table is missing column \"{name}\""))
+        })?;
+        if (column.domain, column.ty.oid, column.ty.typmod) != (wanted.domain, wanted.ty.oid, wanted.ty.typmod) {
+            let message = format!("child table \"{child}\" has different type for column \"{name}\"");
+            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
+        }
+        if column.collation != wanted.collation {
+            let message = format!("child table \"{child}\" has different collation for column \"{name}\"");
+            return Err(SqlError::new(sqlstate::COLLATION_MISMATCH, message));
+        }
+        if wanted.not_null && !column.not_null {
+            let message = format!("column \"{name}\" in child table must be marked NOT NULL");
+            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
+        }
+        if column.generated != wanted.generated.as_ref().map(|generated| generated.with_columns(&map)) {
+            let message = format!("column \"{name}\" in child table has a conflicting generation expression");
+            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
+        }
+    }
+    Ok(())
+}
+
+fn check_constraints(parent: &TableDescriptor, table: &TableDescriptor) -> SqlResult<()> {
+    let map = columns::by_name(parent, table);
+    for CheckDescriptor { name, condition, .. } in &parent.checks {
+        let Some(own) = table.checks.iter().find(|check| check.name == *name) else {
+            let message = format!("child table is missing constraint \"{name}\"");
+            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
+        };
+        if own.condition != condition.with_columns(&map) {
+            let message =
+                format!("child table \"{}\" has different definition for check constraint \"{name}\"", table.name);
+            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,113 @@
+//! PARTITION BY: binds and checks the partition key.
+
+use catalog::{
+    IndexColumn, IndexMethod, PartitionScheme, PartitionStrategy, RelationKind, SqlError, SqlResult, SystemColumn,
+    TableDescriptor, Volatility,
+};
+use expr::{SqlType, TypeCategory};
+use planner::bind::Definition;
+use syntax::ast::{self, IndexExpr, PartitionBy, TableStorage};
+
+use crate::Editor;
+use crate::relation::index::{define, method};
+use crate::relation::partitions::key_columns;
+
+const KEY_COLUMNS_MAX: usize = 32;
+
+/// The scheme of a new table. [`set_key`] completes it once the table has columns.
+pub fn without_key(clause: &PartitionBy, storage: &TableStorage) -> SqlResult<PartitionScheme> {
+    if let Some(option) = storage.options.iter().find(|option| option.name.as_str() != "oids") {
+        let message = format!("unrecognized parameter \"{}\"", option.name);
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+    }
+    if clause.keys.len() > KEY_COLUMNS_MAX {
+        let message = format!("cannot partition using more than {KEY_COLUMNS_MAX} columns");
+        return Err(SqlError::new(sqlstate::TOO_MANY_COLUMNS, message));
+    }
+    let strategy = match clause.strategy {
+        ast::PartitionStrategy::List if clause.keys.len() > 1 => {
+            return Err(SqlError::new(
+                sqlstate::INVALID_OBJECT_DEFINITION,
+                "cannot use \"list\" partition strategy with more than one column",
+            ));
+        }
+        ast::PartitionStrategy::List => PartitionStrategy::List,
+        ast::PartitionStrategy::Range => PartitionStrategy::Range,
+        ast::PartitionStrategy::Hash => PartitionStrategy::Hash,
+    };
+    Ok(PartitionScheme::new(strategy, Vec::new(), Vec::new()))
+}
+
+pub fn set_key(editor: &Editor<'_>, table: &mut TableDescriptor, clause: &PartitionBy) -> SqlResult<()> {
+    let Some(mut scheme) = table.partition_scheme().cloned() else { return Ok(()) };
+    let method = if scheme.strategy == PartitionStrategy::Hash { IndexMethod::Hash } else { IndexMethod::BTree };
+    for key in &clause.keys {
+        if let IndexExpr::Column(name) = &key.expr
+            && table.column_named(name.as_str()).is_none()
+        {
+            return Err(match SystemColumn::named(name.as_str()) {
+                Some(_) => SqlError::new(
+                    sqlstate::INVALID_OBJECT_DEFINITION,
+                    format!("cannot use system column \"{name}\" in partition key"),
+                ),
+                None => SqlError::new(
+                    sqlstate::UNDEFINED_COLUMN,
+                    format!("column \"{name}\" named in partition key does not exist"),
+                ),
+            });
+        }
+        let part =
+            define::bind_key(editor, table, Definition::PartitionKey(table), method, key, &mut scheme.expressions)?;
+        let ty = method::key_type(table, &scheme.expressions, &part);
+        method::check_key(editor, method, &part, ty)?;
+        if method == IndexMethod::Hash && !executor::write::supports_hash_partitioning(ty) {
+            return Err(SqlError::not_supported(format!("hash partitioning by type {}", editor.type_name(ty.oid))));
+        }
+        check_collation(table, &scheme, &part, ty)?;
+        scheme.columns.push(part);
+    }
+    for expression in &scheme.expressions {
+        if expression.to_expr()?.volatility() != Volatility::Immutable {
+            return Err(SqlError::new(
+                sqlstate::INVALID_OBJECT_DEFINITION,
+                "functions in partition key expression must be marked IMMUTABLE",
+            ));
+        }
+        if expression.ty().category() == TypeCategory::Pseudo || expression.ty() == SqlType::UNKNOWN {
+            let message = format!("partition key column has pseudo-type {}", editor.type_name(expression.ty().oid));
+            return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+        }
+        if expression.columns().is_empty() {
+            return Err(SqlError::new(
+                sqlstate::INVALID_OBJECT_DEFINITION,
+                "cannot use constant expression as partition key",
+            ));
+        }
+    }
+    if let Some(column) =
+        key_columns(&scheme).into_iter().filter_map(|id| table.column(id)).find(|it| it.generated.is_some())
+    {
+        return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, "cannot use generated column in partition key")
+            .with_detail(format!("Column \"{}\" is a generated column.", column.name)));
+    }
+    table.kind = RelationKind::Partitioned(scheme);
+    Ok(())
+}
+
+/// Rows are routed under the collation of the key's value, and hashed by their bytes.
+fn check_collation(
+    table: &TableDescriptor,
+    scheme: &PartitionScheme,
+    part: &IndexColumn,
+    ty: SqlType,
+) -> SqlResult<()> {
+    let own = table.key_type(part, scheme.expression(part)).collation;
+    if own != ty.collation && (own.is_linguistic() || ty.collation.is_linguistic()) {
+        return Err(SqlError::not_supported("changing to or from a linguistic collation in a partition key")
+            .with_hint("Give the column that collation instead."));
+    }
+    if scheme.strategy == PartitionStrategy::Hash && !ty.collation.is_deterministic() {
+        return Err(SqlError::not_supported("hash partitioning with a nondeterministic collation"));
+    }
+    Ok(())
+}

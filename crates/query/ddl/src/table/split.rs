@@ -1,0 +1,32 @@
+//! ALTER TABLE … SPLIT AT.
+
+use catalog::{SqlError, SqlResult, Table};
+use expr::casts::CastContext;
+use keyspace::{IndexId, Key};
+use syntax::ast::{self, ObjectKind};
+
+use crate::Editor;
+use crate::editor::kinds;
+
+/// The split keys of `SPLIT AT VALUES (…), (…)`. Each row is a prefix of the primary key.
+pub fn keys(editor: &Editor<'_>, table: &Table, rows: &[Vec<ast::Expr>]) -> SqlResult<Vec<Key>> {
+    let Some(primary) = table.primary().filter(|_| table.stores_rows()) else {
+        return Err(kinds::is_not(&table.name, ObjectKind::Table));
+    };
+    let mut keys = Vec::with_capacity(rows.len());
+    for row in rows {
+        if row.len() > primary.columns.len() {
+            return Err(SqlError::new(
+                sqlstate::SYNTAX_ERROR,
+                "SPLIT AT has more values than the primary key has columns",
+            ));
+        }
+        let columns = primary.columns.iter().filter_map(|part| table.column(part.column));
+        let values = row
+            .iter()
+            .zip(columns)
+            .map(|(value, column)| editor.constant(value, &column.name, column.ty, CastContext::Explicit));
+        keys.extend(editor.cx.host.split_keys(table, IndexId::PRIMARY, &values.collect::<SqlResult<Vec<_>>>()?)?);
+    }
+    Ok(keys)
+}

@@ -1,0 +1,129 @@
+//! Composite types. Each is a relation without rows, whose columns are the attributes.
+//!
+//! Stored values identify their fields by column id, so adding, dropping or renaming an attribute touches no row.
+
+use catalog::{ColumnDescriptor, IndexDescriptor, ObjectId, RelationKind, SqlError, SqlResult, TableDescriptor};
+use syntax::ast::{self, AttributeAction, AttributeChange, ColumnDefinition, ObjectName};
+
+use crate::Editor;
+use crate::relation::columns;
+use crate::relation::columns::ColumnType;
+use crate::removal::cascade;
+
+pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, attributes: &[ColumnDefinition]) -> SqlResult<()> {
+    let destination = editor.destination(name, ast::Persistence::Permanent).await?;
+    editor.check_type_free(destination.schema, name.name.as_str())?;
+    let mut relation = editor.new_relation(&destination, name.name.as_str(), RelationKind::Composite).await?;
+    for attribute in attributes {
+        columns::define(editor, &mut relation, attribute.name.as_str(), type_of(editor, attribute)?)?;
+    }
+    editor.save_table(relation);
+    Ok(())
+}
+
+pub fn alter(editor: &mut Editor<'_>, name: &ObjectName, changes: &[AttributeChange]) -> SqlResult<()> {
+    let old = editor.user_relation(name)?;
+    if old.kind != RelationKind::Composite {
+        let message = format!("\"{}\" is not a composite type", old.name);
+        return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
+    }
+    editor.lock_with_dependents(ObjectId::Relation(old.oid));
+    for change in changes {
+        let mut relation = editor.edit_table(old.oid);
+        match &change.action {
+            AttributeAction::Add(attribute) => {
+                check_extensible(editor, &relation)?;
+                columns::check_not_taken(&relation, attribute.name.as_str())?;
+                columns::define(editor, &mut relation, attribute.name.as_str(), type_of(editor, attribute)?)?;
+                editor.save_table(relation);
+            }
+            AttributeAction::Drop { name, if_exists } => match columns::named(&relation, name.as_str()) {
+                Ok(column) => {
+                    check_reducible(editor, &relation)?;
+                    cascade::drop_all(
+                        editor,
+                        &[ObjectId::Column { table: old.oid, column: column.id }],
+                        change.behavior,
+                    )?;
+                }
+                Err(error) => editor.skip_or_fail(*if_exists, error)?,
+            },
+            AttributeAction::SetType(attribute) => {
+                let (column, ty) =
+                    (columns::named(&relation, attribute.name.as_str())?.clone(), type_of(editor, attribute)?);
+                columns::check_not_recursive(editor, &relation, ty.declared)?;
+                columns::check_unused(editor, &relation, &column)?;
+                check_not_stored(editor, &relation)?;
+                check_reducible(editor, &relation)?;
+                ty.assign_to(editor, columns::column_mut(&mut relation, column.id));
+                editor.save_table(relation);
+            }
+        }
+    }
+    Ok(())
+}
+
+fn type_of(editor: &Editor<'_>, attribute: &ColumnDefinition) -> SqlResult<ColumnType> {
+    let ty = ColumnType::bind(editor, &attribute.ty, attribute.collation.as_deref(), attribute.name.as_str())?;
+    super::check_bytewise(editor, ty.declared, ty.collation, "an attribute of a composite type")?;
+    Ok(ty)
+}
+
+/// Fails if any table stores values of the relation's row type.
+pub fn check_not_stored(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlResult<()> {
+    let uses = super::stored_uses(editor, ObjectId::Relation(relation.oid));
+    uses.first().map_or(Ok(()), |first| Err(first.prevents(&kind_and_name(relation))))
+}
+
+/// Fails if a field cannot be appended to the relation's row type, because an index key or a default holds a whole value.
+pub fn check_extensible(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlResult<()> {
+    check_uses(editor, relation, |table, column| {
+        let is_key = |index: &IndexDescriptor| index.columns.iter().any(|part| part.column == column.id);
+        column.default.is_some() || table.indexes.iter().any(is_key)
+    })
+}
+
+/// Fails if a field of the relation's row type cannot be dropped or retyped. Stored expressions refer to fields by their
+/// position, and are not bound again.
+pub fn check_reducible(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlResult<()> {
+    check_uses(editor, relation, |table, column| {
+        let readers = editor.catalog.dependents(ObjectId::Column { table: table.oid, column: column.id });
+        readers.iter().any(|edge| !matches!(edge.dependent, ObjectId::Relation(_)))
+    })?;
+    let has_expression = |object: &ObjectId| match *object {
+        ObjectId::Type(oid) => {
+            editor.catalog.user_type(oid).and_then(|ty| ty.domain()).is_some_and(|it| !it.checks.is_empty())
+        }
+        ObjectId::Default { .. }
+        | ObjectId::Constraint { .. }
+        | ObjectId::Index { .. }
+        | ObjectId::DomainConstraint { .. } => relation.kind == RelationKind::Composite,
+        _ => false,
+    };
+    let dependents = editor.catalog.dependents(ObjectId::Relation(relation.oid));
+    match dependents.into_iter().map(|edge| edge.dependent).find(has_expression) {
+        Some(user) => Err(SqlError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            format!("cannot alter {} because {} uses it", kind_and_name(relation), editor.describe(user)),
+        )),
+        None => Ok(()),
+    }
+}
+
+fn check_uses(
+    editor: &Editor<'_>,
+    relation: &TableDescriptor,
+    prevents: impl Fn(&TableDescriptor, &ColumnDescriptor) -> bool,
+) -> SqlResult<()> {
+    let uses = super::stored_uses(editor, ObjectId::Relation(relation.oid));
+    match uses.iter().find(|it| it.table.column(it.column).is_some_and(|column| prevents(&it.table, column))) {
+        Some(first) => Err(first
+            .prevents(&kind_and_name(relation))
+            .with_hint("Drop the default, indexes and constraints of that column first.")),
+        None => Ok(()),
+    }
+}
+
+fn kind_and_name(relation: &TableDescriptor) -> String {
+    format!("{} \"{}\"", if relation.kind == RelationKind::Composite { "type" } else { "table" }, relation.name)
+}

@@ -1,0 +1,73 @@
+//! CREATE TYPE … AS RANGE.
+
+use catalog::{
+    ColumnId, IndexColumn, IndexMethod, OperatorClass, RangeDefinition, SqlError, SqlResult, TypeDefinition,
+};
+use expr::types::UserTypeKind;
+use expr::{Definitions, Oid, SqlType, TypeCategory};
+use syntax::ast::{self, ObjectName};
+
+use crate::editor::lookup;
+use crate::options::definition::DefinitionList;
+use crate::relation::index::method;
+use crate::routine::signature;
+use crate::{Editor, names};
+
+const ATTRIBUTES: &[&str] =
+    &["subtype", "subtype_opclass", "collation", "canonical", "subtype_diff", "multirange_type_name"];
+
+pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[ast::Definition]) -> SqlResult<()> {
+    let list = DefinitionList(definitions);
+    if let Some(name) = list.unknown(ATTRIBUTES).next() {
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, format!("type attribute \"{name}\" not recognized")));
+    }
+    let subtype = list
+        .ty(editor, "subtype")?
+        .ok_or_else(|| SqlError::new(sqlstate::SYNTAX_ERROR, "type attribute \"subtype\" is required"))?;
+    check_subtype(editor, subtype.into(), &list)?;
+    let collation = list.name("collation")?.map(lookup::dotted_names);
+    let difference = list.name("subtype_diff")?.map(|name| difference(editor, &name, subtype)).transpose()?;
+    let multirange_name = list.text("multirange_type_name")?.unwrap_or_else(|| multirange_name(name.name.as_str()));
+    let collation = editor.bind_collation(subtype.into(), collation.as_deref())?;
+    super::check_bytewise(editor, subtype.into(), collation, "a range type")?;
+    let range = RangeDefinition { subtype, collation, multirange_name: multirange_name.clone(), difference };
+    let ty = super::new_type(editor, name, UserTypeKind::Range, TypeDefinition::Range(range)).await?;
+    if multirange_name == ty.name {
+        let message = format!("type \"{multirange_name}\" already exists");
+        return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
+    }
+    editor.check_type_free(ty.schema, &multirange_name)?;
+    editor.save(ty);
+    Ok(())
+}
+
+fn check_subtype(editor: &Editor<'_>, subtype: SqlType, list: &DefinitionList<'_>) -> SqlResult<()> {
+    if subtype.category() == TypeCategory::Pseudo {
+        let message = format!("range subtype cannot be {}", editor.type_name(subtype.oid));
+        return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
+    }
+    let base = editor.definitions().erase_domain(subtype);
+    method::check_key(editor, IndexMethod::BTree, &IndexColumn::new(ColumnId(0)), base)?;
+    let default = OperatorClass::default_for(IndexMethod::BTree, base).map(|class| class.name);
+    if list.has("canonical") || list.text("subtype_opclass")?.is_some_and(|class| Some(class.as_str()) != default) {
+        return Err(SqlError::not_supported("a range type with its own order or canonical function"));
+    }
+    Ok(())
+}
+
+fn difference(editor: &Editor<'_>, name: &ObjectName, subtype: Oid) -> SqlResult<Oid> {
+    let function = signature::exact(editor, name, &[subtype, subtype])?;
+    if function.result() != SqlType::FLOAT8.oid {
+        let message = format!("range subtype diff function {name} must return type double precision");
+        return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
+    }
+    Ok(Oid(function.id().0))
+}
+
+/// PostgreSQL's rule: `floatrange` gives `floatmultirange`, and `period` gives `period_multirange`.
+fn multirange_name(range: &str) -> String {
+    match range.contains("range") {
+        true => names::make(&range.replacen("range", "multirange", 1), None, ""),
+        false => names::make(range, None, "multirange"),
+    }
+}

@@ -1,0 +1,228 @@
+//! ACL columns, and the catalogs of policies, default privileges and dependencies on roles.
+
+use catalog::builtin::{self, PG_CATALOG};
+use catalog::virtual_relations::{self, VirtualRelation};
+use catalog::{
+    AclClass, AclItem, Catalog, DefaultAcl, DescriptorKind, ObjectId, PUBLIC_ROLE, PolicyDescriptor, RoleUse,
+    Securable, StoredQuery, Table,
+};
+use expr::{Datum, Oid, Row, SqlType};
+
+use crate::address::{Address, class};
+use crate::row::{Equal, array, row};
+use crate::{NodeTree, VirtualContext};
+
+/// The OIDs of system catalogs that [`class`] does not list.
+const DEFAULT_ACL: Oid = Oid(826);
+const TABLESPACE: Oid = Oid(1213);
+const LANGUAGE: Oid = Oid(2612);
+const PARAMETER_ACL: Oid = Oid(6243);
+
+/// `None` if the relation is not one of these catalogs.
+pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Option<Vec<Row>> {
+    Some(match equal.relation.table.name.as_str() {
+        "pg_policy" => policy_rows(cx, equal),
+        "pg_policies" => policy_texts(cx, equal),
+        "pg_default_acl" => default_acls(cx, equal),
+        "pg_init_privs" => initial_privileges(cx, equal),
+        "pg_parameter_acl" => parameter_acls(cx, equal),
+        "pg_shdepend" => role_dependencies(cx, equal),
+        _ => return None,
+    })
+}
+
+// ---- ACL columns ----
+
+/// An `aclitem[]`.
+pub fn acl_array(catalog: &Catalog, items: &[AclItem]) -> Datum {
+    let role = |oid: Oid| match catalog.role_by_oid(oid) {
+        _ if oid == PUBLIC_ROLE => String::new(),
+        Some(role) if role.name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') => role.name.clone(),
+        Some(role) => format!("\"{}\"", role.name.replace('"', "\"\"")),
+        None => oid.to_string(),
+    };
+    let text = |item: &AclItem| {
+        let letters = item.privileges.each().flat_map(|(privilege, _, letter)| {
+            [letter].into_iter().chain(item.grantable.contains(privilege).then_some('*'))
+        });
+        Datum::text(format!("{}={}/{}", role(item.grantee), letters.collect::<String>(), role(item.grantor)))
+    };
+    array(SqlType::ACLITEM, items.iter().map(text).collect())
+}
+
+/// Sets the ACL column in the rows of a catalog that has one.
+pub(super) fn fill_acls(cx: &VirtualContext<'_>, relation: &VirtualRelation, rows: &mut [Row]) {
+    let (column, object): (&str, fn(Oid) -> Securable) = match relation.table.name.as_str() {
+        "pg_class" => ("relacl", Securable::Relation),
+        "pg_namespace" => ("nspacl", Securable::Schema),
+        "pg_database" => ("datacl", Securable::Database),
+        "pg_proc" => ("proacl", Securable::Routine),
+        "pg_type" => ("typacl", Securable::Type),
+        "pg_language" => ("lanacl", Securable::Language),
+        "pg_tablespace" => ("spcacl", Securable::Tablespace),
+        "pg_attribute" => return fill_column_acls(cx, relation, rows),
+        _ => return,
+    };
+    let Some(acl_at) = position(relation, column) else { return };
+    for row in rows {
+        let Datum::Oid(oid) = row[0] else { continue };
+        let object = object(Oid(oid));
+        // An index has no ACL, and an array type shows none.
+        let is_own = match object {
+            Securable::Relation(oid) => cx.catalog.table(oid).is_some(),
+            _ => object.clone().canonical() == object,
+        };
+        let protection = cx.catalog.protection(cx.database(), &object).filter(|_| is_own);
+        row[acl_at] = protection.and_then(|it| Some(acl_array(cx.catalog, &it.shown()?))).unwrap_or_default();
+    }
+}
+
+fn fill_column_acls(cx: &VirtualContext<'_>, relation: &VirtualRelation, rows: &mut [Row]) {
+    let (Some(attnum_at), Some(acl_at)) = (position(relation, "attnum"), position(relation, "attacl")) else { return };
+    for row in rows {
+        let (&Datum::Oid(table), &Datum::Int2(attnum)) = (&row[0], &row[attnum_at]) else { continue };
+        let Some(table) = cx.catalog.table(Oid(table)) else { continue };
+        if let Some((_, items)) = table.granted_columns().find(|(id, _)| table.attnum_of(*id) == attnum) {
+            row[acl_at] = acl_array(cx.catalog, items);
+        }
+    }
+}
+
+pub(super) fn position(relation: &VirtualRelation, name: &str) -> Option<usize> {
+    relation.table.columns.iter().position(|column| column.name == name)
+}
+
+// ---- policies ----
+
+fn policies<'a>(
+    cx: &VirtualContext<'a>,
+    table: Option<Oid>,
+) -> impl Iterator<Item = (&'a Table, &'a PolicyDescriptor)> {
+    cx.relations_with(table).into_iter().flat_map(|table| table.policies.iter().map(move |policy| (table, policy)))
+}
+
+fn policy_rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |(table, policy): (&Table, &PolicyDescriptor)| {
+        row! { equal.relation;
+            oid: policy.oid,
+            polname: &policy.name,
+            polrelid: table.oid,
+            polcmd: policy.command.spelling().1,
+            polpermissive: policy.permissive,
+            polroles: policy.roles.clone(),
+            polqual: policy.using.as_ref().map(|_| NodeTree::PolicyUsing(policy.oid)),
+            polwithcheck: policy.with_check.as_ref().map(|_| NodeTree::PolicyCheck(policy.oid)),
+        }
+    };
+    policies(cx, equal.oid("polrelid")).map(make).collect()
+}
+
+fn policy_texts(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |(table, policy): (&Table, &PolicyDescriptor)| {
+        let name = |role: &Oid| if *role == PUBLIC_ROLE { "public" } else { cx.role_name(*role) };
+        let mut roles: Vec<&str> = policy.roles.iter().map(name).collect();
+        roles.sort_unstable();
+        let print = |condition: &StoredQuery| cx.deparser().policy_condition(condition, table);
+        row! { equal.relation;
+            schemaname: cx.schema_name(table.schema),
+            tablename: &table.name,
+            policyname: &policy.name,
+            permissive: if policy.permissive { "PERMISSIVE" } else { "RESTRICTIVE" },
+            roles: array(SqlType::NAME, roles.into_iter().map(Datum::text).collect()),
+            cmd: policy.command.spelling().0,
+            qual: policy.using.as_deref().map(print),
+            with_check: policy.with_check.as_deref().map(print),
+        }
+    };
+    policies(cx, None).map(make).collect()
+}
+
+// ---- other catalogs ----
+
+fn default_acls(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |entry: &DefaultAcl| {
+        row! { equal.relation;
+            oid: entry.oid,
+            defaclrole: entry.role,
+            defaclnamespace: entry.schema.unwrap_or_default(),
+            defaclobjtype: match entry.class {
+                AclClass::Sequence => 'S',
+                AclClass::Routine => 'f',
+                AclClass::Type => 'T',
+                AclClass::Schema => 'n',
+                _ => 'r',
+            },
+            defaclacl: acl_array(cx.catalog, &entry.items),
+        }
+    };
+    cx.catalog.default_acls(cx.database()).map(make).collect()
+}
+
+/// `pg_dump` writes only the difference between an ACL and its entry here.
+fn initial_privileges(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let of_builtin =
+        |object: Securable, class: Oid, oid: Oid| Some((class, oid, builtin::acls::initial(&object).items?));
+    let relations =
+        virtual_relations::all().iter().map(|relation| &relation.table).filter(|table| table.schema == PG_CATALOG);
+    let relations =
+        relations.filter_map(|table| of_builtin(Securable::Relation(table.oid), class::RELATION, table.oid));
+    let public =
+        cx.catalog.schema(cx.database(), "public").map(|it| (class::SCHEMA, it.oid, catalog::public_schema_acl()));
+    let make = |(class, oid, items): (Oid, Oid, Vec<AclItem>)| {
+        row! { equal.relation; objoid: oid, classoid: class, objsubid: 0_i32, privtype: 'i', initprivs: acl_array(cx.catalog, &items) }
+    };
+    relations
+        .chain(of_builtin(Securable::Schema(PG_CATALOG), class::SCHEMA, PG_CATALOG))
+        .chain(public)
+        .map(make)
+        .collect()
+}
+
+fn parameter_acls(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let acls = cx.catalog.role_by_oid(builtin::ROOT).into_iter().flat_map(|root| &root.builtin_acls);
+    let make = |(ordinal, (object, acl)): (u32, &(Securable, catalog::Acl))| {
+        let Securable::Parameter(name) = object else { return None };
+        let items = acl.items.as_ref().filter(|items| **items != AclClass::Parameter.default_items(builtin::ROOT))?;
+        Some(row! { equal.relation; oid: Oid(ordinal), parname: name, paracl: acl_array(cx.catalog, items) })
+    };
+    (1..).zip(acls).filter_map(make).collect()
+}
+
+/// As in PostgreSQL, dependencies on the bootstrap superuser and the predefined roles are not listed.
+fn role_dependencies(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let stored = |object: ObjectId| Address::of(cx.catalog, object);
+    let make = |(role, database, used): (Oid, Option<Oid>, RoleUse)| {
+        let (address, kind) = match used {
+            RoleUse::Owner((DescriptorKind::Database, oid)) => (Address::new(class::DATABASE, oid), 'o'),
+            RoleUse::Owner((_, oid)) => (stored(cx.catalog.object(oid)?), 'o'),
+            RoleUse::Privileges(object) => (address_of(&object), 'a'),
+            RoleUse::ColumnPrivileges { table, column } => (stored(ObjectId::Column { table, column }), 'a'),
+            RoleUse::Policy { policy, .. } => (Address::new(class::POLICY, policy), 'r'),
+            RoleUse::DefaultOwner(entry) => (Address::new(DEFAULT_ACL, entry.oid), 'o'),
+            RoleUse::DefaultPrivileges(entry) => (Address::new(DEFAULT_ACL, entry.oid), 'a'),
+        };
+        Some(row! { equal.relation;
+            dbid: database.unwrap_or_default(),
+            classid: address.class,
+            objid: address.object,
+            objsubid: address.column,
+            refclassid: class::ROLE,
+            refobjid: role,
+            deptype: kind,
+        })
+    };
+    cx.catalog.role_uses().filter(|(role, ..)| role.0 >= catalog::FIRST_USER_OID).filter_map(make).collect()
+}
+
+fn address_of(object: &Securable) -> Address {
+    match *object {
+        Securable::Database(oid) => Address::new(class::DATABASE, oid),
+        Securable::Schema(oid) => Address::new(class::SCHEMA, oid),
+        Securable::Relation(oid) => Address::new(class::RELATION, oid),
+        Securable::Routine(oid) => Address::new(class::ROUTINE, oid),
+        Securable::Type(oid) => Address::new(class::TYPE, oid),
+        Securable::Language(oid) => Address::new(LANGUAGE, oid),
+        Securable::Tablespace(oid) => Address::new(TABLESPACE, oid),
+        Securable::Parameter(_) => Address::new(PARAMETER_ACL, Oid(0)),
+    }
+}

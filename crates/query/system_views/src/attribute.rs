@@ -1,0 +1,152 @@
+//! `pg_attribute` and `pg_attrdef`.
+
+use catalog::virtual_relations::VirtualRelation;
+use catalog::{Catalog, ColumnDescriptor, Identity, IndexDescriptor, StoredExpr, SystemColumn, Table};
+use expr::{Datum, Expr, Oid, Row, SqlType, functions, operators};
+
+use crate::VirtualContext;
+use crate::index::Key;
+use crate::node_tree::NodeTree;
+use crate::pg_type::{Layout, type_collation};
+use crate::row::{Equal, array, row};
+
+pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let mut out = Attributes { catalog: cx.catalog, relation: equal.relation, rows: Vec::new() };
+    match equal.oid("attrelid") {
+        Some(oid) => {
+            cx.catalog.table(oid).into_iter().for_each(|table| out.add_table(table));
+            cx.catalog.index(oid).into_iter().for_each(|(table, index)| out.add_index(table, index));
+        }
+        None => cx.all_relations().for_each(|table| {
+            out.add_table(table);
+            table.named_indexes().for_each(|index| out.add_index(table, index));
+        }),
+    }
+    out.rows
+}
+
+struct Attributes<'a> {
+    catalog: &'a Catalog,
+    relation: &'a VirtualRelation,
+    rows: Vec<Row>,
+}
+
+impl Attributes<'_> {
+    fn add_table(&mut self, table: &Table) {
+        for system in SystemColumn::ALL.into_iter().rev().filter(|_| table.has_system_columns()) {
+            let column = ColumnDescriptor::new(system.id(), system.attnum(), system.name(), system.ty());
+            self.add(table.oid, &ColumnDescriptor { not_null: true, statistics_target: Some(0), ..column }, false);
+        }
+        for column in table.columns.iter().filter(|column| !column.hidden) {
+            self.add(table.oid, column, table.partition_of.is_some() && !column.dropped);
+        }
+    }
+
+    fn add_index(&mut self, table: &Table, index: &IndexDescriptor) {
+        let included = index.include.iter().map(|column| catalog::IndexColumn::new(*column));
+        let mut names: Vec<String> = Vec::new();
+        for part in index.columns.iter().copied().chain(included) {
+            let (expression, source) = (index.expression(&part), table.column(part.column));
+            let base = source.map_or_else(|| expression_name(expression), |column| column.name.clone());
+            let numbered = (1..).map(|number| format!("{base}{number}"));
+            let name =
+                [base.clone()].into_iter().chain(numbered).find(|name| !names.contains(name)).unwrap_or_default();
+            let key = Key { table, part, expression };
+            let stored = key.stored_type(index.method);
+            let column = ColumnDescriptor {
+                domain: source.and_then(|column| column.domain).filter(|_| stored.is_none()),
+                collation: Some(key.collation()),
+                ..ColumnDescriptor::new(
+                    part.column,
+                    names.len() as i16 + 1,
+                    &name,
+                    stored.unwrap_or(table.key_type(&part, expression)),
+                )
+            };
+            self.add(index.oid, &column, false);
+            names.push(name);
+        }
+    }
+
+    fn add(&mut self, owner: Oid, column: &ColumnDescriptor, is_inherited: bool) {
+        let ty = column.declared_type();
+        let layout = Layout::of(self.catalog, ty);
+        let missing = column.missing.as_ref().filter(|_| !column.dropped);
+        let is_array = ty.element().is_some() && !ty.entry().is_some_and(|entry| entry.is_vector());
+        let hint = |name: &str| column.hints.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str());
+        let initial = |value: Option<&str>| value?.chars().next();
+        let options = column.hints.iter().filter(|(name, _)| !matches!(name.as_str(), "storage" | "compression"));
+        let options = options.map(|(name, value)| format!("{name}={value}"));
+        self.rows.push(row! { self.relation;
+            attrelid: owner,
+            attname: &column.name,
+            atttypid: if column.dropped { Oid(0) } else { ty.oid },
+            attstattarget: if column.dropped { 0 } else { column.statistics_target.unwrap_or(-1) },
+            attlen: layout.len,
+            attnum: column.attnum,
+            attndims: column.dimensions.unwrap_or(is_array.into()),
+            attcacheoff: -1,
+            atttypmod: ty.typmod,
+            attbyval: layout.by_value,
+            attalign: layout.align,
+            attstorage: match hint("storage") {
+                Some("external") => 'e',
+                Some("extended") => 'x',
+                other => initial(other).unwrap_or(layout.storage),
+            },
+            attcompression: initial(hint("compression")).unwrap_or('\0'),
+            attnotnull: column.not_null,
+            atthasdef: has_default(column),
+            atthasmissing: missing.is_some(),
+            attidentity: match column.identity {
+                Some(Identity::Always) => 'a',
+                Some(Identity::ByDefault) => 'd',
+                None => '\0',
+            },
+            attgenerated: if column.generated.is_some() { 's' } else { '\0' },
+            attisdropped: column.dropped,
+            attislocal: !is_inherited,
+            attinhcount: i32::from(is_inherited),
+            attcollation: column.collation.unwrap_or_else(|| type_collation(self.catalog, ty)),
+            attoptions: Some(options.collect::<Vec<_>>()).filter(|options| !options.is_empty()),
+            attmissingval: missing.map(|text| array(SqlType::TEXT, vec![Datum::text(text.as_str())])),
+        });
+    }
+}
+
+/// The name of an index column that is an expression: that of its function, or `expr`.
+fn expression_name(expression: Option<&StoredExpr>) -> String {
+    match expression.and_then(|expression| expression.to_expr().ok()) {
+        Some(Expr::Routine { routine, .. }) => routine.name.clone(),
+        Some(Expr::Coalesce { .. }) => "coalesce".to_owned(),
+        Some(Expr::Call { function, .. }) if operators::by_function(function).is_none() => {
+            functions::by_id(function).map_or("expr", |entry| entry.name).to_owned()
+        }
+        _ => "expr".to_owned(),
+    }
+}
+
+/// An identity column has no row in `pg_attrdef`.
+pub(super) fn has_default(column: &ColumnDescriptor) -> bool {
+    !column.dropped && column.identity.is_none() && (column.default.is_some() || column.generated.is_some())
+}
+
+/// A default has no stored OID, so one is derived from its table and column.
+pub(super) fn default_oid(table: Oid, attnum: i16) -> Oid {
+    Oid(0x8000_0000 | (table.0.wrapping_mul(1601).wrapping_add(attnum as u32) & 0x7fff_ffff))
+}
+
+pub(super) fn defaults(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |table: &Table, column: &ColumnDescriptor| {
+        row! { equal.relation;
+            oid: default_oid(table.oid, column.attnum),
+            adrelid: table.oid,
+            adnum: column.attnum,
+            adbin: NodeTree::Default(table.oid, column.attnum),
+        }
+    };
+    let tables = cx.relations_with(equal.oid("adrelid")).into_iter();
+    tables
+        .flat_map(|table| table.columns.iter().filter(|it| has_default(it)).map(move |column| make(table, column)))
+        .collect()
+}

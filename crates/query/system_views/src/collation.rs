@@ -1,0 +1,80 @@
+//! `pg_collation`.
+
+use std::sync::LazyLock;
+
+use catalog::CollationDescriptor;
+use catalog::builtin::{PG_CATALOG, ROOT};
+use catalog::virtual_relations::{VirtualRelation, by_name};
+use expr::{Collation, Oid, Row};
+
+use crate::VirtualContext;
+use crate::database::UTF8;
+use crate::row::{Equal, Fixed, row};
+
+/// `collencoding` of a collation that works with every encoding.
+const ANY_ENCODING: i32 = -1;
+
+pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    static BUILT_IN: LazyLock<Fixed> = LazyLock::new(|| {
+        let relation = by_name(PG_CATALOG, "pg_collation").expect("pg_collation is a relation");
+        Fixed::new(Collation::all().map(|collation| one(relation, &describe(collation))).collect())
+    });
+    let mut rows = BUILT_IN.rows(equal.pairs);
+    rows.extend(cx.catalog.collations(cx.database()).into_iter().map(|collation| one(equal.relation, collation)));
+    rows
+}
+
+/// The schema and name of a collation; `None` if it does not exist.
+pub(super) fn identity<'a>(cx: &VirtualContext<'a>, oid: Oid) -> Option<(&'a str, &'a str)> {
+    match cx.catalog.collation(oid) {
+        Some(collation) => Some((cx.schema_name(collation.schema), &collation.name)),
+        None => Some((cx.schema_name(PG_CATALOG), Collation::from_oid(oid).name()?)),
+    }
+}
+
+/// The schemas and names of all collations.
+pub(super) fn identities<'a>(cx: &VirtualContext<'a>) -> Vec<(&'a str, &'a str)> {
+    let users = cx.catalog.collations(cx.database()).into_iter().map(|collation| collation.oid);
+    Collation::all().map(Collation::oid).chain(users).filter_map(|oid| identity(cx, oid)).collect()
+}
+
+/// A built-in collation in the form of a user-defined one.
+fn describe(collation: Collation) -> CollationDescriptor {
+    CollationDescriptor {
+        oid: collation.oid(),
+        database: Oid(0),
+        schema: PG_CATALOG,
+        name: collation.name().unwrap_or_default().to_owned(),
+        owner: ROOT,
+        is_icu: collation.is_icu(),
+        locale: collation.locale().unwrap_or_default().to_owned(),
+        deterministic: true,
+        version: collation.version().map(str::to_owned),
+    }
+}
+
+fn one(relation: &VirtualRelation, collation: &CollationDescriptor) -> Row {
+    let own = Collation::from_oid(collation.oid);
+    let provider = if own == Collation::DEFAULT {
+        'd'
+    } else if collation.is_icu {
+        'i'
+    } else {
+        'c'
+    };
+    let libc_locale = (provider == 'c').then_some(&collation.locale);
+    let needs_utf8 = provider == 'c' && !matches!(own, Collation::C | Collation::POSIX);
+    row! { relation;
+        oid: collation.oid,
+        collname: &collation.name,
+        collnamespace: collation.schema,
+        collowner: collation.owner,
+        collprovider: provider,
+        collisdeterministic: collation.deterministic,
+        collencoding: if needs_utf8 { UTF8 } else { ANY_ENCODING },
+        collcollate: libc_locale,
+        collctype: libc_locale,
+        colliculocale: collation.is_icu.then_some(&collation.locale),
+        collversion: collation.version.as_ref(),
+    }
+}

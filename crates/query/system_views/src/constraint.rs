@@ -1,0 +1,202 @@
+//! `pg_constraint`.
+
+use catalog::virtual_relations::VirtualRelation;
+use catalog::{
+    Catalog, CheckDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, Table,
+    TableDescriptor, TypeDescriptor,
+};
+use expr::{Oid, Row, resolve::Resolver};
+
+use crate::VirtualContext;
+use crate::node_tree::NodeTree;
+use crate::row::{Equal, row};
+
+/// The columns that differ between the kinds of constraints.
+#[derive(Default)]
+struct Constraint<'a> {
+    oid: Oid,
+    name: &'a str,
+    kind: char,
+    deferrable: bool,
+    deferred: bool,
+    not_valid: bool,
+    index: Oid,
+    parent: Option<Oid>,
+    inherited: bool,
+    no_inherit: bool,
+    columns: Vec<i16>,
+    exclusion: Vec<Oid>,
+    foreign_key: Option<&'a ForeignKeyDescriptor>,
+}
+
+pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for table in tables(cx, equal) {
+        let constraints = of_table(cx.catalog, table).into_iter();
+        rows.extend(
+            constraints.map(|constraint| make(cx, equal.relation, table.schema, Some(table), None, constraint)),
+        );
+    }
+    if ["conrelid", "confrelid", "conindid"].iter().all(|column| equal.oid(column).is_none_or(|oid| oid == Oid(0))) {
+        for ty in cx.types() {
+            let checks = ty.domain().into_iter().flat_map(|domain| &domain.checks).map(|found| check(None, found));
+            rows.extend(checks.map(|constraint| make(cx, equal.relation, ty.schema, None, Some(ty), constraint)));
+        }
+    }
+    rows
+}
+
+/// The tables whose constraints may match.
+fn tables<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>) -> Vec<&'a Table> {
+    let catalog = cx.catalog;
+    let with_children = |table: &'a Table| {
+        let children = table.referenced_by.iter().filter(|child| **child != table.oid);
+        std::iter::once(table).chain(children.filter_map(|child| catalog.table(*child))).collect()
+    };
+    let wanted = |column| equal.oid(column).filter(|oid| *oid != Oid(0));
+    if let Some(oid) = equal.oid("oid") {
+        return catalog.constraint(oid).into_iter().collect();
+    }
+    match (equal.oid("conrelid"), wanted("conindid"), wanted("confrelid")) {
+        (None, Some(index), _) => catalog.index(index).map(|(table, _)| with_children(table)).unwrap_or_default(),
+        (None, None, Some(target)) => catalog.table(target).map(with_children).unwrap_or_default(),
+        (None, None, None) if wanted("contypid").is_some() => Vec::new(),
+        (table, ..) => cx.relations_with(table),
+    }
+}
+
+fn of_table<'a>(catalog: &Catalog, table: &'a TableDescriptor) -> Vec<Constraint<'a>> {
+    let checks = table.checks.iter().map(|found| check(Some(table), found));
+    let keys = table.named_indexes().filter_map(|index| key(catalog, table, index));
+    let foreign_keys = table.listed_foreign_keys().map(|key| foreign_key(catalog, table, key));
+    let triggers = table.triggers.iter().filter_map(|trigger| {
+        let (oid, name, deferrable, deferred) =
+            (trigger.constraint?, &*trigger.name, trigger.deferrable, trigger.initially_deferred);
+        Some(Constraint { oid, name, kind: 't', deferrable, deferred, no_inherit: true, ..Constraint::default() })
+    });
+    checks.chain(keys).chain(foreign_keys).chain(triggers).collect()
+}
+
+/// A key expression has the attribute number 0.
+pub(super) fn attnums(table: &TableDescriptor, columns: impl IntoIterator<Item = ColumnId>) -> Vec<i16> {
+    columns.into_iter().map(|id| table.column(id).map_or(0, |column| column.attnum)).collect()
+}
+
+fn check<'a>(table: Option<&TableDescriptor>, check: &'a CheckDescriptor) -> Constraint<'a> {
+    Constraint {
+        oid: check.oid,
+        name: &check.name,
+        kind: 'c',
+        not_valid: !check.validated,
+        inherited: check.inherited,
+        no_inherit: check.no_inherit,
+        columns: table.map(|table| attnums(table, check.columns.iter().copied())).unwrap_or_default(),
+        ..Constraint::default()
+    }
+}
+
+fn key<'a>(catalog: &Catalog, table: &TableDescriptor, index: &'a IndexDescriptor) -> Option<Constraint<'a>> {
+    let parent = index.parent.and_then(|parent| catalog.index(parent)?.1.constraint);
+    Some(Constraint {
+        oid: index.constraint?,
+        name: &index.name,
+        kind: if index.primary {
+            'p'
+        } else if index.exclusion.is_empty() {
+            'u'
+        } else {
+            'x'
+        },
+        deferrable: index.deferrable,
+        deferred: index.initially_deferred,
+        index: index.oid,
+        parent,
+        inherited: parent.is_some(),
+        no_inherit: parent.is_none(),
+        columns: attnums(table, index.columns.iter().map(|part| part.column)),
+        exclusion: index.exclusion.clone(),
+        ..Constraint::default()
+    })
+}
+
+fn foreign_key<'a>(catalog: &Catalog, table: &TableDescriptor, key: &'a ForeignKeyDescriptor) -> Constraint<'a> {
+    let target = catalog.table(key.target);
+    let index = target.and_then(|target| target.unique_index_on(&key.target_columns));
+    Constraint {
+        oid: key.oid,
+        name: &key.name,
+        kind: 'f',
+        deferrable: key.deferrable,
+        deferred: key.initially_deferred,
+        not_valid: !key.validated,
+        index: index.map_or(Oid(0), |index| index.oid),
+        parent: key.parent,
+        inherited: key.parent.is_some(),
+        no_inherit: key.parent.is_none() && table.stores_rows() && target.is_some_and(|target| target.stores_rows()),
+        columns: attnums(table, key.columns.iter().copied()),
+        foreign_key: Some(key),
+        ..Constraint::default()
+    }
+}
+
+fn make(
+    cx: &VirtualContext<'_>,
+    relation: &VirtualRelation,
+    schema: Oid,
+    table: Option<&Table>,
+    domain: Option<&TypeDescriptor>,
+    constraint: Constraint<'_>,
+) -> Row {
+    let key = constraint.foreign_key;
+    let sides = key.and_then(|key| Some((table?, key, cx.catalog.table(key.target)?)));
+    let equalities = sides.map(|(table, key, target)| equality_operators(cx, table, key, target));
+    let set_columns = sides.filter(|(_, key, _)| !key.delete_set_columns.is_empty());
+    row! { relation;
+        oid: constraint.oid,
+        conname: constraint.name,
+        connamespace: schema,
+        contype: constraint.kind,
+        condeferrable: constraint.deferrable,
+        condeferred: constraint.deferred,
+        convalidated: !constraint.not_valid,
+        conrelid: table.map_or(Oid(0), |table| table.oid),
+        contypid: domain.map_or(Oid(0), |domain| domain.oid),
+        conindid: constraint.index,
+        conparentid: constraint.parent.unwrap_or_default(),
+        confrelid: key.map_or(Oid(0), |key| key.target),
+        confupdtype: key.map_or(' ', |key| action(key.on_update)),
+        confdeltype: key.map_or(' ', |key| action(key.on_delete)),
+        confmatchtype: key.map_or(' ', |key| if key.match_full { 'f' } else { 's' }),
+        conislocal: !constraint.inherited,
+        coninhcount: i32::from(constraint.inherited),
+        connoinherit: constraint.no_inherit,
+        conkey: Some(constraint.columns).filter(|columns| !columns.is_empty()),
+        confkey: sides.map(|(_, key, target)| attnums(target, key.target_columns.iter().copied())),
+        conpfeqop: equalities.clone(),
+        conppeqop: equalities.clone(),
+        conffeqop: equalities,
+        confdelsetcols: set_columns.map(|(table, key, _)| attnums(table, key.delete_set_columns.iter().copied())),
+        conexclop: Some(constraint.exclusion).filter(|operators| !operators.is_empty()),
+        conbin: (constraint.kind == 'c').then_some(NodeTree::Check(constraint.oid)),
+    }
+}
+
+/// The `=` between each referenced column and the referencing one.
+fn equality_operators(cx: &VirtualContext<'_>, table: &Table, key: &ForeignKeyDescriptor, target: &Table) -> Vec<Oid> {
+    let definitions = cx.catalog.definitions(cx.path);
+    let find = |(own, theirs): (&ColumnId, &ColumnId)| {
+        let (own, theirs) = (table.column(*own)?.ty, target.column(*theirs)?.ty);
+        Resolver::new(&definitions).operator(None, "=", Some(theirs.oid), own.oid).ok().map(|found| found.operator.oid)
+    };
+    key.columns.iter().zip(&key.target_columns).filter_map(find).collect()
+}
+
+fn action(action: ReferentialAction) -> char {
+    match action {
+        ReferentialAction::NoAction => 'a',
+        ReferentialAction::Restrict => 'r',
+        ReferentialAction::Cascade => 'c',
+        ReferentialAction::SetNull => 'n',
+        ReferentialAction::SetDefault => 'd',
+    }
+}

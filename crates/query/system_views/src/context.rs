@@ -1,0 +1,146 @@
+//! The inputs of the views: the catalog as one role sees it from one database, and the server.
+
+use std::sync::Arc;
+
+use catalog::builtin::CAIRN;
+use catalog::sequence::SequenceState;
+use catalog::{
+    Catalog, DatabaseDescriptor, Deparser, RoutineDescriptor, SchemaDescriptor, SearchPath, SequenceDescriptor,
+    SqlResult, Table, TableDescriptor, TypeDescriptor, builtin, virtual_relations,
+};
+use env::BoxFuture;
+use expr::{Oid, Row};
+use planner::statistics::TableStatistics;
+
+use crate::row::Equal;
+
+/// The inputs from which the rows of virtual relations are computed.
+#[derive(Clone, Copy)]
+pub struct VirtualContext<'a> {
+    pub catalog: &'a Catalog,
+    pub path: &'a SearchPath,
+    /// The current role.
+    pub user: Oid,
+    pub host: &'a dyn ViewHost,
+}
+
+impl<'a> VirtualContext<'a> {
+    pub fn database(&self) -> Oid {
+        self.path.database
+    }
+
+    pub(crate) fn database_descriptor(&self) -> Option<&'a DatabaseDescriptor> {
+        self.catalog.database_by_oid(self.path.database).map(|database| &**database)
+    }
+
+    pub(crate) fn database_name(&self) -> &'a str {
+        self.database_descriptor().map_or("", |database| &database.name)
+    }
+
+    pub fn schema_name(&self, oid: Oid) -> &'a str {
+        self.catalog.schema_name(oid)
+    }
+
+    pub fn role_name(&self, oid: Oid) -> &'a str {
+        self.catalog.role_by_oid(oid).map_or("", |role| &role.name)
+    }
+
+    /// `None` if the role has been dropped.
+    pub fn name_of_role(&self, oid: Oid) -> Option<&'a str> {
+        Some(&self.catalog.role_by_oid(oid)?.name)
+    }
+
+    pub fn name_of_database(&self, oid: Oid) -> Option<&'a str> {
+        Some(&self.catalog.database_by_oid(oid)?.name)
+    }
+
+    /// The user relations of this database.
+    pub fn own_relations(&self) -> Vec<&'a Table> {
+        self.catalog.relations(self.database())
+    }
+
+    /// The listed system relations, and the user relations of this database.
+    pub(crate) fn all_relations(&self) -> impl Iterator<Item = &'a Table> {
+        let (system, path) = (virtual_relations::all().iter().map(|relation| &relation.table), self.path);
+        system.filter(move |table| is_listed(path, table.schema)).chain(self.own_relations())
+    }
+
+    /// The user relations of this database, or only the one with `oid`.
+    pub fn relations_with(&self, oid: Option<Oid>) -> Vec<&'a Table> {
+        let Some(oid) = oid else { return self.own_relations() };
+        self.catalog.table(oid).filter(|table| table.database == self.database()).into_iter().collect()
+    }
+
+    /// All relations, or only those in a schema or with a name.
+    pub(crate) fn relations_named(&self, schema: Option<&str>, name: Option<&str>) -> Vec<&'a Table> {
+        let named = |name| self.catalog.schema(self.database(), name).filter(|found| found.name == name);
+        let schemas = match schema {
+            Some(name) => named(name).map(|found| &**found).into_iter().collect(),
+            None => self.schemas(),
+        };
+        let schemas = schemas.into_iter();
+        match (schema, name) {
+            (_, Some(name)) => {
+                schemas.filter_map(|schema| self.catalog.table(self.catalog.name_in(schema.oid, name)?.oid())).collect()
+            }
+            (Some(_), None) => schemas.flat_map(|schema| self.catalog.relations_in(schema.oid)).collect(),
+            (None, None) => self.all_relations().collect(),
+        }
+    }
+
+    /// The enums, domains and ranges of this database, including those of `information_schema`.
+    pub(crate) fn types(&self) -> Vec<&'a Arc<TypeDescriptor>> {
+        let built_in = builtin::descriptors().iter().filter_map(|descriptor| self.catalog.user_type(descriptor.oid()));
+        built_in.chain(self.catalog.user_types(self.database())).collect()
+    }
+
+    /// The routines of this database, including those of `information_schema`.
+    pub(crate) fn routines(&self) -> Vec<&'a Arc<RoutineDescriptor>> {
+        let built_in = builtin::descriptors().iter().filter_map(|descriptor| self.catalog.routine(descriptor.oid()));
+        built_in.chain(self.catalog.routines(self.database())).collect()
+    }
+
+    /// True for a built-in schema and for one of this database.
+    pub(crate) fn has_schema(&self, oid: Oid) -> bool {
+        self.catalog
+            .schema_by_oid(oid)
+            .is_some_and(|schema| schema.database == self.database() || schema.database == Oid(0))
+    }
+
+    /// The schema of an extension that is created in this database.
+    pub(crate) fn extension_schema(&self, extension: Option<&str>) -> Option<Oid> {
+        self.catalog.extension(self.database(), extension?).map(|extension| extension.schema)
+    }
+
+    pub(crate) fn deparser(&self) -> Deparser<'a> {
+        Deparser::new(self.catalog, self.path)
+    }
+
+    /// The listed schemas.
+    pub(crate) fn schemas(&self) -> Vec<&'a SchemaDescriptor> {
+        let all = self.catalog.schemas(self.database()).into_iter();
+        all.filter(|schema| is_listed(self.path, schema.oid)).map(|schema| &**schema).collect()
+    }
+}
+
+/// Tools take every schema but PostgreSQL's own for the user's: they would dump `cairn`, drop it, or mistake `cairn.jobs`
+/// for their table `jobs`. It is therefore found by its name or OID, but listed only while it is on the search path.
+fn is_listed(path: &SearchPath, schema: Oid) -> bool {
+    schema != CAIRN || path.schemas.contains(&CAIRN)
+}
+
+/// The server on which the views are read.
+pub trait ViewHost: Send + Sync {
+    /// The statistics of a table that has been analysed.
+    fn statistics(&self, table: &TableDescriptor) -> Option<Arc<TableStatistics>>;
+
+    /// The current value of a sequence.
+    fn sequence_state<'a>(&'a self, sequence: &'a SequenceDescriptor) -> BoxFuture<'a, SqlResult<SequenceState>>;
+
+    /// The rows of a view of the server's own state, such as `pg_locks`. `None` for any other relation.
+    fn server_rows<'a>(
+        &'a self,
+        cx: &'a VirtualContext<'a>,
+        equal: &'a Equal<'a>,
+    ) -> BoxFuture<'a, SqlResult<Option<Vec<Row>>>>;
+}

@@ -1,0 +1,143 @@
+//! `pg_depend`.
+//!
+//! PostgreSQL has separate objects for a view's rule and a relation's row type. The dependency graph does not, so their
+//! rows are derived here.
+
+use catalog::{Catalog, Dependency, DependencyKind, FIRST_USER_OID, ObjectId, RelationKind, Table, TableDescriptor};
+use expr::{Oid, Row, SqlType};
+
+use crate::address::{Address, class};
+use crate::rewrite::{rule_oid, view_of_rule};
+use crate::row::{Equal, row};
+use crate::{VirtualContext, address, plpgsql};
+
+/// The dependent, the referenced object, and `deptype`.
+type Edge = (Address, Address, char);
+
+pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let catalog = cx.catalog;
+    let (stored, relations) = candidates(cx, equal);
+    let here = stored.into_iter().filter(|edge| catalog.database_of(edge.dependent) == Some(cx.database()));
+    let mut edges: Vec<Edge> = here.filter_map(|edge| translate(catalog, edge)).collect();
+    edges.extend(relations.into_iter().flat_map(|table| implied_by(table)));
+    let user_types = catalog.user_types(cx.database()).into_iter();
+    edges.extend(user_types.flat_map(|ty| {
+        let multirange = ty.multirange().map(|(oid, _)| oid);
+        let of_range = multirange.map(|oid| (Address::new(class::TYPE, oid), Address::new(class::TYPE, ty.oid), 'i'));
+        [ty.oid].into_iter().chain(multirange).filter_map(array_edge).chain(of_range)
+    }));
+    if equal.text("deptype").is_none_or(|kind| kind == "e") && equal.oid("objid").is_none_or(is_built_in) {
+        edges.extend(extension_members(cx));
+    }
+    let make = |(dependent, referenced, kind): Edge| {
+        row! { equal.relation;
+            classid: dependent.class,
+            objid: dependent.object,
+            objsubid: dependent.column,
+            refclassid: referenced.class,
+            refobjid: referenced.object,
+            refobjsubid: referenced.column,
+            deptype: kind,
+        }
+    };
+    let matches = |column: &str, oid: Oid| equal.oid(column).is_none_or(|wanted| wanted == oid);
+    edges
+        .into_iter()
+        .filter(|edge| matches("objid", edge.0.object) && matches("refobjid", edge.1.object))
+        .map(make)
+        .collect()
+}
+
+/// The edges of the graph and the relations from which the wanted rows can come.
+fn candidates<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>) -> (Vec<Dependency>, Vec<&'a Table>) {
+    let catalog = cx.catalog;
+    let object =
+        |column| equal.oid(column).and_then(|oid| catalog.object(oid).or_else(|| catalog.object(view_of_rule(oid))));
+    let relation_of = |object: ObjectId| cx.relations_with(Some(object.descriptor().1));
+    match (object("objid"), object("refobjid")) {
+        (Some(dependent), _) => {
+            let columns =
+                relation_of(dependent).into_iter().filter(|table| table.oid == dependent.oid()).flat_map(|table| {
+                    table.visible_columns().map(|column| ObjectId::Column { table: table.oid, column: column.id })
+                });
+            let dependents = [dependent].into_iter().chain(columns);
+            (dependents.flat_map(|object| catalog.dependencies_of(object)).collect(), relation_of(dependent))
+        }
+        (None, Some(ObjectId::Extension(_))) => (Vec::new(), Vec::new()),
+        (None, Some(referenced)) => (catalog.dependents(referenced), relation_of(referenced)),
+        (None, None) if equal.text("deptype") == Some("e") || equal.oid("objid").is_some_and(is_built_in) => {
+            (Vec::new(), Vec::new())
+        }
+        (None, None) => (catalog.dependencies(), cx.own_relations()),
+    }
+}
+
+fn is_built_in(oid: Oid) -> bool {
+    oid.0 < FIRST_USER_OID
+}
+
+fn translate(catalog: &Catalog, edge: Dependency) -> Option<Edge> {
+    let Dependency { referenced, dependent, kind } = edge;
+    let table = catalog.table(dependent.descriptor().1);
+    let is_type = matches!(referenced, ObjectId::Type(_) | ObjectId::Collation(_));
+    let address = match dependent {
+        ObjectId::Relation(view)
+            if table.and_then(|table| table.query()).is_some_and(|query| query.depends_on.contains(&referenced)) =>
+        {
+            // PostgreSQL lists a relation as a whole only if the view uses none of its columns.
+            let depends_on = &table?.query()?.depends_on;
+            if depends_on
+                .iter()
+                .any(|used| matches!(used, ObjectId::Column { table, .. } if ObjectId::Relation(*table) == referenced))
+            {
+                return None;
+            }
+            Address::new(class::RULE, rule_oid(view))
+        }
+        ObjectId::Column { table: oid, column } if !is_type && table?.column(column)?.generated.is_some() => {
+            Address::of(catalog, ObjectId::Default { table: oid, column })
+        }
+        other => Address::of(catalog, other),
+    };
+    let is_attachment = matches!(referenced, ObjectId::Index { .. } | ObjectId::Trigger { .. })
+        && referenced.descriptor() != dependent.descriptor();
+    let letter = match kind {
+        DependencyKind::Normal => 'n',
+        DependencyKind::Auto => 'a',
+        DependencyKind::Internal if is_attachment => 'P',
+        DependencyKind::Internal => 'i',
+    };
+    Some((address, Address::of(catalog, referenced), letter))
+}
+
+/// The edges between a relation, its rule and its row type.
+fn implied_by(table: &TableDescriptor) -> Vec<Edge> {
+    let relation = Address::new(class::RELATION, table.oid);
+    let rule = |kind| table.query().map(|_| (Address::new(class::RULE, rule_oid(table.oid)), relation, kind));
+    let row_type = table.row_type().map(|oid| match (Address::new(class::TYPE, oid), &table.kind) {
+        (ty, RelationKind::Composite) => (relation, ty, 'i'),
+        (ty, _) => (ty, relation, 'i'),
+    });
+    [rule('i'), rule('n'), row_type, table.row_type().and_then(array_edge)].into_iter().flatten().collect()
+}
+
+fn array_edge(element: Oid) -> Option<Edge> {
+    Some((Address::new(class::TYPE, SqlType::from(element).array()?.oid), Address::new(class::TYPE, element), 'i'))
+}
+
+fn extension_members(cx: &VirtualContext<'_>) -> Vec<Edge> {
+    let edge = |member, extension| (member, Address::new(class::EXTENSION, extension), 'e');
+    let mut edges: Vec<Edge> = address::plpgsql_members().map(|(member, _)| edge(member, plpgsql::EXTENSION)).collect();
+    for extension in cx.catalog.extensions(cx.database()) {
+        for member in ObjectId::members_of(&extension.name) {
+            let companion = match member {
+                ObjectId::Type(oid) => array_edge(oid).map(|(array, ..)| array),
+                ObjectId::OperatorClass(oid) => Some(Address::new(class::OPERATOR_FAMILY, oid)),
+                _ => None,
+            };
+            let addresses = [Address::of(cx.catalog, member)].into_iter().chain(companion);
+            edges.extend(addresses.map(|address| edge(address, extension.oid)));
+        }
+    }
+    edges
+}

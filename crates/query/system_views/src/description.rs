@@ -1,0 +1,74 @@
+//! Comments on objects: `pg_description`, `pg_shdescription`, and the functions that read them.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use catalog::{Catalog, CommentDescriptor, ObjectId};
+use expr::{Oid, Row, SqlType};
+
+use crate::address::{Address, class};
+use crate::row::{Equal, row};
+use crate::{VirtualContext, fixed};
+
+/// The comments on built-in objects by OID, each with its system catalog.
+static BUILT_IN: LazyLock<BTreeMap<Oid, (Oid, &'static str)>> =
+    LazyLock::new(|| fixed::descriptions().map(|(object, class, text)| (object, (class, text))).collect());
+
+/// The system catalog that lists an object of this database.
+fn class_of(catalog: &Catalog, database: Oid, oid: Oid) -> Option<Oid> {
+    let object = catalog.object(oid).filter(|object| catalog.database_of(*object) == Some(database))?;
+    // A composite type is in both catalogs, under different OIDs.
+    Some(match (object, SqlType::from(oid).user_id()) {
+        (_, Some(_)) => class::TYPE,
+        (ObjectId::Relation(_), None) => class::RELATION,
+        (object, None) => Address::of(catalog, object).class,
+    })
+}
+
+/// The system catalog that lists an object shared by all databases.
+fn shared_class_of(catalog: &Catalog, object: Oid) -> Option<Oid> {
+    let database = catalog.database_by_oid(object).map(|_| class::DATABASE);
+    database.or_else(|| catalog.role_by_oid(object).map(|_| class::ROLE))
+}
+
+/// The comment on an object of this database, or on its column `sub`, with the system catalog that lists the object.
+pub fn description(catalog: &Catalog, database: Oid, object: Oid, sub: i16) -> Option<(Oid, &str)> {
+    match catalog.comment(object, sub) {
+        Some(text) => Some((class_of(catalog, database, object)?, text)),
+        None => BUILT_IN.get(&object).copied().filter(|_| sub == 0),
+    }
+}
+
+/// The comment on a database or role, with the system catalog that lists the object.
+pub fn shared_description(catalog: &Catalog, object: Oid) -> Option<(Oid, &str)> {
+    shared_class_of(catalog, object).zip(catalog.comment(object, 0))
+}
+
+fn comments<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>) -> Vec<&'a CommentDescriptor> {
+    match equal.oid("objoid") {
+        Some(oid) => cx.catalog.comments_on(oid).map(|comment| &**comment).into_iter().collect(),
+        None => cx.catalog.comments().into_iter().map(|comment| &**comment).collect(),
+    }
+}
+
+pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |object: Oid, class: Oid, sub: i16, text: &str| {
+        row! { equal.relation; objoid: object, classoid: class, objsubid: i32::from(sub), description: text }
+    };
+    let wanted = equal.oid("objoid").map_or(Oid(0)..=Oid(u32::MAX), |oid| oid..=oid);
+    let mut rows: Vec<Row> =
+        BUILT_IN.range(wanted).map(|(object, (class, text))| make(*object, *class, 0, text)).collect();
+    for comment in comments(cx, equal) {
+        let Some(class) = class_of(cx.catalog, cx.database(), comment.object) else { continue };
+        rows.extend(comment.texts.iter().map(|(sub, text)| make(comment.object, class, *sub, text)));
+    }
+    rows
+}
+
+pub(super) fn shared_rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |comment: &CommentDescriptor| {
+        let (class, text) = shared_description(cx.catalog, comment.object)?;
+        Some(row! { equal.relation; objoid: comment.object, classoid: class, description: text })
+    };
+    comments(cx, equal).into_iter().filter_map(make).collect()
+}

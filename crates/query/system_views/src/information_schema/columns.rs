@@ -1,0 +1,140 @@
+//! `information_schema.columns`.
+
+use catalog::{ColumnDescriptor, Identity, RelationKind, SequenceDescriptor, Table};
+use expr::types::format_type;
+use expr::{Row, SqlType};
+
+use super::data_type::{DataType, Size};
+use super::shared::{relations, yes_or_no};
+use crate::node_tree::default_text;
+use crate::row::{Equal, row};
+use crate::updatable::is_column_updatable;
+use crate::{VirtualContext, collation};
+
+pub(super) fn columns(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let tables = relations(cx, equal, "table_schema", "table_name").into_iter();
+    tables.flat_map(|table| table.visible_columns().map(move |column| one(cx, equal, table, column))).collect()
+}
+
+fn one(cx: &VirtualContext<'_>, equal: &Equal<'_>, table: &Table, column: &ColumnDescriptor) -> Row {
+    let text = || default_text(cx.deparser(), table, column);
+    let sequence = sequence_of(cx, column);
+    let domain = column.domain.and_then(|oid| cx.catalog.user_type(oid));
+    let definition = domain.and_then(|domain| domain.domain());
+    let shown = definition.map_or(column.declared_type(), |domain| domain.base);
+    let (ty, size) = (DataType::of(cx, shown), Size::of(shown));
+    let collation = column.collation.and_then(|oid| collation::identity(cx, oid));
+    row! { equal.relation;
+        table_catalog: cx.database_name(),
+        table_schema: cx.schema_name(table.schema),
+        table_name: &table.name,
+        column_name: &column.name,
+        ordinal_position: i32::from(column.attnum),
+        column_default: (column.identity.is_none() && column.generated.is_none()).then(text).flatten(),
+        is_nullable: yes_or_no(!column.not_null && !definition.is_some_and(|domain| domain.not_null)),
+        data_type: ty.name,
+        character_maximum_length: size.characters,
+        character_octet_length: size.bytes,
+        numeric_precision: size.precision,
+        numeric_precision_radix: size.radix,
+        numeric_scale: size.scale,
+        datetime_precision: size.fraction,
+        interval_type: interval_fields(column.ty),
+        collation_catalog: collation.map(|_| cx.database_name()),
+        collation_schema: collation.map(|(schema, _)| schema),
+        collation_name: collation.map(|(_, name)| name),
+        domain_catalog: domain.map(|_| cx.database_name()),
+        domain_schema: domain.map(|domain| cx.schema_name(domain.schema)),
+        domain_name: domain.map(|domain| &domain.name),
+        udt_catalog: cx.database_name(),
+        udt_schema: ty.udt_schema,
+        udt_name: ty.udt_name,
+        dtd_identifier: column.attnum.to_string(),
+        is_self_referencing: "NO",
+        is_identity: yes_or_no(column.identity.is_some()),
+        identity_generation: column.identity.map(|identity| match identity {
+            Identity::Always => "ALWAYS",
+            Identity::ByDefault => "BY DEFAULT",
+        }),
+        identity_start: sequence.map(|sequence| sequence.start.to_string()),
+        identity_increment: sequence.map(|sequence| sequence.increment.to_string()),
+        identity_maximum: sequence.map(|sequence| sequence.max.to_string()),
+        identity_minimum: sequence.map(|sequence| sequence.min.to_string()),
+        identity_cycle: yes_or_no(sequence.is_some_and(|sequence| sequence.cycle)),
+        is_generated: if column.generated.is_some() { "ALWAYS" } else { "NEVER" },
+        generation_expression: column.generated.as_ref().and_then(|_| text()),
+        is_updatable: yes_or_no(is_column_updatable(cx.catalog, cx.path, table, column)),
+    }
+}
+
+fn sequence_of<'a>(cx: &VirtualContext<'a>, column: &ColumnDescriptor) -> Option<&'a SequenceDescriptor> {
+    match &cx.catalog.table(column.identity_sequence()?)?.kind {
+        RelationKind::Sequence(sequence) => Some(sequence),
+        _ => None,
+    }
+}
+
+/// The fields that an interval type is restricted to, such as `DAY TO SECOND(2)`.
+fn interval_fields(ty: SqlType) -> Option<String> {
+    let name = format_type(ty.oid, Some(ty.typmod));
+    name.strip_prefix("interval ").map(str::to_uppercase)
+}
+
+/// The element types of array columns.
+pub(super) fn element_types(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let of = |table: &Table, column: &ColumnDescriptor| {
+        let element = DataType::of(cx, column.declared_type().element()?);
+        Some(row! { equal.relation;
+            object_catalog: cx.database_name(),
+            object_schema: cx.schema_name(table.schema),
+            object_name: &table.name,
+            object_type: "TABLE",
+            collection_type_identifier: column.attnum.to_string(),
+            data_type: element.name,
+            udt_catalog: cx.database_name(),
+            udt_schema: element.udt_schema,
+            udt_name: element.udt_name,
+            dtd_identifier: format!("a{}", column.attnum),
+        })
+    };
+    let tables = relations(cx, equal, "object_schema", "object_name").into_iter();
+    tables.flat_map(|table| table.visible_columns().filter_map(move |column| of(table, column))).collect()
+}
+
+pub(super) fn column_types(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |table: &Table, column: &ColumnDescriptor| {
+        let ty = DataType::of(cx, column.ty);
+        row! { equal.relation;
+            udt_catalog: cx.database_name(),
+            udt_schema: ty.udt_schema,
+            udt_name: ty.udt_name,
+            table_catalog: cx.database_name(),
+            table_schema: cx.schema_name(table.schema),
+            table_name: &table.name,
+            column_name: &column.name,
+        }
+    };
+    let tables = relations(cx, equal, "table_schema", "table_name").into_iter();
+    tables.flat_map(|table| table.visible_columns().map(move |column| make(table, column))).collect()
+}
+
+/// The columns that generated columns are computed from.
+pub(super) fn generated_from(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for table in relations(cx, equal, "table_schema", "table_name") {
+        for column in table.visible_columns() {
+            let sources =
+                column.generated.iter().flat_map(|expression| expression.columns()).filter_map(|id| table.column(id));
+            rows.extend(sources.map(|source| {
+                row! { equal.relation;
+                    table_catalog: cx.database_name(),
+                    table_schema: cx.schema_name(table.schema),
+                    table_name: &table.name,
+                    column_name: &source.name,
+                    dependent_column: &column.name,
+                }
+            }));
+        }
+    }
+    rows
+}

@@ -1,0 +1,207 @@
+//! Constraints and the columns that they use.
+
+use catalog::quote::quote_ident;
+use catalog::{
+    ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, Table, TableDescriptor, action_keywords,
+};
+use expr::Row;
+
+use super::shared::{relations, yes_or_no};
+use super::user_types::all_domains;
+use crate::VirtualContext;
+use crate::row::{Equal, row};
+
+/// The standard treats NOT NULL as a check constraint. PostgreSQL builds its name from OIDs.
+fn not_null_name(table: &TableDescriptor, column: &ColumnDescriptor) -> String {
+    format!("{}_{}_{}_not_null", table.schema, table.oid, column.attnum)
+}
+
+fn not_null_columns(table: &TableDescriptor) -> impl Iterator<Item = &ColumnDescriptor> {
+    let is_table = table.is_table();
+    table.visible_columns().filter(move |column| is_table && column.not_null)
+}
+
+/// The indexes of PRIMARY KEY and UNIQUE constraints. The standard has no exclusion constraints.
+fn key_indexes(table: &TableDescriptor) -> impl Iterator<Item = &IndexDescriptor> {
+    table.named_indexes().filter(|index| index.constraint.is_some() && index.unique)
+}
+
+pub(super) fn table_constraints(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |table: &Table, name: &str, kind: &str, deferrable: bool, deferred: bool| {
+        row! { equal.relation;
+            constraint_catalog: cx.database_name(),
+            constraint_schema: cx.schema_name(table.schema),
+            constraint_name: name,
+            table_catalog: cx.database_name(),
+            table_schema: cx.schema_name(table.schema),
+            table_name: &table.name,
+            constraint_type: kind,
+            is_deferrable: yes_or_no(deferrable),
+            initially_deferred: yes_or_no(deferred),
+            enforced: "YES",
+            nulls_distinct: (kind == "UNIQUE").then(|| yes_or_no(key_indexes(table).any(|index| index.name == name && !index.nulls_not_distinct))),
+        }
+    };
+    let of = |table: &Table| {
+        let mut rows = Vec::new();
+        for check in &table.checks {
+            rows.push(make(table, &check.name, "CHECK", false, false));
+        }
+        for index in key_indexes(table) {
+            rows.push(make(
+                table,
+                &index.name,
+                if index.primary { "PRIMARY KEY" } else { "UNIQUE" },
+                index.deferrable,
+                index.initially_deferred,
+            ));
+        }
+        for key in table.listed_foreign_keys() {
+            rows.push(make(table, &key.name, "FOREIGN KEY", key.deferrable, key.initially_deferred));
+        }
+        for column in not_null_columns(table) {
+            rows.push(make(table, &not_null_name(table, column), "CHECK", false, false));
+        }
+        rows
+    };
+    relations(cx, equal, "table_schema", "table_name").into_iter().flat_map(of).collect()
+}
+
+/// Keys of a table: name, columns, and for references the position of each column in the referenced key.
+fn keys(cx: &VirtualContext<'_>, table: &Table) -> Vec<(String, Vec<ColumnId>, Option<Vec<i32>>)> {
+    let own = key_indexes(table);
+    let mut keys: Vec<_> =
+        own.map(|index| (index.name.clone(), index.columns.iter().map(|key| key.column).collect(), None)).collect();
+    for key in table.listed_foreign_keys() {
+        keys.push((key.name.clone(), key.columns.clone(), positions_in_target(cx, key)));
+    }
+    keys
+}
+
+fn positions_in_target(cx: &VirtualContext<'_>, key: &ForeignKeyDescriptor) -> Option<Vec<i32>> {
+    let target = cx.catalog.table(key.target)?;
+    let index = target.unique_index_on(&key.target_columns)?;
+    let position = |id: &ColumnId| index.columns.iter().position(|key| key.column == *id).map(|at| at as i32 + 1);
+    key.target_columns.iter().map(position).collect()
+}
+
+pub(super) fn key_columns(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for table in relations(cx, equal, "table_schema", "table_name") {
+        for (name, columns, positions) in keys(cx, table) {
+            for (at, id) in columns.iter().enumerate() {
+                rows.push(row! { equal.relation;
+                    constraint_catalog: cx.database_name(),
+                    constraint_schema: cx.schema_name(table.schema),
+                    constraint_name: &name,
+                    table_catalog: cx.database_name(),
+                    table_schema: cx.schema_name(table.schema),
+                    table_name: &table.name,
+                    column_name: table.column(*id).map(|column| &column.name),
+                    ordinal_position: at as i32 + 1,
+                    position_in_unique_constraint: positions.as_ref().map(|positions| positions[at]),
+                });
+            }
+        }
+    }
+    rows
+}
+
+/// `(constraint's table, constraint, table that is used, columns that are used)`
+fn uses<'a>(cx: &VirtualContext<'a>) -> Vec<(&'a Table, &'a str, &'a Table, Vec<ColumnId>)> {
+    let mut uses = Vec::new();
+    for table in cx.own_relations() {
+        for check in &table.checks {
+            uses.push((table, check.name.as_str(), table, check.columns.clone()));
+        }
+        for index in key_indexes(table) {
+            uses.push((table, index.name.as_str(), table, index.columns.iter().map(|key| key.column).collect()));
+        }
+        for key in table.listed_foreign_keys() {
+            if let Some(target) = cx.catalog.table(key.target) {
+                uses.push((table, key.name.as_str(), target, key.target_columns.clone()));
+            }
+        }
+    }
+    uses
+}
+
+pub(super) fn used_columns(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for (owner, constraint, table, columns) in uses(cx) {
+        for column in columns.iter().filter_map(|id| table.column(*id)) {
+            rows.push(row! { equal.relation;
+                table_catalog: cx.database_name(),
+                table_schema: cx.schema_name(table.schema),
+                table_name: &table.name,
+                column_name: &column.name,
+                constraint_catalog: cx.database_name(),
+                constraint_schema: cx.schema_name(owner.schema),
+                constraint_name: constraint,
+            });
+        }
+    }
+    rows
+}
+
+pub(super) fn used_tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |(owner, constraint, table, _): (&Table, &str, &Table, Vec<ColumnId>)| {
+        row! { equal.relation;
+            table_catalog: cx.database_name(),
+            table_schema: cx.schema_name(table.schema),
+            table_name: &table.name,
+            constraint_catalog: cx.database_name(),
+            constraint_schema: cx.schema_name(owner.schema),
+            constraint_name: constraint,
+        }
+    };
+    uses(cx).into_iter().map(make).collect()
+}
+
+pub(super) fn references(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let of = |table: &Table, key: &ForeignKeyDescriptor| {
+        let target = cx.catalog.table(key.target)?;
+        let index = target.unique_index_on(&key.target_columns).filter(|index| index.constraint.is_some());
+        Some(row! { equal.relation;
+            constraint_catalog: cx.database_name(),
+            constraint_schema: cx.schema_name(table.schema),
+            constraint_name: &key.name,
+            unique_constraint_catalog: index.map(|_| cx.database_name()),
+            unique_constraint_schema: index.map(|_| cx.schema_name(target.schema)),
+            unique_constraint_name: index.map(|index| &index.name),
+            match_option: if key.match_full { "FULL" } else { "NONE" },
+            update_rule: action_keywords(key.on_update),
+            delete_rule: action_keywords(key.on_delete),
+        })
+    };
+    let tables = cx.own_relations().into_iter();
+    tables.flat_map(|table| table.listed_foreign_keys().filter_map(move |key| of(table, key))).collect()
+}
+
+pub(super) fn checks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |schema: expr::Oid, name: &str, clause: String| {
+        row! { equal.relation;
+            constraint_catalog: cx.database_name(),
+            constraint_schema: cx.schema_name(schema),
+            constraint_name: name,
+            check_clause: clause,
+        }
+    };
+    let mut rows = Vec::new();
+    for table in cx.own_relations() {
+        for check in &table.checks {
+            let clause = cx.deparser().expression(&check.condition, table);
+            rows.push(make(table.schema, &check.name, format!("({clause})")));
+        }
+        for column in not_null_columns(table) {
+            let clause = format!("{} IS NOT NULL", quote_ident(&column.name));
+            rows.push(make(table.schema, &not_null_name(table, column), clause));
+        }
+    }
+    for (ty, domain) in all_domains(cx) {
+        let clause =
+            |check: &catalog::CheckDescriptor| format!("({})", cx.deparser().value_expression(&check.condition));
+        rows.extend(domain.checks.iter().map(|check| make(ty.schema, &check.name, clause(check))));
+    }
+    rows
+}

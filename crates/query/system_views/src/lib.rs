@@ -1,0 +1,153 @@
+//! The relations of `pg_catalog` and `information_schema`. Their rows are computed from the catalog snapshot and from
+//! PostgreSQL 15's initial data. The views of the server's own state, and the schema `cairn`, come from the [`ViewHost`].
+//!
+//! Introspection queries join many of them, so equality conditions on OIDs and names use the snapshot's indexes, and
+//! constant rows are hashed once. A relation that is not implemented fails with 0A000, unless it could have no rows.
+
+mod access;
+mod address;
+mod attribute;
+mod class;
+mod collation;
+mod constraint;
+mod context;
+mod database;
+mod depend;
+mod description;
+mod fixed;
+mod index;
+mod information_schema;
+mod node_tree;
+mod operator;
+mod partition;
+mod pg_type;
+mod plpgsql;
+mod publication;
+mod rewrite;
+mod role;
+mod routine;
+pub mod row;
+mod sequence;
+mod statistics;
+mod text_search;
+mod trigger;
+mod updatable;
+mod view;
+mod visibility;
+
+use catalog::builtin::{CAIRN, INFORMATION_SCHEMA};
+use catalog::virtual_relations;
+use catalog::{ColumnId, RelationKind, SqlError, SqlResult};
+use env::BoxFuture;
+use expr::{Datum, Oid, Row};
+
+use self::row::Equal;
+
+pub use access::acl_array;
+pub use address::Address;
+pub use context::{ViewHost, VirtualContext};
+pub use database::extension_files;
+pub use description::{description, shared_description};
+pub use fixed::{language_oids, tablespace_oids};
+pub use node_tree::NodeTree;
+pub use publication::listed_columns_and_filter;
+pub use rewrite::view_of_rule;
+pub use updatable::{UPDATE_AND_DELETE, updatable_events};
+pub use view::view_definition;
+
+/// The rows of a virtual relation in which the given columns have the given values, which must be of the columns' types.
+pub fn rows<'a>(
+    cx: &'a VirtualContext<'a>,
+    table: Oid,
+    equal: &'a [(ColumnId, Datum)],
+) -> BoxFuture<'a, SqlResult<Vec<Row>>> {
+    Box::pin(async move {
+        if let Some(RelationKind::Sequence(descriptor)) = cx.catalog.table(table).map(|table| &table.kind) {
+            // The scan's filter applies the equalities.
+            return Ok(vec![sequence::row(cx, descriptor).await?]);
+        }
+        let relation = virtual_relations::by_oid(table)
+            .ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, format!("{table} is not a virtual relation")))?;
+        if equal.iter().any(|(_, value)| value.is_null()) {
+            return Ok(Vec::new());
+        }
+        let position = |id: &ColumnId| relation.table.columns.iter().position(|column| column.id == *id);
+        let pairs: Vec<(usize, Datum)> =
+            equal.iter().filter_map(|(id, datum)| Some((position(id)?, datum.clone()))).collect();
+        let equal = Equal { relation, pairs: &pairs };
+        let mut rows = match access::rows(cx, &equal) {
+            Some(rows) => rows,
+            None => make(cx, &equal).await?,
+        };
+        access::fill_acls(cx, relation, &mut rows);
+        visibility::restrict(cx, relation, &mut rows);
+        if !pairs.is_empty() {
+            rows.retain(|row| equal.holds(row));
+        }
+        Ok(rows)
+    })
+}
+
+async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    let table = &equal.relation.table;
+    if table.schema == CAIRN {
+        let rows = cx.host.server_rows(cx, equal).await?;
+        return rows.ok_or_else(|| SqlError::not_supported(format!("relation \"cairn.{}\"", table.name)));
+    }
+    if table.schema == INFORMATION_SCHEMA {
+        return information_schema::rows(cx, equal);
+    }
+    let rows = match table.name.as_str() {
+        "pg_class" => class::rows(cx, equal),
+        "pg_attribute" => attribute::rows(cx, equal),
+        "pg_attrdef" => attribute::defaults(cx, equal),
+        "pg_index" => index::rows(cx, equal),
+        "pg_constraint" => constraint::rows(cx, equal),
+        "pg_namespace" => class::namespaces(cx, equal),
+        "pg_sequence" => class::sequences(cx, equal),
+        "pg_type" => pg_type::rows(cx, equal),
+        "pg_enum" => pg_type::enums(cx, equal),
+        "pg_range" => pg_type::ranges(cx, equal),
+        "pg_proc" => routine::rows(cx, equal),
+        "pg_aggregate" => routine::aggregates(cx, equal),
+        "pg_operator" => operator::operators(cx, equal),
+        "pg_cast" => operator::casts(cx, equal),
+        "pg_opclass" => operator::classes(cx, equal),
+        "pg_opfamily" => operator::families(cx, equal),
+        "pg_collation" => collation::rows(cx, equal),
+        "pg_trigger" => trigger::rows(cx, equal),
+        "pg_ts_config" => text_search::configurations(equal),
+        "pg_ts_config_map" => text_search::mappings(equal),
+        "pg_ts_dict" => text_search::dictionaries(equal),
+        "pg_ts_parser" => text_search::parsers(equal),
+        "pg_ts_template" => text_search::templates(equal),
+        "pg_partitioned_table" => partition::partitioned_tables(cx, equal),
+        "pg_inherits" => partition::inherits(cx, equal),
+        "pg_matviews" => view::materialized_views(cx, equal),
+        "pg_depend" => depend::rows(cx, equal),
+        "pg_rewrite" => rewrite::rows(cx, equal),
+        "pg_description" => description::rows(cx, equal),
+        "pg_shdescription" => description::shared_rows(cx, equal),
+        "pg_database" => database::rows(cx, equal),
+        "pg_extension" => database::extensions(cx, equal),
+        "pg_available_extensions" => database::available_extensions(cx, equal),
+        "pg_available_extension_versions" => database::extension_versions(cx, equal),
+        "pg_authid" => role::authid(cx, equal),
+        "pg_roles" => role::roles(cx, equal),
+        "pg_user" => role::users(cx, equal),
+        "pg_shadow" => role::shadow(cx, equal),
+        "pg_group" => role::groups(cx, equal),
+        "pg_auth_members" => role::members(cx, equal),
+        "pg_db_role_setting" => role::settings(cx, equal),
+        "pg_tables" => view::tables(cx, equal),
+        "pg_views" => view::views(cx, equal),
+        "pg_indexes" => view::indexes(cx, equal),
+        "pg_sequences" => return view::sequences(cx, equal).await,
+        "pg_stats" => statistics::rows(cx, equal),
+        "pg_publication" | "pg_publication_rel" | "pg_publication_namespace" | "pg_publication_tables" => {
+            publication::rows(cx, equal)
+        }
+        name => return cx.host.server_rows(cx, equal).await?.map_or_else(|| fixed::rows(name, equal), Ok),
+    };
+    Ok(rows)
+}

@@ -1,0 +1,125 @@
+//! `pg_operator`, `pg_cast`, `pg_opclass` and `pg_opfamily`.
+
+use std::sync::LazyLock;
+
+use catalog::builtin::{PG_CATALOG, ROOT};
+use catalog::tsv::{lines, number};
+use catalog::virtual_relations::{VirtualRelation, by_name};
+use catalog::{ObjectId, OperatorClass, OperatorDescriptor};
+use expr::casts::{self, CastEntry};
+use expr::operators::{self, OperatorEntry};
+use expr::{CastMethod, Oid, Row};
+
+use crate::VirtualContext;
+use crate::pg_type::function;
+use crate::row::{Equal, Fixed, row};
+
+pub(super) fn operators(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    static BUILT_IN: LazyLock<Fixed> = LazyLock::new(|| {
+        let relation = by_name(PG_CATALOG, "pg_operator").expect("pg_operator is a relation");
+        let mut entries: Vec<_> = operators::all().iter().filter(|entry| entry.extension.is_none()).collect();
+        entries.sort_by_key(|entry| entry.oid);
+        Fixed::new(entries.into_iter().map(|entry| operator(relation, &describe(entry, PG_CATALOG))).collect())
+    });
+    let mut rows = BUILT_IN.rows(equal.pairs);
+    let of_extensions =
+        operators::all().iter().filter_map(|entry| Some(describe(entry, cx.extension_schema(entry.extension)?)));
+    rows.extend(of_extensions.map(|found| operator(equal.relation, &found)));
+    rows.extend(cx.catalog.operators(cx.database()).into_iter().map(|found| operator(equal.relation, found)));
+    rows
+}
+
+/// A built-in operator in the form of a user-defined one.
+fn describe(entry: &OperatorEntry, schema: Oid) -> OperatorDescriptor {
+    OperatorDescriptor {
+        oid: entry.oid,
+        database: Oid(0),
+        schema,
+        name: entry.name.to_owned(),
+        owner: ROOT,
+        left: entry.left,
+        right: entry.right,
+        result: entry.result,
+        function: Oid(entry.function.0),
+        commutator: entry.commutator,
+        negator: entry.negator,
+        restrict: Some(function(entry.restrict)),
+        join: Some(function(entry.join)),
+        hashes: entry.can_hash,
+        merges: entry.can_merge,
+    }
+}
+
+fn operator(relation: &VirtualRelation, operator: &OperatorDescriptor) -> Row {
+    row! { relation;
+        oid: operator.oid,
+        oprname: &operator.name,
+        oprnamespace: operator.schema,
+        oprowner: operator.owner,
+        oprkind: if operator.left.is_some() { 'b' } else { 'l' },
+        oprcanmerge: operator.merges,
+        oprcanhash: operator.hashes,
+        oprleft: operator.left.unwrap_or_default(),
+        oprright: operator.right,
+        oprresult: operator.result,
+        oprcom: operator.commutator.unwrap_or_default(),
+        oprnegate: operator.negator.unwrap_or_default(),
+        oprcode: operator.function,
+        oprrest: operator.restrict.unwrap_or_default(),
+        oprjoin: operator.join.unwrap_or_default(),
+    }
+}
+
+pub(super) fn casts(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |entry: CastEntry| {
+        row! { equal.relation;
+            oid: entry.oid,
+            castsource: entry.from,
+            casttarget: entry.to,
+            castfunc: Oid(entry.function.map_or(0, |function| function.0)),
+            castcontext: entry.context.letter(),
+            castmethod: match entry.method {
+                CastMethod::Function => 'f',
+                CastMethod::InOut => 'i',
+                CastMethod::Relabel | CastMethod::Array => 'b',
+            },
+        }
+    };
+    let exists = |ty: Oid| cx.catalog.builtin_schema(cx.database(), ObjectId::Type(ty).extension()).is_some();
+    let built_in = casts::all().into_iter().filter(|entry| exists(entry.from) && exists(entry.to)).copied();
+    built_in.chain(cx.catalog.casts(cx.database()).into_iter().map(|cast| cast.entry())).map(make).collect()
+}
+
+pub(super) fn classes(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |class: &OperatorClass| {
+        Some(row! { equal.relation;
+            oid: class.oid,
+            opcmethod: class.method.oid(),
+            opcname: class.name,
+            opcnamespace: cx.catalog.builtin_schema(cx.database(), class.extension)?,
+            opcowner: ROOT,
+            opcfamily: class.family,
+            opcintype: class.input,
+            opcdefault: class.is_default,
+            opckeytype: class.key_type,
+        })
+    };
+    OperatorClass::all()
+        .iter()
+        .filter(|class| equal.oid("oid").is_none_or(|oid| oid == class.oid))
+        .filter_map(make)
+        .collect()
+}
+
+/// Each class of an extension has a family of its own.
+pub(super) fn families(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |oid: Oid, method: Oid, name: &str, schema: Oid| {
+        row! { equal.relation; oid: oid, opfmethod: method, opfname: name, opfnamespace: schema, opfowner: ROOT }
+    };
+    let built_in = lines(include_str!("../data/opfamily.tsv"));
+    let built_in = built_in.map(|line| make(Oid(number(line[0])), Oid(number(line[1])), line[2], PG_CATALOG));
+    let of_class = |class: &OperatorClass| {
+        Some(make(class.family, class.method.oid(), class.name, cx.extension_schema(class.extension)?))
+    };
+    built_in.chain(OperatorClass::all().iter().filter_map(of_class)).collect()
+}

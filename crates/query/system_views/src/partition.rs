@@ -1,0 +1,51 @@
+//! `pg_partitioned_table` and `pg_inherits`.
+
+use catalog::{IndexColumn, IndexMethod, PartitionStrategy, Table};
+use expr::{Oid, Row};
+
+use crate::VirtualContext;
+use crate::index::Key;
+use crate::node_tree::NodeTree;
+use crate::row::{Equal, Int2Vector, OidVector, row};
+
+pub(super) fn partitioned_tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |table: &Table| {
+        let scheme = table.partition_scheme()?;
+        let (strategy, method) = match scheme.strategy {
+            PartitionStrategy::Range => ('r', IndexMethod::BTree),
+            PartitionStrategy::List => ('l', IndexMethod::BTree),
+            PartitionStrategy::Hash => ('h', IndexMethod::Hash),
+        };
+        let key = |part: &IndexColumn| Key { table, part: *part, expression: scheme.expression(part) };
+        let attnum = |part: &IndexColumn| table.column(part.column).map_or(0, |column| column.attnum);
+        Some(row! { equal.relation;
+            partrelid: table.oid,
+            partstrat: strategy,
+            partnatts: scheme.columns.len() as i16,
+            partdefid: scheme.default_partition().unwrap_or_default(),
+            partattrs: Int2Vector(scheme.columns.iter().map(attnum).collect()),
+            partclass: OidVector(scheme.columns.iter().map(|part| key(part).operator_class(method)).collect()),
+            partcollation: OidVector(scheme.columns.iter().map(|part| key(part).collation()).collect()),
+            partexprs: (!scheme.expressions.is_empty()).then_some(NodeTree::PartitionKeys(table.oid)),
+        })
+    };
+    cx.relations_with(equal.oid("partrelid")).into_iter().filter_map(make).collect()
+}
+
+/// Partitions, and their indexes that are attached to an index of the partitioned table.
+pub(super) fn inherits(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let table_of = |oid: Oid| cx.catalog.table(oid).or_else(|| cx.catalog.index(oid).map(|(table, _)| table));
+    let candidates = match (equal.oid("inhrelid"), equal.oid("inhparent")) {
+        (Some(child), _) => table_of(child).into_iter().collect(),
+        (None, Some(parent)) => table_of(parent).map(|table| cx.catalog.partition_tree(table)).unwrap_or_default(),
+        (None, None) => cx.own_relations(),
+    };
+    let make = |(child, parent): (Oid, Oid)| {
+        row! { equal.relation; inhrelid: child, inhparent: parent, inhseqno: 1, inhdetachpending: false }
+    };
+    let links = candidates.into_iter().flat_map(|table| {
+        let indexes = table.named_indexes().filter_map(|index| Some((index.oid, index.parent?)));
+        table.partition_of.map(|parent| (table.oid, parent)).into_iter().chain(indexes)
+    });
+    links.map(make).collect()
+}

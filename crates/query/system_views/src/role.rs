@@ -1,0 +1,146 @@
+//! `pg_authid`, `pg_roles` and the other catalogs of roles.
+
+use catalog::RoleDescriptor;
+use expr::{Datum, EvalContext, Oid, Row, SqlType};
+
+use crate::VirtualContext;
+use crate::row::{Equal, row};
+
+/// Shown in place of a password.
+const HIDDEN: &str = "********";
+
+fn found<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>, oid: &str, name: &str) -> Vec<&'a RoleDescriptor> {
+    if let Some(oid) = equal.oid(oid) {
+        return cx.catalog.role_by_oid(oid).map(|role| &**role).into_iter().collect();
+    }
+    match equal.text(name) {
+        Some(name) => cx.catalog.role(name).map(|role| &**role).into_iter().collect(),
+        None => cx.catalog.roles().into_iter().map(|role| &**role).collect(),
+    }
+}
+
+fn valid_until(role: &RoleDescriptor) -> Datum {
+    let parse = |text: &String| Datum::parse(text, SqlType::TIMESTAMPTZ, &EvalContext::detached()).ok();
+    role.valid_until.as_ref().and_then(parse).unwrap_or_default()
+}
+
+fn config(settings: &[(String, String)]) -> Option<Vec<String>> {
+    (!settings.is_empty()).then(|| settings.iter().map(|(name, value)| format!("{name}={value}")).collect())
+}
+
+pub(super) fn authid(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |role: &RoleDescriptor| {
+        row! { equal.relation;
+            oid: role.oid,
+            rolname: &role.name,
+            rolsuper: role.superuser,
+            rolinherit: role.inherit,
+            rolcreaterole: role.create_role,
+            rolcreatedb: role.create_db,
+            rolcanlogin: role.login,
+            rolreplication: role.replication,
+            rolbypassrls: role.bypass_rls,
+            rolconnlimit: role.connection_limit,
+            rolpassword: role.password.as_ref(),
+            rolvaliduntil: valid_until(role),
+        }
+    };
+    found(cx, equal, "oid", "rolname").into_iter().map(make).collect()
+}
+
+pub(super) fn roles(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |role: &RoleDescriptor| {
+        row! { equal.relation;
+            oid: role.oid,
+            rolname: &role.name,
+            rolsuper: role.superuser,
+            rolinherit: role.inherit,
+            rolcreaterole: role.create_role,
+            rolcreatedb: role.create_db,
+            rolcanlogin: role.login,
+            rolreplication: role.replication,
+            rolbypassrls: role.bypass_rls,
+            rolconnlimit: role.connection_limit,
+            rolpassword: HIDDEN,
+            rolvaliduntil: valid_until(role),
+            rolconfig: config(&role.settings),
+        }
+    };
+    found(cx, equal, "oid", "rolname").into_iter().map(make).collect()
+}
+
+pub(super) fn users(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |role: &RoleDescriptor| {
+        row! { equal.relation;
+            usename: &role.name,
+            usesysid: role.oid,
+            usecreatedb: role.create_db,
+            usesuper: role.superuser,
+            userepl: role.replication,
+            usebypassrls: role.bypass_rls,
+            passwd: HIDDEN,
+            valuntil: valid_until(role),
+            useconfig: config(&role.settings),
+        }
+    };
+    found(cx, equal, "usesysid", "usename").into_iter().filter(|role| role.login).map(make).collect()
+}
+
+pub(super) fn shadow(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |role: &RoleDescriptor| {
+        row! { equal.relation;
+            usename: &role.name,
+            usesysid: role.oid,
+            usecreatedb: role.create_db,
+            usesuper: role.superuser,
+            userepl: role.replication,
+            usebypassrls: role.bypass_rls,
+            passwd: role.password.as_ref(),
+            valuntil: valid_until(role),
+            useconfig: config(&role.settings),
+        }
+    };
+    found(cx, equal, "usesysid", "usename").into_iter().filter(|role| role.login).map(make).collect()
+}
+
+/// Direct members of a role.
+fn members_of(cx: &VirtualContext<'_>, group: Oid) -> Vec<Oid> {
+    let is_in = |role: &&RoleDescriptor| role.member_of.iter().any(|membership| membership.role == group);
+    cx.catalog.roles().into_iter().map(|role| &**role).filter(is_in).map(|role| role.oid).collect()
+}
+
+pub(super) fn groups(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |role: &RoleDescriptor| {
+        row! { equal.relation; groname: &role.name, grosysid: role.oid, grolist: members_of(cx, role.oid) }
+    };
+    found(cx, equal, "grosysid", "groname").into_iter().filter(|role| !role.login).map(make).collect()
+}
+
+pub(super) fn members(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let of = |role: &RoleDescriptor| {
+        let make = |membership: &catalog::Membership| {
+            row! { equal.relation;
+                roleid: membership.role,
+                member: role.oid,
+                grantor: membership.grantor,
+                admin_option: membership.admin,
+            }
+        };
+        role.member_of.iter().map(make).collect::<Vec<_>>()
+    };
+    cx.catalog.roles().into_iter().flat_map(|role| of(role)).collect()
+}
+
+pub(super) fn settings(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |database: Oid, role: Oid, settings: &[(String, String)]| {
+        let config = config(settings)?;
+        Some(row! { equal.relation; setdatabase: database, setrole: role, setconfig: config })
+    };
+    let mut rows: Vec<Row> =
+        cx.catalog.roles().into_iter().filter_map(|role| make(Oid(0), role.oid, &role.settings)).collect();
+    for database in cx.catalog.databases() {
+        rows.extend(make(database.oid, Oid(0), &database.settings));
+        rows.extend(database.role_settings.iter().filter_map(|(role, settings)| make(database.oid, *role, settings)));
+    }
+    rows
+}

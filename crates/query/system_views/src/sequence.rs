@@ -1,0 +1,13 @@
+//! A sequence read as a table of one row.
+
+use catalog::sequence::SequenceState;
+use catalog::{SequenceDescriptor, SqlResult};
+use expr::{Datum, Row};
+
+use crate::VirtualContext;
+
+/// `log_cnt` counts values that PostgreSQL has logged ahead to its WAL, so it is always 0 here.
+pub(super) async fn row(cx: &VirtualContext<'_>, sequence: &SequenceDescriptor) -> SqlResult<Row> {
+    let SequenceState { last_value, is_called } = cx.host.sequence_state(sequence).await?;
+    Ok(vec![Datum::Int8(last_value), Datum::Int8(0), Datum::Bool(is_called)])
+}

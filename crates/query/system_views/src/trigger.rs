@@ -1,0 +1,69 @@
+//! `pg_trigger`. Foreign keys are not implemented by triggers, so there are no internal ones.
+
+use catalog::virtual_relations::VirtualRelation;
+use catalog::{Table, TriggerDescriptor, TriggerEvent, TriggerFiring, TriggerTiming};
+use expr::{Datum, Oid, Row};
+
+use crate::VirtualContext;
+use crate::constraint::attnums;
+use crate::node_tree::NodeTree;
+use crate::row::{Equal, Int2Vector, row};
+
+pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    if let Some(oid) = equal.oid("oid") {
+        return cx
+            .catalog
+            .trigger(oid)
+            .map(|(table, trigger)| one(equal.relation, table, trigger))
+            .into_iter()
+            .collect();
+    }
+    let tables = cx.relations_with(equal.oid("tgrelid")).into_iter();
+    tables.flat_map(|table| table.triggers.iter().map(move |trigger| one(equal.relation, table, trigger))).collect()
+}
+
+fn one(relation: &VirtualRelation, table: &Table, trigger: &TriggerDescriptor) -> Row {
+    let arguments: Vec<u8> = trigger.arguments.iter().flat_map(|argument| argument.bytes().chain([0])).collect();
+    row! { relation;
+        oid: trigger.oid,
+        tgrelid: table.oid,
+        tgparentid: trigger.parent.unwrap_or_default(),
+        tgname: &trigger.name,
+        tgfoid: trigger.function,
+        tgtype: type_bits(trigger),
+        tgenabled: match trigger.firing {
+            TriggerFiring::Origin => 'O',
+            TriggerFiring::Replica => 'R',
+            TriggerFiring::Always => 'A',
+            TriggerFiring::Disabled => 'D',
+        },
+        tgisinternal: false,
+        tgconstrrelid: trigger.referenced_table.unwrap_or_default(),
+        tgconstrindid: Oid(0),
+        tgconstraint: trigger.constraint.unwrap_or_default(),
+        tgdeferrable: trigger.deferrable,
+        tginitdeferred: trigger.initially_deferred,
+        tgnargs: trigger.arguments.len() as i16,
+        tgattr: Int2Vector(attnums(table, trigger.columns.iter().copied())),
+        tgargs: Datum::Bytea(arguments.into()),
+        tgqual: trigger.condition.as_ref().map(|_| NodeTree::TriggerCondition(trigger.oid)),
+        tgoldtable: trigger.old_table.as_ref(),
+        tgnewtable: trigger.new_table.as_ref(),
+    }
+}
+
+/// PostgreSQL's `TRIGGER_TYPE_*` flags.
+fn type_bits(trigger: &TriggerDescriptor) -> i16 {
+    let timing = match trigger.timing {
+        TriggerTiming::After => 0,
+        TriggerTiming::Before => 1 << 1,
+        TriggerTiming::InsteadOf => 1 << 6,
+    };
+    let event = |event: &TriggerEvent| match event {
+        TriggerEvent::Insert => 1 << 2,
+        TriggerEvent::Delete => 1 << 3,
+        TriggerEvent::Update => 1 << 4,
+        TriggerEvent::Truncate => 1 << 5,
+    };
+    trigger.events.iter().map(event).fold(i16::from(trigger.for_each_row) | timing, |bits, bit: i16| bits | bit)
+}

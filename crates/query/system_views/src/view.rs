@@ -1,0 +1,98 @@
+//! `pg_tables`, `pg_views`, `pg_matviews`, `pg_indexes` and `pg_sequences`.
+
+use catalog::{Deparser, IndexDescriptor, RelationKind, SqlResult, Table, TableDescriptor};
+use expr::Row;
+
+use crate::VirtualContext;
+use crate::class::{has_triggers, is_populated, relkind};
+use crate::row::{Equal, row};
+
+/// The relations of some `relkind`s that match the conditions on `schemaname` and on the column `name`.
+fn relations<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>, kinds: &str, name: &str) -> Vec<&'a Table> {
+    cx.relations_named(equal.text("schemaname"), equal.text(name))
+        .into_iter()
+        .filter(|table| kinds.contains(relkind(table)))
+        .collect()
+}
+
+/// `pg_get_viewdef`; `None` for a relation without a query.
+pub fn view_definition(deparser: Deparser<'_>, view: &TableDescriptor) -> Option<String> {
+    let columns: Vec<&str> = view.visible_columns().map(|column| column.name.as_str()).collect();
+    Some(deparser.query(view.query()?, &columns) + ";")
+}
+
+pub(super) fn tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |table: &Table| {
+        row! { equal.relation;
+            schemaname: cx.schema_name(table.schema),
+            tablename: &table.name,
+            tableowner: cx.role_name(table.owner),
+            hasindexes: table.named_indexes().next().is_some(),
+            hasrules: false,
+            hastriggers: has_triggers(table),
+            rowsecurity: table.row_security,
+        }
+    };
+    relations(cx, equal, "rp", "tablename").into_iter().map(make).collect()
+}
+
+pub(super) fn views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |table: &Table| {
+        row! { equal.relation;
+            schemaname: cx.schema_name(table.schema),
+            viewname: &table.name,
+            viewowner: cx.role_name(table.owner),
+            definition: view_definition(cx.deparser(), table),
+        }
+    };
+    relations(cx, equal, "v", "viewname").into_iter().map(make).collect()
+}
+
+pub(super) fn materialized_views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |table: &Table| {
+        row! { equal.relation;
+            schemaname: cx.schema_name(table.schema),
+            matviewname: &table.name,
+            matviewowner: cx.role_name(table.owner),
+            hasindexes: table.named_indexes().next().is_some(),
+            ispopulated: is_populated(table),
+            definition: view_definition(cx.deparser(), table),
+        }
+    };
+    relations(cx, equal, "m", "matviewname").into_iter().map(make).collect()
+}
+
+pub(super) fn indexes(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |table: &Table, index: &IndexDescriptor| {
+        row! { equal.relation;
+            schemaname: cx.schema_name(table.schema),
+            tablename: &table.name,
+            indexname: &index.name,
+            indexdef: cx.deparser().index_definition(table, index),
+        }
+    };
+    let tables = relations(cx, equal, "rpm", "tablename").into_iter();
+    tables.flat_map(|table| table.named_indexes().map(move |index| make(table, index))).collect()
+}
+
+pub(super) async fn sequences(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    let mut rows = Vec::new();
+    for table in relations(cx, equal, "S", "sequencename") {
+        let RelationKind::Sequence(descriptor) = &table.kind else { continue };
+        let state = cx.host.sequence_state(descriptor).await?;
+        rows.push(row! { equal.relation;
+            schemaname: cx.schema_name(table.schema),
+            sequencename: &table.name,
+            sequenceowner: cx.role_name(table.owner),
+            data_type: descriptor.ty.oid,
+            start_value: descriptor.start,
+            min_value: descriptor.min,
+            max_value: descriptor.max,
+            increment_by: descriptor.increment,
+            cycle: descriptor.cycle,
+            cache_size: descriptor.cache,
+            last_value: state.is_called.then_some(state.last_value),
+        });
+    }
+    Ok(rows)
+}

@@ -1,0 +1,109 @@
+//! What all connections of a node share: its server, its security settings and its limits.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use env::{Env, Places};
+use security::Security;
+use sql::session::Server;
+
+/// Limits of the wire; the defaults are PostgreSQL's where it has one.
+#[derive(Clone, Debug)]
+pub struct Limits {
+    /// `max_connections`: sessions at once; the next one gets 53300.
+    pub sessions: usize,
+    /// Connections without a session yet; beyond that the oldest is closed.
+    pub newcomers: usize,
+    /// The time from the connection to its session, including the TLS handshake.
+    pub authentication: Duration,
+    /// Bytes of one message.
+    pub message_bytes: usize,
+}
+
+impl Limits {
+    /// The limits for `max_connections` sessions, all of which may be connecting at the same moment.
+    pub fn for_sessions(sessions: usize) -> Limits {
+        Limits {
+            sessions,
+            newcomers: sessions.max(1_000),
+            authentication: Duration::from_secs(60),
+            message_bytes: (1 << 30) - 1,
+        }
+    }
+}
+
+impl Default for Limits {
+    fn default() -> Limits {
+        Limits::for_sessions(5_000)
+    }
+}
+
+/// The node behind a [`Front`].
+pub struct Gateway {
+    pub server: Arc<Server>,
+    pub cluster: u64,
+}
+
+/// Returns `None` while the node is starting.
+pub(crate) type GatewaySource = Box<dyn Fn() -> Option<Gateway> + Send + Sync>;
+
+/// What all connections of a node share.
+pub struct Front {
+    pub(crate) env: Env,
+    pub(crate) gateway: GatewaySource,
+    pub(crate) security: Arc<Security>,
+    pub(crate) limits: Limits,
+    pub(crate) newcomers: Places,
+    pub(crate) connections: AtomicUsize,
+    pub(crate) sessions: AtomicUsize,
+}
+
+impl Front {
+    /// Clients get 57P03 for as long as `gateway` returns `None`.
+    pub fn new(
+        env: Env,
+        gateway: impl Fn() -> Option<Gateway> + Send + Sync + 'static,
+        security: Arc<Security>,
+        limits: Limits,
+    ) -> Arc<Front> {
+        let newcomers = Places::new(limits.newcomers);
+        Arc::new(Front {
+            env,
+            gateway: Box::new(gateway),
+            security,
+            limits,
+            newcomers,
+            connections: AtomicUsize::default(),
+            sessions: AtomicUsize::default(),
+        })
+    }
+
+    /// Connections open now.
+    pub fn connections(&self) -> usize {
+        self.connections.load(Ordering::Relaxed)
+    }
+}
+
+/// Holds one unit of a counter until it is dropped.
+pub(crate) struct Counted<'a>(&'a AtomicUsize);
+
+impl Counted<'_> {
+    pub(crate) fn among(count: &AtomicUsize) -> Counted<'_> {
+        count.fetch_add(1, Ordering::Relaxed);
+        Counted(count)
+    }
+
+    /// `None` if the counter has reached `max`.
+    pub(crate) fn among_at_most(count: &AtomicUsize, max: usize) -> Option<Counted<'_>> {
+        let counted = Counted(count);
+        // At the limit, dropping `counted` undoes the increment.
+        (count.fetch_add(1, Ordering::Relaxed) < max).then_some(counted)
+    }
+}
+
+impl Drop for Counted<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}

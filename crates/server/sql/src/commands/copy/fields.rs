@@ -1,0 +1,52 @@
+//! The fields of one row of COPY data, which the three formats split their input into.
+
+use catalog::SqlError;
+
+/// The columns of one row as bytes, in one buffer that is used again.
+#[derive(Default)]
+pub(crate) struct Fields {
+    pub(super) bytes: Vec<u8>,
+    /// The offsets of each field in `bytes`; `None` for NULL.
+    pub(super) bounds: Vec<Option<(usize, usize)>>,
+    start: usize,
+}
+
+impl Fields {
+    pub fn clear(&mut self) {
+        self.bytes.clear();
+        self.bounds.clear();
+        self.start = 0;
+    }
+
+    pub fn push(&mut self, byte: u8) {
+        self.bytes.push(byte);
+    }
+
+    pub fn extend(&mut self, bytes: &[u8]) {
+        self.bytes.extend_from_slice(bytes);
+    }
+
+    /// Ends the current field.
+    pub fn end(&mut self, is_null: bool) {
+        self.bounds.push((!is_null).then_some((self.start, self.bytes.len())));
+        self.start = self.bytes.len();
+    }
+
+    /// The bytes of the current field.
+    pub fn current(&self) -> &[u8] {
+        &self.bytes[self.start..]
+    }
+
+    pub fn len(&self) -> usize {
+        self.bounds.len()
+    }
+
+    pub fn get(&self, at: usize) -> Option<&[u8]> {
+        self.bounds[at].map(|(start, end)| &self.bytes[start..end])
+    }
+}
+
+/// 22P04: the data are not in the format that was named.
+pub(crate) fn bad_format(message: impl Into<String>) -> SqlError {
+    SqlError::new(sqlstate::BAD_COPY_FILE_FORMAT, message)
+}

@@ -1,0 +1,23 @@
+//! The inputs of the views of the server's state.
+
+use std::ops::Deref;
+
+use system_views::VirtualContext;
+
+use crate::services::providers::Views;
+
+/// The inputs of the catalog's views, with the node's providers and the session that reads.
+pub(super) struct ViewContext<'a> {
+    pub base: VirtualContext<'a>,
+    pub views: &'a Views,
+    /// `Session::id`.
+    pub session: u32,
+}
+
+impl<'a> Deref for ViewContext<'a> {
+    type Target = VirtualContext<'a>;
+
+    fn deref(&self) -> &VirtualContext<'a> {
+        &self.base
+    }
+}

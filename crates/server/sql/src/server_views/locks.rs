@@ -1,0 +1,207 @@
+//! `cairn.transactions`, `cairn.locks` and `pg_locks`: the open transactions on all nodes, with the locks that they hold
+//! and wait for. A node that does not respond promptly is left out.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use catalog::SqlResult;
+use catalog::rows::parse_table_lock_key;
+use executor::write::NamedKey;
+use expr::{Datum, EvalContext, Oid, Row};
+use keyspace::{Key, TxnId};
+use system_views::row::{Equal, row};
+use txn::LockMode;
+
+use super::ViewContext;
+use crate::monitor::KeyNames;
+use crate::services::advisory::LockName;
+use crate::services::providers::{OwnerRow, TransactionRow};
+use crate::services::waits::WaitGraph;
+use crate::services::{peers, waits};
+
+/// `pg_locks` does not show which row is locked.
+static ANY_ROW: Key = Key::MIN;
+
+/// The object that a locked key stands for.
+#[derive(Clone, Copy)]
+pub(super) enum Locked<'k> {
+    Table(Oid),
+    Advisory(LockName),
+    Row(&'k Key),
+}
+
+impl Locked<'_> {
+    pub fn at(key: &Key) -> Locked<'_> {
+        let other = parse_table_lock_key(key).map(Locked::Table);
+        other.or_else(|| LockName::of_queue_key(key).map(Locked::Advisory)).unwrap_or(Locked::Row(key))
+    }
+
+    /// `pg_locks.locktype`. In PostgreSQL a wait for a row is a wait for its holder's transaction.
+    pub fn kind(self) -> &'static str {
+        match self {
+            Locked::Table(_) => "relation",
+            Locked::Advisory(_) => "advisory",
+            Locked::Row(_) => "transactionid",
+        }
+    }
+}
+
+/// A lock that is held or awaited.
+#[derive(Clone, Copy)]
+struct Lock<'k> {
+    locked: Locked<'k>,
+    mode: LockMode,
+    /// A weak table lock, which the transaction only records locally.
+    by_use: bool,
+    /// The transaction ahead in the queue; `None` if the lock is held.
+    blocked_by: Option<TxnId>,
+}
+
+impl Lock<'_> {
+    fn held(locked: Locked<'_>, mode: LockMode) -> Lock<'_> {
+        Lock { locked, mode, by_use: false, blocked_by: None }
+    }
+
+    /// PostgreSQL's name of the mode. Advisory locks are queued in the modes of row locks.
+    fn mode_name(&self) -> &'static str {
+        match (self.locked, self.mode) {
+            (Locked::Advisory(_), LockMode::Share) => "ShareLock",
+            (Locked::Advisory(_), _) => "ExclusiveLock",
+            (_, mode) => name_of(mode),
+        }
+    }
+}
+
+fn held_by(transaction: &TransactionRow) -> impl Iterator<Item = Lock<'_>> {
+    let by_use =
+        transaction.uses.iter().map(|(table, mode)| Lock { by_use: true, ..Lock::held(Locked::Table(*table), *mode) });
+    by_use.chain(transaction.locks.iter().map(|(key, mode)| Lock::held(Locked::at(key), *mode)))
+}
+
+/// One for each transaction that it waits for.
+fn awaited_by<'w>(graph: &WaitGraph<'w>, transaction: &TransactionRow) -> Vec<Lock<'w>> {
+    let owner = OwnerRow { session: transaction.session, txn: transaction.id, advisory: transaction.advisory };
+    let waits = graph.waits_of(owner);
+    waits.map(|wait| Lock { blocked_by: Some(wait.holder), ..Lock::held(Locked::at(&wait.key), wait.mode) }).collect()
+}
+
+pub(super) async fn transactions(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    let make = |transaction: TransactionRow| {
+        row! { equal.relation;
+            node_id: transaction.node.0,
+            session_id: transaction.session as i32,
+            transaction_id: transaction.id.0,
+            isolation: transaction.isolation,
+            state: transaction.state,
+            started: transaction.started.map(Datum::TimestampTz),
+            statement: transaction.query,
+            locks: transaction.locks.len() as i64,
+            buffered_bytes: transaction.buffered_bytes,
+        }
+    };
+    Ok(peers::all_transactions(cx.views).await.into_iter().map(make).collect())
+}
+
+pub(super) async fn locks(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    let (waits, transactions) = futures::join!(waits::all(cx.views), peers::all_transactions(cx.views));
+    let waits = waits?;
+    let (graph, names, eval) = (WaitGraph::new(&waits, []), KeyNames::new(cx.catalog), EvalContext::detached());
+    let make = |transaction: &TransactionRow, lock: Lock<'_>| {
+        let (table, key, key_name) = match lock.locked {
+            Locked::Table(table) => (Some(table), None, None),
+            Locked::Advisory(name) => (None, Some(format!("advisory lock {name}")), None),
+            Locked::Row(key) => {
+                let name = names.name(key);
+                let text = NamedKey::of(name.table, key, &eval).and_then(|named| named.text());
+                (name.table.map(|table| table.oid), Some(text.unwrap_or_else(|| key.to_string())), Some(name))
+            }
+        };
+        row! { equal.relation;
+            node_id: transaction.node.0,
+            session_id: transaction.session as i32,
+            transaction_id: transaction.id.0,
+            table_id: table,
+            table_name: table.and_then(|table| cx.catalog.table(table)).map(|table| &table.name),
+            key: key,
+            mode: lock.mode_name(),
+            granted: lock.blocked_by.is_none(),
+            blocked_by: lock.blocked_by.map(|holder| holder.0),
+            key_name: key_name.map(|name| name.to_string()),
+        }
+    };
+    let mut rows = Vec::new();
+    for transaction in &transactions {
+        rows.extend(held_by(transaction).chain(awaited_by(&graph, transaction)).map(|lock| make(transaction, lock)));
+    }
+    Ok(rows)
+}
+
+/// As in PostgreSQL, a transaction's row locks appear as one lock on its own id, for which the waiters for its rows wait.
+pub(super) async fn pg_locks(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    let (waits, transactions, advisory) =
+        futures::join!(waits::all(cx.views), peers::all_transactions(cx.views), peers::all_advisory_locks(cx.views));
+    let waits = waits?;
+    let graph = WaitGraph::new(&waits, []);
+    let for_rows = waits.iter().filter(|wait| matches!(Locked::at(&wait.key), Locked::Row(_)));
+    let awaited: BTreeSet<TxnId> = for_rows.map(|wait| wait.holder).collect();
+    let mut rows = Vec::new();
+    for transaction in &transactions {
+        let (of_rows, others): (Vec<_>, Vec<_>) =
+            held_by(transaction).partition(|lock| matches!(lock.locked, Locked::Row(_)));
+        let has_id = !of_rows.is_empty() || transaction.buffered_bytes > 0 || awaited.contains(&transaction.id);
+        let own_id = has_id.then(|| Lock::held(Locked::Row(&ANY_ROW), LockMode::Update));
+        // A transaction that waits for several holders still waits for only one lock.
+        let locks = others.into_iter().chain(own_id).chain(awaited_by(&graph, transaction).first().copied());
+        rows.extend(
+            locks.map(|lock| pg_lock(equal, (transaction.session, transaction.id), transaction.database, lock)),
+        );
+    }
+    let open: BTreeMap<u32, TxnId> =
+        transactions.iter().map(|transaction| (transaction.session, transaction.id)).collect();
+    for held in advisory {
+        let Some(name) = LockName::of_queue_key(&held.key) else { continue };
+        let mode = if held.is_shared { LockMode::Share } else { LockMode::Update };
+        let holder = (held.session, open.get(&held.session).copied().unwrap_or(TxnId(0)));
+        rows.push(pg_lock(equal, holder, name.database, Lock::held(Locked::Advisory(name), mode)));
+    }
+    Ok(rows)
+}
+
+fn pg_lock(equal: &Equal<'_>, (session, txn): (u32, TxnId), database: Oid, lock: Lock<'_>) -> Row {
+    let (mode, relation, advisory, of_transaction) = match (lock.locked, lock.blocked_by) {
+        (Locked::Table(table), _) => (lock.mode_name(), Some(table), None, None),
+        (Locked::Advisory(name), _) => (lock.mode_name(), None, Some(name), None),
+        (Locked::Row(_), Some(holder)) => ("ShareLock", None, None, Some(holder)),
+        (Locked::Row(_), None) => ("ExclusiveLock", None, None, Some(txn)),
+    };
+    row! { equal.relation;
+        locktype: lock.locked.kind(),
+        database: of_transaction.is_none().then_some(database),
+        relation: relation,
+        transactionid: of_transaction.map(|txn| Oid(txn.0 as u32)),
+        classid: advisory.map(|name| Oid((name.number >> 32) as u32)),
+        objid: advisory.map(|name| Oid(name.number as u32)),
+        objsubid: advisory.map(|name| 1 + i16::from(name.is_pair)),
+        virtualtransaction: format!("{session}/{}", txn.0),
+        pid: session as i32,
+        mode: mode,
+        granted: lock.blocked_by.is_none(),
+        fastpath: lock.by_use,
+    }
+}
+
+fn name_of(mode: LockMode) -> &'static str {
+    match mode {
+        LockMode::KeyShare => "FOR KEY SHARE",
+        LockMode::Share => "FOR SHARE",
+        LockMode::NoKeyUpdate => "FOR NO KEY UPDATE",
+        LockMode::Update => "FOR UPDATE",
+        LockMode::AccessShare => "AccessShareLock",
+        LockMode::RowShare => "RowShareLock",
+        LockMode::RowExclusive => "RowExclusiveLock",
+        LockMode::ShareUpdateExclusive => "ShareUpdateExclusiveLock",
+        LockMode::TableShare => "ShareLock",
+        LockMode::ShareRowExclusive => "ShareRowExclusiveLock",
+        LockMode::Exclusive => "ExclusiveLock",
+        LockMode::AccessExclusive => "AccessExclusiveLock",
+    }
+}

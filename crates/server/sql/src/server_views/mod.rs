@@ -1,0 +1,99 @@
+//! The system views that show the state of the server rather than the catalog: sessions, locks, statistics, replication
+//! and the schema `cairn`. The crate `system_views` reaches them through [`ViewHost`].
+
+mod cairn;
+mod context;
+mod locks;
+mod monitoring;
+mod progress;
+mod sessions;
+mod slots;
+mod stat;
+mod statements;
+mod subscription;
+mod usage;
+
+use std::sync::Arc;
+
+use catalog::builtin::CAIRN;
+use catalog::sequence::SequenceState;
+use catalog::{SequenceDescriptor, SqlResult, TableDescriptor};
+use env::BoxFuture;
+use expr::Row;
+use planner::statistics::TableStatistics;
+use system_views::row::Equal;
+use system_views::{ViewHost, VirtualContext};
+
+use self::context::ViewContext;
+pub(crate) use self::stat::all_settings;
+pub(crate) use self::statements::pg_stat_statements;
+use crate::services::Server;
+use crate::services::providers::Views;
+
+/// The server as the system views of one session see it.
+pub(crate) struct ServerViews<'a> {
+    views: &'a Views,
+    /// `None` if nothing may be read from the ranges. Sequences then show their initial values.
+    server: Option<&'a Server>,
+    session: u32,
+}
+
+impl<'a> ServerViews<'a> {
+    pub fn of_session(server: &'a Server, session: u32) -> ServerViews<'a> {
+        ServerViews { views: server.views(), server: Some(server), session }
+    }
+
+    pub fn without_session(views: &'a Views) -> ServerViews<'a> {
+        ServerViews { views, server: None, session: 0 }
+    }
+}
+
+impl ViewHost for ServerViews<'_> {
+    fn statistics(&self, table: &TableDescriptor) -> Option<Arc<TableStatistics>> {
+        self.views.statistics.get(table).map(|(statistics, _)| statistics)
+    }
+
+    fn sequence_state<'a>(&'a self, sequence: &'a SequenceDescriptor) -> BoxFuture<'a, SqlResult<SequenceState>> {
+        match self.server {
+            Some(server) => Box::pin(server.sequence_state(sequence)),
+            None => Box::pin(std::future::ready(Ok(SequenceState::initial(sequence)))),
+        }
+    }
+
+    fn server_rows<'a>(
+        &'a self,
+        cx: &'a VirtualContext<'a>,
+        equal: &'a Equal<'a>,
+    ) -> BoxFuture<'a, SqlResult<Option<Vec<Row>>>> {
+        Box::pin(async move { rows(&ViewContext { base: *cx, views: self.views, session: self.session }, equal).await })
+    }
+}
+
+async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Option<Vec<Row>>> {
+    let table = &equal.relation.table;
+    if table.schema == CAIRN {
+        return cairn::rows(cx, equal).await;
+    }
+    Ok(Some(match table.name.as_str() {
+        "pg_stat_database" | "pg_stat_database_conflicts" => monitoring::databases(cx, equal).await,
+        "pg_stat_archiver" | "pg_stat_bgwriter" | "pg_stat_wal" => monitoring::server(equal),
+        "pg_stat_gssapi" => sessions::gssapi(cx, equal).await,
+        "pg_stat_activity" => sessions::activity(cx, equal).await?,
+        "pg_stat_statements" => pg_stat_statements(cx.views, &cx.catalog.principal(cx.database(), cx.user), true).await,
+        "pg_stat_statements_info" => statements::info(cx, equal).await,
+        "pg_settings" => all_settings(cx.views, cx.session),
+        "pg_locks" => locks::pg_locks(cx, equal).await?,
+        "pg_subscription" | "pg_subscription_rel" | "pg_stat_subscription" | "pg_stat_subscription_stats" => {
+            subscription::rows(cx, equal).await?
+        }
+        "pg_replication_slots" | "pg_stat_replication" => slots::rows(cx, equal).await?,
+        "pg_stat_progress_copy" => progress::copy(cx, equal).await,
+        "pg_stat_progress_create_index" => progress::create_index(cx, equal).await,
+        "pg_prepared_statements" => stat::prepared(cx, equal),
+        "pg_cursors" => stat::cursors(cx, equal),
+        _ => return Ok(usage::relations(cx, equal).await),
+    }))
+}
+
+#[cfg(test)]
+mod tests;

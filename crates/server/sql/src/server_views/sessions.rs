@@ -1,0 +1,89 @@
+//! `pg_stat_activity` and `cairn.sessions`: the sessions of all nodes, and what they wait for.
+
+use catalog::SqlResult;
+use expr::{Datum, Oid, Row};
+use system_views::row::{Equal, array, row};
+
+use super::ViewContext;
+use super::locks::Locked;
+use crate::monitor::KeyNames;
+use crate::monitor::proto::Session;
+use crate::services::providers::WaitRow;
+use crate::services::waits::WaitGraph;
+use crate::services::{monitoring, waits};
+
+/// Waits are requested only if another session is active.
+async fn sessions_and_waits(cx: &ViewContext<'_>) -> SqlResult<(Vec<Session>, Vec<WaitRow>)> {
+    let sessions = monitoring::sessions(cx.views).await;
+    let may_wait = sessions.iter().any(|session| session.is_active() && session.id != cx.session);
+    Ok((sessions, if may_wait { waits::all(cx.views).await? } else { Vec::new() }))
+}
+
+pub(super) async fn activity(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    let (sessions, waits) = sessions_and_waits(cx).await?;
+    let graph = WaitGraph::new(&waits, []);
+    let make = |session: Session| {
+        let wait = match session.is_active() {
+            true => graph.waits_of(session.owner()).next().map(|wait| ("Lock", Locked::at(&wait.key).kind())),
+            false => Some(("Client", "ClientRead")),
+        };
+        row! { equal.relation;
+            datid: Oid(session.database),
+            datname: cx.name_of_database(Oid(session.database)),
+            pid: session.id as i32,
+            usesysid: Oid(session.user),
+            usename: cx.name_of_role(Oid(session.user)),
+            application_name: session.application_name,
+            client_addr: session.client_address,
+            client_port: session.client_port,
+            backend_start: Datum::TimestampTz(session.session_start),
+            xact_start: session.transaction_start.map(Datum::TimestampTz),
+            query_start: session.query_start.map(Datum::TimestampTz),
+            state_change: Datum::TimestampTz(session.state_change),
+            wait_event_type: wait.map(|(kind, _)| kind),
+            wait_event: wait.map(|(_, event)| event),
+            state: session.state,
+            query_id: session.query_id,
+            query: session.query,
+            backend_type: "client backend",
+        }
+    };
+    Ok(sessions.into_iter().map(make).collect())
+}
+
+pub(super) async fn sessions(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    let (sessions, waits) = sessions_and_waits(cx).await?;
+    let graph = WaitGraph::new(&waits, sessions.iter().map(Session::owner));
+    let names = KeyNames::new(cx.catalog);
+    let make = |session: Session| {
+        let blockers = graph.blockers(session.owner()).into_iter().map(|id| Datum::Int4(id as i32)).collect();
+        let wanted = graph.waits_of(session.owner()).next().map(|wait| match Locked::at(&wait.key) {
+            Locked::Table(oid) => format!("table {}", cx.catalog.table(oid).map_or("?", |table| &table.name)),
+            Locked::Advisory(name) => format!("advisory lock {name}"),
+            Locked::Row(key) => format!("row {}", names.name(key)),
+        });
+        row! { equal.relation;
+            node_id: session.node,
+            session_id: session.id as i32,
+            user_name: cx.name_of_role(Oid(session.user)),
+            database_name: cx.name_of_database(Oid(session.database)),
+            application_name: session.application_name,
+            client_address: session.client_address,
+            state: session.state,
+            statement: session.query,
+            queryid: session.query_id,
+            statement_started: session.query_start.map(Datum::TimestampTz),
+            transaction_started: session.transaction_start.map(Datum::TimestampTz),
+            transaction_id: Some(session.transaction).filter(|id| *id != 0),
+            blocked_by: array(expr::SqlType::INT4, blockers),
+            waiting_for: wanted,
+        }
+    };
+    Ok(sessions.into_iter().map(make).collect())
+}
+
+/// No session uses GSSAPI.
+pub(super) async fn gssapi(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |pid: u32| row! { equal.relation; pid: pid as i32, gss_authenticated: false, encrypted: false };
+    monitoring::sessions(cx.views).await.into_iter().map(|session| make(session.id)).collect()
+}

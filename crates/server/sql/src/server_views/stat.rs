@@ -1,0 +1,81 @@
+//! The current session's own state: `pg_settings`, `pg_prepared_statements` and `pg_cursors`.
+
+use catalog::builtin::PG_CATALOG;
+use catalog::virtual_relations::by_name;
+use expr::{Datum, Oid, Row, SqlType};
+use system_views::row::{Equal, ToDatum, array, row};
+
+use super::ViewContext;
+use crate::services::providers::{SettingRow, Views};
+
+/// The rows of `pg_settings` and of `pg_show_all_settings()`.
+pub(crate) fn all_settings(views: &Views, session: u32) -> Vec<Row> {
+    let relation = by_name(PG_CATALOG, "pg_settings").expect("pg_settings is a relation");
+    views
+        .sessions
+        .as_ref()
+        .map(|sessions| sessions.settings(session))
+        .unwrap_or_default()
+        .into_iter()
+        .map(|setting| {
+            row! { relation;
+                name: setting.name,
+                setting: setting.setting,
+                unit: setting.unit,
+                category: setting.category,
+                short_desc: setting.short_desc,
+                context: setting.context,
+                vartype: setting.vartype,
+                source: setting.source,
+                min_val: setting.min_val,
+                max_val: setting.max_val,
+                enumvals: setting.enumvals,
+                boot_val: setting.boot_val,
+                reset_val: setting.reset_val,
+                pending_restart: false,
+            }
+        })
+        .collect()
+}
+
+pub(super) fn setting_rows(cx: &ViewContext<'_>) -> Vec<SettingRow> {
+    cx.views.sessions.as_ref().map(|sessions| sessions.settings(cx.session)).unwrap_or_default()
+}
+
+pub(super) fn prepared(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let statements = cx.views.sessions.as_ref().map(|sessions| sessions.prepared_statements(cx.session));
+    statements
+        .unwrap_or_default()
+        .into_iter()
+        .map(|statement| {
+            let types = statement.parameter_types.iter().map(|oid: &Oid| oid.to_datum()).collect();
+            row! { equal.relation;
+                name: statement.name,
+                statement: statement.statement,
+                prepare_time: Datum::TimestampTz(statement.prepared_at),
+                parameter_types: array(SqlType::REGTYPE, types),
+                from_sql: statement.from_sql,
+                generic_plans: 0_i64,
+                custom_plans: 0_i64,
+            }
+        })
+        .collect()
+}
+
+pub(super) fn cursors(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let cursors = cx.views.sessions.as_ref().map(|sessions| sessions.cursors(cx.session));
+    cursors
+        .unwrap_or_default()
+        .into_iter()
+        .map(|cursor| {
+            row! { equal.relation;
+                name: cursor.name,
+                statement: cursor.statement,
+                is_holdable: cursor.is_holdable,
+                is_binary: cursor.is_binary,
+                is_scrollable: cursor.is_scrollable,
+                creation_time: Datum::TimestampTz(cursor.created_at),
+            }
+        })
+        .collect()
+}

@@ -1,0 +1,41 @@
+//! What the statements, the view and the runner of jobs share on a node.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use catalog::SqlResult;
+use jobs::{Control, Job, Jobs, ProtectedTimestamps, lasting_protection_owner, protection_owner};
+use keyspace::Timestamp;
+
+pub struct JobService {
+    pub(crate) jobs: Jobs,
+    pub(crate) backup: Arc<backup::Service>,
+    pub(crate) changes: Arc<changes::Service>,
+    pub(super) protections: Arc<dyn ProtectedTimestamps>,
+}
+
+impl JobService {
+    /// All jobs, each with the end of its hold on the GC threshold.
+    pub(crate) async fn list(&self) -> SqlResult<Vec<(Job, Option<Timestamp>)>> {
+        let jobs = self.jobs.list().await?;
+        // A cluster with nodes of an older release has no jobs, and may not know of protections.
+        let protections = if jobs.is_empty() { Vec::new() } else { self.protections.list().await? };
+        let ends: BTreeMap<String, Timestamp> = protections.into_iter().map(|it| (it.owner, it.expires)).collect();
+        let with_end = |job: Job| {
+            let end = ends.get(&protection_owner(job.id)).or(ends.get(&lasting_protection_owner(job.id))).copied();
+            (job, end)
+        };
+        Ok(jobs.into_iter().map(with_end).collect())
+    }
+
+    /// Canceling a finished job releases the history that it still protects.
+    pub(crate) async fn control(&self, id: u64, control: Control) -> SqlResult<()> {
+        if control == Control::Cancel && self.jobs.get(id).await?.is_finished() {
+            let owner = lasting_protection_owner(id);
+            if self.protections.list().await?.iter().any(|protection| protection.owner == owner) {
+                return self.protections.release(&owner).await;
+            }
+        }
+        self.jobs.control(id, control).await.map(drop)
+    }
+}

@@ -1,0 +1,203 @@
+//! `pg_relation_size` and its relatives: the bytes of keys and values in one replica, before compression.
+//!
+//! The rows of a table are stored in its primary index. Its keys count as the size of the primary key, and its values
+//! as the size of the table.
+
+use catalog::builtin::roles::READ_ALL_STATS;
+use catalog::{Catalog, Descriptor, Privileges, RelationKind, Securable, SqlError, SqlResult, TableDescriptor};
+use env::BoxFuture;
+use executor::Context;
+use expr::{Datum, Oid};
+use keyspace::{IndexId, Key, Span, TableId, index_span};
+use txn::ScanSpec;
+
+use crate::services::Server;
+use crate::services::providers::RangeRow;
+use crate::session_functions::{Functions, oid, text};
+
+/// An index is scanned up to this size. Beyond it, ranges that hold nothing else are taken at the size they last
+/// reported, which lags a little and includes old versions.
+const EXACT_BYTES: u64 = 4 << 20;
+
+/// Which parts of a relation are measured.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Parts {
+    Own,
+    Indexes,
+    All,
+}
+
+/// The data of one index, or of one sequence.
+#[derive(Clone, Copy, Debug)]
+struct Extent {
+    storage: TableId,
+    index: IndexId,
+    counted: Counted,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Counted {
+    Keys,
+    Values,
+    Both,
+}
+
+/// What a call measures.
+#[derive(Default)]
+struct Request {
+    extents: Vec<Extent>,
+    /// The size of descriptors.
+    catalog_bytes: usize,
+}
+
+/// Calls the size function whose `prosrc` is `source`; `None` if it is another function. No argument is NULL.
+pub(crate) fn call<'a>(
+    functions: &'a Functions,
+    ctx: &'a Context,
+    source: &str,
+    args: &'a [Datum],
+) -> Option<BoxFuture<'a, SqlResult<Datum>>> {
+    let (catalog, object) = (&*functions.catalog, Oid(oid(args.first()?)));
+    let request = match source {
+        "sql2325" | "pg_table_size" => Ok(of_relation(catalog, object, Parts::Own)),
+        "pg_relation_size" => of_fork(catalog, object, text(&args[1])),
+        "pg_indexes_size" => Ok(of_relation(catalog, object, Parts::Indexes)),
+        "pg_total_relation_size" => Ok(of_relation(catalog, object, Parts::All)),
+        "pg_database_size_oid" => of_database(functions, object),
+        "pg_database_size_name" => {
+            functions.database(text(&args[0])).map_err(SqlError::from).and_then(|oid| of_database(functions, oid))
+        }
+        _ => return None,
+    };
+    Some(Box::pin(async move {
+        let Some(Request { extents, catalog_bytes }) = request? else { return Ok(Datum::Null) };
+        Ok(Datum::Int8(measure(&functions.server, ctx, &extents).await?.saturating_add(catalog_bytes as i64)))
+    }))
+}
+
+fn of_relation(catalog: &Catalog, relation: Oid, parts: Parts) -> Option<Request> {
+    let extents = match catalog.table(relation) {
+        Some(table) => extents(table, parts),
+        None => {
+            let (table, index) = catalog.index(relation)?;
+            extents(table, Parts::Indexes)
+                .into_iter()
+                .filter(|extent| parts != Parts::Indexes && extent.index == index.id)
+                .collect()
+        }
+    };
+    Some(Request { extents, catalog_bytes: 0 })
+}
+
+/// Only the main fork has any data.
+fn of_fork(catalog: &Catalog, relation: Oid, fork: &str) -> SqlResult<Option<Request>> {
+    match (of_relation(catalog, relation, Parts::Own), fork) {
+        (request @ None, _) | (request, "main") => Ok(request),
+        (Some(_), "fsm" | "vm" | "init") => Ok(Some(Request::default())),
+        (Some(_), _) => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid fork name")
+            .with_hint("Valid fork names are \"main\", \"fsm\", \"vm\", and \"init\".")),
+    }
+}
+
+fn of_database(functions: &Functions, database: Oid) -> SqlResult<Option<Request>> {
+    let (catalog, principal) = (&functions.catalog, functions.principal());
+    let Some(descriptor) = catalog.database_by_oid(database).cloned().map(Descriptor::Database) else {
+        return Ok(None);
+    };
+    if !principal.has_privileges_of(READ_ALL_STATS) {
+        principal.require(&Securable::Database(database), Privileges::CONNECT)?;
+    }
+    let tables = catalog.relations(database);
+    let extents = tables.iter().flat_map(|table| extents(table, Parts::All)).collect();
+    let descriptors = tables.into_iter().cloned().map(Descriptor::Relation).chain([descriptor]);
+    Ok(Some(Request { extents, catalog_bytes: descriptors.map(|descriptor| descriptor.encode().len()).sum() }))
+}
+
+fn extents(table: &TableDescriptor, parts: Parts) -> Vec<Extent> {
+    let Some(storage) = table.storage() else { return Vec::new() };
+    if matches!(table.kind, RelationKind::Sequence(_)) {
+        let value = Extent { storage, index: IndexId::PRIMARY, counted: Counted::Both };
+        return (parts != Parts::Indexes).then_some(value).into_iter().collect();
+    }
+    let mut extents = Vec::new();
+    for (position, index) in table.indexes.iter().enumerate() {
+        let counted = match (parts, position == 0, index.primary) {
+            (Parts::Own, true, true) => Counted::Values,
+            (Parts::Indexes, true, true) => Counted::Keys,
+            (Parts::All, _, _) | (Parts::Own, true, false) | (Parts::Indexes, false, _) => Counted::Both,
+            (Parts::Own, false, _) | (Parts::Indexes, true, false) => continue,
+        };
+        extents.push(Extent { storage, index: index.id, counted });
+    }
+    extents
+}
+
+/// The sum of the extents' sizes, as the running transaction sees them.
+async fn measure(server: &Server, ctx: &Context, extents: &[Extent]) -> SqlResult<i64> {
+    let mut ranges: Option<Vec<RangeRow>> = None;
+    let mut total = 0;
+    for extent in extents {
+        let Span { start, end } = index_span(extent.storage, extent.index);
+        let mut size = Size::default();
+        if let Some(mut from) = size.scan(ctx, Span::new(start, end.clone()), EXACT_BYTES).await? {
+            if ranges.is_none()
+                && let Some(cluster) = &server.views().cluster
+            {
+                ranges = Some(cluster.ranges().await?);
+            }
+            for range in ranges.iter().flatten() {
+                if from <= range.start && range.end <= end && range.size_bytes > 0 {
+                    size.scan(ctx, Span::new(from, range.start.clone()), u64::MAX).await?;
+                    size.reported += range.size_bytes;
+                    from = range.end.clone();
+                }
+            }
+            size.scan(ctx, Span::new(from, end), u64::MAX).await?;
+        }
+        total += size.of(extent.counted);
+    }
+    Ok(i64::try_from(total).unwrap_or(i64::MAX))
+}
+
+/// The bytes of one index.
+#[derive(Default)]
+struct Size {
+    keys: u64,
+    values: u64,
+    /// The reported size of the ranges that were not scanned.
+    reported: u64,
+}
+
+impl Size {
+    /// Adds the entries of a span until `limit` bytes are counted. Returns the key to resume at, if it stopped early.
+    async fn scan(&mut self, ctx: &Context, span: Span, limit: u64) -> SqlResult<Option<Key>> {
+        if span.is_empty() {
+            return Ok(None);
+        }
+        // The scan is untracked, so that a size cannot abort a serializable transaction.
+        let mut scan = ctx.txn().scan(ScanSpec { untracked: true, ..ScanSpec::new(ctx.snapshot(), span) });
+        loop {
+            ctx.yield_if_due().await?;
+            let page = scan.next_page().await?;
+            let Some(last) = page.last() else { return Ok(None) };
+            for entry in &page {
+                self.keys += entry.key.len() as u64;
+                self.values += entry.value.len() as u64;
+            }
+            if self.keys + self.values >= limit {
+                return Ok(Some(last.key.successor()));
+            }
+        }
+    }
+
+    /// Reported bytes are divided between keys and values in the proportion of the scanned ones.
+    fn of(&self, counted: Counted) -> u64 {
+        let scanned = self.keys + self.values;
+        let keys = self.keys + (u128::from(self.reported) * u128::from(self.keys) / u128::from(scanned.max(1))) as u64;
+        match counted {
+            Counted::Keys => keys,
+            Counted::Values => scanned + self.reported - keys,
+            Counted::Both => scanned + self.reported,
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! Commits the session's transaction block, after its deferred checks and triggers.
+
+use std::sync::Arc;
+
+use catalog::SqlResult;
+use executor::write::Due;
+use txn::Transaction;
+
+use super::block::Block;
+use super::retry::{Attempt, Unit, retry};
+use super::transaction::{abort, queue_notifications, read_portals, release_advisory_locks};
+use super::{SessionContext, StatementContext, after_commit, error_context, snapshot};
+
+/// Commits the block, if there is one. The block is over after an error too.
+pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
+    let session = &cx.session;
+    if !session.has_block() {
+        return Ok(());
+    }
+    if let Err(error) = prepare_commit(cx).await {
+        abort(session).await;
+        return Err(error);
+    }
+    session.portals.close_before_commit();
+    let Some(mut block) = session.transaction().block.take() else { return Ok(()) };
+    // The announcer withdraws the transaction's table locks when it is dropped, which must be after the commit.
+    let (txn, _announcer) = block.take_open().map(|open| open.for_commit(session.catalog().as_deref())).unzip();
+    let committed = match txn.transpose() {
+        Ok(txn) => commit_transaction(session, txn, &block).await,
+        Err(error) => Err(error),
+    };
+    // A change that may have been committed is logged too.
+    if committed.as_ref().err().is_none_or(|error| error.state() == sqlstate::STATEMENT_COMPLETION_UNKNOWN) {
+        block.audit.iter().for_each(|entry| entry.write(&session.state));
+    }
+    release_advisory_locks(session).await;
+    if committed.is_ok() {
+        if let Some(private) = session.catalog().filter(|catalog| catalog.version().is_none()) {
+            session.set_catalog(private.after_commit());
+        }
+        session.portals.keep_after_commit();
+        session.state.settings(|settings| settings.end_transaction());
+        if !block.after_commit.is_empty() {
+            Box::pin(after_commit::run(&session.server, block.after_commit)).await;
+        }
+    } else {
+        session.set_catalog(block.catalog());
+        session.portals.close_in_block();
+        session.state.settings(|settings| settings.restore(block.settings().clone()));
+    }
+    committed
+}
+
+/// The steps of a commit that run SQL, and so may fail like a statement.
+async fn prepare_commit(cx: &StatementContext) -> SqlResult<()> {
+    check_deferred(cx, true).await?;
+    read_portals(cx, true).await?;
+    let has_actions = |catalog: &catalog::Catalog| catalog.version().is_none() && ddl::has_commit_actions(catalog);
+    let may_have_written = cx.session.block_is(|block| block.open().is_some() && !block.never_writes());
+    if may_have_written && cx.session.transaction().catalog.as_deref().is_some_and(has_actions) {
+        cx.session.dispatch.end_temporary_tables(cx).await?;
+    }
+    queue_notifications(&cx.session)
+}
+
+async fn commit_transaction(session: &SessionContext, txn: Option<Transaction>, block: &Block) -> SqlResult<()> {
+    let committed = session.listener.commit(txn, &block.notifications).await;
+    committed.map_err(|error| error_context::commit_error(session, error))
+}
+
+/// Runs the deferred checks and triggers that are due; all of them if `at_commit`.
+///
+/// They form a statement of their own, so under READ COMMITTED they see what has been committed by now.
+pub async fn check_deferred(cx: &StatementContext, at_commit: bool) -> SqlResult<()> {
+    // A deferred trigger may queue further events.
+    while let Some(due) = cx.session.block(|block| block.deferred.take_due(at_commit)).filter(|due| !due.is_empty()) {
+        if !cx.is_nested() {
+            cx.session.transaction().retries.restart_point = None;
+        }
+        // Boxed, because every statement's future contains a commit.
+        Box::pin(retry(cx, Unit::Step, &mut DeferredChecks(due))).await?;
+    }
+    Ok(())
+}
+
+struct DeferredChecks(Due);
+
+impl Attempt for DeferredChecks {
+    type Output = ();
+
+    async fn run(&mut self, cx: &StatementContext) -> SqlResult<()> {
+        let mut ctx = snapshot::begin_statement(cx).await?.executor(cx);
+        if let Some(shared) = Arc::get_mut(&mut ctx.shared) {
+            shared.autocommit = false;
+        }
+        cx.guard(self.0.check(&ctx)).await
+    }
+}

@@ -1,0 +1,49 @@
+//! The options of a cursor, its position, and the rows that it remembers.
+
+use catalog::SqlError;
+use executor::HeldRows;
+use expr::Row;
+use planner::plan::Field;
+
+#[derive(Clone, Copy, Default)]
+pub struct CursorOptions {
+    pub hold: bool,
+    /// `None` allows scrolling unless the query locks rows.
+    pub scroll: Option<bool>,
+    pub binary: bool,
+}
+
+pub struct Cursor {
+    pub options: CursorOptions,
+    pub declared_at: i64,
+    pub fields: Vec<Field>,
+    /// All rows read so far, if the cursor can scroll. Here they have the keys for WHERE CURRENT OF after `fields`.
+    pub(super) seen: Option<HeldRows>,
+    /// The row that the cursor is on, if it cannot scroll.
+    pub(super) current: Option<Row>,
+    /// 0 is before the first row, n is on the nth.
+    pub(super) position: u64,
+}
+
+impl Cursor {
+    pub fn is_scrollable(&self) -> bool {
+        self.seen.is_some()
+    }
+
+    /// The row that the cursor is on, with its keys.
+    pub(super) fn current_row(&self) -> Option<&Row> {
+        match &self.seen {
+            Some(seen) => seen.rows().get(self.position.checked_sub(1)? as usize),
+            None => self.current.as_ref(),
+        }
+    }
+
+    /// True if `ahead` rows past its position is after the last row.
+    pub(super) fn at_end(&self, ahead: u64) -> bool {
+        self.seen.as_ref().is_some_and(|seen| self.position + ahead > seen.len() as u64)
+    }
+}
+
+pub(super) fn no_such_cursor(name: &str) -> SqlError {
+    SqlError::new(sqlstate::INVALID_CURSOR_NAME, format!("cursor \"{name}\" does not exist"))
+}

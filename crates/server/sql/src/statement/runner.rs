@@ -1,0 +1,124 @@
+//! The steps that start a statement: its snapshot, its plan, its table locks and its operators.
+
+use catalog::{SqlError, SqlResult};
+use executor::{Context, Demand, OnNewer, PlanRef, Scope};
+use txn::Isolation;
+
+use super::execution::{Consumer, Execution};
+use super::planning::Invocation;
+use super::snapshot::StatementSnapshot;
+use super::{
+    Command, Request, ResultWriter, StatementContext, cursor, history, host, locks, newer_relations, restricted,
+    single_row, transaction,
+};
+
+/// Starts any statement. `client` is where COPY exchanges its data.
+pub async fn start(
+    cx: &StatementContext,
+    request: Request<'_>,
+    consumer: Consumer<'_>,
+    client: Option<&mut ResultWriter<'_>>,
+) -> SqlResult<Execution> {
+    if !request.prepared.is_planned() {
+        if cx.is_read_only
+            && let Some(name) = request.prepared.command_name()
+        {
+            return Err(not_volatile(&name));
+        }
+        restricted::check_command(&cx.session, request.prepared.statement.as_ref())?;
+        let command = Command { prepared: request.prepared, params: request.params };
+        return cx.session.dispatch.run_command(cx, command, client).await;
+    }
+    let mut snapshot = history::begin_prepared(cx, request.prepared).await?;
+    let invocation = admit(cx, request, &mut snapshot).await?;
+    open(cx, &snapshot, invocation, consumer).await
+}
+
+/// Plans a statement, checks that it may run, and takes its table locks. A wait for one moves the snapshot.
+pub async fn admit(
+    cx: &StatementContext,
+    request: Request<'_>,
+    snapshot: &mut StatementSnapshot,
+) -> SqlResult<Invocation> {
+    loop {
+        let mut invocation = newer_relations::plan(cx, request, snapshot).await?;
+        let planned = &invocation.planned;
+        if planned.locks {
+            if cx.is_read_only {
+                return Err(not_volatile(planned.verb()));
+            }
+            transaction::require_read_write(cx, planned.verb())?;
+        }
+        planned.check_privileges()?;
+        if locks::lock_for_plan(cx, planned, snapshot).await? {
+            request.check_result_type(planned)?;
+            if planned.shows_session {
+                publish_session(cx);
+            }
+            cursor::fill_current_of(cx, &mut invocation)?;
+            return Ok(invocation);
+        }
+    }
+}
+
+/// Opens the operators of an admitted plan.
+pub async fn open(
+    cx: &StatementContext,
+    snapshot: &StatementSnapshot,
+    invocation: Invocation,
+    consumer: Consumer<'_>,
+) -> SqlResult<Execution> {
+    if invocation.planned.writes || invocation.planned.calls_volatile_routine {
+        transaction::materialize_portals(cx).await?;
+    }
+    if let Some(execution) = single_row::run(cx, snapshot, &invocation, consumer).await? {
+        return Ok(execution);
+    }
+    let planned = invocation.planned.clone();
+    let isolation = snapshot.open.txn.isolation();
+    // Under READ COMMITTED a newer row version must not be an error. A portal cannot restart for one, so it rechecks such
+    // rows one by one. If its plan does not allow that, it locks all rows before the first is sent.
+    let (rechecks, prefetch) = match consumer {
+        Consumer::Portal { first } if planned.locks && first < usize::MAX && isolation == Isolation::ReadCommitted => {
+            if executor::rechecks_all(&planned.plan) {
+                (true, first)
+            } else {
+                (false, usize::MAX)
+            }
+        }
+        Consumer::Portal { first } if planned.locks || planned.calls_volatile_routine => (false, first),
+        Consumer::Routine if planned.writes => (false, usize::MAX),
+        _ => (false, 0),
+    };
+    let restarts = cx.session.transaction().retries.restarts;
+    let on_newer = if rechecks { OnNewer::Recheck } else { OnNewer::after(restarts, isolation) };
+    let scope = match consumer {
+        Consumer::Profiling(profile) => Scope::profiled(profile),
+        _ => Scope::default(),
+    };
+    let tables = cx.transition_tables.as_deref().unwrap_or_default().iter().enumerate();
+    let scope = tables.fold(scope, |scope, (id, rows)| scope.with_rows(id, rows.clone()));
+    let demand = matches!(consumer, Consumer::Portal { .. } | Consumer::Routine).then(Demand::adjustable);
+    let plan = PlanRef::within(planned.clone(), |planned| &planned.plan);
+    let root = executor::open_for(&plan, &scope.with_on_newer(on_newer), &demand.clone().unwrap_or_default())?;
+    let mut execution = Execution::of_plan(planned, root, executor_context(cx, snapshot, invocation), demand);
+    if prefetch > 0 {
+        cx.guard(execution.prefetch(prefetch)).await?;
+    }
+    Ok(execution)
+}
+
+/// The context in which an admitted plan runs.
+pub fn executor_context(cx: &StatementContext, snapshot: &StatementSnapshot, invocation: Invocation) -> Context {
+    Context { params: invocation.slots, ..host::executor_context(cx, snapshot, Some(&invocation.planned)) }
+}
+
+fn not_volatile(what: &str) -> SqlError {
+    SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("{what} is not allowed in a non-volatile function"))
+}
+
+/// Makes the session's statements and cursors available to `pg_prepared_statements` and `pg_cursors`.
+fn publish_session(cx: &StatementContext) {
+    let (prepared, cursors) = (cx.session.statements.rows(), cx.session.portals.cursor_rows());
+    cx.state().lists(|lists| (lists.prepared, lists.cursors) = (prepared, cursors));
+}
