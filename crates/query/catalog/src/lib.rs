@@ -18,6 +18,7 @@ mod descriptor;
 mod format;
 mod initial;
 pub mod locale;
+mod lsn;
 pub mod quote;
 mod snapshot;
 mod system_column;
@@ -31,6 +32,7 @@ pub use deparse::{Deparser, action_keywords};
 pub use descriptor::min_version::SHARDED_SINCE;
 pub use descriptor::*;
 pub use initial::{public_schema, public_schema_acl, superuser};
+pub use lsn::Lsn;
 pub use snapshot::{
     Catalog, CatalogDefinitions, CatalogReads, Named, Principal, Protection, Published, RequiredColumns, Requirement,
     RoleUse, SearchPath,
