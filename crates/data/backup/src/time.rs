@@ -1,7 +1,7 @@
 //! Timestamps as text, always in UTC.
 
-use expr::{Datum, EvalContext, SqlType};
 use keyspace::Timestamp;
+use types::{Datum, EvalContext, SqlType};
 
 /// Milliseconds from 1970 to 2000, PostgreSQL's epoch.
 const EPOCH_MS: i64 = 946_684_800_000;

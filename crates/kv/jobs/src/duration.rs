@@ -1,7 +1,7 @@
 //! Durations in the options of jobs: backups, change feeds and row TTL.
 
-use expr::{Datum, EvalContext, SqlType};
 use sqlstate::{SqlError, SqlResult};
+use types::{Datum, EvalContext, SqlType};
 
 const DAY_MS: u64 = 86_400_000;
 const DURATION_MAX_MS: i128 = 100 * 365 * DAY_MS as i128;

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use expr::columnar::{Block, Column, ColumnSource};
+use columnar::{Block, Column, ColumnSource};
 use keyspace::{Key, RangeId, Span, Timestamp};
 use parking_lot::Mutex;
 

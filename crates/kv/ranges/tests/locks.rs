@@ -193,7 +193,7 @@ async fn a_leader_without_memory_refuses_locks_only_to_large_transactions() {
     others.set(2 << 30);
     let refused = client.lock(large, "parent", LockMode::Share, BLOCK).await;
     let Err(KvError::Evaluation { error }) = refused else { panic!("{refused:?}") };
-    assert_eq!(expr::EvalError::decode(&error).unwrap().0.state.as_str(), "53200");
+    assert_eq!(sqlstate::SqlError::decode(&error).unwrap().0.state.as_str(), "53200");
     client.lock(small, "parent", LockMode::Share, BLOCK).await.unwrap();
     drop(others);
     client.lock(large, "parent", LockMode::Share, BLOCK).await.unwrap();

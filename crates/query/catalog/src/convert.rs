@@ -4,8 +4,9 @@
 
 use std::sync::Arc;
 
-use expr::{Expr, SqlType};
+use functions::Expr;
 use sqlstate::SqlResult;
+use types::SqlType;
 
 use crate::deparse::Deparser;
 use crate::descriptor::{Descriptor, RelationKind, StoredExpr, StoredQuery, Table, TableDescriptor};

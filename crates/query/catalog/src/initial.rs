@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use expr::Oid;
+use types::Oid;
 
 use crate::builtin;
 use crate::descriptor::{

@@ -37,7 +37,6 @@ pub use snapshot::{
     Catalog, CatalogDefinitions, CatalogReads, Named, Principal, Protection, Published, RequiredColumns, Requirement,
     RoleUse, SearchPath,
 };
-pub use sqlstate::{NO_QUORUM, Notice, Retry, SCHEMA_CHANGED, Severity, SqlError, SqlFailure, SqlResult, TRY_AGAIN};
 pub use system_column::SystemColumn;
 pub use table_use::TableUse;
 

@@ -1,6 +1,6 @@
 //! Names of locales, as CREATE DATABASE and the `lc_*` settings take them, and the versions of their sort keys.
 
-use expr::Collation;
+use types::Collation;
 
 use crate::descriptor::{IndexColumn, IndexDescriptor, TableDescriptor};
 

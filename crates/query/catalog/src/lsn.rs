@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use expr::{Datum, EvalContext, SqlType};
 use keyspace::Timestamp;
+use types::{Datum, EvalContext, SqlType};
 
 /// The LSN of one of Cairn's transactions is its commit timestamp. As a position, an LSN follows all transactions with
 /// lower ones.

@@ -2,7 +2,7 @@
 
 use sqlstate::{SqlError, SqlResult};
 
-pub use expr::quote_identifier as quote_ident;
+pub use types::quote_identifier as quote_ident;
 
 /// A string literal. It uses the `E` syntax if the text contains a backslash.
 pub fn quote_literal(text: &str) -> String {

@@ -1,6 +1,6 @@
 //! The system columns that every table has implicitly.
 
-use expr::SqlType;
+use types::SqlType;
 
 use super::virtual_relations;
 use super::{ColumnId, RelationKind, TableDescriptor};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use expr::{Oid, SqlType};
 use keyspace::{IndexId, TableId, Timestamp};
+use types::{Oid, SqlType};
 
 use super::*;
 

@@ -6,9 +6,9 @@ use catalog::{
     Acl, AclClass, AclItem, DatabaseDescriptor, Descriptor, NameClass, PUBLIC_ROLE, Privileges, builtin, public_schema,
     superuser,
 };
-use expr::Oid;
 use keyspace::catalog_version_key;
 use txn::{IdKind, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
+use types::Oid;
 
 use crate::rows::{descriptor_key, name_key, name_value};
 

@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use catalog::{DescriptorId, DescriptorKind};
-use expr::Oid;
 use keyspace::encoding::{put_uint, take_uint};
 use keyspace::{Span, catalog_changes_key, catalog_version_key};
 use txn::{Transaction, TxnResult};
+use types::Oid;
 
 /// The first byte of a record that lists all changes. An empty value stands for too many to list.
 const COMPLETE: u8 = 1;

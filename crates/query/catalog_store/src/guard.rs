@@ -10,10 +10,10 @@ use std::sync::Arc;
 
 use catalog::{IndexDescriptor, RelationKind, Table, TableDescriptor, TableUse};
 use env::BoxFuture;
-use expr::Oid;
 use parking_lot::Mutex;
 use smallvec::SmallVec;
 use txn::{CatalogTimestamp, GuardedTxn, Isolation, LockMode, SchemaGuard, TxnResult};
+use types::Oid;
 
 use crate::cache::CatalogCache;
 
@@ -180,8 +180,8 @@ fn has_same_rules(then: &TableDescriptor, now: &TableDescriptor) -> bool {
 #[cfg(test)]
 mod tests {
     use catalog::{ColumnId, IndexColumn, testing};
-    use expr::SqlType;
     use keyspace::{IndexId, TableId};
+    use types::SqlType;
 
     use super::*;
 

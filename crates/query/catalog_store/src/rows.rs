@@ -24,10 +24,10 @@
 use bytes::Bytes;
 use catalog::DescriptorKind;
 pub use catalog::NameClass;
-use expr::Oid;
 use keyspace::encoding::{put_bytes, put_uint, take_bytes, take_uint};
 use keyspace::{IndexId, Key, NodeId, Span, TableId, index_span};
 use txn::AheadRows;
+use types::Oid;
 
 const DESCRIPTOR: TableId = TableId(2);
 const NAME: TableId = TableId(3);

@@ -1,8 +1,9 @@
 //! Finds the object that a DROP, ALTER or COMMENT names. Databases and roles are not objects in this sense.
 
-use catalog::{ObjectId, RelationKind, SqlError, SqlResult, TableDescriptor};
-use expr::SqlType;
+use catalog::{ObjectId, RelationKind, TableDescriptor};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, ObjectKind, ObjectName, ObjectReference};
+use types::SqlType;
 
 use crate::editor::{kinds, lookup};
 use crate::relation::{columns, triggers};

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use catalog::{CollationDescriptor, DescriptorKind, SqlError, SqlResult};
-use expr::types::CollationRules;
-use expr::{Collation, Oid};
+use catalog::{CollationDescriptor, DescriptorKind};
 use planner::bind;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CollationSource, CreateCollation, Name, ObjectName};
+use types::{Collation, CollationRules, Oid};
 
 use crate::Editor;
 use crate::editor::lookup;

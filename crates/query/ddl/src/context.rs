@@ -2,16 +2,18 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, Notice, RoutineDescriptor, SearchPath, SqlResult, StandardBody, Table, Lsn, Principal};
+use catalog::{Catalog, ColumnId, Lsn, Principal, RoutineDescriptor, SearchPath, StandardBody, Table};
 use catalog_store::UsedTables;
 use env::BoxFuture;
-use expr::{Datum, Expr, Oid, Row, SqlType};
+use functions::Expr;
 use keyspace::{IndexId, Key, NodeId};
 use planner::bind::Environment;
 use planner::plan::Plan;
 use planner::statistics::TableStatistics;
+use sqlstate::{Notice, SqlResult};
 use syntax::ast::SettingValue;
 use txn::Transaction;
+use types::{Datum, Oid, Row, SqlType};
 
 use crate::IdPool;
 

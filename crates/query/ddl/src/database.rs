@@ -5,11 +5,10 @@ use std::sync::Arc;
 
 use catalog::cluster_version::V3;
 use catalog::locale::Locale;
-use catalog::{
-    Catalog, DatabaseDescriptor, Descriptor, DescriptorKind, ObjectId, SqlError, SqlResult, builtin, public_schema,
-};
-use expr::Oid;
+use catalog::{Catalog, DatabaseDescriptor, Descriptor, DescriptorKind, ObjectId, builtin, public_schema};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateDatabase, DatabaseChange, DropObjects, Name, SetVariable, SettingValueOrDefault};
+use types::Oid;
 
 use crate::editor::roles;
 use crate::removal::remove;

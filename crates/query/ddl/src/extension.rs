@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use catalog::{ExtensionDescriptor, SqlError, SqlResult};
-use expr::Oid;
+use catalog::ExtensionDescriptor;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Name;
+use types::Oid;
 
 use crate::Editor;
 use crate::editor::comments;
@@ -63,8 +64,8 @@ pub fn named(editor: &Editor<'_>, name: &str) -> SqlResult<Arc<ExtensionDescript
 }
 
 /// A built-in extension. Each has only one version.
-fn available(name: &Name, wanted: Option<&str>) -> SqlResult<&'static expr::extensions::Extension> {
-    let Some(extension) = expr::extensions::ALL.iter().find(|extension| extension.name == name.text) else {
+fn available(name: &Name, wanted: Option<&str>) -> SqlResult<&'static types::extensions::Extension> {
+    let Some(extension) = types::extensions::ALL.iter().find(|extension| extension.name == name.text) else {
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" is not available"))
             .with_detail("PostgreSQL's extensions cannot be loaded; some are built in.")
             .with_hint("The view pg_available_extensions lists them."));

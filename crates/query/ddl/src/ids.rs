@@ -4,10 +4,10 @@ use std::ops::Range;
 
 use catalog::builtin::ROOT;
 use catalog::{Catalog, DescriptorKind};
-use expr::Oid;
 use keyspace::{TableId, Timestamp};
 use parking_lot::Mutex;
 use txn::{IdKind, TxnClient, TxnResult};
+use types::Oid;
 
 /// The number of ids fetched at once. Unused ones are lost when the node stops.
 const BLOCK: u32 = 64;

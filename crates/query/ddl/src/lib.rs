@@ -48,10 +48,10 @@ mod trigger;
 mod user_type;
 mod view;
 
-use catalog::{SqlError, SqlResult};
 use env::BoxFuture;
-use expr::Oid;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateSchema, Ddl};
+use types::Oid;
 
 pub use self::access::authorize_before_locking;
 pub use self::command::{command_tag, forbids_pending_events, needs_own_transaction, runs_query};

@@ -6,12 +6,12 @@
 use std::collections::BTreeSet;
 
 use catalog::{Catalog, SearchPath, Table};
-use expr::Oid;
 use syntax::ast::{
     AlterTableAction, ColumnChange, ColumnConstraintKind, ColumnDefinition, Ddl, DropBehavior, ObjectKind, ObjectName,
     ReindexKind, TableConstraint, TableConstraintKind, TableElement,
 };
 use txn::LockMode;
+use types::Oid;
 
 use crate::relation::foreign_keys;
 

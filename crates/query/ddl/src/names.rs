@@ -1,7 +1,8 @@
 //! Generated names, as PostgreSQL chooses them: `t_a_seq`, `t_pkey`, `t_a_b_key`, `t_a_fkey1`.
 
 use catalog::{Catalog, ColumnId, TableDescriptor};
-use expr::{Definitions, Expr, Oid};
+use functions::Expr;
+use types::{Definitions, Oid};
 
 /// The maximum length of an identifier in bytes.
 const NAME_MAX: usize = 63;
@@ -108,8 +109,8 @@ pub fn of_expression(key: &Expr, table: &TableDescriptor) -> String {
             return ty.entry().filter(|_| *explicit && inner == "expr").map_or(inner, |entry| entry.name.to_owned());
         }
         Expr::Collate { arg, .. } | Expr::Subscript { array: arg, .. } => return of_expression(arg, table),
-        Expr::Call { function, .. } if expr::operators::by_function(*function).is_none() => {
-            return expr::BuiltIn
+        Expr::Call { function, .. } if types::operators::by_function(*function).is_none() => {
+            return types::BuiltIn
                 .function(*function)
                 .map_or_else(|| "expr".to_owned(), |found| found.name().to_owned());
         }

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use catalog::{
-    ObjectId, PUBLIC_ROLE, PolicyCommand, PolicyDescriptor, SqlError, SqlResult, StoredQuery, Table, TableDescriptor,
-};
-use expr::Oid;
+use catalog::{ObjectId, PUBLIC_ROLE, PolicyCommand, PolicyDescriptor, StoredQuery, Table, TableDescriptor};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ObjectKind, ObjectName, PolicyClauses, RoleName, SourceExpr};
+use types::Oid;
 
 use crate::Editor;
 use crate::editor::kinds;

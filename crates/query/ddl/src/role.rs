@@ -3,9 +3,10 @@
 use std::mem::discriminant;
 use std::sync::Arc;
 
-use catalog::{DatabaseDescriptor, DescriptorKind, Membership, RoleDescriptor, SqlError, SqlResult, builtin};
-use expr::{Datum, Oid, SqlType};
+use catalog::{DatabaseDescriptor, DescriptorKind, Membership, RoleDescriptor, builtin};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{AlterRole, CreateRole, DropObjects, Name, RoleChange, RoleName, RoleOption, SetVariable};
+use types::{Datum, Oid, SqlType};
 
 use crate::access::{membership, owned};
 use crate::editor::roles::{Role, check_name, check_not_predefined, find, named, session_user};

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use catalog::{Descriptor, DescriptorKind, SchemaDescriptor, SqlError, SqlResult};
-use expr::Oid;
+use catalog::{Descriptor, DescriptorKind, SchemaDescriptor};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, CreateSchema, CreateSequence, CreateTable, CreateView, Ddl, Name, RoleName, Statement};
+use types::Oid;
 
 use crate::Editor;
 use crate::editor::{lookup, roles};

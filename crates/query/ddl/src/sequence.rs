@@ -2,13 +2,14 @@
 
 use bytes::Bytes;
 use catalog::cluster_version::V3;
-use catalog::{ColumnId, RelationKind, SequenceDescriptor, SqlError, SqlResult, Table, TableDescriptor};
+use catalog::{ColumnId, RelationKind, SequenceDescriptor, Table, TableDescriptor};
 use catalog_store::rows;
 use catalog_store::sequence::{current_state, value_key};
-use expr::{Oid, SqlType};
 use keyspace::TableId;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateSequence, ObjectKind, ObjectName, ObjectReference, SequenceOption};
 use txn::{Isolation, SequenceState, Transaction, TxnError, TxnOptions};
+use types::{Oid, SqlType};
 
 use crate::relation::sequences::{Owner, SequenceSpec, persistence, save};
 use crate::{Editor, address};

@@ -1,6 +1,7 @@
 //! The configuration parameters that are stored with a role, a database or a routine.
 
-use catalog::{SqlResult, StoredSettings};
+use catalog::StoredSettings;
+use sqlstate::SqlResult;
 use syntax::ast::SetVariable;
 
 use crate::Editor;

@@ -2,7 +2,8 @@
 
 mod options;
 
-use catalog::{Lsn, SqlError, SqlResult, SubscribedTable, SubscriptionDescriptor};
+use catalog::{Lsn, SubscribedTable, SubscriptionDescriptor};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{
     AlterSubscription, CreateSubscription, Ddl, Name, ObjectName, PublicationListAction, SubscriptionChange,
 };

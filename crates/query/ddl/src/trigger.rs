@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 
 use catalog::{
-    ColumnDescriptor, ColumnId, ObjectId, SqlError, SqlResult, StoredExpr, Table, TableDescriptor, TriggerDescriptor,
-    TriggerEvent, TriggerTiming,
+    ColumnDescriptor, ColumnId, ObjectId, StoredExpr, Table, TableDescriptor, TriggerDescriptor, TriggerEvent,
+    TriggerTiming,
 };
-use expr::{Expr, Oid};
+use functions::Expr;
 use planner::bind::Definition;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, CreateTrigger, Name, ObjectKind, ObjectName, SourceExpr, TriggerEvents};
+use types::Oid;
 
 use crate::editor::{kinds, lookup};
 use crate::relation::triggers::insert;

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use expr::{Datum, Row};
+use types::{Datum, Row};
 
 /// The number of rows at which an operator stops filling a batch.
 pub const BATCH_ROWS: usize = 1024;

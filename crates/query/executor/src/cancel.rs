@@ -10,7 +10,7 @@ use env::{Env, Mono};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use catalog::SqlError;
+use sqlstate::SqlError;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
@@ -121,6 +121,6 @@ pub fn timed_out() -> SqlError {
 
 fn terminated() -> SqlError {
     let mut error = SqlError::new(sqlstate::ADMIN_SHUTDOWN, "terminating connection due to administrator command");
-    error.0.severity = catalog::Severity::Fatal;
+    error.0.severity = sqlstate::Severity::Fatal;
     error
 }

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use catalog::{Catalog, SqlResult, TableDescriptor};
+use catalog::{Catalog, TableDescriptor};
 use env::{Budget, Env, Reservation};
-use expr::{Datum, Row};
 use keyspace::Key;
+use sqlstate::SqlResult;
 use txn::{RegisteredSnapshot, Snapshot, Transaction};
+use types::{Datum, Row};
 
 use super::pace::Pace;
 use super::row_format::Formats;

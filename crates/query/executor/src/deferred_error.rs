@@ -3,7 +3,7 @@
 //! PostgreSQL computes one row at a time, so a row beyond a LIMIT cannot make a query fail. Operators here work in
 //! batches. They return the rows before the failing one, and raise the error only if they are asked for more.
 
-use catalog::{SqlError, SqlResult};
+use sqlstate::{SqlError, SqlResult};
 
 use crate::batch::Batch;
 

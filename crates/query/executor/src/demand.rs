@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use expr::Expr;
+use functions::Expr;
 use planner::plan::expression::is_volatile;
 
 /// The default demands all rows.

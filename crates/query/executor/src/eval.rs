@@ -5,8 +5,9 @@
 
 mod effectful;
 
-use catalog::SqlResult;
-use expr::{Datum, EvalContext, Expr, FunctionId, Row};
+use functions::Expr;
+use sqlstate::SqlResult;
+use types::{Datum, EvalContext, FunctionId, Row};
 
 pub use self::effectful::may_wait;
 use super::Context;
@@ -49,17 +50,17 @@ impl Context {
 }
 
 /// Builds an array. Elements that are arrays give it one more dimension.
-pub fn array_of(element: expr::SqlType, elements: Vec<Datum>) -> SqlResult<Datum> {
+pub fn array_of(element: types::SqlType, elements: Vec<Datum>) -> SqlResult<Datum> {
     if let Some(inner) = element.element() {
-        return Ok(expr::functions::nest_arrays(inner.base(), elements)?);
+        return Ok(functions::nest_arrays(inner.base(), elements)?);
     }
     let dimensions = if elements.is_empty() { Vec::new() } else { vec![(elements.len() as i32, 1)] };
     // The modifier of a record names its columns.
-    let element = if element.base() == expr::SqlType::RECORD { element } else { element.base() };
-    Ok(Datum::Array(std::sync::Arc::new(expr::ArrayValue { element, dimensions, elements })))
+    let element = if element.base() == types::SqlType::RECORD { element } else { element.base() };
+    Ok(Datum::Array(std::sync::Arc::new(types::ArrayValue { element, dimensions, elements })))
 }
 
 /// True for the `<>` operator of any type. In a row comparison, one differing column decides it.
 pub fn is_inequality(function: FunctionId) -> bool {
-    expr::operators::by_function(function).is_some_and(|operator| operator.name == "<>")
+    types::operators::by_function(function).is_some_and(|operator| operator.name == "<>")
 }

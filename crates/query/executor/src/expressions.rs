@@ -7,9 +7,10 @@ mod sorted_lists;
 
 use std::ops::Range;
 
-use catalog::SqlResult;
-use expr::{Datum, Expr, Row, SortKey};
+use functions::{Expr, SortKey};
 use planner::plan::{Node, deeper};
+use sqlstate::SqlResult;
+use types::{Datum, Row};
 
 use self::sorted_lists::with_sorted_lists;
 use crate::batch::Batch;

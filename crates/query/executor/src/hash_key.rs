@@ -2,10 +2,10 @@
 //!
 //! NULLs are equal to each other, as grouping requires, so a join checks [`has_null`] first.
 
-use catalog::SqlResult;
 use env::Reservation;
-use expr::key_index::KeyIndex;
-use expr::{Datum, SqlType};
+use sqlstate::SqlResult;
+use types::key_index::KeyIndex;
+use types::{Datum, SqlType};
 
 use crate::Context;
 

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, SqlResult, TableDescriptor};
+use catalog::{Catalog, ColumnId, TableDescriptor};
 use env::BoxFuture;
-use expr::{Datum, Environment, EvalContext, Expr, FunctionId, Oid, Row, SqlType};
+use functions::Expr;
+use sqlstate::SqlResult;
+use types::{Datum, Environment, EvalContext, FunctionId, Oid, Row, SqlType};
 
 use crate::shuffle::Shuffling;
 use crate::write::TriggerCall;
@@ -15,11 +17,11 @@ pub trait Host: Send + Sync {
     /// Evaluates the built-in functions that need the session and never wait.
     fn environment(&self) -> &dyn Environment;
 
-    fn definitions(&self) -> &dyn expr::Definitions {
+    fn definitions(&self) -> &dyn types::Definitions {
         self.environment().definitions()
     }
 
-    fn settings(&self) -> &expr::Settings;
+    fn settings(&self) -> &types::Settings;
 
     /// The same host over another catalog snapshot.
     fn with_catalog(&self, catalog: Arc<Catalog>) -> Arc<dyn Host>;

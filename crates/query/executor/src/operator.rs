@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 use std::pin::Pin;
 use std::task::{self, Poll};
 
-use catalog::SqlResult;
+use columnar::fragment::KeyFilter;
 use env::BoxFuture;
-use expr::Row;
-use expr::fragment::KeyFilter;
+use sqlstate::SqlResult;
+use types::Row;
 
 use crate::batch::{Batch, Rows};
 use crate::context::{Context, HeldRows};

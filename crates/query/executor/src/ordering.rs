@@ -5,9 +5,10 @@ mod sorter;
 
 use std::cmp::Ordering;
 
-use catalog::SqlResult;
-use expr::{Datum, SortKey, SqlType, compare};
+use functions::SortKey;
 use planner::plan::{Node, Plan};
+use sqlstate::SqlResult;
+use types::{Datum, SqlType, compare};
 
 pub use self::sorter::{Sorted, Sorter};
 use crate::{Batch, Context};

@@ -8,8 +8,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::time::Duration;
 
-use catalog::SqlResult;
 use env::{Env, Mono};
+use sqlstate::SqlResult;
 
 use super::CancelToken;
 

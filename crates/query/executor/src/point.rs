@@ -3,14 +3,16 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::{Catalog, ColumnId, SqlResult, Table, TableDescriptor};
-use expr::keys::KeyColumn;
-use expr::rows::Layout;
-use expr::{Datum, EvalContext, Expr, Row};
+use catalog::{Catalog, ColumnId, Table, TableDescriptor};
+use functions::Expr;
 use keyspace::Key;
 use planner::plan::write::{Assignment, Operation};
 use planner::plan::{Conversion, KeyMatch, KeyRange, KeyRanges, Node, Plan, Scan};
+use sqlstate::SqlResult;
 use txn::{LockMode, LockSpec, LockWait, Snapshot, Transaction};
+use types::keys::KeyColumn;
+use types::rows::Layout;
+use types::{Datum, EvalContext, Row};
 
 use crate::may_wait;
 use crate::row_format::{Formats, TableFormat, decode_row};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use expr::fragment::KeyFilter;
+use columnar::fragment::KeyFilter;
 use parking_lot::Mutex;
 use planner::plan::Plan;
 use planner::plan::explain::Actual;

@@ -19,12 +19,13 @@ mod tests;
 
 use std::sync::{Arc, OnceLock};
 
-use catalog::{Catalog, ColumnId, SearchPath, SqlError, SqlResult, Table};
-use expr::Row;
-use expr::rows::Layout;
+use catalog::{Catalog, ColumnId, SearchPath, Table};
 use keyspace::{IndexId, Key};
 use parking_lot::RwLock;
 use smallvec::SmallVec;
+use sqlstate::{SqlError, SqlResult};
+use types::Row;
+use types::rows::Layout;
 
 pub use self::index::IndexFormat;
 

@@ -4,18 +4,16 @@
 //! take a long statement only one batch further per attempt, so later attempts do more ([`OnNewer`]).
 
 use bytes::Bytes;
-use expr::Row;
 use keyspace::Key;
 use txn::{Isolation, LockSpec};
+use types::Row;
 
 use super::row_format::malformed;
 use super::spans::{Targets, targets};
 use super::{Context, PlanRef};
-use catalog::Retry;
-use catalog::SqlError;
-use catalog::SqlResult;
 use catalog::SystemColumn;
 use planner::plan::{Node, Plan, Scan};
+use sqlstate::{Retry, SqlError, SqlResult};
 
 /// What a statement does when a row that it has locked has a newer version than it read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -5,11 +5,11 @@
 
 use std::collections::BTreeMap;
 
-use catalog::SqlResult;
 use env::{Budget, Env, Reservation};
-use expr::Datum;
 use keyspace::Key;
 use parking_lot::Mutex;
+use sqlstate::SqlResult;
+use types::Datum;
 
 /// The row numbers of one statement.
 #[derive(Default)]

@@ -17,10 +17,10 @@ mod skip_locked;
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use catalog::SqlResult;
-use expr::fragment::{KeyFilter, Reduction};
+use columnar::fragment::{KeyFilter, Reduction};
 use keyspace::{Key, Span};
 use planner::plan::{self, failure::can_fail};
+use sqlstate::SqlResult;
 use txn::{LockMode, LockSpec, LockWait, ScanSpec};
 
 use self::merge::Merge;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catalog::SqlResult;
 use planner::plan::Plan;
+use sqlstate::SqlResult;
 
 use crate::PlanRef;
 use crate::batch::Batch;

@@ -6,18 +6,19 @@ mod entries;
 mod interval;
 mod inverted;
 
-use expr::keys::KeyColumn;
-use expr::{Datum, Expr, Row, SqlType};
+use functions::Expr;
 use keyspace::{Key, Span};
 use smallvec::{SmallVec, smallvec};
+use types::keys::KeyColumn;
+use types::{Datum, Row, SqlType};
 
 use self::convert::Position;
 pub use self::entries::Entries;
 use self::interval::Interval;
 use super::row_format::IndexFormat;
 use crate::Context;
-use catalog::SqlResult;
 use planner::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Scan};
+use sqlstate::SqlResult;
 
 /// The disjoint parts of an index that a scan reads.
 #[derive(Debug, PartialEq)]

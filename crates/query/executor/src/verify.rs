@@ -6,11 +6,12 @@
 mod values;
 
 use bytes::Bytes;
-use catalog::{ForeignKeyDescriptor, IndexState, SqlError, SqlResult, Table};
-use expr::key_index::KeyIndex;
-use expr::{Datum, Row, SqlType, Volatility, stored};
+use catalog::{ForeignKeyDescriptor, IndexState, Table};
 use keyspace::Key;
+use sqlstate::{SqlError, SqlResult};
 use txn::{KeyValue, ScanSpec};
+use types::key_index::KeyIndex;
+use types::{Datum, Row, SqlType, Volatility, stored};
 
 use self::values::fits;
 use crate::row_format::{IndexFormat, decode_row};
@@ -105,7 +106,7 @@ impl Checker<'_> {
     }
 
     /// Whether the constraint is deferred and has yet to be checked.
-    fn is_pending(&self, constraint: Option<expr::Oid>) -> bool {
+    fn is_pending(&self, constraint: Option<types::Oid>) -> bool {
         constraint.zip(self.ctx.shared.deferred.as_ref()).is_some_and(|(oid, deferred)| deferred.has_pending(oid))
     }
 
@@ -278,7 +279,7 @@ impl Entries {
         Ok((!batch.is_empty()).then_some(batch))
     }
 
-    async fn next_rows(&mut self, ctx: &Context, layout: &expr::rows::Layout) -> SqlResult<Option<Vec<Row>>> {
+    async fn next_rows(&mut self, ctx: &Context, layout: &types::rows::Layout) -> SqlResult<Option<Vec<Row>>> {
         let decode = |entries: Vec<KeyValue>| entries.iter().map(|it| decode_row(layout, &it.key, &it.value)).collect();
         self.next(ctx).await?.map(decode).transpose()
     }

@@ -7,8 +7,8 @@ mod encoding;
 mod summary;
 
 use catalog::{ColumnDescriptor, ColumnId};
-use expr::{Datum, Oid, SqlType};
 use keyspace::Timestamp;
+use types::{Datum, Oid, SqlType};
 
 pub use self::encoding::{key_of, parse_key, span};
 pub use self::summary::summarise;

@@ -6,7 +6,7 @@ use catalog::{
     AclClass, AclItem, Catalog, DefaultAcl, DescriptorKind, ObjectId, PUBLIC_ROLE, PolicyDescriptor, RoleUse,
     Securable, StoredQuery, Table,
 };
-use expr::{Datum, Oid, Row, SqlType};
+use types::{Datum, Oid, Row, SqlType};
 
 use crate::address::{Address, class};
 use crate::row::{Equal, array, row};

@@ -1,7 +1,7 @@
 //! PostgreSQL's addresses of objects: a system catalog, an OID and a column.
 
 use catalog::{Catalog, Deparser, ObjectId, RelationKind};
-use expr::{Oid, SqlType};
+use types::{Oid, SqlType};
 
 use crate::attribute::default_oid;
 use crate::plpgsql;
@@ -9,7 +9,7 @@ use crate::rewrite::view_of_rule;
 
 /// The OIDs of the system catalogs, as `classid` has them.
 pub(crate) mod class {
-    use expr::Oid;
+    use types::Oid;
 
     pub const TYPE: Oid = Oid(1247);
     pub const ROUTINE: Oid = Oid(1255);

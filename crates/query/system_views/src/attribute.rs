@@ -2,7 +2,8 @@
 
 use catalog::virtual_relations::VirtualRelation;
 use catalog::{Catalog, ColumnDescriptor, Identity, IndexDescriptor, StoredExpr, SystemColumn, Table};
-use expr::{Datum, Expr, Oid, Row, SqlType, functions, operators};
+use functions::Expr;
+use types::{Datum, Oid, Row, SqlType, operators};
 
 use crate::VirtualContext;
 use crate::index::Key;

@@ -4,7 +4,7 @@ use catalog::virtual_relations::{self, VirtualRelation};
 use catalog::{
     IndexDescriptor, Named, Persistence, RelationKind, ReplicaIdentity, SchemaDescriptor, Table, TableDescriptor,
 };
-use expr::{Oid, Row, SqlType};
+use types::{Oid, Row, SqlType};
 
 use crate::node_tree::NodeTree;
 use crate::row::{Equal, row};

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use catalog::CollationDescriptor;
 use catalog::builtin::{PG_CATALOG, ROOT};
 use catalog::virtual_relations::{VirtualRelation, by_name};
-use expr::{Collation, Oid, Row};
+use types::{Collation, Oid, Row};
 
 use crate::VirtualContext;
 use crate::database::UTF8;

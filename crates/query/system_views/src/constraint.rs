@@ -5,7 +5,8 @@ use catalog::{
     Catalog, CheckDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, Table,
     TableDescriptor, TypeDescriptor,
 };
-use expr::{Oid, Row, resolve::Resolver};
+use functions::resolve::Resolver;
+use types::{Oid, Row};
 
 use crate::VirtualContext;
 use crate::node_tree::NodeTree;

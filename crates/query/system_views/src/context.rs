@@ -3,14 +3,15 @@
 use std::sync::Arc;
 
 use catalog::builtin::CAIRN;
-use catalog::sequence::SequenceState;
 use catalog::{
-    Catalog, DatabaseDescriptor, Deparser, RoutineDescriptor, SchemaDescriptor, SearchPath, SequenceDescriptor,
-    SqlResult, Table, TableDescriptor, TypeDescriptor, builtin, virtual_relations,
+    Catalog, DatabaseDescriptor, Deparser, RoutineDescriptor, SchemaDescriptor, SearchPath, SequenceDescriptor, Table,
+    TableDescriptor, TypeDescriptor, builtin, virtual_relations,
 };
 use env::BoxFuture;
-use expr::{Oid, Row};
 use planner::statistics::TableStatistics;
+use sqlstate::SqlResult;
+use txn::SequenceState;
+use types::{Oid, Row};
 
 use crate::row::Equal;
 

@@ -2,8 +2,8 @@
 
 use catalog::builtin::{PG_CATALOG, ROOT};
 use catalog::{DatabaseDescriptor, ExtensionDescriptor};
-use expr::extensions::{self, Extension};
-use expr::{Datum, Oid, Row};
+use types::extensions::{self, Extension};
+use types::{Datum, Oid, Row};
 
 use crate::VirtualContext;
 use crate::plpgsql::EXTENSION as PLPGSQL;

@@ -4,7 +4,7 @@
 //! rows are derived here.
 
 use catalog::{Catalog, Dependency, DependencyKind, FIRST_USER_OID, ObjectId, RelationKind, Table, TableDescriptor};
-use expr::{Oid, Row, SqlType};
+use types::{Oid, Row, SqlType};
 
 use crate::address::{Address, class};
 use crate::rewrite::{rule_oid, view_of_rule};

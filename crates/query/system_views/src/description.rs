@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use catalog::{Catalog, CommentDescriptor, ObjectId};
-use expr::{Oid, Row, SqlType};
+use types::{Oid, Row, SqlType};
 
 use crate::address::{Address, class};
 use crate::row::{Equal, row};

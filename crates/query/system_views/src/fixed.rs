@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use catalog::builtin::PG_CATALOG;
 use catalog::tsv::{lines, number};
 use catalog::virtual_relations::{VirtualRelation, by_name};
-use catalog::{SqlError, SqlResult};
-use expr::{Oid, Row};
+use sqlstate::{SqlError, SqlResult};
+use types::{Oid, Row};
 
 use crate::row::{Equal, Fixed, row};
 

@@ -4,7 +4,7 @@ use catalog::virtual_relations::VirtualRelation;
 use catalog::{
     IndexColumn, IndexDescriptor, IndexMethod, IndexState, OperatorClass, StoredExpr, Table, TableDescriptor,
 };
-use expr::{Oid, Row, SqlType};
+use types::{Oid, Row, SqlType};
 
 use crate::VirtualContext;
 use crate::node_tree::NodeTree;

@@ -37,9 +37,10 @@ mod visibility;
 
 use catalog::builtin::{CAIRN, INFORMATION_SCHEMA};
 use catalog::virtual_relations;
-use catalog::{ColumnId, RelationKind, SqlError, SqlResult};
+use catalog::{ColumnId, RelationKind};
 use env::BoxFuture;
-use expr::{Datum, Oid, Row};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, Oid, Row};
 
 use self::row::Equal;
 

@@ -4,7 +4,7 @@
 //! expression, and `pg_get_expr` prints it from the catalog.
 
 use catalog::{ColumnDescriptor, Deparser, TableDescriptor};
-use expr::{Datum, Oid};
+use types::{Datum, Oid};
 
 use crate::row::ToDatum;
 

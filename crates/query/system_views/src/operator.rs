@@ -6,9 +6,9 @@ use catalog::builtin::{PG_CATALOG, ROOT};
 use catalog::tsv::{lines, number};
 use catalog::virtual_relations::{VirtualRelation, by_name};
 use catalog::{ObjectId, OperatorClass, OperatorDescriptor};
-use expr::casts::{self, CastEntry};
-use expr::operators::{self, OperatorEntry};
-use expr::{CastMethod, Oid, Row};
+use types::casts::{self, CastEntry};
+use types::operators::{self, OperatorEntry};
+use types::{CastMethod, Oid, Row};
 
 use crate::VirtualContext;
 use crate::pg_type::function;

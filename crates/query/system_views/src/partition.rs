@@ -1,7 +1,7 @@
 //! `pg_partitioned_table` and `pg_inherits`.
 
 use catalog::{IndexColumn, IndexMethod, PartitionStrategy, Table};
-use expr::{Oid, Row};
+use types::{Oid, Row};
 
 use crate::VirtualContext;
 use crate::index::Key;

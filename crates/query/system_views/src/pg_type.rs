@@ -6,8 +6,7 @@ use catalog::builtin::{PG_CATALOG, ROOT};
 use catalog::tsv::{lines, number};
 use catalog::virtual_relations::{VirtualRelation, by_name};
 use catalog::{Catalog, IndexMethod, ObjectId, OperatorClass, TypeDefinition, TypeDescriptor};
-use expr::types::{self, TypeEntry, UserTypeKind};
-use expr::{Oid, Row, SqlType, functions};
+use types::{Oid, Row, SqlType, TypeEntry, UserTypeKind};
 
 use crate::VirtualContext;
 use crate::node_tree::NodeTree;

@@ -1,8 +1,8 @@
 //! The members of the `plpgsql` extension: the language, and the three handlers that its `pg_language` row refers to.
 //! The interpreter is built in, so the handlers exist only in the catalogs.
 
-use expr::functions::{FunctionEntry, FunctionKind};
-use expr::{FunctionId, Oid, SqlType, Volatility};
+use functions::{FunctionEntry, FunctionKind};
+use types::{FunctionId, Oid, SqlType, Volatility};
 
 pub(super) const NAME: &str = "plpgsql";
 

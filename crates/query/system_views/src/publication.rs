@@ -1,7 +1,7 @@
 //! `pg_publication` and the relations that list what each publication holds.
 
 use catalog::{PublicationDescriptor, Published, PublishedAction, PublishedSchema, PublishedTable, TableDescriptor};
-use expr::{Datum, Row, SqlType};
+use types::{Datum, Row, SqlType};
 
 use crate::row::{Equal, Int2Vector, ToDatum, array, row};
 use crate::{NodeTree, VirtualContext};

@@ -1,9 +1,9 @@
 //! `pg_rewrite`. The only rules are those by which PostgreSQL defines views.
 
 use catalog::Table;
-use expr::{Oid, Row};
 use planner::bind;
 use planner::plan::Field;
+use types::{Oid, Row};
 
 use crate::VirtualContext;
 use crate::class::relkind;

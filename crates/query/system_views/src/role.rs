@@ -1,7 +1,7 @@
 //! `pg_authid`, `pg_roles` and the other catalogs of roles.
 
 use catalog::RoleDescriptor;
-use expr::{Datum, EvalContext, Oid, Row, SqlType};
+use types::{Datum, EvalContext, Oid, Row, SqlType};
 
 use crate::VirtualContext;
 use crate::row::{Equal, row};

@@ -5,8 +5,8 @@ use std::sync::{Arc, LazyLock};
 use catalog::builtin::{PG_CATALOG, ROOT};
 use catalog::virtual_relations::{VirtualRelation, by_name};
 use catalog::{AggregateDefinition, Language, Parallel, RoutineDescriptor};
-use expr::functions::{self, ArgMode, FunctionEntry, FunctionKind};
-use expr::{Oid, Row, aggregates};
+use functions::{ArgMode, FunctionEntry, FunctionKind};
+use types::{Oid, Row, aggregates};
 
 use crate::node_tree::NodeTree;
 use crate::row::{Equal, Fixed, OidVector, row};

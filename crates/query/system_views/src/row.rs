@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use catalog::Map;
 use catalog::virtual_relations::VirtualRelation;
-use expr::{ArrayValue, Datum, Oid, Row, SqlType};
 use hashbrown::HashMap;
 use parking_lot::RwLock;
+use types::{ArrayValue, Datum, Oid, Row, SqlType};
 
 /// A Rust value that can fill a column of a system catalog.
 pub trait ToDatum {
@@ -83,7 +83,7 @@ pub fn positions(relation: &VirtualRelation, names: &[&str]) -> Vec<usize> {
 #[macro_export]
 macro_rules! virtual_row {
     ($relation:expr; $($name:ident: $value:expr),* $(,)?) => {{
-        static POSITIONS: std::sync::OnceLock<(expr::Oid, Vec<usize>)> = std::sync::OnceLock::new();
+        static POSITIONS: std::sync::OnceLock<(types::Oid, Vec<usize>)> = std::sync::OnceLock::new();
         let relation: &catalog::virtual_relations::VirtualRelation = $relation;
         let find = || $crate::row::positions(relation, &[$(stringify!($name)),*]);
         let (of, positions) = POSITIONS.get_or_init(|| (relation.table.oid, find()));

@@ -1,8 +1,9 @@
 //! A sequence read as a table of one row.
 
-use catalog::{SequenceDescriptor, SqlResult};
-use expr::{Datum, Row};
+use catalog::SequenceDescriptor;
+use sqlstate::SqlResult;
 use txn::SequenceState;
+use types::{Datum, Row};
 
 use crate::VirtualContext;
 

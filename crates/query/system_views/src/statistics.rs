@@ -1,8 +1,8 @@
 //! The statistics of ANALYZE in `pg_stats` and `pg_class`.
 
 use catalog::{ColumnDescriptor, TableDescriptor};
-use expr::{Datum, Row, SqlType};
 use planner::statistics::ColumnStatistics;
+use types::{Datum, Row, SqlType};
 
 use crate::VirtualContext;
 use crate::row::{Equal, array, row};

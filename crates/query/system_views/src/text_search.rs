@@ -1,8 +1,8 @@
 //! The catalogs of text search. All their objects are built in.
 
 use catalog::builtin::{PG_CATALOG, ROOT};
-use expr::text_search::{self, Configuration};
-use expr::{Oid, Row};
+use types::text_search::{self, Configuration};
+use types::{Oid, Row};
 
 use crate::pg_type::function;
 use crate::row::{Equal, row};

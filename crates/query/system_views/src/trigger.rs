@@ -2,7 +2,7 @@
 
 use catalog::virtual_relations::VirtualRelation;
 use catalog::{Table, TriggerDescriptor, TriggerEvent, TriggerFiring, TriggerTiming};
-use expr::{Datum, Oid, Row};
+use types::{Datum, Oid, Row};
 
 use crate::VirtualContext;
 use crate::constraint::attnums;

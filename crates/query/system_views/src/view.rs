@@ -1,7 +1,8 @@
 //! `pg_tables`, `pg_views`, `pg_matviews`, `pg_indexes` and `pg_sequences`.
 
-use catalog::{Deparser, IndexDescriptor, RelationKind, SqlResult, Table, TableDescriptor};
-use expr::Row;
+use catalog::{Deparser, IndexDescriptor, RelationKind, Table, TableDescriptor};
+use sqlstate::SqlResult;
+use types::Row;
 
 use crate::VirtualContext;
 use crate::class::{has_triggers, is_populated, relkind};

@@ -3,7 +3,7 @@
 use catalog::builtin::{INFORMATION_SCHEMA, roles};
 use catalog::virtual_relations::VirtualRelation;
 use catalog::{AclClass, Principal, Privileges, Securable, Table};
-use expr::{Datum, Oid, Row};
+use types::{Datum, Oid, Row};
 
 use crate::VirtualContext;
 use crate::access::position;

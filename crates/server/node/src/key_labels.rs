@@ -1,10 +1,10 @@
 //! Keys as table, index and column values, for a reader who may not be allowed to see the values.
 
 use catalog::{Catalog, ColumnId};
-use expr::Oid;
 use keyspace::{IndexId, Key};
 use serde_json::{Value, json};
 use sql::monitor::{KeyName, KeyNames};
+use types::Oid;
 
 pub struct KeyLabels<'c> {
     catalog: &'c Catalog,

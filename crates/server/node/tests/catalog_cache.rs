@@ -6,12 +6,12 @@ use bytes::Bytes;
 use catalog::Descriptor;
 use catalog_store::{CatalogCache, UsedTables, rows};
 use env::Knobs;
-use expr::Oid;
 use keyspace::{Key, Timestamp, catalog_version_key};
 use node::{Cluster, ClusterOptions, Disk};
 use rpc::KvError;
 use rpc::range::{LockTableId, Mutation, PrewriteRequest, RangeBody, RecordOp, RecordRequest, Writes};
 use txn::{Transaction, TxnClient, TxnOptions};
+use types::Oid;
 
 const ROLE: &str = "uncommitted";
 

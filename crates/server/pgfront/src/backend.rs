@@ -1,7 +1,6 @@
 //! Builds the server's messages, which `pgwire` encodes.
 
 use bytes::{BufMut, BytesMut};
-use expr::SqlType;
 use pgwire::messages::Message;
 use pgwire::messages::copy::{CopyInResponse, CopyOutResponse};
 use pgwire::messages::data::{FieldDescription, RowDescription};
@@ -10,6 +9,7 @@ use pgwire::messages::startup::{BackendKeyData, NegotiateProtocolVersion, Parame
 use planner::plan::Field;
 use sql::session::{CopyFormat, Notification, TransactionStatus};
 use sql::{Severity, SqlError, SqlFailure};
+use types::SqlType;
 
 const PROTOCOL_3_0: i32 = 3 << 16;
 

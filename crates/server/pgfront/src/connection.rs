@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::Env;
-use expr::Oid;
 use futures::FutureExt;
 use pgwire::messages::data::{NoData, ParameterDescription};
 use pgwire::messages::extendedquery::{BindComplete, CloseComplete, ParseComplete};
@@ -19,6 +18,7 @@ use sql::session::replication::Replication;
 use sql::session::{Session, TransactionStatus};
 use sql::{Severity, SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
+use types::Oid;
 
 use crate::backend::{self, Formats, fatal};
 use crate::front::Front;

@@ -2,9 +2,9 @@
 //! string valid UTF-8.
 
 use bytes::{Buf, Bytes, BytesMut};
-use expr::EvalError;
-use expr::encoding::utf8_text;
 use sql::SqlError;
+use sqlstate::SqlError;
+use types::encoding::utf8_text;
 
 /// PostgreSQL's limits: the startup packet, and messages that have no reason to be long.
 const STARTUP_BYTES_MAX: usize = 10_000;
@@ -179,7 +179,7 @@ impl Body {
         };
         let text = self.0.split_to(end);
         self.0.advance(1);
-        let invalid = |error: EvalError| ProtocolViolation {
+        let invalid = |error: SqlError| ProtocolViolation {
             state: sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
             message: error.0.message,
         };

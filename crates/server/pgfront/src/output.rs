@@ -2,7 +2,6 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use env::BoxFuture;
-use expr::{EvalContext, Row};
 use pgwire::messages::copy::CopyDone;
 use pgwire::messages::data::DataRow;
 use pgwire::messages::extendedquery::PortalSuspended;
@@ -11,6 +10,7 @@ use planner::plan::Field;
 use sql::session::{CopyFormat, Mark, Notice, Output};
 use sql::{SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
+use types::{EvalContext, Row};
 
 use crate::backend::{self, Formats};
 use crate::frontend::Message;

@@ -4,8 +4,8 @@
 //! character there must fail the statement. In names and messages it becomes a question mark.
 
 use bytes::{BufMut, BytesMut};
-use expr::encoding::{Converter, Encoding};
 use sql::SqlResult;
+use types::encoding::{Converter, Encoding};
 
 use crate::frontend::{self, Frame, Message};
 

@@ -1,7 +1,7 @@
 //! Entry points for fuzzing the parsers of SQL, PL/pgSQL and values (docs/internals/hostile.md). None may panic.
 
-use expr::{Datum, EvalContext, SqlType};
 use syntax::plpgsql::{self, Header, ResultKind};
+use types::{Datum, EvalContext, SqlType};
 
 pub fn sql(input: &[u8]) {
     let text = String::from_utf8_lossy(input);
@@ -21,7 +21,7 @@ pub fn plpgsql(input: &[u8]) {
 /// Reads the input as every built-in type, in text and in binary, and prints the values that it yields.
 pub fn type_input(input: &[u8]) {
     let (text, ctx) = (String::from_utf8_lossy(input).replace('\0', ""), EvalContext::detached());
-    for ty in expr::types::all().iter().map(|entry| SqlType { oid: entry.oid, ..SqlType::TEXT }) {
+    for ty in types::all().iter().map(|entry| SqlType { oid: entry.oid, ..SqlType::TEXT }) {
         for value in [Datum::parse(&text, ty, &ctx), Datum::from_binary(input, ty, &ctx)].into_iter().flatten() {
             value.to_text(ty, &ctx, &mut String::new());
             let _ = value.to_binary(ty, &ctx, &mut Vec::new());

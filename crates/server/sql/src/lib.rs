@@ -29,4 +29,4 @@ mod session_functions;
 mod settings;
 mod statement;
 
-pub use catalog::{NO_QUORUM, Retry, Severity, SqlError, SqlFailure, SqlResult};
+pub use sqlstate::{NO_QUORUM, Retry, Severity, SqlError, SqlFailure, SqlResult};

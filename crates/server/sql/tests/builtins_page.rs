@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-use expr::coverage;
+use functions::coverage;
 
 const PAGE: &str = "../../../docs/guide/builtins.md";
 
@@ -23,7 +23,7 @@ fn the_page_lists_what_is_implemented() {
     for entry in coverage::types() {
         groups.entry((entry.extension, "types")).or_default().insert(entry.name);
     }
-    for entry in coverage::functions().filter(|entry| expr::operators::by_function(entry.id).is_none()) {
+    for entry in coverage::functions().filter(|entry| types::operators::by_function(entry.id).is_none()) {
         groups.entry((entry.extension, "functions")).or_default().insert(entry.name);
     }
     let mut page = INTRODUCTION.to_owned();

@@ -1,10 +1,10 @@
 //! CHECK TABLE finds damage that is planted below the SQL layer, and REINDEX repairs a damaged index.
 
 use bytes::Bytes;
-use expr::{Datum, rows};
 use keyspace::{FIRST_USER_TABLE, Key, NodeId, Span, encoding};
 use sql::SqlError;
 use txn::{KeyValue, ScanSpec, TxnOptions};
+use types::{Datum, rows};
 
 use crate::support::{block_on, cluster, connect, run};
 

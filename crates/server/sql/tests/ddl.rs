@@ -11,10 +11,10 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catalog::{SqlError, SqlResult};
 use env::BoxFuture;
 use sql::services::providers::{ClusterView, NodeRow, RangeRow};
 use sql::session::{Server, Session, Startup};
+use sqlstate::{SqlError, SqlResult};
 use tokio::sync::mpsc;
 use txn::{ScanSpec, TxnOptions, fake};
 

@@ -6,7 +6,7 @@ use sql::session::Session;
 
 async fn explain(session: &mut Session, text: &str) -> String {
     let answer = run(session, text).await.unwrap_or_else(|error| panic!("{text}: {error}"));
-    assert_eq!((answer.fields[0].ty, answer.rows.len()), (expr::SqlType::JSON, 1));
+    assert_eq!((answer.fields[0].ty, answer.rows.len()), (types::SqlType::JSON, 1));
     answer.rows[0][0].clone().expect("a plan")
 }
 

@@ -5,10 +5,10 @@ use std::cell::Cell;
 
 use catalog::{Descriptor, testing};
 use catalog_store::rows::descriptor_key;
-use expr::{Oid, SqlType};
 use keyspace::catalog_version_key;
 use sql::session::Server;
 use txn::TxnOptions;
+use types::{Oid, SqlType};
 
 use crate::support::{block_on, connect, run, server};
 

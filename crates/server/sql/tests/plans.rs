@@ -4,8 +4,8 @@
 use crate::support::{Answer, block_on, connect, run, server, server_of};
 use bytes::Bytes;
 use env::{Env, Knobs};
-use expr::Oid;
 use sql::session::Session;
+use types::Oid;
 
 type Rows = Vec<Vec<Option<String>>>;
 

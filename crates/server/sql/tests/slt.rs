@@ -72,8 +72,8 @@ impl AsyncDB for Connection {
     }
 }
 
-fn column_type(ty: expr::SqlType) -> DefaultColumnType {
-    use expr::SqlType;
+fn column_type(ty: types::SqlType) -> DefaultColumnType {
+    use types::SqlType;
     match ty.base() {
         SqlType::INT2 | SqlType::INT4 | SqlType::INT8 => DefaultColumnType::Integer,
         SqlType::FLOAT4 | SqlType::FLOAT8 | SqlType::NUMERIC => DefaultColumnType::FloatingPoint,

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use expr::SqlType;
 use sql::session::Session;
 use txn::fake::Fake;
+use types::SqlType;
 
 use crate::support::{Answer, block_on, cluster, connect, run};
 

@@ -197,7 +197,7 @@ fn explain_and_declare_take_parameters() {
         ];
         for text in texts {
             one.parse("", text, &[]).await.unwrap();
-            assert_eq!(one.describe_statement("").await.unwrap().0, [expr::SqlType::INT4.oid], "{text}");
+            assert_eq!(one.describe_statement("").await.unwrap().0, [types::SqlType::INT4.oid], "{text}");
             one.bind("", "", vec![Some("3".into())], &[]).await.unwrap();
             one.execute("", 0, &mut Answer::default()).await.unwrap();
         }

@@ -5,8 +5,9 @@
 
 use functions::Expr;
 use smallvec::SmallVec;
+use sqlstate::{SqlError, SqlResult};
 use types::word::Kind;
-use types::{CastMethod, Datum, EvalContext, EvalError, EvalResult, FunctionId, SqlType, operators};
+use types::{CastMethod, Datum, EvalContext, FunctionId, SqlType, operators};
 
 use crate::pattern::TextPattern;
 use crate::{Block, RowIndex, Vector, Words, selected};
@@ -26,7 +27,7 @@ impl<'a> Evaluator<'a> {
         Evaluator { block, ctx, depth: 0 }
     }
 
-    pub fn values(self, expr: &Expr, rows: &[RowIndex]) -> EvalResult<Vector> {
+    pub fn values(self, expr: &Expr, rows: &[RowIndex]) -> SqlResult<Vector> {
         match without_relabelling(expr) {
             Expr::Const { value, .. } => return Ok(Vector::Constant(value.clone())),
             Expr::Column { index, .. } => return Ok(self.block.columns[*index].gather(rows)?),
@@ -46,7 +47,7 @@ impl<'a> Evaluator<'a> {
     }
 
     /// The rows for which a condition is true.
-    pub fn filter(self, condition: &Expr, rows: &[RowIndex]) -> EvalResult<Vec<RowIndex>> {
+    pub fn filter(self, condition: &Expr, rows: &[RowIndex]) -> SqlResult<Vec<RowIndex>> {
         let Expr::And(terms) = condition else {
             return Ok(self.truth(condition, rows)?.select(rows, |word| word != 0));
         };
@@ -57,17 +58,17 @@ impl<'a> Evaluator<'a> {
         Ok(passed)
     }
 
-    pub fn truth(self, condition: &Expr, rows: &[RowIndex]) -> EvalResult<Words> {
+    pub fn truth(self, condition: &Expr, rows: &[RowIndex]) -> SqlResult<Words> {
         match self.values(condition, rows)?.into_words(rows.len()) {
             Ok(words) if words.kind == Kind::Bool => Ok(words),
             Err(vector) if (0..rows.len()).all(|index| vector.get(index).is_null()) => {
                 Ok(Words { nulls: Some(vec![true; rows.len()]), ..Words::repeat(Kind::Bool, 0, rows.len()) })
             }
-            _ => Err(EvalError::new(sqlstate::INTERNAL_ERROR, "a condition has a value that is not a boolean")),
+            _ => Err(SqlError::new(sqlstate::INTERNAL_ERROR, "a condition has a value that is not a boolean")),
         }
     }
 
-    fn words(self, expr: &Expr, rows: &[RowIndex]) -> EvalResult<Option<Words>> {
+    fn words(self, expr: &Expr, rows: &[RowIndex]) -> SqlResult<Option<Words>> {
         if Kind::serves(expr.ty()) { Ok(self.values(expr, rows)?.into_words(rows.len()).ok()) } else { Ok(None) }
     }
 
@@ -87,7 +88,7 @@ impl<'a> Evaluator<'a> {
     }
 
     /// `None` if no typed loop applies.
-    fn by_words(self, expr: &Expr, rows: &[RowIndex]) -> EvalResult<Option<Words>> {
+    fn by_words(self, expr: &Expr, rows: &[RowIndex]) -> SqlResult<Option<Words>> {
         Ok(match expr {
             Expr::And(terms) => Some(self.connective(terms, false, rows)?),
             Expr::Or(terms) => Some(self.connective(terms, true, rows)?),
@@ -117,7 +118,7 @@ impl<'a> Evaluator<'a> {
         right: &Expr,
         ty: SqlType,
         rows: &[RowIndex],
-    ) -> EvalResult<Option<Words>> {
+    ) -> SqlResult<Option<Words>> {
         if let Expr::Column { index, .. } = without_relabelling(left)
             && let Some(texts) = self.block.columns[*index].encoded()
             && let Some(pattern) = TextPattern::of(function, left, right)
@@ -130,7 +131,7 @@ impl<'a> Evaluator<'a> {
     }
 
     /// AND, for which false is decisive, or OR.
-    fn connective(self, terms: &[Expr], decisive: bool, rows: &[RowIndex]) -> EvalResult<Words> {
+    fn connective(self, terms: &[Expr], decisive: bool, rows: &[RowIndex]) -> SqlResult<Words> {
         let (undecided, unknown) = self.undecided(terms, decisive, rows)?;
         let mut of_block = Words::repeat(Kind::Bool, i64::from(decisive), self.block.len);
         undecided.iter().for_each(|row| of_block.values[usize::from(*row)] = i64::from(!decisive));
@@ -150,7 +151,7 @@ impl<'a> Evaluator<'a> {
         terms: &[Expr],
         decisive: bool,
         rows: &[RowIndex],
-    ) -> EvalResult<(Vec<RowIndex>, Option<Vec<bool>>)> {
+    ) -> SqlResult<(Vec<RowIndex>, Option<Vec<bool>>)> {
         let (mut rows, mut unknown) = (rows.to_vec(), None);
         for term in terms {
             if rows.is_empty() {
@@ -170,7 +171,7 @@ impl<'a> Evaluator<'a> {
         Ok((rows, unknown))
     }
 
-    fn row_by_row(self, expr: &Expr, columns: &[usize], rows: &[RowIndex]) -> EvalResult<Vector> {
+    fn row_by_row(self, expr: &Expr, columns: &[usize], rows: &[RowIndex]) -> SqlResult<Vector> {
         let (mut values, mut results) = (vec![Datum::Null; self.block.columns.len()], Vec::with_capacity(rows.len()));
         for row in rows {
             for column in columns {

@@ -5,12 +5,13 @@
 //! gateway sends a program only if the cluster version says that every node knows its version.
 
 use functions::{Expr, codec};
+use sqlstate::SqlResult;
 use types::keys::KeyColumn;
 use types::rows::{self, Fields, Layout};
 use types::stored::{self, Malformed, take_count, take_u8};
 use types::{
-    ByteaOutput, CastMethod, Collation, CompositeLayout, DateStyle, Datum, EvalContext, EvalResult, FunctionId,
-    IntervalStyle, NoEnvironment, Row, Settings, SqlType, TimeZone, TypeCategory, Volatility, operators,
+    ByteaOutput, CastMethod, Collation, CompositeLayout, DateStyle, Datum, EvalContext, FunctionId, IntervalStyle,
+    NoEnvironment, Row, Settings, SqlType, TimeZone, TypeCategory, Volatility, operators,
 };
 
 /// The format of cluster version 3. A program uses it whenever it can, so that older nodes can run it.
@@ -79,7 +80,7 @@ impl Runner {
     }
 
     /// Appends the tuple of a row that passes the filter. Returns false if it does not pass.
-    pub fn run(&mut self, key: &[u8], value: &[u8], out: &mut Vec<u8>) -> EvalResult<bool> {
+    pub fn run(&mut self, key: &[u8], value: &[u8], out: &mut Vec<u8>) -> SqlResult<bool> {
         let program = &self.program;
         self.filter_layout.read(key, value, &mut self.row[..])?;
         if let Some(filter) = &program.filter {

@@ -4,9 +4,10 @@ use columnar::BlockBuilder;
 use columnar::fragment::{Fragment, KeyFilter, Reducer, Reduction, Tuples};
 use columnar::program::Program;
 use functions::{Accumulator, Aggregate, Expr, SortKey};
+use sqlstate::SqlResult;
 use types::key_index::KeyIndex;
 use types::rows::{self, Layout};
-use types::{CastMethod, Datum, EvalContext, EvalResult, Row, Settings, SqlType as T, aggregates, compare, operators};
+use types::{CastMethod, Datum, EvalContext, Row, Settings, SqlType as T, aggregates, compare, operators};
 
 const CASES: u64 = 1500;
 
@@ -155,7 +156,7 @@ fn fragment(filter: Option<Expr>, reduction: Reduction) -> Fragment {
 }
 
 /// The tuples of a fragment that has been sent to a range, with their aggregates finished.
-fn by_blocks(fragment: &Fragment, table: &[Row]) -> EvalResult<Vec<Row>> {
+fn by_blocks(fragment: &Fragment, table: &[Row]) -> SqlResult<Vec<Row>> {
     let fragment = Fragment::decode(&fragment.encode()).unwrap().unwrap();
     let mut reducer = Reducer::new(&fragment)?;
     for rows in table.chunks(70) {
@@ -181,7 +182,7 @@ fn by_blocks(fragment: &Fragment, table: &[Row]) -> EvalResult<Vec<Row>> {
     Ok(tuples)
 }
 
-fn by_rows(fragment: &Fragment, table: &[Row]) -> EvalResult<Vec<Row>> {
+fn by_rows(fragment: &Fragment, table: &[Row]) -> SqlResult<Vec<Row>> {
     let ctx = &EvalContext::detached();
     let passes = |row: &Row| fragment.program.filter.as_ref().map_or(Ok(Some(true)), |it| it.eval_bool(row, ctx));
     let mut rows = table.iter().filter_map(|row| passes(row).map(|it| (it == Some(true)).then_some(row)).transpose());
@@ -191,8 +192,8 @@ fn by_rows(fragment: &Fragment, table: &[Row]) -> EvalResult<Vec<Row>> {
             rows.map(|row| Ok(row?.iter().zip(is_wanted).map(wanted).collect())).collect()
         }
         Reduction::TopN { keys, limit } => {
-            let key = |row: &Row| keys.iter().map(|key| key.expr.eval(row, ctx)).collect::<EvalResult<Row>>();
-            let mut keyed = rows.map(|row| row.and_then(|row| Ok((key(row)?, row)))).collect::<EvalResult<Vec<_>>>()?;
+            let key = |row: &Row| keys.iter().map(|key| key.expr.eval(row, ctx)).collect::<SqlResult<Row>>();
+            let mut keyed = rows.map(|row| row.and_then(|row| Ok((key(row)?, row)))).collect::<SqlResult<Vec<_>>>()?;
             for (at, key) in keys.iter().enumerate().rev() {
                 keyed.sort_by(|(a, _), (b, _)| {
                     let order = compare(&a[at], &b[at], key.expr.ty());
@@ -205,10 +206,10 @@ fn by_rows(fragment: &Fragment, table: &[Row]) -> EvalResult<Vec<Row>> {
         Reduction::Aggregate { keys, calls } => {
             let (mut index, mut groups) = (KeyIndex::new(keys.iter().map(Expr::ty).collect()), Vec::new());
             while let Some(row) = rows.next().transpose()? {
-                let key = keys.iter().map(|key| key.eval(row, ctx)).collect::<EvalResult<Row>>()?;
+                let key = keys.iter().map(|key| key.eval(row, ctx)).collect::<SqlResult<Row>>()?;
                 let (group, is_new) = index.insert(&key);
                 if is_new {
-                    groups.push((key, calls.iter().map(Accumulator::new).collect::<EvalResult<Vec<_>>>()?));
+                    groups.push((key, calls.iter().map(Accumulator::new).collect::<SqlResult<Vec<_>>>()?));
                 }
                 groups[group].1.iter_mut().zip(calls).try_for_each(|(state, call)| state.add_row(call, row, ctx))?;
             }

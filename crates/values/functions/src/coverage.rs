@@ -26,7 +26,7 @@ pub fn functions() -> impl Iterator<Item = &'static FunctionEntry> {
 
 /// Whether the type has an input function. That of a pseudo-type depends on the actual type.
 fn has_input(ty: SqlType) -> bool {
-    let is_missing = |error: types::EvalError| error.0.state.as_str() == sqlstate::FEATURE_NOT_SUPPORTED;
+    let is_missing = |error: sqlstate::SqlError| error.0.state.as_str() == sqlstate::FEATURE_NOT_SUPPORTED;
     ty.entry().is_some_and(|entry| entry.kind == TypeKind::Pseudo)
         || !Datum::parse("", ty, &EvalContext::detached()).is_err_and(is_missing)
 }

@@ -4,9 +4,8 @@
 //! intermediate results stay on the stack. Three-valued logic, short-circuiting and strictness follow PostgreSQL.
 
 use smallvec::SmallVec;
-use types::{
-    ArrayValue, Datum, DomainConstraints, EvalContext, EvalError, EvalResult, FunctionId, SqlType, compare, subscript,
-};
+use sqlstate::{SqlError, SqlResult};
+use types::{ArrayValue, Datum, DomainConstraints, EvalContext, FunctionId, SqlType, compare, subscript};
 
 use crate::native::ArgTypes;
 use crate::scalar::{self, Call, Native};
@@ -39,13 +38,13 @@ impl Operand<'_> {
 impl Expr {
     /// The value over one row.
     #[inline]
-    pub fn eval(&self, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+    pub fn eval(&self, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Datum> {
         self.operand(row, ctx).map(Operand::into_datum)
     }
 
     /// The truth of a condition; `None` is unknown (NULL).
     #[inline]
-    pub fn eval_bool(&self, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Option<bool>> {
+    pub fn eval_bool(&self, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Option<bool>> {
         match self {
             Expr::And(args) => {
                 let mut result = Some(true);
@@ -87,7 +86,7 @@ impl Expr {
 
     /// Most operands are columns and constants, which need no call.
     #[inline]
-    fn operand<'a>(&'a self, row: &'a [Datum], ctx: &'a EvalContext<'_>) -> EvalResult<Operand<'a>> {
+    fn operand<'a>(&'a self, row: &'a [Datum], ctx: &'a EvalContext<'_>) -> SqlResult<Operand<'a>> {
         match self {
             Expr::Column { index, .. } => Ok(Operand::Borrowed(&row[*index])),
             Expr::Const { value, .. } => Ok(Operand::Borrowed(value)),
@@ -95,7 +94,7 @@ impl Expr {
         }
     }
 
-    fn compute<'a>(&'a self, row: &'a [Datum], ctx: &'a EvalContext<'_>) -> EvalResult<Operand<'a>> {
+    fn compute<'a>(&'a self, row: &'a [Datum], ctx: &'a EvalContext<'_>) -> SqlResult<Operand<'a>> {
         Ok(match self {
             Expr::Const { .. } | Expr::Column { .. } => return self.operand(row, ctx),
             Expr::Param { index, .. } => Operand::Borrowed(param(*index, ctx)?),
@@ -174,18 +173,18 @@ impl Expr {
 }
 
 #[inline]
-fn truth(value: &Datum) -> EvalResult<Option<bool>> {
+fn truth(value: &Datum) -> SqlResult<Option<bool>> {
     match value {
         Datum::Bool(value) => Ok(Some(*value)),
         Datum::Null => Ok(None),
-        other => Err(EvalError::new(sqlstate::INTERNAL_ERROR, format!("a condition has the value {other:?}"))),
+        other => Err(SqlError::new(sqlstate::INTERNAL_ERROR, format!("a condition has the value {other:?}"))),
     }
 }
 
-fn param<'a>(index: usize, ctx: &'a EvalContext<'_>) -> EvalResult<&'a Datum> {
+fn param<'a>(index: usize, ctx: &'a EvalContext<'_>) -> SqlResult<&'a Datum> {
     ctx.params
         .get(index)
-        .ok_or_else(|| EvalError::new(sqlstate::PROTOCOL_VIOLATION, format!("there is no parameter ${}", index + 1)))
+        .ok_or_else(|| SqlError::new(sqlstate::PROTOCOL_VIOLATION, format!("there is no parameter ${}", index + 1)))
 }
 
 /// A row is NULL if all its fields are, and NOT NULL if none is.
@@ -196,10 +195,10 @@ fn is_null(value: &Datum, negated: bool) -> bool {
     }
 }
 
-fn call(function: FunctionId, args: &[Expr], ty: SqlType, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+fn call(function: FunctionId, args: &[Expr], ty: SqlType, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     let info = Call { ctx, types: ArgTypes::Exprs(args), result: ty };
     let Some(native) = scalar::native(function) else {
-        let values = args.iter().map(|arg| arg.operand(row, ctx)).collect::<EvalResult<SmallVec<[Operand; 4]>>>()?;
+        let values = args.iter().map(|arg| arg.operand(row, ctx)).collect::<SqlResult<SmallVec<[Operand; 4]>>>()?;
         let refs: SmallVec<[&Datum; 4]> = values.iter().map(Operand::get).collect();
         return scalar::call_environment(function, &info, &refs);
     };
@@ -215,8 +214,7 @@ fn call(function: FunctionId, args: &[Expr], ty: SqlType, row: &[Datum], ctx: &E
             run(native, &info, &[a.get(), b.get()])
         }
         _ => {
-            let values =
-                args.iter().map(|arg| arg.operand(row, ctx)).collect::<EvalResult<SmallVec<[Operand; 4]>>>()?;
+            let values = args.iter().map(|arg| arg.operand(row, ctx)).collect::<SqlResult<SmallVec<[Operand; 4]>>>()?;
             let refs: SmallVec<[&Datum; 4]> = values.iter().map(Operand::get).collect();
             run(native, &info, &refs)
         }
@@ -224,7 +222,7 @@ fn call(function: FunctionId, args: &[Expr], ty: SqlType, row: &[Datum], ctx: &E
 }
 
 #[inline]
-fn run(native: &Native, info: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn run(native: &Native, info: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     if native.strict && args.iter().any(|arg| arg.is_null()) {
         return Ok(Datum::Null);
     }
@@ -232,18 +230,12 @@ fn run(native: &Native, info: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
 }
 
 /// Calls a binary function on operands.
-fn apply(function: FunctionId, operands: [(&Expr, &Operand<'_>); 2], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+fn apply(function: FunctionId, operands: [(&Expr, &Operand<'_>); 2], ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     let types = operands.map(|(expr, _)| expr.ty());
     scalar::call(function, &Call::new(ctx, &types, SqlType::BOOL), &operands.map(|(_, operand)| operand.get()))
 }
 
-fn is_distinct(
-    left: &Expr,
-    right: &Expr,
-    equals: FunctionId,
-    row: &[Datum],
-    ctx: &EvalContext<'_>,
-) -> EvalResult<bool> {
+fn is_distinct(left: &Expr, right: &Expr, equals: FunctionId, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<bool> {
     let (a, b) = (left.operand(row, ctx)?, right.operand(row, ctx)?);
     match (a.get().is_null(), b.get().is_null()) {
         (true, true) => Ok(false),
@@ -254,9 +246,9 @@ fn is_distinct(
 
 /// NULL if no result is decisive and one of them is NULL.
 fn quantified(
-    mut results: impl Iterator<Item = EvalResult<Option<bool>>>,
+    mut results: impl Iterator<Item = SqlResult<Option<bool>>>,
     quantifier: Quantifier,
-) -> EvalResult<Option<bool>> {
+) -> SqlResult<Option<bool>> {
     let decisive = quantifier == Quantifier::Any;
     let unknown = results.try_fold(false, |unknown, result| match result {
         Ok(Some(value)) if value == decisive => Err(Ok(())),
@@ -278,7 +270,7 @@ fn any_all(
     quantifier: Quantifier,
     row: &[Datum],
     ctx: &EvalContext<'_>,
-) -> EvalResult<Option<bool>> {
+) -> SqlResult<Option<bool>> {
     let array_value = array.operand(row, ctx)?;
     let elements = match array_value.get() {
         Datum::Array(elements) => elements,
@@ -312,7 +304,7 @@ fn in_list(
     equals: FunctionId,
     row: &[Datum],
     ctx: &EvalContext<'_>,
-) -> EvalResult<Option<bool>> {
+) -> SqlResult<Option<bool>> {
     let value = left.operand(row, ctx)?;
     let types = [left.ty(), list.first().map_or(SqlType::UNKNOWN, Expr::ty)];
     let info = Call::new(ctx, &types, SqlType::BOOL);
@@ -330,7 +322,7 @@ fn extreme<'a>(
     ty: SqlType,
     row: &'a [Datum],
     ctx: &'a EvalContext<'_>,
-) -> EvalResult<Operand<'a>> {
+) -> SqlResult<Operand<'a>> {
     let mut best: Option<Operand<'a>> = None;
     for arg in args {
         let value = arg.operand(row, ctx)?;
@@ -349,7 +341,7 @@ fn extreme<'a>(
 }
 
 /// Elements that are arrays themselves become inner dimensions.
-fn array(elements: &[Expr], ty: SqlType, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+fn array(elements: &[Expr], ty: SqlType, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     let values = eval_all(elements, row, ctx)?;
     let element = ty.element().unwrap_or(SqlType::TEXT);
     // The modifier of a record names its columns.
@@ -358,18 +350,18 @@ fn array(elements: &[Expr], ty: SqlType, row: &[Datum], ctx: &EvalContext<'_>) -
     if nested { scalar::nest_arrays(element, values) } else { Ok(Datum::array(element, values)) }
 }
 
-fn eval_all(exprs: &[Expr], row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Vec<Datum>> {
+fn eval_all(exprs: &[Expr], row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Vec<Datum>> {
     exprs.iter().map(|expr| expr.eval(row, ctx)).collect()
 }
 
-fn eval_bounds(bounds: &SliceBounds, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Vec<[Option<Datum>; 2]>> {
+fn eval_bounds(bounds: &SliceBounds, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Vec<[Option<Datum>; 2]>> {
     let bound = |expr: &Option<Expr>| expr.as_ref().map(|expr| expr.eval(row, ctx)).transpose();
     bounds.iter().map(|(lower, upper)| Ok([bound(lower)?, bound(upper)?])).collect()
 }
 
 /// Separate from [`Expr::compute`], whose stack frame must stay small.
 #[inline(never)]
-fn assignment(expr: &Expr, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+fn assignment(expr: &Expr, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     match expr {
         Expr::SetElement { container, indexes, value } => {
             container.eval(row, ctx)?.with_element(container.ty(), &eval_all(indexes, row, ctx)?, value.eval(row, ctx)?)
@@ -385,7 +377,7 @@ fn assignment(expr: &Expr, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<D
 }
 
 #[cold]
-fn routine_refused(routine: &crate::Routine) -> EvalError {
+fn routine_refused(routine: &crate::Routine) -> SqlError {
     let message = format!("user-defined function {} cannot be called in this context", routine.name);
-    EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+    SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
 }

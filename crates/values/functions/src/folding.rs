@@ -2,7 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use types::{BuiltIn, Datum, Definitions, Environment, EvalContext, EvalError, EvalResult};
+use sqlstate::{SqlError, SqlResult};
+use types::{BuiltIn, Datum, Definitions, Environment, EvalContext};
 
 use crate::Expr;
 
@@ -46,10 +47,10 @@ impl Environment for Folding {
         false
     }
 
-    fn check_cancelled(&self) -> EvalResult<()> {
+    fn check_cancelled(&self) -> SqlResult<()> {
         match self.checks.fetch_add(1, Ordering::Relaxed) {
             ..CHECKS_MAX => Ok(()),
-            _ => Err(EvalError::new(sqlstate::QUERY_CANCELED, "the expression takes too long to fold")),
+            _ => Err(SqlError::new(sqlstate::QUERY_CANCELED, "the expression takes too long to fold")),
         }
     }
 }

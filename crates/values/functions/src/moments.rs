@@ -1,6 +1,7 @@
 //! Variances, deviations and regressions of floating-point values, by Youngs and Cramer's updating formulas.
 
-use types::{Datum, EvalError, EvalResult};
+use sqlstate::{SqlError, SqlResult};
+use types::Datum;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Spread {
@@ -26,15 +27,15 @@ pub(crate) enum Relation {
 }
 
 /// 22003 if `result` is infinite although none of its `inputs` is.
-pub(crate) fn check_overflow(result: f64, inputs: &[f64]) -> EvalResult<f64> {
+pub(crate) fn check_overflow(result: f64, inputs: &[f64]) -> SqlResult<f64> {
     if result.is_infinite() && !inputs.iter().any(|input| input.is_infinite()) {
-        return Err(EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"));
+        return Err(SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"));
     }
     Ok(result)
 }
 
 /// A sum of products of deviations. It is undefined once an input is infinite.
-fn deviations(sum: f64, inputs: &[f64]) -> EvalResult<f64> {
+fn deviations(sum: f64, inputs: &[f64]) -> SqlResult<f64> {
     check_overflow(sum, inputs).map(|sum| if inputs.iter().all(|input| input.is_finite()) { sum } else { f64::NAN })
 }
 
@@ -55,13 +56,13 @@ impl Moments {
         [self.rows, self.sum, self.squares]
     }
 
-    pub fn add(&mut self, value: f64) -> EvalResult<()> {
+    pub fn add(&mut self, value: f64) -> SqlResult<()> {
         self.add_scaled(value, |square, pairs| square / pairs).map(drop)
     }
 
     /// Returns the value's deviation from the new mean, times the number of values. PostgreSQL divides the square of that in
     /// aggregates of one variable and multiplies by the reciprocal in those of two; `scale` reproduces its rounding.
-    fn add_scaled(&mut self, value: f64, scale: impl Fn(f64, f64) -> f64) -> EvalResult<f64> {
+    fn add_scaled(&mut self, value: f64, scale: impl Fn(f64, f64) -> f64) -> SqlResult<f64> {
         let inputs = [self.sum, value];
         self.rows += 1.0;
         self.sum = check_overflow(self.sum + value, &inputs)?;
@@ -71,7 +72,7 @@ impl Moments {
         Ok(deviation)
     }
 
-    pub fn merge(&mut self, other: Moments) -> EvalResult<()> {
+    pub fn merge(&mut self, other: Moments) -> SqlResult<()> {
         if self.rows == 0.0 {
             *self = other;
         } else if other.rows > 0.0 {
@@ -112,7 +113,7 @@ impl PairMoments {
         [self.x.rows, self.x.sum, self.x.squares, self.y.sum, self.y.squares, self.products]
     }
 
-    pub fn merge(&mut self, other: PairMoments) -> EvalResult<()> {
+    pub fn merge(&mut self, other: PairMoments) -> SqlResult<()> {
         let (rows, more) = (self.x.rows, other.x.rows);
         let difference = |a: Moments, b: Moments| a.sum / rows - b.sum / more;
         let between = rows * more * difference(self.x, other.x) * difference(self.y, other.y) / (rows + more);
@@ -122,7 +123,7 @@ impl PairMoments {
         self.y.merge(other.y)
     }
 
-    pub fn add(&mut self, y: f64, x: f64) -> EvalResult<()> {
+    pub fn add(&mut self, y: f64, x: f64) -> SqlResult<()> {
         let inputs = [self.x.sum, self.y.sum, x, y];
         let scale = |product: f64, pairs: f64| product * (1.0 / pairs);
         let product = self.x.add_scaled(x, scale)? * self.y.add_scaled(y, scale)?;

@@ -7,7 +7,8 @@
 //! scalar!("int4pl", |a: i32, b: i32| a.checked_add(b).ok_or_else(|| out_of_range("integer")))
 //! ```
 
-use types::{Collation, Datum, EvalContext, EvalError, EvalResult, Row, SqlType};
+use sqlstate::{SqlError, SqlResult};
+use types::{Collation, Datum, EvalContext, Row, SqlType};
 
 use crate::Expr;
 
@@ -56,18 +57,18 @@ impl<'a> Call<'a> {
 }
 
 /// Arguments are never NULL where the table says that the function is strict.
-pub type ScalarFn = fn(&Call<'_>, &[&Datum]) -> EvalResult<Datum>;
+pub type ScalarFn = fn(&Call<'_>, &[&Datum]) -> SqlResult<Datum>;
 
 pub(crate) type Table = &'static [(&'static str, ScalarFn)];
 
 /// The rows of one call of a set-returning function.
-pub type Rows = Box<dyn Iterator<Item = EvalResult<Row>> + Send>;
+pub type Rows = Box<dyn Iterator<Item = SqlResult<Row>> + Send>;
 
-pub(crate) type SetFn = fn(&Call<'_>, &[&Datum]) -> EvalResult<Rows>;
+pub(crate) type SetFn = fn(&Call<'_>, &[&Datum]) -> SqlResult<Rows>;
 pub(crate) type SetTable = &'static [(&'static str, SetFn)];
 
 /// An aggregate that needs all its input at once. It receives the values that are not NULL, at least one, and the result type.
-pub(crate) type AggregateFn = fn(&[Datum], SqlType) -> EvalResult<Datum>;
+pub(crate) type AggregateFn = fn(&[Datum], SqlType) -> SqlResult<Datum>;
 /// By name and declared result type.
 pub(crate) type AggregateTable = &'static [(&'static str, SqlType, AggregateFn)];
 
@@ -81,8 +82,8 @@ pub(crate) fn rows(rows: Vec<Row>) -> Rows {
 }
 
 #[cold]
-pub(crate) fn wrong_count(name: &str, count: usize) -> EvalError {
-    EvalError::new(sqlstate::INTERNAL_ERROR, format!("function {name} was given {count} arguments"))
+pub(crate) fn wrong_count(name: &str, count: usize) -> SqlError {
+    SqlError::new(sqlstate::INTERNAL_ERROR, format!("function {name} was given {count} arguments"))
 }
 
 /// An entry of a table: a name and a typed closure; the form with `call;` first also sees the [`Call`].
@@ -95,7 +96,7 @@ macro_rules! scalar {
     };
     ($name:expr, |$call:ident; $($arg:ident : $ty:ty),*| $body:expr) => {
         ($name, {
-            fn run($call: &$crate::native::Call<'_>, args: &[&types::Datum]) -> types::EvalResult<types::Datum> {
+            fn run($call: &$crate::native::Call<'_>, args: &[&types::Datum]) -> sqlstate::SqlResult<types::Datum> {
                 let [$($arg),*] = args else { return Err($crate::native::wrong_count($name, args.len())) };
                 $(let $arg = <$ty as types::convert::FromDatum>::from_datum($arg)?;)*
                 types::convert::IntoDatum::into_datum($body)

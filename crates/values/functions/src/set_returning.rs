@@ -6,11 +6,12 @@
 
 use std::sync::{Arc, LazyLock};
 
+use sqlstate::{SqlError, SqlResult};
 use types::datetime::arithmetic::{timestamp_plus_interval, timestamptz_plus_interval};
 use types::datetime::{TimeZone, is_finite_timestamp};
 use types::json::{Jsonb, NodeKind, parse};
 use types::table::{Rows as TableRows, StaticMap};
-use types::{ArrayValue, Datum, EvalError, EvalResult, FunctionId, Interval, Numeric, Row};
+use types::{ArrayValue, Datum, FunctionId, Interval, Numeric, Row};
 
 use crate::modules::MODULES;
 use crate::native::{SetFn, SetTable, column};
@@ -65,12 +66,12 @@ pub fn is_native(function: FunctionId) -> bool {
 }
 
 /// The rows of a call; 0A000 for functions that are not native here.
-pub fn call(function: FunctionId, call: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+pub fn call(function: FunctionId, call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     let entry = scalar::by_id(function).ok_or_else(|| {
-        EvalError::new(sqlstate::UNDEFINED_FUNCTION, format!("function {} does not exist", function.0))
+        SqlError::new(sqlstate::UNDEFINED_FUNCTION, format!("function {} does not exist", function.0))
     })?;
     let Some(run) = BY_SOURCE.get(entry.source) else {
-        return Err(EvalError::new(
+        return Err(SqlError::new(
             sqlstate::FEATURE_NOT_SUPPORTED,
             format!("function {} is not supported", entry.name),
         ));
@@ -81,21 +82,21 @@ pub fn call(function: FunctionId, call: &Call<'_>, args: &[&Datum]) -> EvalResul
     run(call, args)
 }
 
-fn wrong_argument() -> EvalError {
-    EvalError::new(
+fn wrong_argument() -> SqlError {
+    SqlError::new(
         sqlstate::INTERNAL_ERROR,
         "a set-returning function was given a value of another type than it was bound for",
     )
 }
 
-fn text<'a>(args: &[&'a Datum], at: usize) -> EvalResult<&'a str> {
+fn text<'a>(args: &[&'a Datum], at: usize) -> SqlResult<&'a str> {
     match args.get(at) {
         Some(Datum::Text(text)) => Ok(text),
         _ => Err(wrong_argument()),
     }
 }
 
-fn integer(value: &Datum) -> EvalResult<i64> {
+fn integer(value: &Datum) -> SqlResult<i64> {
     match value {
         Datum::Int2(value) => Ok(i64::from(*value)),
         Datum::Int4(value) => Ok(i64::from(*value)),
@@ -104,12 +105,12 @@ fn integer(value: &Datum) -> EvalResult<i64> {
     }
 }
 
-fn zero_step() -> EvalError {
-    EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "step size cannot equal zero")
+fn zero_step() -> SqlError {
+    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "step size cannot equal zero")
 }
 
 /// From `start` to `stop`; a step that would leave i64 ends the series.
-fn series(args: &[&Datum], value: fn(i64) -> Datum) -> EvalResult<Rows> {
+fn series(args: &[&Datum], value: fn(i64) -> Datum) -> SqlResult<Rows> {
     let (start, stop) = (integer(args[0])?, integer(args[1])?);
     let step = args.get(2).map_or(Ok(1), |step| integer(step))?;
     if step == 0 {
@@ -123,22 +124,22 @@ fn series(args: &[&Datum], value: fn(i64) -> Datum) -> EvalResult<Rows> {
     })))
 }
 
-fn series_int4(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn series_int4(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     // A value outside i32 is beyond `stop`, so it is never produced.
     series(args, |value| Datum::Int4(value as i32))
 }
 
-fn series_int8(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn series_int8(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     series(args, Datum::Int8)
 }
 
-fn series_numeric(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn series_numeric(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     let number = |at: usize, name: &str| match args.get(at) {
         None => Ok(Numeric::ONE),
         Some(Datum::Numeric(value)) if value.is_finite() => Ok(value.clone()),
         Some(Datum::Numeric(value)) => {
             let what = if value.is_nan() { "NaN" } else { "infinity" };
-            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("{name} cannot be {what}")))
+            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("{name} cannot be {what}")))
         }
         Some(_) => Err(wrong_argument()),
     };
@@ -157,7 +158,7 @@ fn series_numeric(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
     })))
 }
 
-fn series_timestamp(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn series_timestamp(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     let (start, stop, zoned) = match args {
         [Datum::Timestamp(start), Datum::Timestamp(stop), ..] => (*start, *stop, false),
         [Datum::TimestampTz(start), Datum::TimestampTz(stop), ..] => (*start, *stop, true),
@@ -188,19 +189,19 @@ fn series_timestamp(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
     })))
 }
 
-fn array(value: &Datum) -> EvalResult<Arc<ArrayValue>> {
+fn array(value: &Datum) -> SqlResult<Arc<ArrayValue>> {
     match value {
         Datum::Array(array) => Ok(array.clone()),
         _ => Err(wrong_argument()),
     }
 }
 
-fn unnest(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn unnest(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     let array = array(args[0])?;
     Ok(Box::new((0..array.elements.len()).map(move |at| Ok(vec![array.elements[at].clone()]))))
 }
 
-fn subscripts(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn subscripts(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     let (array, dimension) = (array(args[0])?, integer(args[1])?);
     let reverse = matches!(args.get(2), Some(Datum::Bool(true)));
     let at = usize::try_from(dimension - 1).ok();
@@ -212,7 +213,7 @@ fn subscripts(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
     Ok(Box::new((0..length).map(value)))
 }
 
-fn text_to_table(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn text_to_table(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     let optional = |at: usize| match args.get(at) {
         Some(Datum::Text(text)) => Some(&**text),
         _ => None,
@@ -220,33 +221,33 @@ fn text_to_table(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
     Ok(column(optional(0).map_or(Vec::new(), |text| scalar::split_text(text, optional(1), optional(2)))))
 }
 
-fn json_elements(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn json_elements(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     let node = parse(text(args, 0)?)?;
     let elements = scalar::elements_of(&node, "json_array_elements")?;
     Ok(column(elements.iter().map(|node| Datum::text(node.text)).collect()))
 }
 
-fn json_elements_text(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn json_elements_text(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     let node = parse(text(args, 0)?)?;
     let elements = scalar::elements_of(&node, "json_array_elements_text")?;
     Ok(column(elements.iter().map(|node| node.as_text().map_or(Datum::Null, Datum::text)).collect()))
 }
 
-fn not_an_object(name: &str, is_array: bool) -> EvalError {
+fn not_an_object(name: &str, is_array: bool) -> SqlError {
     let what = if is_array { "an array" } else { "a scalar" };
     match name {
         "json_object_keys" | "jsonb_object_keys" => {
-            EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot call {name} on {what}"))
+            SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot call {name} on {what}"))
         }
-        "json_each" | "json_each_text" => EvalError::new(
+        "json_each" | "json_each_text" => SqlError::new(
             sqlstate::INVALID_PARAMETER_VALUE,
             if is_array { "cannot deconstruct an array as an object" } else { "cannot deconstruct a scalar" },
         ),
-        _ => EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot call {name} on a non-object")),
+        _ => SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot call {name} on a non-object")),
     }
 }
 
-fn json_rows(args: &[&Datum], name: &str, row: impl Fn(&str, &types::json::Node<'_>) -> Row) -> EvalResult<Rows> {
+fn json_rows(args: &[&Datum], name: &str, row: impl Fn(&str, &types::json::Node<'_>) -> Row) -> SqlResult<Rows> {
     let node = parse(text(args, 0)?)?;
     match &node.kind {
         NodeKind::Object(pairs) => Ok(crate::native::rows(pairs.iter().map(|(key, value)| row(key, value)).collect())),
@@ -254,34 +255,34 @@ fn json_rows(args: &[&Datum], name: &str, row: impl Fn(&str, &types::json::Node<
     }
 }
 
-fn json_each(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn json_each(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     json_rows(args, "json_each", |key, value| vec![Datum::text(key), Datum::text(value.text)])
 }
 
-fn json_each_text(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn json_each_text(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     json_rows(args, "json_each_text", |key, value| {
         vec![Datum::text(key), value.as_text().map_or(Datum::Null, Datum::text)]
     })
 }
 
-fn json_keys(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn json_keys(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     json_rows(args, "json_object_keys", |key, _| vec![Datum::text(key)])
 }
 
-fn document<'a>(args: &[&'a Datum]) -> EvalResult<&'a Jsonb> {
+fn document<'a>(args: &[&'a Datum]) -> SqlResult<&'a Jsonb> {
     match args.first() {
         Some(Datum::Jsonb(document)) => Ok(document),
         _ => Err(wrong_argument()),
     }
 }
 
-fn jsonb_list(args: &[&Datum], value: impl Fn(&Jsonb) -> Datum) -> EvalResult<Rows> {
+fn jsonb_list(args: &[&Datum], value: impl Fn(&Jsonb) -> Datum) -> SqlResult<Rows> {
     match document(args)? {
         Jsonb::Array(elements) => Ok(column(elements.iter().map(value).collect())),
         Jsonb::Object(_) => {
-            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot extract elements from an object"))
+            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot extract elements from an object"))
         }
-        _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot extract elements from a scalar")),
+        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot extract elements from a scalar")),
     }
 }
 
@@ -293,42 +294,42 @@ fn as_text(value: &Jsonb) -> Datum {
     value.as_text().map_or(Datum::Null, Datum::text)
 }
 
-fn jsonb_elements(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn jsonb_elements(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     jsonb_list(args, as_document)
 }
 
-fn jsonb_elements_text(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn jsonb_elements_text(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     jsonb_list(args, as_text)
 }
 
-fn jsonb_rows(args: &[&Datum], name: &str, row: impl Fn(&Arc<str>, &Jsonb) -> Row) -> EvalResult<Rows> {
+fn jsonb_rows(args: &[&Datum], name: &str, row: impl Fn(&Arc<str>, &Jsonb) -> Row) -> SqlResult<Rows> {
     match document(args)? {
         Jsonb::Object(pairs) => Ok(crate::native::rows(pairs.iter().map(|(key, value)| row(key, value)).collect())),
         other => Err(not_an_object(name, matches!(other, Jsonb::Array(_)))),
     }
 }
 
-fn jsonb_each(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn jsonb_each(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     jsonb_rows(args, "jsonb_each", |key, value| vec![Datum::Text(key.clone()), as_document(value)])
 }
 
-fn jsonb_each_text(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn jsonb_each_text(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     jsonb_rows(args, "jsonb_each_text", |key, value| vec![Datum::Text(key.clone()), as_text(value)])
 }
 
-fn jsonb_keys(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn jsonb_keys(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     jsonb_rows(args, "jsonb_object_keys", |key, _| vec![Datum::Text(key.clone())])
 }
 
-fn regexp_matches(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn regexp_matches(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     scalar::all_matches(call, args).map(column)
 }
 
-fn regexp_split(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn regexp_split(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     scalar::regexp_split(call, args, "regexp_split_to_table").map(column)
 }
 
-fn keywords(_: &Call<'_>, _: &[&Datum]) -> EvalResult<Rows> {
+fn keywords(_: &Call<'_>, _: &[&Datum]) -> SqlResult<Rows> {
     let rows = TableRows::of(types::KEYWORDS);
     Ok(Box::new(rows.map(|mut row| {
         let (word, category, bare) = (row.text(), row.text(), row.flag());
@@ -346,7 +347,7 @@ fn offset(seconds: i32) -> Datum {
     Datum::Interval(Box::new(Interval { micros: i64::from(seconds) * 1_000_000, ..Interval::ZERO }))
 }
 
-fn zone_abbreviations(call: &Call<'_>, _: &[&Datum]) -> EvalResult<Rows> {
+fn zone_abbreviations(call: &Call<'_>, _: &[&Datum]) -> SqlResult<Rows> {
     let now = call.ctx.transaction_time;
     Ok(Box::new(types::datetime::abbreviations().iter().map(move |abbreviation| {
         let (seconds, is_dst) = abbreviation.meaning_at(now);
@@ -354,7 +355,7 @@ fn zone_abbreviations(call: &Call<'_>, _: &[&Datum]) -> EvalResult<Rows> {
     })))
 }
 
-fn zone_names(call: &Call<'_>, _: &[&Datum]) -> EvalResult<Rows> {
+fn zone_names(call: &Call<'_>, _: &[&Datum]) -> SqlResult<Rows> {
     let now = call.ctx.transaction_time;
     Ok(Box::new(types::datetime::zone_names().into_iter().filter_map(move |name| {
         let info = TimeZone::find(&name)?.offset_info_at(now);
@@ -368,7 +369,7 @@ fn zone_names(call: &Call<'_>, _: &[&Datum]) -> EvalResult<Rows> {
 }
 
 /// `{a=1,b}` as names and values.
-fn options(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn options(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     let list = array(args[0])?;
     let option = |option: &Datum| {
         let Datum::Text(option) = option else { return Err(wrong_argument()) };
@@ -377,7 +378,7 @@ fn options(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
             None => vec![Datum::text(&**option), Datum::Null],
         })
     };
-    Ok(crate::native::rows(list.elements.iter().map(option).collect::<EvalResult<_>>()?))
+    Ok(crate::native::rows(list.elements.iter().map(option).collect::<SqlResult<_>>()?))
 }
 
 #[cfg(test)]
@@ -385,13 +386,13 @@ mod tests {
     use super::*;
     use types::{EvalContext, SqlType};
 
-    fn rows(name: &str, args: &[(SqlType, &str)]) -> EvalResult<Vec<String>> {
+    fn rows(name: &str, args: &[(SqlType, &str)]) -> SqlResult<Vec<String>> {
         let ctx = EvalContext::detached();
         let types: Vec<_> = args.iter().map(|(ty, _)| ty.oid).collect();
         let call_shape = crate::resolve::CallShape { types: &types, ..Default::default() };
         let found = crate::resolve::Resolver::new(&types::BuiltIn).function(None, name, call_shape)?;
         let values = args.iter().zip(&found.arg_types).map(|((_, text), ty)| Datum::parse(text, (*ty).into(), &ctx));
-        let values = values.collect::<EvalResult<Vec<_>>>()?;
+        let values = values.collect::<SqlResult<Vec<_>>>()?;
         let refs: Vec<&Datum> = values.iter().collect();
         let arg_types: Vec<SqlType> = found.arg_types.iter().map(|oid| SqlType::from(*oid)).collect();
         let info = Call::new(&ctx, &arg_types, found.result.into());

@@ -5,8 +5,9 @@
 
 use functions::resolve::{Coercion, Resolver};
 use functions::{Call, Expr, FunctionEntry, FunctionKind};
+use sqlstate::SqlResult;
 use types::casts::CastContext;
-use types::{BuiltIn, CastMethod, Datum, EvalContext, EvalResult, NoEnvironment, SqlType, operators};
+use types::{BuiltIn, CastMethod, Datum, EvalContext, NoEnvironment, SqlType, operators};
 
 use crate::samples;
 use crate::server::{Case, Random, differences, failure, guarded, quote, settings, shown};
@@ -111,7 +112,7 @@ fn function_cases(
                 _ => format!("pg_catalog.\"{}\"({})", entry.name, literals.join(", ")),
             };
             let ours = guarded(|| {
-                let parsed: EvalResult<Vec<Datum>> = values
+                let parsed: SqlResult<Vec<Datum>> = values
                     .iter()
                     .zip(&types)
                     .map(|(value, ty)| value.map_or(Ok(Datum::Null), |text| Datum::parse(text, *ty, ctx)))

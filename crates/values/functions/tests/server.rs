@@ -7,7 +7,8 @@ use std::fmt::Write as _;
 use std::process::{Command, Stdio};
 
 use scratch_postgres::Postgres;
-use types::{Datum, EvalContext, EvalError, EvalResult, Settings, SqlType, TimeZone};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, EvalContext, Settings, SqlType, TimeZone};
 
 /// One expression: its SQL text, and its result here.
 pub struct Case {
@@ -37,7 +38,7 @@ pub fn guarded(compute: impl FnOnce() -> String) -> String {
     std::panic::catch_unwind(std::panic::AssertUnwindSafe(compute)).unwrap_or_else(|_| "PANIC".to_owned())
 }
 
-pub fn shown(result: EvalResult<Datum>, ty: SqlType, ctx: &EvalContext<'_>) -> String {
+pub fn shown(result: SqlResult<Datum>, ty: SqlType, ctx: &EvalContext<'_>) -> String {
     match result {
         Ok(Datum::Null) => "NULL".to_owned(),
         Ok(value) => format!("={}", value.text_form(ty, ctx)),
@@ -45,7 +46,7 @@ pub fn shown(result: EvalResult<Datum>, ty: SqlType, ctx: &EvalContext<'_>) -> S
     }
 }
 
-pub fn failure(error: &EvalError) -> String {
+pub fn failure(error: &SqlError) -> String {
     format!("!{}: {}", error.0.state.as_str(), error.0.message)
 }
 

@@ -5,31 +5,32 @@ use std::sync::Arc;
 use crate::io::{ELEMENTS_MAX, check_dimensions, too_large};
 use crate::modules::hstore::Hstore;
 use crate::subscript::{integer, position, positions};
-use crate::{ArrayValue, Datum, EvalError, EvalResult, SqlType, json};
+use crate::{ArrayValue, Datum, SqlType, json};
+use sqlstate::{SqlError, SqlResult};
 
 /// The lower and upper subscript in each dimension.
 type Span = (i64, i64);
 
-fn subscript_error(message: &str) -> EvalError {
-    EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message)
+fn subscript_error(message: &str) -> SqlError {
+    SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message)
 }
 
-fn required(subscript: &Datum) -> EvalResult<i64> {
+fn required(subscript: &Datum) -> SqlResult<i64> {
     integer(subscript).ok_or_else(|| {
-        EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "array subscript in assignment must not be null")
+        SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "array subscript in assignment must not be null")
     })
 }
 
 impl Datum {
     /// The value, of type `ty`, after `self[subscripts] = value`. An array that is not shared is changed in place.
-    pub fn with_element(self, ty: SqlType, subscripts: &[Datum], value: Datum) -> EvalResult<Datum> {
+    pub fn with_element(self, ty: SqlType, subscripts: &[Datum], value: Datum) -> SqlResult<Datum> {
         if ty.oid == SqlType::JSONB.oid {
             return json::assign(self, subscripts, value);
         }
         if let (SqlType::HSTORE, [key]) = (ty.base(), subscripts) {
             return Hstore::assign(&self, key, &value);
         }
-        let indexes = subscripts.iter().map(required).collect::<EvalResult<Vec<_>>>()?;
+        let indexes = subscripts.iter().map(required).collect::<SqlResult<Vec<_>>>()?;
         let mut shared = array_or_empty(self, ty);
         let array = Arc::make_mut(&mut shared);
         if !array.elements.is_empty() && array.dimensions.len() != indexes.len() {
@@ -42,10 +43,10 @@ impl Datum {
     }
 
     /// The array after `self[bounds] = source`. An omitted bound is `None`.
-    pub fn with_slice(self, ty: SqlType, bounds: &[[Option<Datum>; 2]], source: &Datum) -> EvalResult<Datum> {
+    pub fn with_slice(self, ty: SqlType, bounds: &[[Option<Datum>; 2]], source: &Datum) -> SqlResult<Datum> {
         let given = |bound: &Option<Datum>| bound.as_ref().map(required).transpose();
         let bounds =
-            bounds.iter().map(|[lower, upper]| Ok((given(lower)?, given(upper)?))).collect::<EvalResult<Vec<_>>>()?;
+            bounds.iter().map(|[lower, upper]| Ok((given(lower)?, given(upper)?))).collect::<SqlResult<Vec<_>>>()?;
         let Datum::Array(source) = source else { return Ok(self) };
         let mut shared = array_or_empty(self, ty);
         let array = Arc::make_mut(&mut shared);
@@ -81,7 +82,7 @@ fn array_or_empty(value: Datum, ty: SqlType) -> Arc<ArrayValue> {
 }
 
 /// Completes the bounds of a slice with those of the array.
-fn slice_spans(array: &ArrayValue, bounds: &[(Option<i64>, Option<i64>)]) -> EvalResult<Vec<Span>> {
+fn slice_spans(array: &ArrayValue, bounds: &[(Option<i64>, Option<i64>)]) -> SqlResult<Vec<Span>> {
     let spans: Vec<Span> = if array.elements.is_empty() {
         bounds.iter().map(|(lower, upper)| lower.zip(*upper)).collect::<Option<_>>().ok_or_else(|| {
             subscript_error("array slice subscript must provide both boundaries").with_detail(
@@ -105,7 +106,7 @@ fn spans_of(array: &ArrayValue) -> impl Iterator<Item = Span> {
 }
 
 /// Extends the array with NULLs until it contains `spans`. Only an empty or one-dimensional array can grow.
-fn cover(array: &mut ArrayValue, spans: &[Span]) -> EvalResult<()> {
+fn cover(array: &mut ArrayValue, spans: &[Span]) -> SqlResult<()> {
     if array.elements.is_empty() {
         let (dimensions, count) = dimensions_of(spans)?;
         (array.dimensions, array.elements) = (dimensions, vec![Datum::Null; count]);
@@ -127,7 +128,7 @@ fn cover(array: &mut ArrayValue, spans: &[Span]) -> EvalResult<()> {
 }
 
 /// The dimensions and the number of elements of an array with these spans.
-fn dimensions_of(spans: &[Span]) -> EvalResult<(Vec<(i32, i32)>, usize)> {
+fn dimensions_of(spans: &[Span]) -> SqlResult<(Vec<(i32, i32)>, usize)> {
     let dimension = |(lower, upper): &Span| {
         Some((i32::try_from(upper.checked_sub(*lower)? + 1).ok()?, i32::try_from(*lower).ok()?))
     };

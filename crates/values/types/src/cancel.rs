@@ -1,6 +1,7 @@
 //! Cancellation of a single function call that can run for long.
 
-use crate::{Environment, EvalContext, EvalResult};
+use crate::{Environment, EvalContext};
+use sqlstate::SqlResult;
 
 /// Steps between two checks. A step is a few nanoseconds of work, such as one comparison.
 const STEPS_PER_CHECK: usize = 1 << 16;
@@ -18,7 +19,7 @@ impl<'a> Progress<'a> {
     }
 
     #[inline]
-    pub fn advance(&mut self, steps: usize) -> EvalResult<()> {
+    pub fn advance(&mut self, steps: usize) -> SqlResult<()> {
         self.steps += steps;
         if self.steps < STEPS_PER_CHECK {
             return Ok(());

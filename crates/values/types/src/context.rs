@@ -5,9 +5,8 @@ use std::sync::Arc;
 use crate::builtin::procs;
 use crate::datetime::{DateStyle, IntervalStyle, TimeZone};
 use crate::encoding::Converter;
-use crate::{
-    BuiltIn, Datum, Definitions, EvalError, EvalResult, FunctionId, RecordColumns, SqlType, UserType, identifier,
-};
+use crate::{BuiltIn, Datum, Definitions, FunctionId, RecordColumns, SqlType, UserType, identifier};
+use sqlstate::{SqlError, SqlResult};
 
 /// All parts are borrowed, so it is cheap to create.
 #[derive(Clone, Copy)]
@@ -57,14 +56,14 @@ pub enum ByteaOutput {
 /// so expressions that need these are not pushed down.
 pub trait Environment: Send + Sync {
     /// Calls a built-in function that the crate `functions` does not implement, such as `current_user` or `pg_get_expr`.
-    fn call(&self, function: FunctionId, args: &[&Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+    fn call(&self, function: FunctionId, args: &[&Datum], ctx: &EvalContext<'_>) -> SqlResult<Datum> {
         let _ = (args, ctx);
         let name = procs::by_id(function).map_or("?", |entry| entry.name);
-        Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("function {name} is not supported")))
+        Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("function {name} is not supported")))
     }
 
     /// Resolves a name for one of the reg* types. After `None`, the built-in names are tried.
-    fn oid_of_name(&self, kind: SqlType, name: &str) -> EvalResult<Option<u32>> {
+    fn oid_of_name(&self, kind: SqlType, name: &str) -> SqlResult<Option<u32>> {
         let _ = (kind, name);
         Ok(None)
     }
@@ -107,18 +106,18 @@ pub trait Environment: Send + Sync {
     }
 
     /// Fails if the statement was cancelled or has timed out. A function that can run for long calls this at intervals.
-    fn check_cancelled(&self) -> EvalResult<()> {
+    fn check_cancelled(&self) -> SqlResult<()> {
         Ok(())
     }
 
     /// The bits of the next value of `random()`, which follow `setseed`.
-    fn seedable_random_u64(&self) -> EvalResult<u64> {
+    fn seedable_random_u64(&self) -> SqlResult<u64> {
         self.random_u64()
     }
 
     /// A uniformly random number that no seed predicts.
-    fn random_u64(&self) -> EvalResult<u64> {
-        Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, "random numbers are not available here"))
+    fn random_u64(&self) -> SqlResult<u64> {
+        Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "random numbers are not available here"))
     }
 
     /// `clock_timestamp()`: the time now, in microseconds of UTC since 2000-01-01.
@@ -167,8 +166,8 @@ impl<'a> EvalContext<'a> {
 
 /// Catalog lookups. They consult the environment only for user-defined types, so that constants of other types can be folded.
 impl EvalContext<'_> {
-    pub fn user_type(&self, ty: SqlType) -> EvalResult<Arc<UserType>> {
-        let missing = || EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("type with OID {} does not exist", ty.oid));
+    pub fn user_type(&self, ty: SqlType) -> SqlResult<Arc<UserType>> {
+        let missing = || SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("type with OID {} does not exist", ty.oid));
         self.environment.definitions().user_type(ty.oid).ok_or_else(missing)
     }
 
@@ -186,7 +185,7 @@ impl EvalContext<'_> {
     }
 
     /// `value`, unless `ty` is a domain or an array of one whose constraints it violates.
-    pub fn check_domain(&self, value: Datum, ty: SqlType) -> EvalResult<Datum> {
+    pub fn check_domain(&self, value: Datum, ty: SqlType) -> SqlResult<Datum> {
         if let Some(domain) = self.definitions_for(ty).domain(ty) {
             domain.check(&value, !ty.is_domain(), self)?;
         }
@@ -194,7 +193,7 @@ impl EvalContext<'_> {
     }
 
     /// The names and declared types, domains included, of the fields of a row type. `None` if they are not known.
-    pub fn declared_columns(&self, ty: SqlType) -> EvalResult<Option<RecordColumns>> {
+    pub fn declared_columns(&self, ty: SqlType) -> SqlResult<Option<RecordColumns>> {
         if !ty.is_composite() {
             return Ok(ty.record_columns());
         }

@@ -2,21 +2,22 @@
 
 use std::sync::Arc;
 
-use crate::{ArrayValue, CustomValue, Datum, EvalError, EvalResult, Interval, Jsonb, Numeric};
+use crate::{ArrayValue, CustomValue, Datum, Interval, Jsonb, Numeric};
+use sqlstate::{SqlError, SqlResult};
 
 /// A typed view of an argument.
 pub trait FromDatum<'a>: Sized {
-    fn from_datum(datum: &'a Datum) -> EvalResult<Self>;
+    fn from_datum(datum: &'a Datum) -> SqlResult<Self>;
 }
 
 /// A Rust value that a function can return.
 pub trait IntoDatum {
-    fn into_datum(self) -> EvalResult<Datum>;
+    fn into_datum(self) -> SqlResult<Datum>;
 }
 
 #[cold]
-pub fn mismatch(wanted: &str, found: &Datum) -> EvalError {
-    EvalError::new(sqlstate::INTERNAL_ERROR, format!("a function that takes {wanted} was given {found:?}"))
+pub fn mismatch(wanted: &str, found: &Datum) -> SqlError {
+    SqlError::new(sqlstate::INTERNAL_ERROR, format!("a function that takes {wanted} was given {found:?}"))
 }
 
 /// Newtypes that distinguish SQL types with the same Rust representation.
@@ -37,7 +38,7 @@ macro_rules! from_datum {
     ($($ty:ty, $name:literal, $($pattern:pat => $value:expr),+;)*) => {
         $(impl<'a> FromDatum<'a> for $ty {
             #[inline]
-            fn from_datum(datum: &'a Datum) -> EvalResult<$ty> {
+            fn from_datum(datum: &'a Datum) -> SqlResult<$ty> {
                 match datum {
                     $($pattern => Ok($value),)+
                     other => Err(mismatch($name, other)),
@@ -72,13 +73,13 @@ from_datum! {
 }
 
 impl<'a, T: CustomValue> FromDatum<'a> for &'a T {
-    fn from_datum(datum: &'a Datum) -> EvalResult<&'a T> {
+    fn from_datum(datum: &'a Datum) -> SqlResult<&'a T> {
         datum.downcast().ok_or_else(|| mismatch(std::any::type_name::<T>(), datum))
     }
 }
 
 impl<T: CustomValue> IntoDatum for T {
-    fn into_datum(self) -> EvalResult<Datum> {
+    fn into_datum(self) -> SqlResult<Datum> {
         Ok(Datum::custom(self))
     }
 }
@@ -86,14 +87,14 @@ impl<T: CustomValue> IntoDatum for T {
 /// Any value, NULL included.
 impl<'a> FromDatum<'a> for &'a Datum {
     #[inline]
-    fn from_datum(datum: &'a Datum) -> EvalResult<&'a Datum> {
+    fn from_datum(datum: &'a Datum) -> SqlResult<&'a Datum> {
         Ok(datum)
     }
 }
 
 /// NULL becomes `None`.
 impl<'a, T: FromDatum<'a>> FromDatum<'a> for Option<T> {
-    fn from_datum(datum: &'a Datum) -> EvalResult<Option<T>> {
+    fn from_datum(datum: &'a Datum) -> SqlResult<Option<T>> {
         if datum.is_null() { Ok(None) } else { T::from_datum(datum).map(Some) }
     }
 }
@@ -102,7 +103,7 @@ macro_rules! into_datum {
     ($($ty:ty, $value:ident => $datum:expr;)*) => {
         $(impl IntoDatum for $ty {
             #[inline]
-            fn into_datum(self) -> EvalResult<Datum> {
+            fn into_datum(self) -> SqlResult<Datum> {
                 let $value = self;
                 Ok($datum)
             }
@@ -133,16 +134,16 @@ into_datum! {
     TimestampTz, v => Datum::TimestampTz(v.0);
 }
 
-impl<T: IntoDatum> IntoDatum for EvalResult<T> {
+impl<T: IntoDatum> IntoDatum for SqlResult<T> {
     #[inline]
-    fn into_datum(self) -> EvalResult<Datum> {
+    fn into_datum(self) -> SqlResult<Datum> {
         self.and_then(T::into_datum)
     }
 }
 
 impl<T: IntoDatum> IntoDatum for Option<T> {
     #[inline]
-    fn into_datum(self) -> EvalResult<Datum> {
+    fn into_datum(self) -> SqlResult<Datum> {
         self.map_or(Ok(Datum::Null), T::into_datum)
     }
 }

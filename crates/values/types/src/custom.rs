@@ -5,7 +5,8 @@ use std::cmp::Ordering;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use crate::{Datum, EvalContext, EvalError, EvalResult, SqlType};
+use crate::{Datum, EvalContext, SqlType};
+use sqlstate::{SqlError, SqlResult};
 
 /// A value of a type that a module defines.
 pub trait CustomValue: Any + Debug + Send + Sync {
@@ -15,7 +16,7 @@ pub trait CustomValue: Any + Debug + Send + Sync {
     fn write_text(&self, ctx: &EvalContext<'_>, out: &mut String);
 
     /// PostgreSQL's send function.
-    fn write_binary(&self, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()>;
+    fn write_binary(&self, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()>;
 
     /// Appends bytes whose order is the order of the values. Equal values must give equal bytes. Comparison, hashing and
     /// index keys all derive from this.
@@ -25,7 +26,7 @@ pub trait CustomValue: Any + Debug + Send + Sync {
     fn heap_bytes(&self) -> usize;
 
     /// PostgreSQL's hash, for the types that [`crate::hash::supports`].
-    fn hash(&self, seed: i64) -> EvalResult<i64> {
+    fn hash(&self, seed: i64) -> SqlResult<i64> {
         let _ = seed;
         Err(no_hash_function(self.ty()))
     }
@@ -36,7 +37,7 @@ pub trait CustomValue: Any + Debug + Send + Sync {
     }
 
     /// The value after a binary-coercible cast to `to`, whose modifier it must satisfy. `None` if it is unchanged.
-    fn coerce(&self, to: SqlType, explicit: bool) -> EvalResult<Option<Datum>> {
+    fn coerce(&self, to: SqlType, explicit: bool) -> SqlResult<Option<Datum>> {
         let _ = (to, explicit);
         Ok(None)
     }
@@ -60,7 +61,7 @@ impl Datum {
     }
 
     /// Applies [`CustomValue::coerce`].
-    pub fn coerced(self, to: SqlType, explicit: bool) -> EvalResult<Datum> {
+    pub fn coerced(self, to: SqlType, explicit: bool) -> SqlResult<Datum> {
         let Datum::Custom(value) = &self else { return Ok(self) };
         Ok(value.coerce(to, explicit)?.unwrap_or(self))
     }
@@ -71,6 +72,6 @@ impl Datum {
     }
 }
 
-fn no_hash_function(ty: SqlType) -> EvalError {
-    EvalError::new(sqlstate::UNDEFINED_FUNCTION, format!("could not identify a hash function for type {ty}"))
+fn no_hash_function(ty: SqlType) -> SqlError {
+    SqlError::new(sqlstate::UNDEFINED_FUNCTION, format!("could not identify a hash function for type {ty}"))
 }

@@ -6,7 +6,8 @@
 
 use crate::compare::comparable_text;
 use crate::lookup3::{bytes, integer};
-use crate::{Datum, EvalResult, Jsonb, Numeric, SqlType, TypeCategory};
+use crate::{Datum, Jsonb, Numeric, SqlType, TypeCategory};
+use sqlstate::SqlResult;
 
 /// Whether the type has a hash function. For a row type, this does not check the fields.
 pub fn supports(ty: SqlType) -> bool {
@@ -22,7 +23,7 @@ pub fn supports(ty: SqlType) -> bool {
 }
 
 /// The 64-bit hash; 0 for NULL. With seed 0, its low half is the 32-bit hash.
-pub fn value(datum: &Datum, ty: SqlType, seed: i64) -> EvalResult<i64> {
+pub fn value(datum: &Datum, ty: SqlType, seed: i64) -> SqlResult<i64> {
     Ok(match datum {
         Datum::Null => 0,
         Datum::Bool(value) => integer(i64::from(*value), seed),
@@ -67,7 +68,7 @@ pub fn value(datum: &Datum, ty: SqlType, seed: i64) -> EvalResult<i64> {
 }
 
 /// Combines the hashes of the elements of a list.
-pub(crate) fn sequence(start: i64, mut hashes: impl Iterator<Item = EvalResult<i64>>) -> EvalResult<i64> {
+pub(crate) fn sequence(start: i64, mut hashes: impl Iterator<Item = SqlResult<i64>>) -> SqlResult<i64> {
     hashes.try_fold(start, |combined, hash| Ok(combined.wrapping_mul(31).wrapping_add(hash?)))
 }
 

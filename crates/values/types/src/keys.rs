@@ -14,7 +14,8 @@ use keyspace::encoding::{self, invert};
 
 use crate::compare::comparable_text;
 use crate::word::Kind;
-use crate::{Collation, Datum, EnumValue, EvalError, EvalResult, Jsonb, Numeric, SqlType};
+use crate::{Collation, Datum, EnumValue, Jsonb, Numeric, SqlType};
+use sqlstate::{SqlError, SqlResult};
 
 /// How the values of a type appear in index keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,7 +64,7 @@ pub fn is_sortable(ty: SqlType) -> bool {
 
 /// Appends a value. The error is 0A000 for a type without an order.
 #[inline]
-pub fn put(out: &mut Vec<u8>, value: &Datum, column: &KeyColumn) -> EvalResult<()> {
+pub fn put(out: &mut Vec<u8>, value: &Datum, column: &KeyColumn) -> SqlResult<()> {
     let integer = match value {
         Datum::Int4(value) if !column.descending => i64::from(*value),
         Datum::Int8(value) if !column.descending => *value,
@@ -73,7 +74,7 @@ pub fn put(out: &mut Vec<u8>, value: &Datum, column: &KeyColumn) -> EvalResult<(
     Ok(())
 }
 
-fn put_any(out: &mut Vec<u8>, value: &Datum, column: &KeyColumn) -> EvalResult<()> {
+fn put_any(out: &mut Vec<u8>, value: &Datum, column: &KeyColumn) -> SqlResult<()> {
     let start = out.len();
     match value {
         Datum::Null => {
@@ -82,7 +83,7 @@ fn put_any(out: &mut Vec<u8>, value: &Datum, column: &KeyColumn) -> EvalResult<(
         }
         Datum::Array(_) | Datum::Custom(_) if !is_sortable(column.ty) => {
             let message = format!("a value of type {} cannot be part of a key", column.ty);
-            return Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         // The extra framing lets a reader skip the value without knowing the types within it.
         Datum::Array(_) | Datum::Record(_) | Datum::Jsonb(_) => {

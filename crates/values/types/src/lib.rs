@@ -64,7 +64,7 @@ pub use datetime::{
 };
 pub use datum::{ArrayValue, Datum, EnumValue, Interval, Row};
 pub use definitions::{BuiltIn, Definitions};
-pub use error::{EvalError, EvalResult, SqlState, invalid_syntax};
+pub use error::invalid_syntax;
 pub use identifier::{KEYWORDS, quote_identifier};
 pub use json::Jsonb;
 pub use keys::KeyForm;

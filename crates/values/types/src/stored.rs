@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 pub use crate::remap::{OidMap, remap_row};
 use crate::word::Kind;
-use crate::{ArrayValue, Datum, EnumValue, EvalError, Interval, Jsonb, Numeric, Oid, SqlType, modules};
+use crate::{ArrayValue, Datum, EnumValue, Interval, Jsonb, Numeric, Oid, SqlType, modules};
+use sqlstate::SqlError;
 
 /// The bytes are not a valid encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,9 +22,9 @@ impl std::fmt::Display for Malformed {
 
 impl std::error::Error for Malformed {}
 
-impl From<Malformed> for EvalError {
-    fn from(error: Malformed) -> EvalError {
-        EvalError::new(sqlstate::DATA_CORRUPTED, error.to_string())
+impl From<Malformed> for SqlError {
+    fn from(error: Malformed) -> SqlError {
+        SqlError::new(sqlstate::DATA_CORRUPTED, error.to_string())
     }
 }
 

@@ -3,7 +3,8 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use crate::{Datum, EnumValue, EvalContext, EvalResult, Oid, SqlType};
+use crate::{Datum, EnumValue, EvalContext, Oid, SqlType};
+use sqlstate::SqlResult;
 
 #[derive(Clone, Debug)]
 pub struct UserType {
@@ -33,7 +34,7 @@ pub trait DomainConstraints: Debug + Send + Sync {
     fn base(&self) -> SqlType;
 
     /// Checks all constraints on `value`, or on each of its elements. It fails if one of them calls a user-defined function.
-    fn check(&self, value: &Datum, each_element: bool, ctx: &EvalContext<'_>) -> EvalResult<()>;
+    fn check(&self, value: &Datum, each_element: bool, ctx: &EvalContext<'_>) -> SqlResult<()>;
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

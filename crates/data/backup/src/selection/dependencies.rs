@@ -7,8 +7,8 @@ use catalog::{
     Descriptor, DescriptorKind, EnumLabel, FIRST_USER_OID, ObjectId, RoutineDescriptor, StoredExpr, TableDescriptor,
     TypeDefinition,
 };
-use expr::{Oid, SqlType};
 use sqlstate::{SqlError, SqlResult};
+use types::{Oid, SqlType};
 
 use super::lookup::describe;
 use super::oids::{Renumbering, defining_object, mentions, translate};

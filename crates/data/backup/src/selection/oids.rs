@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use catalog::{Catalog, CollationDescriptor, Descriptor, DescriptorId, DescriptorKind, FIRST_USER_OID};
-use expr::Oid;
-use expr::types::{CollationRules, OBJECT_OID_MAX, UserTypeId};
 use sqlstate::{SqlError, SqlResult};
+use types::{CollationRules, OBJECT_OID_MAX, Oid, UserTypeId};
 
 use super::Restored;
 

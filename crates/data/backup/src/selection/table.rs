@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use catalog::{Catalog, Descriptor, DescriptorKind, ObjectId, SchemaDescriptor, Table, TableDescriptor, builtin};
-use expr::Oid;
 use sqlstate::{SqlError, SqlResult};
+use types::Oid;
 
 use super::lookup::{EARLIER_TIME, source_database};
 use super::oids::{Renumbering, mentions};

@@ -1,13 +1,13 @@
 //! Loads the rows of a block into storage that no descriptor refers to yet.
 
 use bytes::Bytes;
-use expr::stored::remap_row;
 use jobs::{Job, Lease};
 use keyspace::encoding::{put_uint, take_uint};
 use keyspace::{BlockBuilder, Key, PackedWrite, Timestamp};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 use txn::TxnOptions;
+use types::stored::remap_row;
 
 use super::Service;
 use super::publish::Checkpoint;

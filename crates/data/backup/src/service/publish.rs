@@ -7,12 +7,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use catalog::{Catalog, Descriptor, FIRST_USER_OID, RelationKind, Table};
 use catalog_store::rows::{descriptor_key, dropped_key, dropped_value, name_key, name_value};
-use expr::types::OBJECT_OID_MAX;
 use jobs::{Job, Lease};
 use keyspace::{Key, TableId, Timestamp};
 use prost::Message;
 use sqlstate::{SCHEMA_CHANGED, SqlError, SqlResult};
 use txn::{IdKind, LockMode, LockSpec, LockWait, Transaction};
+use types::OBJECT_OID_MAX;
 
 use super::Service;
 use super::catalog_history::stored_indexes;

@@ -1,8 +1,8 @@
 //! The stored definition of a change feed. Field numbers are the format: add new ones, and never change one.
 
 use catalog::{Catalog, Privileges, Securable, Table};
-use expr::Oid;
 use sqlstate::{SqlError, SqlResult};
+use types::Oid;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Feed {

@@ -8,11 +8,11 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::Catalog;
 use env::Mono;
-use expr::Oid;
 use jobs::{Job, JobKind, Lease, NewJob, protection_owner};
 use keyspace::{Key, Span, Timestamp};
 use prost::Message as _;
 use sqlstate::{SqlError, SqlResult};
+use types::Oid;
 
 use super::definition::Feed;
 use super::projection::{Operation, Projection};

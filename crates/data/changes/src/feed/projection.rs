@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use catalog::builtin::roles::WRITE_SERVER_FILES;
 use catalog::{Catalog, ColumnDescriptor, StoredExpr, Table};
-use expr::{EvalContext, Expr, FunctionId, Oid, Row, SqlType};
+use functions::Expr;
 use keyspace::Timestamp;
 use serde_json::Value;
 use sqlstate::{SqlError, SqlResult};
+use types::{EvalContext, FunctionId, Oid, Row, SqlType};
 
 use super::definition::{Feed, FeedTable};
 use super::sink::Message;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use expr::Oid;
 use keyspace::Timestamp;
 use sqlstate::{SqlError, SqlResult};
 use txn::CatalogTimestamp;
+use types::Oid;
 
 use super::hold::SlotHold;
 use super::plugin::{Plugin, PluginOptions, xid};

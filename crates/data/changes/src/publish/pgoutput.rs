@@ -8,9 +8,9 @@ use std::sync::Arc;
 use bytes::BufMut;
 use catalog::quote::split_identifiers;
 use catalog::{Catalog, PublicationDescriptor, PublishedAction, Table, builtin};
-use expr::{EvalContext, Oid, Row};
 use keyspace::Timestamp;
 use sqlstate::{SqlError, SqlResult};
+use types::{EvalContext, Oid, Row};
 
 use super::plugin::{Messages, Plugin, PluginOptions, flag, needs_old_row, postgres_micros, xid};
 use super::route::{Route, SentColumn};

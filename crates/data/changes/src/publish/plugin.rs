@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use catalog::{Catalog, Table};
-use expr::{Datum, EvalContext, Row, SqlType, UNIX_EPOCH_SECONDS};
 use keyspace::Timestamp;
 use sqlstate::SqlResult;
+use types::{Datum, EvalContext, Row, SqlType, UNIX_EPOCH_SECONDS};
 
 use crate::stream::Selection;
 

@@ -1,8 +1,8 @@
 //! The output plugins by name.
 
 use catalog::Catalog;
-use expr::Oid;
 use sqlstate::{SqlError, SqlResult};
+use types::Oid;
 
 use super::pgoutput::PgOutput;
 use super::plugin::{Plugin, PluginOptions};

@@ -1,8 +1,9 @@
 //! How a set of publications sends the changes of one table.
 
 use catalog::{Catalog, ColumnDescriptor, PublicationDescriptor, Published, PublishedAction, Table};
-use expr::{EvalContext, Expr, Row};
+use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
+use types::{EvalContext, Row};
 
 pub(super) struct Route {
     /// The table under whose name the changes are sent.

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use catalog::Catalog;
-use expr::Oid;
 use keyspace::encoding::put_bytes;
 use keyspace::{IndexId, Key, Span, TableId, Timestamp, index_span};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 use txn::{LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnOptions};
+use types::Oid;
 
 use crate::Lsn;
 use crate::service::{Service, age};

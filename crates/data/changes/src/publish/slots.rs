@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use expr::Oid;
 use keyspace::Timestamp;
 use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use txn::TxnOptions;
+use types::Oid;
 
 use super::decoder::{Decoder, DecoderOptions};
 use super::hold::{SlotHold, expiry};

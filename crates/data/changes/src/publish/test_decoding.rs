@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use catalog::quote::quote_ident;
 use catalog::{Catalog, Table};
-use expr::{Datum, EvalContext, Oid, Row, SqlType};
 use keyspace::Timestamp;
 use sqlstate::{SqlError, SqlResult};
+use types::{Datum, EvalContext, Oid, Row, SqlType};
 
 use super::plugin::{Messages, Plugin, PluginOptions, flag, needs_old_row, postgres_micros, xid};
 use crate::stream::{Selection, TextStyle};

@@ -6,10 +6,10 @@
 use std::hash::BuildHasher;
 
 use catalog::{IndexDescriptor, Map};
-use expr::Row;
 use foldhash::fast::FixedState;
 use keyspace::{Key, Timestamp};
 use sqlstate::SqlResult;
+use types::Row;
 
 use super::source::TableSource;
 

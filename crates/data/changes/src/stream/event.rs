@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use catalog::{Catalog, Table};
-use expr::Row;
 use keyspace::Timestamp;
 use sqlstate::SqlResult;
+use types::Row;
 
 /// Chooses the tables to follow under each version of the catalog.
 pub(crate) trait Selection: Send + Sync {

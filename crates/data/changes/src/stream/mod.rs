@@ -21,10 +21,10 @@ use std::time::Duration;
 
 pub(crate) use self::event::{Change, Event, Selection};
 use catalog::{Catalog, Table};
-use expr::Row;
 use keyspace::Timestamp;
 use sqlstate::SqlResult;
 use txn::CatalogTimestamp;
+use types::Row;
 
 pub(crate) use self::round::Round;
 use self::round::RoundBuilder;

@@ -5,10 +5,10 @@
 
 use bytes::Bytes;
 use catalog::ColumnDescriptor;
-use expr::{Datum, Row};
 use keyspace::{Key, Timestamp};
 use sqlstate::SqlResult;
 use txn::TxnClient;
+use types::{Datum, Row};
 
 use super::sorter::{Record, Sorted, Sorter};
 use super::source::{TableScan, TableSource};

@@ -4,10 +4,10 @@ use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, Table};
 use executor::TableFormat;
-use expr::{EvalContext, Row};
 use keyspace::{IndexId, Key, Span, TableId, Timestamp, index_span};
 use sqlstate::{SqlError, SqlResult};
 use txn::{ExportRequest, TxnClient};
+use types::{EvalContext, Row};
 
 use super::style::TextStyle;
 

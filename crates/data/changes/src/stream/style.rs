@@ -1,8 +1,8 @@
 //! Evaluating expressions and printing values under a past catalog, without a session.
 
 use catalog::{Catalog, CatalogDefinitions, Deparser, SearchPath};
-use expr::encoding::Converter;
-use expr::{Definitions, Environment, EvalContext, Oid, Settings, SqlType};
+use types::encoding::Converter;
+use types::{Definitions, Environment, EvalContext, Oid, Settings, SqlType};
 
 /// The settings under which values become text.
 #[derive(Clone, Default)]

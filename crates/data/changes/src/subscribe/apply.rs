@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catalog::{Catalog, SubscriptionDescriptor};
-use expr::Oid;
 use futures::stream::{self, StreamExt};
 use sqlstate::{SqlError, SqlResult};
+use types::Oid;
 
 use super::connection::violation;
 use super::message::{Message, Relation, Tuple, Value};

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use expr::Oid;
 use keyspace::encoding::{put_uint, take_uint};
 use keyspace::{IndexId, Key, Span, TableId};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 use txn::{LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient, TxnOptions};
+use types::Oid;
 
 use crate::Lsn;
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use catalog::{Catalog, ColumnDescriptor, SearchPath, Table, TableDescriptor};
-use expr::Oid;
 use futures::stream::BoxStream;
 use sqlstate::{SqlError, SqlResult};
 use txn::Transaction;
+use types::Oid;
 
 /// A READ COMMITTED session of the subscription's owner, with `session_replication_role = replica`.
 #[async_trait]

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use catalog::{Catalog, Deparser, Identity, ReplicaIdentity, SearchPath, TableDescriptor};
-use expr::Oid;
 use postgres_protocol::escape::escape_identifier;
 use sqlstate::SqlResult;
+use types::Oid;
 
 use super::connection::violation;
 use super::message::{Relation, Tuple, Value};

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use catalog::{Catalog, SubscriptionDescriptor};
 use env::{Env, Mono};
-use expr::Oid;
 use external::ExternalDir;
 use futures::FutureExt;
 use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use txn::TxnClient;
+use types::Oid;
 
 use super::apply::Applier;
 use super::connection::{Connection, lost};

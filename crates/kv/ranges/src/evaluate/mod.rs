@@ -45,13 +45,13 @@ mod writes;
 
 use std::sync::Arc;
 
-use expr::EvalError;
 use keyspace::{NodeId, RangeId};
 use rpc::range::{
     AdminRequest, Candidates, CommitRequest, PrewriteRequest, RangeBody, RangeReply, RangeRequest, RangeResponse,
     ReadOp,
 };
 use rpc::{KvError, KvResult};
+use sqlstate::SqlError;
 
 use crate::shared::{HOUSEKEEPING_TICKS, Shared};
 pub use context::{Evaluation, engine_error};
@@ -106,7 +106,7 @@ fn check_lock_memory(request: &Evaluation<'_>, body: &RangeBody) -> KvResult<()>
         return Ok(());
     }
     // In this form a gateway of any release reports it.
-    let error = EvalError::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(exceeded.to_string());
+    let error = SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(exceeded.to_string());
     Err(page::evaluation_error(error))
 }
 

@@ -5,14 +5,14 @@ mod fragment;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Bytes, BytesMut};
+use columnar::fragment::Fragment;
+use columnar::program::{Program, Runner};
 use env::probe;
-use expr::EvalError;
-use expr::fragment::Fragment;
-use expr::program::{Program, Runner};
 use keyspace::{Key, Span, Timestamp, TxnId};
 use mvcc::{Direction, Limits, Row, Version, Visit};
 use rpc::range::{KeyValue, LockSpec, LockWait, ReadOp, ReadRequest, ReadResult, ScanOp};
 use rpc::{KvError, KvResult};
+use sqlstate::SqlError;
 use storage::Snapshot;
 
 use super::prefetch::read_ahead;
@@ -341,6 +341,6 @@ impl Pushed {
     }
 }
 
-pub fn evaluation_error(error: EvalError) -> KvError {
+pub fn evaluation_error(error: SqlError) -> KvError {
     KvError::Evaluation { error: error.encode().into() }
 }

@@ -1,7 +1,7 @@
 //! The domains and helper functions of `information_schema`. Drivers use them in their own catalog queries.
 
-use expr::types::{UserTypeKind, user_type};
-use expr::{Collation, Datum, Expr, FunctionId, Oid, SqlType};
+use functions::Expr;
+use types::{Collation, Datum, FunctionId, Oid, SqlType, UserTypeKind, user_type};
 
 use super::INFORMATION_SCHEMA;
 use crate::descriptor::*;

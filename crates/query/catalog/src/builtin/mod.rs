@@ -8,7 +8,7 @@ pub mod virtual_relations;
 
 use std::sync::{Arc, LazyLock};
 
-use expr::Oid;
+use types::Oid;
 
 use crate::descriptor::{CAIRN_SCHEMA, Descriptor, SchemaDescriptor, Table};
 

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use expr::Oid;
+use types::Oid;
 
 use super::ROOT;
 use crate::descriptor::{Membership, RoleDescriptor};

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use expr::{Oid, SqlType, types};
+use types::{Oid, SqlType};
 
 use crate::Map;
 use crate::builtin::{CAIRN, INFORMATION_SCHEMA, PG_CATALOG, ROOT};

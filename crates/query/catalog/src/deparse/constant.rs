@@ -1,6 +1,6 @@
 //! Constants.
 
-use expr::{Datum, EvalContext, Oid, SqlType, WithDefinitions};
+use types::{Datum, EvalContext, Oid, SqlType, WithDefinitions};
 
 use super::Deparser;
 

@@ -1,8 +1,7 @@
 //! Bound expressions.
 
-use expr::{
-    Datum, Definitions, Expr, ExprDefinitions, FunctionId, Oid, Quantifier, SliceBounds, SqlType, functions, operators,
-};
+use functions::{Expr, ExprDefinitions, Quantifier, SliceBounds};
+use types::{Datum, Definitions, FunctionId, Oid, SqlType, operators};
 
 use super::Deparser;
 use crate::descriptor::{ColumnReference, TableDescriptor};
@@ -421,7 +420,7 @@ fn value_function(expr: &Expr) -> Option<String> {
 
 /// True for an explicit cast that calls a conversion function. PostgreSQL prints such a cast without parentheses around it.
 fn is_cast_function(expr: &Expr) -> bool {
-    matches!(expr, Expr::Cast { method: expr::CastMethod::Function, explicit: true, .. })
+    matches!(expr, Expr::Cast { method: types::CastMethod::Function, explicit: true, .. })
 }
 
 fn changes_only_collation(arg: &Expr, to: SqlType) -> bool {

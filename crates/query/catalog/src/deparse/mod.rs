@@ -10,7 +10,8 @@ mod routine;
 
 use std::sync::LazyLock;
 
-use expr::{Expr, Settings};
+use functions::Expr;
+use types::Settings;
 
 use self::expression::{Columns, ExprWriter};
 pub use self::relation::action_keywords;

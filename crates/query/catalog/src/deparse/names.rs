@@ -1,6 +1,7 @@
 //! The names of objects.
 
-use expr::{Collation, Definitions, ExprDefinitions, Function, FunctionId, Oid, SqlType, functions, operators};
+use functions::{ExprDefinitions, Function};
+use types::{Collation, Definitions, FunctionId, Oid, SqlType, operators};
 
 use super::Deparser;
 use crate::descriptor::{ColumnId, ObjectId, OperatorClass, TableDescriptor};

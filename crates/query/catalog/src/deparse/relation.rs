@@ -1,6 +1,6 @@
 //! The definitions of the parts of a relation: constraints, indexes, triggers and partition bounds.
 
-use expr::Oid;
+use types::Oid;
 
 use super::Deparser;
 use super::constant::quoted;

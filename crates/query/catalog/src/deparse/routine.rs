@@ -1,7 +1,7 @@
 //! The definitions of routines.
 
-use expr::Oid;
-use expr::functions::FunctionEntry;
+use functions::FunctionEntry;
+use types::Oid;
 
 use super::Deparser;
 use super::constant::quoted;

@@ -2,7 +2,7 @@
 
 use std::ops::{BitAnd, BitOr, BitOrAssign, Sub};
 
-use expr::Oid;
+use types::Oid;
 
 /// The grantee that stands for every role.
 pub const PUBLIC_ROLE: Oid = Oid(0);

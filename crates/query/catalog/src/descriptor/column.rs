@@ -1,6 +1,6 @@
 //! Columns of relations and attributes of composite types.
 
-use expr::{Oid, SqlType};
+use types::{Oid, SqlType};
 
 use super::{ColumnId, StoredExpr};
 

@@ -1,7 +1,7 @@
 //! CHECK and FOREIGN KEY constraints. PRIMARY KEY, UNIQUE and EXCLUDE are properties of an index.
 
-use expr::Oid;
 pub use syntax::ast::ReferentialAction;
+use types::Oid;
 
 use super::{ColumnId, StoredExpr};
 

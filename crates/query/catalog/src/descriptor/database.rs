@@ -1,6 +1,6 @@
 //! Databases, schemas, extensions and comments.
 
-use expr::Oid;
+use types::Oid;
 
 use super::{Acl, BuiltinAcls, DefaultAcl};
 

@@ -1,7 +1,7 @@
 //! Indexes, with the PRIMARY KEY, UNIQUE and EXCLUDE constraints that they enforce.
 
-use expr::Oid;
 use keyspace::IndexId;
+use types::Oid;
 
 use super::{ColumnId, IndexMethod, StoredExpr};
 

@@ -1,6 +1,6 @@
 //! The access methods of indexes.
 
-use expr::Oid;
+use types::Oid;
 
 /// The access method that the index was created with.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

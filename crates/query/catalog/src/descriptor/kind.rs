@@ -1,6 +1,6 @@
 //! The kinds of descriptors, and their ids.
 
-use expr::Oid;
+use types::Oid;
 
 /// The first part of a descriptor's key. The numbers are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -31,7 +31,7 @@ mod user_type;
 
 use std::sync::Arc;
 
-use expr::Oid;
+use types::Oid;
 
 pub use self::acl::*;
 pub use self::column::*;

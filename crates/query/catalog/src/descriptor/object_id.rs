@@ -1,7 +1,6 @@
 //! The identity of anything that can be dropped or depended on.
 
-use expr::types::{self, UserTypeId, UserTypeKind};
-use expr::{FunctionId, Oid, SqlType, functions, operators};
+use types::{FunctionId, Oid, SqlType, UserTypeId, UserTypeKind, operators};
 
 use super::{ColumnId, DescriptorId, DescriptorKind, OperatorClass};
 

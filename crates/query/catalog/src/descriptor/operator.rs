@@ -1,7 +1,7 @@
 //! User-defined operators and casts.
 
-use expr::Oid;
-use expr::casts::CastContext;
+use types::Oid;
+use types::casts::CastContext;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct OperatorDescriptor {

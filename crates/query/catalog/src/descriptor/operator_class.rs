@@ -2,8 +2,8 @@
 
 use std::sync::LazyLock;
 
-use expr::casts::{self, CastContext};
-use expr::{CastMethod, Oid, SqlType, TypeCategory, types};
+use types::casts::{self, CastContext};
+use types::{CastMethod, Oid, SqlType, TypeCategory};
 
 use super::IndexMethod::{self, BTree, Gin, Gist, Hash};
 use crate::tsv::{lines, number};

@@ -3,7 +3,7 @@
 //! The partitioned table holds the bounds of all its partitions. Routing and pruning therefore need only that descriptor,
 //! and attaching a partition invalidates the plans that use it.
 
-use expr::Oid;
+use types::Oid;
 
 use super::{IndexColumn, StoredExpr};
 

@@ -1,6 +1,6 @@
 //! Publications: the tables, columns and rows that logical replication sends.
 
-use expr::Oid;
+use types::Oid;
 
 use super::{ColumnId, IndexDescriptor, Persistence, ReplicaIdentity, StoredExpr, TableDescriptor};
 

@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use expr::types::{self, UserTypeKind};
-use expr::{Oid, SqlType};
 use keyspace::{IndexId, PlacementRules, TableId};
+use types::{Oid, SqlType, UserTypeKind};
 
 use super::{
     Acl, AclClass, AclItem, CheckDescriptor, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexColumn,

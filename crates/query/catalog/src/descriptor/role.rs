@@ -1,6 +1,6 @@
 //! Roles and their memberships.
 
-use expr::Oid;
+use types::Oid;
 
 use super::BuiltinAcls;
 

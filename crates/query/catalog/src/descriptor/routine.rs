@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use expr::Oid;
-pub use expr::functions::{ArgMode, Volatility};
+pub use functions::{ArgMode, Volatility};
+use types::Oid;
 
 use super::{Acl, StoredExpr, StoredQuery, StoredSettings};
 

@@ -1,6 +1,6 @@
 //! Converts between stored expressions, which name columns by id, and expressions over the rows of a table.
 
-use expr::Expr;
+use functions::Expr;
 use sqlstate::SqlResult;
 
 use super::stored_expr::{ColumnReference, map_columns};

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use expr::{CastMethod, Datum, Expr, FunctionId, Oid, SqlType};
+use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
+use types::{CastMethod, Datum, FunctionId, Oid, SqlType};
 
 use super::{ColumnId, ObjectId};
 

@@ -4,8 +4,8 @@
 //! if it had been given an alias with a column list. Renaming or adding a column therefore cannot change what any column
 //! reference means (decision 28).
 
-use expr::Oid;
 use syntax::ast::At;
+use types::Oid;
 
 use super::{ColumnId, ObjectId, StoredExpr};
 

@@ -2,7 +2,7 @@
 //!
 //! The descriptor holds only what DDL sets. `changes::subscribe` stores how far the changes are applied.
 
-use expr::Oid;
+use types::Oid;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct SubscriptionDescriptor {

@@ -1,6 +1,6 @@
 //! Triggers.
 
-use expr::Oid;
+use types::Oid;
 
 use super::{ColumnId, StoredExpr};
 

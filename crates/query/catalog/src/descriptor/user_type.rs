@@ -1,13 +1,13 @@
 //! User-defined enums, domains and ranges, and collations. A composite type is a relation.
 
 use bytes::Bytes;
-use expr::{Oid, SqlType};
+use types::{Oid, SqlType};
 
 use super::{Acl, CheckDescriptor, StoredExpr};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct TypeDescriptor {
-    /// The type's OID as SQL shows it: a result of [`expr::types::user_type`].
+    /// The type's OID as SQL shows it: a result of [`types::user_type`].
     pub oid: Oid,
     pub database: Oid,
     pub schema: Oid,

@@ -3,7 +3,7 @@
 //! They are still written, so that such a node can serve the same cluster. When such a node rewrites a descriptor it
 //! drops the bound forms, and the text is converted again on load.
 
-use expr::{Collation, Oid};
+use types::{Collation, Oid};
 
 use super::record::{Record, Value, fields, put_field, read_field, record};
 use crate::descriptor::{CheckDescriptor, ColumnDescriptor, ColumnId, ObjectId, Reference, StoredExpr, StoredQuery};

@@ -13,8 +13,9 @@ mod tests;
 
 use std::sync::Arc;
 
-use expr::casts::CastContext;
-use expr::{Expr, Oid};
+use functions::Expr;
+use types::Oid;
+use types::casts::CastContext;
 
 use self::record::{Record, Value, codes, fields, put_field, read_field, record, variants};
 use crate::descriptor::*;

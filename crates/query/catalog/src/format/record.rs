@@ -13,9 +13,9 @@ pub(super) mod remap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use expr::{Oid, SqlType};
 use keyspace::encoding::{put_uint, take_uint};
 use keyspace::{IndexId, TableId};
+use types::{Oid, SqlType};
 
 use crate::descriptor::{ColumnId, Privileges};
 
@@ -133,7 +133,7 @@ macro_rules! fields {
         }
 
         impl $crate::format::record::remap::Remap for $name {
-            fn remap(&mut self, map: expr::stored::OidMap<'_>) {
+            fn remap(&mut self, map: types::stored::OidMap<'_>) {
                 $($crate::format::record::remap::Remap::remap(&mut self.$field, map);)*
             }
         }
@@ -207,7 +207,7 @@ macro_rules! variants {
         }
 
         impl $crate::format::record::remap::Remap for $name {
-            fn remap(&mut self, map: expr::stored::OidMap<'_>) {
+            fn remap(&mut self, map: types::stored::OidMap<'_>) {
                 match self {
                     $($name::$variant { $($field: $binding),* } => {
                         $($crate::format::record::remap::Remap::remap($binding, map);)*

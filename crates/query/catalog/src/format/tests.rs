@@ -1,9 +1,8 @@
 //! Tests of the encoding, and of its compatibility with the text fields of earlier releases.
 
-use expr::types::{UserTypeKind, user_type};
-use expr::{Datum, SqlType};
 use keyspace::{IndexId, TableId};
 use proptest::prelude::*;
+use types::{Datum, SqlType, UserTypeKind, user_type};
 
 use super::record::{Field, take_field};
 use super::*;

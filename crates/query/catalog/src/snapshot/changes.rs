@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use expr::Oid;
 use imbl::{OrdMap, OrdSet};
 use keyspace::Timestamp;
+use types::Oid;
 
 use super::Catalog;
 use super::objects::Entry;

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use expr::casts::CastEntry;
-use expr::functions::FunctionKind;
-use expr::types::{self, UserTypeId, UserTypeKind};
-use expr::{
-    Attribute, BuiltIn, CastMethod, Collation, Definitions, Domain, DomainCheck, ExprDefinitions, Function, FunctionId,
-    Oid, Operator, SqlType, TypeShape, UserFunction, UserType, operators,
+use functions::{Domain, DomainCheck, ExprDefinitions, Function, FunctionKind, Operator, UserFunction};
+use types::casts::CastEntry;
+use types::{
+    Attribute, BuiltIn, CastMethod, Collation, Definitions, FunctionId, Oid, SqlType, TypeShape, UserType, UserTypeId,
+    UserTypeKind, operators,
 };
 
 use super::{Catalog, SearchPath};
@@ -136,7 +135,7 @@ impl CatalogDefinitions<'_> {
             variadic: variadic.map(|parameter| parameter.variadic_element()),
             outputs: routine.outputs().map(|parameter| (name_of(parameter), parameter.ty)).collect(),
             result: routine.result,
-            aggregate: routine.aggregate().map(|aggregate| expr::AggregateDefinition {
+            aggregate: routine.aggregate().map(|aggregate| functions::AggregateDefinition {
                 transition: FunctionId(aggregate.transition.0),
                 finish: aggregate.finish.map(|finish| FunctionId(finish.0)),
                 state: aggregate.state_type,
@@ -194,7 +193,7 @@ impl Definitions for CatalogDefinitions<'_> {
         let make = |name: &str, shape| Arc::new(UserType { oid, name: name.to_owned(), shape });
         Some(match &ty.kind {
             TypeDefinition::Enum(labels) => {
-                let label = |label: &EnumLabel| expr::EnumLabel { label: label.name.clone(), key: label.key.to_vec() };
+                let label = |label: &EnumLabel| types::EnumLabel { label: label.name.clone(), key: label.key.to_vec() };
                 entry
                     .defined_type
                     .get_or_init(|| make(&ty.name, TypeShape::Enum(labels.iter().map(label).collect())))
@@ -219,7 +218,7 @@ impl Definitions for CatalogDefinitions<'_> {
 
 impl ExprDefinitions for CatalogDefinitions<'_> {
     fn functions(&self, schema: Option<&str>, name: &str) -> Vec<Function> {
-        let built_in = expr::functions::by_name(name);
+        let built_in = functions::by_name(name);
         let mut found = Vec::new();
         for schema in self.schemas(schema) {
             found.extend(built_in.iter().filter(|entry| self.is_in(schema, entry.extension)).map(Function::BuiltIn));

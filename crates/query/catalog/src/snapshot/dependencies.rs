@@ -1,6 +1,6 @@
 //! Queries on the dependency graph, for DROP, CASCADE and `pg_depend`.
 
-use expr::Oid;
+use types::Oid;
 
 use super::Catalog;
 use super::edges::edges_of;

@@ -1,6 +1,6 @@
 //! The edges of the dependency graph. They are not stored: each descriptor implies its own.
 
-use expr::Oid;
+use types::Oid;
 
 use crate::descriptor::DependencyKind::{Auto, Internal, Normal};
 use crate::descriptor::*;

@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use expr::types::{UserTypeId, UserTypeKind};
-use expr::{Oid, SqlType};
 use keyspace::IndexId;
+use types::{Oid, SqlType, UserTypeId, UserTypeKind};
 
 use super::search_path::TEMPORARY_ALIAS;
 use super::{BUILT_IN, Catalog, SearchPath};

@@ -23,10 +23,10 @@ mod tests;
 
 use std::sync::{Arc, LazyLock};
 
-use expr::Oid;
 use imbl::{OrdMap, OrdSet};
 use keyspace::Timestamp;
 use parking_lot::Mutex;
+use types::Oid;
 
 pub use self::definitions::CatalogDefinitions;
 pub use self::lookup::Named;

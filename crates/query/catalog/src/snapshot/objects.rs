@@ -3,10 +3,10 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use expr::{Oid, UserType};
 use imbl::{OrdMap, OrdSet};
 use keyspace::Timestamp;
 use smallvec::SmallVec;
+use types::{Oid, UserType};
 
 use super::edges::edges_of;
 use crate::descriptor::{Dependency, Descriptor, DescriptorId, NameClass, NameEntry, ObjectId};

@@ -1,8 +1,8 @@
 //! What a role may do, by its attributes, its memberships and the ACLs of objects.
 
-use expr::Oid;
 use smallvec::{SmallVec, smallvec};
 use sqlstate::{SqlError, SqlResult};
+use types::Oid;
 
 use super::Catalog;
 use crate::builtin::{self, roles};

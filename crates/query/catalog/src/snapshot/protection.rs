@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use expr::{FunctionId, Oid, SqlType, functions, types};
+use types::{FunctionId, Oid, SqlType};
 
 use super::Catalog;
 use crate::builtin::{self, ROOT};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use expr::Oid;
 use sqlstate::{SqlError, SqlResult};
+use types::Oid;
 
 use super::Catalog;
 use crate::descriptor::*;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use expr::Oid;
+use types::Oid;
 
 use super::Catalog;
 use super::objects::{Objects, Oids};

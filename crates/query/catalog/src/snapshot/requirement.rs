@@ -1,7 +1,7 @@
 //! The privileges that a statement needs. The binder collects them, and the statement runner checks them.
 
-use expr::Oid;
 use sqlstate::SqlResult;
+use types::Oid;
 
 use super::{Catalog, Principal, SearchPath};
 use crate::descriptor::{ColumnId, Privileges, Securable};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use expr::Oid;
+use types::Oid;
 
 use super::Catalog;
 use crate::descriptor::*;

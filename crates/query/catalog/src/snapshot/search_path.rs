@@ -1,7 +1,7 @@
 //! The schemas in which unqualified names are looked up.
 
-use expr::Oid;
 use sqlstate::SqlResult;
+use types::Oid;
 
 use super::Catalog;
 use crate::builtin::{self, PG_CATALOG};

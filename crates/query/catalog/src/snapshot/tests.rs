@@ -1,7 +1,7 @@
 //! Tests of lookups, layers, dependencies and plan validity.
 
-use expr::SqlType;
 use keyspace::{IndexId, TableId};
+use types::SqlType;
 
 use super::*;
 use crate::descriptor::*;

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use catalog::{
     Acl, AclItem, BuiltinAcls, Catalog, Descriptor, DescriptorKind, PUBLIC_ROLE, Principal, Privileges, Securable,
-    SqlError, SqlResult, builtin,
+    builtin,
 };
-use expr::Oid;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::DropBehavior;
+use types::Oid;
 
 use crate::Editor;
 

@@ -3,11 +3,10 @@
 //! A name that does not resolve is left for the statement to report. CREATE on a schema is checked where the schema is
 //! chosen, and the privileges on the types and functions in a definition are checked in [`super::created`].
 
-use catalog::{
-    ColumnId, Descriptor, ObjectId, Privileges, RelationKind, Securable, SqlError, SqlResult, Table, builtin,
-};
-use expr::Oid;
+use catalog::{ColumnId, Descriptor, ObjectId, Privileges, RelationKind, Securable, Table, builtin};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::*;
+use types::Oid;
 
 use crate::editor::{kinds, lookup, roles};
 use crate::{DdlContext, Editor, address};

@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use catalog::cluster_version::V5;
-use catalog::{
-    Acl, CastConversion, Descriptor, Privileges, RelationKind, Securable, SqlResult, TypeDefinition, builtin,
-};
-use expr::Oid;
+use catalog::{Acl, CastConversion, Descriptor, Privileges, RelationKind, Securable, TypeDefinition, builtin};
+use sqlstate::SqlResult;
 use syntax::ast::Ddl;
+use types::Oid;
 
 use super::defaults;
 use crate::Editor;

@@ -1,9 +1,10 @@
 //! ALTER DEFAULT PRIVILEGES, and its effect on new objects.
 
 use catalog::cluster_version::V5;
-use catalog::{AclClass, AclItem, DatabaseDescriptor, DefaultAcl, DescriptorKind, SqlError, SqlResult};
-use expr::Oid;
+use catalog::{AclClass, AclItem, DatabaseDescriptor, DefaultAcl, DescriptorKind};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, ObjectKind, PrivilegeChange, RoleName};
+use types::Oid;
 
 use super::acl::AclEdit;
 use super::grant::{Change, class_name};

@@ -3,12 +3,10 @@
 use std::collections::BTreeMap;
 
 use catalog::cluster_version::V5;
-use catalog::{
-    Acl, AclClass, AclItem, ColumnId, PUBLIC_ROLE, Privileges, Securable, SqlError, SqlResult, SystemColumn,
-    TableDescriptor,
-};
-use expr::Oid;
+use catalog::{Acl, AclClass, AclItem, ColumnId, PUBLIC_ROLE, Privileges, Securable, SystemColumn, TableDescriptor};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{GrantObjects, Name, PrivilegeChange, RoleName};
+use types::Oid;
 
 use super::acl::{self, AclEdit};
 use super::grant_target;

@@ -1,8 +1,9 @@
 //! Finds the objects that a GRANT or REVOKE names.
 
-use catalog::{AclClass, ObjectId, RoutineKind, Securable, SqlError, SqlResult};
-use expr::{Oid, SqlType};
+use catalog::{AclClass, ObjectId, RoutineKind, Securable};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{GrantObjects, ObjectKind, ObjectName};
+use types::{Oid, SqlType};
 
 use crate::editor::kinds;
 use crate::routine::signature;

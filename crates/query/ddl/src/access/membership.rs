@@ -1,8 +1,9 @@
 //! GRANT and REVOKE of roles.
 
-use catalog::{DescriptorKind, Membership, RoleDescriptor, SqlError, SqlResult, builtin};
-use expr::Oid;
+use catalog::{DescriptorKind, Membership, RoleDescriptor, builtin};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{MembershipChange, RoleName};
+use types::Oid;
 
 use crate::Editor;
 use crate::editor::roles;

@@ -12,9 +12,10 @@ pub mod membership;
 pub mod owned;
 pub mod ownership;
 
-use catalog::{Principal, Privileges, Securable, SqlError, SqlResult};
-use expr::Oid;
+use catalog::{Principal, Privileges, Securable};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Access, Ddl, ObjectKind};
+use types::Oid;
 
 pub use self::authorize::{authorize, authorize_before_locking};
 use crate::{Editor, policy};

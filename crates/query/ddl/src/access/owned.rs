@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use catalog::{
-    Acl, AclItem, Catalog, Descriptor, DescriptorKind, ObjectId, RelationKind, Retry, RoleDescriptor, RoleUse,
-    SCHEMA_CHANGED, SequenceDescriptor, SqlError, SqlResult, builtin,
+    Acl, AclItem, Catalog, Descriptor, DescriptorKind, ObjectId, RelationKind, RoleDescriptor, RoleUse,
+    SequenceDescriptor, builtin,
 };
-use expr::Oid;
+use sqlstate::{Retry, SCHEMA_CHANGED, SqlError, SqlResult};
 use syntax::ast::{DropBehavior, DropObjects, RoleName};
+use types::Oid;
 
 use super::acl::{self, AclEdit};
 use super::defaults;

@@ -1,7 +1,8 @@
 //! Transfers an object to another owner, if the current role may do so.
 
-use catalog::{Descriptor, Privileges, RelationKind, Securable, SequenceDescriptor, SqlError, SqlResult, Table};
-use expr::Oid;
+use catalog::{Descriptor, Privileges, RelationKind, Securable, SequenceDescriptor, Table};
+use sqlstate::{SqlError, SqlResult};
+use types::Oid;
 
 use crate::Editor;
 

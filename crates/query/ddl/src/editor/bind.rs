@@ -1,11 +1,13 @@
 //! Binds the types, expressions and queries in a DDL statement against the catalog as changed so far.
 
-use catalog::{Deparser, SqlError, SqlResult, StoredExpr, StoredQuery, TableDescriptor};
-use expr::casts::CastContext;
-use expr::resolve::Resolver;
-use expr::{Collation, Datum, Definitions, Expr, ExprDefinitions, Oid, SqlType};
+use catalog::{Deparser, StoredExpr, StoredQuery, TableDescriptor};
+use functions::resolve::Resolver;
+use functions::{Expr, ExprDefinitions};
 use planner::bind::{self, Bound, Definition, Environment};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Name, Query, SourceExpr, Statement, TypeName};
+use types::casts::CastContext;
+use types::{Collation, Datum, Definitions, Oid, SqlType};
 
 use crate::Editor;
 

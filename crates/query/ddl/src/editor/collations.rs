@@ -1,7 +1,8 @@
 //! Linguistic collations in saved descriptors. Index keys hold their sort keys, which can change between releases.
 
 use catalog::{Descriptor, IndexColumn, IndexDescriptor, Referent, StoredExpr, TableDescriptor};
-use expr::{Collation, Expr, Oid};
+use functions::Expr;
+use types::{Collation, Oid};
 
 /// Records the version of the sort keys in each index whose entries the statement writes. `before` is the previous
 /// descriptor.

@@ -1,7 +1,7 @@
 //! Stores the comments on objects.
 
 use catalog::{CommentDescriptor, DescriptorKind};
-use expr::Oid;
+use types::Oid;
 
 use crate::Editor;
 

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use catalog::{RelationKind, SqlError, SqlResult, Table, TableDescriptor, TypeDescriptor, builtin};
-use expr::Oid;
+use catalog::{RelationKind, Table, TableDescriptor, TypeDescriptor, builtin};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ObjectKind, ObjectName};
+use types::Oid;
 
 use crate::editor::lookup;
 use crate::{Editor, command};

@@ -1,11 +1,9 @@
 //! Resolution of the names in a DDL statement, and the choice of a schema for a new object.
 
-use catalog::{
-    ObjectId, OnCommit, Persistence, RelationKind, SchemaDescriptor, SqlError, SqlResult, Table, TableDescriptor,
-    builtin,
-};
-use expr::{Oid, SqlType};
+use catalog::{ObjectId, OnCommit, Persistence, RelationKind, SchemaDescriptor, Table, TableDescriptor, builtin};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Name, ObjectName};
+use types::{Oid, SqlType};
 
 use crate::Editor;
 

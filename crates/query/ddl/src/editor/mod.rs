@@ -14,14 +14,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use catalog::cluster_version::V5;
 use catalog::{
-    Catalog, Descriptor, DescriptorId, DescriptorKind, Notice, ObjectId, RelationKind, Retry, SCHEMA_CHANGED,
-    SearchPath, SqlError, SqlResult, TRY_AGAIN, Table, TableDescriptor, builtin,
+    Catalog, Descriptor, DescriptorId, DescriptorKind, ObjectId, RelationKind, SearchPath, Table, TableDescriptor,
+    builtin,
 };
 use catalog_store::rows;
 use catalog_store::rows::{descriptor_key, name_key, name_value};
-use expr::{Oid, types};
 use keyspace::{IndexId, Key, TableId, index_span, table_span};
+use sqlstate::{Notice, Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
 use txn::{LockMode, LockSpec, LockWait};
+use types::Oid;
 
 use crate::{AfterCommit, DdlContext, DdlOutcome};
 

@@ -1,8 +1,8 @@
 //! The ranges into which new tables and indexes are split.
 
 use catalog::{IndexDescriptor, Table};
-use expr::{Datum, SqlType};
 use keyspace::{IndexId, Key};
+use types::{Datum, SqlType};
 
 use crate::{AfterCommit, DdlContext};
 

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use catalog::{DescriptorKind, PUBLIC_ROLE, RoleDescriptor, SqlError, SqlResult, builtin};
-use expr::Oid;
+use catalog::{DescriptorKind, PUBLIC_ROLE, RoleDescriptor, builtin};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::RoleName;
+use types::Oid;
 
 use crate::Editor;
 

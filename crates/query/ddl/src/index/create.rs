@@ -3,9 +3,10 @@
 //! The index is built within the transaction. With CONCURRENTLY it is only defined here, as write-only, and the caller
 //! backfills it in transactions of its own.
 
-use catalog::{IndexState, ObjectId, SqlError, SqlResult, TableDescriptor};
-use expr::Oid;
+use catalog::{IndexState, ObjectId, TableDescriptor};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateIndex, DropBehavior};
+use types::Oid;
 
 use crate::editor::lookup;
 use crate::relation::index::define;

@@ -4,10 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalog::{IndexDescriptor, IndexState, RelationKind, SqlError, SqlResult, Table, TableDescriptor};
-use expr::Oid;
+use catalog::{IndexDescriptor, IndexState, RelationKind, Table, TableDescriptor};
 use keyspace::IndexId;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ObjectName, Reindex, ReindexKind};
+use types::Oid;
 
 use crate::Editor;
 use crate::editor::lookup;

@@ -1,9 +1,9 @@
 //! COMMENT ON.
 
-use catalog::{ObjectId, SqlResult};
-use expr::types;
-use expr::types::UserTypeKind;
+use catalog::ObjectId;
+use sqlstate::SqlResult;
 use syntax::ast::{ObjectKind, ObjectReference};
+use types::UserTypeKind;
 
 use crate::editor::comments::{CommentKey, put};
 use crate::editor::{kinds, roles};

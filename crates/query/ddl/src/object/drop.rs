@@ -1,6 +1,7 @@
 //! DROP.
 
-use catalog::{ObjectId, SqlError, SqlResult, builtin};
+use catalog::{ObjectId, builtin};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{DropBehavior, DropObjects, ObjectKind, ObjectName, ObjectReference};
 
 use crate::editor::{kinds, lookup};

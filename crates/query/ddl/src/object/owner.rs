@@ -1,6 +1,7 @@
 //! OWNER TO. The current role is known to own the object.
 
-use catalog::{Descriptor, ObjectId, SqlError, SqlResult, builtin};
+use catalog::{Descriptor, ObjectId, builtin};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ObjectKind, ObjectReference, RoleName};
 
 use crate::access::ownership::{of_relation, transfer};

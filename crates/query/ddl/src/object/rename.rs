@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use catalog::{
-    CollationDescriptor, ColumnId, Descriptor, ObjectId, RelationKind, RoutineDescriptor, SqlError, SqlResult,
-    SubscriptionDescriptor, Table, TableDescriptor, TypeDescriptor,
+    CollationDescriptor, ColumnId, Descriptor, ObjectId, RelationKind, RoutineDescriptor, SubscriptionDescriptor,
+    Table, TableDescriptor, TypeDescriptor,
 };
-use expr::Oid;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ObjectKind, Rename};
+use types::Oid;
 
 use crate::editor::lookup;
 use crate::relation::{checks, columns, partitions};

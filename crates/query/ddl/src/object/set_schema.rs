@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use catalog::{
     CollationDescriptor, Descriptor, ExtensionDescriptor, ObjectId, OperatorDescriptor, RelationKind,
-    RoutineDescriptor, SequenceDescriptor, SqlError, SqlResult, Table, TableDescriptor, TypeDescriptor, builtin,
+    RoutineDescriptor, SequenceDescriptor, Table, TableDescriptor, TypeDescriptor, builtin,
 };
-use expr::Oid;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, ObjectReference};
+use types::Oid;
 
 use crate::editor::lookup::in_schema;
 use crate::routine::{operator, signature};

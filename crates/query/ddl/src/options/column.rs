@@ -1,6 +1,7 @@
 //! `SET STATISTICS`, `SET STORAGE`, `SET COMPRESSION` and `SET (…)` of a column.
 
-use catalog::{ColumnDescriptor, SqlError, SqlResult};
+use catalog::ColumnDescriptor;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ColumnHint, Setting};
 
 use crate::options::Values;

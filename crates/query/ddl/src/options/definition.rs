@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{SqlError, SqlResult};
-use expr::Oid;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, DefinitionValue, Name, ObjectName};
+use types::Oid;
 
 use crate::editor::{kinds, lookup};
 use crate::{Editor, options};

@@ -1,6 +1,7 @@
 //! `WITH (…)` of an index.
 
-use catalog::{IndexMethod, SqlError, SqlResult};
+use catalog::IndexMethod;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Setting;
 
 use crate::options;

@@ -11,7 +11,7 @@ pub mod table;
 pub mod ttl;
 pub mod view;
 
-use catalog::{SqlError, SqlResult};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, Setting, SettingValue};
 
 /// The values that a parameter takes.
@@ -90,8 +90,8 @@ pub fn check_value(name: &str, text: &str, values: Option<Values>) -> SqlResult<
 }
 
 pub fn boolean(text: &str) -> Option<bool> {
-    match expr::Datum::parse(text, expr::SqlType::BOOL, &expr::EvalContext::detached()) {
-        Ok(expr::Datum::Bool(value)) => Some(value),
+    match types::Datum::parse(text, types::SqlType::BOOL, &types::EvalContext::detached()) {
+        Ok(types::Datum::Bool(value)) => Some(value),
         _ => None,
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! They are stored as written, and read by `TableDescriptor::placement_rules`.
 
-use catalog::{SqlError, SqlResult};
 use keyspace::Constraints;
+use sqlstate::{SqlError, SqlResult};
 
 /// Validates a placement parameter. Returns false for any other name.
 pub fn check(name: &str, value: &str) -> SqlResult<bool> {

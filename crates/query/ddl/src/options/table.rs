@@ -1,6 +1,6 @@
 //! The storage parameters of a table.
 
-use catalog::{SqlError, SqlResult};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Setting;
 
 use crate::options::{

@@ -1,8 +1,9 @@
 //! The storage parameters of row TTL: `ttl_column`, `ttl` and `ttl_job_interval`. A job of the crate `sql` deletes the rows.
 
-use catalog::{ColumnDescriptor, SqlError, SqlResult, TableDescriptor};
-use expr::SqlType;
+use catalog::{ColumnDescriptor, TableDescriptor};
 use jobs::parse_duration;
+use sqlstate::{SqlError, SqlResult};
+use types::SqlType;
 
 use crate::Editor;
 

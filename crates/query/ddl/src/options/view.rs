@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult, TableDescriptor};
+use catalog::TableDescriptor;
 use planner::bind;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Setting;
 
 use crate::Editor;

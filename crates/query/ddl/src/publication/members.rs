@@ -2,11 +2,13 @@
 
 use catalog::{
     ColumnId, FIRST_USER_OID, Persistence, PublicationDescriptor, PublishedSchema, PublishedTable, RelationKind,
-    SqlError, SqlResult, StoredExpr, SystemColumn, Table, Volatility, builtin,
+    StoredExpr, SystemColumn, Table, Volatility, builtin,
 };
-use expr::{Expr, Oid};
+use functions::Expr;
 use planner::bind::Definition;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Name, PublicationObject, PublicationTable};
+use types::Oid;
 
 use crate::Editor;
 use crate::options::invalid;

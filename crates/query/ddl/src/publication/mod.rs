@@ -4,7 +4,8 @@ mod members;
 
 use std::collections::BTreeSet;
 
-use catalog::{Privileges, PublicationDescriptor, PublishedAction, Securable, SqlError, SqlResult};
+use catalog::{Privileges, PublicationDescriptor, PublishedAction, Securable};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreatePublication, Name, PublicationChange, PublicationListAction, PublicationObject, Setting};
 
 use self::members::Members;

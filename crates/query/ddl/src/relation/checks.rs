@@ -1,7 +1,8 @@
 //! CHECK constraints.
 
-use catalog::{CheckDescriptor, SqlError, SqlResult, StoredExpr, TableDescriptor};
+use catalog::{CheckDescriptor, StoredExpr, TableDescriptor};
 use planner::bind::Definition;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ColumnConstraint, ColumnConstraintKind, Name, SourceExpr};
 
 use crate::relation::columns;

@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use catalog::{
     ColumnDescriptor, ColumnId, DependencyKind, Descriptor, Identity, ObjectId, OnCommit, Persistence, RelationKind,
-    SqlError, SqlResult, StoredExpr, SystemColumn, TableDescriptor, TypeDefinition, Volatility,
+    StoredExpr, SystemColumn, TableDescriptor, TypeDefinition, Volatility,
 };
-use expr::{Collation, Definitions, Oid, SqlType, TypeCategory};
 use planner::bind::Definition;
 use planner::plan::Plan;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{
     self, ColumnConstraint, ColumnConstraintKind, ColumnDefinition, ColumnHint, ExprKind, Name, SequenceOption,
     SourceExpr, TypeName,
 };
+use types::{Collation, Definitions, Oid, SqlType, TypeCategory};
 
 use crate::editor::lookup::Destination;
 use crate::relation::sequences::SequenceSpec;

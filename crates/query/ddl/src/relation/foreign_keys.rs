@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use catalog::cluster_version::V5;
 use catalog::{
-    Catalog, ColumnId, Dependency, DescriptorKind, ForeignKeyDescriptor, IndexDescriptor, ObjectId, Persistence,
-    SqlError, SqlResult, Table, TableDescriptor,
+    Catalog, ColumnId, Dependency, DescriptorKind, ForeignKeyDescriptor, IndexDescriptor, ObjectId, Persistence, Table,
+    TableDescriptor,
 };
-use expr::casts::CastContext;
-use expr::{Oid, SqlType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ColumnConstraint, ColumnConstraintKind, Deferral, Name, ObjectName, References, ReferentialAction};
+use types::casts::CastContext;
+use types::{Oid, SqlType};
 
 use crate::relation::checks;
 use crate::{Editor, names};

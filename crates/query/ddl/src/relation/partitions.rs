@@ -1,10 +1,11 @@
 //! The partitions of a table, and the rules that a partition key imposes on its table.
 
 use catalog::{
-    ColumnDescriptor, ColumnId, IndexDescriptor, Partition, PartitionScheme, RelationKind, SqlError, SqlResult,
-    StoredExpr, Table, TableDescriptor,
+    ColumnDescriptor, ColumnId, IndexDescriptor, Partition, PartitionScheme, RelationKind, StoredExpr, Table,
+    TableDescriptor,
 };
-use expr::Oid;
+use sqlstate::{SqlError, SqlResult};
+use types::Oid;
 
 use crate::Editor;
 use crate::relation::columns;

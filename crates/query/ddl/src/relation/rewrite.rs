@@ -7,15 +7,16 @@
 use std::collections::BTreeMap;
 
 use catalog::{
-    CheckDescriptor, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, SqlError, SqlResult, Table,
-    TableDescriptor,
+    CheckDescriptor, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, Table, TableDescriptor,
 };
-use expr::{CastMethod, Datum, Expr, Oid, SqlType};
+use functions::Expr;
 use keyspace::{IndexId, index_span};
 use planner::bind::{self, Bound};
 use planner::optimise::{Planning, optimise};
 use planner::plan::{Field, Node, Plan, Scan};
+use sqlstate::{SqlError, SqlResult};
 use txn::ScanSpec;
+use types::{CastMethod, Datum, Oid, SqlType};
 
 use crate::Editor;
 

@@ -1,9 +1,10 @@
 //! The definition of a sequence, for CREATE SEQUENCE and for serial and identity columns.
 
-use catalog::{Persistence, SequenceDescriptor, SqlError, SqlResult, Table, TableDescriptor};
-use expr::SqlType;
+use catalog::{Persistence, SequenceDescriptor, Table, TableDescriptor};
 use keyspace::TableId;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, ObjectName, SequenceOption};
+use types::SqlType;
 
 use crate::Editor;
 
@@ -120,7 +121,7 @@ impl SequenceSpec {
     fn check(&self) -> SqlResult<()> {
         let (low, high) = bounds(self.ty);
         let (min, max, start) = (self.min(), self.max(), self.start());
-        let ty = expr::types::format_type(self.ty.oid, None);
+        let ty = types::format_type(self.ty.oid, None);
         let invalid = |message: String| Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
         if max > high || max < low {
             return invalid(format!("MAXVALUE ({max}) is out of range for sequence data type {ty}"));

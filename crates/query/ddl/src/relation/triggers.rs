@@ -1,6 +1,7 @@
 //! The list of triggers in a table's descriptor.
 
-use catalog::{SqlError, SqlResult, Table, TableDescriptor, TriggerDescriptor, TriggerFiring};
+use catalog::{Table, TableDescriptor, TriggerDescriptor, TriggerFiring};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{TriggerSelection, TriggerState};
 
 use crate::Editor;

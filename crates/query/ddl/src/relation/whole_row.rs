@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use catalog::{ColumnId, StoredExpr, TableDescriptor};
-use expr::Expr;
+use functions::Expr;
 
 /// Appends a column, which the descriptor already has as its last, to each whole row.
 pub fn add_column(table: &mut TableDescriptor, id: ColumnId) {

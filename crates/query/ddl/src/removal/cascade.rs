@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalog::{Catalog, DependencyKind, DescriptorKind, ObjectId, SqlError, SqlResult, Table};
+use catalog::{Catalog, DependencyKind, DescriptorKind, ObjectId, Table};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::DropBehavior;
 
 use crate::Editor;

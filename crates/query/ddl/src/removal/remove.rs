@@ -6,8 +6,8 @@ use catalog::{
     ColumnDescriptor, ColumnId, Descriptor, DescriptorId, DescriptorKind, IndexDescriptor, ObjectId,
     PublicationDescriptor, Table, TableDescriptor, TypeDefinition, TypeDescriptor,
 };
-use expr::Oid;
 use keyspace::IndexId;
+use types::Oid;
 
 use crate::Editor;
 use crate::editor::comments;

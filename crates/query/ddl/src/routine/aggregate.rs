@@ -1,13 +1,12 @@
 //! CREATE AGGREGATE.
 
-use catalog::{
-    AggregateDefinition, ArgMode, Language, Parameter, RoutineDescriptor, RoutineKind, SqlError, SqlResult, Volatility,
-};
-use expr::casts::CastContext;
-use expr::functions::FunctionKind;
-use expr::resolve::{CallShape, Resolver, is_polymorphic};
-use expr::{Datum, Expr, Function, Oid, SqlType, TypeCategory};
+use catalog::{AggregateDefinition, ArgMode, Language, Parameter, RoutineDescriptor, RoutineKind, Volatility};
+use functions::resolve::{CallShape, Resolver, is_polymorphic};
+use functions::{Expr, Function, FunctionKind};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateAggregate, ObjectName};
+use types::casts::CastContext;
+use types::{Datum, Oid, SqlType, TypeCategory};
 
 use crate::editor::lookup;
 use crate::options::definition::DefinitionList;

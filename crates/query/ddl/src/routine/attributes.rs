@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use catalog::{Parallel, RoutineDescriptor, RoutineKind, SqlError, SqlResult, Volatility};
+use catalog::{Parallel, RoutineDescriptor, RoutineKind, Volatility};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ObjectReference, RoutineOption};
 
 use crate::editor::{kinds, lookup};

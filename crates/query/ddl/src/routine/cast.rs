@@ -1,10 +1,11 @@
 //! CREATE CAST.
 
-use catalog::{CastConversion, CastDescriptor, SqlError, SqlResult};
-use expr::casts::CastContext;
-use expr::functions::FunctionKind;
-use expr::{CastMethod, ExprDefinitions, Oid, TypeCategory};
+use catalog::{CastConversion, CastDescriptor};
+use functions::{ExprDefinitions, FunctionKind};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, CreateCast, ObjectReference, Signature};
+use types::casts::CastContext;
+use types::{CastMethod, Oid, TypeCategory};
 
 use crate::Editor;
 use crate::routine::signature;

@@ -1,10 +1,11 @@
 //! CREATE FUNCTION and CREATE PROCEDURE.
 
 use catalog::quote::split_name;
-use catalog::{Language, RoutineDescriptor, RoutineKind, SqlError, SqlResult};
-use expr::resolve::is_polymorphic;
-use expr::{Oid, SqlType, TypeCategory};
+use catalog::{Language, RoutineDescriptor, RoutineKind};
+use functions::resolve::is_polymorphic;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateRoutine, Name, RoutineBody, TypeName};
+use types::{Oid, SqlType, TypeCategory};
 
 use crate::Editor;
 use crate::routine::{attributes, parameters, signature};

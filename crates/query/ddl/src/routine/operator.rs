@@ -1,8 +1,10 @@
 //! CREATE OPERATOR.
 
-use catalog::{OperatorDescriptor, SqlError, SqlResult};
-use expr::{ExprDefinitions, Oid};
+use catalog::OperatorDescriptor;
+use functions::ExprDefinitions;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ObjectName, ObjectReference, Signature};
+use types::Oid;
 
 use crate::Editor;
 use crate::editor::lookup;

@@ -1,11 +1,12 @@
 //! The parameter list of a routine.
 
-use catalog::{ArgMode, Parameter, RoutineDescriptor, SqlError, SqlResult, StoredExpr};
-use expr::casts::CastContext;
-use expr::resolve::is_polymorphic;
-use expr::{Oid, SqlType};
+use catalog::{ArgMode, Parameter, RoutineDescriptor, StoredExpr};
+use functions::resolve::is_polymorphic;
 use planner::bind::Definition;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Name, ParameterMode, SourceExpr};
+use types::casts::CastContext;
+use types::{Oid, SqlType};
 
 use crate::Editor;
 

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::{RoutineDescriptor, SqlError, SqlResult, builtin};
-use expr::functions::FunctionKind;
-use expr::{ExprDefinitions, Function, Oid};
+use catalog::{RoutineDescriptor, builtin};
+use functions::{ExprDefinitions, Function, FunctionKind};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ObjectKind, ObjectName, ObjectReference, Signature};
+use types::Oid;
 
 use crate::editor::lookup;
 use crate::{Editor, command};

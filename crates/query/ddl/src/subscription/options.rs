@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{Lsn, SqlError, SqlResult};
+use catalog::Lsn;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Setting;
 
 use crate::options::{boolean, invalid};

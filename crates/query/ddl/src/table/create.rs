@@ -1,7 +1,8 @@
 //! CREATE TABLE.
 
-use catalog::{OnCommit, Persistence, RelationKind, SqlError, SqlResult, Table, TableDescriptor};
+use catalog::{OnCommit, Persistence, RelationKind, Table, TableDescriptor};
 use keyspace::IndexId;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{
     self, ColumnConstraint, CreateTable, Name, TableConstraint, TableConstraintKind, TableElement, TableStorage,
 };

@@ -1,7 +1,8 @@
 //! CREATE TABLE … AS, and the parts of it that a materialized view shares.
 
-use catalog::{RelationKind, SqlError, SqlResult};
+use catalog::RelationKind;
 use planner::bind::Bound;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateTableAs, Name};
 
 use crate::editor::lookup::Destination;

@@ -5,8 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalog::{Catalog, ForeignKeyDescriptor, ObjectId, SqlError, SqlResult, Table, TableDescriptor};
-use expr::Oid;
+use catalog::{Catalog, ForeignKeyDescriptor, ObjectId, Table, TableDescriptor};
+use sqlstate::{SqlError, SqlResult};
+use types::Oid;
 
 use crate::Editor;
 use crate::relation::{columns, foreign_keys, partitions, rewrite};

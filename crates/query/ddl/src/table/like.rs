@@ -1,6 +1,7 @@
 //! `CREATE TABLE … (LIKE source [INCLUDING …])`.
 
-use catalog::{RelationKind, SqlResult, Table, TableDescriptor};
+use catalog::{RelationKind, Table, TableDescriptor};
+use sqlstate::SqlResult;
 use syntax::ast::{LikeOption, ObjectName, SequenceOption};
 
 use crate::Editor;

@@ -1,8 +1,9 @@
 //! ALTER TABLE … REPLICA IDENTITY: which columns identify a row in a stream of changes.
 
-use catalog::{IndexState, ReplicaIdentity, SqlError, SqlResult, TableDescriptor};
-use expr::Oid;
+use catalog::{IndexState, ReplicaIdentity, TableDescriptor};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, ReplicaIdentityClause};
+use types::Oid;
 
 use crate::relation::index::define;
 

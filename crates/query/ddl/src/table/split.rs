@@ -1,9 +1,10 @@
 //! ALTER TABLE … SPLIT AT.
 
-use catalog::{SqlError, SqlResult, Table};
-use expr::casts::CastContext;
+use catalog::Table;
 use keyspace::{IndexId, Key};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ObjectKind};
+use types::casts::CastContext;
 
 use crate::Editor;
 use crate::editor::kinds;

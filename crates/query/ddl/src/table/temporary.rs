@@ -1,6 +1,7 @@
 //! The end of the life of temporary objects: ON COMMIT and DISCARD TEMP.
 
-use catalog::{Catalog, DependencyKind, ObjectId, OnCommit, Persistence, SqlError, SqlResult, Table};
+use catalog::{Catalog, DependencyKind, ObjectId, OnCommit, Persistence, Table};
+use sqlstate::{SqlError, SqlResult};
 
 use crate::Editor;
 use crate::relation::rewrite;

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{ObjectId, SqlError, SqlResult, Table, TableDescriptor, TriggerEvent, TriggerTiming};
-use expr::Oid;
+use catalog::{ObjectId, Table, TableDescriptor, TriggerEvent, TriggerTiming};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{DropBehavior, ObjectKind, SequenceOption, Truncate};
+use types::Oid;
 
 use crate::editor::kinds;
 use crate::relation::partitions;

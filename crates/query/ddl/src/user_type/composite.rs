@@ -2,7 +2,8 @@
 //!
 //! Stored values identify their fields by column id, so adding, dropping or renaming an attribute touches no row.
 
-use catalog::{ColumnDescriptor, IndexDescriptor, ObjectId, RelationKind, SqlError, SqlResult, TableDescriptor};
+use catalog::{ColumnDescriptor, IndexDescriptor, ObjectId, RelationKind, TableDescriptor};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, AttributeAction, AttributeChange, ColumnDefinition, ObjectName};
 
 use crate::Editor;

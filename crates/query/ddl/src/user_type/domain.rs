@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
-use catalog::{
-    CheckDescriptor, DomainDefinition, ObjectId, SqlError, SqlResult, StoredExpr, TypeDefinition, TypeDescriptor,
-};
-use expr::types::UserTypeKind;
-use expr::{Expr, Oid, SqlType, TypeCategory};
+use catalog::{CheckDescriptor, DomainDefinition, ObjectId, StoredExpr, TypeDefinition, TypeDescriptor};
+use functions::Expr;
 use planner::bind::Definition;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{
     ColumnConstraintKind, CreateDomain, DomainChange, Name, ObjectName, SourceExpr, TableConstraintKind,
 };
+use types::{Oid, SqlType, TypeCategory, UserTypeKind};
 
 use crate::editor::kinds;
 use crate::relation::rewrite;

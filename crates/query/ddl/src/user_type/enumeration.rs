@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::{EnumLabel, SqlError, SqlResult, TypeDefinition, TypeDescriptor};
-use expr::types::UserTypeKind;
-use expr::{Oid, SqlType, enum_keys};
+use catalog::{EnumLabel, TypeDefinition, TypeDescriptor};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{AlterEnum, EnumChange, ObjectName};
+use types::{Oid, SqlType, UserTypeKind, enum_keys};
 
 use crate::Editor;
 use crate::editor::kinds;

@@ -7,10 +7,10 @@ pub mod range;
 
 use std::collections::BTreeSet;
 
-use catalog::{ColumnId, ObjectId, SqlError, SqlResult, Table, TypeDefinition, TypeDescriptor};
-use expr::types::UserTypeKind;
-use expr::{Collation, Oid, SqlType, types};
+use catalog::{ColumnId, ObjectId, Table, TypeDefinition, TypeDescriptor};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::ObjectName;
+use types::{Collation, Oid, SqlType, UserTypeKind};
 
 use crate::Editor;
 

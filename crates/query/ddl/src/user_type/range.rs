@@ -1,11 +1,9 @@
 //! CREATE TYPE … AS RANGE.
 
-use catalog::{
-    ColumnId, IndexColumn, IndexMethod, OperatorClass, RangeDefinition, SqlError, SqlResult, TypeDefinition,
-};
-use expr::types::UserTypeKind;
-use expr::{Definitions, Oid, SqlType, TypeCategory};
+use catalog::{ColumnId, IndexColumn, IndexMethod, OperatorClass, RangeDefinition, TypeDefinition};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ObjectName};
+use types::{Definitions, Oid, SqlType, TypeCategory, UserTypeKind};
 
 use crate::editor::lookup;
 use crate::options::definition::DefinitionList;

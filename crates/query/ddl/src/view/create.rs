@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use catalog::quote::quote_ident;
-use catalog::{ColumnDescriptor, RelationKind, SqlError, SqlResult, StoredQuery, TableDescriptor, TableUse};
-use expr::Definitions;
+use catalog::{ColumnDescriptor, RelationKind, StoredQuery, TableDescriptor, TableUse};
 use planner::bind::Bound;
 use planner::plan::Plan;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, CreateView, Name, ObjectKind};
+use types::Definitions;
 
 use crate::editor::kinds;
 use crate::options::view::check_check_option;

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use catalog::{IndexState, Persistence, RelationKind, SqlError, SqlResult, TableDescriptor};
+use catalog::{IndexState, Persistence, RelationKind, TableDescriptor};
 use planner::bind;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateTableAs, ObjectName};
 
 use crate::relation::rewrite;

@@ -2,11 +2,11 @@
 
 use std::task::Poll;
 
-use catalog::SqlResult;
 use env::BoxFuture;
-use expr::functions::{self, Volatility};
-use expr::{Datum, Domain, Expr, FunctionId, SqlType};
+use functions::{Domain, Expr, Volatility};
 use planner::plan::deeper;
+use sqlstate::SqlResult;
+use types::{Datum, FunctionId, SqlType};
 
 use crate::Context;
 

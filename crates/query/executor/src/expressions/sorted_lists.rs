@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use expr::{ArrayValue, Datum, Expr, FunctionId, Quantifier, SqlType, compare, operators};
+use functions::{Expr, Quantifier};
+use types::{ArrayValue, Datum, FunctionId, SqlType, compare, operators};
 
 use crate::context::Context;
 use crate::eval::may_wait;

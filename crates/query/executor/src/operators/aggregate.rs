@@ -16,10 +16,11 @@ mod state;
 mod suspended;
 mod transition;
 
-use catalog::SqlResult;
-use expr::fragment::KeyFilter;
-use expr::{Datum, Expr, SqlType};
+use columnar::fragment::KeyFilter;
+use functions::Expr;
 use planner::plan::Node;
+use sqlstate::SqlResult;
+use types::{Datum, SqlType};
 
 use self::groups::{Finished, Groups};
 use self::overflow::{Overflow, SpilledColumns};

@@ -4,9 +4,9 @@ mod pruning;
 
 use std::collections::VecDeque;
 
-use catalog::SqlResult;
-use expr::fragment::KeyFilter;
+use columnar::fragment::KeyFilter;
 use planner::plan::{Node, Partitioning};
+use sqlstate::SqlResult;
 
 use self::pruning::pruned_partitions;
 use crate::operator::KeyFilters;

@@ -4,8 +4,8 @@
 //! recursion under a LIMIT therefore ends. As in PostgreSQL, a data-modifying CTE runs as far as it is read, and to
 //! completion after the main query.
 
-use catalog::SqlResult;
 use planner::plan::{Node, Plan};
+use sqlstate::SqlResult;
 
 use crate::plan_ref::node_part;
 use crate::scope::{CteBuffer, Opener, SharedCte};

@@ -3,11 +3,12 @@
 //! Once the keys fill the memory, rows with new keys are divided into partitions, each of which is then read in the same way.
 //! If the plan relies on the order of the input, these rows are numbered, and the first of each key are sorted back.
 
-use catalog::SqlResult;
-use expr::fragment::KeyFilter;
-use expr::key_index::KeyIndex;
-use expr::{Datum, Expr, SqlType};
+use columnar::fragment::KeyFilter;
+use functions::Expr;
 use planner::plan::Plan;
+use sqlstate::SqlResult;
+use types::key_index::KeyIndex;
+use types::{Datum, SqlType};
 
 use crate::expressions::Evaluator;
 use crate::ordering::{RowOrder, Sorted, Sorter, may_be_ordered};

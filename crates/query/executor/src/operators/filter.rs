@@ -1,7 +1,7 @@
 //! Keeps the rows for which a condition is true.
 
-use expr::Expr;
-use expr::fragment::KeyFilter;
+use columnar::fragment::KeyFilter;
+use functions::Expr;
 
 use crate::deferred_error::DeferredError;
 use crate::expressions::Predicate;

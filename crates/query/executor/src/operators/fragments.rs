@@ -1,9 +1,9 @@
 //! What the ranges do for each scan of a plan, for EXPLAIN (DISTRIBUTED).
 
-use catalog::SqlResult;
-use expr::Expr;
+use functions::Expr;
 use keyspace::Span;
 use planner::plan::{Node, Scan};
+use sqlstate::SqlResult;
 
 use super::limit::limit_count;
 use super::shuffle::Stage;

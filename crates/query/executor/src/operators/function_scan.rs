@@ -1,7 +1,7 @@
 //! Functions in FROM: `f(…)` and `ROWS FROM (f(…), g(…)) WITH ORDINALITY`.
 
-use expr::Datum;
 use planner::plan::{Node, SetCall};
+use types::Datum;
 
 use super::set_rows::SetRows;
 use crate::expressions::Evaluator;

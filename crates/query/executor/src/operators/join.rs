@@ -13,9 +13,9 @@ mod spec;
 mod spooled;
 mod table;
 
-use catalog::SqlResult;
-use expr::fragment::KeyFilter;
+use columnar::fragment::KeyFilter;
 use planner::plan::{JoinKind, Node};
+use sqlstate::SqlResult;
 
 pub use self::condition::{JoinCondition, push_left_only};
 use self::key_filters::{KeyCollector, read_left_ahead};

@@ -5,8 +5,9 @@
 
 use std::sync::{Arc, OnceLock};
 
-use expr::{Datum, Expr, SqlType};
+use functions::Expr;
 use planner::plan::{Node, Plan};
+use types::{Datum, SqlType};
 
 /// With more OIDs than this, the whole view is generated.
 pub const HINTED_KEYS_MAX: usize = 32;

@@ -1,8 +1,9 @@
 //! LIMIT, OFFSET and FETCH FIRST … WITH TIES.
 
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, Expr, Row, SortKey};
+use functions::{Expr, SortKey};
 use planner::plan::Node;
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, Row};
 
 use crate::expressions::Evaluator;
 use crate::ordering::RowOrder;

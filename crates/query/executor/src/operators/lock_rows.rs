@@ -3,11 +3,12 @@
 mod candidates;
 mod skip_locked;
 
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, Expr, Row};
+use functions::Expr;
 use keyspace::Key;
 use planner::plan::{ApplyKind, JoinKind, LockTarget, Node, Plan};
+use sqlstate::{SqlError, SqlResult};
 use txn::{LockMode, LockSpec};
+use types::{Datum, Row};
 
 use self::candidates::Candidates;
 use self::skip_locked::{FirstAvailable, open_locking_scan, sole_target};

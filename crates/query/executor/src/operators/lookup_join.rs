@@ -5,12 +5,12 @@
 
 use std::collections::VecDeque;
 
-use catalog::SqlResult;
-use expr::Datum;
-use expr::fragment::KeyFilter;
+use columnar::fragment::KeyFilter;
 use futures::future::try_join_all;
 use keyspace::Key;
 use planner::plan::{JoinKind, Node, Scan};
+use sqlstate::SqlResult;
+use types::Datum;
 
 use super::join::{JoinCondition, push_left_only};
 use crate::deferred_error::DeferredError;

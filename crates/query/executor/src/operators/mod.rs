@@ -27,8 +27,8 @@ mod values;
 mod virtual_scan;
 mod window;
 
-use catalog::SqlResult;
 use planner::plan::{self, Node, deeper};
+use sqlstate::SqlResult;
 
 pub use self::fragments::{ScanFragment, fragments};
 use self::shuffle::{Adaptive, Stage};

@@ -1,7 +1,7 @@
 //! Computes an output row from each input row.
 
-use expr::Expr;
-use expr::fragment::KeyFilter;
+use columnar::fragment::KeyFilter;
+use functions::Expr;
 use planner::plan::Node;
 
 use crate::deferred_error::DeferredError;

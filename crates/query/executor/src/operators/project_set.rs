@@ -1,8 +1,8 @@
 //! Set-returning functions in a select list. Each input row yields as many rows as its longest set has.
 
-use catalog::SqlResult;
-use expr::Row;
 use planner::plan::{Node, SetCall, SetExpr};
+use sqlstate::SqlResult;
+use types::Row;
 
 use super::set_rows::SetRows;
 use crate::deferred_error::DeferredError;

@@ -1,11 +1,11 @@
 //! Lets other nodes do the first step of an aggregate or a top-n: the ranges of a scan, or the tasks of a shuffle.
 
-use catalog::SqlResult;
-use expr::fragment::Reduction;
-use expr::{Accumulator, Aggregate, Expr, SortKey};
+use columnar::fragment::Reduction;
+use functions::{Accumulator, Aggregate, Expr, SortKey};
 use planner::plan::Node;
 use planner::plan::expression::{is_volatile, substitute};
 use planner::plan::failure::can_fail;
+use sqlstate::SqlResult;
 
 use super::project::{Project, input_column};
 use super::shuffle::Stage;

@@ -5,10 +5,10 @@
 
 use std::hash::BuildHasher;
 
-use catalog::{SqlError, SqlResult};
-use expr::Datum;
 use foldhash::quality::FixedState;
 use planner::plan::{Node, SampleMethod, TableSample};
+use sqlstate::{SqlError, SqlResult};
+use types::Datum;
 
 use crate::plan_ref::node_part;
 use crate::{BoxOperator, Context, NextBatch, Operator, PlanRef};

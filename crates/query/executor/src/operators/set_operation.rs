@@ -1,9 +1,9 @@
 //! UNION, INTERSECT and EXCEPT, with and without ALL.
 
-use catalog::SqlResult;
-use expr::key_index::KeyIndex;
-use expr::{Datum, SqlType};
 use planner::plan::SetKind;
+use sqlstate::SqlResult;
+use types::key_index::KeyIndex;
+use types::{Datum, SqlType};
 
 use super::append::Append;
 use super::distinct::Distinct;
@@ -132,7 +132,7 @@ impl HashSetOperation {
             && let Some(batch) = sorted.next(ctx).await?
         {
             let returned = batch.try_filter(|row| {
-                if !expr::same_group(key, &row[width], SqlType::BYTEA) {
+                if !types::same_group(key, &row[width], SqlType::BYTEA) {
                     (*key, *count) = (row[width].clone(), Count::default());
                 }
                 SqlResult::Ok(rule.returns(count, matches!(row[width + 1], Datum::Bool(true))))

@@ -2,10 +2,10 @@
 //!
 //! The calls advance in lockstep. One that has ended yields NULLs until all have ended.
 
-use catalog::{SqlError, SqlResult};
-use expr::functions::{self, Call};
-use expr::{Datum, Expr, FunctionId, Row, SqlType, set_returning};
+use functions::{Call, Expr, set_returning};
 use planner::plan::{Callee, SetCall};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, FunctionId, Row, SqlType};
 
 use crate::Context;
 use crate::expressions::Evaluator;

@@ -1,7 +1,7 @@
 //! Joins and aggregations of large scans that several nodes compute together (decision 58).
 //!
 //! ```text
-//!   map       the ranges filter their rows, and keep those of one hash partition      expr::fragment::Partition
+//!   map       the ranges filter their rows, and keep those of one hash partition      columnar::fragment::Partition
 //!   shuffle   the task of each partition pulls its rows from all ranges               task.rs
 //!   reduce    it joins or groups them, and reduces the result like a range does       task.rs, workers.rs
 //!   gather    the gateway collects the results, and repeats a task that has failed    gather.rs
@@ -23,11 +23,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
 use env::{BoxFuture, Budget};
-use expr::stored::Malformed;
 use keyspace::NodeId;
+use sqlstate::{SqlError, SqlResult};
 use tokio::sync::mpsc;
+use types::stored::Malformed;
 
 pub(super) use self::adaptive::Adaptive;
 pub(super) use self::stage::Stage;

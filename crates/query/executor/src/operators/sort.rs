@@ -1,8 +1,8 @@
 //! ORDER BY, and ORDER BY with a limit (top-n), which holds at most twice the limit.
 
-use catalog::SqlResult;
-use expr::Expr;
+use functions::Expr;
 use planner::plan::Node;
+use sqlstate::SqlResult;
 
 use super::limit::limit_count;
 use super::reduction;

@@ -1,6 +1,6 @@
 //! VALUES: rows of expressions.
 
-use expr::Expr;
+use functions::Expr;
 use planner::plan::Node;
 
 use crate::expressions::Evaluator;

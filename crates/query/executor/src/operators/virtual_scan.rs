@@ -2,9 +2,10 @@
 //!
 //! The host generates all rows at the first call. It may use the plan's equalities to generate fewer.
 
-use catalog::{ColumnId, SqlError, SqlResult, SystemColumn, Table};
-use expr::{Datum, Row};
+use catalog::{ColumnId, SystemColumn, Table};
 use planner::plan::Node;
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, Row};
 
 use super::filter::Filter;
 use super::key_hint::KeyHint;

@@ -9,10 +9,11 @@ mod partition;
 mod range_offset;
 mod sliding;
 
-use catalog::SqlResult;
-use expr::{Datum, SortKey};
+use ::functions::SortKey;
 use planner::plan::expression::{ascending, is_volatile};
 use planner::plan::{Node, WindowCall};
+use sqlstate::SqlResult;
+use types::Datum;
 
 use self::frame::Frames;
 use self::functions::Functions;

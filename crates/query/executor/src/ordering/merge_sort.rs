@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use crate::context::Context;
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 
 /// The number of items that are sorted or merged between two checks for cancellation.
 const RUN: usize = 8192;

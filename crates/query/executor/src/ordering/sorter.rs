@@ -1,7 +1,7 @@
 //! A stable sort of any number of rows. Those that do not fit into memory are written as sorted runs, and merged.
 
-use catalog::SqlResult;
-use expr::Row;
+use sqlstate::SqlResult;
+use types::Row;
 
 use super::{Entry, RowOrder};
 use crate::batch::BATCH_BYTES;

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, Expr, Row, SqlType};
+use functions::Expr;
+use sqlstate::{SqlError, SqlResult};
 use syntax::plpgsql::ast::{Assignment, FragmentId, PathStep, Subscript, Target, VariableId};
+use types::{Datum, Row, SqlType};
 
 use super::Runtime;
 use super::convert::field_of;
@@ -22,7 +23,7 @@ enum Step {
 pub(super) struct RowShape {
     /// A `record` that names the columns.
     ty: SqlType,
-    columns: expr::types::RecordColumns,
+    columns: types::RecordColumns,
 }
 
 impl RowShape {

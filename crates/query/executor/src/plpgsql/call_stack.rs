@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use catalog::SqlError;
-use expr::{Datum, SqlType};
 use parking_lot::Mutex;
+use sqlstate::SqlError;
 use syntax::plpgsql::ast::{Fragment, FragmentId, FragmentKind, Statement};
+use types::{Datum, SqlType};
 
 use super::source::Source;
 use super::value::Value;

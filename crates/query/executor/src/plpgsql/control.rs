@@ -6,12 +6,12 @@
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
 use env::BoxFuture;
-use expr::{ArrayValue, Datum, SqlType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::plpgsql::ast::{
     Block, Branch, FragmentId, IntegerRange, Loop, LoopKind, Statement, StatementKind, Target, VariableId,
 };
+use types::{ArrayValue, Datum, SqlType};
 
 use super::call_stack::Position;
 use super::direct::Progress;

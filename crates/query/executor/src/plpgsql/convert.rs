@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
 use env::BoxFuture;
-use expr::types::RecordColumns;
-use expr::{Datum, Definitions, Expr, Row, SqlType};
+use functions::Expr;
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, Definitions, RecordColumns, Row, SqlType};
 
 use super::Runtime;
 use super::value::Value;

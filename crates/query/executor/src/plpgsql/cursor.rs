@@ -3,10 +3,10 @@
 use std::ops::ControlFlow::Break;
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, Row, SqlType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::FetchDirection;
 use syntax::plpgsql::ast::{CursorSource, Direction, FragmentId, Loop, Target, VariableId};
+use types::{Datum, Row, SqlType};
 
 use super::Runtime;
 use super::assign::RowShape;
@@ -64,7 +64,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
 
     /// `None` if the variable is NULL.
     fn cursor_name(&self, cursor: VariableId) -> SqlResult<Option<Arc<str>>> {
-        const REFCURSOR: expr::Oid = expr::Oid(1790);
+        const REFCURSOR: types::Oid = types::Oid(1790);
         match self.frame.get(cursor) {
             Value { datum: Datum::Text(name), ty } if ty.oid == REFCURSOR => Ok(Some(name)),
             Value { ty, .. } if ty.oid == REFCURSOR => Ok(None),

@@ -2,9 +2,9 @@
 //!
 //! It stops at the first statement that may have to wait, and hands what is left to the asynchronous interpreter.
 
-use catalog::SqlResult;
-use expr::{Datum, SqlType};
+use sqlstate::SqlResult;
 use syntax::plpgsql::ast::{Assignment, Branch, FragmentId, Statement, StatementKind};
+use types::{Datum, SqlType};
 
 use super::Runtime;
 use super::call_stack::Position;

@@ -1,8 +1,8 @@
 //! Blocks with an EXCEPTION clause, and GET DIAGNOSTICS.
 
-use catalog::{Retry, Severity, SqlError, SqlResult};
-use expr::{Datum, SqlType};
+use sqlstate::{Retry, Severity, SqlError, SqlResult};
 use syntax::plpgsql::ast::{Condition, DiagnosticsItem, Exceptions, Statement, Target};
+use types::{Datum, SqlType};
 
 use super::Runtime;
 use super::call_stack::Position;

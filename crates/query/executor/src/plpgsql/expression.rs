@@ -1,8 +1,8 @@
 //! Evaluates expressions: directly if they are simple, and otherwise as a query.
 
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, SqlType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::plpgsql::ast::FragmentId;
+use types::{Datum, SqlType};
 
 use super::call_stack::SqlText;
 use super::integer::IntegerExpression;

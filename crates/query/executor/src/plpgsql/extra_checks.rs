@@ -1,8 +1,8 @@
 //! The optional checks of `plpgsql.extra_warnings` and `plpgsql.extra_errors`.
 
-use catalog::{Notice, SqlError, SqlResult};
-use expr::Environment;
+use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::plpgsql::ast::{Function, Target};
+use types::Environment;
 
 use super::Runtime;
 use super::interpreter::Interpreter;

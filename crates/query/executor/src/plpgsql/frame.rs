@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, SqlResult};
-use expr::{Datum, SqlType};
+use catalog::Catalog;
+use sqlstate::SqlResult;
 use syntax::plpgsql::ast::VariableId;
+use types::{Datum, SqlType};
 
 use super::convert::Evaluator;
 use super::program::Layout;

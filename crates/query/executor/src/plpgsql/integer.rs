@@ -3,8 +3,9 @@
 //! They are computed without copying variables or calling functions. NULL, overflow and division by zero are left to the
 //! general evaluator, which also reports the errors.
 
-use expr::{Datum, Expr, SqlType, functions};
+use functions::Expr;
 use syntax::plpgsql::ast::VariableId;
+use types::{Datum, SqlType};
 
 use super::frame::Frame;
 

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use catalog::SqlError;
 use env::Reservation;
-use expr::{Datum, Expr, Row, SqlType};
+use functions::Expr;
+use sqlstate::SqlError;
 use syntax::plpgsql::ast::FragmentId;
+use types::{Datum, Row, SqlType};
 
 use super::call_stack::{Position, SqlText};
 use super::convert::Evaluator;

@@ -28,8 +28,8 @@ mod stack;
 mod value;
 
 pub use self::value::Value;
-use catalog::SqlResult;
-use expr::Datum;
+use sqlstate::SqlResult;
+use types::Datum;
 
 use self::call_stack::Position;
 use self::convert::Evaluator;

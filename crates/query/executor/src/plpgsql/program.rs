@@ -2,13 +2,14 @@
 
 use std::sync::{Arc, Weak};
 
-use catalog::{Catalog, SqlError, SqlResult};
-use expr::SqlType;
+use catalog::Catalog;
 use parking_lot::Mutex;
 use planner::bind::{Variable, VariableConflict, Variables};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 use syntax::plpgsql::ast::{self as pl, FragmentId, Function, VariableType};
 use syntax::plpgsql::{self, Header};
+use types::SqlType;
 
 use super::convert::field_of;
 use super::runtime::{Parameters, Runtime};

@@ -3,10 +3,10 @@
 use std::ops::ControlFlow::Continue;
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, Row, SqlType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 use syntax::plpgsql::ast::{FragmentId, IntoClause, Loop, Query, Target};
+use types::{Datum, Row, SqlType};
 
 use super::assign::RowShape;
 use super::call_stack::SqlText;

@@ -1,7 +1,6 @@
 //! RAISE and ASSERT.
 
-use catalog::{Notice, SqlError, SqlResult};
-use expr::SqlState;
+use sqlstate::{Notice, SqlError, SqlResult, SqlState};
 use syntax::plpgsql::ast::{FragmentId, Raise, RaiseLevel, RaiseOption};
 use syntax::plpgsql::condition_code;
 

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, SqlType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::plpgsql::ast::{FragmentId, Query, VariableId};
+use types::{Datum, SqlType};
 
 use super::call_stack::Position;
 use super::flow::Flow;

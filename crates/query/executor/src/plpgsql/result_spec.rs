@@ -1,7 +1,7 @@
 //! What a function is declared to return.
 
-use expr::SqlType;
 use syntax::plpgsql::ast::VariableId;
+use types::SqlType;
 
 /// What a call must return.
 pub struct ResultSpec {

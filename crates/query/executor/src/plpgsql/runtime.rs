@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, Notice, SqlResult};
+use catalog::Catalog;
 use env::BoxFuture;
-use expr::{Datum, Expr, Row, SqlType};
+use functions::Expr;
 use planner::bind::Variables;
+use sqlstate::{Notice, SqlResult};
 use syntax::ast::{self, FetchDirection, Name};
+use types::{Datum, Row, SqlType};
 
 use super::CallStack;
 use crate::{Context, PlanRef};

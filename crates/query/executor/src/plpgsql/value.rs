@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use catalog::SqlError;
-use expr::{Datum, SqlType};
+use sqlstate::SqlError;
+use types::{Datum, SqlType};
 
 /// A value with its type. The type of a `record` names its columns.
 #[derive(Clone, Debug)]

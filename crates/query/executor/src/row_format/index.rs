@@ -1,12 +1,13 @@
 //! The keys and values of one index.
 
-use catalog::{ColumnId, IndexColumn, IndexDescriptor, SqlError, SqlResult, TableDescriptor};
-use expr::keys::{self, KeyColumn};
-use expr::rows::{self, Layout};
-use expr::{Collation, CompositeLayout, Datum, Definitions, EvalContext, SqlType};
+use catalog::{ColumnId, IndexColumn, IndexDescriptor, TableDescriptor};
 use keyspace::{IndexId, Key, Span, encoding};
 use planner::plan::write::inverted_classes;
 use smallvec::{SmallVec, smallvec};
+use sqlstate::{SqlError, SqlResult};
+use types::keys::{self, KeyColumn};
+use types::rows::{self, Layout};
+use types::{Collation, CompositeLayout, Datum, Definitions, EvalContext, SqlType};
 
 use crate::shard::shard_of;
 
@@ -294,7 +295,7 @@ fn encoded_parts(
         return declared;
     }
     let mut parts: Vec<_> = index.exclusion.iter().zip(declared).collect();
-    parts.sort_by_key(|(oid, _)| expr::operators::by_oid(**oid).is_none_or(|operator| operator.name != "="));
+    parts.sort_by_key(|(oid, _)| types::operators::by_oid(**oid).is_none_or(|operator| operator.name != "="));
     parts.into_iter().map(|(_, (column, position))| (ascending(column.ty), position)).collect()
 }
 

@@ -1,11 +1,10 @@
 //! Round trips of rows through index entries, and the shape of keys.
 
-use expr::{Oid, SqlType};
 use keyspace::Span;
+use types::{Datum, Oid, SqlType};
 
 use super::*;
 use catalog::{IndexColumn, IndexDescriptor, testing};
-use expr::Datum;
 
 fn table(unique: bool, shards: Option<u32>) -> Table {
     let columns = [("a", SqlType::INT4), ("b", SqlType::NUMERIC), ("c", SqlType::TEXT)];

@@ -9,12 +9,12 @@ mod prefetch;
 
 use std::collections::VecDeque;
 
-use catalog::SqlResult;
-use expr::Expr;
-use expr::fragment::{Fragment, Reduction};
+use columnar::fragment::{Fragment, Reduction};
+use functions::Expr;
 use keyspace::Span;
 use keyspace::cluster_version::{V5, V6};
 use planner::plan::{KeyRanges, Scan};
+use sqlstate::SqlResult;
 use txn::ScanSpec;
 
 pub use self::part::Part;

@@ -15,7 +15,7 @@ use txn::ScanSpec;
 use super::{Page, Request};
 use crate::Context;
 use crate::row_format::IndexFormat;
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 
 /// The rows that are read ahead, in all shards together.
 const ROWS_AHEAD: u64 = 16_384;

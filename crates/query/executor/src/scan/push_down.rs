@@ -2,11 +2,12 @@
 
 use bytes::Bytes;
 use catalog::cluster_version::V5;
-use expr::fragment::{Fragment, Reduction};
-use expr::program::{Program, can_push_down};
-use expr::rows::Layout;
-use expr::{Datum, Expr};
+use columnar::fragment::{Fragment, Reduction};
+use columnar::program::{Program, can_push_down};
+use functions::Expr;
 use planner::plan::expression::columns;
+use types::Datum;
+use types::rows::Layout;
 
 use crate::Context;
 use crate::expressions::fold_constants;

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult, SystemColumn};
-use expr::rows::{Layout, take_tuple};
-use expr::{Datum, Expr, Row, stored};
+use catalog::SystemColumn;
+use functions::Expr;
 use keyspace::{Key, Span};
 use planner::plan::Scan;
+use sqlstate::{SqlError, SqlResult};
+use types::rows::{Layout, take_tuple};
+use types::{Datum, Row, stored};
 
 use super::push_down;
 use crate::row_format::{ColumnAccess, IndexFormat, TableFormat, decode_row, malformed, missing_index};

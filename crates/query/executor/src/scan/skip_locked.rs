@@ -9,8 +9,8 @@ use txn::{LockMode, ScanOp};
 use super::{Reader, in_order};
 use crate::spans::{Targets, scan_targets};
 use crate::{BATCH_ROWS, Context, Demand, NextBatch, Operator, PlanRef};
-use catalog::SqlResult;
 use planner::plan;
+use sqlstate::SqlResult;
 
 pub struct SkipLockedScan {
     node: PlanRef<plan::Scan>,

@@ -2,11 +2,11 @@
 //!
 //! Where the keys do not fit into memory, the result is a larger superset, and at worst the whole table.
 
-use catalog::SqlResult;
 use env::Reservation;
-use expr::Datum;
 use keyspace::Key;
 use planner::plan::{KeyBound, KeyRanges, Scan, like_prefix};
+use sqlstate::SqlResult;
+use types::Datum;
 
 use super::{Entries, Targets, targets};
 use crate::Context;

@@ -2,7 +2,8 @@
 //!
 //! All such columns are integers in a key: numbers, days or microseconds.
 
-use expr::{CastMethod, Datum, EvalContext, Expr, Numeric, SqlType};
+use functions::Expr;
+use types::{CastMethod, Datum, EvalContext, Numeric, SqlType};
 
 use planner::plan::Conversion;
 
@@ -48,7 +49,7 @@ impl Position {
     }
 }
 
-fn integer(number: &Numeric, round: fn(&Numeric) -> expr::EvalResult<Numeric>) -> i128 {
+fn integer(number: &Numeric, round: fn(&Numeric) -> sqlstate::SqlResult<Numeric>) -> i128 {
     match round(number).and_then(|rounded| rounded.to_i64()) {
         Ok(value) => value.into(),
         // NaN sorts above all numbers.

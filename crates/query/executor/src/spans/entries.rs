@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use catalog::SqlResult;
 use keyspace::{Key, Span};
+use sqlstate::SqlResult;
 use txn::ScanSpec;
 
 use super::Targets;

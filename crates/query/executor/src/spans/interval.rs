@@ -1,12 +1,12 @@
 //! The values of one index column that a scan's bounds allow.
 
-use expr::Datum;
-use expr::keys::{self, KeyColumn};
 use keyspace::{Key, Span};
+use types::Datum;
+use types::keys::{self, KeyColumn};
 
 use super::convert::Position;
-use catalog::SqlResult;
 use planner::plan::like_prefix;
+use sqlstate::SqlResult;
 
 /// It never contains NULL.
 #[derive(Default)]
@@ -81,7 +81,7 @@ fn text_after(prefix: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use expr::SqlType;
+    use types::SqlType;
 
     use super::*;
 

@@ -4,14 +4,14 @@
 //! which grows until one of them is complete. The complete lists are intersected, and the scan's filter does the rest.
 //! The work is therefore proportional to the shortest list.
 
-use catalog::SqlResult;
 use env::BoxFuture;
-use expr::Datum;
-use expr::inverted::Query;
+use functions::inverted::Query;
 use futures::future::try_join_all;
 use keyspace::{Key, Span};
 use planner::plan::{InvertedSearch, InvertedTerm};
+use sqlstate::SqlResult;
 use txn::ScanSpec;
+use types::Datum;
 
 use super::convert::Position;
 use super::interval::Interval;

@@ -6,12 +6,12 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
 use env::Reservation;
-use expr::{Datum, rows, stored};
 use foldhash::quality::FixedState;
 use parking_lot::Mutex;
+use sqlstate::{SqlError, SqlResult};
 use txn::ScratchFile;
+use types::{Datum, rows, stored};
 
 use super::{Meter, SpillResources};
 use crate::Batch;

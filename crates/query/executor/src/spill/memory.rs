@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
-use catalog::SqlResult;
 use env::{Budget, Reservation};
+use sqlstate::SqlResult;
 
 use super::SpillResources;
 

@@ -2,9 +2,9 @@
 
 use std::hash::BuildHasher;
 
-use catalog::SqlResult;
-use expr::Datum;
 use foldhash::quality::FixedState;
+use sqlstate::SqlResult;
+use types::Datum;
 
 use super::file::BLOCK_BYTES;
 use super::{Meter, Run, RunWriter, SpillFile, WorkMemory};

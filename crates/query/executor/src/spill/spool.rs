@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use catalog::SqlResult;
-use expr::Datum;
 use parking_lot::Mutex;
+use sqlstate::SqlResult;
+use types::Datum;
 
 use super::{Meter, RunWriter, SpillFile, SpillResources, WorkMemory};
 use crate::batch::BATCH_BYTES;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use catalog::TableDescriptor;
-use expr::Oid;
 use keyspace::{TableId, TxnId};
 use parking_lot::{Mutex, RwLock};
 use planner::statistics::TableStatistics;
+use types::Oid;
 
 /// A table is analysed again once this many rows, plus this fraction of all, have changed.
 const STALE_ROWS: u64 = 500;

@@ -4,10 +4,10 @@
 
 use std::sync::Arc;
 
-use catalog::SqlResult;
 use env::Env;
 use keyspace::{Key, Span};
 use parking_lot::Mutex;
+use sqlstate::SqlResult;
 use tokio::sync::mpsc;
 use txn::{KeyValue, Scan, ScanSpec, Snapshot, Transaction, TxnResult};
 

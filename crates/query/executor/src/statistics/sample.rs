@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use catalog::{Catalog, ColumnDescriptor, SqlResult, Table};
+use catalog::{Catalog, ColumnDescriptor, Table};
 use env::{Budget, Env, Priority};
-use expr::{Datum, Row};
 use keyspace::Key;
 use planner::statistics::{ColumnStatistics, TableStatistics, summarise};
+use sqlstate::SqlResult;
 use txn::{Snapshot, Transaction};
+use types::{Datum, Row};
 
 use super::pages::Pages;
 use crate::row_format::{TableFormat, malformed};

@@ -1,6 +1,6 @@
 //! Whether a stored value is one that its column's type can hold.
 
-use expr::{Datum, SqlType};
+use types::{Datum, SqlType};
 
 use crate::Context;
 use crate::write::cast;

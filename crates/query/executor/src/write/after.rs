@@ -5,10 +5,11 @@
 
 use std::sync::Arc;
 
-use catalog::{SqlResult, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
+use catalog::{Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use env::Reservation;
-use expr::{Oid, Row};
 use keyspace::Key;
+use sqlstate::SqlResult;
+use types::{Oid, Row};
 
 use super::change::Change;
 use super::deferred::{Constraint, Work};

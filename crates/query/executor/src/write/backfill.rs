@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{SqlResult, Table};
-use expr::Row;
+use catalog::Table;
 use keyspace::{IndexId, Key, Span};
+use sqlstate::SqlResult;
 use txn::{LockMode, ScanSpec};
+use types::Row;
 
 use super::encoded::{Encoded, EncodedEntry};
 use super::exclusion::{ExclusionRead, check_exclusion};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use catalog::TriggerEvent;
-use expr::Row;
 use keyspace::Key;
+use types::Row;
 
 use super::plan::WritePlan;
 
@@ -57,7 +57,7 @@ pub(super) fn differ(old: &Row, new: &Row, columns: &[usize]) -> bool {
 }
 
 /// A copy of `row` with `values` at the positions `columns`.
-pub(super) fn assign(row: &[expr::Datum], columns: impl IntoIterator<Item = usize>, values: Row) -> Row {
+pub(super) fn assign(row: &[types::Datum], columns: impl IntoIterator<Item = usize>, values: Row) -> Row {
     let mut new = row.to_vec();
     for (column, value) in columns.into_iter().zip(values) {
         new[column] = value;

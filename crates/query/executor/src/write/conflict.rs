@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, Row};
 use keyspace::Key;
 use planner::plan::expression::is_volatile;
 use planner::plan::failure::is_leakproof;
 use planner::plan::write::{CheckedRow, ConflictAction, OnConflict};
 use smallvec::SmallVec;
+use sqlstate::{SqlError, SqlResult};
 use txn::{LockMode, WrittenBy};
+use types::{Datum, Row};
 
 use super::after::SharedQueue;
 use super::change::{Change, assign, differ};

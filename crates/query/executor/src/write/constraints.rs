@@ -1,7 +1,7 @@
 //! Generated columns, NOT NULL and CHECK.
 
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, Row};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, Row};
 
 use super::plan::WritePlan;
 use crate::Context;
@@ -54,7 +54,7 @@ pub(crate) fn is_constraint_violation(error: &SqlError) -> bool {
 }
 
 /// A value as an error's detail shows it.
-pub(super) fn shown(ctx: &Context, value: &Datum, ty: expr::SqlType) -> String {
+pub(super) fn shown(ctx: &Context, value: &Datum, ty: types::SqlType) -> String {
     if value.is_null() {
         return "null".to_owned();
     }

@@ -8,10 +8,11 @@ mod queue;
 
 use std::sync::Arc;
 
-use catalog::{ColumnDescriptor, SqlError, SqlResult, Table};
-use expr::Row;
+use catalog::{ColumnDescriptor, Table};
 use imbl::Vector;
 use keyspace::Key;
+use sqlstate::{SqlError, SqlResult};
+use types::Row;
 
 use self::queue::Event;
 pub(super) use self::queue::{Constraint, Work};

@@ -2,10 +2,10 @@
 
 use std::sync::atomic::Ordering;
 
-use catalog::SqlResult;
 use keyspace::{PackedWrite, compare_keys};
 use planner::plan::Modify;
 use planner::plan::write::Operation;
+use sqlstate::SqlResult;
 
 use super::encoded::Encoded;
 use super::plan::IndexPlan;

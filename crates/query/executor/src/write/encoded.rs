@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use catalog::SqlResult;
-use expr::Datum;
 use keyspace::PackedWrite;
+use sqlstate::SqlResult;
+use types::Datum;
 
 use super::index::Entry;
 use crate::Batch;

@@ -4,10 +4,12 @@
 //! prefix can conflict. A writer locks the prefix's *guard key* and then reads the latest entries with the prefix. It also
 //! writes a tombstone to the guard key, so that a lock that is lost with its leader fails the commit.
 
-use catalog::{IndexDescriptor, SqlError, SqlResult};
-use expr::{Datum, Expr, Row};
+use catalog::IndexDescriptor;
+use functions::Expr;
 use keyspace::{Key, Span};
+use sqlstate::{SqlError, SqlResult};
 use txn::ScanSpec;
+use types::{Datum, Row};
 
 use super::latest::{self, CLAIM};
 use super::plan::{Exclusion, IndexPlan, missing};
@@ -36,10 +38,14 @@ impl Exclusion {
         }
         let (mut conditions, mut are_overlaps) = (Vec::new(), true);
         for (oid, (position, ty)) in index.exclusion.iter().zip(&format.parts) {
-            let operator = expr::operators::by_oid(*oid).ok_or_else(|| missing("operator"))?;
+            let operator = types::operators::by_oid(*oid).ok_or_else(|| missing("operator"))?;
             if operator.name != "=" {
                 let args = [*position, format.index_row_width + position].map(|index| Expr::Column { index, ty: *ty });
-                conditions.push(Expr::Call { function: operator.function, args: args.into(), ty: expr::SqlType::BOOL });
+                conditions.push(Expr::Call {
+                    function: operator.function,
+                    args: args.into(),
+                    ty: types::SqlType::BOOL,
+                });
                 are_overlaps &= operator.name == "&&" && ty.multirange().is_some();
             }
         }

@@ -7,11 +7,12 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::{IndexDescriptor, SqlError, SqlResult};
-use expr::{Datum, Row, SqlType};
+use catalog::IndexDescriptor;
 use keyspace::Key;
 use planner::plan::write::inverted_classes;
 use smallvec::{SmallVec, smallvec};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, Row, SqlType};
 
 use super::named_key::{key_names, unique_violation};
 use super::plan::Exclusion;

@@ -2,10 +2,10 @@
 //! isolation level (protocol rules 20 and 21).
 
 use bytes::Bytes;
-use catalog::SqlResult;
-use expr::Row;
 use keyspace::{Key, Span};
+use sqlstate::SqlResult;
 use txn::{LockMode, LockSpec, LockWait, ScanSpec};
+use types::Row;
 
 use crate::Context;
 use crate::row_format::{TableFormat, decode_row};

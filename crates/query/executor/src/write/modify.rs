@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, Row};
 use planner::plan::write::{Assignment, CheckedRow, MergeAction, Operation, ViewCheck};
 use planner::plan::{self, Node};
+use sqlstate::{SqlError, SqlResult};
 use txn::WrittenBy;
+use types::{Datum, Row};
 
 use super::after::SharedQueue;
 use super::backfill::{Build, add_to_index};

@@ -1,10 +1,11 @@
 //! Describes index keys in SQL terms, for error messages and `pg_locks`.
 
 use catalog::quote::quote_ident;
-use catalog::{Catalog, Deparser, IndexColumn, IndexDescriptor, SqlError, Table, TableDescriptor};
-use expr::{EvalContext, keys};
+use catalog::{Catalog, Deparser, IndexColumn, IndexDescriptor, Table, TableDescriptor};
 use keyspace::{IndexId, Key, encoding};
 use planner::plan::write::inverted_classes;
+use sqlstate::SqlError;
+use types::{EvalContext, keys};
 
 /// A storage key, decoded as an entry of an index on plain columns.
 pub struct NamedKey<'t> {

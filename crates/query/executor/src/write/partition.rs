@@ -4,13 +4,12 @@ mod hash;
 
 use std::sync::Arc;
 
-use catalog::{
-    IndexDescriptor, PartitionBound, PartitionScheme, PartitionStrategy, RangeDatum, SqlError, SqlResult, StoredExpr,
-    Table,
-};
-use expr::keys::{self, KeyColumn};
-use expr::{Datum, Expr, Oid, Row};
+use catalog::{IndexDescriptor, PartitionBound, PartitionScheme, PartitionStrategy, RangeDatum, StoredExpr, Table};
+use functions::Expr;
 use keyspace::{IndexId, Key};
+use sqlstate::{SqlError, SqlResult};
+use types::keys::{self, KeyColumn};
+use types::{Datum, Oid, Row};
 
 use super::constraints::shown;
 use super::named_key::part_name;

@@ -6,14 +6,13 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 
-use catalog::{
-    Catalog, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, PartitionStrategy, SqlError, SqlResult, Table,
-    TriggerEvent,
-};
-use expr::inverted::OperatorClass;
-use expr::{Datum, Expr, Oid, SqlType, Volatility};
+use catalog::{Catalog, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, PartitionStrategy, Table, TriggerEvent};
+use functions::Expr;
+use functions::inverted::OperatorClass;
 use keyspace::Key;
 use parking_lot::Mutex;
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, Oid, SqlType, Volatility};
 
 use crate::row_format::TableFormat;
 

@@ -2,8 +2,10 @@
 
 use std::sync::{Arc, OnceLock};
 
-use catalog::{PublishedAction, SearchPath, SqlResult, StoredExpr, Table, TriggerTiming};
-use expr::{Expr, Oid};
+use catalog::{PublishedAction, SearchPath, StoredExpr, Table, TriggerTiming};
+use functions::Expr;
+use sqlstate::SqlResult;
+use types::Oid;
 
 use super::plan::ForeignKey;
 use super::plan::IndexPlan;

@@ -3,10 +3,10 @@
 //! A batch is checked with one run of each policy, before its keys are checked for uniqueness. Referential actions are
 //! exempt, as in PostgreSQL.
 
-use catalog::{SqlError, SqlResult};
-use expr::Row;
 use planner::plan::Modify;
 use planner::plan::write::{CheckedRow, PolicyCheck};
+use sqlstate::{SqlError, SqlResult};
+use types::Row;
 
 use super::subplans::Subplans;
 use crate::{Context, PlanRef};

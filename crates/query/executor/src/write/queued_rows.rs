@@ -1,7 +1,7 @@
 //! Rows that wait for AFTER triggers or a referential action. They move to temporary files when memory runs out.
 
-use catalog::SqlResult;
-use expr::Row;
+use sqlstate::SqlResult;
+use types::Row;
 
 use crate::{Context, Spool};
 

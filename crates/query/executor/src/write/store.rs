@@ -4,11 +4,11 @@
 //! one of them is waited for, and the check then sees its outcome at every isolation level (protocol rule 21). A large
 //! transaction checks the keys of new rows without locks, and leaves concurrent writers to its commit (rule 50).
 
-use catalog::SqlResult;
-use expr::{Row, keys};
 use keyspace::{Key, PackedWrite};
 use smallvec::SmallVec;
+use sqlstate::SqlResult;
 use txn::Snapshot;
+use types::{Row, keys};
 
 use super::change::{Change, differ};
 use super::encoded::{Encoded, EncodedEntry, Extent};

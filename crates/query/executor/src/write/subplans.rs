@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use catalog::SqlResult;
-use expr::Row;
 use planner::plan::write::RowQuery;
+use sqlstate::SqlResult;
+use types::Row;
 
 use crate::scope::Opener;
 use crate::{Batch, BoxOperator, Context, Demand, PlanRef, Scope, Spool};

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use catalog::SqlResult;
-use expr::Row;
 use keyspace::Key;
 use planner::plan::write::{Assignment, MergeAction, Operation};
 use planner::plan::{self, ApplyKind, JoinKind, Node, Plan};
+use sqlstate::SqlResult;
 use txn::LockMode;
+use types::Row;
 
 use super::latest::row_lock;
 use super::plan::WritePlan;
@@ -104,7 +104,7 @@ impl Input {
 /// The action that MERGE takes for an input row.
 pub(super) fn chosen<'a>(actions: &'a [MergeAction], input: &Row) -> &'a MergeAction {
     match input.last() {
-        Some(expr::Datum::Int4(number)) => &actions[*number as usize],
+        Some(types::Datum::Int4(number)) => &actions[*number as usize],
         _ => unreachable!("the input of MERGE ends with the number of an action"),
     }
 }

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use catalog::{SqlError, SqlResult, TriggerEvent, TriggerTiming};
-use expr::{Datum, Expr};
+use catalog::{TriggerEvent, TriggerTiming};
+use functions::Expr;
 use keyspace::TxnId;
 use planner::plan::write::CheckedRow;
+use sqlstate::{SqlError, SqlResult};
 use txn::{Snapshot, WrittenBy};
+use types::Datum;
 
 use super::after::AfterQueue;
 use super::change::{Change, differ};

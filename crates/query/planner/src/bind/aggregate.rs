@@ -6,14 +6,11 @@
 
 use std::sync::Arc;
 
-use expr::Function;
-use expr::functions::FunctionKind;
-use expr::resolve::{FunctionMatch, Resolver};
-use expr::{
-    Aggregate, AggregateKind, Datum, EvalContext, Expr, Oid, Settings, SortKey, SqlType, UserAggregate, WithDefinitions,
-};
+use functions::resolve::{FunctionMatch, Resolver};
+use functions::{Aggregate, Expr, Function, FunctionKind, SortKey, UserAggregate};
 use sqlstate::SqlResult;
 use syntax::ast;
+use types::{AggregateKind, Datum, EvalContext, Oid, Settings, SqlType, WithDefinitions};
 
 use super::Binder;
 use super::call::FunctionCall;

@@ -1,13 +1,12 @@
 //! Calls of scalar and set-returning functions. Aggregates are in `aggregate.rs`, window functions in `window.rs`.
 
 use catalog::{ObjectId, Referent};
-use expr::Function;
-use expr::casts::CastContext;
-use expr::functions::FunctionKind;
-use expr::resolve::{ArgSource, CallShape, FunctionMatch, Resolver};
-use expr::{BuiltIn, Collation, Datum, Definitions, Expr, ExprDefinitions, Oid, SqlType, Volatility};
+use functions::resolve::{ArgSource, CallShape, FunctionMatch, Resolver};
+use functions::{Expr, ExprDefinitions, Function, FunctionKind};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
+use types::casts::CastContext;
+use types::{BuiltIn, Collation, Datum, Definitions, Oid, SqlType, Volatility};
 
 use super::Binder;
 use super::lookup::QualifiedName;

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use catalog::ObjectId;
-use expr::casts::CastContext;
-use expr::resolve::{self, Coercion, Resolver};
-use expr::{CastMethod, Collation, Datum, Definitions, Domain, Expr, ExprDefinitions, FunctionId, Oid, SqlType};
+use functions::resolve::{self, Coercion, Resolver};
+use functions::{Domain, Expr, ExprDefinitions};
 use sqlstate::SqlResult;
 use syntax::ast;
+use types::casts::CastContext;
+use types::{CastMethod, Collation, Datum, Definitions, FunctionId, Oid, SqlType};
 
 use super::collation::under_collation;
 use super::pending::Pending;

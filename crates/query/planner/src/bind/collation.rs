@@ -4,10 +4,11 @@
 //! states is explicit and overrides that of a column, and two different explicit collations cannot be combined.
 
 use catalog::quote::quote_ident;
-use expr::casts::CastContext;
-use expr::{CastMethod, Collation, Datum, Expr, SqlType, functions};
+use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
+use types::casts::CastContext;
+use types::{CastMethod, Collation, Datum, SqlType};
 
 use super::coerce::cast;
 use super::{Binder, literal};

@@ -3,9 +3,10 @@
 //! Two row constructors are compared field by field, so a NULL field can make the result NULL. Any other row is one
 //! value of type record, in which NULL fields are equal.
 
-use expr::casts::CastContext;
-use expr::resolve::Resolver;
-use expr::{Expr, SqlType, functions};
+use functions::Expr;
+use functions::resolve::Resolver;
+use types::SqlType;
+use types::casts::CastContext;
 
 use super::lookup::QualifiedName;
 use super::row::{anonymous_row, field_of};

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
-use expr::{Definitions, SqlType};
+use types::{Definitions, SqlType};
 
 use super::Binder;
 use super::query::column_position;

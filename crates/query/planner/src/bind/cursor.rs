@@ -6,9 +6,10 @@
 use std::ops::Range;
 
 use catalog::Table;
-use expr::{Datum, Expr, Oid, SqlType};
+use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
+use types::{Datum, Oid, SqlType};
 
 use super::Binder;
 use crate::plan::expression::conjunction;

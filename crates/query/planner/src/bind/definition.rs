@@ -1,10 +1,11 @@
 //! Expressions in definitions: defaults, checks, generated columns, index keys, trigger conditions and partition bounds.
 
 use catalog::{Catalog, ColumnDescriptor, SearchPath, StoredQuery, Table, TableDescriptor};
-use expr::casts::CastContext;
-use expr::{Datum, Definitions, Expr, SqlType, Volatility};
+use functions::Expr;
 use sqlstate::SqlResult;
 use syntax::ast;
+use types::casts::CastContext;
+use types::{Datum, Definitions, SqlType, Volatility};
 
 use super::scope::{Clause, Column, Relation, Scope};
 use super::stage::new_field;

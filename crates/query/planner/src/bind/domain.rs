@@ -5,7 +5,8 @@
 //! declared it.
 
 use catalog::Catalog;
-use expr::{Expr, Oid, SqlType};
+use functions::Expr;
+use types::{Oid, SqlType};
 
 use super::Binder;
 use super::placeholder::Placeholder;

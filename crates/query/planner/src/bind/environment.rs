@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use catalog::{Catalog, SearchPath, StoredQuery, Table};
-use expr::{EvalContext, Oid};
 use sqlstate::SqlResult;
+use types::{EvalContext, Oid};
 
 use super::variables::Variables;
 

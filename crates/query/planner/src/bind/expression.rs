@@ -1,8 +1,9 @@
 //! Scalar expressions.
 
-use expr::casts::CastContext;
-use expr::resolve::{self, Resolver};
-use expr::{Datum, EvalContext, Expr, SqlType, types};
+use functions::Expr;
+use functions::resolve::{self, Resolver};
+use types::casts::CastContext;
+use types::{Datum, EvalContext, SqlType};
 
 use super::row::anonymous_row;
 use super::scope::Clause;

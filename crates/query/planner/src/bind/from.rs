@@ -4,11 +4,12 @@ use catalog::{
     ColumnDescriptor, ColumnId, PartitionScheme, PolicyCommand, Privileges, Referent, RelationKind, SystemColumn,
     Table, TableDescriptor, TableUse,
 };
-use expr::casts::CastContext;
-use expr::{Datum, Expr, SqlType};
+use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use syntax::DEPTH_MAX;
 use syntax::ast::{self, TableRef};
+use types::casts::CastContext;
+use types::{Datum, SqlType};
 
 use super::join::cross_join;
 use super::lookup::{QualifiedName, dotted};

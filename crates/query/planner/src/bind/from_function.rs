@@ -1,10 +1,10 @@
 //! Functions in FROM: `f(…)`, `ROWS FROM (…)`, WITH ORDINALITY and column definition lists.
 
-use expr::Function;
-use expr::casts::CastContext;
-use expr::{CastMethod, Expr, SqlType};
+use functions::{Expr, Function};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind};
+use types::casts::CastContext;
+use types::{CastMethod, SqlType};
 
 use super::call::{Called, FunctionCall};
 use super::coerce::cast;

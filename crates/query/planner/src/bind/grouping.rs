@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use expr::{Expr, SqlType};
+use functions::Expr;
+use types::SqlType;
 
 use super::pending::{Pending, same_value};
 use super::placeholder::Placeholder;

@@ -1,8 +1,9 @@
 //! Records the implicit casts in a stored query, so that it prints with them, as in PostgreSQL.
 
 use catalog::{Referent, StoredExpr, StoredQuery};
-use expr::{Expr, SqlType, TypeCategory, functions, operators};
+use functions::Expr;
 use syntax::ast::{self, ExprKind, LikeKind};
+use types::{SqlType, TypeCategory, operators};
 
 use super::Binder;
 

@@ -6,11 +6,11 @@
 use std::sync::Arc;
 
 use catalog::{Language, RoutineDescriptor, StoredQuery};
-use expr::Function;
-use expr::casts::CastContext;
-use expr::{Expr, SqlType, Volatility, functions};
+use functions::{Expr, Function};
 use sqlstate::SqlResult;
 use syntax::ast::{self, Distinctness, QueryBody, Statement};
+use types::casts::CastContext;
+use types::{SqlType, Volatility};
 
 use super::call::FunctionCall;
 use super::scope::{Clause, Scope};

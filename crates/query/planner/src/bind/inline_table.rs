@@ -4,8 +4,9 @@
 //! and any error in the body is reported when it runs.
 
 use catalog::{RoutineDescriptor, TableUse};
-use expr::{Definitions, Expr, SqlType, Volatility};
+use functions::Expr;
 use syntax::ast::Statement;
+use types::{Definitions, SqlType, Volatility};
 
 use super::inline::{Arguments, only_statement};
 use super::row::field_of;

@@ -1,6 +1,6 @@
 //! Joins in FROM: ON, USING and NATURAL, and the nullable sides of outer joins.
 
-use expr::Expr;
+use functions::Expr;
 
 use super::from::Item;
 use super::join_subquery::Condition;

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use expr::Expr;
+use functions::Expr;
 use sqlstate::SqlResult;
 use syntax::ast;
 

@@ -5,8 +5,9 @@
 //! A value that fails to convert is therefore planned the ordinary way and raises the ordinary error.
 
 use catalog::{ColumnId, StoredExpr, Table};
-use expr::{Datum, EvalContext, Expr, SqlType};
+use functions::Expr;
 use syntax::ast::{self, ExprKind};
+use types::{Datum, EvalContext, SqlType};
 
 use super::scope::Clause;
 use super::stage::any_column;

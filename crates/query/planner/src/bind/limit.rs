@@ -1,7 +1,8 @@
 //! LIMIT and OFFSET, which are evaluated before the first row is read.
 
-use expr::casts::CastContext;
-use expr::{Expr, SortKey, SqlType};
+use functions::{Expr, SortKey};
+use types::SqlType;
+use types::casts::CastContext;
 
 use super::Binder;
 use super::scope::{Clause, Scope};

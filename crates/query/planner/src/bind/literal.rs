@@ -4,13 +4,13 @@ use std::sync::{Arc, LazyLock};
 
 use catalog::quote::split_name;
 use catalog::{Referent, StoredExpr};
-use expr::casts::CastContext;
-use expr::{
-    CastMethod, DateOrder, DateStyle, Datum, EvalContext, Expr, Numeric, Oid, Settings, SqlType, Volatility,
-    WithDefinitions, functions,
-};
+use functions::Expr;
 use sqlstate::SqlResult;
 use syntax::ast;
+use types::casts::CastContext;
+use types::{
+    CastMethod, DateOrder, DateStyle, Datum, EvalContext, Numeric, Oid, Settings, SqlType, Volatility, WithDefinitions,
+};
 
 use super::Binder;
 use super::coerce::{cast, with_modifier};

@@ -6,12 +6,12 @@
 use std::sync::Arc;
 
 use catalog::{CatalogDefinitions, ObjectId, Referent, StoredQuery, Table};
-use expr::casts::CastEntry;
-use expr::resolve::{CallShape, FunctionMatch, OperatorMatch, Resolver};
-use expr::{BuiltIn, Collation, Definitions, FunctionId, Oid, SqlType, types};
-use expr::{Domain, ExprDefinitions, Function, Operator, UserType};
+use functions::resolve::{CallShape, FunctionMatch, OperatorMatch, Resolver};
+use functions::{Domain, ExprDefinitions, Function, Operator};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind, OperatorName};
+use types::casts::CastEntry;
+use types::{BuiltIn, Collation, Definitions, FunctionId, Oid, SqlType, UserType};
 
 use super::{Binder, Environment};
 
@@ -254,7 +254,7 @@ impl<'a> Binder<'a> {
             return found;
         }
         // Earlier releases have these functions in every database, and programs and stored defaults rely on that.
-        let entries = expr::functions::by_name(name.name).iter();
+        let entries = functions::by_name(name.name).iter();
         entries
             .filter(|entry| matches!(entry.extension, Some("pgcrypto" | "uuid-ossp")))
             .map(Function::BuiltIn)
@@ -312,7 +312,7 @@ impl<'a> Binder<'a> {
     ) -> SqlResult<OperatorMatch> {
         let found = self.find_operator(name, left, right, at)?;
         let oid = found.operator.oid;
-        if expr::operators::by_oid(oid).is_none_or(|entry| entry.extension.is_some()) {
+        if types::operators::by_oid(oid).is_none_or(|entry| entry.extension.is_some()) {
             self.record(at, ObjectId::of_operator(oid), || Referent::Operator(oid));
             self.depend_on(ObjectId::of_function(Oid(found.operator.function.0)));
         }
@@ -334,7 +334,7 @@ impl<'a> Binder<'a> {
             result: operator.result,
             function: FunctionId(operator.function.0),
         });
-        let built_in = expr::operators::by_name(symbol).iter();
+        let built_in = types::operators::by_name(symbol).iter();
         let built_in = built_in.filter(|entry| catalog.builtin_schema(database, entry.extension).is_some());
         let mut operators: Vec<Operator> = built_in.map(Operator::from).chain(user).collect();
         // Of two operators with the same operand types, the first one wins.

@@ -73,9 +73,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use catalog::{Catalog, Requirement, StoredQuery, SystemColumn, Table, TableUse};
-use expr::{Oid, SqlType};
 use sqlstate::{SqlError, SqlResult};
 use syntax::{ast, position};
+use types::{Oid, SqlType};
 
 pub use self::cursor::{CurrentOf, CursorKey};
 pub use self::definition::{Definition, TextConverter, bind_definition, coerce_definition, column_default};

@@ -1,10 +1,10 @@
 //! Operators, and the pattern matches that SQL defines in terms of them.
 
-use expr::Function;
-use expr::resolve::OperatorMatch;
-use expr::{Expr, FunctionId, Quantifier, SqlType, functions, operators};
+use functions::resolve::OperatorMatch;
+use functions::{Expr, Function, Quantifier};
 use sqlstate::SqlResult;
 use syntax::ast::{self, LikeKind};
+use types::{FunctionId, SqlType, operators};
 
 use super::Binder;
 use super::lookup::QualifiedName;

@@ -1,10 +1,10 @@
 //! Ordered-set and hypothetical-set aggregates: `f(direct arguments) WITHIN GROUP (ORDER BY …)`.
 
-use expr::Function;
-use expr::casts::CastContext;
-use expr::{Aggregate, AggregateKind, Datum, Expr, SortKey, SqlType, aggregates};
+use functions::{Aggregate, Expr, Function, SortKey};
 use sqlstate::SqlResult;
 use syntax::ast;
+use types::casts::CastContext;
+use types::{AggregateKind, Datum, SqlType, aggregates};
 
 use super::lookup::QualifiedName;
 use super::row::anonymous_row;

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-use expr::{Aggregate, Expr};
+use functions::{Aggregate, Expr};
 
 use super::placeholder::Placeholder;
 use super::scope::Clause;

@@ -3,7 +3,8 @@
 //! A placeholder is a column whose index is at least [`FIRST`]: the high bits hold its kind and the low bits a counter.
 //! Each stage replaces its own placeholders, so a finished plan has none.
 
-use expr::{Expr, SqlType};
+use functions::Expr;
+use types::SqlType;
 
 /// The indexes of real columns are below this.
 pub(super) const FIRST: usize = 1 << 40;

@@ -6,9 +6,10 @@
 use std::sync::Arc;
 
 use catalog::{ColumnUse, PolicyCommand, PolicyDescriptor, Principal, Referent, StoredQuery, Table};
-use expr::{Expr, Oid};
+use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
+use types::Oid;
 
 use super::from::stored_fields;
 use super::scope::{Clause, Scope};

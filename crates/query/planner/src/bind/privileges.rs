@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use catalog::{ColumnId, Privileges, RequiredColumns, Requirement, SystemColumn, Table, TableDescriptor};
-use expr::Oid;
+use types::Oid;
 
 use super::Binder;
 use super::scope::{Column, Scope};

@@ -1,11 +1,11 @@
 //! The arguments of CALL.
 
 use catalog::Requirement;
-use expr::functions::FunctionKind;
-use expr::resolve::ArgSource;
-use expr::{Expr, Oid, SqlType};
+use functions::resolve::ArgSource;
+use functions::{Expr, FunctionKind};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
+use types::{Oid, SqlType};
 
 use super::scope::{Clause, Scope};
 use super::{Binder, Environment, bind_until_stable};

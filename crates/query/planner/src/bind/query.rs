@@ -1,6 +1,7 @@
 //! Queries: set operations, VALUES, and their ORDER BY and LIMIT.
 
-use expr::{Expr, SortKey, SqlType};
+use functions::{Expr, SortKey};
+use types::SqlType;
 
 use super::Binder;
 use super::collation::under_collation;

@@ -2,11 +2,11 @@
 //! constructors work for any subtype.
 
 use catalog::{ObjectId, Referent};
-use expr::casts::CastContext;
-use expr::types::UserTypeKind;
-use expr::{Definitions, Expr, FunctionId, SqlType};
+use functions::Expr;
 use sqlstate::SqlResult;
 use syntax::ast;
+use types::casts::CastContext;
+use types::{Definitions, FunctionId, SqlType, UserTypeKind};
 
 use super::Binder;
 use super::lookup::QualifiedName;
@@ -30,7 +30,7 @@ impl Binder<'_> {
             (Some(_), Some(subtype), 2) => (RANGE, vec![subtype; 2]),
             (Some(_), Some(subtype), 3) => (RANGE_WITH_BOUNDS, vec![subtype, subtype, SqlType::TEXT]),
             (Some(id), _, count) if id.kind == UserTypeKind::Multirange => {
-                (MULTIRANGE, vec![expr::types::user_type(UserTypeKind::Range, id.object); count])
+                (MULTIRANGE, vec![types::user_type(UserTypeKind::Range, id.object); count])
             }
             _ => return Ok(None),
         };
@@ -40,7 +40,7 @@ impl Binder<'_> {
             converted.push(arg);
         }
         if let Some(id) = ty.user_id().filter(|_| function == MULTIRANGE) {
-            let array = self.array_type(expr::types::user_type(UserTypeKind::Range, id.object), at)?;
+            let array = self.array_type(types::user_type(UserTypeKind::Range, id.object), at)?;
             converted = vec![Expr::Array { elements: converted, ty: array }];
         }
         self.record(at, ObjectId::of_type(ty.oid), || Referent::Type(ty.oid));

@@ -1,6 +1,7 @@
 //! Rows as values: row constructors, whole rows of relations, and their fields.
 
-use expr::{Definitions, Expr, SqlType, types};
+use functions::Expr;
+use types::{Definitions, SqlType};
 
 use super::Binder;
 use super::scope::Relation;

@@ -1,6 +1,7 @@
 //! Name resolution: the relations and columns that are in scope at each query level.
 
-use expr::{Expr, Oid, SqlType};
+use functions::Expr;
+use types::{Oid, SqlType};
 
 use super::Binder;
 pub(super) use super::clause::Clause;

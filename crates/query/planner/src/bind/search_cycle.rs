@@ -3,9 +3,10 @@
 //! Each clause adds columns to the CTE. The recursive term passes on their values from the working table, and a
 //! projection above it extends them by the new row, as PostgreSQL's `rewriteSearchAndCycle` does.
 
-use expr::{Datum, Expr, SqlType};
+use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind, QueryBody, TableRef};
+use types::{Datum, SqlType};
 
 use super::row::{anonymous_row, field_of};
 use super::scope::{Clause, Scope};

@@ -2,7 +2,8 @@
 
 mod locking;
 
-use expr::{Datum, Expr, SortKey};
+use functions::{Expr, SortKey};
+use types::Datum;
 
 pub(super) use self::locking::Locked;
 use super::Binder;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use expr::{Expr, SqlType};
+use functions::Expr;
+use types::SqlType;
 
 use super::placeholder::Placeholder;
 use super::stage::{Applied, apply_subqueries, substitute_typed};

@@ -2,7 +2,8 @@
 
 mod apply;
 
-use expr::{Expr, SqlType};
+use functions::Expr;
+use types::SqlType;
 
 pub(super) use self::apply::{Applied, apply_subqueries, has_subquery};
 use crate::plan::Field;

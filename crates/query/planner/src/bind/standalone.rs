@@ -1,10 +1,11 @@
 //! Expressions outside a statement: PL/pgSQL's simple expressions, and conversions of its values.
 
 use catalog::{Catalog, Requirement, SearchPath};
-use expr::casts::CastContext;
-use expr::{CastMethod, Definitions, Expr, SqlType};
+use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
+use types::casts::CastContext;
+use types::{CastMethod, Definitions, SqlType};
 
 use super::coerce::cast;
 use super::scope::{Clause, Scope};

@@ -1,7 +1,8 @@
 //! Subqueries in expressions. Each is a placeholder column until its stage adds an `Apply`.
 
-use expr::resolve::OperatorMatch;
-use expr::{Expr, SqlType, functions};
+use functions::Expr;
+use functions::resolve::OperatorMatch;
+use types::SqlType;
 
 use super::comparison::Operand;
 use super::lookup::QualifiedName;

@@ -1,8 +1,9 @@
 //! Subscripts of arrays, jsonb, hstore and `name`.
 
-use expr::casts::CastContext;
-use expr::resolve::Resolver;
-use expr::{Expr, SqlType};
+use functions::Expr;
+use functions::resolve::Resolver;
+use types::SqlType;
+use types::casts::CastContext;
 
 use super::{Binder, literal};
 use sqlstate::{SqlError, SqlResult};

@@ -1,6 +1,7 @@
 //! Select lists and RETURNING: their expressions and column names, and the references to them in ORDER BY and GROUP BY.
 
-use expr::{Expr, Oid, SortKey};
+use functions::{Expr, SortKey};
+use types::Oid;
 
 use super::Binder;
 use super::pending::same_value;

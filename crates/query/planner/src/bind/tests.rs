@@ -1,6 +1,6 @@
 //! Tests of error positions, parameter slots and literal lifting. `sql-tests/slt` tests the results of statements.
 
-use expr::{Datum, EvalContext, Oid, SqlType};
+use types::{Datum, EvalContext, Oid, SqlType};
 
 use super::{Bound, Environment, bind};
 use catalog::testing;

@@ -7,7 +7,7 @@
 //!               └ Limit by the slots ─ the query
 //! ```
 
-use expr::Expr;
+use functions::Expr;
 
 use super::Binder;
 use super::stage::{Applied, apply_subqueries, has_subquery};

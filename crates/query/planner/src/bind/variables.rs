@@ -2,9 +2,10 @@
 //!
 //! The precedence rules are those of PostgreSQL's parser hooks for SQL functions and for PL/pgSQL.
 
-use expr::{Expr, SqlType};
+use functions::Expr;
 use sqlstate::SqlResult;
 use syntax::ast;
+use types::SqlType;
 
 use super::Binder;
 use super::lookup::dotted;

@@ -6,9 +6,10 @@ use catalog::{
     ColumnDescriptor, ColumnUse, ObjectId, Reference, Referent, RelationReference, StoredQuery, Table, TableDescriptor,
     TableUse,
 };
-use expr::{Expr, Oid, SqlType};
+use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Statement};
+use types::{Oid, SqlType};
 
 use super::privileges::role_within;
 use super::scope::Column;

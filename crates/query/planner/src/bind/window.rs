@@ -1,9 +1,8 @@
 //! Window functions and the windows they are computed over.
 
-use expr::Function;
-use expr::casts::CastContext;
-use expr::functions::FunctionKind;
-use expr::{Expr, SortKey, SqlType};
+use functions::{Expr, Function, FunctionKind, SortKey};
+use types::SqlType;
+use types::casts::CastContext;
 
 use super::Binder;
 use super::lookup::QualifiedName;

@@ -1,6 +1,6 @@
 //! What a session's settings and parameters tell the optimiser.
 
-use expr::EvalContext;
+use types::EvalContext;
 
 /// What steers the choice among equivalent plans. A plan is correct whatever these are.
 #[derive(Clone, Copy)]

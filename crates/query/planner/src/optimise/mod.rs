@@ -16,7 +16,7 @@ mod sensitivity;
 #[cfg(test)]
 mod tests;
 
-use expr::Expr;
+use functions::Expr;
 use sqlstate::SqlResult;
 
 pub use self::hints::Hints;

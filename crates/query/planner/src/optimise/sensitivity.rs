@@ -2,8 +2,9 @@
 //!
 //! `state = $1` may select three rows or nearly all. Values that give estimates of about the same size share a plan.
 
-use expr::{EvalContext, Expr};
+use functions::Expr;
 use smallvec::SmallVec;
+use types::EvalContext;
 
 use super::analysis::indexes::TableScan;
 use super::analysis::selectivity::{Estimator, Sources, table_rows};

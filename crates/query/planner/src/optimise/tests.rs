@@ -7,8 +7,8 @@
 use std::error::Error;
 use std::fmt::Write;
 
-use expr::{Oid, SqlType, types};
 use keyspace::{IndexId, TableId};
+use types::{Oid, SqlType};
 
 use super::{Hints, Planning, logical, optimise_traced};
 use crate::bind::{self, Definition, Environment};

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use catalog::{ColumnId, Table};
-use expr::{Expr, SortKey, SqlType};
+use functions::{Expr, SortKey};
 use keyspace::IndexId;
+use types::SqlType;
 
 use super::{Append, Field, KeyRanges, Node, Plan, Scan, TableSample, deeper};
 use crate::statistics::TableStatistics;

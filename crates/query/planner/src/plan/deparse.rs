@@ -1,9 +1,7 @@
 //! Bound expressions as SQL, for EXPLAIN: columns by name, operators in place, implicit conversions left out.
 
-use expr::functions;
-use expr::operators;
-use expr::types::format_type;
-use expr::{Aggregate, Datum, EvalContext, Expr, Quantifier, SortKey, SqlType};
+use functions::{Aggregate, Expr, Quantifier, SortKey};
+use types::{Datum, EvalContext, SqlType, format_type, operators};
 
 use super::expression::with_slot_filled;
 
@@ -36,7 +34,7 @@ pub fn sort_keys(keys: &[SortKey], names: &[String]) -> String {
 pub fn aggregate(aggregate: &Aggregate, names: &[String]) -> String {
     let name = match &aggregate.user {
         Some(user) => &user.name,
-        None => expr::aggregates::by_kind(aggregate.function).map_or("?", |entry| entry.function.name),
+        None => types::aggregates::by_kind(aggregate.function).map_or("?", |entry| entry.function.name),
     };
     let mut args = match aggregate.args.is_empty() {
         true => "*".to_owned(),
@@ -71,7 +69,7 @@ impl Deparse<'_> {
             Expr::Cast { arg, .. } => self.expr(arg),
             Expr::Routine { routine, args, .. } => format!("{}({})", routine.name, self.list(args)),
             Expr::Collate { arg, ty } => {
-                format!("({} COLLATE {})", self.expr(arg), expr::quote_identifier(ty.collation.name().unwrap_or("?")))
+                format!("({} COLLATE {})", self.expr(arg), types::quote_identifier(ty.collation.name().unwrap_or("?")))
             }
             Expr::CheckDomain { arg, domain, .. } => format!("({})::{}", self.expr(arg), domain.name),
             Expr::SetElement { .. } | Expr::SetSlice { .. } | Expr::SetField { .. } => {
@@ -138,7 +136,7 @@ impl Deparse<'_> {
         format!("({})", exprs.iter().map(|expr| self.expr(expr)).collect::<Vec<_>>().join(word))
     }
 
-    fn call(&self, function: expr::FunctionId, args: &[Expr]) -> String {
+    fn call(&self, function: types::FunctionId, args: &[Expr]) -> String {
         match (operators::by_function(function), args) {
             (Some(operator), [left, right]) => format!("({} {} {})", self.expr(left), operator.name, self.expr(right)),
             (Some(operator), [arg]) if operator.left.is_none() => format!("({} {})", operator.name, self.expr(arg)),
@@ -151,7 +149,7 @@ fn not(negated: bool) -> &'static str {
     if negated { "NOT " } else { "" }
 }
 
-pub fn symbol(function: expr::FunctionId) -> &'static str {
+pub fn symbol(function: types::FunctionId) -> &'static str {
     operators::by_function(function).map_or("?", |operator| operator.name)
 }
 

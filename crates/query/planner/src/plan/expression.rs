@@ -1,7 +1,7 @@
 //! Helpers over bound expressions that the binder, the optimiser and the executor share.
 
-use expr::Volatility;
-use expr::{Datum, Expr, SortKey, SqlType};
+use functions::{Expr, SortKey};
+use types::{Datum, SqlType, Volatility};
 
 /// The body of a [`Expr::Let`] with `value` substituted for its slot.
 pub fn with_slot_filled(body: &Expr, slot: usize, value: &Expr) -> Expr {

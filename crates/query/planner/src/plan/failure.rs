@@ -3,8 +3,8 @@
 //! Such an expression must not be evaluated for rows that the query as written would never give it: `val::int` is fine
 //! for the rows of `WHERE kind = 'number'`, and fails for the others.
 
-use expr::functions::{self, Volatility};
-use expr::{Aggregate, CastMethod, Collation, Expr, FunctionId, SqlType, TypeCategory, operators};
+use functions::{Aggregate, Expr, Volatility};
+use types::{CastMethod, Collation, FunctionId, SqlType, TypeCategory, operators};
 
 use super::expression::is_row_free;
 
@@ -86,7 +86,7 @@ fn is_comparison_of(name: &str, prefixes: [&str; 2]) -> bool {
 
 /// Like [`can_fail`], for the aggregate function itself, apart from its arguments.
 pub fn aggregate_can_fail(aggregate: &Aggregate) -> bool {
-    let Some(entry) = expr::aggregates::by_kind(aggregate.function) else { return true };
+    let Some(entry) = types::aggregates::by_kind(aggregate.function) else { return true };
     let argument = aggregate.args.first().map_or(SqlType::VOID, |arg| arg.ty().base());
     match entry.function.name {
         "count" | "min" | "max" | "bool_and" | "bool_or" | "every" | "string_agg" | "json_agg" | "jsonb_agg" => false,

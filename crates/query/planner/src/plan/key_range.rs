@@ -3,9 +3,10 @@
 //! The expressions refer to no column of the scan itself: only to constants, parameters and, in a `LookupJoin`, the outer
 //! row. They are evaluated when the scan starts, and need not have the type of the index column ([`Conversion`]).
 
-use expr::inverted::OperatorClass;
-use expr::{Expr, FunctionId, SqlType};
+use functions::Expr;
+use functions::inverted::OperatorClass;
 use keyspace::IndexId;
+use types::{FunctionId, SqlType};
 
 use super::Scan;
 
@@ -128,7 +129,7 @@ impl Conversion {
             | (T::TIMESTAMP, T::DATE)
             | (T::TIMESTAMPTZ, T::DATE | T::TIMESTAMP) => Conversion::Rounded,
             (T::DATE | T::TIMESTAMP, T::TIMESTAMPTZ) => Conversion::Widened,
-            (column, value) if column == value && expr::keys::is_sortable(column) => Conversion::None,
+            (column, value) if column == value && types::keys::is_sortable(column) => Conversion::None,
             _ => return None,
         })
     }

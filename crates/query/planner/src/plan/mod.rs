@@ -25,9 +25,10 @@ pub use explain::{ExplainStyle, explain};
 pub use key_range::{Conversion, InvertedSearch, InvertedTerm, KeyBound, KeyMatch, KeyRange, KeyRanges, like_prefix};
 pub use write::Modify;
 
-use expr::{Aggregate, Expr, FunctionId, Oid, Routine, SortKey, SqlType};
+use functions::{Aggregate, Expr, Routine, SortKey};
 use keyspace::{IndexId, LockMode, LockWait};
 pub use syntax::ast::{FrameExclude, FrameUnit, SetKind};
+use types::{FunctionId, Oid, SqlType};
 
 use catalog::{ColumnId, Table};
 
@@ -292,7 +293,7 @@ pub struct JoinKey {
 impl JoinKey {
     /// Whether this is the function of an `=` that holds exactly for the values that the executor hashes and sorts alike.
     pub fn hashes(equals: FunctionId) -> bool {
-        expr::operators::by_function(equals).is_some_and(|operator| {
+        types::operators::by_function(equals).is_some_and(|operator| {
             let is_one_family = |left: Oid| {
                 left == operator.right
                     || Conversion::between(left.into(), operator.right.into()) == Some(Conversion::None)

@@ -1,7 +1,7 @@
 //! What can be told about a plan without running it.
 
-use expr::functions::{self, Volatility};
-use expr::{Aggregate, Expr, SqlType};
+use functions::{Aggregate, Expr, Volatility};
+use types::SqlType;
 
 use super::expression::is_volatile;
 use super::{ApplyKind, Callee, JoinKind, Node, Plan, Scan, SetCall, SetExpr, WindowFunction};

@@ -2,7 +2,7 @@
 //!
 //! Each macro is the body of both the shared and the mutable visitor, so a new node is added in one place.
 
-use expr::Expr;
+use functions::Expr;
 use smallvec::{SmallVec, smallvec};
 
 use super::{ApplyKind, FrameBound, KeyBound, KeyMatch, KeyRanges, Node, Plan, SetExpr, WindowFunction};

@@ -6,8 +6,8 @@
 //! them from the table's descriptor.
 
 use catalog::{IndexColumn, IndexDescriptor, IndexMethod, Table, TableDescriptor, TriggerEvent};
-use expr::Expr;
-use expr::inverted::OperatorClass;
+use functions::Expr;
+use functions::inverted::OperatorClass;
 use keyspace::IndexId;
 use smallvec::{SmallVec, smallvec};
 

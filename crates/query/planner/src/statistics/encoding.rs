@@ -1,12 +1,12 @@
 //! The stored form of statistics: one row for each table storage, in the system range.
 //!
-//! The value is a format byte followed by one record in the encoding of [`expr::stored`]. A reader ignores fields that a
+//! The value is a format byte followed by one record in the encoding of [`types::stored`]. A reader ignores fields that a
 //! later release appends to a record.
 
 use catalog::ColumnId;
-use expr::{Collation, Datum, Oid, SqlType, stored};
 use keyspace::encoding::{put_uint, take_uint};
 use keyspace::{IndexId, Key, Span, TableId, Timestamp, index_span};
+use types::{Collation, Datum, Oid, SqlType, stored};
 
 use super::{ColumnStatistics, TableStatistics};
 

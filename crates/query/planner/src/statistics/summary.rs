@@ -1,7 +1,7 @@
 //! Computes the statistics of a column from a random sample of its values.
 
 use catalog::ColumnId;
-use expr::{Datum, SqlType, compare, keys};
+use types::{Datum, SqlType, compare, keys};
 
 use super::ColumnStatistics;
 

@@ -1,8 +1,7 @@
 //! `information_schema.columns`.
 
 use catalog::{ColumnDescriptor, Identity, RelationKind, SequenceDescriptor, Table};
-use expr::types::format_type;
-use expr::{Row, SqlType};
+use types::{Row, SqlType, format_type};
 
 use super::data_type::{DataType, Size};
 use super::shared::{relations, yes_or_no};

@@ -4,7 +4,7 @@ use catalog::quote::quote_ident;
 use catalog::{
     ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, Table, TableDescriptor, action_keywords,
 };
-use expr::Row;
+use types::Row;
 
 use super::shared::{relations, yes_or_no};
 use super::user_types::all_domains;
@@ -179,7 +179,7 @@ pub(super) fn references(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row>
 }
 
 pub(super) fn checks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |schema: expr::Oid, name: &str, clause: String| {
+    let make = |schema: types::Oid, name: &str, clause: String| {
         row! { equal.relation;
             constraint_catalog: cx.database_name(),
             constraint_schema: cx.schema_name(schema),

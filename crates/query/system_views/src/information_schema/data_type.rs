@@ -1,8 +1,7 @@
 //! Types as the SQL standard describes them.
 
 use catalog::builtin::PG_CATALOG;
-use expr::SqlType;
-use expr::types::{format_type, numeric_precision_and_scale};
+use types::{SqlType, format_type, numeric_precision_and_scale};
 
 use crate::VirtualContext;
 

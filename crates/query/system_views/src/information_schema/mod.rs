@@ -12,8 +12,8 @@ mod tables;
 mod usage;
 mod user_types;
 
-use catalog::{SqlError, SqlResult};
-use expr::Row;
+use sqlstate::{SqlError, SqlResult};
+use types::Row;
 
 use super::row::Equal;
 use crate::VirtualContext;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use catalog::builtin::roles::DATABASE_OWNER;
 use catalog::{AclClass, AclItem, PUBLIC_ROLE, Principal, Privileges, Securable};
-use expr::{Datum, Oid, Row};
+use types::{Datum, Oid, Row};
 
 use super::routines::specific_name;
 use super::shared::{relations, yes_or_no};

@@ -3,7 +3,7 @@
 use catalog::{
     ArgMode, Language, Parameter, RoutineDescriptor, RoutineKind, Table, TriggerDescriptor, TriggerEvent, Volatility,
 };
-use expr::Row;
+use types::Row;
 
 use super::data_type::DataType;
 use super::shared::{relations, yes_or_no};

@@ -1,7 +1,7 @@
 //! Schemata, tables, views, sequences.
 
 use catalog::{CheckOption, RelationKind, Table, TriggerEvent};
-use expr::Row;
+use types::Row;
 
 use super::data_type::integer_bits;
 use super::shared::{relations, yes_or_no};
@@ -77,7 +77,7 @@ pub(super) fn sequences(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> 
             sequence_catalog: cx.database_name(),
             sequence_schema: cx.schema_name(table.schema),
             sequence_name: &table.name,
-            data_type: expr::types::format_type(sequence.ty.oid, None),
+            data_type: types::format_type(sequence.ty.oid, None),
             numeric_precision: integer_bits(sequence.ty),
             numeric_precision_radix: 2,
             numeric_scale: 0,

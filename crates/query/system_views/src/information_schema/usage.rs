@@ -1,7 +1,7 @@
 //! The `*_usage` views that list edges of the dependency graph.
 
 use catalog::{Dependency, DependencyKind, ObjectId, RelationKind};
-use expr::{Datum, Row};
+use types::{Datum, Row};
 
 use super::routines::specific_name;
 use crate::VirtualContext;

@@ -1,7 +1,7 @@
 //! Domains and composite types.
 
 use catalog::{ColumnDescriptor, DomainDefinition, RelationKind, Table, TypeDescriptor};
-use expr::Row;
+use types::Row;
 
 use super::data_type::{DataType, Size};
 use super::shared::{relations, yes_or_no};

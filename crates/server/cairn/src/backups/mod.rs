@@ -7,10 +7,10 @@ mod url;
 use std::path::PathBuf;
 
 use backup::BackupOptions;
-use catalog::{SqlError, SqlResult};
 use external::is_url;
 use indicatif::{ProgressBar, ProgressStyle};
 use jobs::{JobError, parse_duration};
+use sqlstate::{SqlError, SqlResult};
 
 use self::remote::Remote;
 use crate::connect::Target;

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use catalog::{SqlError, SqlResult};
 use postgres_protocol::escape::{escape_identifier, escape_literal};
+use sqlstate::{SqlError, SqlResult};
 
 use super::remote::Remote;
 use super::{CreateArguments, Destination, RestoreArguments, progress_bar};

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use expr::Oid;
 use futures::future::{join, join_all};
 use keyspace::cluster_version::V6;
 use rpc::cluster::{ClusterReply, ClusterRequest, NodeMode, RangeSurvey, ReplicaStatus, Survey};
 use serde_json::Value;
+use types::Oid;
 
 use super::Node;
 use crate::key_labels::KeyLabels;

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::{Catalog, SqlError, SqlResult};
+use catalog::Catalog;
 use changes::subscribe::LocalSession;
 use env::BoxFuture;
-use expr::{EvalContext, Oid, Row};
 use futures::stream::{BoxStream, TryStreamExt};
 use planner::plan::Field;
+use sqlstate::{SqlError, SqlResult};
 use txn::Transaction;
+use types::{EvalContext, Oid, Row};
 
 use crate::session::{CopyFormat, Mark, Notice, Output, Server, Session, Startup};
 

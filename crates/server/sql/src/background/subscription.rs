@@ -7,15 +7,16 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::{Catalog, SqlError, SqlResult, SubscriptionDescriptor};
+use catalog::{Catalog, SubscriptionDescriptor};
 use changes::subscribe::{JOB_KIND, Progress, Status, Worker, new_job};
 use env::Env;
-use expr::{Oid, quote_identifier};
 use external::ExternalDir;
 use jobs::{Job, JobError, JobKind, JobUpdate, Jobs, is_transient};
 use parking_lot::Mutex;
 use prost::Message;
+use sqlstate::{SqlError, SqlResult};
 use tokio::sync::watch;
+use types::{Oid, quote_identifier};
 
 use super::session::JobSession;
 use crate::services::Server;

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::{Catalog, Descriptor, SqlError, SqlResult, Table, TableDescriptor};
+use catalog::{Catalog, Descriptor, Table, TableDescriptor};
 use ddl::RowTtl;
-use expr::{Oid, quote_identifier};
 use jobs::{Control, Job, JobKind, JobState, JobUpdate, Jobs, NewJob, is_transient};
+use sqlstate::{SqlError, SqlResult};
+use types::{Oid, quote_identifier};
 
 use super::session::JobSession;
 use crate::services::Server;

@@ -1,7 +1,8 @@
 //! ALTER SYSTEM, which changes a setting on every node of the cluster.
 
-use catalog::{Notice, Principal, Privileges, Securable, SqlError, SqlResult};
+use catalog::{Principal, Privileges, Securable};
 use keyspace::cluster_version::V6;
+use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::SetVariable;
 
 use crate::settings;

@@ -1,10 +1,12 @@
 //! CALL and DO.
 
-use catalog::{Catalog, Privileges, Securable, SqlResult};
-use expr::{Expr, SqlType};
+use catalog::{Catalog, Privileges, Securable};
+use functions::Expr;
 use planner::bind::{BoundCall, bind_procedure_call};
 use planner::plan::Field;
+use sqlstate::SqlResult;
 use syntax::ast::{Call, Name};
+use types::SqlType;
 
 use super::cluster;
 use super::fields::text_field;

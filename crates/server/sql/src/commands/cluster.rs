@@ -3,10 +3,10 @@
 //! They are not transactional. Each procedure reports in a notice what it has done or started; `cairn.nodes`,
 //! `cairn.ranges` and `cairn.placement_log` show the progress.
 
-use catalog::{Notice, SqlError, SqlResult};
-use expr::{Datum, SqlType};
 use keyspace::NodeId;
+use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::Call;
+use types::{Datum, SqlType};
 
 use super::prepare;
 use crate::monitor::KeyNames;

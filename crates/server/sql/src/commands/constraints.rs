@@ -1,8 +1,9 @@
 //! SET CONSTRAINTS, and the rule that a table with deferred events pending cannot be altered.
 
-use catalog::{Catalog, SqlError, SqlResult, Table, TableDescriptor};
-use expr::Oid;
+use catalog::{Catalog, Table, TableDescriptor};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Ddl, ObjectName};
+use types::Oid;
 
 use crate::statement::{Execution, StatementContext, commit, snapshot, transaction};
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateTableAs, Ddl, PreparedQuery, SourceQuery, Statement};
 
 use super::prepare;

@@ -1,6 +1,6 @@
 //! DECLARE, FETCH, MOVE and CLOSE.
 
-use catalog::{SqlError, SqlResult};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{DeclareCursor, Fetch, Name};
 
 use crate::statement::cursor;

@@ -1,6 +1,6 @@
 //! DISCARD, with which a pooler resets a connection for its next client.
 
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 use syntax::ast::Discard;
 
 use super::schema_change::{self, Change};

@@ -5,13 +5,13 @@ mod fragments;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catalog::{SqlError, SqlResult};
 use executor::{PlanRef, Profile};
-use expr::{Datum, SqlType};
 use planner::plan::explain::explain_json;
 use planner::plan::explain::json::{Object, Value, document};
 use planner::plan::{ExplainStyle, Field, Plan, explain};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Explain, ExplainFormat, Statement, Utility};
+use types::{Datum, SqlType};
 
 use self::fragments::Fragment;
 use super::fields::text_field;

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{Catalog, Privileges, RelationKind, Securable, SqlError, SqlResult, Table};
+use catalog::{Catalog, Privileges, RelationKind, Securable, Table};
 use planner::bind;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ObjectName, Statement, TableLockMode};
 use txn::LockMode;
 

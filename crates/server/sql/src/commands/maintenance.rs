@@ -3,8 +3,9 @@
 mod analyze;
 
 use catalog::builtin::roles;
-use catalog::{Catalog, RelationKind, SqlError, SqlResult, Table, TableUse};
+use catalog::{Catalog, RelationKind, Table, TableUse};
 use executor::verify;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, ObjectName, Utility};
 
 use super::cluster;

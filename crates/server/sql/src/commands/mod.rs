@@ -24,12 +24,12 @@ mod variable;
 
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
 use env::BoxFuture;
 use executor::write::TriggerCall;
-use expr::{Datum, Row, SqlType};
 use planner::plan::Field;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Ddl, JobStatement, Statement, Utility};
+use types::{Datum, Row, SqlType};
 
 use crate::prepared::{Prepared, planned_part};
 use crate::routines;

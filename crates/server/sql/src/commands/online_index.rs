@@ -11,13 +11,14 @@
 
 use std::time::Duration;
 
-use catalog::{Retry, SqlError, SqlResult, TableUse};
+use catalog::TableUse;
 use ddl::as_build_error;
 use executor::write::{BackfillBatch, backfill};
-use expr::Oid;
 use keyspace::{Key, TableId};
+use sqlstate::{Retry, SqlError, SqlResult};
 use syntax::ast::{Ddl, IsolationLevel, ObjectName};
 use txn::LockMode;
+use types::Oid;
 
 use super::schema_change::{self, Change, Changed};
 use crate::services::Modes;

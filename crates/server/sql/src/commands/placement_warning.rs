@@ -4,8 +4,7 @@ use keyspace::{Constraints, Locality};
 
 use crate::statement::StatementContext;
 use catalog::Catalog;
-use catalog::Notice;
-use catalog::SqlError;
+use sqlstate::{Notice, SqlError};
 
 /// Checks the constraints that a statement has set, given the catalog before and after it.
 pub async fn warn(cx: &StatementContext, before: &Catalog, after: &Catalog) {

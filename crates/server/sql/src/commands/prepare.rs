@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
-use expr::{Row, SqlType};
 use planner::bind;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Expr, Name, Statement, TypeName};
+use types::{Row, SqlType};
 
 use crate::statement::describe;
 use crate::statement::execution::Consumer;

@@ -2,21 +2,23 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, Lsn, Notice, Principal, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN, Table};
+use catalog::{Catalog, Lsn, Principal, Table};
 use catalog::{RoutineDescriptor, SearchPath, StandardBody, TriggerTiming};
 use changes::subscribe;
 use changes::subscribe::Progress;
 use ddl::{DdlContext, DdlHost, DdlOutcome, Subscriber};
 use env::BoxFuture;
 use executor::{Context, PlanRef, Profile, Scope};
-use expr::{Datum, EvalContext, Expr, Oid, Row, SqlType};
+use functions::Expr;
 use keyspace::{IndexId, Key, NodeId};
 use parking_lot::Mutex;
 use planner::bind::Environment;
 use planner::plan::Plan;
 use planner::statistics::TableStatistics;
+use sqlstate::{Notice, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
 use syntax::ast::{Access, Ddl, ObjectKind, SettingValue};
 use txn::{Isolation, Transaction};
+use types::{Datum, EvalContext, Oid, Row, SqlType};
 
 use super::{constraints, placement_warning, variable};
 use crate::statement::retry::{Attempt, Unit, retry};

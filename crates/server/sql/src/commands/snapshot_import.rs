@@ -1,9 +1,9 @@
 //! SET TRANSACTION SNAPSHOT.
 
-use catalog::{SqlError, SqlResult};
-use expr::Oid;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::IsolationLevel;
 use txn::Isolation;
+use types::Oid;
 
 use crate::services::Modes;
 use crate::services::shared_snapshot::{SharedSnapshot, SnapshotId};

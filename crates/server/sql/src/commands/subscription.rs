@@ -3,10 +3,11 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, Notice, SqlError, SqlResult, SubscriptionDescriptor};
+use catalog::{Catalog, SubscriptionDescriptor};
 use changes::subscribe::{JOB_KIND, PublishedTable, Publisher, new_job};
 use ddl::{Refresh, refresh_of};
 use jobs::Control;
+use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{AlterSubscription, Ddl, Name, ObjectKind, ObjectName, SubscriptionChange};
 
 use super::schema_change::{self, Change};

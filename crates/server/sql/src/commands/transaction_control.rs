@@ -1,7 +1,7 @@
 //! BEGIN, COMMIT, ROLLBACK, SAVEPOINT and SET TRANSACTION.
 
-use catalog::{Notice, SqlError, SqlResult};
 use keyspace::Timestamp;
+use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{SourceExpr, TransactionMode, Utility};
 
 use crate::services::Modes;

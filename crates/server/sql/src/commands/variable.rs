@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, SqlError, SqlResult};
-use expr::Datum;
+use catalog::Catalog;
 use planner::plan::Field;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{SetVariable, TransactionMode};
+use types::Datum;
 
 use super::fields::text_field;
 use super::transaction_control;

@@ -5,9 +5,9 @@ use std::fmt;
 
 use catalog::quote::quote_ident;
 use catalog::{Catalog, IndexColumn, IndexDescriptor, Table};
-use expr::{EvalContext, keys};
 use keyspace::{FIRST_USER_TABLE, IndexId, Key, TableId, encoding};
 use planner::plan::write::inverted_classes;
+use types::{EvalContext, keys};
 
 /// The tables of all databases by their storage ids. Make it once for many keys.
 pub struct KeyNames<'c> {

@@ -5,9 +5,9 @@ use std::collections::btree_map::Entry as Slot;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 use catalog::{Table, TableUse};
-use expr::Oid;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
+use types::Oid;
 
 use super::latency::add_counts;
 use super::proto::{Plan, Report, ResetStatements, Statement};

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use catalog::TableDescriptor;
 use catalog_store::CatalogCache;
-use expr::Oid;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use keyspace::IndexId;
 use planner::plan::{KeyRanges, Node, Plan, Scan};
+use types::Oid;
 
 use super::Shard;
 use super::proto::Usage;

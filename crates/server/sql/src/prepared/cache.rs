@@ -8,11 +8,11 @@ use std::hash::BuildHasher;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use catalog::{SqlError, SqlResult};
-use expr::Oid;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use parking_lot::Mutex;
+use sqlstate::{SqlError, SqlResult};
+use types::Oid;
 
 use super::literals::Lifting;
 use super::{Literals, Prepared};

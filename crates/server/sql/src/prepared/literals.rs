@@ -3,9 +3,9 @@
 //! The shared statement is a *template*. The binder turns some of its literals into parameters. The others stay constants
 //! of the plan, which therefore serves only texts that have the same values there.
 
-use expr::{Datum, EvalContext};
 use planner::bind::Lifted;
 use syntax::Fingerprint;
+use types::{Datum, EvalContext};
 
 use super::Prepared;
 

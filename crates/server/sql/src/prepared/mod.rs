@@ -9,11 +9,11 @@ use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, SearchPath};
-use expr::Oid;
 use parking_lot::Mutex;
 use planner::bind::{Environment, NamedRelation, Variables};
 use syntax::ParsedStatement;
 use syntax::ast::{At, Ddl, Query, Statement, Utility};
+use types::Oid;
 
 pub use self::cache::{Lookup, StatementCache};
 pub use self::literals::Literals;
@@ -82,7 +82,7 @@ impl Prepared {
     }
 
     /// The statement of a routine body that was stored with its names bound.
-    pub fn of_stored(stored: Arc<catalog::StoredQuery>) -> catalog::SqlResult<Prepared> {
+    pub fn of_stored(stored: Arc<catalog::StoredQuery>) -> sqlstate::SqlResult<Prepared> {
         let statement = syntax::parse(&stored.text)?.pop().map(|parsed| parsed.statement);
         let empty = Prepared::empty(stored.text.as_str().into());
         Ok(Prepared { statement, bindings: Some(stored), ..empty })

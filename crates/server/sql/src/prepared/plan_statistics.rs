@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use catalog::SqlResult;
 use executor::statistics::{StatisticsCache, StatisticsEntry};
-use expr::EvalContext;
 use parking_lot::Mutex;
 use planner::bind::Bound;
 use planner::optimise::{Hints, ParameterClass, Planning, Sensitivity, optimise_for};
 use planner::plan::{Node, Plan};
+use sqlstate::SqlResult;
+use types::EvalContext;
 
 use super::Planned;
 

@@ -2,12 +2,14 @@
 
 use std::sync::{Arc, OnceLock};
 
-use catalog::{Catalog, CatalogReads, SqlError, SqlResult, Table, TableUse};
+use catalog::{Catalog, CatalogReads, Table, TableUse};
 use executor::{Formats, PointRead, PointUpdate};
-use expr::{Expr, Oid, SqlType};
+use functions::Expr;
 use planner::bind::{Bound, CurrentOf, CursorKey};
 use planner::plan::{Field, Node, Plan};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Statement;
+use types::{Oid, SqlType};
 
 use super::literals::Lifting;
 use super::{PlanStatistics, Prepared};
@@ -55,7 +57,7 @@ pub struct PlanSettings {
     pub user: Oid,
     pub row_security: bool,
     pub search_path: Vec<String>,
-    pub eval: expr::Settings,
+    pub eval: types::Settings,
     /// `cairn.optimizer`: if it is off, plans run as the binder makes them.
     pub optimizer: bool,
     /// `enable_seqscan` is off.

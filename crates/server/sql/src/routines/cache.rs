@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catalog::{RoutineDescriptor, SqlError, SqlResult};
-use expr::Oid;
+use catalog::RoutineDescriptor;
 use parking_lot::Mutex;
+use sqlstate::{SqlError, SqlResult};
+use types::Oid;
 
 use crate::statement::StatementContext;
 

@@ -1,8 +1,8 @@
 //! The variables that a PL/pgSQL function has before its first block.
 
 use catalog::RoutineDescriptor;
-use expr::{Oid, SqlType};
 use syntax::plpgsql::{Header, ResultKind};
+use types::{Oid, SqlType};
 
 use super::signature::{is_polymorphic, is_procedure};
 

@@ -15,9 +15,10 @@ mod validate;
 
 use std::sync::Arc;
 
-use catalog::{Language, RoutineDescriptor, SqlError, SqlResult};
+use catalog::{Language, RoutineDescriptor};
 use executor::plpgsql::GrowStack;
-use expr::{Datum, Oid, Row, SqlType};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, Oid, Row, SqlType};
 
 use self::cache::find;
 pub use self::plpgsql::run_do_block;

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use catalog::{RoutineDescriptor, SqlError, SqlResult};
+use catalog::RoutineDescriptor;
 use executor::plpgsql::{self, GrowStack, ResultKind, ResultSpec, Value};
-use expr::{Datum, Definitions, Oid, SqlType};
 use planner::bind::VariableConflict;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Name;
+use types::{Datum, Definitions, Oid, SqlType};
 
 use super::cache::RoutineCache;
 use super::header;
@@ -84,7 +85,7 @@ fn describe(cx: &StatementContext, routine: &RoutineDescriptor) -> String {
     let types: Vec<String> = routine.inputs().map(|parameter| definitions.describe_type(parameter.ty)).collect();
     let is_visible = catalog.resolve_routines(&path, None, &routine.name).iter().any(|other| other.oid == routine.oid);
     let name = if is_visible {
-        expr::quote_identifier(&routine.name)
+        types::quote_identifier(&routine.name)
     } else {
         catalog.qualified_name(routine.schema, &routine.name)
     };

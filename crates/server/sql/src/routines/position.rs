@@ -1,6 +1,6 @@
 //! Places an error of a routine's body in the text that the client can see.
 
-use catalog::SqlError;
+use sqlstate::SqlError;
 
 /// Turns a position in a routine's body into an internal position, because the client did not send that text.
 pub(super) fn in_body(body: &str, mut error: SqlError) -> SqlError {

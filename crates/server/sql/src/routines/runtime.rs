@@ -3,14 +3,16 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use catalog::{Catalog, Notice, SqlError, SqlResult};
+use catalog::Catalog;
 use env::BoxFuture;
 use executor::plpgsql::{CallStack, Parameters, Rows, Runtime};
 use executor::{Context, PlanRef};
-use expr::{Datum, Expr, FunctionId, Row, SqlType};
+use functions::Expr;
 use planner::bind::{self, Environment, NamedRelation, Variables};
 use planner::plan::Field;
+use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{self, FetchDirection, Name};
+use types::{Datum, FunctionId, Row, SqlType};
 
 use super::cache::find;
 use super::signature;

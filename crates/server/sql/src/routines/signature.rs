@@ -1,10 +1,11 @@
 //! The actual types of a routine's parameters and result in one call.
 
-use catalog::{RoutineDescriptor, RoutineKind, SqlError, SqlResult};
-use expr::resolve::Resolver;
-use expr::{Definitions, Oid, SqlType, TypeCategory};
+use catalog::{RoutineDescriptor, RoutineKind};
+use functions::resolve::Resolver;
 use planner::bind::Environment;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Name;
+use types::{Definitions, Oid, SqlType, TypeCategory};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Signature {

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use catalog::{RoutineDescriptor, SqlError, SqlResult};
+use catalog::RoutineDescriptor;
 use executor::{BATCH_ROWS, datum_bytes};
-use expr::{Datum, Definitions, SqlType};
 use parking_lot::Mutex;
 use planner::bind::{Environment, Variable, VariableConflict, Variables};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, Definitions, SqlType};
 
 use super::cache::RoutineCache;
 use super::runtime::simple_expression;

@@ -1,10 +1,12 @@
 //! Turns the rows of a SQL function's last statement into its result: PostgreSQL's `check_sql_fn_retval`.
 
-use catalog::{RoutineDescriptor, SqlError, SqlResult};
-use expr::casts::CastContext;
-use expr::resolve::Resolver;
-use expr::{Datum, Definitions, Expr, Row, SqlType};
+use catalog::RoutineDescriptor;
+use functions::Expr;
+use functions::resolve::Resolver;
 use planner::bind::{Environment, bind_conversion};
+use sqlstate::{SqlError, SqlResult};
+use types::casts::CastContext;
+use types::{Datum, Definitions, Row, SqlType};
 
 use super::signature::is_procedure;
 use crate::statement::StatementContext;

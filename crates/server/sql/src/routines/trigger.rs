@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use catalog::{Language, SqlError, SqlResult};
+use catalog::Language;
 use executor::plpgsql::{self, GrowStack, ResultKind, ResultSpec, Value};
 use executor::write::TriggerCall;
-use expr::types::{UserTypeKind, user_type};
-use expr::{ArrayValue, Datum, Row, SqlType};
 use planner::bind::NamedRelation;
+use sqlstate::{SqlError, SqlResult};
+use types::{ArrayValue, Datum, Row, SqlType, UserTypeKind, user_type};
 
 use super::cache::find;
 use super::plpgsql::{TriggerKey, program};

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, Language, Notice, RoutineDescriptor, SearchPath, SqlError, SqlResult, StandardBody};
+use catalog::{Catalog, Language, RoutineDescriptor, SearchPath, StandardBody};
 use executor::plpgsql::check_shadowing;
-use expr::{Definitions, SqlType, TypeCategory};
 use planner::bind::{self, Bound, Environment};
+use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::Statement;
 use syntax::plpgsql::ast::{Function, VariableType};
+use types::{Definitions, SqlType, TypeCategory};
 
 use super::header;
 use super::position::{in_body, in_statement};

@@ -1,8 +1,8 @@
 //! The schema `cairn`: the state of the cluster.
 
-use catalog::SqlResult;
-use expr::{Datum, Row};
+use sqlstate::SqlResult;
 use system_views::row::{Equal, row};
+use types::{Datum, Row};
 
 use super::{ViewContext, locks, sessions, stat, statements};
 use crate::monitor::KeyNames;

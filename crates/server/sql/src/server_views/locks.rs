@@ -3,13 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalog::SqlResult;
 use catalog_store::rows::parse_table_lock_key;
 use executor::write::NamedKey;
-use expr::{Datum, EvalContext, Oid, Row};
 use keyspace::{Key, TxnId};
+use sqlstate::SqlResult;
 use system_views::row::{Equal, row};
 use txn::LockMode;
+use types::{Datum, EvalContext, Oid, Row};
 
 use super::ViewContext;
 use crate::monitor::KeyNames;

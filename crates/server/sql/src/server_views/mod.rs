@@ -16,13 +16,14 @@ mod usage;
 use std::sync::Arc;
 
 use catalog::builtin::CAIRN;
-use catalog::sequence::SequenceState;
-use catalog::{SequenceDescriptor, SqlResult, TableDescriptor};
+use catalog::{SequenceDescriptor, TableDescriptor};
 use env::BoxFuture;
-use expr::Row;
 use planner::statistics::TableStatistics;
+use sqlstate::SqlResult;
 use system_views::row::Equal;
 use system_views::{ViewHost, VirtualContext};
+use txn::SequenceState;
+use types::Row;
 
 use self::context::ViewContext;
 pub(crate) use self::stat::all_settings;

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use catalog::{ColumnDescriptor, DatabaseDescriptor};
-use expr::{Datum, Oid, Row};
 use system_views::row::{Equal, ToDatum};
+use types::{Datum, Oid, Row};
 
 use super::ViewContext;
 use super::usage::{Counts, zero};

@@ -1,8 +1,8 @@
 //! `pg_stat_progress_copy` and `pg_stat_progress_create_index`, for the sessions of all nodes.
 
 use catalog::builtin::roles::READ_ALL_STATS;
-use expr::{Oid, Row};
 use system_views::row::{Equal, row};
+use types::{Oid, Row};
 
 use super::ViewContext;
 use crate::monitor::proto::{Progress, Session};

@@ -1,8 +1,8 @@
 //! `pg_stat_activity` and `cairn.sessions`: the sessions of all nodes, and what they wait for.
 
-use catalog::SqlResult;
-use expr::{Datum, Oid, Row};
+use sqlstate::SqlResult;
 use system_views::row::{Equal, array, row};
+use types::{Datum, Oid, Row};
 
 use super::ViewContext;
 use super::locks::Locked;
@@ -75,7 +75,7 @@ pub(super) async fn sessions(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResu
             statement_started: session.query_start.map(Datum::TimestampTz),
             transaction_started: session.transaction_start.map(Datum::TimestampTz),
             transaction_id: Some(session.transaction).filter(|id| *id != 0),
-            blocked_by: array(expr::SqlType::INT4, blockers),
+            blocked_by: array(types::SqlType::INT4, blockers),
             waiting_for: wanted,
         }
     };

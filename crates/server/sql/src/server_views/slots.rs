@@ -1,10 +1,10 @@
 //! `pg_replication_slots` and `pg_stat_replication`: replication slots and their consumers.
 
-use catalog::SqlResult;
 use changes::Lsn;
 use changes::publish::{Holder, Slot};
-use expr::{Oid, Row};
+use sqlstate::SqlResult;
 use system_views::row::{Equal, row};
+use types::{Oid, Row};
 
 use super::ViewContext;
 

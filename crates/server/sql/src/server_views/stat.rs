@@ -2,8 +2,8 @@
 
 use catalog::builtin::PG_CATALOG;
 use catalog::virtual_relations::by_name;
-use expr::{Datum, Oid, Row, SqlType};
 use system_views::row::{Equal, ToDatum, array, row};
+use types::{Datum, Oid, Row, SqlType};
 
 use super::ViewContext;
 use crate::services::providers::{SettingRow, Views};

@@ -3,8 +3,8 @@
 use catalog::builtin::{PG_CATALOG, roles};
 use catalog::virtual_relations::by_name;
 use catalog::{ColumnDescriptor, Principal};
-use expr::{Datum, Oid, Row};
 use system_views::row::{Equal, ToDatum, row};
+use types::{Datum, Oid, Row};
 
 use super::{ViewContext, usage};
 use crate::monitor::proto::request::Kind;

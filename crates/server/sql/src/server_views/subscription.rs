@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catalog::{SqlResult, SubscribedTable, SubscriptionDescriptor};
+use catalog::{SubscribedTable, SubscriptionDescriptor};
 use changes::Lsn;
 use changes::subscribe::{JOB_KIND, Progress, Status};
-use expr::{Datum, Oid, Row};
 use jobs::JobState;
+use sqlstate::SqlResult;
 use system_views::row::{Equal, row};
+use types::{Datum, Oid, Row};
 
 use super::ViewContext;
 

@@ -1,7 +1,7 @@
 //! Tests that hold for every system view, those of the catalog and those of the server.
 
 use catalog::{Catalog, CheckDescriptor, ColumnId, StoredExpr, testing, virtual_relations};
-use expr::{Datum, Oid, SqlType};
+use types::{Datum, Oid, SqlType};
 
 use super::*;
 

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use catalog::{ColumnDescriptor, IndexDescriptor, RelationKind, Table, TableDescriptor};
-use expr::{Datum, Oid, Row, SqlType};
 use system_views::row::{Equal, ToDatum};
+use types::{Datum, Oid, Row, SqlType};
 
 use super::ViewContext;
 use crate::monitor::TableUsage;

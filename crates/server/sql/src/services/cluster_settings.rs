@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use catalog::SqlResult;
 use catalog_store::rows::{parse_setting, setting_key, setting_value};
-use env::{Knobs, Reloadable, BoxFuture};
+use env::{BoxFuture, Knobs, Reloadable};
 use keyspace::{Span, Timestamp};
+use sqlstate::SqlResult;
 use txn::{Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnOptions};
 
 use super::Server;

@@ -6,11 +6,11 @@ use std::time::Duration;
 use async_trait::async_trait;
 use backup::{Peers, RangeInfo};
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
 use external::ExternalDir;
 use jobs::{Jobs, ProtectedTimestamps};
 use keyspace::NodeId;
 use keyspace::cluster_version::V6;
+use sqlstate::{SqlError, SqlResult};
 
 use super::Server;
 use super::job_service::JobService;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catalog::SqlResult;
 use jobs::{Control, Job, Jobs, ProtectedTimestamps, lasting_protection_owner, protection_owner};
 use keyspace::Timestamp;
+use sqlstate::SqlResult;
 
 pub struct JobService {
     pub(crate) jobs: Jobs,

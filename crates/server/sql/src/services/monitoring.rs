@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catalog::SqlError;
 use keyspace::TxnId;
 use prost::Message;
+use sqlstate::SqlError;
 
 use super::Server;
 use super::activity::Phase;
@@ -60,7 +60,7 @@ fn report(views: &Views, kind: &Kind) -> Report {
         Kind::ResetUsage(which) => {
             views.usage.reset(&which.relations);
             if let Some(sessions) = sessions.filter(|_| which.database != 0) {
-                sessions.reset_database(expr::Oid(which.database), which.at);
+                sessions.reset_database(types::Oid(which.database), which.at);
             }
         }
     }

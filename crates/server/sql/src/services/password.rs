@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use catalog::builtin::roles;
-use catalog::{Catalog, RoleDescriptor, SqlError, SqlResult};
+use catalog::{Catalog, RoleDescriptor};
 use env::BoxFuture;
-use expr::{Datum, EvalContext, Oid, SqlType};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, EvalContext, Oid, SqlType};
 
 use super::Server;
 

@@ -7,10 +7,10 @@ mod codec;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
 use env::BoxFuture;
-use expr::Oid;
 use keyspace::{NodeId, TxnId};
+use sqlstate::{SqlError, SqlResult};
+use types::Oid;
 
 use super::providers::{AdvisoryLockRow, OwnerRow, SessionView, TransactionRow, Views};
 use super::shared_snapshot::{SharedSnapshot, SnapshotId};

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use env::BoxFuture;
-use expr::Oid;
 use keyspace::{Key, NodeId, Timestamp, TxnId};
+use types::Oid;
 
 use txn::{LockMode, SequenceState};
 
-use catalog::{SqlError, SqlResult};
+use sqlstate::{SqlError, SqlResult};
 
 use crate::monitor::proto::{Database, Session};
 use crate::monitor::{StatementStatistics, TableUsage};

@@ -1,17 +1,17 @@
 //! The sequence of `random()` after `setseed`.
 
-use expr::{EvalError, EvalResult};
 use parking_lot::Mutex;
+use sqlstate::{SqlError, SqlResult};
 
 /// A session's generator, once it is seeded. It is PostgreSQL's, xoroshiro128**, so a seed gives the same numbers.
 #[derive(Default)]
 pub(crate) struct SeededRandom(Mutex<Option<[u64; 2]>>);
 
 impl SeededRandom {
-    pub fn set_seed(&self, seed: f64) -> EvalResult<()> {
+    pub fn set_seed(&self, seed: f64) -> SqlResult<()> {
         if !(-1.0..=1.0).contains(&seed) {
             let message = format!("setseed parameter {seed} is out of allowed range [-1,1]");
-            return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
         }
         let mut counter = (((1_i64 << 52) - 1) as f64 * seed) as i64 as u64;
         *self.0.lock() = Some([split_mix(&mut counter), split_mix(&mut counter)]);

@@ -6,10 +6,10 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use env::Mono;
-use expr::Oid;
 use keyspace::{NodeId, Timestamp, TxnId};
 use parking_lot::Mutex;
 use txn::{Isolation, LockHandle, LockMode};
+use types::Oid;
 
 use super::activity::{Activity, Phase};
 use super::session_state::{OpenTransaction, SessionState};

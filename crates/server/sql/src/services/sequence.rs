@@ -2,9 +2,10 @@
 
 mod blocks;
 
+use catalog::SequenceDescriptor;
 use catalog::cluster_version::V3;
-use catalog::{Retry, SequenceDescriptor, SqlError, SqlResult};
 use catalog_store::sequence::{current_state, options, request, value_key};
+use sqlstate::{Retry, SqlError, SqlResult};
 use txn::{Allocation, Isolation, LockMode, LockSpec, LockWait, SequenceState, Transaction, TxnOptions, TxnResult};
 
 pub(crate) use self::blocks::{Blocks, SessionSequences};

@@ -18,9 +18,9 @@ use crate::monitor::Totals;
 use crate::monitor::proto::Progress;
 use crate::services::providers::{CursorRow, PreparedRow};
 use crate::settings::{Active, Identity, Settings, Tracking};
-use catalog::Notice;
 use catalog_store::UsedTables;
 use executor::CancelToken;
+use sqlstate::Notice;
 
 pub(crate) struct SessionState {
     pub id: u32,

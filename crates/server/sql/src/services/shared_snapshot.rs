@@ -11,9 +11,9 @@ mod lookup;
 
 use std::fmt;
 
-use expr::Oid;
 use keyspace::TxnId;
 use txn::CatalogTimestamp;
+use types::Oid;
 
 /// The identifier of an exported snapshot, as clients pass it around.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
 use env::BoxFuture;
 use executor::shuffle::{Peers, Shuffling};
 use keyspace::NodeId;
+use sqlstate::{SqlError, SqlResult};
 
 use super::Server;
 

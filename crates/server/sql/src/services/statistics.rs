@@ -8,11 +8,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use catalog::cluster_version::V5;
-use catalog::{Catalog, ColumnId, SqlResult, Table, TableDescriptor};
+use catalog::{Catalog, ColumnId, Table, TableDescriptor};
 use executor::statistics::{Analysis, StatisticsEntry};
 use executor::{CancelToken, Pace};
 use keyspace::{Key, TableId, TxnId};
 use planner::statistics::{TableStatistics, key_of, parse_key, span};
+use sqlstate::SqlResult;
 use txn::{Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnOptions, TxnResult};
 
 use super::Server;

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, SqlResult};
+use catalog::Catalog;
 use catalog_store::temporary;
 use env::BoxFuture;
+use sqlstate::SqlResult;
 
 use super::Server;
 

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalog::SqlResult;
 use keyspace::TxnId;
+use sqlstate::SqlResult;
 
 use super::providers::{OwnerRow, Views, WaitRow};
 

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
 use env::BoxFuture;
-use expr::Oid;
 use planner::plan::Field;
+use sqlstate::{SqlError, SqlResult};
+use types::Oid;
 
 use super::parameters::read_parameters;
 use super::record::Produced;

@@ -1,9 +1,10 @@
 //! What the console reads without a session. It takes no timestamp, so it works without a quorum.
 
-use catalog::{Catalog, Privileges, SearchPath, Securable, SqlResult, TableDescriptor};
+use catalog::{Catalog, Privileges, SearchPath, Securable, TableDescriptor};
 use env::BoxFuture;
-use expr::{Oid, Row};
+use sqlstate::SqlResult;
 use system_views::VirtualContext;
+use types::{Oid, Row};
 
 use crate::server_views::ServerViews;
 use crate::services::Server;

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, SqlResult};
+use catalog::Catalog;
+use sqlstate::SqlResult;
 use txn::Transaction;
 
 use super::Session;

@@ -3,8 +3,9 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, DatabaseDescriptor, Notice, Privileges, RoleDescriptor, Securable, SqlError, SqlResult};
+use catalog::{Catalog, DatabaseDescriptor, Privileges, RoleDescriptor, Securable};
 use env::BoxFuture;
+use sqlstate::{Notice, SqlError, SqlResult};
 
 use super::{Reported, Session, fatal};
 use crate::commands::Dispatcher;

@@ -21,9 +21,9 @@ mod simple;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use catalog::Notice;
-use catalog::{Severity, SqlError, SqlResult};
 use env::BoxFuture;
+pub use sqlstate::Notice;
+use sqlstate::{Severity, SqlError, SqlResult};
 pub use syntax::ast::CopyFormat;
 
 pub use self::inspect::SizeEstimate;

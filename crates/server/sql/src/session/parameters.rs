@@ -1,8 +1,8 @@
 //! Parameter values as Bind brings them.
 
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, EvalContext, SqlType};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, EvalContext, SqlType};
 
 use crate::statement::SessionContext;
 

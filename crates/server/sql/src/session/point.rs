@@ -6,9 +6,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::{Catalog, Retry, SqlResult};
+use catalog::Catalog;
 use keyspace::Key;
 use keyspace::cluster_version::V6;
+use sqlstate::{Retry, SqlResult};
 use txn::CatalogTimestamp;
 
 use crate::prepared::Planned;

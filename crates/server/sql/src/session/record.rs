@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 use syntax::ast::Utility;
 
 use crate::monitor::statements::{Outcome, Run, RunPlan, StatementKey};

@@ -1,6 +1,6 @@
 //! Keeps passwords out of errors, which clients write to their own logs.
 
-use catalog::SqlError;
+use sqlstate::SqlError;
 
 const NEAR: &str = " at or near \"";
 

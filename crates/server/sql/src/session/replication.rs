@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catalog::{SqlError, SqlResult};
 use catalog_store::UsedTables;
 pub use changes::Lsn;
 pub use changes::publish::{Command, Decoder, Message, SlotHold};
 use changes::publish::{DecoderOptions, NewSlot, SlotSession, SnapshotAction};
 use env::BoxFuture;
-use expr::{Datum, SqlType};
 use planner::plan::Field;
+use sqlstate::{SqlError, SqlResult};
 use txn::{Isolation, Transaction, TxnOptions};
+use types::{Datum, SqlType};
 
 use super::{Output, Session};
 use crate::services::Phase;

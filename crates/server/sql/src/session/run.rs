@@ -1,6 +1,6 @@
 //! Runs a client's statement to its end and sends its result.
 
-use catalog::{SqlError, SqlResult};
+use sqlstate::{SqlError, SqlResult};
 
 use super::record::{self, Produced};
 use super::{Session, point};

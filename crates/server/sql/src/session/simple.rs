@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catalog::{Retry, SqlError, SqlResult};
 use env::{BoxFuture, Mono};
+use sqlstate::{Retry, SqlError, SqlResult};
 use syntax::ast::Utility;
 
 use super::{Mark, Output, Reported, Session};

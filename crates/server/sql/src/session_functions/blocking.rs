@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use catalog::{Notice, SqlError, SqlResult};
 use env::BoxFuture;
 use executor::Context;
-use expr::{Datum, FunctionId, Oid, SqlType, functions};
+use sqlstate::{Notice, SqlError, SqlResult};
 use txn::SequenceState;
+use types::{Datum, FunctionId, Oid, SqlType};
 
 use super::catalog_info::size;
 use super::{Functions, flag, integer, monitoring, oid, read_only_error, signal};

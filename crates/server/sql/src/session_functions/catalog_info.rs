@@ -12,16 +12,17 @@ pub(crate) mod size;
 
 use catalog::quote::split_name;
 use catalog::{Deparser, OperatorClass, RelationKind};
-use expr::{Datum, Definitions, EvalError, EvalResult, FunctionId, Oid, Row, SqlType};
-use txn::SequenceState;
+use sqlstate::{SqlError, SqlResult};
 use system_views::Address;
+use txn::SequenceState;
+use types::{Datum, Definitions, FunctionId, Oid, Row, SqlType};
 
 use super::{Functions, eval_error, integer, oid, text};
 
 impl Functions {
     /// Calls the function whose `prosrc` is `source`; `None` if it is not one of these. The arguments of a strict function
     /// are not NULL.
-    pub(crate) fn call_catalog(&self, source: &str, args: &[&Datum]) -> EvalResult<Option<Datum>> {
+    pub(crate) fn call_catalog(&self, source: &str, args: &[&Datum]) -> SqlResult<Option<Datum>> {
         let first = Oid(args.first().map_or(0, |arg| oid(arg)));
         if let Some(kind) = source.strip_prefix("pg_").and_then(|rest| rest.strip_suffix("_is_visible")) {
             return Ok(Some(present(self.is_visible(kind, first), Datum::Bool)));
@@ -156,31 +157,30 @@ impl Functions {
         present(found.filter(|(oid, _)| is_named(*oid)), |(_, comment)| Datum::text(comment))
     }
 
-    fn relation(&self, name: &str) -> EvalResult<Oid> {
+    fn relation(&self, name: &str) -> SqlResult<Oid> {
         if let Some(found) = self.resolve_name_of(SqlType::REGCLASS, name)? {
             return Ok(Oid(found));
         }
         if let [schema, _] = &split_name(name).map_err(eval_error)?[..] {
             self.schema(schema)?;
         }
-        Err(EvalError::new(sqlstate::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist")))
+        Err(SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist")))
     }
 
-    fn schema(&self, name: &str) -> EvalResult<Oid> {
+    fn schema(&self, name: &str) -> SqlResult<Oid> {
         let found = self.catalog.schema(self.path().database, name).map(|schema| schema.oid);
-        found.ok_or_else(|| EvalError::new(sqlstate::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist")))
+        found.ok_or_else(|| SqlError::new(sqlstate::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist")))
     }
 
-    fn database(&self, name: &str) -> EvalResult<Oid> {
+    fn database(&self, name: &str) -> SqlResult<Oid> {
         let found = self.catalog.database(name).map(|database| database.oid);
-        found.ok_or_else(|| {
-            EvalError::new(sqlstate::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist"))
-        })
+        found
+            .ok_or_else(|| SqlError::new(sqlstate::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist")))
     }
 
-    fn sequence_parameters(&self, relation: Oid) -> EvalResult<Datum> {
+    fn sequence_parameters(&self, relation: Oid) -> SqlResult<Datum> {
         let Some(RelationKind::Sequence(sequence)) = self.catalog.table(relation).map(|table| &table.kind) else {
-            return Err(EvalError::new(sqlstate::WRONG_OBJECT_TYPE, format!("relation {relation} is not a sequence")));
+            return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("relation {relation} is not a sequence")));
         };
         let range = [sequence.start, sequence.min, sequence.max, sequence.increment].map(Datum::Int8);
         let others = [Datum::Bool(sequence.cycle), Datum::Int8(sequence.cache), Datum::Oid(sequence.ty.oid.0)];
@@ -188,11 +188,11 @@ impl Functions {
     }
 
     /// The qualified name of the sequence that a column owns.
-    fn serial_sequence(&self, table: &str, column: &str) -> EvalResult<Datum> {
+    fn serial_sequence(&self, table: &str, column: &str) -> SqlResult<Datum> {
         let oid = self.relation(table)?;
         let Some(owner) = self.catalog.table(oid).and_then(|table| table.column_named(column)) else {
             let message = format!("column \"{column}\" of relation \"{table}\" does not exist");
-            return Err(EvalError::new(sqlstate::UNDEFINED_COLUMN, message));
+            return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, message));
         };
         let mut owned = self.catalog.owned_sequences(oid, owner.id).into_iter();
         let sequence = owned.find(|relation| matches!(relation.kind, RelationKind::Sequence(_)));

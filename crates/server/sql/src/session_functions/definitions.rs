@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use catalog::CatalogDefinitions;
-use expr::{Definitions, Oid, UserType};
+use types::{Definitions, Oid, UserType};
 
 use super::Functions;
 

@@ -11,9 +11,10 @@ mod signal;
 
 use std::sync::{Arc, OnceLock};
 
-use catalog::{Catalog, Principal, SearchPath, SqlError, SqlResult};
-use expr::{Datum, Definitions, Environment, EvalContext, EvalError, EvalResult, FunctionId, Oid, SqlType, functions};
+use catalog::{Catalog, Principal, SearchPath};
 use parking_lot::Mutex;
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, Definitions, Environment, EvalContext, FunctionId, Oid, SqlType};
 
 use self::sequence::StatementSequences;
 use crate::prepared::Planned;
@@ -103,7 +104,7 @@ impl Functions {
     }
 
     /// The rows of a set-returning function that only a session can answer.
-    pub fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<expr::Row>> {
+    pub fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<types::Row>> {
         let entry = builtin(function)?;
         if entry.strict && args.iter().any(|arg| arg.is_null()) {
             return Ok(Vec::new());
@@ -112,18 +113,18 @@ impl Functions {
         rows.ok_or_else(|| SqlError::not_supported(format!("function {}", entry.name)))
     }
 
-    fn current_setting(&self, name: &str, missing_ok: bool) -> EvalResult<Datum> {
+    fn current_setting(&self, name: &str, missing_ok: bool) -> SqlResult<Datum> {
         if let Some(value) = self.state.transaction_setting(name) {
             return Ok(Datum::text(value));
         }
         match self.state.settings(|settings| settings.show(name)) {
             Ok(value) => Ok(Datum::text(value)),
             Err(_) if missing_ok => Ok(Datum::Null),
-            Err(error) => Err(EvalError::new(sqlstate::UNDEFINED_OBJECT, error.0.message)),
+            Err(error) => Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, error.0.message)),
         }
     }
 
-    fn set_config(&self, name: &str, value: Option<&str>, local: bool) -> EvalResult<Datum> {
+    fn set_config(&self, name: &str, value: Option<&str>, local: bool) -> SqlResult<Datum> {
         let set = match self.state.transaction_setting(name) {
             Some(now) if value.is_some_and(|value| now.eq_ignore_ascii_case(value)) => Ok(now.to_owned()),
             // The modes are the block's, and this statement has begun under them.
@@ -146,14 +147,14 @@ pub(crate) fn read_only_error(what: &str) -> SqlError {
     SqlError::new(sqlstate::READ_ONLY_SQL_TRANSACTION, format!("cannot execute {what} in a read-only transaction"))
 }
 
-fn builtin(function: FunctionId) -> EvalResult<&'static functions::FunctionEntry> {
+fn builtin(function: FunctionId) -> SqlResult<&'static functions::FunctionEntry> {
     let missing =
-        || EvalError::new(sqlstate::UNDEFINED_FUNCTION, format!("function with OID {} does not exist", function.0));
+        || SqlError::new(sqlstate::UNDEFINED_FUNCTION, format!("function with OID {} does not exist", function.0));
     functions::by_id(function).ok_or_else(missing)
 }
 
-fn eval_error(error: SqlError) -> EvalError {
-    let mut converted = EvalError::new(sqlstate::INTERNAL_ERROR, error.0.message);
+fn eval_error(error: SqlError) -> SqlError {
+    let mut converted = SqlError::new(sqlstate::INTERNAL_ERROR, error.0.message);
     (converted.0.state, converted.0.detail, converted.0.hint) = (error.0.state, error.0.detail, error.0.hint);
     converted
 }
@@ -191,7 +192,7 @@ fn name_array(list: Vec<String>) -> Datum {
 }
 
 impl Environment for Functions {
-    fn call(&self, function: FunctionId, args: &[&Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+    fn call(&self, function: FunctionId, args: &[&Datum], ctx: &EvalContext<'_>) -> SqlResult<Datum> {
         let entry = builtin(function)?;
         if entry.strict && args.iter().any(|arg| arg.is_null()) {
             return Ok(Datum::Null);
@@ -221,7 +222,7 @@ impl Environment for Functions {
             "show_config_by_name" => self.current_setting(text(args[0]), false)?,
             "show_config_by_name_missing_ok" => self.current_setting(text(args[0]), flag(args.get(1), false))?,
             "set_config_by_name" if args[0].is_null() => {
-                return Err(EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "SET requires parameter name"));
+                return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "SET requires parameter name"));
             }
             "set_config_by_name" => {
                 let value = (!args[1].is_null()).then(|| text(args[1]));
@@ -257,7 +258,7 @@ impl Environment for Functions {
             source => match self.call_catalog(source, args)? {
                 Some(value) => value,
                 None => {
-                    return Err(EvalError::new(
+                    return Err(SqlError::new(
                         sqlstate::FEATURE_NOT_SUPPORTED,
                         format!("function {} is not supported", entry.name),
                     ));
@@ -266,7 +267,7 @@ impl Environment for Functions {
         })
     }
 
-    fn oid_of_name(&self, kind: SqlType, name: &str) -> EvalResult<Option<u32>> {
+    fn oid_of_name(&self, kind: SqlType, name: &str) -> SqlResult<Option<u32>> {
         self.resolve_name_of(kind, name)
     }
 
@@ -282,11 +283,11 @@ impl Environment for Functions {
         self.state.settings(|settings| settings.show(name)).ok()
     }
 
-    fn check_cancelled(&self) -> EvalResult<()> {
+    fn check_cancelled(&self) -> SqlResult<()> {
         self.state.cancel.check().map_err(eval_error)
     }
 
-    fn client_encoding(&self) -> expr::encoding::Converter {
+    fn client_encoding(&self) -> types::encoding::Converter {
         self.state.active().client_encoding
     }
 
@@ -298,11 +299,11 @@ impl Environment for Functions {
         self.state.active().quote_all_identifiers
     }
 
-    fn random_u64(&self) -> EvalResult<u64> {
+    fn random_u64(&self) -> SqlResult<u64> {
         Ok(self.server.config.env.random_u64())
     }
 
-    fn seedable_random_u64(&self) -> EvalResult<u64> {
+    fn seedable_random_u64(&self) -> SqlResult<u64> {
         self.state.random.next().map_or_else(|| self.random_u64(), Ok)
     }
 

@@ -1,8 +1,8 @@
 //! The functions that read or reset statistics, or reload settings, on all nodes.
 
-use catalog::{SqlError, SqlResult};
 use env::BoxFuture;
-use expr::{Datum, SqlType};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, SqlType};
 
 use super::{Functions, flag, integer, oid};
 use crate::monitor::proto::request::Kind;

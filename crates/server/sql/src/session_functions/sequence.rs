@@ -4,10 +4,11 @@ mod expected;
 
 use std::sync::Arc;
 
-use catalog::{Catalog, Privileges, RelationKind, Securable, SequenceDescriptor, SqlError, SqlResult, TableUse};
+use catalog::{Catalog, Privileges, RelationKind, Securable, SequenceDescriptor, TableUse};
 use executor::Context;
-use expr::Oid;
+use sqlstate::{SqlError, SqlResult};
 use txn::SequenceState;
+use types::Oid;
 
 use self::expected::ExpectedCalls;
 use super::Functions;

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use catalog::Principal;
 use catalog::builtin::roles;
-use catalog::{Notice, Principal, SqlError, SqlResult};
-use expr::Oid;
 use keyspace::NodeId;
+use sqlstate::{Notice, SqlError, SqlResult};
+use types::Oid;
 
 use super::Functions;
 use crate::services::peers::{PeerRequest, PeerResponse};

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use expr::encoding::{Converter, Encoding};
-use expr::{ByteaOutput, DateStyle, IntervalStyle, Oid, TimeZone};
 use syntax::ast::IsolationLevel;
+use types::encoding::{Converter, Encoding};
+use types::{ByteaOutput, DateStyle, IntervalStyle, Oid, TimeZone};
 
 use super::ids::IDS;
 use super::{Settings, Value, split_identifiers};
@@ -23,7 +23,7 @@ pub(crate) struct Active {
     /// As `SET search_path` gave it, `$user` not yet replaced.
     pub search_path: Vec<String>,
     /// The settings that affect the text form of values.
-    pub eval: expr::Settings,
+    pub eval: types::Settings,
     pub client_encoding: Converter,
     pub array_nulls: bool,
     pub quote_all_identifiers: bool,
@@ -67,7 +67,7 @@ impl Active {
             default_read_only: false,
             default_deferrable: false,
             search_path: Vec::new(),
-            eval: expr::Settings::default(),
+            eval: types::Settings::default(),
             client_encoding: Converter::default(),
             array_nulls: true,
             quote_all_identifiers: false,
@@ -102,7 +102,7 @@ impl Active {
             default_read_only: flag(IDS.default_read_only),
             default_deferrable: flag(IDS.default_deferrable),
             search_path: split_identifiers(&text(IDS.search_path)).unwrap_or_default(),
-            eval: expr::Settings {
+            eval: types::Settings {
                 time_zone: TimeZone::from_setting(&text(IDS.time_zone)).unwrap_or_else(|_| TimeZone::utc()),
                 date_style: DateStyle::default().parse(&text(IDS.date_style)).unwrap_or_default(),
                 interval_style: IntervalStyle::parse(&text(IDS.interval_style)).unwrap_or_default(),

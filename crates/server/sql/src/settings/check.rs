@@ -1,8 +1,8 @@
 //! Settings whose values have a grammar of their own: checked, and written in one canonical form.
 
-use catalog::{SqlError, SqlResult};
-use expr::TimeZone;
-use expr::encoding::Encoding;
+use sqlstate::{SqlError, SqlResult};
+use types::TimeZone;
+use types::encoding::Encoding;
 
 use super::definition::{Context, Definition};
 use super::value::Value;

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catalog::{Catalog, SqlError, SqlResult};
+use catalog::Catalog;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::SettingValue;
 
 use super::definition::{self, Context, Definition};

@@ -1,6 +1,7 @@
 //! The settings that a session starts with: those of its database, of its role and of its start-up message.
 
-use catalog::{Catalog, DatabaseDescriptor, RoleDescriptor, SqlError, SqlResult};
+use catalog::{Catalog, DatabaseDescriptor, RoleDescriptor};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::SettingValue;
 
 use super::ids::IDS;

@@ -27,7 +27,8 @@ pub(crate) use overrides::Overridden;
 pub(crate) use privileges::{check_may_change, needs_catalog};
 pub(crate) use value::{Identity, Value};
 
-use catalog::{Catalog, SqlError, SqlResult};
+use catalog::Catalog;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::SettingValue;
 
 use self::ids::IDS;
@@ -46,7 +47,7 @@ pub(crate) struct Settings {
     layers: Layers,
     active: Arc<Active>,
     /// The role that authenticated, and its database. `None` if the settings only serve to validate a value.
-    login: Option<(expr::Oid, expr::Oid)>,
+    login: Option<(types::Oid, types::Oid)>,
     /// The owner of the running SECURITY DEFINER routine.
     definer: Option<Identity>,
     /// Incremented by every change.
@@ -335,7 +336,7 @@ pub(crate) fn set_text(name: &str, values: &[SettingValue]) -> SqlResult<String>
     }
     let quotes = is_list && !name.eq_ignore_ascii_case("datestyle");
     let text = |value: &SettingValue| match value {
-        SettingValue::Word(text) | SettingValue::Text(text) if quotes => expr::quote_identifier(text),
+        SettingValue::Word(text) | SettingValue::Text(text) if quotes => types::quote_identifier(text),
         value => value.to_text(),
     };
     Ok(values.iter().map(text).collect::<Vec<_>>().join(", "))

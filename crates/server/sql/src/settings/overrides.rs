@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, SqlResult};
+use catalog::Catalog;
+use sqlstate::SqlResult;
 
 use super::{SettingId, Settings, Value, definition};
 

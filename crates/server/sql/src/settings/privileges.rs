@@ -1,6 +1,7 @@
 //! The privileges required to change a setting, and the role as which a session's statements run.
 
-use catalog::{Catalog, Principal, Privileges, Securable, SqlError, SqlResult};
+use catalog::{Catalog, Principal, Privileges, Securable};
+use sqlstate::{SqlError, SqlResult};
 
 use super::definition::{self, Context};
 use super::ids::IDS;

@@ -7,7 +7,7 @@ use super::check::invalid;
 use super::definition::Definition;
 use super::value::Value;
 use catalog::locale::Locale;
-use catalog::{SqlError, SqlResult};
+use sqlstate::{SqlError, SqlResult};
 
 pub(crate) fn check(definition: &Definition, value: &Value) -> SqlResult<()> {
     let text = value.setting();

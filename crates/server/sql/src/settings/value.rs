@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use super::definition::{Definition, Kind, Unit};
-use catalog::{RoleDescriptor, SqlError, SqlResult};
+use catalog::RoleDescriptor;
+use sqlstate::{SqlError, SqlResult};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Value {
@@ -206,7 +207,7 @@ fn parse_enum(definition: &Definition, words: &[&'static str], text: &str) -> Sq
 /// A role or a database, with the name that it had when it was looked up. Renaming does not end sessions.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Identity {
-    pub oid: expr::Oid,
+    pub oid: types::Oid,
     pub name: Arc<str>,
 }
 

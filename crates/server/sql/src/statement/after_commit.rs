@@ -1,9 +1,10 @@
 //! Splits the ranges of new tables and indexes once their transaction has committed. A failure is only logged.
 
-use catalog::{Catalog, SqlError, SqlResult, Table};
+use catalog::{Catalog, Table};
 use ddl::AfterCommit;
 use env::BoxFuture;
 use keyspace::{IndexId, Key, Timestamp, TxnId};
+use sqlstate::{SqlError, SqlResult};
 
 use crate::services::Server;
 

@@ -4,7 +4,7 @@
 
 mod entry;
 
-use catalog::SqlError;
+use sqlstate::SqlError;
 
 pub use self::entry::{Entry, Event};
 use super::{SessionContext, StatementContext};

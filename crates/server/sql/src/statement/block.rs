@@ -6,11 +6,12 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use catalog::{Catalog, SqlError, SqlResult, TableUse};
+use catalog::{Catalog, TableUse};
 use catalog_store::{TableModes, UsedTables};
 use ddl::AfterCommit;
 use executor::write::{DeferredAtSavepoint, DeferredChecks};
 use keyspace::Timestamp;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{IsolationLevel, TransactionMode};
 use txn::{Isolation, Savepoint, Transaction};
 

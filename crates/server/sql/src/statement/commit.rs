@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use catalog::SqlResult;
 use executor::write::Due;
+use sqlstate::SqlResult;
 use txn::Transaction;
 
 use super::block::Block;

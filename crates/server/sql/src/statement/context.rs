@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, Notice, SearchPath, SqlError, SqlResult, Table};
+use catalog::{Catalog, SearchPath, Table};
 use env::{Budget, Env, Mono};
-use expr::Oid;
+use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::ObjectName;
+use types::Oid;
 
 use super::{Planned, SessionContext};
 use crate::services::{Server, SessionState};

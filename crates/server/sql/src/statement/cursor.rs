@@ -3,11 +3,11 @@
 mod current_of;
 pub mod state;
 
-use catalog::{SqlError, SqlResult};
 use executor::HeldRows;
-use expr::Row;
 use planner::plan::Field;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::FetchDirection;
+use types::Row;
 
 pub use self::current_of::fill_current_of;
 use self::state::{Cursor, CursorOptions, no_such_cursor};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 
 use super::named::NamedStatement;
 use super::{Planned, Prepared, Request, StatementContext, history, newer_relations, planning, snapshot};

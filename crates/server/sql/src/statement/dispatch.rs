@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use catalog::SqlResult;
 use env::BoxFuture;
 use executor::write::TriggerCall;
-use expr::{Datum, Oid, Row, SqlType};
+use sqlstate::SqlResult;
+use types::{Datum, Oid, Row, SqlType};
 
 use super::{Execution, Prepared, ResultWriter, StatementContext};
 

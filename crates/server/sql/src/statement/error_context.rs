@@ -1,11 +1,12 @@
 //! Rewrites errors about keys and ranges in terms of tables and rows.
 
-use catalog::{Catalog, RelationKind, SqlError, Table};
+use catalog::{Catalog, RelationKind, Table};
 use catalog_store::rows::parse_table_lock_key;
 use executor::write::NamedKey;
-use expr::EvalContext;
 use keyspace::{Key, RangeId, table_span};
+use sqlstate::SqlError;
 use txn::TxnError;
+use types::EvalContext;
 
 use super::{SessionContext, privileges};
 use crate::session_functions::Functions;

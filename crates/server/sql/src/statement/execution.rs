@@ -5,10 +5,10 @@ use std::collections::VecDeque;
 use std::fmt::Write;
 use std::sync::Arc;
 
-use catalog::{Retry, SqlError, SqlResult};
 use executor::{BoxOperator, Context, Demand, HeldRows, Profile};
-use expr::Row;
 use planner::plan::Field;
+use sqlstate::{Retry, SqlError, SqlResult};
+use types::Row;
 
 use super::Planned;
 

@@ -3,8 +3,8 @@
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use catalog::{SqlError, SqlResult};
 use env::BoxFuture;
+use sqlstate::{SqlError, SqlResult};
 
 use super::StatementContext;
 

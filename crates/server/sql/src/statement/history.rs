@@ -10,12 +10,12 @@
 //!
 //! "Now" comes from the oracle, not from this node's clock. A point in time means the first timestamp of its millisecond.
 
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, EvalContext, NoEnvironment, SqlType};
 use keyspace::Timestamp;
 use planner::bind;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::SourceExpr;
 use txn::CatalogTimestamp;
+use types::{Datum, EvalContext, NoEnvironment, SqlType};
 
 use super::snapshot::{self, StatementSnapshot};
 use super::{Prefetched, Prepared, StatementContext, transaction};
@@ -118,7 +118,7 @@ fn point_in_time(value: &Datum, ty: SqlType, now: Timestamp, eval: &EvalContext<
     Ok(match value {
         Some(Datum::TimestampTz(micros)) => Some(micros),
         Some(Datum::Interval(interval)) => {
-            Some(expr::timestamptz_plus_interval(micros(now.unix_ms()), &interval, &eval.settings.time_zone)?)
+            Some(types::timestamptz_plus_interval(micros(now.unix_ms()), &interval, &eval.settings.time_zone)?)
         }
         _ => None,
     })

@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, IndexDescriptor, IndexState, SqlResult, TableDescriptor};
+use catalog::{Catalog, ColumnId, IndexDescriptor, IndexState, TableDescriptor};
 use env::BoxFuture;
 use executor::shuffle::Shuffling;
 use executor::write::TriggerCall;
 use executor::{Context, Host, SpillSpace};
-use expr::{Datum, Environment, EvalContext, Expr, FunctionId, Oid, Row, SqlType};
+use functions::Expr;
+use sqlstate::SqlResult;
 use system_views::VirtualContext;
+use types::{Datum, Environment, EvalContext, FunctionId, Oid, Row, SqlType};
 
 use super::context::Caller;
 use super::snapshot::StatementSnapshot;
@@ -81,7 +83,7 @@ impl Host for SessionHost {
         &self.functions
     }
 
-    fn settings(&self) -> &expr::Settings {
+    fn settings(&self) -> &types::Settings {
         &self.functions.active.eval
     }
 

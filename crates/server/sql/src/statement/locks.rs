@@ -1,9 +1,10 @@
 //! Takes a statement's table locks. [`crate::services::table_locks`] explains the protocol.
 
-use catalog::{Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN, Table};
+use catalog::Table;
 use catalog_store::rows::table_lock_key;
-use expr::Oid;
+use sqlstate::{Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
 use txn::{Keep, LockMode, LockWait};
+use types::Oid;
 
 use super::block::{Block, Open};
 use super::snapshot::{self, StatementSnapshot};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
-use expr::SqlType;
 use parking_lot::Mutex;
+use sqlstate::{SqlError, SqlResult};
+use types::SqlType;
 
 use super::{Planned, Prepared};
 use crate::services::providers::PreparedRow;

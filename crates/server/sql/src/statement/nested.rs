@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
 use executor::Context;
 use executor::write::TransitionTable;
-use expr::functions::Volatility;
-use expr::{Datum, Row};
+use functions::Volatility;
 use planner::plan::Field;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::FetchDirection;
+use types::{Datum, Row};
 
 use super::commit;
 use super::cursor::state::CursorOptions;

@@ -8,8 +8,9 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, DescriptorKind, RelationKind, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN, Table};
+use catalog::{Catalog, DescriptorKind, RelationKind, Table};
 use keyspace::{Timestamp, table_span};
+use sqlstate::{SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
 use syntax::ast::{Statement, Utility};
 use txn::{ScanSpec, TxnOptions, TxnResult};
 

@@ -1,10 +1,10 @@
 //! The connection to which results are streamed.
 
 use env::BoxFuture;
-use expr::{EvalContext, Row};
+use types::{EvalContext, Row};
 
-use catalog::{Notice, SqlResult};
 use planner::plan::Field;
+use sqlstate::{Notice, SqlResult};
 use syntax::ast::CopyFormat;
 
 /// The letter in ReadyForQuery.

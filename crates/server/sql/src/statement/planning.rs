@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, SqlError, SqlResult};
-use expr::Datum;
+use catalog::Catalog;
 use planner::bind;
 use planner::optimise::Hints;
+use sqlstate::{SqlError, SqlResult};
+use types::Datum;
 
 use super::StatementContext;
 use crate::prepared::{Literals, PlanSettings, PlanStatistics, Planned, Prepared};

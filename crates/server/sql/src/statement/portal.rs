@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
-use expr::Datum;
 use parking_lot::Mutex;
+use sqlstate::{SqlError, SqlResult};
+use types::Datum;
 
 use super::cursor::state::Cursor;
 use super::results::StoredResult;

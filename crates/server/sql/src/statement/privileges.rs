@@ -5,7 +5,8 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, Principal, SqlError, SqlResult, TableDescriptor};
+use catalog::{Catalog, ColumnId, Principal, TableDescriptor};
+use sqlstate::{SqlError, SqlResult};
 
 use super::block::Open;
 use super::{SessionContext, StatementContext};

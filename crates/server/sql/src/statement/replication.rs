@@ -1,12 +1,13 @@
 //! The functions of logical replication.
 
-use catalog::{Published, SqlError, SqlResult};
+use catalog::Published;
 use changes::publish::{Decoder, DecoderOptions, Message, NewSlot, PluginOptions, SlotSession, TemporarySlots};
 use changes::{Lsn, TextStyle};
 use env::BoxFuture;
 use executor::Context;
-use expr::{Datum, FunctionId, SqlType, functions};
+use sqlstate::{SqlError, SqlResult};
 use system_views::listed_columns_and_filter;
+use types::{Datum, FunctionId, SqlType};
 
 use super::StatementContext;
 use crate::services::Effect;

@@ -7,9 +7,9 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use catalog::{SqlError, SqlResult};
-use expr::Oid;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Statement, Utility};
+use types::Oid;
 
 use super::settings_guard::SettingsGuard;
 use super::{SessionContext, StatementContext};

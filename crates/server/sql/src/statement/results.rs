@@ -6,10 +6,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use catalog::SqlResult;
-use expr::{EvalContext, Row};
 use planner::plan::Field;
+use sqlstate::SqlResult;
 use txn::Scratch;
+use types::{EvalContext, Row};
 
 use super::{Output, Planned, ResultShape, RowBuffer};
 

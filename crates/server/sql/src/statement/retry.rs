@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use catalog::{Retry, SqlError, SqlResult};
+use sqlstate::{Retry, SqlError, SqlResult};
 use txn::TxnError;
 
 use super::{StatementContext, snapshot, transaction};

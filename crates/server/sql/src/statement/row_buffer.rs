@@ -4,12 +4,12 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 
-use expr::Row;
-use expr::rows::{put_tuple, take_tuple};
 use txn::{Scratch, ScratchFile};
+use types::Row;
+use types::rows::{put_tuple, take_tuple};
 
-use catalog::{SqlError, SqlResult};
 use executor::row_bytes;
+use sqlstate::{SqlError, SqlResult};
 
 /// The bytes of rows that are kept in memory.
 const BYTES_MAX: usize = 4 << 20;
@@ -86,7 +86,7 @@ fn file_error(error: io::Error) -> SqlError {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use expr::Datum;
+    use types::Datum;
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! The steps that start a statement: its snapshot, its plan, its table locks and its operators.
 
-use catalog::{SqlError, SqlResult};
 use executor::{Context, Demand, OnNewer, PlanRef, Scope};
+use sqlstate::{SqlError, SqlResult};
 use txn::Isolation;
 
 use super::execution::{Consumer, Execution};

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use catalog::{RoutineDescriptor, SqlResult};
-use expr::Oid;
+use catalog::RoutineDescriptor;
+use sqlstate::SqlResult;
+use types::Oid;
 
 use super::StatementContext;
 use crate::services::SessionState;

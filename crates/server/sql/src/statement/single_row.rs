@@ -1,7 +1,8 @@
 //! Runs a query or an UPDATE of one row by its primary key without opening operators.
 
-use catalog::{PublishedAction, SqlResult};
+use catalog::PublishedAction;
 use executor::{PointRead, PointUpdate};
+use sqlstate::SqlResult;
 
 use super::execution::Consumer;
 use super::planning::Invocation;

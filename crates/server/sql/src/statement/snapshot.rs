@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, SqlError, SqlResult, TRY_AGAIN};
+use catalog::Catalog;
 use catalog_store::UsedTables;
+use sqlstate::{SqlError, SqlResult, TRY_AGAIN};
 use txn::{Isolation, Snapshot, TxnOptions};
 
 use super::block::Open;

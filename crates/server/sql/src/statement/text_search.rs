@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
 use env::BoxFuture;
 use executor::{BATCH_ROWS, Context};
-use expr::{Datum, FunctionId, LexemeCounts, Rewriter, SqlType, Volatility, functions};
+use functions::{LexemeCounts, Rewriter};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, FunctionId, SqlType, Volatility};
 
 use super::{Execution, Prepared, StatementContext};
 use crate::session_functions::text;

@@ -1,6 +1,6 @@
 //! Begins and rolls back the session's transaction block and its savepoints.
 
-use catalog::{Notice, SqlError, SqlResult};
+use sqlstate::{Notice, SqlError, SqlResult};
 
 use super::block::{Block, SessionMark};
 use super::execution::without_restart;

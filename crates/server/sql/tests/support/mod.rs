@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use columnar::program::{Program, Runner};
 use env::{BoxFuture, Budget, Env};
-use expr::program::{Program, Runner};
-use expr::{EvalContext, Row};
 use keyspace::{Key, NodeId};
 use planner::plan::Field;
 use sql::session::{CopyFormat, Mark, Notice, Output, Server, ServerConfig, Session, Startup};
 use sql::{SqlError, SqlResult};
 use txn::{KeyValue, TxnClient, fake};
+use types::{EvalContext, Row};
 
 /// A new cluster whose ranges begin at `split_keys`, with the catalog's first rows.
 #[allow(dead_code, reason = "a test that looks below the server makes its cluster itself")]
@@ -31,11 +31,11 @@ struct Programs;
 
 impl fake::Evaluator for Programs {
     fn evaluate(&self, program: &Bytes, rows: Vec<KeyValue>) -> Result<Vec<KeyValue>, Bytes> {
-        if let Some(fragment) = expr::fragment::Fragment::decode(program).expect("a whole fragment") {
+        if let Some(fragment) = columnar::fragment::Fragment::decode(program).expect("a whole fragment") {
             let reduce = || {
-                let mut reducer = expr::fragment::Reducer::new(&fragment)?;
-                for rows in rows.chunks(expr::columnar::BLOCK_ROWS_MAX) {
-                    let mut block = expr::columnar::BlockBuilder::new(&fragment.program.layout);
+                let mut reducer = columnar::fragment::Reducer::new(&fragment)?;
+                for rows in rows.chunks(columnar::BLOCK_ROWS_MAX) {
+                    let mut block = columnar::BlockBuilder::new(&fragment.program.layout);
                     rows.iter().try_for_each(|row| block.push(&row.key, &row.value))?;
                     reducer.add(&block.finish()?)?;
                 }
@@ -112,7 +112,7 @@ impl Output for Answer {
         for row in rows {
             assert_eq!(row.len(), fields.len(), "a row has the columns it was described with");
             let text =
-                |(field, value): (&Field, &expr::Datum)| (!value.is_null()).then(|| value.text_form(field.ty, ctx));
+                |(field, value): (&Field, &types::Datum)| (!value.is_null()).then(|| value.text_form(field.ty, ctx));
             self.rows.push(fields.iter().zip(row).map(text).collect());
         }
         Box::pin(async { Ok(()) })

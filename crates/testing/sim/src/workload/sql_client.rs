@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use env::BoxFuture;
-use expr::{EvalContext, Row};
 use planner::plan::Field;
 use sql::SqlResult;
 use sql::session::{CopyFormat, Mark, Notice, Output, Server, Session, Startup};
+use types::{EvalContext, Row};
 
 pub(super) struct SqlClient {
     pub session: Session,

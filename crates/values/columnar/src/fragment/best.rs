@@ -3,8 +3,9 @@
 use std::cmp::Ordering;
 
 use functions::SortKey;
+use sqlstate::SqlResult;
 use types::word::Kind;
-use types::{Datum, EvalResult, Row, compare, rows};
+use types::{Datum, Row, compare, rows};
 
 use crate::{Evaluator, RowIndex, Vector, Words};
 
@@ -20,8 +21,8 @@ pub(super) struct Best {
 }
 
 impl Best {
-    pub fn add(&mut self, keys: &[SortKey], limit: usize, eval: Evaluator<'_>, rows: &[RowIndex]) -> EvalResult<()> {
-        let vectors = keys.iter().map(|key| eval.values(&key.expr, rows)).collect::<EvalResult<Vec<Vector>>>()?;
+    pub fn add(&mut self, keys: &[SortKey], limit: usize, eval: Evaluator<'_>, rows: &[RowIndex]) -> SqlResult<()> {
+        let vectors = keys.iter().map(|key| eval.values(&key.expr, rows)).collect::<SqlResult<Vec<Vector>>>()?;
         let all: Vec<usize> = (0..rows.len()).collect();
         let leading = keys.first().zip(vectors.first()).and_then(|(key, values)| leading(key, values, limit, &all));
         let mut key = Row::with_capacity(keys.len());

@@ -1,9 +1,10 @@
 //! The partial aggregation of a fragment.
 
 use functions::{Accumulator, Aggregate, Expr};
+use sqlstate::SqlResult;
 use types::key_index::KeyIndex;
 use types::word::Kind;
-use types::{EvalContext, EvalResult, Row, rows, stored};
+use types::{EvalContext, Row, rows, stored};
 
 use crate::{Evaluator, RowIndex, Vector, Words};
 
@@ -21,9 +22,9 @@ pub(super) struct Groups {
 }
 
 impl Groups {
-    pub fn new(keys: &[Expr], calls: &[Aggregate]) -> EvalResult<Groups> {
+    pub fn new(keys: &[Expr], calls: &[Aggregate]) -> SqlResult<Groups> {
         let index = KeyIndex::new(keys.iter().map(Expr::ty).collect());
-        let initial = calls.iter().map(Accumulator::new).collect::<EvalResult<_>>()?;
+        let initial = calls.iter().map(Accumulator::new).collect::<SqlResult<_>>()?;
         Ok(Groups { index, keys: Row::new(), states: Vec::new(), initial })
     }
 
@@ -37,8 +38,8 @@ impl Groups {
         calls: &[Aggregate],
         eval: Evaluator<'_>,
         rows: Vec<RowIndex>,
-    ) -> EvalResult<()> {
-        let keys = keys.iter().map(|key| eval.values(key, &rows)).collect::<EvalResult<Vec<Vector>>>()?;
+    ) -> SqlResult<()> {
+        let keys = keys.iter().map(|key| eval.values(key, &rows)).collect::<SqlResult<Vec<Vector>>>()?;
         let groups = self.groups_of(&keys, rows.len());
         let (rows, groups) = match self.len() {
             count @ 2..=CLUSTERED_GROUPS_MAX => clustered(&rows, &groups, count),
@@ -92,7 +93,7 @@ impl Groups {
         eval: Evaluator<'_>,
         rows: &[RowIndex],
         groups: &[u32],
-    ) -> EvalResult<()> {
+    ) -> SqlResult<()> {
         let values = match call.args.first() {
             Some(arg) => eval.values(arg, rows)?.into_words(rows.len()),
             None => Ok(Words::repeat(Kind::Bool, 1, rows.len())),
@@ -117,7 +118,7 @@ impl Groups {
         mut words: &[i64],
         groups: &[u32],
         ctx: &EvalContext<'_>,
-    ) -> EvalResult<()> {
+    ) -> SqlResult<()> {
         for run in groups.chunk_by(|a, b| a == b) {
             let (of_run, later) = words.split_at(run.len());
             self.state(run[0], number).add_words(kind, of_run, ctx)?;
@@ -131,7 +132,7 @@ impl Groups {
     }
 
     /// Appends a tuple for each group.
-    pub fn put(self, out: &mut Vec<u8>) -> EvalResult<()> {
+    pub fn put(self, out: &mut Vec<u8>) -> SqlResult<()> {
         let (width, count, mut states) = (self.index.width(), self.len(), self.states.into_iter());
         for group in 0..count {
             rows::put_tuple(out, &self.keys[group * width..][..width]);

@@ -3,7 +3,8 @@
 //! All nodes must put equal keys into the same partition, so the hash function is part of the wire format.
 
 use functions::Expr;
-use types::{Datum, EvalResult, SqlType, keys};
+use sqlstate::SqlResult;
+use types::{Datum, SqlType, keys};
 
 use super::key_filter::{KeyFilter, SPREAD};
 use crate::{Evaluator, RowIndex, Vector};
@@ -17,7 +18,7 @@ pub struct Partition {
 }
 
 impl Partition {
-    pub(super) fn select(&self, eval: Evaluator<'_>, rows: &[RowIndex]) -> EvalResult<Vec<RowIndex>> {
+    pub(super) fn select(&self, eval: Evaluator<'_>, rows: &[RowIndex]) -> SqlResult<Vec<RowIndex>> {
         let (mut hashes, mut buffer) = (vec![0; rows.len()], Vec::new());
         for key in &self.keys {
             let ty = key.ty();

@@ -1,7 +1,8 @@
 //! Runs a fragment over the blocks of one page.
 
 use functions::{Accumulator, Aggregate, Expr, SortKey};
-use types::{Datum, EvalContext, EvalResult, NoEnvironment, stored};
+use sqlstate::SqlResult;
+use types::{Datum, EvalContext, NoEnvironment, stored};
 
 use super::best::Best;
 use super::groups::Groups;
@@ -25,7 +26,7 @@ enum State<'f> {
 }
 
 impl<'f> Reducer<'f> {
-    pub fn new(fragment: &'f Fragment) -> EvalResult<Reducer<'f>> {
+    pub fn new(fragment: &'f Fragment) -> SqlResult<Reducer<'f>> {
         let state = match &fragment.reduction {
             Reduction::Aggregate { keys, calls } => {
                 State::Aggregate { keys, calls, groups: Box::new(Groups::new(keys, calls)?) }
@@ -37,7 +38,7 @@ impl<'f> Reducer<'f> {
     }
 
     /// Adds the next rows of the scan, which have the layout of the fragment's program.
-    pub fn add(&mut self, block: &Block) -> EvalResult<()> {
+    pub fn add(&mut self, block: &Block) -> SqlResult<()> {
         let program = &self.fragment.program;
         let ctx = EvalContext::new(&program.settings, &NoEnvironment)
             .with_params(&program.params)
@@ -49,7 +50,7 @@ impl<'f> Reducer<'f> {
         self.reduce(eval, &rows).map_err(|error| self.check_each(eval, &rows).err().unwrap_or(error))
     }
 
-    fn reduce(&mut self, eval: Evaluator<'_>, rows: &[RowIndex]) -> EvalResult<()> {
+    fn reduce(&mut self, eval: Evaluator<'_>, rows: &[RowIndex]) -> SqlResult<()> {
         let mut rows = match &self.fragment.program.filter {
             Some(filter) => eval.filter(filter, rows)?,
             None => rows.to_vec(),
@@ -70,7 +71,7 @@ impl<'f> Reducer<'f> {
     }
 
     /// Evaluates the expressions row by row, to find the error that comes first in that order.
-    fn check_each(&self, eval: Evaluator<'_>, rows: &[RowIndex]) -> EvalResult<()> {
+    fn check_each(&self, eval: Evaluator<'_>, rows: &[RowIndex]) -> SqlResult<()> {
         for row in rows {
             let row = eval.block.row(*row)?;
             let check = |expr: &Expr| expr.eval(&row, eval.ctx).map(drop);
@@ -98,7 +99,7 @@ impl<'f> Reducer<'f> {
     }
 
     /// The result; `None` if no row has passed the filter.
-    pub fn finish(self) -> EvalResult<Option<Vec<u8>>> {
+    pub fn finish(self) -> SqlResult<Option<Vec<u8>>> {
         let mut out = Vec::new();
         stored::put_uint(&mut out, self.passed);
         match self.state {
@@ -130,6 +131,6 @@ fn put_rows(block: &Block, rows: &[RowIndex], is_wanted: &[bool], out: &mut Vec<
     }
 }
 
-fn holds(condition: Option<&Expr>, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<bool> {
+fn holds(condition: Option<&Expr>, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<bool> {
     condition.map_or(Ok(true), |condition| Ok(condition.eval_bool(row, ctx)? == Some(true)))
 }

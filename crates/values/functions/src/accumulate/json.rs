@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use sqlstate::{SqlError, SqlResult};
 use types::json::{Jsonb, escape_into};
-use types::{Datum, EvalContext, EvalError, EvalResult, SqlType, TypeCategory};
+use types::{Datum, EvalContext, SqlType, TypeCategory};
 
 use crate::scalar::{jsonb_of, key_of, write_json};
 
@@ -39,7 +40,7 @@ impl Document {
         Some(Document { content, types, bytes: 0 })
     }
 
-    pub fn add(&mut self, args: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<()> {
+    pub fn add(&mut self, args: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<()> {
         let (first, second) = (args.first().unwrap_or(&Datum::Null), args.get(1).unwrap_or(&Datum::Null));
         match &mut self.content {
             Content::ArrayText(text) => {
@@ -91,9 +92,9 @@ impl Document {
     }
 }
 
-fn key(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<String> {
+fn key(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<String> {
     if value.is_null() {
-        return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "field name must not be null"));
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "field name must not be null"));
     }
     key_of(value, ty, ctx)
 }

@@ -13,11 +13,9 @@ use std::sync::Arc;
 
 use json::Document;
 use ordered_set::OrderedSet;
+use sqlstate::{SqlError, SqlResult};
 use types::numeric::NumericMoments;
-use types::{
-    AggregateKind, ArrayValue, Datum, EvalContext, EvalError, EvalResult, FunctionId, Interval, Numeric, SqlType,
-    compare,
-};
+use types::{AggregateKind, ArrayValue, Datum, EvalContext, FunctionId, Interval, Numeric, SqlType, compare};
 
 use crate::modules::MODULES;
 use crate::moments::{Moments, PairMoments, Relation, Spread, check_overflow};
@@ -118,7 +116,7 @@ enum Bits {
 
 impl Accumulator {
     /// The error is 0A000 for an aggregate that is not implemented.
-    pub fn new(aggregate: &Aggregate) -> EvalResult<Accumulator> {
+    pub fn new(aggregate: &Aggregate) -> SqlResult<Accumulator> {
         let ty = |at: usize| aggregate.args.get(at).map_or(SqlType::ANY, Expr::ty);
         Accumulator::of(aggregate.function, [ty(0), ty(1)], aggregate.ty)
     }
@@ -128,9 +126,9 @@ impl Accumulator {
             .is_ok()
     }
 
-    fn of(kind: AggregateKind, arguments: [SqlType; 2], result: SqlType) -> EvalResult<Accumulator> {
+    fn of(kind: AggregateKind, arguments: [SqlType; 2], result: SqlType) -> SqlResult<Accumulator> {
         let entry = scalar::by_id(FunctionId(kind.0))
-            .ok_or_else(|| EvalError::new(sqlstate::UNDEFINED_FUNCTION, "the aggregate does not exist"))?;
+            .ok_or_else(|| SqlError::new(sqlstate::UNDEFINED_FUNCTION, "the aggregate does not exist"))?;
         let state = initial(entry, arguments)?;
         Ok(Accumulator { state, argument: arguments[0], result })
     }
@@ -143,7 +141,7 @@ impl Accumulator {
     }
 
     /// Accumulates the arguments of one row.
-    pub fn update(&mut self, args: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<()> {
+    pub fn update(&mut self, args: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<()> {
         let first = args.first().unwrap_or(&Datum::Null);
         match &mut self.state {
             State::Count { rows, all } => *rows += i64::from(*all || !first.is_null()),
@@ -244,7 +242,7 @@ impl Accumulator {
 
     /// Adds a row for a call that has no DISTINCT or ORDER BY.
     #[inline]
-    pub fn add_row(&mut self, call: &Aggregate, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<()> {
+    pub fn add_row(&mut self, call: &Aggregate, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<()> {
         if let Some(filter) = &call.filter
             && filter.eval_bool(row, ctx)? != Some(true)
         {
@@ -254,13 +252,13 @@ impl Accumulator {
             [] => self.update(&[], ctx),
             [Expr::Column { index, .. }] => self.update(&row[*index..=*index], ctx),
             [arg] => self.update(&[arg.eval(row, ctx)?], ctx),
-            args => self.update(&args.iter().map(|arg| arg.eval(row, ctx)).collect::<EvalResult<Vec<_>>>()?, ctx),
+            args => self.update(&args.iter().map(|arg| arg.eval(row, ctx)).collect::<SqlResult<Vec<_>>>()?, ctx),
         }
     }
 
     /// Merges the state of another accumulator of the same aggregate. Order-sensitive aggregates such as array_agg
     /// append.
-    pub fn merge(&mut self, other: Accumulator) -> EvalResult<()> {
+    pub fn merge(&mut self, other: Accumulator) -> SqlResult<()> {
         match (&mut self.state, other.state) {
             (State::Count { rows, .. }, State::Count { rows: more, .. }) => *rows += more,
             (State::SumInt { sum, seen }, State::SumInt { sum: more, seen: any }) => {
@@ -321,7 +319,7 @@ impl Accumulator {
                 | State::Bits { value: None, .. },
             ) => {}
             _ => {
-                return Err(EvalError::new(
+                return Err(SqlError::new(
                     sqlstate::FEATURE_NOT_SUPPORTED,
                     "this aggregate cannot be computed in parts",
                 ));
@@ -331,14 +329,14 @@ impl Accumulator {
     }
 
     /// The aggregate's value.
-    pub fn finish(self) -> EvalResult<Datum> {
+    pub fn finish(self) -> SqlResult<Datum> {
         let result = self.result;
         Ok(match self.state {
             State::Count { rows, .. } => Datum::Int8(rows),
             State::SumInt { seen: false, .. } | State::SumFloat { sum: None } => Datum::Null,
             State::SumInt { sum, .. } if result.oid == SqlType::INT8.oid => Datum::Int8(
                 i64::try_from(sum)
-                    .map_err(|_| EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "bigint out of range"))?,
+                    .map_err(|_| SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "bigint out of range"))?,
             ),
             State::SumInt { sum, .. } => Datum::Numeric(Numeric::from(sum)),
             State::SumFloat { sum: Some(sum) } if result.oid == SqlType::FLOAT4.oid => Datum::Float4(sum as f32),
@@ -390,7 +388,7 @@ impl Accumulator {
     }
 }
 
-fn initial(entry: &FunctionEntry, arguments: [SqlType; 2]) -> EvalResult<State> {
+fn initial(entry: &FunctionEntry, arguments: [SqlType; 2]) -> SqlResult<State> {
     let argument = arguments[0];
     if let Some(document) = Document::of(entry.name, arguments) {
         return Ok(State::Document(document));
@@ -443,7 +441,7 @@ fn initial(entry: &FunctionEntry, arguments: [SqlType; 2]) -> EvalResult<State> 
         "regr_intercept" => pairs(Relation::Intercept),
         _ if let Some(state) = of_module(entry) => state,
         name => {
-            return Err(EvalError::new(
+            return Err(SqlError::new(
                 sqlstate::FEATURE_NOT_SUPPORTED,
                 format!("aggregate {name}({argument}) is not supported"),
             ));
@@ -474,7 +472,7 @@ impl Bits {
     }
 }
 
-fn integer(value: &Datum) -> EvalResult<i128> {
+fn integer(value: &Datum) -> SqlResult<i128> {
     Ok(match value {
         Datum::Int2(value) => i128::from(*value),
         Datum::Int4(value) => i128::from(*value),
@@ -483,7 +481,7 @@ fn integer(value: &Datum) -> EvalResult<i128> {
     })
 }
 
-fn float(value: &Datum) -> EvalResult<f64> {
+fn float(value: &Datum) -> SqlResult<f64> {
     Ok(match value {
         Datum::Float4(value) => f64::from(*value),
         Datum::Float8(value) => *value,
@@ -501,20 +499,20 @@ fn replaces(value: &Datum, best: &Datum, wanted: Ordering, ty: SqlType) -> bool 
 }
 
 /// Adds in the precision of `ty`. The first value is taken as it is, so that a sum of negative zeros is one.
-fn add_floats(sum: Option<f64>, value: f64, ty: SqlType) -> EvalResult<f64> {
+fn add_floats(sum: Option<f64>, value: f64, ty: SqlType) -> SqlResult<f64> {
     let Some(sum) = sum else { return Ok(value) };
     let total = if ty.oid == SqlType::FLOAT4.oid { f64::from(sum as f32 + value as f32) } else { sum + value };
     check_overflow(total, &[sum, value])
 }
 
-fn numeric(value: &Datum) -> EvalResult<Numeric> {
+fn numeric(value: &Datum) -> SqlResult<Numeric> {
     match value {
         Datum::Numeric(value) => Ok(value.clone()),
         other => integer(other).map(Numeric::from),
     }
 }
 
-fn interval(value: &Datum) -> EvalResult<Interval> {
+fn interval(value: &Datum) -> SqlResult<Interval> {
     match value {
         Datum::Interval(value) => Ok(**value),
         _ => Err(wrong_type()),
@@ -522,9 +520,9 @@ fn interval(value: &Datum) -> EvalResult<Interval> {
 }
 
 /// The result of array_agg. Aggregating arrays adds a dimension.
-fn array(elements: Vec<Datum>, element: SqlType) -> EvalResult<Datum> {
+fn array(elements: Vec<Datum>, element: SqlType) -> SqlResult<Datum> {
     let length = i32::try_from(elements.len())
-        .map_err(|_| EvalError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "array size exceeds the maximum allowed"))?;
+        .map_err(|_| SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "array size exceeds the maximum allowed"))?;
     let Some(inner) = element.element() else {
         // The modifier of a record identifies its columns.
         let element = if element.oid == SqlType::RECORD.oid { element } else { element.base() };
@@ -535,16 +533,16 @@ fn array(elements: Vec<Datum>, element: SqlType) -> EvalResult<Datum> {
     let mut all = Vec::new();
     for (position, value) in elements.into_iter().enumerate() {
         let Datum::Array(value) = value else {
-            return Err(EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "cannot accumulate null arrays"));
+            return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "cannot accumulate null arrays"));
         };
         if value.elements.is_empty() {
-            return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "cannot accumulate empty arrays"));
+            return Err(SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "cannot accumulate empty arrays"));
         }
         if position == 0 {
             dimensions.extend_from_slice(&value.dimensions);
             types::io::check_dimensions(&dimensions)?;
         } else if dimensions[1..] != value.dimensions[..] {
-            return Err(EvalError::new(
+            return Err(SqlError::new(
                 sqlstate::ARRAY_SUBSCRIPT_ERROR,
                 "cannot accumulate arrays of different dimensionality",
             ));
@@ -554,8 +552,8 @@ fn array(elements: Vec<Datum>, element: SqlType) -> EvalResult<Datum> {
     Ok(Datum::Array(Arc::new(ArrayValue { element: inner.base(), dimensions, elements: all })))
 }
 
-fn wrong_type() -> EvalError {
-    EvalError::new(sqlstate::INTERNAL_ERROR, "an aggregate was given a value of another type than it was bound for")
+fn wrong_type() -> SqlError {
+    SqlError::new(sqlstate::INTERNAL_ERROR, "an aggregate was given a value of another type than it was bound for")
 }
 
 #[cfg(test)]

@@ -2,8 +2,9 @@
 //!
 //! Their memory does not grow with the rows. A percentile is told the number of values first, and keeps only those that it needs.
 
+use sqlstate::{SqlError, SqlResult};
 use types::convert::FromDatum;
-use types::{ArrayValue, Datum, EvalError, EvalResult, Interval, SqlType, same_group};
+use types::{ArrayValue, Datum, Interval, SqlType, same_group};
 
 #[derive(Clone, Copy, Debug)]
 enum Statistic {
@@ -89,11 +90,11 @@ impl OrderedSet {
         positions
     }
 
-    pub fn finish(self, result: SqlType) -> EvalResult<Datum> {
+    pub fn finish(self, result: SqlType) -> SqlResult<Datum> {
         match (self.statistic, &self.fractions) {
             (Statistic::Mode, _) => Ok(self.longest.value),
             _ if self.seen != self.count => {
-                Err(EvalError::new(sqlstate::INTERNAL_ERROR, "a percentile was not told the number of its values"))
+                Err(SqlError::new(sqlstate::INTERNAL_ERROR, "a percentile was not told the number of its values"))
             }
             (_, Datum::Array(fractions)) => Ok(Datum::Array(std::sync::Arc::new(ArrayValue {
                 element: result.element().unwrap_or(result).base(),
@@ -102,18 +103,18 @@ impl OrderedSet {
                     .elements
                     .iter()
                     .map(|fraction| self.percentile(fraction))
-                    .collect::<EvalResult<_>>()?,
+                    .collect::<SqlResult<_>>()?,
             }))),
             (_, fraction) => self.percentile(fraction),
         }
     }
 
     /// The position of a percentile among the values. A continuous one may be between two.
-    fn position_of(&self, fraction: &Datum) -> EvalResult<Option<f64>> {
+    fn position_of(&self, fraction: &Datum) -> SqlResult<Option<f64>> {
         let Some(fraction) = <Option<f64> as FromDatum>::from_datum(fraction)? else { return Ok(None) };
         if !(0.0..=1.0).contains(&fraction) {
             let message = format!("percentile value {fraction} is not between 0 and 1");
-            return Err(EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message));
+            return Err(SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message));
         }
         let count = self.count as f64;
         Ok(Some(match self.statistic {
@@ -122,7 +123,7 @@ impl OrderedSet {
         }))
     }
 
-    fn percentile(&self, fraction: &Datum) -> EvalResult<Datum> {
+    fn percentile(&self, fraction: &Datum) -> SqlResult<Datum> {
         let Some(position) = self.position_of(fraction)? else { return Ok(Datum::Null) };
         let value_at = |position: f64| &self.values[self.positions.partition_point(|kept| *kept < position as usize)];
         match (value_at(position.floor()), value_at(position.ceil()), position.fract()) {

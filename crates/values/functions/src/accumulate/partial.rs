@@ -3,7 +3,8 @@
 //! Only aggregates whose result does not depend on how the rows are divided take part. Sums of floating-point numbers do
 //! not, because their rounding does.
 
-use types::{Datum, EvalResult};
+use sqlstate::SqlResult;
+use types::Datum;
 
 use super::{Accumulator, State, wrong_type};
 
@@ -31,7 +32,7 @@ impl Accumulator {
     }
 
     /// The state as one value. This is a wire format.
-    pub fn into_partial(self) -> EvalResult<Datum> {
+    pub fn into_partial(self) -> SqlResult<Datum> {
         match self.state {
             State::SumInt { sum, seen: true } => {
                 Ok(Datum::Record([Datum::Int8((sum >> 64) as i64), Datum::Int8(sum as i64)].into()))
@@ -42,7 +43,7 @@ impl Accumulator {
     }
 
     /// Merges the state that a range has computed for the same aggregate.
-    pub fn merge_partial(&mut self, partial: &Datum) -> EvalResult<()> {
+    pub fn merge_partial(&mut self, partial: &Datum) -> SqlResult<()> {
         let fields: &[Datum] = if let Datum::Record(fields) = partial { fields } else { &[] };
         let state = match (&self.state, partial, fields) {
             (_, Datum::Null, _) => return Ok(()),

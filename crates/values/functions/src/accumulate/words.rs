@@ -2,14 +2,15 @@
 
 use std::cmp::Ordering;
 
+use sqlstate::SqlResult;
 use types::word::Kind;
-use types::{Datum, EvalContext, EvalResult, Numeric};
+use types::{Datum, EvalContext, Numeric};
 
 use super::{Accumulator, State};
 
 impl Accumulator {
     /// Has the effect of [`Accumulator::update`] for each of the words. There is at least one.
-    pub fn add_words(&mut self, kind: Kind, words: &[i64], ctx: &EvalContext<'_>) -> EvalResult<()> {
+    pub fn add_words(&mut self, kind: Kind, words: &[i64], ctx: &EvalContext<'_>) -> SqlResult<()> {
         let total = || words.iter().map(|word| i128::from(*word)).sum::<i128>();
         let scale = match kind {
             Kind::Decimal(scale) => Some(scale),

@@ -19,7 +19,7 @@ pub trait ExprDefinitions: Definitions {
 
     fn function(&self, id: FunctionId) -> Option<Function>;
 
-    /// The prefix and binary operators of a name, in the same order as [`Definitions::functions`].
+    /// The prefix and binary operators of a name, in the same order as [`ExprDefinitions::functions`].
     fn operators(&self, schema: Option<&str>, name: &str) -> Vec<Operator>;
 
     /// A row of `pg_cast`.

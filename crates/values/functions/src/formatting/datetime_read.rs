@@ -3,8 +3,8 @@
 //! Unless the template has `FX`, blanks are skipped freely and any separator matches any other. Whether a number ends
 //! with its pattern (`YYYYMMDD`) or with its digits (`YYYY-MM-DD`) depends on the next node of the template.
 
+use sqlstate::{SqlError, SqlResult};
 use types::datetime::{DAY_NAMES, MONTH_NAMES};
-use types::{EvalError, EvalResult};
 
 use super::datetime_template::{Field, Node, Pattern, is_separator, parse};
 use super::literal::{is_space, split_first};
@@ -52,11 +52,11 @@ pub(super) struct Found {
     pub offset_minutes: i32,
 }
 
-fn invalid(message: String) -> EvalError {
-    EvalError::new(sqlstate::INVALID_DATETIME_FORMAT, message)
+fn invalid(message: String) -> SqlError {
+    SqlError::new(sqlstate::INVALID_DATETIME_FORMAT, message)
 }
 
-pub(super) fn read(text: &str, template: &str) -> EvalResult<Found> {
+pub(super) fn read(text: &str, template: &str) -> SqlResult<Found> {
     let nodes = parse(template);
     let mut reader = Reader { text, at: 0, skipped: 0, is_fixed: false };
     let mut found = Found::default();
@@ -84,7 +84,7 @@ pub(super) fn read(text: &str, template: &str) -> EvalResult<Found> {
 }
 
 /// Reads as the SQL standard demands: the text has every field and literal of the template, and nothing else.
-pub(super) fn read_exactly(text: &str, nodes: &[Node<'_>]) -> EvalResult<Found> {
+pub(super) fn read_exactly(text: &str, nodes: &[Node<'_>]) -> SqlResult<Found> {
     let mut reader = Reader { text, at: 0, skipped: 0, is_fixed: true };
     let mut found = Found::default();
     for (at, node) in nodes.iter().enumerate() {
@@ -186,7 +186,7 @@ impl<'a> Reader<'a> {
 
     /// Reads an integer of exactly `width` digits, or of any number of them if `open`. Also returns its length in
     /// bytes.
-    fn integer(&mut self, field: &Field<'_>, width: usize, open: bool) -> EvalResult<(i32, usize)> {
+    fn integer(&mut self, field: &Field<'_>, width: usize, open: bool) -> SqlResult<(i32, usize)> {
         let (name, start) = (field.written, self.at);
         let blanks = self.rest().bytes().take_while(|byte| is_space(*byte)).count();
         let rest = &self.rest()[blanks..];
@@ -215,7 +215,7 @@ impl<'a> Reader<'a> {
             );
         }
         let value = value.ok_or_else(|| {
-            EvalError::new(
+            SqlError::new(
                 sqlstate::DATETIME_FIELD_OVERFLOW,
                 format!("value for \"{name}\" in source string is out of range"),
             )
@@ -225,7 +225,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The index of the first of `names` with which the text continues, ignoring case.
-    fn name<'n>(&mut self, field: &Field<'_>, names: impl IntoIterator<Item = &'n str>) -> EvalResult<i32> {
+    fn name<'n>(&mut self, field: &Field<'_>, names: impl IntoIterator<Item = &'n str>) -> SqlResult<i32> {
         let rest = self.rest();
         let fits = |name: &str| rest.get(..name.len()).is_some_and(|head| head.eq_ignore_ascii_case(name));
         if let Some((place, name)) = names.into_iter().enumerate().find(|(_, name)| fits(name)) {
@@ -238,7 +238,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads `12,345`. Each part may have leading blanks and a sign, as with C's `scanf`.
-    fn year_with_comma(&mut self) -> EvalResult<i32> {
+    fn year_with_comma(&mut self) -> SqlResult<i32> {
         let wrong = || invalid("invalid input string for \"Y,YYY\"".to_owned());
         let (thousands, used) = spaced_integer(self.rest(), usize::MAX);
         let rest = self.rest()[used..].strip_prefix(',').ok_or_else(wrong)?;
@@ -249,7 +249,7 @@ impl<'a> Reader<'a> {
         self.at += used + 1 + more;
         let (thousands, years) = (thousands.unwrap_or(i32::MAX), years.unwrap_or(i32::MAX));
         thousands.checked_mul(1000).and_then(|thousands| thousands.checked_add(years)).ok_or_else(|| {
-            EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "value for \"Y,YYY\" in source string is out of range")
+            SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "value for \"Y,YYY\" in source string is out of range")
         })
     }
 }
@@ -272,7 +272,7 @@ fn spaced_integer(text: &str, width: usize) -> (Option<i32>, usize) {
 }
 
 /// Sets a field. It may be given twice with the same value.
-fn set(place: &mut i32, value: i32, field: &Field<'_>) -> EvalResult<()> {
+fn set(place: &mut i32, value: i32, field: &Field<'_>) -> SqlResult<()> {
     if *place != 0 && *place != value {
         return Err(invalid(format!("conflicting values for \"{}\" field in formatting string", field.written))
             .with_detail("This value contradicts a previous setting for the same field type."));
@@ -293,7 +293,7 @@ fn near_2020(year: i32) -> i32 {
 }
 
 impl Found {
-    fn agree(&mut self, pattern: Pattern) -> EvalResult<()> {
+    fn agree(&mut self, pattern: Pattern) -> SqlResult<()> {
         let Some(convention) = convention(pattern) else { return Ok(()) };
         if self.convention.is_some_and(|earlier| earlier != convention) {
             return Err(invalid("invalid combination of date conventions".to_owned())
@@ -303,13 +303,13 @@ impl Found {
         Ok(())
     }
 
-    fn take(&mut self, field: &Field<'_>, reader: &mut Reader<'_>, open: bool) -> EvalResult<()> {
+    fn take(&mut self, field: &Field<'_>, reader: &mut Reader<'_>, open: bool) -> SqlResult<()> {
         self.agree(field.pattern)?;
         match field.pattern {
             Pattern::Fixed => reader.is_fixed = true,
             Pattern::ZoneName | Pattern::Offset => {
                 let message = format!("formatting field \"{}\" is only supported in to_char", field.written);
-                return Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+                return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
             Pattern::OffsetHours => {
                 self.offset_sign = offset_sign(reader);
@@ -339,7 +339,7 @@ impl Found {
         Ok(())
     }
 
-    fn take_name(&mut self, field: &Field<'_>, reader: &mut Reader<'_>) -> EvalResult<()> {
+    fn take_name(&mut self, field: &Field<'_>, reader: &mut Reader<'_>) -> SqlResult<()> {
         match field.pattern {
             Pattern::Meridian { points } => {
                 let names = if points { ["a.m.", "p.m."] } else { ["am", "pm"] };
@@ -363,7 +363,7 @@ impl Found {
         Ok(())
     }
 
-    fn take_number(&mut self, field: &Field<'_>, reader: &mut Reader<'_>, open: bool) -> EvalResult<()> {
+    fn take_number(&mut self, field: &Field<'_>, reader: &mut Reader<'_>, open: bool) -> SqlResult<()> {
         if field.pattern == Pattern::YearWithComma {
             set(&mut self.year, reader.year_with_comma()?, field)?;
             self.year_digits = 4;

@@ -2,11 +2,12 @@
 
 use std::fmt::Write as _;
 
+use sqlstate::{SqlError, SqlResult};
+use types::Interval;
 use types::datetime::{
     Civil, DAY_NAMES, EPOCH_JULIAN, HOUR, MINUTE, MONTH_NAMES, SECOND, TimeZone, days_from_civil, is_finite_timestamp,
     iso_week, iso_year_start, split_timestamp, timestamp_out_of_range,
 };
-use types::{EvalError, EvalResult, Interval};
 
 use super::datetime_template::{Case, Field, Node, Pattern, parse};
 use super::{ordinal, roman};
@@ -29,14 +30,14 @@ struct Parts {
 }
 
 /// NULL for infinity, and for an empty template.
-pub(super) fn timestamp(timestamp: i64, template: &str) -> EvalResult<Option<String>> {
+pub(super) fn timestamp(timestamp: i64, template: &str) -> SqlResult<Option<String>> {
     if template.is_empty() || !is_finite_timestamp(timestamp) {
         return Ok(None);
     }
     Parts::of_civil(&split_timestamp(timestamp)).write(template).map(Some)
 }
 
-pub(super) fn timestamptz(utc: i64, template: &str, zone: &TimeZone) -> EvalResult<Option<String>> {
+pub(super) fn timestamptz(utc: i64, template: &str, zone: &TimeZone) -> SqlResult<Option<String>> {
     if template.is_empty() || !is_finite_timestamp(utc) {
         return Ok(None);
     }
@@ -46,7 +47,7 @@ pub(super) fn timestamptz(utc: i64, template: &str, zone: &TimeZone) -> EvalResu
     parts.write(template).map(Some)
 }
 
-pub(super) fn interval(interval: &Interval, template: &str) -> EvalResult<Option<String>> {
+pub(super) fn interval(interval: &Interval, template: &str) -> SqlResult<Option<String>> {
     if template.is_empty() {
         return Ok(None);
     }
@@ -104,7 +105,7 @@ impl Parts {
         }
     }
 
-    fn write(&self, template: &str) -> EvalResult<String> {
+    fn write(&self, template: &str) -> SqlResult<String> {
         let mut out = String::new();
         for node in parse(template) {
             let field = match node {
@@ -115,7 +116,7 @@ impl Parts {
                 Node::Field(field) => field,
             };
             if self.is_interval && !has_meaning_for_intervals(field.pattern) {
-                return Err(EvalError::new(
+                return Err(SqlError::new(
                     sqlstate::INVALID_DATETIME_FORMAT,
                     "invalid format specification for an interval value",
                 )

@@ -2,12 +2,13 @@
 //!
 //! Absent fields default to month 1, day 1, midnight, and the year 0, which is 1 BC.
 
+use sqlstate::{SqlError, SqlResult};
+use types::Datum;
 use types::datetime::arithmetic::round_timestamp;
 use types::datetime::{
     Civil, DATE_END, DATE_MIN, DAY, EPOCH_JULIAN, SECOND, TimeZone, days_in_month, iso_year_start,
     timestamp_out_of_range,
 };
-use types::{Datum, EvalError, EvalResult};
 
 use super::datetime_read::{Convention, Found, read, read_exactly};
 use super::datetime_template::{Node, Pattern, parse_standard};
@@ -15,19 +16,19 @@ use super::datetime_template::{Node, Pattern, parse_standard};
 /// A bound on years that is beyond the range of dates, yet low enough that no sum of days overflows.
 const YEAR_LIMIT: u32 = 6_000_000;
 
-pub(super) fn date(text: &str, template: &str) -> EvalResult<i32> {
+pub(super) fn date(text: &str, template: &str) -> SqlResult<i32> {
     Moment::of(read(text, template)?, text)?.date(text)
 }
 
-pub(super) fn timestamptz(text: &str, template: &str, zone: &TimeZone) -> EvalResult<i64> {
+pub(super) fn timestamptz(text: &str, template: &str, zone: &TimeZone) -> SqlResult<i64> {
     let found = read(text, template)?;
     let utc = Moment::of(found, text)?.utc(zone)?;
     Ok(if found.precision > 0 { round_timestamp(utc, found.precision) } else { utc })
 }
 
 /// The value of the type that the template's fields suggest, and the text's offset from UTC in seconds east.
-pub(crate) fn parse_datetime(text: &str, template: &str) -> EvalResult<(Datum, i32)> {
-    let invalid = |message: String| Err(EvalError::new(sqlstate::INVALID_DATETIME_FORMAT, message));
+pub(crate) fn parse_datetime(text: &str, template: &str) -> SqlResult<(Datum, i32)> {
+    let invalid = |message: String| Err(SqlError::new(sqlstate::INVALID_DATETIME_FORMAT, message));
     let nodes = parse_standard(template);
     let (mut is_dated, mut is_timed, mut is_zoned) = (false, false, false);
     for node in &nodes {
@@ -79,15 +80,15 @@ impl Given {
 }
 
 impl Moment {
-    fn date(&self, text: &str) -> EvalResult<i32> {
+    fn date(&self, text: &str) -> SqlResult<i32> {
         let days = Some(self.civil.days()).filter(|_| self.civil.year.unsigned_abs() < YEAR_LIMIT);
         days.filter(|days| (i64::from(DATE_MIN)..i64::from(DATE_END)).contains(days))
             .map(|days| days as i32)
-            .ok_or_else(|| EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("date out of range: \"{text}\"")))
+            .ok_or_else(|| SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("date out of range: \"{text}\"")))
     }
 
     /// `zone` applies unless the text has an offset.
-    fn utc(&self, zone: &TimeZone) -> EvalResult<i64> {
+    fn utc(&self, zone: &TimeZone) -> SqlResult<i64> {
         let local = Some(&self.civil)
             .filter(|civil| civil.year.unsigned_abs() < YEAR_LIMIT)
             .and_then(|civil| civil.days().checked_mul(DAY)?.checked_add(civil.time()));
@@ -98,7 +99,7 @@ impl Moment {
         utc.ok_or_else(timestamp_out_of_range)
     }
 
-    fn of(found: Found, text: &str) -> EvalResult<Moment> {
+    fn of(found: Found, text: &str) -> SqlResult<Moment> {
         let mut civil = Civil::date(0, 1, 1);
         set_time(&mut civil, &found)?;
         let given = set_date(&mut civil, &found)?;
@@ -108,7 +109,7 @@ impl Moment {
             && (0..60).contains(&civil.second)
             && (0..SECOND).contains(&micros);
         if !is_time || !is_date(&civil, &given) {
-            return Err(EvalError::new(
+            return Err(SqlError::new(
                 sqlstate::DATETIME_FIELD_OVERFLOW,
                 format!("date/time field value out of range: \"{text}\""),
             ));
@@ -118,7 +119,7 @@ impl Moment {
     }
 }
 
-fn set_time(civil: &mut Civil, found: &Found) -> EvalResult<()> {
+fn set_time(civil: &mut Civil, found: &Found) -> SqlResult<()> {
     let or = |value: i32, other: i32| if value != 0 { value } else { other };
     civil.hour = or(found.hour, found.second_of_day / 3600);
     civil.minute = or(found.minute, found.second_of_day % 3600 / 60);
@@ -128,7 +129,7 @@ fn set_time(civil: &mut Civil, found: &Found) -> EvalResult<()> {
     }
     if !(1..=12).contains(&civil.hour) {
         let message = format!("hour \"{}\" is invalid for the 12-hour clock", civil.hour);
-        return Err(EvalError::new(sqlstate::INVALID_DATETIME_FORMAT, message)
+        return Err(SqlError::new(sqlstate::INVALID_DATETIME_FORMAT, message)
             .with_hint("Use the 24-hour clock, or give an hour between 1 and 12."));
     }
     // On a 12-hour clock, 12 is the first hour.
@@ -161,7 +162,7 @@ fn year(found: &Found) -> Option<i32> {
 }
 
 /// Later rules override earlier ones: a Julian day, a week, then day and month. The day of the year fills in the rest.
-fn set_date(civil: &mut Civil, found: &Found) -> EvalResult<Given> {
+fn set_date(civil: &mut Civil, found: &Found) -> SqlResult<Given> {
     let is_iso = found.convention == Some(Convention::IsoWeek);
     let mut given = Given::default();
     let mut day_of_year = found.day_of_year;
@@ -198,7 +199,7 @@ fn set_date(civil: &mut Civil, found: &Found) -> EvalResult<Given> {
         return Ok(given);
     }
     if civil.year == 0 && found.bc == 0 {
-        return Err(EvalError::new(
+        return Err(SqlError::new(
             sqlstate::INVALID_DATETIME_FORMAT,
             "cannot calculate day of year without year information",
         ));
@@ -238,12 +239,12 @@ fn is_date(civil: &Civil, given: &Given) -> bool {
     is_month && is_day && (!is_whole || civil.day <= days_in_month(civil.year, civil.month))
 }
 
-fn offset(found: &Found, text: &str) -> EvalResult<Option<i32>> {
+fn offset(found: &Found, text: &str) -> SqlResult<Option<i32>> {
     if found.offset_sign == 0 {
         return Ok(None);
     }
     if !(0..=15).contains(&found.offset_hours) || !(0..60).contains(&found.offset_minutes) {
-        return Err(EvalError::new(
+        return Err(SqlError::new(
             sqlstate::INVALID_TIME_ZONE_DISPLACEMENT_VALUE,
             format!("time zone displacement out of range: \"{text}\""),
         ));

@@ -3,19 +3,20 @@
 //! The input need not have the template's shape. Each digit pattern takes the next digit, a literal skips one input
 //! character, and a sign is recognized before the first digit and after the last.
 
-use types::{EvalContext, EvalError, EvalResult, Numeric};
+use sqlstate::{SqlError, SqlResult};
+use types::{EvalContext, Numeric};
 
 use super::number_template::{Node, Pattern, Template, parse};
 
 /// NULL for an empty template.
-pub(super) fn read(text: &str, template: &str) -> EvalResult<Option<Numeric>> {
+pub(super) fn read(text: &str, template: &str) -> SqlResult<Option<Numeric>> {
     if template.is_empty() {
         return Ok(None);
     }
     let template = parse(template)?;
     for (is_there, name) in [(template.has_exponent, "EEEE"), (template.is_roman, "RN")] {
         if is_there {
-            return Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("\"{name}\" not supported for input")));
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("\"{name}\" not supported for input")));
         }
     }
     let mut reader =
@@ -165,7 +166,7 @@ impl Reader<'_> {
     }
 
     /// The result is limited to the template's digits, and scaled by its `V`.
-    fn value(&self) -> EvalResult<Numeric> {
+    fn value(&self) -> SqlResult<Numeric> {
         let digits = self.digits.strip_suffix('.').unwrap_or(&self.digits);
         let fraction = self.point.map_or(0, |point| self.digits.len() - point - 1);
         let value: Numeric = format!("{}{digits}", self.sign).parse()?;

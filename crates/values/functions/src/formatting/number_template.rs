@@ -1,6 +1,6 @@
 //! Number templates: their patterns, and the shape of the number that they describe.
 
-use types::{EvalError, EvalResult};
+use sqlstate::{SqlError, SqlResult};
 
 use super::literal;
 
@@ -100,11 +100,11 @@ pub(super) struct Template<'a> {
     pub is_roman: bool,
 }
 
-fn wrong(message: &str) -> EvalError {
-    EvalError::new(sqlstate::SYNTAX_ERROR, message)
+fn wrong(message: &str) -> SqlError {
+    SqlError::new(sqlstate::SYNTAX_ERROR, message)
 }
 
-pub(super) fn parse(template: &str) -> EvalResult<Template<'_>> {
+pub(super) fn parse(template: &str) -> SqlResult<Template<'_>> {
     let (mut out, mut rest) = (Template::default(), template);
     while !rest.is_empty() {
         if let Some((pattern, after)) = pattern(rest) {
@@ -133,7 +133,7 @@ fn pattern(rest: &str) -> Option<(Pattern, &str)> {
 
 impl Template<'_> {
     /// Adds a pattern to the shape. The error is 42601 if it conflicts with an earlier one.
-    fn add(&mut self, pattern: Pattern) -> EvalResult<()> {
+    fn add(&mut self, pattern: Pattern) -> SqlResult<()> {
         if self.has_exponent && pattern != Pattern::Exponent {
             return Err(wrong("\"EEEE\" must be the last pattern used"));
         }
@@ -176,11 +176,11 @@ impl Template<'_> {
         *if self.has_point { &mut self.fraction } else { &mut self.whole } += 1;
     }
 
-    fn check_shift(&self, has_both: bool) -> EvalResult<()> {
+    fn check_shift(&self, has_both: bool) -> SqlResult<()> {
         if has_both { Err(wrong("cannot use \"V\" and decimal point together")) } else { Ok(()) }
     }
 
-    fn add_exponent(&mut self) -> EvalResult<()> {
+    fn add_exponent(&mut self) -> SqlResult<()> {
         if self.has_exponent {
             return Err(wrong("cannot use \"EEEE\" twice"));
         }
@@ -193,7 +193,7 @@ impl Template<'_> {
         Ok(())
     }
 
-    fn add_sign(&mut self, pattern: Pattern) -> EvalResult<()> {
+    fn add_sign(&mut self, pattern: Pattern) -> SqlResult<()> {
         let has_other = self.has_plus || self.has_minus;
         let twice = |name: &str| Err(wrong(&format!("cannot use \"S\" and \"{name}\" together")));
         match pattern {

@@ -1,6 +1,7 @@
 //! Prepares the digits of a number for a template: rounded to its scale, and multiplied by its `V`.
 
-use types::{EvalContext, EvalError, EvalResult, Numeric};
+use sqlstate::{SqlError, SqlResult};
+use types::{EvalContext, Numeric};
 
 use super::number_template::Template;
 use super::roman;
@@ -56,7 +57,7 @@ fn integer(value: i64, template: &Template<'_>) -> NumberText {
     NumberText::fit(&text, template)
 }
 
-pub(super) fn int4(value: i32, template: &mut Template<'_>) -> EvalResult<NumberText> {
+pub(super) fn int4(value: i32, template: &mut Template<'_>) -> SqlResult<NumberText> {
     if template.is_roman {
         return Ok(NumberText::whole(roman::numeral(value)));
     }
@@ -69,9 +70,8 @@ pub(super) fn int4(value: i32, template: &mut Template<'_>) -> EvalResult<Number
     Ok(integer(value.wrapping_mul(factor).into(), template))
 }
 
-pub(super) fn int8(value: i64, template: &mut Template<'_>) -> EvalResult<NumberText> {
-    let out_of_range =
-        |name: &str| EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, format!("{name} out of range"));
+pub(super) fn int8(value: i64, template: &mut Template<'_>) -> SqlResult<NumberText> {
+    let out_of_range = |name: &str| SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, format!("{name} out of range"));
     if template.is_roman {
         let value = i32::try_from(value).map_err(|_| out_of_range("integer"))?;
         return Ok(NumberText::whole(roman::numeral(value)));
@@ -84,7 +84,7 @@ pub(super) fn int8(value: i64, template: &mut Template<'_>) -> EvalResult<Number
     Ok(integer(product, template))
 }
 
-pub(super) fn numeric(value: &Numeric, template: &mut Template<'_>) -> EvalResult<NumberText> {
+pub(super) fn numeric(value: &Numeric, template: &mut Template<'_>) -> SqlResult<NumberText> {
     if template.is_roman {
         return Ok(NumberText::whole(roman::numeral(value.round(0)?.to_i32()?)));
     }

@@ -1,6 +1,6 @@
 //! `to_char` of numbers: digits laid out by a template.
 
-use types::EvalResult;
+use sqlstate::SqlResult;
 
 use super::number_template::{Anchor, Node, Pattern, Template, parse};
 use super::number_text::NumberText;
@@ -8,8 +8,8 @@ use super::{ordinal, roman};
 
 pub(super) fn write(
     template: &str,
-    digits: impl FnOnce(&mut Template<'_>) -> EvalResult<NumberText>,
-) -> EvalResult<String> {
+    digits: impl FnOnce(&mut Template<'_>) -> SqlResult<NumberText>,
+) -> SqlResult<String> {
     if template.is_empty() {
         return Ok(String::new());
     }
@@ -102,7 +102,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    fn pattern(&mut self, pattern: Pattern) -> EvalResult<()> {
+    fn pattern(&mut self, pattern: Pattern) -> SqlResult<()> {
         let is_roman = self.template.is_roman;
         match pattern {
             Pattern::Digit | Pattern::Zero | Pattern::Point if !is_roman => self.fill_slot(pattern),

@@ -8,7 +8,8 @@ mod hstore;
 mod jsonb;
 mod text;
 
-use types::{Datum, EvalContext, EvalResult, FunctionId, SqlType, keys, procs};
+use sqlstate::SqlResult;
+use types::{Datum, EvalContext, FunctionId, SqlType, keys, procs};
 
 /// Longer entries are truncated, which only adds candidates to a query.
 const ENTRY_BYTES_MAX: usize = 256;
@@ -68,7 +69,7 @@ pub(crate) struct Methods {
 }
 
 /// The internal name of an operator's function, and the query for its right operand. The indexed value is on the left.
-pub(crate) type Strategy = (&'static str, fn(&Datum, &EvalContext<'_>) -> EvalResult<Query>);
+pub(crate) type Strategy = (&'static str, fn(&Datum, &EvalContext<'_>) -> SqlResult<Query>);
 
 const SCALAR: Methods = Methods { entries: |value, ty| vec![key_of(value, ty)], strategies: &[] };
 
@@ -120,7 +121,7 @@ impl OperatorClass {
     }
 
     /// The rows for which `function(indexed value, operand)` can be true. `ty` is the type of the operand.
-    pub fn query(self, function: FunctionId, operand: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Query> {
+    pub fn query(self, function: FunctionId, operand: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Query> {
         match self.strategy(function) {
             _ if operand.is_null() => Ok(Query::Or(Vec::new())),
             Some((_, query)) => query(operand, ctx),

@@ -1,9 +1,10 @@
 //! `tsvector_ops`, with an entry for each lexeme, and `gin_trgm_ops`, with an entry for each trigram.
 
+use sqlstate::SqlResult;
 use types::convert::FromDatum;
 use types::modules::text_search::query::{Node, Operator, TsQuery};
 use types::modules::text_search::vector::TsVector;
-use types::{Datum, EvalContext, EvalResult};
+use types::{Datum, EvalContext};
 
 use super::{ENTRY_BYTES_MAX, Methods, Query};
 use crate::modules::trigram::{self, Measure, Trigram};
@@ -49,7 +50,7 @@ fn has_trigram(trigram: Trigram) -> Query {
 
 /// Under any of the measures, a match has at least the threshold's share of the operand's trigrams. It therefore has one
 /// among any set of them that is larger than the share that it may lack.
-fn similar(text: &Datum, measure: Measure, ctx: &EvalContext<'_>) -> EvalResult<Query> {
+fn similar(text: &Datum, measure: Measure, ctx: &EvalContext<'_>) -> SqlResult<Query> {
     let (trigrams, threshold) = (trigram::trigrams(FromDatum::from_datum(text)?), measure.threshold(ctx));
     if threshold <= 0.0 {
         return Ok(Query::All);

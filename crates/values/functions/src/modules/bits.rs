@@ -1,6 +1,6 @@
 //! The functions and operators of bit strings.
 
-use types::EvalResult;
+use sqlstate::SqlResult;
 use types::cancel::Progress;
 use types::modules::bits::{Bits, TO_END};
 
@@ -33,7 +33,7 @@ const FUNCTIONS: Table = &[
     scalar!("bittoint8", |a: &Bits| a.to_integer(64, "bigint")?),
 ];
 
-fn position(call: &Call<'_>, haystack: &Bits, needle: &Bits) -> EvalResult<i32> {
+fn position(call: &Call<'_>, haystack: &Bits, needle: &Bits) -> SqlResult<i32> {
     let mut progress = Progress::new(call.ctx);
     for start in 0..haystack.0.len() {
         if haystack.0[start..].starts_with(&needle.0) {

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use types::{Datum, EnumLabel, EvalError, EvalResult, UserType};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, EnumLabel, UserType};
 
 use crate::native::{Call, Module, comparisons, scalar};
 
@@ -19,20 +20,20 @@ pub(super) const MODULE: Module = Module {
     ..Module::EMPTY
 };
 
-fn definition(call: &Call<'_>) -> EvalResult<Arc<UserType>> {
+fn definition(call: &Call<'_>) -> SqlResult<Arc<UserType>> {
     call.ctx.user_type(call.arg_type(0))
 }
 
-fn end(call: &Call<'_>, pick: fn(&[EnumLabel]) -> Option<&EnumLabel>) -> EvalResult<Datum> {
+fn end(call: &Call<'_>, pick: fn(&[EnumLabel]) -> Option<&EnumLabel>) -> SqlResult<Datum> {
     let definition = definition(call)?;
     pick(definition.labels()).map(|label| label.value(definition.oid)).ok_or_else(|| {
         let message = format!("enum {} contains no values", call.ctx.describe_type(call.arg_type(0)));
-        EvalError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+        SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
     })
 }
 
 /// A NULL bound is the start or the end of the enum.
-fn range(call: &Call<'_>, from: &Datum, to: &Datum) -> EvalResult<Datum> {
+fn range(call: &Call<'_>, from: &Datum, to: &Datum) -> SqlResult<Datum> {
     let definition = definition(call)?;
     let is_within = |label: &&EnumLabel| {
         !matches!(from, Datum::Enum(from) if label.key[..] < *from.key())

@@ -1,9 +1,10 @@
 //! The functions and operators of hstore.
 
+use sqlstate::{SqlError, SqlResult};
 use types::convert::FromDatum;
 use types::json::escape_into;
 use types::modules::hstore::{Hstore, Pair, pair};
-use types::{ArrayValue, Datum, EvalError, EvalResult, Jsonb, SqlType};
+use types::{ArrayValue, Datum, Jsonb, SqlType};
 
 use crate::native::{Call, Module, SetTable, Table, column, comparisons, rows, scalar};
 
@@ -105,25 +106,25 @@ fn json_text(map: &Hstore, loose: bool) -> String {
     )
 }
 
-fn shape_error(message: &str) -> EvalResult<Hstore> {
-    Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message))
+fn shape_error(message: &str) -> SqlResult<Hstore> {
+    Err(SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message))
 }
 
-fn from_list(list: &ArrayValue) -> EvalResult<Hstore> {
+fn from_list(list: &ArrayValue) -> SqlResult<Hstore> {
     match list.dimensions[..] {
         [(length, _)] if length % 2 != 0 => shape_error("array must have even number of elements"),
         [] | [_] | [_, (2, _)] => list
             .elements
             .chunks_exact(2)
             .map(|two| pair(&two[0], &two[1]))
-            .collect::<EvalResult<Vec<_>>>()
+            .collect::<SqlResult<Vec<_>>>()
             .map(Hstore::new),
         [_, _] => shape_error("array must have two columns"),
         _ => shape_error("wrong number of array subscripts"),
     }
 }
 
-fn from_arrays(keys: &ArrayValue, values: Option<&ArrayValue>) -> EvalResult<Hstore> {
+fn from_arrays(keys: &ArrayValue, values: Option<&ArrayValue>) -> SqlResult<Hstore> {
     if keys.dimensions.len() > 1 || values.is_some_and(|values| values.dimensions.len() > 1) {
         return shape_error("wrong number of array subscripts");
     }
@@ -135,7 +136,7 @@ fn from_arrays(keys: &ArrayValue, values: Option<&ArrayValue>) -> EvalResult<Hst
         .iter()
         .zip(values)
         .map(|(key, value)| pair(key, value))
-        .collect::<EvalResult<Vec<_>>>()
+        .collect::<SqlResult<Vec<_>>>()
         .map(Hstore::new)
 }
 
@@ -148,15 +149,15 @@ fn from_row(call: &Call<'_>, row: Option<&[Datum]>) -> Hstore {
     }))
 }
 
-fn populate(call: &Call<'_>, row: &Datum, map: &Hstore) -> EvalResult<Datum> {
+fn populate(call: &Call<'_>, row: &Datum, map: &Hstore) -> SqlResult<Datum> {
     let columns = call.ctx.declared_columns(call.arg_type(0))?;
     let columns =
-        columns.ok_or_else(|| EvalError::new(sqlstate::DATATYPE_MISMATCH, "first argument must be a rowtype"))?;
+        columns.ok_or_else(|| SqlError::new(sqlstate::DATATYPE_MISMATCH, "first argument must be a rowtype"))?;
     let fields = <&[Datum]>::from_datum(row).unwrap_or_default();
     let field = |(index, (name, ty)): (usize, &(std::sync::Arc<str>, SqlType))| match map.get(name) {
         Some(Datum::Text(text)) => Datum::parse(text, *ty, call.ctx),
         Some(_) => call.ctx.check_domain(Datum::Null, *ty),
         None => call.ctx.check_domain(fields.get(index).cloned().unwrap_or_default(), *ty),
     };
-    columns.iter().enumerate().map(field).collect::<EvalResult<_>>().map(Datum::Record)
+    columns.iter().enumerate().map(field).collect::<SqlResult<_>>().map(Datum::Record)
 }

@@ -1,7 +1,8 @@
 //! The functions and operators of pg_lsn.
 
+use sqlstate::{SqlError, SqlResult};
+use types::Numeric;
 use types::modules::lsn::Lsn;
-use types::{EvalError, EvalResult, Numeric};
 
 use crate::native::{Module, comparisons, scalar};
 
@@ -20,11 +21,11 @@ pub(super) const MODULE: Module = Module {
     ..Module::EMPTY
 };
 
-fn from_numeric(value: &Numeric) -> EvalResult<Lsn> {
+fn from_numeric(value: &Numeric) -> SqlResult<Lsn> {
     if !value.is_finite() {
         let message = format!("cannot convert {} to pg_lsn", if value.is_nan() { "NaN" } else { "infinity" });
-        return Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
     let position = value.round(0)?.as_scaled().and_then(|(position, _)| u64::try_from(position).ok());
-    position.map(Lsn).ok_or_else(|| EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "pg_lsn out of range"))
+    position.map(Lsn).ok_or_else(|| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "pg_lsn out of range"))
 }

@@ -1,8 +1,9 @@
 //! The functions and operators of money.
 
+use sqlstate::SqlResult;
+use types::Numeric;
 use types::modules::money::Money;
 use types::numeric::{division_by_zero, out_of_range};
-use types::{EvalResult, Numeric};
 
 use crate::native::{Module, Table, comparisons, scalar};
 
@@ -54,15 +55,15 @@ const FUNCTIONS: Table = &[
     scalar!("int8_cash", |value: i64| value.checked_mul(100).map(Money).ok_or_else(|| out_of_range("bigint"))),
 ];
 
-fn checked(cents: Option<i64>) -> EvalResult<Money> {
+fn checked(cents: Option<i64>) -> SqlResult<Money> {
     cents.map(Money).ok_or_else(|| out_of_range("money"))
 }
 
-fn rounded(cents: f64) -> EvalResult<Money> {
+fn rounded(cents: f64) -> SqlResult<Money> {
     checked(i64::try_from(cents.round_ties_even() as i128).ok().filter(|_| !cents.is_nan()))
 }
 
-fn divisor<T: Default + PartialEq>(value: T) -> EvalResult<T> {
+fn divisor<T: Default + PartialEq>(value: T) -> SqlResult<T> {
     if value == T::default() { Err(division_by_zero()) } else { Ok(value) }
 }
 

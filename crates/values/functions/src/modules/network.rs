@@ -1,8 +1,9 @@
 //! The functions and operators of inet, cidr, macaddr and macaddr8.
 
+use sqlstate::{SqlError, SqlResult};
+use types::SqlType;
 use types::modules::inet::{Inet, out_of_range};
 use types::modules::mac::Mac;
-use types::{EvalError, EvalResult, SqlType};
 
 use crate::native::{Module, Table, comparisons, scalar};
 
@@ -55,22 +56,22 @@ const MAC: Table = &[
     scalar!("macaddr8tomacaddr", |a: &Mac| a.shortened()),
 ];
 
-fn check_same_family(a: &Inet, b: &Inet, message: impl Into<String>) -> EvalResult<()> {
-    if a.width == b.width { Ok(()) } else { Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message)) }
+fn check_same_family(a: &Inet, b: &Inet, message: impl Into<String>) -> SqlResult<()> {
+    if a.width == b.width { Ok(()) } else { Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)) }
 }
 
-fn combine(a: &Inet, b: &Inet, operation: &str, address: u128) -> EvalResult<Inet> {
+fn combine(a: &Inet, b: &Inet, operation: &str, address: u128) -> SqlResult<Inet> {
     check_same_family(a, b, format!("cannot {operation} inet values of different sizes"))?;
     Ok(Inet { prefix: a.prefix.max(b.prefix), ..a.with_address(address) })
 }
 
-fn merge(a: &Inet, b: &Inet) -> EvalResult<Inet> {
+fn merge(a: &Inet, b: &Inet) -> SqlResult<Inet> {
     check_same_family(a, b, "cannot merge addresses from different families")?;
     let common = (a.address ^ b.address).leading_zeros() as u8 - (128 - a.width);
     Ok(Inet { prefix: common.min(a.prefix).min(b.prefix), ..*a }.network())
 }
 
-fn distance(a: &Inet, b: &Inet) -> EvalResult<i64> {
+fn distance(a: &Inet, b: &Inet) -> SqlResult<i64> {
     check_same_family(a, b, "cannot subtract inet values of different sizes")?;
     i64::try_from(a.address.wrapping_sub(b.address) as i128).map_err(|_| out_of_range())
 }

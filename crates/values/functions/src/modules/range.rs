@@ -1,8 +1,9 @@
 //! The functions and operators of ranges and multiranges. One implementation serves every combination of the two.
 
+use sqlstate::{SqlError, SqlResult};
 use types::convert::{Date, FromDatum, Timestamp, TimestampTz};
 use types::modules::range::{Edge, Ranges, Span};
-use types::{ArrayValue, Datum, EvalError, EvalResult, Numeric, SqlType};
+use types::{ArrayValue, Datum, Numeric, SqlType};
 
 use crate::native::{AggregateTable, Call, Module, SetTable, Table, column, comparisons, scalar};
 
@@ -124,30 +125,30 @@ const SET_FUNCTIONS: SetTable = &[("multirange_unnest", |_, args| {
 const AGGREGATES: AggregateTable =
     &[("range_agg", SqlType::ANYMULTIRANGE, |values, result| merged(result, values).map(Datum::custom))];
 
-fn construct(call: &Call<'_>, lower: &Datum, upper: &Datum, bounds: Option<&str>) -> EvalResult<Ranges> {
+fn construct(call: &Call<'_>, lower: &Datum, upper: &Datum, bounds: Option<&str>) -> SqlResult<Ranges> {
     let bounds = bounds
-        .ok_or_else(|| EvalError::new(sqlstate::DATA_EXCEPTION, "range constructor flags argument must not be null"))?;
+        .ok_or_else(|| SqlError::new(sqlstate::DATA_EXCEPTION, "range constructor flags argument must not be null"))?;
     let &[open @ (b'[' | b'('), close @ (b']' | b')')] = bounds.as_bytes() else {
-        return Err(EvalError::new(sqlstate::SYNTAX_ERROR, "invalid range bound flags")
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "invalid range bound flags")
             .with_hint("Valid values are \"[]\", \"[)\", \"(]\", and \"()\"."));
     };
     let (lower, upper) = (Edge::lower(lower.clone(), open == b'['), Edge::upper(upper.clone(), close == b']'));
     Ok(Ranges::new(call.result, Span::checked(call.result, lower, upper)?))
 }
 
-fn from_array(ty: SqlType, ranges: &ArrayValue) -> EvalResult<Ranges> {
+fn from_array(ty: SqlType, ranges: &ArrayValue) -> SqlResult<Ranges> {
     if ranges.dimensions.len() > 1 {
         let message = "multiranges cannot be constructed from multidimensional arrays";
-        return Err(EvalError::new(sqlstate::CARDINALITY_VIOLATION, message));
+        return Err(SqlError::new(sqlstate::CARDINALITY_VIOLATION, message));
     }
     if ranges.elements.iter().any(Datum::is_null) {
-        return Err(EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "multirange values cannot contain null members"));
+        return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "multirange values cannot contain null members"));
     }
     merged(ty, &ranges.elements)
 }
 
-fn merged(ty: SqlType, values: &[Datum]) -> EvalResult<Ranges> {
-    let values = values.iter().map(<&Ranges>::from_datum).collect::<EvalResult<Vec<_>>>()?;
+fn merged(ty: SqlType, values: &[Datum]) -> SqlResult<Ranges> {
+    let values = values.iter().map(<&Ranges>::from_datum).collect::<SqlResult<Vec<_>>>()?;
     Ok(Ranges::new(ty, values.into_iter().flat_map(|ranges| ranges.spans.iter().cloned())))
 }
 
@@ -217,10 +218,10 @@ fn intersection(a: &Ranges, b: &Ranges) -> Ranges {
     difference(a, &complement(b))
 }
 
-fn contiguous(result: Ranges, operation: &str) -> EvalResult<Ranges> {
+fn contiguous(result: Ranges, operation: &str) -> SqlResult<Ranges> {
     if result.spans.len() > 1 && !result.is_multirange() {
         let message = format!("result of range {operation} would not be contiguous");
-        return Err(EvalError::new(sqlstate::DATA_EXCEPTION, message));
+        return Err(SqlError::new(sqlstate::DATA_EXCEPTION, message));
     }
     Ok(result)
 }

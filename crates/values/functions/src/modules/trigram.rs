@@ -1,8 +1,9 @@
 //! The extension pg_trgm: the similarity of texts by the trigrams that they share.
 
+use sqlstate::SqlResult;
 use types::cancel::Progress;
 use types::letter_case::lower_char;
-use types::{Datum, EvalContext, EvalResult, SqlType};
+use types::{Datum, EvalContext, SqlType};
 
 use crate::native::{Call, Module, Table, scalar};
 
@@ -53,11 +54,11 @@ impl Measure {
         ctx.environment.setting(setting).and_then(|value| value.parse().ok()).unwrap_or(f64::from(default))
     }
 
-    fn holds(self, call: &Call<'_>, a: &str, b: &str) -> EvalResult<bool> {
+    fn holds(self, call: &Call<'_>, a: &str, b: &str) -> SqlResult<bool> {
         Ok(f64::from(self.of(call, a, b)?) >= self.threshold(call.ctx))
     }
 
-    fn of(self, call: &Call<'_>, a: &str, b: &str) -> EvalResult<f32> {
+    fn of(self, call: &Call<'_>, a: &str, b: &str) -> SqlResult<f32> {
         let own = trigrams(a);
         if self != Measure::Whole {
             return best_run(&own, b, self == Measure::StrictWord, &mut Progress::new(call.ctx));
@@ -103,7 +104,7 @@ pub(crate) fn trigrams(text: &str) -> Vec<Trigram> {
 }
 
 /// PostgreSQL's greedy search: for each possible end of a run, it advances the start as long as that is an improvement.
-fn best_run(pattern: &[Trigram], text: &str, whole_words: bool, progress: &mut Progress<'_>) -> EvalResult<f32> {
+fn best_run(pattern: &[Trigram], text: &str, whole_words: bool, progress: &mut Progress<'_>) -> SqlResult<f32> {
     let sequence: Vec<Trigram> = words(text).flatten().collect();
     let is_shared = |index: usize| pattern.binary_search(&sequence[index]).is_ok();
     let can_start = |index: usize| !whole_words || sequence[index][1] == ' ';

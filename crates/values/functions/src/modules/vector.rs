@@ -1,8 +1,9 @@
 //! The functions, operators and aggregates of the extension vector.
 
+use sqlstate::{SqlError, SqlResult};
 use types::convert::FromDatum;
 use types::modules::vector::{Vector, data_error};
-use types::{ArrayValue, Datum, EvalError, EvalResult, SqlType};
+use types::{ArrayValue, Datum, SqlType};
 
 use crate::native::{AggregateTable, Module, Table, comparisons, scalar};
 
@@ -42,15 +43,15 @@ const AGGREGATES: AggregateTable = &[("avg", SqlType::VECTOR, |values, _| {
     Ok(Datum::custom(sum.divided(values.len() as f64)))
 })];
 
-fn from_array(array: &ArrayValue) -> EvalResult<Vector> {
+fn from_array(array: &ArrayValue) -> SqlResult<Vector> {
     if array.dimensions.len() > 1 {
         return Err(data_error("array must be 1-D"));
     }
     let number = |element: &Datum| match element {
-        Datum::Null => Err(EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "array must not contain nulls")),
+        Datum::Null => Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "array must not contain nulls")),
         Datum::Int4(value) => Ok(*value as f32),
         Datum::Numeric(value) => value.to_f32(),
         float => Ok(f64::from_datum(float)? as f32),
     };
-    Vector::new(array.elements.iter().map(number).collect::<EvalResult<_>>()?)
+    Vector::new(array.elements.iter().map(number).collect::<SqlResult<_>>()?)
 }

@@ -1,17 +1,18 @@
 //! The common type of CASE, UNION, VALUES, ARRAY, COALESCE, GREATEST and IN lists.
 
+use sqlstate::{SqlError, SqlResult};
 use types::casts::CastContext;
-use types::{EvalError, EvalResult, Oid, SqlType};
+use types::{Oid, SqlType};
 
 use super::{Resolver, UNKNOWN, is_preferred};
 
 impl Resolver<'_> {
     /// Untyped literals take the type of the others, or text if there is none. `construct` begins the error message:
     /// "UNION types integer and text cannot be matched".
-    pub fn common_type(&self, types: &[Oid], construct: &str) -> EvalResult<Oid> {
+    pub fn common_type(&self, types: &[Oid], construct: &str) -> SqlResult<Oid> {
         self.select_common_type(types).map_err(|(a, b)| {
             let (a, b) = (self.definitions.describe_type(a), self.definitions.describe_type(b));
-            EvalError::new(sqlstate::DATATYPE_MISMATCH, format!("{construct} types {a} and {b} cannot be matched"))
+            SqlError::new(sqlstate::DATATYPE_MISMATCH, format!("{construct} types {a} and {b} cannot be matched"))
         })
     }
 

@@ -1,6 +1,7 @@
 //! Function resolution, with named, default and VARIADIC arguments.
 
-use types::{EvalError, EvalResult, Oid, SqlType};
+use sqlstate::{SqlError, SqlResult};
+use types::{Oid, SqlType};
 
 use super::select::{Candidate, NoChoice};
 use super::{Resolver, UNKNOWN, is_polymorphic};
@@ -61,7 +62,7 @@ impl Candidate for Overload {
 impl Resolver<'_> {
     /// The error is 42883 if no overload fits and 42725 if several do. `name(x)` can also be a cast: see
     /// [`Resolver::is_function_style_cast`].
-    pub fn function(&self, schema: Option<&str>, name: &str, call: CallShape<'_>) -> EvalResult<FunctionMatch> {
+    pub fn function(&self, schema: Option<&str>, name: &str, call: CallShape<'_>) -> SqlResult<FunctionMatch> {
         let candidates = self.definitions.functions(schema, name);
         let mut overloads = visible(candidates.into_iter().filter_map(|function| overload(function, call)));
         let chosen = match overloads.iter().position(|overload| overload.declared == call.types) {
@@ -75,7 +76,7 @@ impl Resolver<'_> {
         }
     }
 
-    fn instantiate_overload(&self, overload: Overload, call: CallShape<'_>) -> EvalResult<FunctionMatch> {
+    fn instantiate_overload(&self, overload: Overload, call: CallShape<'_>) -> SqlResult<FunctionMatch> {
         let Overload { function, declared, sources, expanded, .. } = overload;
         let types_of = |source: &ArgSource| match *source {
             ArgSource::Given(position) => (call.types[position], declared[position]),
@@ -85,14 +86,14 @@ impl Resolver<'_> {
         };
         let (actual, declared): (Vec<Oid>, Vec<Oid>) = sources.iter().map(types_of).unzip();
         let bindings = self.bind_polymorphic(&actual, &declared).ok_or_else(|| {
-            EvalError::new(sqlstate::DATATYPE_MISMATCH, "arguments declared with polymorphic types are not all alike")
+            SqlError::new(sqlstate::DATATYPE_MISMATCH, "arguments declared with polymorphic types are not all alike")
         })?;
         let arg_type = |(&actual, &declared): (&Oid, &Oid)| match SqlType::from(declared) {
             SqlType::ANY => Ok(actual),
             SqlType::RECORD | SqlType::RECORD_ARRAY if actual != UNKNOWN => Ok(actual),
             _ => self.concrete_type(&bindings, declared),
         };
-        let arg_types = actual.iter().zip(&declared).map(arg_type).collect::<EvalResult<_>>()?;
+        let arg_types = actual.iter().zip(&declared).map(arg_type).collect::<SqlResult<_>>()?;
         let mut outputs = function.outputs();
         for (_, ty) in outputs.iter_mut().filter(|(_, ty)| is_polymorphic(*ty)) {
             *ty = self.concrete_type(&bindings, *ty)?;
@@ -108,7 +109,7 @@ impl Resolver<'_> {
         })
     }
 
-    fn no_function(&self, reason: NoChoice, schema: Option<&str>, name: &str, call: CallShape<'_>) -> EvalError {
+    fn no_function(&self, reason: NoChoice, schema: Option<&str>, name: &str, call: CallShape<'_>) -> SqlError {
         let positional = call.types.len() - call.names.len();
         let describe = |(position, oid): (usize, &Oid)| match position.checked_sub(positional) {
             Some(named) => format!("{} => {}", call.names[named], self.definitions.describe_type(*oid)),
@@ -126,7 +127,7 @@ impl Resolver<'_> {
                 (sqlstate::AMBIGUOUS_FUNCTION, "is not unique", "Could not choose a best candidate function.")
             }
         };
-        EvalError::new(state, format!("function {schema}{name}({args}) {problem}"))
+        SqlError::new(state, format!("function {schema}{name}({args}) {problem}"))
             .with_hint(format!("{hint} You might need to add explicit type casts."))
     }
 }
@@ -181,11 +182,11 @@ mod tests {
     use super::*;
     use types::BuiltIn;
 
-    fn function(name: &str, call: CallShape<'_>) -> EvalResult<FunctionMatch> {
+    fn function(name: &str, call: CallShape<'_>) -> SqlResult<FunctionMatch> {
         Resolver::new(&BuiltIn).function(None, name, call)
     }
 
-    fn resolve(name: &str, types: &[SqlType]) -> EvalResult<FunctionMatch> {
+    fn resolve(name: &str, types: &[SqlType]) -> SqlResult<FunctionMatch> {
         let types: Vec<Oid> = types.iter().map(|ty| ty.oid).collect();
         function(name, CallShape { types: &types, ..Default::default() })
     }

@@ -1,6 +1,7 @@
 //! Operator resolution.
 
-use types::{EvalError, EvalResult, Oid, SqlType};
+use sqlstate::{SqlError, SqlResult};
+use types::{Oid, SqlType};
 
 use super::select::{Candidate, NoChoice};
 use super::{Resolver, UNKNOWN};
@@ -31,7 +32,7 @@ impl Resolver<'_> {
         name: &str,
         left: Option<Oid>,
         right: Oid,
-    ) -> EvalResult<OperatorMatch> {
+    ) -> SqlResult<OperatorMatch> {
         let candidates = self.definitions.operators(schema, name);
         let given: Vec<Oid> = left.into_iter().chain([right]).collect();
         let operator = match self.exact_operator(&candidates, left, right) {
@@ -74,7 +75,7 @@ impl Resolver<'_> {
         name: &str,
         left: Option<Oid>,
         right: Oid,
-    ) -> EvalError {
+    ) -> SqlError {
         let signature = format!(
             "{}{}{name} {}",
             left.map_or(String::new(), |left| self.definitions.describe_type(left) + " "),
@@ -96,7 +97,7 @@ impl Resolver<'_> {
             NoChoice::Missing => (sqlstate::UNDEFINED_FUNCTION, "does not exist"),
             NoChoice::Ambiguous => (sqlstate::AMBIGUOUS_FUNCTION, "is not unique"),
         };
-        EvalError::new(state, format!("operator {problem}: {signature}")).with_hint(hint)
+        SqlError::new(state, format!("operator {problem}: {signature}")).with_hint(hint)
     }
 }
 
@@ -117,7 +118,7 @@ mod tests {
     use super::*;
     use types::BuiltIn;
 
-    fn operator(name: &str, left: Option<Oid>, right: Oid) -> EvalResult<OperatorMatch> {
+    fn operator(name: &str, left: Option<Oid>, right: Oid) -> SqlResult<OperatorMatch> {
         Resolver::new(&BuiltIn).operator(None, name, left, right)
     }
 

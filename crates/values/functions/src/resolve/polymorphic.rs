@@ -3,8 +3,9 @@
 //! There are two independent families. Arguments of the `anyelement` family must be based on exactly one type. Those of
 //! the `anycompatible` family are converted to a common type.
 
+use sqlstate::{SqlError, SqlResult};
 use types::casts::CastContext;
-use types::{EvalError, EvalResult, Oid, SqlType};
+use types::{Oid, SqlType};
 
 use super::{Resolver, UNKNOWN};
 
@@ -65,7 +66,7 @@ fn agree<T: PartialEq + Copy>(slot: &mut Option<T>, value: T) -> Option<()> {
 
 impl Resolver<'_> {
     /// The concrete type of `wanted`, which can be polymorphic, in a call with these `actual` and `declared` arguments.
-    pub fn instantiate(&self, actual: &[Oid], declared: &[Oid], wanted: Oid) -> EvalResult<Oid> {
+    pub fn instantiate(&self, actual: &[Oid], declared: &[Oid], wanted: Oid) -> SqlResult<Oid> {
         self.concrete_type(&self.bind_polymorphic(actual, declared).unwrap_or_default(), wanted)
     }
 
@@ -122,13 +123,13 @@ impl Resolver<'_> {
         elements.iter().all(fits).then_some(common)
     }
 
-    pub(super) fn concrete_type(&self, bindings: &Bindings, declared: Oid) -> EvalResult<Oid> {
+    pub(super) fn concrete_type(&self, bindings: &Bindings, declared: Oid) -> SqlResult<Oid> {
         let Some((family, form)) = classify(declared) else { return Ok(declared) };
         let binding = bindings.0[family as usize];
         let element = binding.element.or((family == Family::Compatible).then_some(SqlType::TEXT.oid));
         let undetermined = |name: &str| {
             let message = format!("could not determine polymorphic type {name}because input has type unknown");
-            EvalError::new(sqlstate::DATATYPE_MISMATCH, message)
+            SqlError::new(sqlstate::DATATYPE_MISMATCH, message)
         };
         let element = element.ok_or_else(|| undetermined(""))?;
         let range = || binding.range.ok_or_else(|| undetermined(&(self.definitions.describe_type(declared) + " ")));
@@ -136,7 +137,7 @@ impl Resolver<'_> {
             Form::Element | Form::NonArray | Form::Enum => Ok(element),
             Form::Array => binding.array.or_else(|| Some(SqlType::from(element).array()?.oid)).ok_or_else(|| {
                 let name = self.definitions.describe_type(element);
-                EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("could not find array type for data type {name}"))
+                SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("could not find array type for data type {name}"))
             }),
             Form::Range => Ok(range()?.oid),
             Form::Multirange => Ok(range()?.multirange().expect("every range type has a multirange type").oid),

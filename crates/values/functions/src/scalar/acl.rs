@@ -1,7 +1,8 @@
 //! Functions over aclitem, whose values are text of the form `grantee=privileges/grantor`.
 
+use sqlstate::{SqlError, SqlResult};
 use types::convert::{FromDatum, OidArg};
-use types::{ArrayValue, Datum, EvalError, EvalResult, Row, SqlType, invalid_syntax};
+use types::{ArrayValue, Datum, Row, SqlType, invalid_syntax};
 
 use crate::native::{Call, Rows, SetTable, Table, rows, scalar};
 
@@ -33,31 +34,31 @@ const PRIVILEGES: [(char, &str); 14] = [
     ('A', "ALTER SYSTEM"),
 ];
 
-fn letter_of(privilege: &str) -> EvalResult<char> {
+fn letter_of(privilege: &str) -> SqlResult<char> {
     let name = if privilege.eq_ignore_ascii_case("temp") { "TEMPORARY" } else { privilege };
     PRIVILEGES.iter().find(|(_, known)| known.eq_ignore_ascii_case(name)).map(|(letter, _)| *letter).ok_or_else(|| {
-        EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unrecognized privilege type: \"{privilege}\""))
+        SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unrecognized privilege type: \"{privilege}\""))
     })
 }
 
 /// Whether one item of the list has the roles of `item`, its privileges and its grant options.
-fn contains(call: &Call<'_>, list: &ArrayValue, item: &str) -> EvalResult<bool> {
+fn contains(call: &Call<'_>, list: &ArrayValue, item: &str) -> SqlResult<bool> {
     let wanted = grants(call, item)?;
     let covers = |have: &Row, want: &Row| {
         let order = |column: usize| types::compare(&have[column], &want[column], SqlType::UNKNOWN);
         (0..3).all(|column| order(column).is_eq()) && order(3).is_ge()
     };
-    let held = list.texts().map(|item| grants(call, item)).collect::<EvalResult<Vec<_>>>()?;
+    let held = list.texts().map(|item| grants(call, item)).collect::<SqlResult<Vec<_>>>()?;
     Ok(held.iter().any(|held| wanted.iter().all(|want| held.iter().any(|have| covers(have, want)))))
 }
 
-fn explode(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn explode(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     let items = <&ArrayValue>::from_datum(args[0])?.texts();
-    Ok(rows(items.map(|item| grants(call, item)).collect::<EvalResult<Vec<_>>>()?.concat()))
+    Ok(rows(items.map(|item| grants(call, item)).collect::<SqlResult<Vec<_>>>()?.concat()))
 }
 
 /// A row of grantor, grantee, privilege and grant option for each privilege of an item. An empty grantee is PUBLIC.
-fn grants(call: &Call<'_>, item: &str) -> EvalResult<Vec<Row>> {
+fn grants(call: &Call<'_>, item: &str) -> SqlResult<Vec<Row>> {
     let is_letters =
         |letters: &str| letters.chars().all(|c| c == '*' || PRIVILEGES.iter().any(|(letter, _)| *letter == c));
     // A quoted role name can contain both separators.

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use sqlstate::{SqlError, SqlResult};
 use types::io::{DIMENSIONS_MAX, ELEMENTS_MAX, check_dimensions, too_large, too_many_dimensions};
-use types::{ArrayValue, Datum, EvalError, EvalResult, SqlType, compare, same_group};
+use types::{ArrayValue, Datum, SqlType, compare, same_group};
 
 use crate::native::{Call, Table, scalar};
 
@@ -34,9 +35,9 @@ fn equality_type(call: &Call<'_>, array: &ArrayValue) -> SqlType {
     array.element.with_collation(call.collation()).for_equality()
 }
 
-fn one_dimension(array: &ArrayValue, doing: &str) -> EvalResult<()> {
+fn one_dimension(array: &ArrayValue, doing: &str) -> SqlResult<()> {
     if array.dimensions.len() > 1 {
-        return Err(EvalError::new(
+        return Err(SqlError::new(
             sqlstate::FEATURE_NOT_SUPPORTED,
             format!(
                 "{doing} elements {} multidimensional arrays is not supported",
@@ -74,7 +75,7 @@ const ELEMENTS: Table = &[
             return Ok(Datum::Null);
         }
         let start = start
-            .ok_or_else(|| EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "initial position must not be null"))?;
+            .ok_or_else(|| SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "initial position must not be null"))?;
         positions(call, array, wanted, Some(start)).next()
     }),
     scalar!("array_positions", |call; array: Option<&ArrayValue>, wanted: &Datum| {
@@ -98,7 +99,7 @@ const ELEMENTS: Table = &[
     scalar!("trim_array", |array: &ArrayValue, count: i32| {
         let length = array.dimensions.first().map_or(0, |(length, _)| *length);
         if !(0..=length).contains(&count) {
-            return Err(EvalError::new(
+            return Err(SqlError::new(
                 sqlstate::ARRAY_SUBSCRIPT_ERROR,
                 format!("number of elements to trim must be between 0 and {length}"),
             ));
@@ -114,10 +115,10 @@ const ELEMENTS: Table = &[
     }),
     scalar!("width_bucket_array", |call; operand: &Datum, thresholds: &ArrayValue| {
         if thresholds.dimensions.len() > 1 {
-            return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "thresholds must be one-dimensional array"));
+            return Err(SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "thresholds must be one-dimensional array"));
         }
         if thresholds.elements.iter().any(Datum::is_null) {
-            return Err(EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "thresholds array must not contain NULLs"));
+            return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "thresholds array must not contain NULLs"));
         }
         let ty = thresholds.element.with_collation(call.collation());
         thresholds.elements.partition_point(|t| compare(t, operand, ty).is_le()) as i32
@@ -139,13 +140,13 @@ const BUILD: Table = &[
     scalar!("array_cat", |a: &Datum, b: &Datum| concatenate(a, b)),
     scalar!("array_fill", |call; value: &Datum, lengths: Option<&ArrayValue>| fill(call, value, lengths, None)),
     scalar!("array_fill_with_lower_bounds", |call; value: &Datum, lengths: Option<&ArrayValue>, lowers: Option<&ArrayValue>| {
-        let lowers = lowers.ok_or_else(|| EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "dimension array or low bound array cannot be null"))?;
+        let lowers = lowers.ok_or_else(|| SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "dimension array or low bound array cannot be null"))?;
         fill(call, value, lengths, Some(lowers))
     }),
 ];
 
 /// A NULL array is an empty one.
-fn extend(call: &Call<'_>, array: Option<&ArrayValue>, value: &Datum, in_front: bool) -> EvalResult<Datum> {
+fn extend(call: &Call<'_>, array: Option<&ArrayValue>, value: &Datum, in_front: bool) -> SqlResult<Datum> {
     let element = array.map_or_else(|| call.result.element().unwrap_or(SqlType::TEXT).base(), |array| array.element);
     let (dimensions, elements) = array.map_or((&[][..], &[][..]), |array| (&array.dimensions[..], &array.elements[..]));
     let lower = match dimensions {
@@ -156,7 +157,7 @@ fn extend(call: &Call<'_>, array: Option<&ArrayValue>, value: &Datum, in_front: 
             check_dimensions(&[(length + 1, *lower)])?;
             *lower
         }
-        _ => return Err(EvalError::new(sqlstate::DATA_EXCEPTION, "argument must be empty or one-dimensional array")),
+        _ => return Err(SqlError::new(sqlstate::DATA_EXCEPTION, "argument must be empty or one-dimensional array")),
     };
     let mut all = Vec::with_capacity(elements.len() + 1);
     if in_front {
@@ -170,7 +171,7 @@ fn extend(call: &Call<'_>, array: Option<&ArrayValue>, value: &Datum, in_front: 
 }
 
 /// Arrays of the same dimensionality are concatenated. An array of one dimension less becomes an element of the other.
-fn concatenate(a: &Datum, b: &Datum) -> EvalResult<Datum> {
+fn concatenate(a: &Datum, b: &Datum) -> SqlResult<Datum> {
     let (a, b) = match (a, b) {
         (Datum::Array(a), Datum::Array(b)) => (a, b),
         (Datum::Null, other) | (other, _) => return Ok(other.clone()),
@@ -182,7 +183,7 @@ fn concatenate(a: &Datum, b: &Datum) -> EvalResult<Datum> {
         return Ok(Datum::Array(a.clone()));
     }
     let incompatible = |detail: String| {
-        EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "cannot concatenate incompatible arrays").with_detail(detail)
+        SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "cannot concatenate incompatible arrays").with_detail(detail)
     };
     let differing =
         || incompatible("Arrays with differing dimensions are not compatible for concatenation.".to_owned());
@@ -206,23 +207,18 @@ fn concatenate(a: &Datum, b: &Datum) -> EvalResult<Datum> {
     Ok(shaped(a.element, dimensions, a.elements.iter().chain(&b.elements).cloned().collect()))
 }
 
-fn fill(
-    call: &Call<'_>,
-    value: &Datum,
-    lengths: Option<&ArrayValue>,
-    lowers: Option<&ArrayValue>,
-) -> EvalResult<Datum> {
+fn fill(call: &Call<'_>, value: &Datum, lengths: Option<&ArrayValue>, lowers: Option<&ArrayValue>) -> SqlResult<Datum> {
     let lengths = lengths.ok_or_else(|| {
-        EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "dimension array or low bound array cannot be null")
+        SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "dimension array or low bound array cannot be null")
     })?;
-    let numbers = |array: &ArrayValue| -> EvalResult<Vec<i32>> {
+    let numbers = |array: &ArrayValue| -> SqlResult<Vec<i32>> {
         if array.dimensions.len() > 1 {
-            return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts")
+            return Err(SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts")
                 .with_detail("Dimension array must be one dimensional."));
         }
         let number = |element: &Datum| match element {
             Datum::Int4(number) => Ok(*number),
-            _ => Err(EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "dimension values cannot be null")),
+            _ => Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "dimension values cannot be null")),
         };
         array.elements.iter().map(number).collect()
     };
@@ -236,7 +232,7 @@ fn fill(
         None => vec![1; lengths.len()],
     };
     if lowers.len() != lengths.len() {
-        return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts")
+        return Err(SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts")
             .with_detail("Low bound array has different size than dimensions array."));
     }
     let total = lengths.iter().try_fold(1_usize, |total, length| total.checked_mul(usize::try_from(*length).ok()?));
@@ -296,7 +292,7 @@ const TEXT: Table = &[
 ];
 
 /// NULLs are skipped unless a replacement text is given.
-fn joined(call: &Call<'_>, array: &ArrayValue, separator: &str, null: Option<&str>) -> EvalResult<String> {
+fn joined(call: &Call<'_>, array: &ArrayValue, separator: &str, null: Option<&str>) -> SqlResult<String> {
     let mut out = String::new();
     let mut first = true;
     for element in array.elements.iter().filter(|element| !element.is_null() || null.is_some()) {
@@ -313,7 +309,7 @@ fn joined(call: &Call<'_>, array: &ArrayValue, separator: &str, null: Option<&st
 }
 
 /// Checked before the elements are allocated.
-fn check_pieces(text: Option<&str>, separator: Option<&str>) -> EvalResult<()> {
+fn check_pieces(text: Option<&str>, separator: Option<&str>) -> SqlResult<()> {
     let text = text.unwrap_or_default();
     let pieces = match separator {
         None => text.len(),
@@ -335,9 +331,9 @@ pub(crate) fn split(text: &str, separator: Option<&str>, null: Option<&str>) -> 
 }
 
 /// Combines arrays of equal shape into an array with one more dimension.
-pub fn nest_arrays(element: SqlType, values: Vec<Datum>) -> EvalResult<Datum> {
+pub fn nest_arrays(element: SqlType, values: Vec<Datum>) -> SqlResult<Datum> {
     let mismatch = || {
-        EvalError::new(
+        SqlError::new(
             sqlstate::ARRAY_SUBSCRIPT_ERROR,
             "multidimensional arrays must have array expressions with matching dimensions",
         )

@@ -1,6 +1,7 @@
 //! Boolean functions, and those that count NULLs.
 
-use types::{Datum, EvalResult};
+use sqlstate::SqlResult;
+use types::Datum;
 
 use crate::native::{Table, scalar};
 
@@ -11,6 +12,6 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     ("pg_num_nonnulls", |_, args| count(args, false)),
 ]];
 
-fn count(args: &[&Datum], nulls: bool) -> EvalResult<Datum> {
+fn count(args: &[&Datum], nulls: bool) -> SqlResult<Datum> {
     Ok(Datum::Int4(args.iter().filter(|arg| arg.is_null() == nulls).count() as i32))
 }

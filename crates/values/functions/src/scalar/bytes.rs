@@ -1,9 +1,9 @@
 //! Byte strings: parts, bits, encodings.
 
+use sqlstate::{SqlError, SqlResult};
 use types::cancel::Progress;
 use types::encoding::{Encoding, utf8_text};
 use types::io::{char_count, parse_bytea, parse_hex, write_escaped, write_hex};
-use types::{EvalError, EvalResult};
 
 use crate::native::{Table, scalar};
 
@@ -34,7 +34,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("byteaSetBit", |bytes: &[u8], at: i64, value: i32| {
         let (byte, bit) = bit_at(bytes, at)?;
         if !(0..=1).contains(&value) {
-            return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "new bit must be 0 or 1"));
+            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "new bit must be 0 or 1"));
         }
         let mut out = bytes.to_vec();
         out[byte] = out[byte] & !(1 << bit) | (value as u8) << bit;
@@ -51,10 +51,10 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     }),
 ]];
 
-fn convert(bytes: &[u8], from: &str, to: &str) -> EvalResult<Vec<u8>> {
+fn convert(bytes: &[u8], from: &str, to: &str) -> SqlResult<Vec<u8>> {
     let converter = |name: &str, side: &str| {
         let invalid =
-            || EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid {side} encoding name \"{name}\""));
+            || SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid {side} encoding name \"{name}\""));
         Encoding::named(name).ok_or_else(invalid)?.converter()
     };
     let (from, to) = (converter(from, "source")?, converter(to, "destination")?);
@@ -64,11 +64,11 @@ fn convert(bytes: &[u8], from: &str, to: &str) -> EvalResult<Vec<u8>> {
     Ok(out)
 }
 
-fn substring(bytes: &[u8], start: i32, len: Option<i32>) -> EvalResult<&[u8]> {
+fn substring(bytes: &[u8], start: i32, len: Option<i32>) -> SqlResult<&[u8]> {
     let start = i64::from(start);
     let end = match len {
         Some(len) if len < 0 => {
-            return Err(EvalError::new(sqlstate::SUBSTRING_ERROR, "negative substring length not allowed"));
+            return Err(SqlError::new(sqlstate::SUBSTRING_ERROR, "negative substring length not allowed"));
         }
         Some(len) => start + i64::from(len),
         None => i64::MAX,
@@ -78,15 +78,15 @@ fn substring(bytes: &[u8], start: i32, len: Option<i32>) -> EvalResult<&[u8]> {
     Ok(&bytes[from..to.max(from)])
 }
 
-fn overlay(bytes: &[u8], new: &[u8], start: i32, len: i32) -> EvalResult<Vec<u8>> {
+fn overlay(bytes: &[u8], new: &[u8], start: i32, len: i32) -> SqlResult<Vec<u8>> {
     if start <= 0 {
-        return Err(EvalError::new(sqlstate::SUBSTRING_ERROR, "negative substring length not allowed"));
+        return Err(SqlError::new(sqlstate::SUBSTRING_ERROR, "negative substring length not allowed"));
     }
     let behind = start.checked_add(len).ok_or_else(|| types::numeric::out_of_range("integer"))?;
     Ok([substring(bytes, 1, Some(start - 1))?, new, substring(bytes, behind, None)?].concat())
 }
 
-fn position(bytes: &[u8], part: &[u8], mut progress: Progress<'_>) -> EvalResult<i32> {
+fn position(bytes: &[u8], part: &[u8], mut progress: Progress<'_>) -> SqlResult<i32> {
     if part.is_empty() {
         return Ok(1);
     }
@@ -108,25 +108,25 @@ fn trim(bytes: &[u8], set: &[u8], left: bool, right: bool) -> Vec<u8> {
     bytes[from..to.max(from)].to_vec()
 }
 
-fn out_of_bounds(at: i64, last: i64) -> EvalError {
-    EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, format!("index {at} out of valid range, 0..{last}"))
+fn out_of_bounds(at: i64, last: i64) -> SqlError {
+    SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, format!("index {at} out of valid range, 0..{last}"))
 }
 
-fn byte_at(bytes: &[u8], at: i64) -> EvalResult<usize> {
+fn byte_at(bytes: &[u8], at: i64) -> SqlResult<usize> {
     usize::try_from(at).ok().filter(|at| *at < bytes.len()).ok_or_else(|| out_of_bounds(at, bytes.len() as i64 - 1))
 }
 
-fn bit_at(bytes: &[u8], at: i64) -> EvalResult<(usize, u32)> {
+fn bit_at(bytes: &[u8], at: i64) -> SqlResult<(usize, u32)> {
     let byte = usize::try_from(at / 8).ok().filter(|byte| at >= 0 && *byte < bytes.len());
     let byte = byte.ok_or_else(|| out_of_bounds(at, bytes.len() as i64 * 8 - 1))?;
     Ok((byte, (at % 8) as u32))
 }
 
-fn unknown_encoding(format: &str) -> EvalError {
-    EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unrecognized encoding: \"{format}\""))
+fn unknown_encoding(format: &str) -> SqlError {
+    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unrecognized encoding: \"{format}\""))
 }
 
-fn encode(bytes: &[u8], format: &str) -> EvalResult<String> {
+fn encode(bytes: &[u8], format: &str) -> SqlResult<String> {
     let mut out = String::new();
     match format.to_ascii_lowercase().as_str() {
         "hex" => write_hex(&mut out, bytes),
@@ -141,7 +141,7 @@ fn encode(bytes: &[u8], format: &str) -> EvalResult<String> {
     Ok(out)
 }
 
-fn decode(text: &str, format: &str) -> EvalResult<Vec<u8>> {
+fn decode(text: &str, format: &str) -> SqlResult<Vec<u8>> {
     match format.to_ascii_lowercase().as_str() {
         "hex" => parse_hex(text),
         "escape" => decode_escape(text),
@@ -150,10 +150,10 @@ fn decode(text: &str, format: &str) -> EvalResult<Vec<u8>> {
     }
 }
 
-fn decode_escape(text: &str) -> EvalResult<Vec<u8>> {
+fn decode_escape(text: &str) -> SqlResult<Vec<u8>> {
     // The input form of bytea, in which a leading `\x` has no other meaning.
     match text.strip_prefix("\\x") {
-        Some(_) => Err(EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "invalid input syntax for type bytea")),
+        Some(_) => Err(SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "invalid input syntax for type bytea")),
         None => parse_bytea(text),
     }
 }
@@ -174,9 +174,9 @@ pub(super) fn encode_base64(out: &mut String, bytes: &[u8]) {
     }
 }
 
-pub(super) fn decode_base64(text: &str) -> EvalResult<Vec<u8>> {
+pub(super) fn decode_base64(text: &str) -> SqlResult<Vec<u8>> {
     let invalid_end = || {
-        EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid base64 end sequence")
+        SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid base64 end sequence")
             .with_hint("Input data is missing padding, is truncated, or is otherwise corrupted.")
     };
     let mut out = Vec::with_capacity(text.len() / 4 * 3);
@@ -188,7 +188,7 @@ pub(super) fn decode_base64(text: &str) -> EvalResult<Vec<u8>> {
                 0
             }
             '=' => {
-                return Err(EvalError::new(
+                return Err(SqlError::new(
                     sqlstate::INVALID_PARAMETER_VALUE,
                     "unexpected \"=\" while decoding base64 sequence",
                 ));
@@ -199,7 +199,7 @@ pub(super) fn decode_base64(text: &str) -> EvalResult<Vec<u8>> {
                 .and_then(|c| BASE64.iter().position(|have| *have == c))
                 .map(|at| at as u32)
                 .ok_or_else(|| {
-                    EvalError::new(
+                    SqlError::new(
                         sqlstate::INVALID_PARAMETER_VALUE,
                         format!("invalid symbol \"{c}\" found while decoding base64 sequence"),
                     )

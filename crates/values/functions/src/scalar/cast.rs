@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use sqlstate::{SqlError, SqlResult};
 use types::casts::{self, CastContext};
 use types::datetime::arithmetic::{adjust_interval, date_to_timestamp, round_time, round_timestamp, timestamp_to_date};
 use types::datetime::{DAY, is_finite_timestamp, timestamp_out_of_range};
 use types::io::{apply_length, byte_of_char, char_of_byte};
 use types::numeric::out_of_range;
-use types::{ArrayValue, BuiltIn, CastMethod, Datum, EvalContext, EvalError, EvalResult, Jsonb, Numeric, SqlType};
+use types::{ArrayValue, BuiltIn, CastMethod, Datum, EvalContext, Jsonb, Numeric, SqlType};
 
 use crate::resolve::{Coercion, Resolver};
 
@@ -19,7 +20,7 @@ pub(crate) fn cast(
     method: CastMethod,
     explicit: bool,
     ctx: &EvalContext<'_>,
-) -> EvalResult<Datum> {
+) -> SqlResult<Datum> {
     if value.is_null() {
         return Ok(Datum::Null);
     }
@@ -37,7 +38,7 @@ pub(crate) fn cast(
 
 /// Applies the length, precision or scale of a type. A value that is too long is truncated if `explicit`, and is
 /// otherwise an error.
-pub fn apply_typmod(value: Datum, ty: SqlType, explicit: bool) -> EvalResult<Datum> {
+pub fn apply_typmod(value: Datum, ty: SqlType, explicit: bool) -> SqlResult<Datum> {
     if ty.typmod < 0 {
         return Ok(value);
     }
@@ -55,7 +56,7 @@ pub fn apply_typmod(value: Datum, ty: SqlType, explicit: bool) -> EvalResult<Dat
         Datum::Array(array) => {
             let element = array.element.with_typmod(ty.typmod);
             let elements = array.elements.iter().map(|value| apply_typmod(value.clone(), element, explicit));
-            let elements = elements.collect::<EvalResult<Vec<_>>>()?;
+            let elements = elements.collect::<SqlResult<Vec<_>>>()?;
             Datum::Array(Arc::new(ArrayValue {
                 element: array.element,
                 dimensions: array.dimensions.clone(),
@@ -67,7 +68,7 @@ pub fn apply_typmod(value: Datum, ty: SqlType, explicit: bool) -> EvalResult<Dat
 }
 
 /// A binary-coercible cast. The variant of the value can still change.
-fn relabel(value: Datum, to: SqlType) -> EvalResult<Datum> {
+fn relabel(value: Datum, to: SqlType) -> SqlResult<Datum> {
     Ok(match (value, to.base()) {
         (Datum::Int4(value), ty) if ty != SqlType::INT4 => Datum::Oid(value as u32),
         (Datum::Oid(value), SqlType::INT4) => Datum::Int4(value as i32),
@@ -75,7 +76,7 @@ fn relabel(value: Datum, to: SqlType) -> EvalResult<Datum> {
             // Elements of a composite type keep it, because `record` does not name their fields.
             Some(element) if element != array.element.base() && element != SqlType::RECORD => {
                 let elements = array.elements.iter().map(|value| relabel(value.clone(), element));
-                let elements = elements.collect::<EvalResult<_>>()?;
+                let elements = elements.collect::<SqlResult<_>>()?;
                 Datum::Array(Arc::new(ArrayValue { element, dimensions: array.dimensions.clone(), elements }))
             }
             _ => Datum::Array(array),
@@ -101,12 +102,12 @@ fn call_cast(
     to: SqlType,
     explicit: bool,
     ctx: &EvalContext<'_>,
-) -> EvalResult<Datum> {
+) -> SqlResult<Datum> {
     let args = [value, &Datum::Int4(to.typmod), &Datum::Bool(explicit)];
     super::call(function.id, &super::Call::new(ctx, &[from], to), &args[..function.args.len()])
 }
 
-fn through_text(value: &Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+fn through_text(value: &Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     let text = value.text_form(from, ctx);
     // The modifier is applied afterwards, as for an explicit cast. An interval needs it during input, because it gives
     // a bare number its unit: interval '5' minute.
@@ -114,7 +115,7 @@ fn through_text(value: &Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>
     Datum::parse(&text, if is_interval { to } else { to.base() }, ctx)
 }
 
-fn elements(value: &Datum, from: SqlType, to: SqlType, explicit: bool, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+fn elements(value: &Datum, from: SqlType, to: SqlType, explicit: bool, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     let (Datum::Array(array), Some(target)) = (value, to.element()) else {
         return Err(no_such_cast(from, to));
     };
@@ -124,12 +125,12 @@ fn elements(value: &Datum, from: SqlType, to: SqlType, explicit: bool, ctx: &Eva
         _ => CastMethod::InOut,
     };
     let convert = |value: &Datum| cast(value.clone(), array.element, target, method, explicit, ctx);
-    let elements = array.elements.iter().map(convert).collect::<EvalResult<Vec<_>>>()?;
+    let elements = array.elements.iter().map(convert).collect::<SqlResult<Vec<_>>>()?;
     Ok(Datum::Array(Arc::new(ArrayValue { element: target.base(), dimensions: array.dimensions.clone(), elements })))
 }
 
-fn no_such_cast(from: SqlType, to: SqlType) -> EvalError {
-    EvalError::new(sqlstate::CANNOT_COERCE, format!("cannot cast type {} to {}", from.base(), to.base()))
+fn no_such_cast(from: SqlType, to: SqlType) -> SqlError {
+    SqlError::new(sqlstate::CANNOT_COERCE, format!("cannot cast type {} to {}", from.base(), to.base()))
 }
 
 fn int_of(value: &Datum) -> Option<i64> {
@@ -152,7 +153,7 @@ fn float_of(value: &Datum) -> Option<f64> {
 }
 
 /// Rounds a double to an integer type, with ties to even.
-fn rounded(value: f64, low: f64, high: f64, name: &str) -> EvalResult<i64> {
+fn rounded(value: f64, low: f64, high: f64, name: &str) -> SqlResult<i64> {
     let nearest = value.round_ties_even();
     // `high` itself is one above the largest.
     if nearest.is_nan() || nearest < low || nearest >= high { Err(out_of_range(name)) } else { Ok(nearest as i64) }
@@ -161,7 +162,7 @@ fn rounded(value: f64, low: f64, high: f64, name: &str) -> EvalResult<i64> {
 const I64_LIMIT: f64 = 9_223_372_036_854_775_808.0;
 
 /// The conversions that `pg_cast` has functions for.
-fn convert(value: Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+fn convert(value: Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     use SqlType as T;
     let target = to.base();
     if from.base() == target {
@@ -254,7 +255,7 @@ fn convert(value: Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> E
     })
 }
 
-fn to_int(value: &Datum, name: &str, low: f64, high: f64) -> EvalResult<i64> {
+fn to_int(value: &Datum, name: &str, low: f64, high: f64) -> SqlResult<i64> {
     if let Some(value) = int_of(value) {
         return Ok(value);
     }
@@ -270,27 +271,27 @@ fn to_int(value: &Datum, name: &str, low: f64, high: f64) -> EvalResult<i64> {
     }
 }
 
-fn narrow(value: f64) -> EvalResult<f32> {
+fn narrow(value: f64) -> SqlResult<f32> {
     let single = value as f32;
     if single.is_infinite() && value.is_finite() {
-        return Err(EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"));
+        return Err(SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"));
     }
     if single == 0.0 && value != 0.0 {
-        return Err(EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: underflow"));
+        return Err(SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: underflow"));
     }
     Ok(single)
 }
 
-pub(super) fn local(utc: i64, ctx: &EvalContext<'_>) -> EvalResult<i64> {
+pub(super) fn local(utc: i64, ctx: &EvalContext<'_>) -> SqlResult<i64> {
     ctx.settings.time_zone.to_local(utc).ok_or_else(timestamp_out_of_range)
 }
 
-pub(super) fn utc(local: i64, ctx: &EvalContext<'_>) -> EvalResult<i64> {
+pub(super) fn utc(local: i64, ctx: &EvalContext<'_>) -> SqlResult<i64> {
     ctx.settings.time_zone.to_utc(local).ok_or_else(timestamp_out_of_range)
 }
 
 /// The time of day; an infinite timestamp has none.
-fn to_time(value: &Datum, ctx: &EvalContext<'_>) -> EvalResult<Option<i64>> {
+fn to_time(value: &Datum, ctx: &EvalContext<'_>) -> SqlResult<Option<i64>> {
     Ok(match value {
         Datum::Timestamp(v) if is_finite_timestamp(*v) => Some(v.rem_euclid(DAY)),
         Datum::TimestampTz(v) if is_finite_timestamp(*v) => Some(local(*v, ctx)?.rem_euclid(DAY)),
@@ -300,7 +301,7 @@ fn to_time(value: &Datum, ctx: &EvalContext<'_>) -> EvalResult<Option<i64>> {
     })
 }
 
-fn to_timetz(value: &Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+fn to_timetz(value: &Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     let zone = &ctx.settings.time_zone;
     Ok(match value {
         Datum::TimestampTz(v) if is_finite_timestamp(*v) => {
@@ -316,7 +317,7 @@ fn to_timetz(value: &Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -
     })
 }
 
-fn to_char_type(value: &Datum) -> EvalResult<Option<Datum>> {
+fn to_char_type(value: &Datum) -> SqlResult<Option<Datum>> {
     Ok(match value {
         Datum::Text(text) => Some(char_of_byte(byte_of_char(text))),
         Datum::Int4(code) => Some(char_of_byte(i8::try_from(*code).map_err(|_| out_of_range("\"char\""))? as u8)),
@@ -333,14 +334,14 @@ fn trimmed(value: &Datum, from: SqlType) -> &str {
     }
 }
 
-fn from_jsonb(document: &Jsonb, to: SqlType) -> EvalResult<Datum> {
+fn from_jsonb(document: &Jsonb, to: SqlType) -> SqlResult<Datum> {
     let wrong = || {
         let found = match document {
             Jsonb::Null => "null",
             Jsonb::Number(_) => "numeric",
             other => other.type_name(),
         };
-        EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot cast jsonb {found} to type {to}"))
+        SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot cast jsonb {found} to type {to}"))
     };
     Ok(match (document, to) {
         (Jsonb::Bool(value), SqlType::BOOL) => Datum::Bool(*value),
@@ -356,7 +357,7 @@ fn from_jsonb(document: &Jsonb, to: SqlType) -> EvalResult<Datum> {
 }
 
 /// The casts that are also called by name: `int4(x)`, `timestamptz(x, 3)`.
-pub(super) fn by_call(call: &super::Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+pub(super) fn by_call(call: &super::Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let Some((value, modifier)) = args.split_first() else { return Ok(Datum::Null) };
     let (from, to) = (call.arg_type(0), call.result.base());
     let converted = convert((*value).clone(), from, to, call.ctx)?;

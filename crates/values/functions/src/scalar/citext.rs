@@ -1,7 +1,8 @@
 //! The extension citext. Its values are text; comparisons ignore case because [`compare`](types::compare) knows the type.
 
+use sqlstate::SqlResult;
 use types::letter_case::lower;
-use types::{Datum, EvalResult, SqlType};
+use types::{Datum, SqlType};
 
 use crate::native::{Call, Rows, SetTable, Table, column, comparisons, scalar};
 
@@ -38,12 +39,12 @@ fn ignoring_case(args: &[&Datum], flags_position: usize) -> Vec<Datum> {
     args[..flags_position].iter().copied().cloned().chain([Datum::text(format!("i{flags}"))]).collect()
 }
 
-fn regexp_rows(args: &[&Datum], values: impl Fn(&[&Datum]) -> EvalResult<Vec<Datum>>) -> EvalResult<Rows> {
+fn regexp_rows(args: &[&Datum], values: impl Fn(&[&Datum]) -> SqlResult<Vec<Datum>>) -> SqlResult<Rows> {
     values(&ignoring_case(args, 2).iter().collect::<Vec<_>>()).map(column)
 }
 
 /// Calls the overload of a function that takes text.
-fn of_text(name: &str, call: &Call<'_>, args: &[Datum]) -> EvalResult<Datum> {
+fn of_text(name: &str, call: &Call<'_>, args: &[Datum]) -> SqlResult<Datum> {
     let types: Vec<SqlType> = args.iter().map(Datum::natural_type).collect();
     let function = super::by_name(name).iter().find(|entry| entry.args.iter().eq(types.iter().map(|ty| &ty.oid)));
     let function = function.expect("each citext function has an overload for text");
@@ -51,7 +52,7 @@ fn of_text(name: &str, call: &Call<'_>, args: &[Datum]) -> EvalResult<Datum> {
 }
 
 /// The flag `q` makes the pattern a literal.
-fn replace(call: &Call<'_>, text: &Datum, part: &Datum, replacement: &Datum) -> EvalResult<Datum> {
+fn replace(call: &Call<'_>, text: &Datum, part: &Datum, replacement: &Datum) -> SqlResult<Datum> {
     let replacement = Datum::text(replacement.text_form(SqlType::TEXT, call.ctx).replace('\\', "\\\\"));
     of_text("regexp_replace", call, &[text.clone(), part.clone(), replacement, Datum::text("giq")])
 }

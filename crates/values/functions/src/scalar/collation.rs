@@ -1,7 +1,8 @@
 //! Functions about collations, and the functions that a nondeterministic collation rules out.
 
+use sqlstate::{SqlError, SqlResult};
 use types::convert::OidArg;
-use types::{Collation, Datum, EvalError, EvalResult, FunctionId, Oid, SqlType};
+use types::{Collation, Datum, FunctionId, Oid, SqlType};
 
 use crate::native::{Call, Table, scalar};
 
@@ -13,7 +14,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
 ]];
 
 /// 0A000 if the function matches parts of strings and the collation is nondeterministic.
-pub fn check_collation(function: FunctionId, collation: Collation) -> EvalResult<()> {
+pub fn check_collation(function: FunctionId, collation: Collation) -> SqlResult<()> {
     let Some(entry) = super::by_id(function).filter(|_| !collation.is_deterministic()) else { return Ok(()) };
     let operation = match entry.source {
         "textlike" | "textnlike" | "namelike" | "namenlike" => "LIKE",
@@ -24,10 +25,10 @@ pub fn check_collation(function: FunctionId, collation: Collation) -> EvalResult
         _ => return Ok(()),
     };
     let message = format!("nondeterministic collations are not supported for {operation}");
-    Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
+    Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
 }
 
-fn collation_for(call: &Call<'_>) -> EvalResult<Datum> {
+fn collation_for(call: &Call<'_>) -> SqlResult<Datum> {
     match call.arg_type(0) {
         SqlType::UNKNOWN => Ok(Datum::Null),
         ty if ty.is_collatable() => {
@@ -35,7 +36,7 @@ fn collation_for(call: &Call<'_>) -> EvalResult<Datum> {
         }
         ty => {
             let message = format!("collations are not supported by type {}", call.ctx.describe_type(ty));
-            Err(EvalError::new(sqlstate::DATATYPE_MISMATCH, message))
+            Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message))
         }
     }
 }

@@ -223,7 +223,7 @@ const THREE_WAY: Table = &[
     scalar!("btrecordcmp", |a: &[Datum], b: &[Datum]| compare_fields(a, b) as i32),
 ];
 
-fn three_way(call: &Call<'_>, args: &[&Datum]) -> types::EvalResult<Datum> {
+fn three_way(call: &Call<'_>, args: &[&Datum]) -> sqlstate::SqlResult<Datum> {
     Ok(Datum::Int4(call.order(args) as i32))
 }
 

@@ -1,7 +1,8 @@
 //! Functions that build text from other values: `||`, concat, format and quoting.
 
+use sqlstate::{SqlError, SqlResult};
 use types::io::char_count;
-use types::{Datum, EvalError, EvalResult, SqlType};
+use types::{Datum, SqlType};
 
 use super::Call;
 use super::text::check_length;
@@ -37,7 +38,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     ("parse_ident", |_, args| parse_ident(args)),
 ]];
 
-fn concat(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn concat(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let mut out = String::new();
     for (at, value) in args.iter().enumerate() {
         value.to_text(call.arg_type(at), call.ctx, &mut out);
@@ -47,7 +48,7 @@ fn concat(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
 }
 
 /// NULLs are left out.
-fn concat_ws(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn concat_ws(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let Some((Datum::Text(separator), _)) = args.split_first() else { return Ok(Datum::Null) };
     let mut out = String::new();
     let mut first = true;
@@ -90,11 +91,11 @@ enum Width {
     Arg(Option<usize>),
 }
 
-fn too_few() -> EvalError {
-    EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "too few arguments for format()")
+fn too_few() -> SqlError {
+    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "too few arguments for format()")
 }
 
-fn format(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn format(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let Some((Datum::Text(template), _)) = args.split_first() else { return Ok(Datum::Null) };
     let mut out = String::new();
     let mut rest = &**template;
@@ -110,7 +111,7 @@ fn format(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
         }
         let (directive, after) = directive(rest)?;
         rest = after;
-        let mut take = |position: Option<usize>| -> EvalResult<usize> {
+        let mut take = |position: Option<usize>| -> SqlResult<usize> {
             let at = position.unwrap_or(next);
             if at >= args.len() {
                 return Err(too_few());
@@ -138,7 +139,7 @@ fn format(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
         let text = match directive.kind {
             's' => value.text_form(ty, call.ctx),
             'I' if value.is_null() => {
-                return Err(EvalError::new(
+                return Err(SqlError::new(
                     sqlstate::NULL_VALUE_NOT_ALLOWED,
                     "null values cannot be formatted as an SQL identifier",
                 ));
@@ -159,26 +160,26 @@ fn format(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
 }
 
 /// Parses the text after the `%`.
-fn directive(text: &str) -> EvalResult<(Directive, &str)> {
+fn directive(text: &str) -> SqlResult<(Directive, &str)> {
     let unterminated = || {
-        EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "unterminated format() type specifier")
+        SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "unterminated format() type specifier")
             .with_hint("For a single \"%\" use \"%%\".")
     };
-    let number = |text: &str| -> EvalResult<Option<(usize, usize)>> {
+    let number = |text: &str| -> SqlResult<Option<(usize, usize)>> {
         let len = text.bytes().take_while(u8::is_ascii_digit).count();
         if len == 0 {
             return Ok(None);
         }
         let value = text[..len].parse().ok().filter(|n| *n <= i32::MAX as usize);
         Ok(Some((
-            value.ok_or_else(|| EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "number is out of range"))?,
+            value.ok_or_else(|| SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "number is out of range"))?,
             len,
         )))
     };
     let mut rest = text;
     let mut found = Directive { position: None, left: false, width: None, kind: ' ' };
     let numbered = |position: usize| match position {
-        0 => Err(EvalError::new(
+        0 => Err(SqlError::new(
             sqlstate::INVALID_PARAMETER_VALUE,
             "format specifies argument 0, but arguments are numbered from 1",
         )),
@@ -206,7 +207,7 @@ fn directive(text: &str) -> EvalResult<(Directive, &str)> {
                     Width::Arg(Some(numbered(value)?))
                 }
                 Some(_) => {
-                    return Err(EvalError::new(
+                    return Err(SqlError::new(
                         sqlstate::INVALID_PARAMETER_VALUE,
                         "width argument position must be ended by \"$\"",
                     ));
@@ -222,20 +223,20 @@ fn directive(text: &str) -> EvalResult<(Directive, &str)> {
     if !matches!(found.kind, 's' | 'I' | 'L') {
         let message = format!("unrecognized format() type specifier \"{}\"", found.kind);
         return Err(
-            EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message).with_hint("For a single \"%\" use \"%%\".")
+            SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message).with_hint("For a single \"%\" use \"%%\".")
         );
     }
     Ok((found, &rest[1..]))
 }
 
 /// A qualified name as the array of its parts.
-fn parse_ident(args: &[&Datum]) -> EvalResult<Datum> {
+fn parse_ident(args: &[&Datum]) -> SqlResult<Datum> {
     let (Some(Datum::Text(name)), strict) = (args.first(), !matches!(args.get(1), Some(Datum::Bool(false)))) else {
         return Ok(Datum::Null);
     };
     let invalid = |detail: Option<String>| {
         let error =
-            EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("string is not a valid identifier: \"{name}\""));
+            SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("string is not a valid identifier: \"{name}\""));
         detail.map_or_else(|| error.clone(), |detail| error.clone().with_detail(detail))
     };
     let (mut parts, mut rest) = (Vec::new(), name.trim_start());

@@ -1,11 +1,12 @@
 //! Dates, times, timestamps and intervals: arithmetic, fields, zones.
 
+use sqlstate::{SqlError, SqlResult};
 use types::convert::{Date, Time, TimeTz, Timestamp, TimestampTz};
 use types::datetime::arithmetic::*;
 use types::datetime::fields::*;
 use types::datetime::*;
 use types::numeric::division_by_zero;
-use types::{Datum, EvalContext, EvalError, EvalResult, Interval, Numeric, compare_timetz};
+use types::{Datum, EvalContext, Interval, Numeric, compare_timetz};
 
 use super::cast;
 use crate::native::{Table, scalar};
@@ -25,7 +26,7 @@ const DATES: Table = &[
     }),
     scalar!("date_mi", |a: Date, b: Date| {
         if !is_finite_date(a.0) || !is_finite_date(b.0) {
-            return Err(EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "cannot subtract infinite dates"));
+            return Err(SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "cannot subtract infinite dates"));
         }
         a.0 - b.0
     }),
@@ -44,7 +45,7 @@ const DATES: Table = &[
     scalar!("date_finite", |date: Date| is_finite_date(date.0)),
 ];
 
-fn date_and_time(date: i32, time: i64) -> EvalResult<i64> {
+fn date_and_time(date: i32, time: i64) -> SqlResult<i64> {
     let midnight = date_to_timestamp(date)?;
     if !is_finite_timestamp(midnight) {
         return Ok(midnight);
@@ -52,7 +53,7 @@ fn date_and_time(date: i32, time: i64) -> EvalResult<i64> {
     check_timestamp(midnight + time).ok_or_else(timestamp_out_of_range)
 }
 
-fn date_and_timetz(date: i32, time: TimeTz) -> EvalResult<i64> {
+fn date_and_timetz(date: i32, time: TimeTz) -> SqlResult<i64> {
     let local = date_and_time(date, time.0)?;
     if !is_finite_timestamp(local) {
         return Ok(local);
@@ -113,7 +114,7 @@ const TIMESTAMPS: Table = &[
 ];
 
 /// The microseconds of a timestamp with or without time zone.
-fn moment(value: &Datum) -> EvalResult<i64> {
+fn moment(value: &Datum) -> SqlResult<i64> {
     match value {
         Datum::Timestamp(t) | Datum::TimestampTz(t) => Ok(*t),
         other => Err(types::convert::mismatch("a timestamp", other)),
@@ -121,13 +122,13 @@ fn moment(value: &Datum) -> EvalResult<i64> {
 }
 
 /// Midnight of the current date, local.
-fn today(ctx: &EvalContext<'_>) -> EvalResult<i64> {
+fn today(ctx: &EvalContext<'_>) -> SqlResult<i64> {
     Ok(cast::local(ctx.transaction_time, ctx)?.div_euclid(DAY) * DAY)
 }
 
-fn from_unix(seconds: f64) -> EvalResult<i64> {
+fn from_unix(seconds: f64) -> SqlResult<i64> {
     if seconds.is_nan() {
-        return Err(EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "timestamp cannot be NaN"));
+        return Err(SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "timestamp cannot be NaN"));
     }
     if seconds.is_infinite() {
         return Ok(if seconds > 0.0 { TIMESTAMP_INFINITY } else { TIMESTAMP_NEG_INFINITY });
@@ -135,7 +136,7 @@ fn from_unix(seconds: f64) -> EvalResult<i64> {
     let out_of_range = || {
         let mut shown = String::new();
         types::io::write_general(&mut shown, seconds, 6);
-        EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("timestamp out of range: \"{shown}\""))
+        SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("timestamp out of range: \"{shown}\""))
     };
     let micros = ((seconds - UNIX_EPOCH_SECONDS as f64) * SECOND as f64).round_ties_even();
     if !(TIMESTAMP_MIN as f64..TIMESTAMP_END as f64).contains(&micros) {
@@ -145,7 +146,7 @@ fn from_unix(seconds: f64) -> EvalResult<i64> {
 }
 
 /// Resolves the zone of `AT TIME ZONE`. An abbreviation takes precedence over a name.
-fn zone(name: &str) -> EvalResult<TimeZone> {
+fn zone(name: &str) -> SqlResult<TimeZone> {
     match Abbreviation::find(&name.to_ascii_lowercase()) {
         Some(abbreviation) => Ok(abbreviation.zone()),
         None => TimeZone::named(name),
@@ -153,11 +154,11 @@ fn zone(name: &str) -> EvalResult<TimeZone> {
 }
 
 /// Seconds east of UTC.
-fn interval_zone(i: &Interval, ctx: &EvalContext<'_>) -> EvalResult<TimeZone> {
+fn interval_zone(i: &Interval, ctx: &EvalContext<'_>) -> SqlResult<TimeZone> {
     if i.months != 0 || i.days != 0 {
         let mut shown = String::new();
         write_interval(&mut shown, i, ctx.settings.interval_style);
-        return Err(EvalError::new(
+        return Err(SqlError::new(
             sqlstate::INVALID_PARAMETER_VALUE,
             format!("interval time zone \"{shown}\" must not include months or days"),
         ));
@@ -166,14 +167,14 @@ fn interval_zone(i: &Interval, ctx: &EvalContext<'_>) -> EvalResult<TimeZone> {
 }
 
 /// An infinite timestamp is returned unchanged, without resolving the zone.
-fn into_zone(t: i64, zone: impl Fn() -> EvalResult<TimeZone>) -> EvalResult<Timestamp> {
+fn into_zone(t: i64, zone: impl Fn() -> SqlResult<TimeZone>) -> SqlResult<Timestamp> {
     if !is_finite_timestamp(t) {
         return Ok(Timestamp(t));
     }
     zone()?.to_local(t).map(Timestamp).ok_or_else(timestamp_out_of_range)
 }
 
-fn out_of_zone(t: i64, zone: impl Fn() -> EvalResult<TimeZone>) -> EvalResult<TimestampTz> {
+fn out_of_zone(t: i64, zone: impl Fn() -> SqlResult<TimeZone>) -> SqlResult<TimestampTz> {
     if !is_finite_timestamp(t) {
         return Ok(TimestampTz(t));
     }
@@ -214,7 +215,7 @@ const INTERVALS: Table = &[
 ];
 
 /// `date_part` gives a double where `extract` gives a numeric.
-fn as_double(value: EvalResult<Option<Numeric>>) -> EvalResult<Option<f64>> {
+fn as_double(value: SqlResult<Option<Numeric>>) -> SqlResult<Option<f64>> {
     Ok(value?.map(|value| value.to_f64_lossy()))
 }
 
@@ -247,8 +248,8 @@ fn shown_date(year: i32, month: i32, day: i32) -> String {
 }
 
 /// The day number of a valid date within the range of Julian days. `shown` is the date as error messages print it.
-fn date_days(year: i32, month: i32, day: i32, shown: impl Fn() -> String) -> EvalResult<i64> {
-    let wrong = |what: &str| EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("{what}: {}", shown()));
+fn date_days(year: i32, month: i32, day: i32, shown: impl Fn() -> String) -> SqlResult<i64> {
+    let wrong = |what: &str| SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("{what}: {}", shown()));
     let civil = if year == 0 || year == i32::MIN { None } else { civil_date(year, month, day) };
     let days = civil.ok_or_else(|| wrong("date field value out of range"))?.days();
     let valid = days >= i64::from(DATE_MIN) && days < i64::from(DATE_END);
@@ -256,12 +257,12 @@ fn date_days(year: i32, month: i32, day: i32, shown: impl Fn() -> String) -> Eva
 }
 
 /// Messages have the astronomical year.
-fn make_date(year: i32, month: i32, day: i32) -> EvalResult<Date> {
+fn make_date(year: i32, month: i32, day: i32) -> SqlResult<Date> {
     let shown_year = if year < 0 && year != i32::MIN { year + 1 } else { year };
     date_days(year, month, day, || shown_date(shown_year, month, day)).map(|days| Date(days as i32))
 }
 
-fn make_time(hour: i32, minute: i32, second: f64) -> EvalResult<i64> {
+fn make_time(hour: i32, minute: i32, second: f64) -> SqlResult<i64> {
     let exact = (second * SECOND as f64).round_ties_even();
     let valid = (0..=24).contains(&hour) && (0..60).contains(&minute) && (0.0..=MINUTE as f64).contains(&exact);
     let micros = if valid { exact as i64 } else { 0 };
@@ -269,7 +270,7 @@ fn make_time(hour: i32, minute: i32, second: f64) -> EvalResult<i64> {
     if !valid || time > DAY {
         let mut shown = String::new();
         types::io::write_general(&mut shown, second, 6);
-        return Err(EvalError::new(
+        return Err(SqlError::new(
             sqlstate::DATETIME_FIELD_OVERFLOW,
             format!("time field value out of range: {hour}:{minute:02}:{shown:0>2}"),
         ));
@@ -277,20 +278,20 @@ fn make_time(hour: i32, minute: i32, second: f64) -> EvalResult<i64> {
     Ok(time)
 }
 
-fn make_timestamp(year: i32, month: i32, day: i32, hour: i32, minute: i32, second: f64) -> EvalResult<i64> {
+fn make_timestamp(year: i32, month: i32, day: i32, hour: i32, minute: i32, second: f64) -> SqlResult<i64> {
     let days = date_days(year, month, day, || shown_date(year, month, day))?;
     let time = make_time(hour, minute, second)?;
     let moment = days.checked_mul(DAY).and_then(|days| days.checked_add(time)).and_then(check_timestamp);
     moment.ok_or_else(|| {
         let shown = shown_date(year, month, day);
-        EvalError::new(
+        SqlError::new(
             sqlstate::DATETIME_FIELD_OVERFLOW,
             format!("timestamp out of range: {shown} {hour}:{minute:02}:{second}"),
         )
     })
 }
 
-fn make_interval(parts: [i32; 6], seconds: f64) -> EvalResult<Interval> {
+fn make_interval(parts: [i32; 6], seconds: f64) -> SqlResult<Interval> {
     let [years, months, weeks, days, hours, minutes] = parts.map(i64::from);
     let micros = seconds * SECOND as f64;
     if !micros.is_finite() || micros.abs() >= i64::MAX as f64 {
@@ -323,16 +324,16 @@ const MAKE: Table = &[
     )),
 ];
 
-fn zone_or_offset(name: &str) -> EvalResult<TimeZone> {
+fn zone_or_offset(name: &str) -> SqlResult<TimeZone> {
     match numeric_zone_offset(name) {
         Some(offset) => Ok(TimeZone::fixed(offset)),
         None if name.starts_with(|c: char| c.is_ascii_digit()) => {
             let message = format!("invalid input syntax for type numeric time zone: \"{name}\"");
-            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
                 .with_hint("Numeric time zones must have \"-\" or \"+\" as first character."))
         }
         None if name.strip_prefix(['+', '-']).is_some_and(|digits| digits.parse::<u32>().is_ok()) => {
-            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("numeric time zone \"{name}\" out of range")))
+            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("numeric time zone \"{name}\" out of range")))
         }
         None => zone(name),
     }
@@ -370,7 +371,7 @@ fn overlaps<T: Copy>(ends: [Option<T>; 4], order: impl Fn(T, T) -> std::cmp::Ord
 }
 
 /// The end of a period that is given by its length.
-fn plus(start: &Datum, length: &Datum, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+fn plus(start: &Datum, length: &Datum, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     Ok(match (start, length) {
         (Datum::Timestamp(t), Datum::Interval(i)) => Datum::Timestamp(timestamp_plus_interval(*t, i)?),
         (Datum::TimestampTz(t), Datum::Interval(i)) => {
@@ -382,7 +383,7 @@ fn plus(start: &Datum, length: &Datum, ctx: &EvalContext<'_>) -> EvalResult<Datu
     })
 }
 
-fn overlaps_any(call: &super::Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn overlaps_any(call: &super::Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let [a, b, c, d] = args else { return Ok(Datum::Null) };
     let (b, d) = (plus(a, b, call.ctx)?, plus(c, d, call.ctx)?);
     let end = |value: &Datum| match value {

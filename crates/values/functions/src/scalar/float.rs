@@ -1,32 +1,32 @@
 //! Floating-point arithmetic with overflow checks, and mathematical functions.
 
+use sqlstate::{SqlError, SqlResult};
 use types::numeric::division_by_zero;
-use types::{EvalError, EvalResult};
 
 use crate::native::{Table, scalar};
 
-fn overflow() -> EvalError {
-    EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow")
+fn overflow() -> SqlError {
+    SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow")
 }
 
-fn underflow() -> EvalError {
-    EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: underflow")
+fn underflow() -> SqlError {
+    SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: underflow")
 }
 
-fn out_of_range() -> EvalError {
-    EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "input is out of range")
+fn out_of_range() -> SqlError {
+    SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "input is out of range")
 }
 
 /// An infinite result of finite operands is an overflow.
-fn finite(result: f64, operands_finite: bool) -> EvalResult<f64> {
+fn finite(result: f64, operands_finite: bool) -> SqlResult<f64> {
     if result.is_infinite() && operands_finite { Err(overflow()) } else { Ok(result) }
 }
 
-fn add(a: f64, b: f64) -> EvalResult<f64> {
+fn add(a: f64, b: f64) -> SqlResult<f64> {
     finite(a + b, a.is_finite() && b.is_finite())
 }
 
-fn mul(a: f64, b: f64) -> EvalResult<f64> {
+fn mul(a: f64, b: f64) -> SqlResult<f64> {
     let result = a * b;
     if result == 0.0 && a != 0.0 && b != 0.0 {
         return Err(underflow());
@@ -34,7 +34,7 @@ fn mul(a: f64, b: f64) -> EvalResult<f64> {
     finite(result, a.is_finite() && b.is_finite())
 }
 
-fn div(a: f64, b: f64) -> EvalResult<f64> {
+fn div(a: f64, b: f64) -> SqlResult<f64> {
     if b == 0.0 && !a.is_nan() {
         return Err(division_by_zero());
     }
@@ -45,7 +45,7 @@ fn div(a: f64, b: f64) -> EvalResult<f64> {
     finite(result, a.is_finite())
 }
 
-fn single(result: f64, operands_finite: bool, zero_expected: bool) -> EvalResult<f32> {
+fn single(result: f64, operands_finite: bool, zero_expected: bool) -> SqlResult<f32> {
     let value = result as f32;
     if value.is_infinite() && operands_finite {
         return Err(overflow());
@@ -93,7 +93,7 @@ const SINGLE: Table = &[
     scalar!("float8abs", |a: f64| a.abs()),
 ];
 
-fn power(a: f64, b: f64) -> EvalResult<f64> {
+fn power(a: f64, b: f64) -> SqlResult<f64> {
     if a.is_nan() {
         return Ok(if b == 0.0 { 1.0 } else { f64::NAN });
     }
@@ -101,13 +101,13 @@ fn power(a: f64, b: f64) -> EvalResult<f64> {
         return Ok(if a == 1.0 { 1.0 } else { f64::NAN });
     }
     if a == 0.0 && b < 0.0 {
-        return Err(EvalError::new(
+        return Err(SqlError::new(
             sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
             "zero raised to a negative power is undefined",
         ));
     }
     if a < 0.0 && b.floor() != b {
-        return Err(EvalError::new(
+        return Err(SqlError::new(
             sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
             "a negative number raised to a non-integer power yields a complex result",
         ));
@@ -119,7 +119,7 @@ fn power(a: f64, b: f64) -> EvalResult<f64> {
     finite(result, a.is_finite() && b.is_finite())
 }
 
-fn exp(a: f64) -> EvalResult<f64> {
+fn exp(a: f64) -> SqlResult<f64> {
     let result = a.exp();
     if result == 0.0 && a.is_finite() {
         return Err(underflow());
@@ -127,12 +127,12 @@ fn exp(a: f64) -> EvalResult<f64> {
     finite(result, a.is_finite())
 }
 
-fn logarithm(a: f64, log: impl Fn(f64) -> f64) -> EvalResult<f64> {
+fn logarithm(a: f64, log: impl Fn(f64) -> f64) -> SqlResult<f64> {
     if a == 0.0 {
-        return Err(EvalError::new(sqlstate::INVALID_ARGUMENT_FOR_LOGARITHM, "cannot take logarithm of zero"));
+        return Err(SqlError::new(sqlstate::INVALID_ARGUMENT_FOR_LOGARITHM, "cannot take logarithm of zero"));
     }
     if a < 0.0 {
-        return Err(EvalError::new(
+        return Err(SqlError::new(
             sqlstate::INVALID_ARGUMENT_FOR_LOGARITHM,
             "cannot take logarithm of a negative number",
         ));
@@ -140,9 +140,9 @@ fn logarithm(a: f64, log: impl Fn(f64) -> f64) -> EvalResult<f64> {
     Ok(log(a))
 }
 
-fn sqrt(a: f64) -> EvalResult<f64> {
+fn sqrt(a: f64) -> SqlResult<f64> {
     if a < 0.0 {
-        Err(EvalError::new(
+        Err(SqlError::new(
             sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
             "cannot take square root of a negative number",
         ))
@@ -152,11 +152,11 @@ fn sqrt(a: f64) -> EvalResult<f64> {
 }
 
 /// A function of an angle, which has no value at infinity.
-fn of_angle(a: f64, f: impl Fn(f64) -> f64) -> EvalResult<f64> {
+fn of_angle(a: f64, f: impl Fn(f64) -> f64) -> SqlResult<f64> {
     if a.is_infinite() { Err(out_of_range()) } else { Ok(f(a)) }
 }
 
-fn within(a: f64, low: f64, high: f64, f: impl Fn(f64) -> f64) -> EvalResult<f64> {
+fn within(a: f64, low: f64, high: f64, f: impl Fn(f64) -> f64) -> SqlResult<f64> {
     if a < low || a > high { Err(out_of_range()) } else { Ok(f(a)) }
 }
 
@@ -333,8 +333,8 @@ fn atan_degrees(a: f64) -> f64 {
     a.atan() / 1.0_f64.atan() * 45.0
 }
 
-fn width_bucket(a: f64, low: f64, high: f64, count: i32) -> EvalResult<i32> {
-    let argument = |message: &str| EvalError::new(sqlstate::INVALID_ARGUMENT_FOR_WIDTH_BUCKET_FUNCTION, message);
+fn width_bucket(a: f64, low: f64, high: f64, count: i32) -> SqlResult<i32> {
+    let argument = |message: &str| SqlError::new(sqlstate::INVALID_ARGUMENT_FOR_WIDTH_BUCKET_FUNCTION, message);
     if count <= 0 {
         return Err(argument("count must be greater than zero"));
     }

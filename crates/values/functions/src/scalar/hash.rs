@@ -3,7 +3,8 @@
 use md5::Md5;
 use sha1::Sha1;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
-use types::{Datum, EvalContext, EvalError, EvalResult};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, EvalContext};
 
 use crate::native::{Table, scalar};
 
@@ -38,7 +39,7 @@ enum Algorithm {
     Sha512,
 }
 
-fn algorithm(name: &str) -> EvalResult<Algorithm> {
+fn algorithm(name: &str) -> SqlResult<Algorithm> {
     Ok(match name.to_ascii_lowercase().as_str() {
         "md5" => Algorithm::Md5,
         "sha224" => Algorithm::Sha224,
@@ -47,7 +48,7 @@ fn algorithm(name: &str) -> EvalResult<Algorithm> {
         "sha512" => Algorithm::Sha512,
         "sha1" => Algorithm::Sha1,
         _ => {
-            return Err(EvalError::new(
+            return Err(SqlError::new(
                 sqlstate::INVALID_PARAMETER_VALUE,
                 format!("Cannot use \"{name}\": No such hash algorithm"),
             ));
@@ -81,9 +82,9 @@ impl Algorithm {
     }
 }
 
-pub(super) fn random_bytes(count: i32, ctx: &EvalContext<'_>) -> EvalResult<Vec<u8>> {
+pub(super) fn random_bytes(count: i32, ctx: &EvalContext<'_>) -> SqlResult<Vec<u8>> {
     if !(1..=1024).contains(&count) {
-        return Err(EvalError::new(sqlstate::EXTERNAL_ROUTINE_INVOCATION_EXCEPTION, "Length not in range"));
+        return Err(SqlError::new(sqlstate::EXTERNAL_ROUTINE_INVOCATION_EXCEPTION, "Length not in range"));
     }
     let mut out = Vec::with_capacity(count as usize + 8);
     while out.len() < count as usize {

@@ -1,7 +1,8 @@
 //! The functions of PostgreSQL's hash operator classes, such as `hashtext`.
 
+use sqlstate::SqlResult;
 use types::convert::FromDatum;
-use types::{Datum, EvalResult, hash};
+use types::{Datum, hash};
 
 use crate::native::{Call, Table};
 
@@ -20,10 +21,10 @@ pub(super) const FUNCTIONS: &[Table] = &[
     hashes!("_extended": "jsonb_hash" "citext_hash" "hstore_hash"),
 ];
 
-fn standard(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn standard(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     Ok(Datum::Int4(hash::value(args[0], call.arg_type(0), 0)? as i32))
 }
 
-fn extended(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn extended(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     hash::value(args[0], call.arg_type(0), i64::from_datum(args[1])?).map(Datum::Int8)
 }

@@ -1,7 +1,8 @@
 //! The input, output and send functions of types, called by name, as in `textin(int4out(1))`.
 
+use sqlstate::SqlResult;
 use types::convert::FromDatum;
-use types::{Datum, EvalResult, Oid, SqlType, TypeCategory};
+use types::{Datum, Oid, SqlType, TypeCategory};
 
 use super::FunctionEntry;
 use crate::native::{Call, ScalarFn};
@@ -27,15 +28,15 @@ pub(super) fn implementation(function: &FunctionEntry) -> Option<ScalarFn> {
     }
 }
 
-fn input(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn input(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     Datum::parse(FromDatum::from_datum(args[0])?, call.result, call.ctx)
 }
 
-fn output(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn output(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     Ok(Datum::text(args[0].text_form(call.arg_type(0), call.ctx)))
 }
 
-fn send(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn send(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let mut out = Vec::new();
     args[0].to_binary(call.arg_type(0), call.ctx, &mut out)?;
     Ok(Datum::Bytea(out.into()))

@@ -19,7 +19,7 @@ impl Int for i64 {
 }
 
 #[inline]
-fn checked<T: Int>(value: Option<T>) -> types::EvalResult<T> {
+fn checked<T: Int>(value: Option<T>) -> sqlstate::SqlResult<T> {
     value.ok_or_else(|| out_of_range(T::NAME))
 }
 

@@ -1,8 +1,9 @@
 //! Functions and operators that extract from json and jsonb.
 
+use sqlstate::{SqlError, SqlResult};
 use types::cancel::Progress;
 use types::json::{Jsonb, Node, NodeKind, array_index, node_at, parse, value_at};
-use types::{ArrayValue, Datum, EvalError, EvalResult};
+use types::{ArrayValue, Datum};
 
 use crate::native::{Call, Table, scalar};
 
@@ -53,8 +54,8 @@ const TEXT_STEPS: Table = &[
     scalar!("json_array_length", |json: &str| match parse(json)?.kind {
         NodeKind::Array(elements) => Ok(elements.len() as i32),
         NodeKind::Object(_) =>
-            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot get array length of a non-array")),
-        _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot get array length of a scalar")),
+            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot get array length of a non-array")),
+        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot get array length of a scalar")),
     }),
 ];
 
@@ -75,8 +76,8 @@ const STEPS: Table = &[
     scalar!("jsonb_array_length", |json: &Jsonb| match json {
         Jsonb::Array(elements) => Ok(elements.len() as i32),
         Jsonb::Object(_) =>
-            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot get array length of a non-array")),
-        _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot get array length of a scalar")),
+            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot get array length of a non-array")),
+        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot get array length of a scalar")),
     }),
 ];
 
@@ -91,7 +92,7 @@ fn exists(json: &Jsonb, key: &str) -> bool {
 }
 
 /// Whether one of the keys exists, or with `wanted` false, whether one does not. NULLs are ignored.
-fn any_key(call: &Call<'_>, json: &Jsonb, keys: &ArrayValue, wanted: bool) -> EvalResult<bool> {
+fn any_key(call: &Call<'_>, json: &Jsonb, keys: &ArrayValue, wanted: bool) -> SqlResult<bool> {
     let mut progress = Progress::new(call.ctx);
     for key in &keys.elements {
         if matches!(key, Datum::Text(key) if exists(json, key) == wanted) {
@@ -102,7 +103,7 @@ fn any_key(call: &Call<'_>, json: &Jsonb, keys: &ArrayValue, wanted: bool) -> Ev
     Ok(false)
 }
 
-fn contains(call: &Call<'_>, a: &Jsonb, b: &Jsonb) -> EvalResult<bool> {
+fn contains(call: &Call<'_>, a: &Jsonb, b: &Jsonb) -> SqlResult<bool> {
     match (a, b) {
         // At the top level only, an array contains each of its scalars.
         (Jsonb::Array(have), scalar) if !matches!(scalar, Jsonb::Object(_) | Jsonb::Array(_)) => {
@@ -113,7 +114,7 @@ fn contains(call: &Call<'_>, a: &Jsonb, b: &Jsonb) -> EvalResult<bool> {
 }
 
 /// Each part of `b` is found in `a`, at the same level of the structure.
-fn contains_value(a: &Jsonb, b: &Jsonb, progress: &mut Progress<'_>) -> EvalResult<bool> {
+fn contains_value(a: &Jsonb, b: &Jsonb, progress: &mut Progress<'_>) -> SqlResult<bool> {
     progress.advance(1)?;
     match (a, b) {
         (Jsonb::Object(_), Jsonb::Object(wanted)) => {
@@ -146,12 +147,12 @@ const QUESTIONS: Table = &[
 ];
 
 /// The elements of a document that must be an array.
-pub(crate) fn elements_of<'n, 'a>(node: &'n Node<'a>, name: &str) -> EvalResult<&'n [Node<'a>]> {
+pub(crate) fn elements_of<'n, 'a>(node: &'n Node<'a>, name: &str) -> SqlResult<&'n [Node<'a>]> {
     match &node.kind {
         NodeKind::Array(elements) => Ok(elements),
         NodeKind::Object(_) => {
-            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot call {name} on a non-array")))
+            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot call {name} on a non-array")))
         }
-        _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot call {name} on a scalar"))),
+        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot call {name} on a scalar"))),
     }
 }

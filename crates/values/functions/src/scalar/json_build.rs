@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use sqlstate::{SqlError, SqlResult};
 use types::datetime::write_json_moment;
 use types::json::{Jsonb, escape_into, parse};
-use types::{ArrayValue, Datum, EvalContext, EvalError, EvalResult, Numeric, SqlType};
+use types::{ArrayValue, Datum, EvalContext, Numeric, SqlType};
 
 use crate::native::{Call, Table, scalar};
 
@@ -127,7 +128,7 @@ fn lines_of(call: &Call<'_>, value: &Datum, pretty: bool) -> String {
 }
 
 /// Converts a SQL value to jsonb.
-pub(crate) fn jsonb_of(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Jsonb> {
+pub(crate) fn jsonb_of(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Jsonb> {
     Ok(match value {
         Datum::Null => Jsonb::Null,
         Datum::Bool(value) => Jsonb::Bool(*value),
@@ -142,7 +143,7 @@ pub(crate) fn jsonb_of(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> Eva
         Datum::Record(fields) => {
             let pair = |((name, ty), field): ((Arc<str>, SqlType), &Datum)| Ok((name, jsonb_of(field, ty, ctx)?));
             Jsonb::object(
-                ctx.columns_of(fields, ty).iter().cloned().zip(&**fields).map(pair).collect::<EvalResult<_>>()?,
+                ctx.columns_of(fields, ty).iter().cloned().zip(&**fields).map(pair).collect::<SqlResult<_>>()?,
             )
         }
         scalar => match scalar_text(scalar, ty, ctx) {
@@ -157,7 +158,7 @@ fn dimension_of<'a>(
     depth: usize,
     elements: &mut impl Iterator<Item = &'a Datum>,
     ctx: &EvalContext<'_>,
-) -> EvalResult<Jsonb> {
+) -> SqlResult<Jsonb> {
     let length = array.dimensions.get(depth).map_or(0, |(length, _)| *length);
     let mut list = Vec::new();
     for _ in 0..length {
@@ -170,7 +171,7 @@ fn dimension_of<'a>(
     Ok(Jsonb::Array(list))
 }
 
-fn build_array_text(call: &Call<'_>, args: &[&Datum]) -> EvalResult<String> {
+fn build_array_text(call: &Call<'_>, args: &[&Datum]) -> SqlResult<String> {
     let mut out = String::from("[");
     for (at, value) in args.iter().enumerate() {
         out.push_str(if at > 0 { ", " } else { "" });
@@ -180,13 +181,13 @@ fn build_array_text(call: &Call<'_>, args: &[&Datum]) -> EvalResult<String> {
     Ok(out)
 }
 
-fn build_array(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Jsonb> {
+fn build_array(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Jsonb> {
     let element = |(at, value): (usize, &&Datum)| jsonb_of(value, call.arg_type(at), call.ctx);
-    Ok(Jsonb::Array(args.iter().enumerate().map(element).collect::<EvalResult<_>>()?))
+    Ok(Jsonb::Array(args.iter().enumerate().map(element).collect::<SqlResult<_>>()?))
 }
 
 /// Converts a scalar to an object key.
-pub(crate) fn key_of(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<String> {
+pub(crate) fn key_of(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<String> {
     match value {
         Datum::Array(_) | Datum::Record(_) | Datum::Jsonb(_) => Err(not_a_key()),
         Datum::Text(_) if ty.oid == SqlType::JSON.oid => Err(not_a_key()),
@@ -194,26 +195,26 @@ pub(crate) fn key_of(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> EvalR
     }
 }
 
-fn not_a_key() -> EvalError {
-    EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "key value must be scalar, not array, composite, or json")
+fn not_a_key() -> SqlError {
+    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "key value must be scalar, not array, composite, or json")
 }
 
-fn even(args: &[&Datum], name: &str) -> EvalResult<()> {
+fn even(args: &[&Datum], name: &str) -> SqlResult<()> {
     if args.len().is_multiple_of(2) {
         return Ok(());
     }
-    Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "argument list must have even number of elements")
+    Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "argument list must have even number of elements")
         .with_hint(format!("The arguments of {name}() must consist of alternating keys and values.")))
 }
 
-fn build_object_text(call: &Call<'_>, args: &[&Datum]) -> EvalResult<String> {
+fn build_object_text(call: &Call<'_>, args: &[&Datum]) -> SqlResult<String> {
     even(args, "json_build_object")?;
     let mut out = String::from("{");
     for (number, pair) in args.chunks_exact(2).enumerate() {
         let at = number * 2;
         out.push_str(if number > 0 { ", " } else { "" });
         if pair[0].is_null() {
-            return Err(EvalError::new(
+            return Err(SqlError::new(
                 sqlstate::INVALID_PARAMETER_VALUE,
                 format!("argument {} cannot be null", at + 1),
             )
@@ -228,12 +229,12 @@ fn build_object_text(call: &Call<'_>, args: &[&Datum]) -> EvalResult<String> {
     Ok(out)
 }
 
-fn build_object(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Jsonb> {
+fn build_object(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Jsonb> {
     even(args, "jsonb_build_object")?;
     let pair = |(number, pair): (usize, &[&Datum])| {
         let at = number * 2;
         if pair[0].is_null() {
-            return Err(EvalError::new(
+            return Err(SqlError::new(
                 sqlstate::INVALID_PARAMETER_VALUE,
                 format!("argument {}: key must not be null", at + 1),
             ));
@@ -241,39 +242,39 @@ fn build_object(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Jsonb> {
         let key = key_of(pair[0], call.arg_type(at), call.ctx)?;
         Ok((Arc::from(key), jsonb_of(pair[1], call.arg_type(at + 1), call.ctx)?))
     };
-    Ok(Jsonb::object(args.chunks_exact(2).enumerate().map(pair).collect::<EvalResult<_>>()?))
+    Ok(Jsonb::object(args.chunks_exact(2).enumerate().map(pair).collect::<SqlResult<_>>()?))
 }
 
 type Pairs = Vec<(Arc<str>, Option<Arc<str>>)>;
 
-fn pair(key: &Datum, value: &Datum) -> EvalResult<(Arc<str>, Option<Arc<str>>)> {
+fn pair(key: &Datum, value: &Datum) -> SqlResult<(Arc<str>, Option<Arc<str>>)> {
     let Datum::Text(key) = key else {
-        return Err(EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "null value not allowed for object key"));
+        return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "null value not allowed for object key"));
     };
     let value = if let Datum::Text(value) = value { Some(value.clone()) } else { None };
     Ok((key.clone(), value))
 }
 
 /// `{k, v, k, v}` or `{{k, v}, {k, v}}`.
-fn pairs_of_list(list: &ArrayValue) -> EvalResult<Pairs> {
+fn pairs_of_list(list: &ArrayValue) -> SqlResult<Pairs> {
     match list.dimensions[..] {
         [] => return Ok(Vec::new()),
         [(length, _)] if length % 2 != 0 => {
-            return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "array must have even number of elements"));
+            return Err(SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "array must have even number of elements"));
         }
         [_] | [_, (2, _)] => {}
-        [_, _] => return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "array must have two columns")),
-        _ => return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts")),
+        [_, _] => return Err(SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "array must have two columns")),
+        _ => return Err(SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts")),
     }
     list.elements.chunks_exact(2).map(|two| pair(&two[0], &two[1])).collect()
 }
 
-fn pairs_of_two(keys: &ArrayValue, values: &ArrayValue) -> EvalResult<Pairs> {
+fn pairs_of_two(keys: &ArrayValue, values: &ArrayValue) -> SqlResult<Pairs> {
     if keys.dimensions.len() > 1 || keys.dimensions.len() != values.dimensions.len() {
-        return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts"));
+        return Err(SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts"));
     }
     if keys.elements.len() != values.elements.len() {
-        return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "mismatched array dimensions"));
+        return Err(SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "mismatched array dimensions"));
     }
     keys.elements.iter().zip(&values.elements).map(|(key, value)| pair(key, value)).collect()
 }

@@ -1,7 +1,8 @@
 //! Functions that modify jsonb: concatenation, and setting, inserting and deleting at a path.
 
+use sqlstate::{SqlError, SqlResult};
 use types::json::{Jsonb, Node, NodeKind, array_index, escape_into, parse, write_pretty};
-use types::{ArrayValue, Datum, EvalError, EvalResult};
+use types::{ArrayValue, Datum};
 
 use crate::native::{Table, scalar};
 
@@ -27,8 +28,8 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
             Ok(Jsonb::Array(elements))
         }
         Jsonb::Object(_) =>
-            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot delete from object using integer index")),
-        _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot delete from scalar")),
+            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot delete from object using integer index")),
+        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot delete from scalar")),
     }),
     scalar!("jsonb_delete_path", |json: &Jsonb, path: &ArrayValue| { delete_path(json, path) }),
     scalar!("jsonb_set", |json: &Jsonb, path: &ArrayValue, new: &Jsonb, create: bool| set(json, path, new, create)),
@@ -44,14 +45,14 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
                               treatment: Option<&str>| {
         let (Some(json), Some(path), Some(create)) = (json, path, create) else { return Ok(Datum::Null) };
         let invalid = || {
-            EvalError::new(
+            SqlError::new(
                 sqlstate::INVALID_PARAMETER_VALUE,
                 "null_value_treatment must be \"delete_key\", \"return_target\", \"use_json_null\", or \"raise_exception\"",
             )
         };
         match (new, treatment.ok_or_else(invalid)?) {
             (Some(new), _) => set(json, path, new, create),
-            (None, "raise_exception") => Err(EvalError::new(
+            (None, "raise_exception") => Err(SqlError::new(
                 sqlstate::NULL_VALUE_NOT_ALLOWED,
                 "JSON value must not be null",
             )
@@ -79,17 +80,17 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     }),
 ]];
 
-fn no_scalar(json: &Jsonb, message: &str) -> EvalResult<()> {
+fn no_scalar(json: &Jsonb, message: &str) -> SqlResult<()> {
     if matches!(json, Jsonb::Object(_) | Jsonb::Array(_)) {
         Ok(())
     } else {
-        Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message))
+        Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message))
     }
 }
 
-fn one_dimension(array: &ArrayValue) -> EvalResult<()> {
+fn one_dimension(array: &ArrayValue) -> SqlResult<()> {
     if array.dimensions.len() > 1 {
-        Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts"))
+        Err(SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts"))
     } else {
         Ok(())
     }
@@ -101,7 +102,7 @@ fn is_empty(json: &Jsonb) -> bool {
 }
 
 /// Two objects are merged. Any other operands are concatenated into an array.
-fn concatenate(a: &Jsonb, b: &Jsonb) -> EvalResult<Jsonb> {
+fn concatenate(a: &Jsonb, b: &Jsonb) -> SqlResult<Jsonb> {
     Ok(match (a, b) {
         (Jsonb::Object(a), Jsonb::Object(b)) => Jsonb::object(a.iter().chain(b).cloned().collect()),
         _ => {
@@ -115,7 +116,7 @@ fn concatenate(a: &Jsonb, b: &Jsonb) -> EvalResult<Jsonb> {
 }
 
 /// `keys` is sorted.
-fn delete_keys(json: &Jsonb, keys: &[&str]) -> EvalResult<Jsonb> {
+fn delete_keys(json: &Jsonb, keys: &[&str]) -> SqlResult<Jsonb> {
     Ok(match json {
         Jsonb::Object(pairs) => {
             Jsonb::Object(pairs.iter().filter(|(key, _)| keys.binary_search(&&**key).is_err()).cloned().collect())
@@ -124,17 +125,17 @@ fn delete_keys(json: &Jsonb, keys: &[&str]) -> EvalResult<Jsonb> {
             let kept = |e: &&Jsonb| !matches!(e, Jsonb::String(text) if keys.binary_search(&&**text).is_ok());
             Jsonb::Array(elements.iter().filter(kept).cloned().collect())
         }
-        _ => return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot delete from scalar")),
+        _ => return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot delete from scalar")),
     })
 }
 
-fn delete_path(json: &Jsonb, path: &ArrayValue) -> EvalResult<Jsonb> {
+fn delete_path(json: &Jsonb, path: &ArrayValue) -> SqlResult<Jsonb> {
     one_dimension(path)?;
     no_scalar(json, "cannot delete path in scalar")?;
     if is_empty(json) { Ok(json.clone()) } else { change_at(json, path, &Change::Delete) }
 }
 
-fn set(json: &Jsonb, path: &ArrayValue, new: &Jsonb, create: bool) -> EvalResult<Jsonb> {
+fn set(json: &Jsonb, path: &ArrayValue, new: &Jsonb, create: bool) -> SqlResult<Jsonb> {
     one_dimension(path)?;
     no_scalar(json, "cannot set path in scalar")?;
     // Without `create_if_missing`, an empty document stays unchanged.
@@ -152,14 +153,14 @@ enum Change<'a> {
 }
 
 /// A path that does not exist changes nothing.
-fn change_at(json: &Jsonb, path: &ArrayValue, change: &Change<'_>) -> EvalResult<Jsonb> {
+fn change_at(json: &Jsonb, path: &ArrayValue, change: &Change<'_>) -> SqlResult<Jsonb> {
     change_level(json, &path.elements, 1, change)
 }
 
-fn change_level(json: &Jsonb, path: &[Datum], position: usize, change: &Change<'_>) -> EvalResult<Jsonb> {
+fn change_level(json: &Jsonb, path: &[Datum], position: usize, change: &Change<'_>) -> SqlResult<Jsonb> {
     let Some((step, rest)) = path.split_first() else { return Ok(json.clone()) };
     let Datum::Text(step) = step else {
-        return Err(EvalError::new(
+        return Err(SqlError::new(
             sqlstate::NULL_VALUE_NOT_ALLOWED,
             format!("path element at position {position} is null"),
         ));
@@ -173,7 +174,7 @@ fn change_level(json: &Jsonb, path: &[Datum], position: usize, change: &Change<'
                 (Some(at), true, Change::Set { new, .. }) => pairs[at].1 = (*new).clone(),
                 (Some(at), true, Change::Delete) => drop(pairs.remove(at)),
                 (Some(_), true, Change::Insert { .. }) => {
-                    return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot replace existing key")
+                    return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot replace existing key")
                         .with_hint("Try using the function jsonb_set to replace key value."));
                 }
                 (None, true, Change::Set { new, create: true } | Change::Insert { new, .. }) => {
@@ -186,7 +187,7 @@ fn change_level(json: &Jsonb, path: &[Datum], position: usize, change: &Change<'
         }
         Jsonb::Array(elements) => {
             let index: i64 = step.trim_ascii_start().parse::<i32>().map(i64::from).map_err(|_| {
-                EvalError::new(
+                SqlError::new(
                     sqlstate::INVALID_TEXT_REPRESENTATION,
                     format!("path element at position {position} is not an integer: \"{step}\""),
                 )
@@ -204,7 +205,7 @@ fn change_element(
     rest: &[Datum],
     position: usize,
     change: &Change<'_>,
-) -> EvalResult<Jsonb> {
+) -> SqlResult<Jsonb> {
     let mut elements = elements.to_vec();
     let at = array_index(index, elements.len());
     if !rest.is_empty() {

@@ -2,8 +2,9 @@
 //!
 //! The result type of the call gives the columns. Each set-returning function yields one column, the row value.
 
+use sqlstate::{SqlError, SqlResult};
 use types::json::{Node, NodeKind, node_at, parse};
-use types::{Datum, EvalContext, EvalError, EvalResult, SqlType};
+use types::{Datum, EvalContext, SqlType};
 
 use super::nest_arrays;
 use crate::native::{Call, Rows, SetTable, Table, column};
@@ -22,18 +23,18 @@ pub(crate) const SET_FUNCTIONS: SetTable = &[
     ("jsonb_to_recordset", |call, args| many(call, &Datum::Null, args[0], "jsonb_to_recordset")),
 ];
 
-fn invalid(message: impl Into<String>) -> EvalError {
-    EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+fn invalid(message: impl Into<String>) -> SqlError {
+    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
 }
 
-fn one(call: &Call<'_>, base: &Datum, document: &Datum) -> EvalResult<Datum> {
+fn one(call: &Call<'_>, base: &Datum, document: &Datum) -> SqlResult<Datum> {
     if document.is_null() {
         return Ok(base.clone());
     }
     row(&parse(&document.text_form(SqlType::JSON, call.ctx))?, base, row_type(call), call.ctx)
 }
 
-fn many(call: &Call<'_>, base: &Datum, document: &Datum, name: &str) -> EvalResult<Rows> {
+fn many(call: &Call<'_>, base: &Datum, document: &Datum, name: &str) -> SqlResult<Rows> {
     let text = if document.is_null() { "[]".to_owned() } else { document.text_form(SqlType::JSON, call.ctx) };
     let elements = match parse(&text)?.kind {
         NodeKind::Array(elements) => elements,
@@ -45,7 +46,7 @@ fn many(call: &Call<'_>, base: &Datum, document: &Datum, name: &str) -> EvalResu
         NodeKind::Object(_) => row(element, base, row_type(call), call.ctx),
         _ => Err(invalid(format!("argument of {name} must be an array of objects"))),
     };
-    elements.iter().map(convert).collect::<EvalResult<_>>().map(column)
+    elements.iter().map(convert).collect::<SqlResult<_>>().map(column)
 }
 
 /// The result type, or the type of the base row if the result is an anonymous record.
@@ -54,11 +55,11 @@ fn row_type(call: &Call<'_>) -> SqlType {
 }
 
 /// Fields that the object does not have keep the value that they have in `base`.
-fn row(object: &Node<'_>, base: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+fn row(object: &Node<'_>, base: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     let columns = ctx.declared_columns(ty)?.ok_or_else(|| match ty.is_row() {
-        true => EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, "could not determine row type for result")
+        true => SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "could not determine row type for result")
             .with_hint("Provide a non-null record argument, or call the function in the FROM clause using a column definition list."),
-        false => EvalError::new(sqlstate::DATATYPE_MISMATCH, "first argument must be a row type"),
+        false => SqlError::new(sqlstate::DATATYPE_MISMATCH, "first argument must be a row type"),
     })?;
     match object.kind {
         NodeKind::Object(_) => {}
@@ -70,10 +71,10 @@ fn row(object: &Node<'_>, base: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> E
         let erased = ctx.erase_domain(*ty).unwrap_or(*ty);
         ctx.check_domain(node_at(object, &[name]).map_or(Ok(old.clone()), |node| value(node, old, erased, ctx))?, *ty)
     });
-    fields.collect::<EvalResult<_>>().map(Datum::Record)
+    fields.collect::<SqlResult<_>>().map(Datum::Record)
 }
 
-fn value(node: &Node<'_>, old: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+fn value(node: &Node<'_>, old: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     match (&node.kind, ty.element()) {
         (NodeKind::Null, _) => Ok(Datum::Null),
         _ if matches!(ty.base(), SqlType::JSON | SqlType::JSONB) => Datum::parse(node.text, ty, ctx),
@@ -85,19 +86,19 @@ fn value(node: &Node<'_>, old: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> Ev
 }
 
 /// The first element decides whether there is a further dimension.
-fn array(node: &Node<'_>, element: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+fn array(node: &Node<'_>, element: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     let NodeKind::Array(nodes) = &node.kind else {
-        return Err(EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "expected JSON array"));
+        return Err(SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "expected JSON array"));
     };
     if nodes.first().is_some_and(|first| matches!(first.kind, NodeKind::Array(_))) {
-        let inner = nodes.iter().map(|node| array(node, element, ctx)).collect::<EvalResult<_>>()?;
+        let inner = nodes.iter().map(|node| array(node, element, ctx)).collect::<SqlResult<_>>()?;
         return nest_arrays(element.base(), inner).map_err(|_| {
-            EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "malformed JSON array")
+            SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "malformed JSON array")
                 .with_detail("Multidimensional arrays must have sub-arrays with matching dimensions.")
         });
     }
     Ok(Datum::array(
         element.base(),
-        nodes.iter().map(|node| value(node, &Datum::Null, element, ctx)).collect::<EvalResult<_>>()?,
+        nodes.iter().map(|node| value(node, &Datum::Null, element, ctx)).collect::<SqlResult<_>>()?,
     ))
 }

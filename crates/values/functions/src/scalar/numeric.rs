@@ -1,6 +1,7 @@
 //! Arithmetic and functions of numeric.
 
-use types::{EvalError, EvalResult, Numeric};
+use sqlstate::{SqlError, SqlResult};
+use types::Numeric;
 
 use crate::native::{Table, scalar};
 
@@ -45,8 +46,8 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("pg_size_bytes", |text: &str| size_bytes(text)),
 ]];
 
-fn width_bucket(a: &Numeric, low: &Numeric, high: &Numeric, count: i32) -> EvalResult<i32> {
-    let argument = |message: &str| EvalError::new(sqlstate::INVALID_ARGUMENT_FOR_WIDTH_BUCKET_FUNCTION, message);
+fn width_bucket(a: &Numeric, low: &Numeric, high: &Numeric, count: i32) -> SqlResult<i32> {
+    let argument = |message: &str| SqlError::new(sqlstate::INVALID_ARGUMENT_FOR_WIDTH_BUCKET_FUNCTION, message);
     if count <= 0 {
         return Err(argument("count must be greater than zero"));
     }
@@ -94,15 +95,15 @@ pub(super) fn size_pretty(bytes: i128) -> String {
 }
 
 /// A value beyond 128 bits is shown in the largest unit.
-fn large_size_pretty(bytes: &Numeric) -> EvalResult<String> {
+fn large_size_pretty(bytes: &Numeric) -> SqlResult<String> {
     let doubled = bytes.div_trunc(&Numeric::from(1_i64 << 49))?;
     let rounded = doubled.add(&Numeric::from(doubled.signum()))?.div_trunc(&Numeric::from(2_i32))?;
     Ok(format!("{rounded} PB"))
 }
 
 /// `10 MB` as a number of bytes.
-fn size_bytes(text: &str) -> EvalResult<i64> {
-    let invalid = || EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid size: \"{text}\""));
+fn size_bytes(text: &str) -> SqlResult<i64> {
+    let invalid = || SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid size: \"{text}\""));
     let trimmed = text.trim();
     let end = trimmed
         .find(|c: char| !(c.is_ascii_digit() || matches!(c, '.' | '-' | '+' | 'e' | 'E')))

@@ -2,9 +2,10 @@
 
 use std::borrow::Cow;
 
+use sqlstate::{SqlError, SqlResult};
+use types::EvalContext;
 use types::cancel::Progress;
 use types::letter_case::lower_under;
-use types::{EvalContext, EvalError, EvalResult};
 
 use crate::native::{Call, Table, scalar};
 
@@ -33,18 +34,18 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     }),
 ]];
 
-fn text_like(call: &Call<'_>, text: &str, pattern: &str) -> EvalResult<bool> {
+fn text_like(call: &Call<'_>, text: &str, pattern: &str) -> SqlResult<bool> {
     like(call.ctx, text.as_bytes(), pattern.as_bytes(), true)
 }
 
-fn ilike(call: &Call<'_>, text: &str, pattern: &str) -> EvalResult<bool> {
+fn ilike(call: &Call<'_>, text: &str, pattern: &str) -> SqlResult<bool> {
     let collation = call.collation();
     text_like(call, &lower_under(collation, text), &lower_under(collation, pattern))
 }
 
 /// `%` matches any text, `_` any character, and `\` escapes the next one. On a mismatch, only the last `%` needs to
 /// backtrack.
-fn like(ctx: &EvalContext<'_>, text: &[u8], pattern: &[u8], utf8: bool) -> EvalResult<bool> {
+fn like(ctx: &EvalContext<'_>, text: &[u8], pattern: &[u8], utf8: bool) -> SqlResult<bool> {
     let width = |at: usize| match text[at] {
         0xc0..=0xdf if utf8 => 2,
         0xe0..=0xef if utf8 => 3,
@@ -77,7 +78,7 @@ fn like(ctx: &EvalContext<'_>, text: &[u8], pattern: &[u8], utf8: bool) -> EvalR
                     b'\\' => match pattern.get(place + 1) {
                         Some(next) => (next, 2),
                         None => {
-                            return Err(EvalError::new(
+                            return Err(SqlError::new(
                                 sqlstate::INVALID_ESCAPE_SEQUENCE,
                                 "LIKE pattern must not end with escape character",
                             ));
@@ -111,17 +112,17 @@ fn like(ctx: &EvalContext<'_>, text: &[u8], pattern: &[u8], utf8: bool) -> EvalR
     }
 }
 
-fn escape_char(escape: &str) -> EvalResult<Option<char>> {
+fn escape_char(escape: &str) -> SqlResult<Option<char>> {
     let mut chars = escape.chars();
     match (chars.next(), chars.next()) {
         (first, None) => Ok(first),
-        _ => Err(EvalError::new(sqlstate::INVALID_ESCAPE_SEQUENCE, "invalid escape string")
+        _ => Err(SqlError::new(sqlstate::INVALID_ESCAPE_SEQUENCE, "invalid escape string")
             .with_hint("Escape string must be empty or one character.")),
     }
 }
 
 /// A LIKE pattern with another escape character, rewritten for the backslash.
-fn with_backslashes<'a>(pattern: &'a str, escape: &str) -> EvalResult<Cow<'a, str>> {
+fn with_backslashes<'a>(pattern: &'a str, escape: &str) -> SqlResult<Cow<'a, str>> {
     let escape = escape_char(escape)?;
     if escape == Some('\\') {
         return Ok(Cow::Borrowed(pattern));
@@ -145,7 +146,7 @@ fn with_backslashes<'a>(pattern: &'a str, escape: &str) -> EvalResult<Cow<'a, st
 
 /// SQL's pattern as a regular expression that must match the whole text. Two escaped double quotes divide
 /// it into three parts, of which `substring` gives the middle one.
-pub(super) fn similar(pattern: &str, escape: &str) -> EvalResult<String> {
+pub(super) fn similar(pattern: &str, escape: &str) -> SqlResult<String> {
     let escape = escape_char(escape)?;
     let mut out = String::from("^(?:");
     let (mut after_escape, mut quotes) = (false, 0);
@@ -159,7 +160,7 @@ pub(super) fn similar(pattern: &str, escape: &str) -> EvalResult<String> {
                     0 => out.push_str("){1,1}?("),
                     1 => out.push_str("){1,1}(?:"),
                     _ => {
-                        return Err(EvalError::new(
+                        return Err(SqlError::new(
                             sqlstate::INVALID_USE_OF_ESCAPE_CHARACTER,
                             "SQL regular expression may not contain more than two escape-double-quote separators",
                         ));

@@ -2,7 +2,8 @@
 
 use std::sync::LazyLock;
 
-use types::{Datum, EvalResult, FunctionId};
+use sqlstate::SqlResult;
+use types::{Datum, FunctionId};
 
 use crate::modules::MODULES;
 use crate::native::{Call, ScalarFn, Table};
@@ -72,7 +73,7 @@ pub fn native(function: FunctionId) -> Option<&'static Native> {
 }
 
 /// Calls a function with given values: native, or through the environment.
-pub fn call(function: FunctionId, call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+pub fn call(function: FunctionId, call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     match native(function) {
         Some(native) if native.strict && args.iter().any(|arg| arg.is_null()) => Ok(Datum::Null),
         Some(native) => (native.run)(call, args),
@@ -81,7 +82,7 @@ pub fn call(function: FunctionId, call: &Call<'_>, args: &[&Datum]) -> EvalResul
 }
 
 #[cold]
-pub(crate) fn call_environment(function: FunctionId, call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+pub(crate) fn call_environment(function: FunctionId, call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let strict = super::by_id(function).is_some_and(|entry| entry.strict);
     if strict && args.iter().any(|arg| arg.is_null()) {
         return Ok(Datum::Null);

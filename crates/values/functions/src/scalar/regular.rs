@@ -2,10 +2,11 @@
 
 use std::ops::ControlFlow;
 
+use sqlstate::{SqlError, SqlResult};
 use types::convert::FromDatum;
 use types::io::{ELEMENTS_MAX, char_count, char_end, too_large};
 use types::regular::{Captures, Matcher, Options, Regex, Span};
-use types::{Datum, EvalError, EvalResult, SqlType};
+use types::{Datum, SqlType};
 
 use crate::native::{Call, Table, scalar};
 
@@ -56,18 +57,18 @@ const SEARCHES: Table = &[
     }),
 ];
 
-fn argument<'a, T: FromDatum<'a>>(args: &[&'a Datum], at: usize, default: T) -> EvalResult<T> {
+fn argument<'a, T: FromDatum<'a>>(args: &[&'a Datum], at: usize, default: T) -> SqlResult<T> {
     args.get(at).map_or(Ok(default), |arg| T::from_datum(arg))
 }
 
 /// An integer argument that must be at least `least`, which is also its default.
-fn parameter(args: &[&Datum], at: usize, name: &str, least: i32) -> EvalResult<usize> {
+fn parameter(args: &[&Datum], at: usize, name: &str, least: i32) -> SqlResult<usize> {
     let value = argument(args, at, least)?;
     if value < least { Err(invalid_parameter(name, value)) } else { Ok(value as usize) }
 }
 
-fn invalid_parameter(name: &str, value: impl std::fmt::Display) -> EvalError {
-    EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid value for parameter \"{name}\": {value}"))
+fn invalid_parameter(name: &str, value: impl std::fmt::Display) -> SqlError {
+    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid value for parameter \"{name}\": {value}"))
 }
 
 /// The text, the pattern and the flags of a call.
@@ -80,13 +81,13 @@ struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    fn new(args: &[&'a Datum], flags_at: usize) -> EvalResult<Search<'a>> {
+    fn new(args: &[&'a Datum], flags_at: usize) -> SqlResult<Search<'a>> {
         let (mut options, mut global) = (Options::default(), false);
         for letter in argument(args, flags_at, "")?.chars() {
             if letter == 'g' {
                 global = true;
             } else if !options.apply_flag(letter) {
-                return Err(EvalError::new(
+                return Err(SqlError::new(
                     sqlstate::INVALID_PARAMETER_VALUE,
                     format!("invalid regular expression option: \"{letter}\""),
                 ));
@@ -95,9 +96,9 @@ impl<'a> Search<'a> {
         Ok(Search { text: argument(args, 0, "")?, pattern: argument(args, 1, "")?, options, global })
     }
 
-    fn not_global(self, function: &str) -> EvalResult<Search<'a>> {
+    fn not_global(self, function: &str) -> SqlResult<Search<'a>> {
         if self.global {
-            return Err(EvalError::new(
+            return Err(SqlError::new(
                 sqlstate::INVALID_PARAMETER_VALUE,
                 format!("{function}() does not support the \"global\" option"),
             ));
@@ -105,7 +106,7 @@ impl<'a> Search<'a> {
         Ok(self)
     }
 
-    fn is_match(&self, call: &Call<'_>) -> EvalResult<bool> {
+    fn is_match(&self, call: &Call<'_>) -> SqlResult<bool> {
         let regex = Regex::new(self.pattern, self.options)?;
         Matcher::new(&regex, self.text, call.ctx)?.is_match()
     }
@@ -115,8 +116,8 @@ impl<'a> Search<'a> {
         &self,
         call: &Call<'_>,
         start: usize,
-        mut visit: impl FnMut(Span, &Captures) -> EvalResult<ControlFlow<()>>,
-    ) -> EvalResult<()> {
+        mut visit: impl FnMut(Span, &Captures) -> SqlResult<ControlFlow<()>>,
+    ) -> SqlResult<()> {
         let regex = Regex::new(self.pattern, self.options)?;
         if start > 1 && start - 1 > char_count(self.text) {
             return Ok(());
@@ -132,7 +133,7 @@ impl<'a> Search<'a> {
     }
 
     /// The `n`th match, counted from 1.
-    fn nth(&self, call: &Call<'_>, start: usize, n: usize) -> EvalResult<Option<Captures>> {
+    fn nth(&self, call: &Call<'_>, start: usize, n: usize) -> SqlResult<Option<Captures>> {
         let (mut seen, mut found) = (0, None);
         self.each_match(call, start, |_, captures| {
             seen += 1;
@@ -165,28 +166,28 @@ fn group(captures: &Captures, number: usize) -> Option<Span> {
     if number == 0 { captures[0] } else { groups(captures).get(number - 1).copied().flatten() }
 }
 
-fn operator<const IGNORE_CASE: bool, const WANTED: bool>(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn operator<const IGNORE_CASE: bool, const WANTED: bool>(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let search = Search { options: Options::ignoring_case(IGNORE_CASE), ..Search::new(args, 2)? };
     Ok(Datum::Bool(search.is_match(call)? == WANTED))
 }
 
-fn like(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn like(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     Search::new(args, 2)?.not_global("regexp_like")?.is_match(call).map(Datum::Bool)
 }
 
-fn first_match(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn first_match(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let search = Search::new(args, 2)?.not_global("regexp_match");
     let search = search.map_err(|error| error.with_hint("Use the regexp_matches function instead."))?;
     Ok(search.nth(call, 1, 1)?.map_or(Datum::Null, |captures| search.groups_array(&captures)))
 }
 
-fn first_group(call: &Call<'_>, text: &str, pattern: &str) -> EvalResult<Datum> {
+fn first_group(call: &Call<'_>, text: &str, pattern: &str) -> SqlResult<Datum> {
     let search = Search { text, pattern, options: Options::default(), global: false };
     Ok(search.piece(search.nth(call, 1, 1)?.and_then(|captures| group(&captures, 1))))
 }
 
 /// The rows of `regexp_matches`.
-pub(crate) fn all_matches(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Vec<Datum>> {
+pub(crate) fn all_matches(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Vec<Datum>> {
     let search = Search::new(args, 2)?;
     let (mut rows, mut elements) = (Vec::new(), 0);
     search.each_match(call, 1, |_, captures| {
@@ -200,7 +201,7 @@ pub(crate) fn all_matches(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Vec<Da
     Ok(rows)
 }
 
-fn count(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn count(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let (start, mut count) = (parameter(args, 2, "start", 1)?, 0);
     Search::new(args, 3)?.not_global("regexp_count")?.each_match(call, start, |_, _| {
         count += 1;
@@ -209,7 +210,7 @@ fn count(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
     Ok(Datum::Int4(count))
 }
 
-fn instr(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn instr(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let (start, n) = (parameter(args, 2, "start", 1)?, parameter(args, 3, "n", 1)?);
     let end_option = parameter(args, 4, "endoption", 0)?;
     if end_option > 1 {
@@ -222,19 +223,19 @@ fn instr(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
     Ok(Datum::Int4(offset.map_or(0, |offset| char_count(&search.text[..offset]) as i32 + 1)))
 }
 
-fn substr(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn substr(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let (start, n) = (parameter(args, 2, "start", 1)?, parameter(args, 3, "n", 1)?);
     let number = parameter(args, 5, "subexpr", 0)?;
     let search = Search::new(args, 4)?.not_global("regexp_substr")?;
     Ok(search.piece(search.nth(call, start, n)?.and_then(|captures| group(&captures, number))))
 }
 
-fn split_to_array(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn split_to_array(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     Ok(Datum::array(SqlType::TEXT, split(call, args, "regexp_split_to_array")?))
 }
 
 /// The pieces between the matches.
-pub(crate) fn split(call: &Call<'_>, args: &[&Datum], function: &str) -> EvalResult<Vec<Datum>> {
+pub(crate) fn split(call: &Call<'_>, args: &[&Datum], function: &str) -> SqlResult<Vec<Datum>> {
     let search = Search::new(args, 2)?.not_global(function)?;
     let (mut pieces, mut from) = (Vec::new(), 0);
     search.each_match(call, 1, |(start, end), _| {
@@ -250,7 +251,7 @@ pub(crate) fn split(call: &Call<'_>, args: &[&Datum], function: &str) -> EvalRes
 }
 
 /// `regexp_replace(text, pattern, replacement [, flags])`
-fn replace_with_flags(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn replace_with_flags(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let looks_like_start = argument(args, 3, "")?.starts_with(|c: char| c.is_ascii_digit());
     let search = Search::new(args, 3).map_err(|error| match looks_like_start {
         true => error.with_hint(
@@ -262,14 +263,14 @@ fn replace_with_flags(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
 }
 
 /// `regexp_replace(text, pattern, replacement, start [, n [, flags]])`
-fn replace_from(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn replace_from(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let start = parameter(args, 3, "start", 1)?;
     let n = if args.len() > 4 { parameter(args, 4, "n", 0)? } else { 1 };
     replace(call, &Search::new(args, 5)?, argument(args, 2, "")?, start, n)
 }
 
 /// Replaces the `n`th match from the character `start` on, or every match if `n` is 0.
-fn replace(call: &Call<'_>, search: &Search<'_>, replacement: &str, start: usize, n: usize) -> EvalResult<Datum> {
+fn replace(call: &Call<'_>, search: &Search<'_>, replacement: &str, start: usize, n: usize) -> SqlResult<Datum> {
     let mut out = String::with_capacity(search.text.len());
     let (mut seen, mut copied) = (0, 0);
     search.each_match(call, start, |(start, end), captures| {
@@ -286,7 +287,7 @@ fn replace(call: &Call<'_>, search: &Search<'_>, replacement: &str, start: usize
 }
 
 /// Appends a replacement, in which `\1` to `\9` stand for groups, `\&` for the match and `\\` for a backslash.
-fn expand(out: &mut String, replacement: &str, text: &str, captures: &Captures) -> EvalResult<()> {
+fn expand(out: &mut String, replacement: &str, text: &str, captures: &Captures) -> SqlResult<()> {
     let captured = |number: usize| captures.get(number).copied().flatten().map_or("", |(start, end)| &text[start..end]);
     let mut rest = replacement;
     while let Some((before, after)) = rest.split_once('\\') {

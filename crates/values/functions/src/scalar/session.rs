@@ -1,8 +1,9 @@
 //! Functions of the statement's time, of types and names, and of the session.
 
+use sqlstate::{SqlError, SqlResult};
 use types::convert::TimestampTz;
 use types::encoding::Encoding;
-use types::{Datum, EvalError, EvalResult, Oid, SqlType, format_type_under};
+use types::{Datum, Oid, SqlType, format_type_under};
 
 use crate::native::{Table, scalar};
 
@@ -60,12 +61,12 @@ fn column_size(value: &Datum, ty: SqlType) -> i32 {
 }
 
 /// Resolves a name as the input function of the type does, but returns NULL if the object does not exist.
-fn to_reg(call: &super::Call<'_>, args: &[&Datum], ty: SqlType) -> EvalResult<Datum> {
+fn to_reg(call: &super::Call<'_>, args: &[&Datum], ty: SqlType) -> SqlResult<Datum> {
     let [Datum::Text(name)] = args else { return Ok(Datum::Null) };
     if name.bytes().all(|b| b.is_ascii_digit()) {
         return Ok(Datum::Null);
     }
-    let missing = |error: &EvalError| {
+    let missing = |error: &SqlError| {
         matches!(
             error.0.state.as_str(),
             sqlstate::UNDEFINED_OBJECT

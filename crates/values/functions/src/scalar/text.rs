@@ -1,9 +1,10 @@
 //! String functions: length, substrings, case and padding. Positions count characters, from 1.
 
+use sqlstate::{SqlError, SqlResult};
+use types::Datum;
 use types::io::{char_count, char_end, char_of_byte};
 use types::letter_case::{lower_char, lower_under, upper_char, upper_under};
 use types::table::StaticMap;
-use types::{Datum, EvalError, EvalResult};
 
 use crate::native::{Table, scalar};
 
@@ -88,20 +89,20 @@ const SEARCH: Table = &[
     scalar!("unistr", |text: &str| unistr(text)),
 ];
 
-pub(super) fn check_length(bytes: usize) -> EvalResult<()> {
+pub(super) fn check_length(bytes: usize) -> SqlResult<()> {
     if bytes > BYTES_MAX {
-        Err(EvalError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "requested length too large"))
+        Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "requested length too large"))
     } else {
         Ok(())
     }
 }
 
 /// Positions before the first character count towards the length.
-fn substring(text: &str, start: i32, len: Option<i32>) -> EvalResult<&str> {
+fn substring(text: &str, start: i32, len: Option<i32>) -> SqlResult<&str> {
     let start = i64::from(start);
     let end = match len {
         Some(len) if len < 0 => {
-            return Err(EvalError::new(sqlstate::SUBSTRING_ERROR, "negative substring length not allowed"));
+            return Err(SqlError::new(sqlstate::SUBSTRING_ERROR, "negative substring length not allowed"));
         }
         Some(len) => start + i64::from(len),
         None => i64::MAX,
@@ -115,9 +116,9 @@ fn substring(text: &str, start: i32, len: Option<i32>) -> EvalResult<&str> {
     Ok(&rest[..char_end(rest, wanted)])
 }
 
-fn split_part<'a>(text: &'a str, delimiter: &str, field: i32) -> EvalResult<&'a str> {
+fn split_part<'a>(text: &'a str, delimiter: &str, field: i32) -> SqlResult<&'a str> {
     if field == 0 {
-        return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "field position must not be zero"));
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "field position must not be zero"));
     }
     let at = field.unsigned_abs() as usize - 1;
     if delimiter.is_empty() {
@@ -128,9 +129,9 @@ fn split_part<'a>(text: &'a str, delimiter: &str, field: i32) -> EvalResult<&'a 
     Ok(at.and_then(|at| text.split(delimiter).nth(at)).unwrap_or(""))
 }
 
-fn overlay(text: &str, new: &str, start: i32, len: i32) -> EvalResult<String> {
+fn overlay(text: &str, new: &str, start: i32, len: i32) -> SqlResult<String> {
     if start <= 0 {
-        return Err(EvalError::new(sqlstate::SUBSTRING_ERROR, "negative substring length not allowed"));
+        return Err(SqlError::new(sqlstate::SUBSTRING_ERROR, "negative substring length not allowed"));
     }
     let behind = start.checked_add(len).ok_or_else(|| types::numeric::out_of_range("integer"))?;
     let head = substring(text, 1, Some(start - 1))?;
@@ -146,7 +147,7 @@ fn member_of(set: &str) -> impl Fn(char) -> bool {
     move |c| members.binary_search(&c).is_ok()
 }
 
-fn pad(text: &str, len: i32, fill: &str, left: bool) -> EvalResult<String> {
+fn pad(text: &str, len: i32, fill: &str, left: bool) -> SqlResult<String> {
     let len = usize::try_from(len).unwrap_or(0);
     let have = char_count(text);
     if have >= len || fill.is_empty() {
@@ -157,7 +158,7 @@ fn pad(text: &str, len: i32, fill: &str, left: bool) -> EvalResult<String> {
     Ok(if left { padding.chain(text.chars()).collect() } else { text.chars().chain(padding).collect() })
 }
 
-fn repeat(text: &str, n: i32) -> EvalResult<String> {
+fn repeat(text: &str, n: i32) -> SqlResult<String> {
     let n = usize::try_from(n).unwrap_or(0);
     check_length(text.len().saturating_mul(n))?;
     Ok(text.repeat(n))
@@ -172,17 +173,17 @@ fn translate(text: &str, from: &str, to: &str) -> String {
     text.chars().filter_map(|c| partners.get(&c).copied().unwrap_or(Some(c))).collect()
 }
 
-fn chr(code: i32) -> EvalResult<String> {
+fn chr(code: i32) -> SqlResult<String> {
     match code {
-        0 => Err(EvalError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "null character not permitted")),
-        ..0 => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "character number must be positive")),
-        0x11_0000.. => Err(EvalError::new(
+        0 => Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "null character not permitted")),
+        ..0 => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "character number must be positive")),
+        0x11_0000.. => Err(SqlError::new(
             sqlstate::PROGRAM_LIMIT_EXCEEDED,
             format!("requested character too large for encoding: {code}"),
         )),
         _ => match char::from_u32(code as u32) {
             Some(c) => Ok(c.to_string()),
-            None => Err(EvalError::new(
+            None => Err(SqlError::new(
                 sqlstate::PROGRAM_LIMIT_EXCEEDED,
                 format!("requested character not valid for encoding: {code}"),
             )),
@@ -191,9 +192,9 @@ fn chr(code: i32) -> EvalResult<String> {
 }
 
 /// `\XXXX`, `\+XXXXXX`, `\uXXXX` and `\UXXXXXXXX`.
-fn unistr(text: &str) -> EvalResult<String> {
+fn unistr(text: &str) -> SqlResult<String> {
     let invalid = || {
-        EvalError::new(sqlstate::SYNTAX_ERROR, "invalid Unicode escape")
+        SqlError::new(sqlstate::SYNTAX_ERROR, "invalid Unicode escape")
             .with_hint("Unicode escapes must be \\XXXX, \\+XXXXXX, \\uXXXX, or \\UXXXXXXXX.")
     };
     let (mut out, mut rest) = (String::with_capacity(text.len()), text);
@@ -202,7 +203,7 @@ fn unistr(text: &str) -> EvalResult<String> {
         rest = &rest[c.len_utf8()..];
         if c != '\\' {
             if high.is_some() {
-                return Err(EvalError::new(sqlstate::SYNTAX_ERROR, "invalid Unicode surrogate pair"));
+                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "invalid Unicode surrogate pair"));
             }
             out.push(c);
             continue;
@@ -230,14 +231,14 @@ fn unistr(text: &str) -> EvalResult<String> {
                 out.extend(char::from_u32(0x10000 + ((high - 0xd800) << 10) + code - 0xdc00))
             }
             (Some(_), _) | (None, 0xdc00..=0xdfff) => {
-                return Err(EvalError::new(sqlstate::SYNTAX_ERROR, "invalid Unicode surrogate pair"));
+                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "invalid Unicode surrogate pair"));
             }
             (None, _) => out.push(char::from_u32(code).filter(|c| *c != '\0').ok_or_else(|| {
-                EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid Unicode code point: {code:04X}"))
+                SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid Unicode code point: {code:04X}"))
             })?),
         }
     }
-    if high.is_some() { Err(EvalError::new(sqlstate::SYNTAX_ERROR, "invalid Unicode surrogate pair")) } else { Ok(out) }
+    if high.is_some() { Err(SqlError::new(sqlstate::SYNTAX_ERROR, "invalid Unicode surrogate pair")) } else { Ok(out) }
 }
 
 /// Capitalises each run of letters and digits. With `ascii_only`, as in the collation "C", other characters are neither.

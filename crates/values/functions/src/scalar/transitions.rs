@@ -2,9 +2,10 @@
 //!
 //! A state is an array: the count and the sum of integers, or the count, the sums and the squared deviations of floats.
 
+use sqlstate::{SqlError, SqlResult};
 use types::convert::FromDatum;
 use types::numeric::out_of_range;
-use types::{ArrayValue, Datum, EvalError, EvalResult, Numeric, SqlType};
+use types::{ArrayValue, Datum, Numeric, SqlType};
 
 use crate::moments::{Moments, PairMoments, Relation, Spread};
 use crate::native::{Table, scalar};
@@ -81,35 +82,35 @@ const FLOATS: Table = &[
     }),
 ];
 
-fn add(a: i64, b: i64) -> EvalResult<i64> {
+fn add(a: i64, b: i64) -> SqlResult<i64> {
     a.checked_add(b).ok_or_else(|| out_of_range("bigint"))
 }
 
-fn add_present(sum: Option<i64>, value: Option<i64>) -> EvalResult<Option<i64>> {
+fn add_present(sum: Option<i64>, value: Option<i64>) -> SqlResult<Option<i64>> {
     value.map_or(Ok(sum), |value| add(sum.unwrap_or(0), value).map(Some))
 }
 
-fn elements<'a, T: FromDatum<'a>, const N: usize>(state: &'a ArrayValue) -> EvalResult<[T; N]> {
+fn elements<'a, T: FromDatum<'a>, const N: usize>(state: &'a ArrayValue) -> SqlResult<[T; N]> {
     let values: Option<Vec<T>> = state.elements.iter().map(|element| T::from_datum(element).ok()).collect();
     values.and_then(|values| values.try_into().ok()).ok_or_else(|| {
-        EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("expected {N}-element {} array", state.element))
+        SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("expected {N}-element {} array", state.element))
     })
 }
 
-fn add_to_average(state: &ArrayValue, [rows, value]: [i64; 2]) -> EvalResult<Datum> {
+fn add_to_average(state: &ArrayValue, [rows, value]: [i64; 2]) -> SqlResult<Datum> {
     let [count, sum] = elements(state)?;
     Ok(Datum::array(SqlType::INT8, vec![Datum::Int8(add(count, rows)?), Datum::Int8(add(sum, value)?)]))
 }
 
-fn moments(state: &ArrayValue) -> EvalResult<Moments> {
+fn moments(state: &ArrayValue) -> SqlResult<Moments> {
     elements(state).map(Moments::from_array)
 }
 
-fn pair_moments(state: &ArrayValue) -> EvalResult<PairMoments> {
+fn pair_moments(state: &ArrayValue) -> SqlResult<PairMoments> {
     elements(state).map(PairMoments::from_array)
 }
 
-fn add_to_moments(state: &ArrayValue, value: f64) -> EvalResult<Datum> {
+fn add_to_moments(state: &ArrayValue, value: f64) -> SqlResult<Datum> {
     let mut moments = moments(state)?;
     moments.add(value)?;
     Ok(floats(&moments.to_array()))

@@ -1,8 +1,9 @@
 //! Unicode normalization, and the extension unaccent.
 
+use sqlstate::{SqlError, SqlResult};
+use types::Datum;
 use types::convert::FromDatum;
 use types::text_search::UNACCENT_DICTIONARY;
-use types::{Datum, EvalError, EvalResult};
 use unicode_normalization::UnicodeNormalization;
 
 use crate::native::{Table, scalar};
@@ -16,18 +17,18 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
         [Datum::Oid(dictionary), text] if *dictionary == UNACCENT_DICTIONARY.0 => {
             Ok(Datum::text(unaccent(FromDatum::from_datum(text)?)))
         }
-        _ => Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, "unaccent supports only the dictionary \"unaccent\"")),
+        _ => Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "unaccent supports only the dictionary \"unaccent\"")),
     }),
 ]];
 
-fn normalize(text: &str, form: &str) -> EvalResult<String> {
+fn normalize(text: &str, form: &str) -> SqlResult<String> {
     Ok(match &form.to_ascii_uppercase()[..] {
         "NFC" => text.nfc().collect(),
         "NFD" => text.nfd().collect(),
         "NFKC" => text.nfkc().collect(),
         "NFKD" => text.nfkd().collect(),
         _ => {
-            return Err(EvalError::new(
+            return Err(SqlError::new(
                 sqlstate::INVALID_PARAMETER_VALUE,
                 format!("invalid normalization form: {form}"),
             ));

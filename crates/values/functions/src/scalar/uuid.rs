@@ -1,7 +1,8 @@
 //! UUIDs of RFC 4122: random ones, and those that derive from the clock or from a name.
 
 use md5::{Digest, Md5};
-use types::{EvalContext, EvalResult};
+use sqlstate::SqlResult;
+use types::EvalContext;
 
 use crate::native::{Table, scalar};
 
@@ -30,13 +31,13 @@ fn namespace(number: u128) -> [u8; 16] {
     (0x6ba7_b810_9dad_11d1_80b4_00c0_4fd4_30c8 + (number << 96)).to_be_bytes()
 }
 
-fn random(ctx: &EvalContext<'_>) -> EvalResult<[u8; 16]> {
+fn random(ctx: &EvalContext<'_>) -> SqlResult<[u8; 16]> {
     let (high, low) = (ctx.environment.random_u64()?, ctx.environment.random_u64()?);
     Ok(versioned(u128::from(high) << 64 | u128::from(low), 4))
 }
 
 /// The node id is a random multicast address, never the machine's own.
-fn from_clock(ctx: &EvalContext<'_>) -> EvalResult<[u8; 16]> {
+fn from_clock(ctx: &EvalContext<'_>) -> SqlResult<[u8; 16]> {
     /// From 1582-10-15 to 2000-01-01, in units of 100 ns.
     const GREGORIAN_OFFSET: i64 = 131_659_776_000_000_000;
     const MULTICAST: u64 = 1 << 40;

@@ -1,6 +1,7 @@
 //! `f(VARIADIC array)` for the functions that take any number of arguments of any type.
 
-use types::{Datum, EvalError, EvalResult};
+use sqlstate::{SqlError, SqlResult};
+use types::Datum;
 
 use crate::native::{Call, Table};
 
@@ -17,13 +18,10 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
 ]];
 
 /// Calls the variadic overload of `name` with the elements of the last argument in its place.
-fn spread(name: &str, call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn spread(name: &str, call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let function = super::by_name(name).iter().find(|entry| entry.variadic.is_some());
     let (Some(function), Some((last, fixed))) = (function, args.split_last()) else {
-        return Err(EvalError::new(
-            sqlstate::INTERNAL_ERROR,
-            format!("function {name} cannot be called with VARIADIC"),
-        ));
+        return Err(SqlError::new(sqlstate::INTERNAL_ERROR, format!("function {name} cannot be called with VARIADIC")));
     };
     let mut values = fixed.to_vec();
     let mut types: Vec<_> = (0..fixed.len()).map(|at| call.arg_type(at)).collect();

@@ -1,6 +1,7 @@
 //! The constraints of a domain.
 
-use types::{Datum, DomainConstraints, EvalContext, EvalError, EvalResult, Oid, SqlType};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, DomainConstraints, EvalContext, Oid, SqlType};
 
 use super::Expr;
 
@@ -29,7 +30,7 @@ impl DomainConstraints for Domain {
         self.base
     }
 
-    fn check(&self, value: &Datum, each_element: bool, ctx: &EvalContext<'_>) -> EvalResult<()> {
+    fn check(&self, value: &Datum, each_element: bool, ctx: &EvalContext<'_>) -> SqlResult<()> {
         for value in Domain::checked_values(value, each_element) {
             self.check_not_null(value)?;
             for check in &self.checks {
@@ -52,17 +53,17 @@ impl Domain {
         }
     }
 
-    pub fn check_not_null(&self, value: &Datum) -> EvalResult<()> {
+    pub fn check_not_null(&self, value: &Datum) -> SqlResult<()> {
         if self.not_null && value.is_null() {
             let message = format!("domain {} does not allow null values", self.name);
-            return Err(EvalError::new(sqlstate::NOT_NULL_VIOLATION, message));
+            return Err(SqlError::new(sqlstate::NOT_NULL_VIOLATION, message));
         }
         Ok(())
     }
 
     /// The error for a value for which `check` is false.
-    pub fn violation(&self, check: &DomainCheck) -> EvalError {
+    pub fn violation(&self, check: &DomainCheck) -> SqlError {
         let message = format!("value for domain {} violates check constraint \"{}\"", self.name, check.name);
-        EvalError::new(sqlstate::CHECK_VIOLATION, message)
+        SqlError::new(sqlstate::CHECK_VIOLATION, message)
     }
 }

@@ -2,8 +2,9 @@
 
 use super::calendar::days_in_month;
 use super::*;
+use crate::Interval;
 use crate::sql_type::modifier::{interval_field, interval_parts};
-use crate::{EvalResult, Interval};
+use sqlstate::SqlResult;
 
 const POWERS: [i64; 7] = [1_000_000, 100_000, 10_000, 1000, 100, 10, 1];
 
@@ -27,7 +28,7 @@ pub fn round_time(time: i64, typmod: i32) -> i64 {
 }
 
 /// Truncates an interval to the fields and the precision of its type.
-pub fn adjust_interval(mut interval: Interval, typmod: i32) -> EvalResult<Interval> {
+pub fn adjust_interval(mut interval: Interval, typmod: i32) -> SqlResult<Interval> {
     use interval_field::*;
     let (range, precision) = interval_parts(typmod);
     let last = range.map_or(SECOND, |range| {
@@ -67,7 +68,7 @@ fn add_days(timestamp: i64, days: i32) -> Option<i64> {
 }
 
 /// Months first, then days, then time.
-pub fn timestamp_plus_interval(timestamp: i64, interval: &Interval) -> EvalResult<i64> {
+pub fn timestamp_plus_interval(timestamp: i64, interval: &Interval) -> SqlResult<i64> {
     if !is_finite_timestamp(timestamp) {
         return Ok(timestamp);
     }
@@ -85,7 +86,7 @@ pub fn timestamp_plus_interval(timestamp: i64, interval: &Interval) -> EvalResul
 }
 
 /// Months and days are added in local time, so a day with a daylight-saving change still counts as one day.
-pub fn timestamptz_plus_interval(utc: i64, interval: &Interval, zone: &TimeZone) -> EvalResult<i64> {
+pub fn timestamptz_plus_interval(utc: i64, interval: &Interval, zone: &TimeZone) -> SqlResult<i64> {
     if !is_finite_timestamp(utc) {
         return Ok(utc);
     }
@@ -106,9 +107,9 @@ pub fn timestamptz_plus_interval(utc: i64, interval: &Interval, zone: &TimeZone)
 }
 
 /// The difference in days and time, with days of 24 hours.
-pub fn timestamp_minus(a: i64, b: i64) -> EvalResult<Interval> {
+pub fn timestamp_minus(a: i64, b: i64) -> SqlResult<Interval> {
     if !is_finite_timestamp(a) || !is_finite_timestamp(b) {
-        return Err(EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "cannot subtract infinite timestamps"));
+        return Err(SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "cannot subtract infinite timestamps"));
     }
     let micros = a.checked_sub(b).ok_or_else(interval_out_of_range)?;
     justify_hours(&Interval { micros, ..Interval::ZERO })
@@ -124,7 +125,7 @@ impl Interval {
         days * i128::from(DAY) + i128::from(self.micros)
     }
 
-    pub fn checked_neg(&self) -> EvalResult<Interval> {
+    pub fn checked_neg(&self) -> SqlResult<Interval> {
         let negated = || {
             Some(Interval {
                 months: self.months.checked_neg()?,
@@ -135,7 +136,7 @@ impl Interval {
         negated().ok_or_else(interval_out_of_range)
     }
 
-    pub fn checked_add(&self, other: &Interval) -> EvalResult<Interval> {
+    pub fn checked_add(&self, other: &Interval) -> SqlResult<Interval> {
         let sum = || {
             Some(Interval {
                 months: self.months.checked_add(other.months)?,
@@ -146,7 +147,7 @@ impl Interval {
         sum().ok_or_else(interval_out_of_range)
     }
 
-    pub fn checked_sub(&self, other: &Interval) -> EvalResult<Interval> {
+    pub fn checked_sub(&self, other: &Interval) -> SqlResult<Interval> {
         let difference = || {
             Some(Interval {
                 months: self.months.checked_sub(other.months)?,
@@ -158,7 +159,7 @@ impl Interval {
     }
 
     /// Fractions of months cascade to days, of days to time.
-    pub fn scale(&self, by: impl Fn(f64) -> f64) -> EvalResult<Interval> {
+    pub fn scale(&self, by: impl Fn(f64) -> f64) -> SqlResult<Interval> {
         let to_i32 = |value: f64| {
             let fits = value >= f64::from(i32::MIN) && value <= f64::from(i32::MAX);
             if fits { Ok(value as i32) } else { Err(interval_out_of_range()) }
@@ -183,7 +184,7 @@ impl Interval {
 }
 
 /// 24 hours become a day.
-pub fn justify_hours(interval: &Interval) -> EvalResult<Interval> {
+pub fn justify_hours(interval: &Interval) -> SqlResult<Interval> {
     let mut result = *interval;
     let days = i32::try_from(result.micros / DAY).map_err(|_| interval_out_of_range())?;
     result.micros %= DAY;
@@ -204,7 +205,7 @@ fn balance_day(interval: &mut Interval) {
 }
 
 /// 30 days become a month.
-pub fn justify_days(interval: &Interval) -> EvalResult<Interval> {
+pub fn justify_days(interval: &Interval) -> SqlResult<Interval> {
     let mut result = *interval;
     result.months = result.months.checked_add(result.days / 30).ok_or_else(interval_out_of_range)?;
     result.days %= 30;
@@ -219,7 +220,7 @@ pub fn justify_days(interval: &Interval) -> EvalResult<Interval> {
 }
 
 /// Justifies both days and hours, and gives all parts the same sign.
-pub fn justify_interval(interval: &Interval) -> EvalResult<Interval> {
+pub fn justify_interval(interval: &Interval) -> SqlResult<Interval> {
     let days = i64::from(interval.days) + interval.micros / DAY;
     let mut result = Interval { months: 0, days: (days % 30) as i32, micros: interval.micros % DAY };
     let months = i64::from(interval.months) + days / 30;
@@ -236,7 +237,7 @@ pub fn justify_interval(interval: &Interval) -> EvalResult<Interval> {
 }
 
 /// The symbolic difference: years, months and days as a calendar counts them.
-pub fn age(a: i64, b: i64) -> EvalResult<Interval> {
+pub fn age(a: i64, b: i64) -> SqlResult<Interval> {
     if !is_finite_timestamp(a) || !is_finite_timestamp(b) {
         return Err(timestamp_out_of_range());
     }
@@ -261,7 +262,7 @@ fn between(later: i64, earlier: i64) -> Interval {
 }
 
 #[inline]
-pub fn date_plus_days(date: i32, days: i32) -> EvalResult<i32> {
+pub fn date_plus_days(date: i32, days: i32) -> SqlResult<i32> {
     if !is_finite_date(date) {
         return Ok(date);
     }
@@ -270,13 +271,13 @@ pub fn date_plus_days(date: i32, days: i32) -> EvalResult<i32> {
 
 /// Midnight of the date.
 #[inline]
-pub fn date_to_timestamp(date: i32) -> EvalResult<i64> {
+pub fn date_to_timestamp(date: i32) -> SqlResult<i64> {
     match date {
         DATE_INFINITY => Ok(TIMESTAMP_INFINITY),
         DATE_NEG_INFINITY => Ok(TIMESTAMP_NEG_INFINITY),
         _ => check_timestamp(i64::from(date).saturating_mul(DAY))
             .filter(|t| is_finite_timestamp(*t))
-            .ok_or_else(|| EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "date out of range for timestamp")),
+            .ok_or_else(|| SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "date out of range for timestamp")),
     }
 }
 

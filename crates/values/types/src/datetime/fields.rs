@@ -3,7 +3,8 @@
 use super::calendar::{civil_from_days, day_of_week, day_of_year, iso_week, iso_year_start};
 use super::tokens::{Unit, field_unit};
 use super::*;
-use crate::{EvalResult, Interval, Numeric};
+use crate::{Interval, Numeric};
+use sqlstate::SqlResult;
 
 /// The type that a unit is applied to, for error messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,33 +29,33 @@ impl Source {
         }
     }
 
-    fn unsupported(self, unit: &str) -> EvalError {
+    fn unsupported(self, unit: &str) -> SqlError {
         let unit = unit.to_ascii_lowercase();
-        EvalError::new(
+        SqlError::new(
             sqlstate::FEATURE_NOT_SUPPORTED,
             format!("unit \"{unit}\" not supported for type {}", self.name()),
         )
     }
 
-    fn unknown(self, unit: &str) -> EvalError {
+    fn unknown(self, unit: &str) -> SqlError {
         let unit = unit.to_ascii_lowercase();
-        EvalError::new(
+        SqlError::new(
             sqlstate::INVALID_PARAMETER_VALUE,
             format!("unit \"{unit}\" not recognized for type {}", self.name()),
         )
     }
 
-    fn unit(self, written: &str) -> EvalResult<Unit> {
+    fn unit(self, written: &str) -> SqlResult<Unit> {
         field_unit(&written.to_lowercase()).ok_or_else(|| self.unknown(written))
     }
 }
 
-fn int(value: i64) -> EvalResult<Option<Numeric>> {
+fn int(value: i64) -> SqlResult<Option<Numeric>> {
     Ok(Some(Numeric::from(value)))
 }
 
 /// `value / 10^scale`, shown with that many digits.
-fn scaled(value: i64, scale: u16) -> EvalResult<Option<Numeric>> {
+fn scaled(value: i64, scale: u16) -> SqlResult<Option<Numeric>> {
     Ok(Some(Numeric::from_scaled(i128::from(value), scale)))
 }
 
@@ -106,7 +107,7 @@ fn calendar_field(unit: Unit, civil: &Civil) -> Option<i64> {
 }
 
 /// Fields of the time of day.
-fn clock_field(unit: Unit, civil: &Civil) -> Option<EvalResult<Option<Numeric>>> {
+fn clock_field(unit: Unit, civil: &Civil) -> Option<SqlResult<Option<Numeric>>> {
     let micros = i64::from(civil.second) * SECOND + i64::from(civil.micros);
     Some(match unit {
         Unit::Microsecond => int(micros),
@@ -129,11 +130,11 @@ fn zone_field(unit: Unit, offset: i32) -> Option<i64> {
 }
 
 /// `None` is NULL.
-pub fn extract_timestamp(written: &str, timestamp: i64) -> EvalResult<Option<Numeric>> {
+pub fn extract_timestamp(written: &str, timestamp: i64) -> SqlResult<Option<Numeric>> {
     extract_local(written, timestamp, timestamp, None, Source::Timestamp)
 }
 
-pub fn extract_timestamptz(written: &str, utc: i64, zone: &TimeZone) -> EvalResult<Option<Numeric>> {
+pub fn extract_timestamptz(written: &str, utc: i64, zone: &TimeZone) -> SqlResult<Option<Numeric>> {
     if !is_finite_timestamp(utc) {
         return extract_local(written, utc, utc, Some(0), Source::TimestampTz);
     }
@@ -147,7 +148,7 @@ fn extract_local(
     utc: i64,
     offset: Option<i32>,
     source: Source,
-) -> EvalResult<Option<Numeric>> {
+) -> SqlResult<Option<Numeric>> {
     let unit = source.unit(written)?;
     if offset.is_none() && zone_field(unit, 0).is_some() {
         return Err(source.unsupported(written));
@@ -174,7 +175,7 @@ fn extract_local(
     }
 }
 
-pub fn extract_date(written: &str, date: i32) -> EvalResult<Option<Numeric>> {
+pub fn extract_date(written: &str, date: i32) -> SqlResult<Option<Numeric>> {
     let unit = Source::Date.unit(written)?;
     let is_field = !matches!(
         unit,
@@ -205,7 +206,7 @@ pub fn extract_date(written: &str, date: i32) -> EvalResult<Option<Numeric>> {
 }
 
 /// `zone` is seconds west of UTC.
-pub fn extract_time(written: &str, time: i64, zone: Option<i32>) -> EvalResult<Option<Numeric>> {
+pub fn extract_time(written: &str, time: i64, zone: Option<i32>) -> SqlResult<Option<Numeric>> {
     let source = if zone.is_some() { Source::TimeTz } else { Source::Time };
     let unit = source.unit(written)?;
     let mut civil = Civil::default();
@@ -222,7 +223,7 @@ pub fn extract_time(written: &str, time: i64, zone: Option<i32>) -> EvalResult<O
     }
 }
 
-pub fn extract_interval(written: &str, interval: &Interval) -> EvalResult<Option<Numeric>> {
+pub fn extract_interval(written: &str, interval: &Interval) -> SqlResult<Option<Numeric>> {
     let unit = Source::Interval.unit(written)?;
     let (years, months) = (i64::from(interval.months / 12), i64::from(interval.months % 12));
     let seconds = interval.micros % MINUTE;
@@ -299,12 +300,12 @@ fn truncate(unit: Unit, civil: &mut Civil) -> Option<bool> {
 }
 
 /// The unit of `date_trunc`. Fields that only `extract` knows are not recognized.
-fn trunc_unit(written: &str, source: Source) -> EvalResult<Unit> {
+fn trunc_unit(written: &str, source: Source) -> SqlResult<Unit> {
     let unit = super::tokens::interval_unit(&written.to_lowercase());
     unit.filter(|unit| *unit != Unit::Ago).ok_or_else(|| source.unknown(written))
 }
 
-pub fn trunc_timestamp(written: &str, timestamp: i64) -> EvalResult<i64> {
+pub fn trunc_timestamp(written: &str, timestamp: i64) -> SqlResult<i64> {
     if !is_finite_timestamp(timestamp) {
         return Ok(timestamp);
     }
@@ -314,7 +315,7 @@ pub fn trunc_timestamp(written: &str, timestamp: i64) -> EvalResult<i64> {
     timestamp_of(&civil).ok_or_else(timestamp_out_of_range)
 }
 
-pub fn trunc_timestamptz(written: &str, utc: i64, zone: &TimeZone) -> EvalResult<i64> {
+pub fn trunc_timestamptz(written: &str, utc: i64, zone: &TimeZone) -> SqlResult<i64> {
     if !is_finite_timestamp(utc) {
         return Ok(utc);
     }
@@ -327,7 +328,7 @@ pub fn trunc_timestamptz(written: &str, utc: i64, zone: &TimeZone) -> EvalResult
     utc.ok_or_else(timestamp_out_of_range)
 }
 
-pub fn trunc_interval(written: &str, interval: &Interval) -> EvalResult<Interval> {
+pub fn trunc_interval(written: &str, interval: &Interval) -> SqlResult<Interval> {
     let unit = trunc_unit(written, Source::Interval)?;
     let months = |unit: i32| Interval { months: interval.months / unit * unit, ..Interval::ZERO };
     let micros = |unit: i64| Interval { micros: interval.micros / unit * unit, ..*interval };
@@ -352,15 +353,15 @@ pub fn trunc_interval(written: &str, interval: &Interval) -> EvalResult<Interval
 }
 
 /// The start of the bin that contains a timestamp. Bins have the length `stride` and are aligned with `origin`.
-pub fn date_bin(stride: &Interval, timestamp: i64, origin: i64) -> EvalResult<i64> {
+pub fn date_bin(stride: &Interval, timestamp: i64, origin: i64) -> SqlResult<i64> {
     if !is_finite_timestamp(timestamp) {
         return Ok(timestamp);
     }
     if !is_finite_timestamp(origin) {
-        return Err(EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "origin out of range"));
+        return Err(SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "origin out of range"));
     }
     if stride.months != 0 {
-        return Err(EvalError::new(
+        return Err(SqlError::new(
             sqlstate::FEATURE_NOT_SUPPORTED,
             "timestamps cannot be binned into intervals containing months or years",
         ));
@@ -368,7 +369,7 @@ pub fn date_bin(stride: &Interval, timestamp: i64, origin: i64) -> EvalResult<i6
     let stride = i64::from(stride.days).checked_mul(DAY).and_then(|days| days.checked_add(stride.micros));
     let stride = stride.ok_or_else(interval_out_of_range)?;
     if stride <= 0 {
-        return Err(EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "stride must be greater than zero"));
+        return Err(SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "stride must be greater than zero"));
     }
     let away = timestamp.checked_sub(origin).ok_or_else(interval_out_of_range)?;
     let bin = away.div_euclid(stride).checked_mul(stride).and_then(|bin| origin.checked_add(bin));

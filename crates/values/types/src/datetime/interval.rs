@@ -5,7 +5,8 @@ use super::parse::{Fault, Field, FieldKind, colon_time, fields_of};
 use super::tokens::{Unit, interval_unit};
 use super::*;
 use crate::sql_type::modifier::{interval_field, interval_parts};
-use crate::{EvalContext, EvalResult, Interval};
+use crate::{EvalContext, Interval};
+use sqlstate::SqlResult;
 
 /// The parts accumulated during parsing, in wider integers than an interval has.
 #[derive(Clone, Copy, Default)]
@@ -16,7 +17,7 @@ struct Sum {
     micros: i64,
 }
 
-pub(crate) fn parse_interval(text: &str, typmod: i32, ctx: &EvalContext<'_>) -> EvalResult<Interval> {
+pub(crate) fn parse_interval(text: &str, typmod: i32, ctx: &EvalContext<'_>) -> SqlResult<Interval> {
     let range = interval_parts(typmod).0;
     let negative_leads = ctx.settings.interval_style == IntervalStyle::SqlStandard;
     let sum = fields_of(text).and_then(|fields| read(&fields, range, negative_leads)).or_else(|fault| match fault {

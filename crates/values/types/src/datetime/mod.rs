@@ -29,7 +29,7 @@ pub(crate) use parse::{parse_date, parse_time, parse_timestamp, parse_timestampt
 pub use style::{DateFormat, DateOrder, DateStyle, IntervalStyle};
 pub use zone::{Offset, TimeZone, zone_names};
 
-use crate::EvalError;
+use sqlstate::SqlError;
 
 pub const SECOND: i64 = 1_000_000;
 pub const MINUTE: i64 = 60 * SECOND;
@@ -63,16 +63,16 @@ pub fn is_finite_timestamp(timestamp: i64) -> bool {
     timestamp != TIMESTAMP_INFINITY && timestamp != TIMESTAMP_NEG_INFINITY
 }
 
-pub fn timestamp_out_of_range() -> EvalError {
-    EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "timestamp out of range")
+pub fn timestamp_out_of_range() -> SqlError {
+    SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "timestamp out of range")
 }
 
-pub fn date_out_of_range() -> EvalError {
-    EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "date out of range")
+pub fn date_out_of_range() -> SqlError {
+    SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "date out of range")
 }
 
-pub fn interval_out_of_range() -> EvalError {
-    EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "interval out of range")
+pub fn interval_out_of_range() -> SqlError {
+    SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "interval out of range")
 }
 
 /// The timestamp, if it is infinite or within what PostgreSQL can hold.

@@ -7,7 +7,8 @@
 use super::calendar::{days_in_month, is_leap};
 use super::tokens::{Word, date_word};
 use super::*;
-use crate::{EvalContext, EvalResult};
+use crate::EvalContext;
+use sqlstate::SqlResult;
 
 /// One piece of the text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,22 +43,22 @@ pub(super) enum Fault {
 }
 
 impl Fault {
-    pub(super) fn error(self, text: &str, type_name: &str) -> EvalError {
+    pub(super) fn error(self, text: &str, type_name: &str) -> SqlError {
         let range = || {
-            EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("date/time field value out of range: \"{text}\""))
+            SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("date/time field value out of range: \"{text}\""))
         };
         match self {
-            Fault::Format => EvalError::new(
+            Fault::Format => SqlError::new(
                 sqlstate::INVALID_DATETIME_FORMAT,
                 format!("invalid input syntax for type {type_name}: \"{text}\""),
             ),
             Fault::Range => range(),
             Fault::MonthOrDay => range().with_hint("Perhaps you need a different \"datestyle\" setting."),
-            Fault::Zone => EvalError::new(
+            Fault::Zone => SqlError::new(
                 sqlstate::INVALID_TIME_ZONE_DISPLACEMENT_VALUE,
                 format!("time zone displacement out of range: \"{text}\""),
             ),
-            Fault::Interval => EvalError::new(
+            Fault::Interval => SqlError::new(
                 sqlstate::INTERVAL_FIELD_OVERFLOW,
                 format!("interval field value out of range: \"{text}\""),
             ),
@@ -68,7 +69,7 @@ impl Fault {
 /// An unknown zone name has its own error message.
 pub(super) enum Trouble {
     Fault(Fault),
-    Error(EvalError),
+    Error(SqlError),
 }
 
 impl From<Fault> for Trouble {
@@ -78,7 +79,7 @@ impl From<Fault> for Trouble {
 }
 
 impl Trouble {
-    fn error(self, text: &str, type_name: &str) -> EvalError {
+    fn error(self, text: &str, type_name: &str) -> SqlError {
         match self {
             Trouble::Fault(fault) => fault.error(text, type_name),
             Trouble::Error(error) => error,
@@ -332,7 +333,7 @@ impl<'a> Reader<'a> {
             return Ok(result?);
         }
         self.zone = Some(TimeZone::find(text).ok_or_else(|| {
-            Trouble::Error(EvalError::new(
+            Trouble::Error(SqlError::new(
                 sqlstate::INVALID_PARAMETER_VALUE,
                 format!("time zone \"{text}\" not recognized"),
             ))
@@ -802,12 +803,12 @@ fn read<'a>(
     Ok((reader, moment))
 }
 
-pub(crate) fn parse_date(text: &str, ctx: &EvalContext<'_>) -> EvalResult<i32> {
+pub(crate) fn parse_date(text: &str, ctx: &EvalContext<'_>) -> SqlResult<i32> {
     if let Some(days) = iso_date(text.as_bytes()) {
         return Ok(days);
     }
     let moment = read(text, ctx, false).and_then(|(_, moment)| Ok(moment?)).map_err(|t| t.error(text, "date"))?;
-    let out_of_range = || EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("date out of range: \"{text}\""));
+    let out_of_range = || SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("date out of range: \"{text}\""));
     match moment {
         Moment::Infinity => Ok(DATE_INFINITY),
         Moment::NegInfinity => Ok(DATE_NEG_INFINITY),
@@ -833,14 +834,14 @@ fn iso_date(bytes: &[u8]) -> Option<i32> {
     valid.then(|| days_from_civil(year, month, day) as i32)
 }
 
-pub(crate) fn parse_timestamp(text: &str, typmod: i32, ctx: &EvalContext<'_>) -> EvalResult<i64> {
+pub(crate) fn parse_timestamp(text: &str, typmod: i32, ctx: &EvalContext<'_>) -> SqlResult<i64> {
     let (_, moment) = read(text, ctx, false).map_err(|t| t.error(text, "timestamp"))?;
     let moment = moment.map_err(|fault| fault.error(text, "timestamp"))?;
     let value = whole_timestamp(&moment).ok_or_else(|| out_of_range(text))?;
     Ok(arithmetic::round_timestamp(value, typmod))
 }
 
-pub(crate) fn parse_timestamptz(text: &str, typmod: i32, ctx: &EvalContext<'_>) -> EvalResult<i64> {
+pub(crate) fn parse_timestamptz(text: &str, typmod: i32, ctx: &EvalContext<'_>) -> SqlResult<i64> {
     let name = "timestamp with time zone";
     let (reader, moment) = read(text, ctx, false).map_err(|t| t.error(text, name))?;
     let moment = moment.map_err(|fault| fault.error(text, name))?;
@@ -859,8 +860,8 @@ pub(crate) fn parse_timestamptz(text: &str, typmod: i32, ctx: &EvalContext<'_>) 
     Ok(arithmetic::round_timestamp(value, typmod))
 }
 
-fn out_of_range(text: &str) -> EvalError {
-    EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("timestamp out of range: \"{text}\""))
+fn out_of_range(text: &str) -> SqlError {
+    SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("timestamp out of range: \"{text}\""))
 }
 
 fn whole_timestamp(moment: &Moment) -> Option<i64> {
@@ -873,7 +874,7 @@ fn whole_timestamp(moment: &Moment) -> Option<i64> {
 }
 
 /// The time of day, and the reader for its zone.
-fn read_time<'a>(text: &str, name: &str, ctx: &'a EvalContext<'a>) -> EvalResult<Reader<'a>> {
+fn read_time<'a>(text: &str, name: &str, ctx: &'a EvalContext<'a>) -> SqlResult<Reader<'a>> {
     let (reader, moment) = read(text, ctx, true).map_err(|t| t.error(text, name))?;
     // The date is optional, but must be valid if present.
     match moment {
@@ -889,13 +890,13 @@ fn read_time<'a>(text: &str, name: &str, ctx: &'a EvalContext<'a>) -> EvalResult
     Ok(reader)
 }
 
-pub(crate) fn parse_time(text: &str, typmod: i32, ctx: &EvalContext<'_>) -> EvalResult<i64> {
+pub(crate) fn parse_time(text: &str, typmod: i32, ctx: &EvalContext<'_>) -> SqlResult<i64> {
     let reader = read_time(text, "time", ctx)?;
     Ok(arithmetic::round_time(reader.civil.time(), typmod))
 }
 
 /// Microseconds since midnight, seconds west of UTC.
-pub(crate) fn parse_timetz(text: &str, typmod: i32, ctx: &EvalContext<'_>) -> EvalResult<(i64, i32)> {
+pub(crate) fn parse_timetz(text: &str, typmod: i32, ctx: &EvalContext<'_>) -> SqlResult<(i64, i32)> {
     let reader = read_time(text, "time with time zone", ctx)?;
     let time = reader.civil.time();
     let days = match reader.has(part::DATE) {

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use jiff::tz::{AmbiguousOffset, TimeZoneDatabase};
 
 use super::{SECOND, UNIX_EPOCH_SECONDS};
-use crate::{EvalError, EvalResult};
+use sqlstate::{SqlError, SqlResult};
 
 /// A time zone, with the name by which it was requested.
 #[derive(Clone)]
@@ -59,9 +59,9 @@ impl TimeZone {
     }
 
     /// A name in the database (in any case), an offset in hours, or a POSIX rule. The error is 22023.
-    pub fn named(name: &str) -> EvalResult<TimeZone> {
+    pub fn named(name: &str) -> SqlResult<TimeZone> {
         TimeZone::find(name).ok_or_else(|| {
-            EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("time zone \"{name}\" not recognized"))
+            SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("time zone \"{name}\" not recognized"))
         })
     }
 
@@ -103,9 +103,9 @@ impl TimeZone {
     }
 
     /// Parses the argument of `SET TIME ZONE`: a name, or a number of hours east of UTC.
-    pub fn from_setting(value: &str) -> EvalResult<TimeZone> {
+    pub fn from_setting(value: &str) -> SqlResult<TimeZone> {
         let invalid = || {
-            EvalError::new(
+            SqlError::new(
                 sqlstate::INVALID_PARAMETER_VALUE,
                 format!("invalid value for parameter \"TimeZone\": \"{value}\""),
             )

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use encoding_rs::{self as charsets, DecoderResult, EncoderResult};
 
 use super::{Conversion, Encoding};
-use crate::{EvalError, EvalResult};
+use sqlstate::{SqlError, SqlResult};
 
 /// Converts between UTF-8 and a supported encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ impl Converter {
 
     /// Appends `bytes` as UTF-8 and returns how many were consumed. Unless `is_last`, an incomplete character at the end is
     /// left for the next call. On an error, the text before the offending character has been appended.
-    pub fn decode(&self, bytes: &[u8], is_last: bool, out: &mut Vec<u8>) -> EvalResult<usize> {
+    pub fn decode(&self, bytes: &[u8], is_last: bool, out: &mut Vec<u8>) -> SqlResult<usize> {
         let is_utf8 = self.is_identity();
         let mut rest = bytes;
         loop {
@@ -57,7 +57,7 @@ impl Converter {
     }
 
     /// The whole of `bytes` as text.
-    pub fn text<'a>(&self, bytes: &'a [u8]) -> EvalResult<Cow<'a, str>> {
+    pub fn text<'a>(&self, bytes: &'a [u8]) -> SqlResult<Cow<'a, str>> {
         if self.is_identity() {
             return utf8_text(bytes).map(Cow::Borrowed);
         }
@@ -68,7 +68,7 @@ impl Converter {
 
     /// Converts the UTF-8 text in `buffer[start..]` to the encoding, in place.
     #[inline]
-    pub fn encode(&self, buffer: &mut Vec<u8>, start: usize) -> EvalResult<()> {
+    pub fn encode(&self, buffer: &mut Vec<u8>, start: usize) -> SqlResult<()> {
         if self.is_identity() || buffer[start..].is_ascii() {
             return Ok(());
         }
@@ -164,7 +164,7 @@ impl Converter {
 }
 
 /// The bytes as text; 22021 if they are not UTF-8 or include a zero byte.
-pub fn utf8_text(bytes: &[u8]) -> EvalResult<&str> {
+pub fn utf8_text(bytes: &[u8]) -> SqlResult<&str> {
     let text = valid_utf8_prefix(bytes);
     if text.len() == bytes.len() { Ok(text) } else { Err(invalid_utf8(&bytes[text.len()..])) }
 }
@@ -185,22 +185,22 @@ fn utf8_length(lead: u8) -> usize {
 }
 
 /// `rest` starts with the invalid character.
-fn invalid_utf8(rest: &[u8]) -> EvalError {
+fn invalid_utf8(rest: &[u8]) -> SqlError {
     invalid_bytes(Encoding::UTF8, &rest[..utf8_length(rest[0]).min(rest.len())])
 }
 
-fn invalid_bytes(encoding: Encoding, bytes: &[u8]) -> EvalError {
-    EvalError::new(
+fn invalid_bytes(encoding: Encoding, bytes: &[u8]) -> SqlError {
+    SqlError::new(
         sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
         format!("invalid byte sequence for encoding \"{}\": {}", encoding.name(), hex(bytes)),
     )
 }
 
-fn untranslatable(bytes: &[u8], from: Encoding, to: Encoding) -> EvalError {
+fn untranslatable(bytes: &[u8], from: Encoding, to: Encoding) -> SqlError {
     let (bytes, from, to) = (hex(bytes), from.name(), to.name());
     let message =
         format!("character with byte sequence {bytes} in encoding \"{from}\" has no equivalent in encoding \"{to}\"");
-    EvalError::new(sqlstate::UNTRANSLATABLE_CHARACTER, message)
+    SqlError::new(sqlstate::UNTRANSLATABLE_CHARACTER, message)
 }
 
 fn hex(bytes: &[u8]) -> String {

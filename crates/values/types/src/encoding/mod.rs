@@ -6,7 +6,7 @@ use encoding_rs as charsets;
 
 pub use convert::{Converter, utf8_text};
 
-use crate::{EvalError, EvalResult};
+use sqlstate::{SqlError, SqlResult};
 
 /// One of PostgreSQL's encodings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,11 +116,11 @@ impl Encoding {
     }
 
     /// 0A000 if the encoding is not supported.
-    pub fn converter(self) -> EvalResult<Converter> {
+    pub fn converter(self) -> SqlResult<Converter> {
         if matches!(self.conversion(), Unsupported) {
             let message = format!("conversion to and from encoding \"{}\" is not supported", self.name());
             return Err(
-                EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint("Convert the data to UTF8 first.")
+                SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint("Convert the data to UTF8 first.")
             );
         }
         Ok(Converter(self))

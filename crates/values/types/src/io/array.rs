@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use crate::quoted::is_blank;
-use crate::{ArrayValue, Datum, Environment, EvalContext, EvalError, EvalResult, SqlType};
+use crate::{ArrayValue, Datum, Environment, EvalContext, SqlType};
+use sqlstate::{SqlError, SqlResult};
 
 pub const DIMENSIONS_MAX: usize = 6;
 /// A sixteenth of PostgreSQL's limit, because an element takes at least 24 bytes here.
@@ -23,8 +24,8 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn malformed(&self, detail: &str) -> EvalError {
-        EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, format!("malformed array literal: \"{}\"", self.text))
+    fn malformed(&self, detail: &str) -> SqlError {
+        SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, format!("malformed array literal: \"{}\"", self.text))
             .with_detail(detail)
     }
 
@@ -38,7 +39,7 @@ impl Reader<'_> {
     }
 
     /// Reads from after the opening brace through the closing one.
-    fn list(&mut self, depth: usize) -> EvalResult<Vec<Item>> {
+    fn list(&mut self, depth: usize) -> SqlResult<Vec<Item>> {
         if depth > DIMENSIONS_MAX {
             return Err(too_many_dimensions(depth));
         }
@@ -78,7 +79,7 @@ impl Reader<'_> {
     }
 
     /// `None` is NULL.
-    fn leaf(&mut self) -> EvalResult<Option<String>> {
+    fn leaf(&mut self) -> SqlResult<Option<String>> {
         let mut out = String::new();
         if self.rest.starts_with('"') {
             self.advance('"');
@@ -121,14 +122,14 @@ impl Reader<'_> {
         Ok(if !escaped && out.eq_ignore_ascii_case("null") && self.session.array_nulls() { None } else { Some(out) })
     }
 
-    fn escaped(&mut self) -> EvalResult<char> {
+    fn escaped(&mut self) -> SqlResult<char> {
         let c = self.rest.chars().next().ok_or_else(|| self.malformed("Unexpected end of input."))?;
         self.advance(c);
         Ok(c)
     }
 
     /// Reads the prefix `[lower:upper]…=`, and returns `(length, lower)` for each dimension.
-    fn dimensions(&mut self) -> EvalResult<Vec<(i32, i32)>> {
+    fn dimensions(&mut self) -> SqlResult<Vec<(i32, i32)>> {
         let mut dimensions = Vec::new();
         while self.peek() == Some('[') {
             let (inside, rest) = self.rest[1..]
@@ -142,7 +143,7 @@ impl Reader<'_> {
             };
             let (lower, upper) = (number(lower)?, number(upper)?);
             if upper < lower {
-                return Err(EvalError::new(
+                return Err(SqlError::new(
                     sqlstate::ARRAY_SUBSCRIPT_ERROR,
                     "upper bound cannot be less than lower bound",
                 ));
@@ -162,31 +163,31 @@ impl Reader<'_> {
     }
 }
 
-pub fn too_many_dimensions(count: usize) -> EvalError {
-    EvalError::new(
+pub fn too_many_dimensions(count: usize) -> SqlError {
+    SqlError::new(
         sqlstate::PROGRAM_LIMIT_EXCEEDED,
         format!("number of array dimensions ({count}) exceeds the maximum allowed ({DIMENSIONS_MAX})"),
     )
 }
 
 /// 54000 for too many dimensions, or for one whose subscripts do not fit an integer.
-pub fn check_dimensions(dimensions: &[(i32, i32)]) -> EvalResult<()> {
+pub fn check_dimensions(dimensions: &[(i32, i32)]) -> SqlResult<()> {
     if dimensions.len() > DIMENSIONS_MAX {
         return Err(too_many_dimensions(dimensions.len()));
     }
     match dimensions.iter().find(|(length, lower)| lower.checked_add(*length).is_none()) {
         Some((_, lower)) => {
-            Err(EvalError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, format!("array lower bound is too large: {lower}")))
+            Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, format!("array lower bound is too large: {lower}")))
         }
         None => Ok(()),
     }
 }
 
-pub fn too_large() -> EvalError {
-    EvalError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, format!("array size exceeds the maximum allowed ({ELEMENTS_MAX})"))
+pub fn too_large() -> SqlError {
+    SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, format!("array size exceeds the maximum allowed ({ELEMENTS_MAX})"))
 }
 
-pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     let element = ty.element().unwrap_or(SqlType::TEXT);
     let delimiter = element.entry().map_or(',', |entry| entry.delimiter);
     let mut reader = Reader { text, rest: text, delimiter, session: ctx.environment };
@@ -219,7 +220,7 @@ pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResul
     check_dimensions(&dimensions)?;
     let element_type = element.with_typmod(ty.typmod);
     let read = |leaf: Option<String>| leaf.map_or(Ok(Datum::Null), |text| Datum::parse(&text, element_type, ctx));
-    let elements = leaves.into_iter().map(read).collect::<EvalResult<Vec<_>>>()?;
+    let elements = leaves.into_iter().map(read).collect::<SqlResult<Vec<_>>>()?;
     Ok(Datum::Array(Arc::new(ArrayValue { element: element.base(), dimensions, elements })))
 }
 
@@ -247,13 +248,13 @@ fn flatten(items: Vec<Item>, lengths: &[i32], leaves: &mut Vec<Option<String>>) 
 }
 
 /// int2vector and oidvector: numbers with blanks between, counted from 0.
-pub(super) fn parse_vector(text: &str, ty: SqlType) -> EvalResult<Datum> {
+pub(super) fn parse_vector(text: &str, ty: SqlType) -> SqlResult<Datum> {
     let element = ty.element().unwrap_or(SqlType::INT2);
     let number = |text: &str| match element {
         SqlType::OID => super::number::parse_oid(text, SqlType::OID).map(Datum::Oid),
         _ => super::parse_i16(text).map(Datum::Int2),
     };
-    let elements = text.split_ascii_whitespace().map(number).collect::<EvalResult<Vec<_>>>()?;
+    let elements = text.split_ascii_whitespace().map(number).collect::<SqlResult<Vec<_>>>()?;
     Ok(Datum::Array(Arc::new(ArrayValue { element, dimensions: vec![(elements.len() as i32, 0)], elements })))
 }
 

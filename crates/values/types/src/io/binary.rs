@@ -6,7 +6,8 @@ use super::array::{DIMENSIONS_MAX, too_many_dimensions};
 use super::unsupported_type;
 use crate::binary::{Input, insufficient, invalid, write_sized, write_text};
 use crate::datetime::{DAY, check_date, check_timestamp};
-use crate::{ArrayValue, Datum, EvalContext, EvalError, EvalResult, Interval, Jsonb, Numeric, Oid, SqlType};
+use crate::{ArrayValue, Datum, EvalContext, Interval, Jsonb, Numeric, Oid, SqlType};
+use sqlstate::{SqlError, SqlResult};
 
 const NUMERIC_NEGATIVE: u16 = 0x4000;
 const NUMERIC_NAN: u16 = 0xc000;
@@ -15,7 +16,7 @@ const NUMERIC_NEG_INFINITY: u16 = 0xf000;
 
 impl Datum {
     /// Appends the binary form. Nothing is appended for NULL.
-    pub fn to_binary(&self, ty: SqlType, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()> {
+    pub fn to_binary(&self, ty: SqlType, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {
         match self {
             Datum::Null => {}
             Datum::Bool(value) => out.push(u8::from(*value)),
@@ -56,14 +57,14 @@ impl Datum {
     }
 
     /// Reads the binary form of a value that is not NULL. The error is 22P03 or 08P01.
-    pub fn from_binary(bytes: &[u8], ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+    pub fn from_binary(bytes: &[u8], ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
         let mut input = Input(bytes);
         let datum = read(&mut input, ty, ctx)?;
         if input.0.is_empty() { Ok(datum) } else { Err(invalid("incorrect binary data format")) }
     }
 }
 
-fn write_array(out: &mut Vec<u8>, array: &ArrayValue, ctx: &EvalContext<'_>) -> EvalResult<()> {
+fn write_array(out: &mut Vec<u8>, array: &ArrayValue, ctx: &EvalContext<'_>) -> SqlResult<()> {
     out.extend_from_slice(&(array.dimensions.len() as i32).to_be_bytes());
     out.extend_from_slice(&i32::from(array.elements.iter().any(Datum::is_null)).to_be_bytes());
     out.extend_from_slice(&array.element.oid.0.to_be_bytes());
@@ -98,7 +99,7 @@ fn write_numeric(out: &mut Vec<u8>, value: &Numeric) {
     }
 }
 
-fn read(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+fn read(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     Ok(match ty.base() {
         SqlType::BOOL => Datum::Bool(input.take::<1>()? != [0]),
         SqlType::CHAR => super::char_of_byte(input.take::<1>()?[0]),
@@ -112,13 +113,13 @@ fn read(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult
         SqlType::BYTEA => Datum::Bytea(input.rest().into()),
         SqlType::DATE => Datum::Date(
             check_date(input.i32()?)
-                .ok_or_else(|| EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "date out of range"))?,
+                .ok_or_else(|| SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "date out of range"))?,
         ),
         SqlType::TIME => Datum::Time(read_time(input)?),
         SqlType::TIMETZ => {
             let (time, zone) = (read_time(input)?, input.i32()?);
             if zone.unsigned_abs() >= 16 * 3600 {
-                return Err(EvalError::new(
+                return Err(SqlError::new(
                     sqlstate::INVALID_TIME_ZONE_DISPLACEMENT_VALUE,
                     "time zone displacement out of range",
                 ));
@@ -158,21 +159,21 @@ fn is_text(ty: SqlType) -> bool {
     matches!(ty, SqlType::JSON | SqlType::XML | SqlType::UNKNOWN | SqlType::CSTRING | SqlType::ACLITEM)
 }
 
-fn read_time(input: &mut Input<'_>) -> EvalResult<i64> {
+fn read_time(input: &mut Input<'_>) -> SqlResult<i64> {
     let time = input.i64()?;
     if (0..=DAY).contains(&time) {
         Ok(time)
     } else {
-        Err(EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "time out of range"))
+        Err(SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "time out of range"))
     }
 }
 
-fn read_timestamp(input: &mut Input<'_>, ty: SqlType) -> EvalResult<i64> {
+fn read_timestamp(input: &mut Input<'_>, ty: SqlType) -> SqlResult<i64> {
     let value = check_timestamp(input.i64()?).ok_or_else(crate::datetime::timestamp_out_of_range)?;
     Ok(crate::datetime::arithmetic::round_timestamp(value, ty.typmod))
 }
 
-fn read_numeric(input: &mut Input<'_>) -> EvalResult<Numeric> {
+fn read_numeric(input: &mut Input<'_>) -> SqlResult<Numeric> {
     let (count, weight, sign, scale) = (input.u16()?, input.u16()? as i16, input.u16()?, input.u16()?);
     match sign {
         NUMERIC_NAN => return Ok(Numeric::NAN),
@@ -187,14 +188,14 @@ fn read_numeric(input: &mut Input<'_>) -> EvalResult<Numeric> {
     if usize::from(count) * 2 > input.0.len() {
         return Err(insufficient());
     }
-    let digits = (0..count).map(|_| input.u16()).collect::<EvalResult<Vec<u16>>>()?;
+    let digits = (0..count).map(|_| input.u16()).collect::<SqlResult<Vec<u16>>>()?;
     if digits.iter().any(|digit| *digit > 9999) {
         return Err(invalid("invalid digit in external \"numeric\" value"));
     }
     Numeric::from_parts(sign == NUMERIC_NEGATIVE, i32::from(weight), &digits, i32::from(scale))
 }
 
-fn read_array(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+fn read_array(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     let wanted = ty.element().unwrap_or(SqlType::TEXT);
     let (count, has_null, element) = (input.i32()?, input.i32()?, Oid(input.i32()? as u32));
     let count = usize::try_from(count).map_err(|_| invalid("invalid number of dimensions"))?;
@@ -213,9 +214,9 @@ fn read_array(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> Eval
             wanted.oid,
             wanted.base()
         );
-        return Err(EvalError::new(sqlstate::DATATYPE_MISMATCH, message));
+        return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
     }
-    let dimensions = (0..count).map(|_| Ok((input.i32()?, input.i32()?))).collect::<EvalResult<Vec<_>>>()?;
+    let dimensions = (0..count).map(|_| Ok((input.i32()?, input.i32()?))).collect::<SqlResult<Vec<_>>>()?;
     let total = dimensions.iter().try_fold(1_usize, |total, (length, lower)| {
         lower.checked_add(*length)?;
         total.checked_mul(usize::try_from(*length).ok()?)
@@ -226,7 +227,7 @@ fn read_array(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> Eval
         return Err(insufficient());
     }
     let element = wanted;
-    let elements = (0..total).map(|_| input.sized(element, ctx)).collect::<EvalResult<Vec<_>>>()?;
+    let elements = (0..total).map(|_| input.sized(element, ctx)).collect::<SqlResult<Vec<_>>>()?;
     let dimensions = if elements.is_empty() { Vec::new() } else { dimensions };
     Ok(Datum::Array(Arc::new(ArrayValue { element: element.base(), dimensions, elements })))
 }

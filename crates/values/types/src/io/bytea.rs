@@ -2,9 +2,10 @@
 
 use std::fmt::Write;
 
-use crate::{ByteaOutput, EvalError, EvalResult};
+use crate::ByteaOutput;
+use sqlstate::{SqlError, SqlResult};
 
-pub fn parse(text: &str) -> EvalResult<Vec<u8>> {
+pub fn parse(text: &str) -> SqlResult<Vec<u8>> {
     match text.strip_prefix("\\x") {
         Some(digits) => parse_hex(digits),
         None => parse_escaped(text),
@@ -12,7 +13,7 @@ pub fn parse(text: &str) -> EvalResult<Vec<u8>> {
 }
 
 /// White space between the bytes is skipped.
-pub fn parse_hex(text: &str) -> EvalResult<Vec<u8>> {
+pub fn parse_hex(text: &str) -> SqlResult<Vec<u8>> {
     let mut out = Vec::with_capacity(text.len() / 2);
     let mut high = None;
     for c in text.chars() {
@@ -20,7 +21,7 @@ pub fn parse_hex(text: &str) -> EvalResult<Vec<u8>> {
             continue;
         }
         let digit = c.to_digit(16).ok_or_else(|| {
-            EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid hexadecimal digit: \"{c}\""))
+            SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid hexadecimal digit: \"{c}\""))
         })? as u8;
         match high.take() {
             None => high = Some(digit),
@@ -30,12 +31,12 @@ pub fn parse_hex(text: &str) -> EvalResult<Vec<u8>> {
     match high {
         None => Ok(out),
         Some(_) => {
-            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid hexadecimal data: odd number of digits"))
+            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid hexadecimal data: odd number of digits"))
         }
     }
 }
 
-fn parse_escaped(text: &str) -> EvalResult<Vec<u8>> {
+fn parse_escaped(text: &str) -> SqlResult<Vec<u8>> {
     let bytes = text.as_bytes();
     let mut out = Vec::with_capacity(bytes.len());
     let mut at = 0;
@@ -55,7 +56,7 @@ fn parse_escaped(text: &str) -> EvalResult<Vec<u8>> {
                 at += 4;
             }
             _ => {
-                return Err(EvalError::new(
+                return Err(SqlError::new(
                     sqlstate::INVALID_TEXT_REPRESENTATION,
                     "invalid input syntax for type bytea",
                 ));

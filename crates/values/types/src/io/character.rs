@@ -3,7 +3,8 @@
 use std::borrow::Cow;
 
 use crate::sql_type::modifier::character_length;
-use crate::{Datum, EvalError, EvalResult, SqlType};
+use crate::{Datum, SqlType};
+use sqlstate::{SqlError, SqlResult};
 
 /// The maximum length of a `name`, in bytes.
 const NAME_BYTES_MAX: usize = 63;
@@ -53,15 +54,12 @@ pub(super) fn declared_length(ty: SqlType) -> Option<usize> {
 
 /// Applies the declared length. An explicit cast truncates a longer text; otherwise only blanks may be removed, or the
 /// error is 22001. A char(n) is padded with blanks.
-pub fn apply_length(text: &str, ty: SqlType, explicit: bool) -> EvalResult<Cow<'_, str>> {
+pub fn apply_length(text: &str, ty: SqlType, explicit: bool) -> SqlResult<Cow<'_, str>> {
     let Some(length) = declared_length(ty) else { return Ok(Cow::Borrowed(text)) };
     let end = char_end(text, length);
     if end < text.len() {
         if !explicit && !text[end..].bytes().all(|b| b == b' ') {
-            return Err(EvalError::new(
-                sqlstate::STRING_DATA_RIGHT_TRUNCATION,
-                format!("value too long for type {ty}"),
-            ));
+            return Err(SqlError::new(sqlstate::STRING_DATA_RIGHT_TRUNCATION, format!("value too long for type {ty}")));
         }
         return Ok(Cow::Borrowed(&text[..end]));
     }
@@ -75,7 +73,7 @@ pub fn apply_length(text: &str, ty: SqlType, explicit: bool) -> EvalResult<Cow<'
 }
 
 /// Hexadecimal digits, with an optional hyphen after each group of four and optional braces.
-pub(super) fn parse_uuid(text: &str) -> EvalResult<[u8; 16]> {
+pub(super) fn parse_uuid(text: &str) -> SqlResult<[u8; 16]> {
     let read = || {
         let inner = match text.strip_prefix('{') {
             Some(rest) => rest.strip_suffix('}')?,

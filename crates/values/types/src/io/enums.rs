@@ -1,12 +1,13 @@
 //! Input and output of enum values.
 
-use crate::{Datum, EnumValue, EvalContext, EvalError, EvalResult, SqlType, UserType};
+use crate::{Datum, EnumValue, EvalContext, SqlType, UserType};
+use sqlstate::{SqlError, SqlResult};
 
-pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     let definition = ctx.user_type(ty)?;
     let label = definition.labels().iter().find(|label| label.label == text).ok_or_else(|| {
         let message = format!("invalid input value for enum {}: \"{text}\"", ctx.describe_type(ty));
-        EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message)
+        SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message)
     })?;
     Ok(label.value(ty.oid))
 }

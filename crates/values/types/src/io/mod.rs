@@ -26,16 +26,17 @@ pub(crate) use number::{parse_f32, parse_f64, parse_i16, parse_i64};
 
 use crate::datetime::*;
 use crate::error::invalid_syntax;
-use crate::{Datum, EvalContext, EvalError, EvalResult, Jsonb, SqlType, modules};
+use crate::{Datum, EvalContext, Jsonb, SqlType, modules};
+use sqlstate::{SqlError, SqlResult};
 
-pub(crate) fn unsupported_type(ty: SqlType) -> EvalError {
-    EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("type {} is not supported", ty.base()))
+pub(crate) fn unsupported_type(ty: SqlType) -> SqlError {
+    SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("type {} is not supported", ty.base()))
 }
 
 impl Datum {
     /// PostgreSQL's input function of the type, with the type's modifier applied as on assignment (a text
     /// that is too long for varchar(n) is an error unless only blanks are cut).
-    pub fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+    pub fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
         Ok(match ty.base() {
             SqlType::TEXT | SqlType::UNKNOWN | SqlType::CSTRING => Datum::text(text),
             SqlType::VARCHAR | SqlType::BPCHAR => return apply_length(text, ty, false).map(Datum::text),

@@ -1,14 +1,15 @@
 //! Integers, booleans and floating point from text; integers to text.
 
 use super::invalid_syntax;
-use crate::{EvalError, EvalResult, SqlType};
+use crate::SqlType;
+use sqlstate::{SqlError, SqlResult};
 
 /// What C's `isspace` takes for a blank.
 fn trimmed(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_ascii_whitespace() || c == '\x0b')
 }
 
-fn parse_int<T: TryFrom<i64>>(text: &str, type_name: &str) -> EvalResult<T> {
+fn parse_int<T: TryFrom<i64>>(text: &str, type_name: &str) -> SqlResult<T> {
     if let Ok(Ok(value)) = text.parse::<i64>().map(T::try_from) {
         return Ok(value);
     }
@@ -19,27 +20,27 @@ fn parse_int<T: TryFrom<i64>>(text: &str, type_name: &str) -> EvalResult<T> {
     }
     let value = digits.parse::<i64>().ok().and_then(|value| T::try_from(value).ok());
     value.ok_or_else(|| {
-        EvalError::new(
+        SqlError::new(
             sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
             format!("value \"{text}\" is out of range for type {type_name}"),
         )
     })
 }
 
-pub(crate) fn parse_i16(text: &str) -> EvalResult<i16> {
+pub(crate) fn parse_i16(text: &str) -> SqlResult<i16> {
     parse_int(text, "smallint")
 }
 
-pub fn parse_i32(text: &str) -> EvalResult<i32> {
+pub fn parse_i32(text: &str) -> SqlResult<i32> {
     parse_int(text, "integer")
 }
 
-pub(crate) fn parse_i64(text: &str) -> EvalResult<i64> {
+pub(crate) fn parse_i64(text: &str) -> SqlResult<i64> {
     parse_int(text, "bigint")
 }
 
 /// Negative numbers are taken too, as their two's complement.
-pub(super) fn parse_oid(text: &str, ty: SqlType) -> EvalResult<u32> {
+pub(super) fn parse_oid(text: &str, ty: SqlType) -> SqlResult<u32> {
     let name = ty.base().to_string();
     let digits = trimmed(text);
     let unsigned = digits.strip_prefix(['-', '+']).unwrap_or(digits);
@@ -48,15 +49,12 @@ pub(super) fn parse_oid(text: &str, ty: SqlType) -> EvalResult<u32> {
     }
     let value = digits.parse::<i64>().ok().filter(|value| (i64::from(i32::MIN)..=i64::from(u32::MAX)).contains(value));
     value.map(|value| value as u32).ok_or_else(|| {
-        EvalError::new(
-            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
-            format!("value \"{text}\" is out of range for type {name}"),
-        )
+        SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, format!("value \"{text}\" is out of range for type {name}"))
     })
 }
 
 /// Accepts 1, 0, and any unambiguous prefix of true, false, yes, no, on and off.
-pub(super) fn parse_bool(text: &str) -> EvalResult<bool> {
+pub(super) fn parse_bool(text: &str) -> SqlResult<bool> {
     let word = trimmed(text).to_ascii_lowercase();
     let begins = |full: &str, least: usize| word.len() >= least && full.starts_with(&word);
     if begins("true", 1) || begins("yes", 1) || word == "on" || word == "1" {
@@ -69,7 +67,7 @@ pub(super) fn parse_bool(text: &str) -> EvalResult<bool> {
 }
 
 /// The parsing that both float types share: special values, and the check of the syntax.
-fn special_float(text: &str, type_name: &str) -> EvalResult<Option<f64>> {
+fn special_float(text: &str, type_name: &str) -> SqlResult<Option<f64>> {
     let word = trimmed(text);
     let unsigned = word.strip_prefix(['-', '+']).unwrap_or(word);
     let sign = if word.starts_with('-') { -1.0 } else { 1.0 };
@@ -90,13 +88,13 @@ fn is_written_zero(text: &str) -> bool {
     !mantissa.bytes().any(|b| matches!(b, b'1'..=b'9'))
 }
 
-pub(crate) fn parse_f64(text: &str) -> EvalResult<f64> {
+pub(crate) fn parse_f64(text: &str) -> SqlResult<f64> {
     if let Some(value) = special_float(text, "double precision")? {
         return Ok(value);
     }
     let value: f64 = trimmed(text).parse().map_err(|_| invalid_syntax("double precision", text))?;
     if value.is_infinite() || value == 0.0 && !is_written_zero(text) {
-        return Err(EvalError::new(
+        return Err(SqlError::new(
             sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
             format!("\"{}\" is out of range for type double precision", trimmed(text)),
         ));
@@ -104,13 +102,13 @@ pub(crate) fn parse_f64(text: &str) -> EvalResult<f64> {
     Ok(value)
 }
 
-pub(crate) fn parse_f32(text: &str) -> EvalResult<f32> {
+pub(crate) fn parse_f32(text: &str) -> SqlResult<f32> {
     if let Some(value) = special_float(text, "real")? {
         return Ok(value as f32);
     }
     let value: f32 = trimmed(text).parse().map_err(|_| invalid_syntax("real", text))?;
     if value.is_infinite() || value == 0.0 && !is_written_zero(text) {
-        return Err(EvalError::new(
+        return Err(SqlError::new(
             sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
             format!("\"{}\" is out of range for type real", trimmed(text)),
         ));

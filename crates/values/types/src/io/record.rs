@@ -2,19 +2,20 @@
 
 use crate::binary::{Input, write_sized};
 use crate::quoted::{self, is_blank};
-use crate::{Datum, EvalContext, EvalError, EvalResult, Oid, SqlType};
+use crate::{Datum, EvalContext, Oid, SqlType};
+use sqlstate::{SqlError, SqlResult};
 
 /// The declared type of each field, which can be a domain. `None` for an anonymous record.
-fn field_types(ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Option<Vec<SqlType>>> {
+fn field_types(ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Option<Vec<SqlType>>> {
     Ok(ctx.declared_columns(ty)?.map(|columns| columns.iter().map(|(_, ty)| *ty).collect()))
 }
 
-pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     let types = field_types(ty, ctx)?.ok_or_else(|| {
-        EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, "input of anonymous composite types is not implemented")
+        SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "input of anonymous composite types is not implemented")
     })?;
     let malformed = |detail: &str| {
-        EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, format!("malformed record literal: \"{text}\""))
+        SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, format!("malformed record literal: \"{text}\""))
             .with_detail(detail)
     };
     let mut rest =
@@ -51,7 +52,7 @@ pub(super) fn write(out: &mut String, fields: &[Datum], ty: SqlType, ctx: &EvalC
     out.push(')');
 }
 
-pub(super) fn send(out: &mut Vec<u8>, fields: &[Datum], ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<()> {
+pub(super) fn send(out: &mut Vec<u8>, fields: &[Datum], ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<()> {
     out.extend_from_slice(&(fields.len() as i32).to_be_bytes());
     let declared = field_types(ty, ctx)?.filter(|types| types.len() == fields.len());
     for (position, field) in fields.iter().enumerate() {
@@ -63,8 +64,8 @@ pub(super) fn send(out: &mut Vec<u8>, fields: &[Datum], ty: SqlType, ctx: &EvalC
     Ok(())
 }
 
-pub(super) fn receive(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
-    let mismatch = |message: String| EvalError::new(sqlstate::DATATYPE_MISMATCH, message);
+pub(super) fn receive(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
+    let mismatch = |message: String| SqlError::new(sqlstate::DATATYPE_MISMATCH, message);
     let (declared, count) = (field_types(ty, ctx)?, input.count(8)?);
     if let Some(types) = declared.as_ref().filter(|types| types.len() != count) {
         return Err(mismatch(format!("wrong number of columns: {count}, expected {}", types.len())));
@@ -82,7 +83,7 @@ pub(super) fn receive(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>)
         }
         // A nested anonymous record would let the input choose the depth of recursion.
         if declared.is_none() && ty.element().unwrap_or(ty) == SqlType::RECORD {
-            return Err(EvalError::new(
+            return Err(SqlError::new(
                 sqlstate::FEATURE_NOT_SUPPORTED,
                 "input of anonymous composite types is not implemented",
             ));
@@ -92,5 +93,5 @@ pub(super) fn receive(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>)
             value => Ok(value),
         }
     };
-    (0..count).map(field).collect::<EvalResult<_>>().map(Datum::Record)
+    (0..count).map(field).collect::<SqlResult<_>>().map(Datum::Record)
 }

@@ -1,12 +1,11 @@
 //! Input and output of the object identifier types: regtype, regproc, regclass and their relatives.
 
 use crate::builtin::{procs, text_search};
-use crate::{
-    Collation, Environment, EvalContext, EvalError, EvalResult, FunctionId, Oid, SqlType, operators, parse_name,
-};
+use crate::{Collation, Environment, EvalContext, FunctionId, Oid, SqlType, operators, parse_name};
+use sqlstate::{SqlError, SqlResult};
 
 /// The input is a numeric OID, `-` for 0, or the name of an existing object.
-pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<u32> {
+pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<u32> {
     if text == "-" {
         return Ok(0);
     }
@@ -19,7 +18,7 @@ pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResul
     }
 }
 
-fn missing(text: &str, ty: SqlType) -> EvalError {
+fn missing(text: &str, ty: SqlType) -> SqlError {
     let (state, what) = match ty {
         SqlType::REGCLASS => (sqlstate::UNDEFINED_TABLE, "relation"),
         SqlType::REGNAMESPACE => (sqlstate::INVALID_SCHEMA_NAME, "schema"),
@@ -30,15 +29,15 @@ fn missing(text: &str, ty: SqlType) -> EvalError {
         SqlType::REGCONFIG => (sqlstate::UNDEFINED_OBJECT, "text search configuration"),
         SqlType::REGDICTIONARY => (sqlstate::UNDEFINED_OBJECT, "text search dictionary"),
         SqlType::REGOPER | SqlType::REGOPERATOR => {
-            return EvalError::new(sqlstate::UNDEFINED_FUNCTION, format!("operator does not exist: {text}"));
+            return SqlError::new(sqlstate::UNDEFINED_FUNCTION, format!("operator does not exist: {text}"));
         }
         _ => (sqlstate::UNDEFINED_OBJECT, "object"),
     };
-    EvalError::new(state, format!("{what} \"{text}\" does not exist"))
+    SqlError::new(state, format!("{what} \"{text}\" does not exist"))
 }
 
 /// Resolves the name of a built-in object.
-fn built_in(text: &str, ty: SqlType) -> EvalResult<Option<u32>> {
+fn built_in(text: &str, ty: SqlType) -> SqlResult<Option<u32>> {
     let name = text.strip_prefix("pg_catalog.").unwrap_or(text);
     match ty {
         SqlType::REGTYPE => match parse_name(text) {
@@ -49,7 +48,7 @@ fn built_in(text: &str, ty: SqlType) -> EvalResult<Option<u32>> {
         SqlType::REGPROC => match procs::by_name(&identifier(name)) {
             [] => Ok(None),
             [only] => Ok(Some(only.id.0)),
-            _ => Err(EvalError::new(sqlstate::AMBIGUOUS_FUNCTION, format!("more than one function named \"{text}\""))),
+            _ => Err(SqlError::new(sqlstate::AMBIGUOUS_FUNCTION, format!("more than one function named \"{text}\""))),
         },
         SqlType::REGPROCEDURE => {
             let (name, args) = signature(name)?;
@@ -58,7 +57,7 @@ fn built_in(text: &str, ty: SqlType) -> EvalResult<Option<u32>> {
         SqlType::REGOPER => match operators::by_name(name) {
             [] => Ok(None),
             [only] => Ok(Some(only.oid.0)),
-            _ => Err(EvalError::new(sqlstate::AMBIGUOUS_FUNCTION, format!("more than one operator named {text}"))),
+            _ => Err(SqlError::new(sqlstate::AMBIGUOUS_FUNCTION, format!("more than one operator named {text}"))),
         },
         SqlType::REGOPERATOR => {
             let (name, args) = signature(name)?;
@@ -83,9 +82,9 @@ fn identifier(text: &str) -> String {
 }
 
 /// The parts of `name(type, type)`. `NONE`, for the left operand of a prefix operator, is OID 0.
-fn signature(text: &str) -> EvalResult<(&str, Vec<Oid>)> {
+fn signature(text: &str) -> SqlResult<(&str, Vec<Oid>)> {
     let expected =
-        |side: &str| EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, format!("expected a {side} parenthesis"));
+        |side: &str| SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, format!("expected a {side} parenthesis"));
     let (name, args) = text.split_once('(').ok_or_else(|| expected("left"))?;
     let args = args.trim_end().strip_suffix(')').ok_or_else(|| expected("right"))?.trim();
     // The comma in `numeric(10,2)` does not end an argument.
@@ -95,7 +94,7 @@ fn signature(text: &str) -> EvalResult<(&str, Vec<Oid>)> {
         c == ',' && depth == 0
     });
     let oid = |arg: &str| if arg.trim().eq_ignore_ascii_case("none") { Ok(Oid(0)) } else { Ok(parse_name(arg)?.oid) };
-    Ok((name.trim(), args.map(oid).collect::<EvalResult<_>>()?))
+    Ok((name.trim(), args.map(oid).collect::<SqlResult<_>>()?))
 }
 
 pub(super) fn write(out: &mut String, oid: u32, ty: SqlType, ctx: &EvalContext<'_>) {

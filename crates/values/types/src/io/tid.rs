@@ -3,9 +3,9 @@
 use std::fmt::Write;
 
 use super::invalid_syntax;
-use crate::EvalResult;
+use sqlstate::SqlResult;
 
-pub(super) fn parse(text: &str) -> EvalResult<i64> {
+pub(super) fn parse(text: &str) -> SqlResult<i64> {
     let inner = text.trim().strip_prefix('(').and_then(|rest| rest.strip_suffix(')'));
     let tid = inner.and_then(|inner| {
         let (block, offset) = inner.split_once(',')?;

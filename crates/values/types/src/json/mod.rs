@@ -15,7 +15,8 @@ pub use path::{array_index, node_at, value_at};
 pub(crate) use subscript::{assign, subscript};
 pub use write::{escape_into, write_pretty};
 
-use crate::{EvalResult, Numeric};
+use crate::Numeric;
+use sqlstate::SqlResult;
 
 /// A jsonb document. The keys of an object are ordered by length, then by their bytes, and occur once.
 #[derive(Clone, Debug)]
@@ -30,22 +31,20 @@ pub enum Jsonb {
 
 impl Jsonb {
     /// 22P02 if the text is not JSON.
-    pub fn parse(text: &str) -> EvalResult<Jsonb> {
+    pub fn parse(text: &str) -> SqlResult<Jsonb> {
         Jsonb::from_node(&parse(text)?)
     }
 
-    pub fn from_node(node: &Node<'_>) -> EvalResult<Jsonb> {
+    pub fn from_node(node: &Node<'_>) -> SqlResult<Jsonb> {
         Ok(match &node.kind {
             NodeKind::Null => Jsonb::Null,
             NodeKind::Bool(value) => Jsonb::Bool(*value),
             NodeKind::Number => Jsonb::Number(node.text.parse()?),
             NodeKind::String(text) => Jsonb::String(text.as_str().into()),
-            NodeKind::Array(elements) => {
-                Jsonb::Array(elements.iter().map(Jsonb::from_node).collect::<EvalResult<_>>()?)
-            }
+            NodeKind::Array(elements) => Jsonb::Array(elements.iter().map(Jsonb::from_node).collect::<SqlResult<_>>()?),
             NodeKind::Object(pairs) => {
                 let pair = |(key, value): &(String, Node)| Ok((Arc::from(key.as_str()), Jsonb::from_node(value)?));
-                Jsonb::object(pairs.iter().map(pair).collect::<EvalResult<_>>()?)
+                Jsonb::object(pairs.iter().map(pair).collect::<SqlResult<_>>()?)
             }
         })
     }

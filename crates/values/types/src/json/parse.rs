@@ -1,6 +1,6 @@
 //! A JSON parser that keeps the text of each part and has PostgreSQL's messages.
 
-use crate::{EvalError, EvalResult};
+use sqlstate::{SqlError, SqlResult};
 
 /// The limit on nesting, because parsing, comparing and dropping a document are recursive.
 const DEPTH_MAX: usize = 1500;
@@ -46,13 +46,13 @@ impl Node<'_> {
 }
 
 /// 22P02 if the text is not one JSON value.
-pub fn parse(text: &str) -> EvalResult<Node<'_>> {
+pub fn parse(text: &str) -> SqlResult<Node<'_>> {
     Parser { text, at: 0, keep_escapes: false }.document()
 }
 
 /// Validates the input of type json, which leaves escapes unresolved: `"\ud800"` is accepted, although it is not valid
 /// Unicode.
-pub(crate) fn check(text: &str) -> EvalResult<()> {
+pub(crate) fn check(text: &str) -> SqlResult<()> {
     Parser { text, at: 0, keep_escapes: true }.document().map(drop)
 }
 
@@ -62,12 +62,12 @@ struct Parser<'a> {
     keep_escapes: bool,
 }
 
-fn syntax(detail: impl Into<String>) -> EvalError {
-    EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "invalid input syntax for type json").with_detail(detail)
+fn syntax(detail: impl Into<String>) -> SqlError {
+    SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "invalid input syntax for type json").with_detail(detail)
 }
 
 impl<'a> Parser<'a> {
-    fn document(mut self) -> EvalResult<Node<'a>> {
+    fn document(mut self) -> SqlResult<Node<'a>> {
         let node = self.value(0)?;
         self.skip_blanks();
         if self.at < self.text.len() { Err(self.unexpected("Expected end of input")) } else { Ok(node) }
@@ -96,7 +96,7 @@ impl<'a> Parser<'a> {
     }
 
     /// The error for an invalid or unexpected token.
-    fn unexpected(&mut self, expected: &str) -> EvalError {
+    fn unexpected(&mut self, expected: &str) -> SqlError {
         self.skip_blanks();
         let token = self.token();
         let is_value = matches!(token, "true" | "false" | "null") || is_number(token);
@@ -110,9 +110,9 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn value(&mut self, depth: usize) -> EvalResult<Node<'a>> {
+    fn value(&mut self, depth: usize) -> SqlResult<Node<'a>> {
         if depth > DEPTH_MAX {
-            return Err(EvalError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
+            return Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
                 .with_detail(format!("A JSON document may be nested {DEPTH_MAX} levels deep.")));
         }
         let start = match self.peek() {
@@ -128,7 +128,7 @@ impl<'a> Parser<'a> {
         Ok(Node { text: &self.text[start..self.at], kind })
     }
 
-    fn scalar(&mut self) -> EvalResult<NodeKind<'a>> {
+    fn scalar(&mut self) -> SqlResult<NodeKind<'a>> {
         let token = self.token();
         let kind = match token {
             "null" => NodeKind::Null,
@@ -141,7 +141,7 @@ impl<'a> Parser<'a> {
         Ok(kind)
     }
 
-    fn array(&mut self, depth: usize) -> EvalResult<NodeKind<'a>> {
+    fn array(&mut self, depth: usize) -> SqlResult<NodeKind<'a>> {
         self.at += 1;
         let mut elements = Vec::new();
         if self.peek() == Some(b']') {
@@ -161,7 +161,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn object(&mut self, depth: usize) -> EvalResult<NodeKind<'a>> {
+    fn object(&mut self, depth: usize) -> SqlResult<NodeKind<'a>> {
         self.at += 1;
         let mut pairs = Vec::new();
         if self.peek() == Some(b'}') {
@@ -191,7 +191,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Reads from the opening quote through the closing one.
-    fn string(&mut self) -> EvalResult<String> {
+    fn string(&mut self) -> SqlResult<String> {
         let bytes = self.text.as_bytes();
         let start = self.at;
         self.at += 1;
@@ -222,7 +222,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Reads an escape after its backslash.
-    fn escape(&mut self, start: usize) -> EvalResult<char> {
+    fn escape(&mut self, start: usize) -> SqlResult<char> {
         let Some(c) = self.text[self.at..].chars().next() else {
             return Err(syntax(format!("Token \"{}\" is invalid.", &self.text[start..])));
         };
@@ -239,11 +239,11 @@ impl<'a> Parser<'a> {
         })
     }
 
-    fn unicode_escape(&mut self) -> EvalResult<char> {
+    fn unicode_escape(&mut self) -> SqlResult<char> {
         let high = self.four_hex_digits()?;
         match high {
             _ if self.keep_escapes => Ok(char::REPLACEMENT_CHARACTER),
-            0 => Err(EvalError::new(sqlstate::UNTRANSLATABLE_CHARACTER, "unsupported Unicode escape sequence")
+            0 => Err(SqlError::new(sqlstate::UNTRANSLATABLE_CHARACTER, "unsupported Unicode escape sequence")
                 .with_detail("\\u0000 cannot be converted to text.")),
             0xd800..=0xdbff => {
                 if !self.text[self.at..].starts_with("\\u") {
@@ -262,7 +262,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn four_hex_digits(&mut self) -> EvalResult<u32> {
+    fn four_hex_digits(&mut self) -> SqlResult<u32> {
         let digits = self.text.get(self.at..self.at + 4).filter(|digits| digits.bytes().all(|b| b.is_ascii_hexdigit()));
         let digits = digits.ok_or_else(|| syntax("\"\\u\" must be followed by four hexadecimal digits."))?;
         self.at += 4;

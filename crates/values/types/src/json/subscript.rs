@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use super::{Jsonb, array_index, key_order, value_at};
-use crate::{Datum, EvalError, EvalResult};
+use crate::Datum;
+use sqlstate::{SqlError, SqlResult};
 
 /// An assignment pads an array with nulls up to this index at most.
 const INDEX_MAX: i64 = 1 << 23;
@@ -26,12 +27,12 @@ pub(crate) fn subscript(document: &Jsonb, subscripts: &[Datum]) -> Option<Datum>
 }
 
 /// Creates the containers on the path that do not exist.
-pub(crate) fn assign(document: Datum, subscripts: &[Datum], value: Datum) -> EvalResult<Datum> {
+pub(crate) fn assign(document: Datum, subscripts: &[Datum], value: Datum) -> SqlResult<Datum> {
     let steps = steps(subscripts).ok_or_else(|| {
-        EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "jsonb subscript in assignment must not be null")
+        SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "jsonb subscript in assignment must not be null")
     })?;
     if steps.len() > STEPS_MAX {
-        return Err(EvalError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded"));
+        return Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded"));
     }
     let mut root = match document {
         Datum::Jsonb(document) => Arc::unwrap_or_clone(document),
@@ -51,9 +52,9 @@ pub(crate) fn assign(document: Datum, subscripts: &[Datum], value: Datum) -> Eva
 }
 
 /// The member or element that `step` names, which becomes `missing` if it does not exist.
-fn child<'a>(parent: &'a mut Jsonb, step: &str, position: usize, missing: Jsonb) -> EvalResult<&'a mut Jsonb> {
+fn child<'a>(parent: &'a mut Jsonb, step: &str, position: usize, missing: Jsonb) -> SqlResult<&'a mut Jsonb> {
     let error =
-        |state, problem: String| EvalError::new(state, format!("path element at position {position} is {problem}"));
+        |state, problem: String| SqlError::new(state, format!("path element at position {position} is {problem}"));
     match parent {
         Jsonb::Object(pairs) => {
             let index = pairs.binary_search_by(|(key, _)| key_order(key, step)).unwrap_or_else(|index| {
@@ -74,7 +75,7 @@ fn child<'a>(parent: &'a mut Jsonb, step: &str, position: usize, missing: Jsonb)
             Ok(&mut elements
                 [found.ok_or_else(|| error(sqlstate::INVALID_PARAMETER_VALUE, format!("out of range: {index}")))?])
         }
-        _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot replace existing key")
+        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot replace existing key")
             .with_detail("The path assumes key is a composite object, but it is a scalar value.")),
     }
 }

@@ -6,7 +6,8 @@ use super::CustomType;
 use crate::binary::{self, Input};
 use crate::json::key_order;
 use crate::quoted::is_blank;
-use crate::{CustomValue, Datum, EvalContext, EvalError, EvalResult, SqlType, lookup3};
+use crate::{CustomValue, Datum, EvalContext, SqlType, lookup3};
+use sqlstate::{SqlError, SqlResult};
 
 pub(super) const TYPE: CustomType = CustomType {
     is: |ty| ty == SqlType::HSTORE,
@@ -41,26 +42,26 @@ impl Hstore {
     }
 
     /// The value after `map[key] = value`. NULL counts as the empty map.
-    pub(crate) fn assign(map: &Datum, key: &Datum, value: &Datum) -> EvalResult<Datum> {
+    pub(crate) fn assign(map: &Datum, key: &Datum, value: &Datum) -> SqlResult<Datum> {
         let existing = map.downcast::<Hstore>().into_iter().flat_map(|map| map.0.iter().cloned());
         Ok(Datum::custom(Hstore::new([pair(key, value)?].into_iter().chain(existing))))
     }
 }
 
-pub fn pair(key: &Datum, value: &Datum) -> EvalResult<Pair> {
+pub fn pair(key: &Datum, value: &Datum) -> SqlResult<Pair> {
     match key {
         Datum::Text(key) => Ok((key.clone(), value.clone())),
-        _ => Err(EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "null value not allowed for hstore key")),
+        _ => Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "null value not allowed for hstore key")),
     }
 }
 
-fn parse(text: &str) -> EvalResult<Hstore> {
+fn parse(text: &str) -> SqlResult<Hstore> {
     let error = |rest: &str| {
         let message = match rest.chars().next() {
             Some(c) => format!("Syntax error near \"{c}\" at position {}", text.len() - rest.len()),
             None => "Unexpected end of string".to_owned(),
         };
-        EvalError::new(sqlstate::SYNTAX_ERROR, message)
+        SqlError::new(sqlstate::SYNTAX_ERROR, message)
     };
     let (mut rest, mut pairs) = (text.trim_start_matches(is_blank), Vec::new());
     while !rest.is_empty() {
@@ -95,10 +96,10 @@ fn take_word(rest: &mut &str, delimiter: char) -> Option<String> {
     (is_quoted || !word.is_empty()).then_some(word)
 }
 
-fn receive(input: &mut Input<'_>, ctx: &EvalContext<'_>) -> EvalResult<Hstore> {
+fn receive(input: &mut Input<'_>, ctx: &EvalContext<'_>) -> SqlResult<Hstore> {
     let pairs =
         (0..input.count(8)?).map(|_| pair(&input.sized(SqlType::TEXT, ctx)?, &input.sized(SqlType::TEXT, ctx)?));
-    pairs.collect::<EvalResult<Vec<_>>>().map(Hstore::new)
+    pairs.collect::<SqlResult<Vec<_>>>().map(Hstore::new)
 }
 
 impl CustomValue for Hstore {
@@ -118,7 +119,7 @@ impl CustomValue for Hstore {
         }
     }
 
-    fn write_binary(&self, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()> {
+    fn write_binary(&self, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {
         out.extend((self.0.len() as i32).to_be_bytes());
         let mut texts = self.0.iter().flat_map(|(key, value)| [Datum::Text(key.clone()), value.clone()]);
         texts.try_for_each(|text| binary::write_sized(out, &text, SqlType::TEXT, ctx))
@@ -129,7 +130,7 @@ impl CustomValue for Hstore {
         self.store(out);
     }
 
-    fn hash(&self, seed: i64) -> EvalResult<i64> {
+    fn hash(&self, seed: i64) -> SqlResult<i64> {
         let mut key = Vec::new();
         self.write_key(&mut key);
         Ok(lookup3::bytes(&key, seed))

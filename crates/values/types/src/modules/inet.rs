@@ -5,7 +5,8 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use super::CustomType;
 use crate::binary::{Input, invalid};
 use crate::error::invalid_syntax;
-use crate::{CustomValue, Datum, EvalContext, EvalError, EvalResult, SqlType, lookup3};
+use crate::{CustomValue, Datum, EvalContext, SqlType, lookup3};
+use sqlstate::{SqlError, SqlResult};
 
 pub(super) const TYPE: CustomType = CustomType {
     is: |ty| matches!(ty, SqlType::INET | SqlType::CIDR),
@@ -33,8 +34,8 @@ fn low_bits(count: u8) -> u128 {
     u128::MAX.checked_shr(128 - u32::from(count)).unwrap_or(0)
 }
 
-pub fn out_of_range() -> EvalError {
-    EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "result is out of range")
+pub fn out_of_range() -> SqlError {
+    SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "result is out of range")
 }
 
 impl Inet {
@@ -54,11 +55,11 @@ impl Inet {
         Inet { address: address & low_bits(self.width), is_cidr: false, ..*self }
     }
 
-    pub fn with_prefix(&self, length: i32) -> EvalResult<Inet> {
+    pub fn with_prefix(&self, length: i32) -> SqlResult<Inet> {
         match u8::try_from(length) {
             Ok(prefix) if prefix <= self.width => Ok(Inet { prefix, ..*self }),
             _ if length == -1 => Ok(Inet { prefix: self.width, ..*self }),
-            _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid mask length: {length}"))),
+            _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid mask length: {length}"))),
         }
     }
 
@@ -70,7 +71,7 @@ impl Inet {
         self.width == other.width && (self.address ^ other.address) & !(self.host_mask() | other.host_mask()) == 0
     }
 
-    pub fn plus(&self, offset: i128) -> EvalResult<Inet> {
+    pub fn plus(&self, offset: i128) -> SqlResult<Inet> {
         let sum = self.address.checked_add_signed(offset).filter(|sum| *sum <= low_bits(self.width));
         sum.map(|sum| self.with_address(sum)).ok_or_else(out_of_range)
     }
@@ -96,11 +97,11 @@ impl Inet {
     }
 }
 
-fn parse(text: &str, is_cidr: bool) -> EvalResult<Inet> {
+fn parse(text: &str, is_cidr: bool) -> SqlResult<Inet> {
     let value =
         parse_address(text, is_cidr).ok_or_else(|| invalid_syntax(if is_cidr { "cidr" } else { "inet" }, text))?;
     if is_cidr && value.address & value.host_mask() != 0 {
-        return Err(EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, format!("invalid cidr value: \"{text}\""))
+        return Err(SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, format!("invalid cidr value: \"{text}\""))
             .with_detail("Value has bits set to right of mask."));
     }
     Ok(value)
@@ -146,7 +147,7 @@ fn classful_prefix(first_octet: u8, given_bits: u8) -> u8 {
     }
 }
 
-fn receive(input: &mut Input<'_>, is_cidr: bool) -> EvalResult<Inet> {
+fn receive(input: &mut Input<'_>, is_cidr: bool) -> SqlResult<Inet> {
     let [family, prefix, _, length] = input.take()?;
     let problem = |what: &str| {
         invalid(&format!("invalid {what} in external \"{}\" value", if is_cidr { "cidr" } else { "inet" }))
@@ -176,7 +177,7 @@ impl CustomValue for Inet {
         out.push_str(&self.text());
     }
 
-    fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()> {
+    fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {
         out.extend([self.family(), self.prefix, u8::from(self.is_cidr), self.width / 8]);
         out.extend(self.octets());
         Ok(())
@@ -191,7 +192,7 @@ impl CustomValue for Inet {
         out.extend_from_slice(&self.address.to_be_bytes()[start..]);
     }
 
-    fn hash(&self, seed: i64) -> EvalResult<i64> {
+    fn hash(&self, seed: i64) -> SqlResult<i64> {
         Ok(lookup3::bytes(&[&[self.family(), self.prefix], &self.octets()[..]].concat(), seed))
     }
 
@@ -199,7 +200,7 @@ impl CustomValue for Inet {
         size_of::<Inet>()
     }
 
-    fn coerce(&self, to: SqlType, _: bool) -> EvalResult<Option<Datum>> {
+    fn coerce(&self, to: SqlType, _: bool) -> SqlResult<Option<Datum>> {
         Ok((self.is_cidr && to == SqlType::INET).then(|| Datum::custom(self.with_address(self.address))))
     }
 }

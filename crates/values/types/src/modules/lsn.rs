@@ -2,7 +2,8 @@
 
 use super::CustomType;
 use crate::error::invalid_syntax;
-use crate::{CustomValue, Datum, EvalContext, EvalResult, Numeric, SqlType, lookup3};
+use crate::{CustomValue, Datum, EvalContext, Numeric, SqlType, lookup3};
+use sqlstate::SqlResult;
 
 pub(super) const TYPE: CustomType = CustomType {
     is: |ty| ty == SqlType::PG_LSN,
@@ -37,7 +38,7 @@ impl CustomValue for Lsn {
         out.push_str(&format!("{:X}/{:X}", self.0 >> 32, self.0 as u32));
     }
 
-    fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()> {
+    fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {
         self.write_key(out);
         Ok(())
     }
@@ -46,7 +47,7 @@ impl CustomValue for Lsn {
         out.extend_from_slice(&self.0.to_be_bytes());
     }
 
-    fn hash(&self, seed: i64) -> EvalResult<i64> {
+    fn hash(&self, seed: i64) -> SqlResult<i64> {
         Ok(lookup3::integer(self.0 as i64, seed))
     }
 

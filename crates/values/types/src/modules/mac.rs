@@ -2,7 +2,8 @@
 
 use super::CustomType;
 use crate::error::invalid_syntax;
-use crate::{CustomValue, Datum, EvalContext, EvalError, EvalResult, SqlType, lookup3};
+use crate::{CustomValue, Datum, EvalContext, SqlType, lookup3};
+use sqlstate::{SqlError, SqlResult};
 
 pub(super) const TYPE: CustomType = CustomType {
     is: |ty| matches!(ty, SqlType::MACADDR | SqlType::MACADDR8),
@@ -44,9 +45,9 @@ impl Mac {
         Mac([&self.0[..3], &[0; 5][..self.0.len() - 3]].concat())
     }
 
-    pub fn shortened(&self) -> EvalResult<Mac> {
+    pub fn shortened(&self) -> SqlResult<Mac> {
         if self.0[3..5] != FILLER {
-            return Err(EvalError::new(
+            return Err(SqlError::new(
                 sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
                 "macaddr8 data out of range to convert to macaddr",
             ));
@@ -89,7 +90,7 @@ impl CustomValue for Mac {
         out.push_str(&self.0.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(":"));
     }
 
-    fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()> {
+    fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {
         self.write_key(out);
         Ok(())
     }
@@ -98,7 +99,7 @@ impl CustomValue for Mac {
         out.extend_from_slice(&self.0);
     }
 
-    fn hash(&self, seed: i64) -> EvalResult<i64> {
+    fn hash(&self, seed: i64) -> SqlResult<i64> {
         Ok(lookup3::bytes(&self.0, seed))
     }
 

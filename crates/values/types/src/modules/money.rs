@@ -2,7 +2,8 @@
 
 use super::CustomType;
 use crate::error::invalid_syntax;
-use crate::{CustomValue, Datum, EvalContext, EvalError, EvalResult, SqlType};
+use crate::{CustomValue, Datum, EvalContext, SqlType};
+use sqlstate::{SqlError, SqlResult};
 
 pub(super) const TYPE: CustomType = CustomType {
     is: |ty| ty == SqlType::MONEY,
@@ -17,7 +18,7 @@ pub(super) const TYPE: CustomType = CustomType {
 pub struct Money(pub i64);
 
 /// An amount with optional commas. A currency sign, and a minus or parentheses, may surround it.
-fn parse(text: &str) -> EvalResult<Money> {
+fn parse(text: &str) -> SqlResult<Money> {
     let is_padding = |c: char| c.is_ascii_whitespace() || c == '$';
     let unsigned = text.trim_start_matches(is_padding);
     let amount = unsigned.strip_prefix(['-', '(', '+']).unwrap_or(unsigned).trim_start_matches(is_padding);
@@ -30,7 +31,7 @@ fn parse(text: &str) -> EvalResult<Money> {
     let mills = digits.try_fold(0_i128, |value, digit| value.checked_mul(10)?.checked_add(i128::from(digit - b'0')));
     let cents = mills.map(|mills| mills.saturating_add(5) / 10 * if text.contains(['-', '(']) { -1 } else { 1 });
     cents.and_then(|cents| i64::try_from(cents).ok()).map(Money).ok_or_else(|| {
-        EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, format!("value \"{text}\" is out of range for type money"))
+        SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, format!("value \"{text}\" is out of range for type money"))
     })
 }
 
@@ -52,7 +53,7 @@ impl CustomValue for Money {
         out.push_str(&format!(".{:02}", cents % 100));
     }
 
-    fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()> {
+    fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {
         out.extend_from_slice(&self.0.to_be_bytes());
         Ok(())
     }

@@ -3,7 +3,8 @@
 use super::CustomType;
 use crate::binary::{Input, invalid};
 use crate::error::invalid_syntax;
-use crate::{CustomValue, Datum, EvalContext, EvalResult, SqlType};
+use crate::{CustomValue, Datum, EvalContext, SqlType};
+use sqlstate::SqlResult;
 
 pub(super) const TYPE: CustomType = CustomType {
     is: |ty| matches!(ty, SqlType::PG_SNAPSHOT | SqlType::TXID_SNAPSHOT),
@@ -39,9 +40,9 @@ fn parse(text: &str, ty: SqlType) -> Option<Snapshot> {
     Snapshot::checked(ty, xmin.parse().ok()?, xmax.parse().ok()?, in_progress)
 }
 
-fn receive(input: &mut Input<'_>, ty: SqlType) -> EvalResult<Snapshot> {
+fn receive(input: &mut Input<'_>, ty: SqlType) -> SqlResult<Snapshot> {
     let (count, xmin, xmax) = (input.count(size_of::<i64>())?, input.i64()?, input.i64()?);
-    let in_progress = (0..count).map(|_| input.i64()).collect::<EvalResult<_>>()?;
+    let in_progress = (0..count).map(|_| input.i64()).collect::<SqlResult<_>>()?;
     Snapshot::checked(ty, xmin, xmax, in_progress).ok_or_else(|| invalid("invalid external pg_snapshot data"))
 }
 
@@ -55,7 +56,7 @@ impl CustomValue for Snapshot {
         out.push_str(&format!("{}:{}:{}", self.xmin, self.xmax, list.join(",")));
     }
 
-    fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()> {
+    fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {
         self.write_key(out);
         Ok(())
     }

@@ -3,11 +3,12 @@
 use super::digits::Digits;
 use super::powers::{align, power_of_ten};
 use super::{DISPLAY_SCALE_MAX, Numeric, Repr, SCALE_MAX, SIGNIFICANT_DIGITS_MIN};
+use crate::EvalContext;
 use crate::cancel::Progress;
-use crate::{EvalContext, EvalError, EvalResult};
+use sqlstate::{SqlError, SqlResult};
 
-pub fn division_by_zero() -> EvalError {
-    EvalError::new(sqlstate::DIVISION_BY_ZERO, "division by zero")
+pub fn division_by_zero() -> SqlError {
+    SqlError::new(sqlstate::DIVISION_BY_ZERO, "division by zero")
 }
 
 impl Numeric {
@@ -19,7 +20,7 @@ impl Numeric {
     }
 
     #[inline]
-    pub fn add(&self, other: &Numeric) -> EvalResult<Numeric> {
+    pub fn add(&self, other: &Numeric) -> SqlResult<Numeric> {
         if let Some(sum) = self.aligned(other, i128::checked_add) {
             return Ok(sum);
         }
@@ -32,7 +33,7 @@ impl Numeric {
     }
 
     #[inline]
-    pub fn sub(&self, other: &Numeric) -> EvalResult<Numeric> {
+    pub fn sub(&self, other: &Numeric) -> SqlResult<Numeric> {
         match self.aligned(other, i128::checked_sub) {
             Some(difference) => Ok(difference),
             None => self.add(&other.neg()),
@@ -56,12 +57,12 @@ impl Numeric {
         if self.signum() < 0 { self.neg() } else { self.clone() }
     }
 
-    pub fn mul(&self, other: &Numeric) -> EvalResult<Numeric> {
+    pub fn mul(&self, other: &Numeric) -> SqlResult<Numeric> {
         self.mul_in(other, &EvalContext::detached())
     }
 
     /// [`Numeric::mul`] in a statement that can be cancelled.
-    pub fn mul_in(&self, other: &Numeric, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
+    pub fn mul_in(&self, other: &Numeric, ctx: &EvalContext<'_>) -> SqlResult<Numeric> {
         if let (Some((a, a_scale)), Some((b, b_scale))) = (self.as_scaled(), other.as_scaled())
             && i32::from(a_scale) + i32::from(b_scale) <= SCALE_MAX
             && let Some(product) = a.checked_mul(b)
@@ -87,12 +88,12 @@ impl Numeric {
 
     /// The quotient with PostgreSQL's scale: at least 16 significant digits, and no less than either
     /// operand shows. 22012 on a zero divisor.
-    pub fn div(&self, other: &Numeric) -> EvalResult<Numeric> {
+    pub fn div(&self, other: &Numeric) -> SqlResult<Numeric> {
         self.div_in(other, &EvalContext::detached())
     }
 
     /// [`Numeric::div`] in a statement that can be cancelled.
-    pub fn div_in(&self, other: &Numeric, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
+    pub fn div_in(&self, other: &Numeric, ctx: &EvalContext<'_>) -> SqlResult<Numeric> {
         if self.is_finite() && other.is_finite() {
             if other.is_zero() {
                 return Err(division_by_zero());
@@ -113,7 +114,7 @@ impl Numeric {
     }
 
     /// The quotient of finite numbers, rounded to `scale` digits after the point.
-    pub fn div_to_scale(&self, other: &Numeric, scale: i32, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
+    pub fn div_to_scale(&self, other: &Numeric, scale: i32, ctx: &EvalContext<'_>) -> SqlResult<Numeric> {
         if let Some(quotient) = self.div_scaled(other, scale) {
             return Ok(quotient);
         }
@@ -145,12 +146,12 @@ impl Numeric {
     }
 
     /// The quotient truncated to an integer: `div(a, b)`.
-    pub fn div_trunc(&self, other: &Numeric) -> EvalResult<Numeric> {
+    pub fn div_trunc(&self, other: &Numeric) -> SqlResult<Numeric> {
         self.div_trunc_in(other, &EvalContext::detached())
     }
 
     /// [`Numeric::div_trunc`] in a statement that can be cancelled.
-    pub fn div_trunc_in(&self, other: &Numeric, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
+    pub fn div_trunc_in(&self, other: &Numeric, ctx: &EvalContext<'_>) -> SqlResult<Numeric> {
         match (self.to_digits(), other.to_digits()) {
             (Some(_), Some(b)) if b.is_zero() => Err(division_by_zero()),
             (Some(a), Some(b)) => Numeric::from_digits(a.div(&b, 0, false, ctx)?),
@@ -159,12 +160,12 @@ impl Numeric {
     }
 
     /// The remainder, with the sign of the dividend.
-    pub fn rem(&self, other: &Numeric) -> EvalResult<Numeric> {
+    pub fn rem(&self, other: &Numeric) -> SqlResult<Numeric> {
         self.rem_in(other, &EvalContext::detached())
     }
 
     /// [`Numeric::rem`] in a statement that can be cancelled.
-    pub fn rem_in(&self, other: &Numeric, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
+    pub fn rem_in(&self, other: &Numeric, ctx: &EvalContext<'_>) -> SqlResult<Numeric> {
         if self.is_nan() || other.is_nan() {
             return Ok(Numeric::NAN);
         }
@@ -182,7 +183,7 @@ impl Numeric {
     }
 
     /// The greatest common divisor, never negative.
-    pub fn gcd(&self, other: &Numeric, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
+    pub fn gcd(&self, other: &Numeric, ctx: &EvalContext<'_>) -> SqlResult<Numeric> {
         let (Some(mut a), Some(mut b)) = (self.to_digits(), other.to_digits()) else { return Ok(Numeric::NAN) };
         let scale = a.scale.max(b.scale);
         let mut progress = Progress::new(ctx);
@@ -194,7 +195,7 @@ impl Numeric {
     }
 
     /// The least common multiple, never negative.
-    pub fn lcm(&self, other: &Numeric, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
+    pub fn lcm(&self, other: &Numeric, ctx: &EvalContext<'_>) -> SqlResult<Numeric> {
         let (Some(a), Some(b)) = (self.to_digits(), other.to_digits()) else { return Ok(Numeric::NAN) };
         let scale = a.scale.max(b.scale);
         if a.is_zero() || b.is_zero() {
@@ -205,9 +206,9 @@ impl Numeric {
     }
 
     /// `n!`. The error is 22003 if the result overflows numeric.
-    pub fn factorial(n: i64, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
+    pub fn factorial(n: i64, ctx: &EvalContext<'_>) -> SqlResult<Numeric> {
         if n < 0 {
-            return Err(EvalError::new(
+            return Err(SqlError::new(
                 sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
                 "factorial of a negative number is undefined",
             ));
@@ -225,7 +226,7 @@ impl Numeric {
     }
 }
 
-fn remainder(a: &Digits, b: &Digits, ctx: &EvalContext<'_>) -> EvalResult<Digits> {
+fn remainder(a: &Digits, b: &Digits, ctx: &EvalContext<'_>) -> SqlResult<Digits> {
     let whole = a.div(b, 0, false, ctx)?;
     Ok(a.sub(&whole.mul(b, ctx)?).with_scale(a.scale.max(b.scale)))
 }
@@ -286,8 +287,8 @@ mod tests {
     fn long_operations_notice_a_cancellation() {
         struct Cancelled;
         impl crate::Environment for Cancelled {
-            fn check_cancelled(&self) -> EvalResult<()> {
-                Err(EvalError::new(sqlstate::QUERY_CANCELED, "cancelled"))
+            fn check_cancelled(&self) -> SqlResult<()> {
+                Err(SqlError::new(sqlstate::QUERY_CANCELED, "cancelled"))
             }
         }
         let settings = crate::Settings::default();

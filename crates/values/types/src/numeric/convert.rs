@@ -2,7 +2,7 @@
 
 use super::digits::Digits;
 use super::{Numeric, Repr};
-use crate::{EvalError, EvalResult};
+use sqlstate::{SqlError, SqlResult};
 
 impl From<i64> for Numeric {
     fn from(value: i64) -> Numeric {
@@ -28,9 +28,9 @@ impl From<i128> for Numeric {
 
 impl Numeric {
     /// Rounded to the nearest integer. 22003 if `name` ("bigint") cannot hold it.
-    fn to_integer(&self, name: &str) -> EvalResult<i128> {
+    fn to_integer(&self, name: &str) -> SqlResult<i128> {
         let special =
-            |what: &str| EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("cannot convert {what} to {name}"));
+            |what: &str| SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("cannot convert {what} to {name}"));
         match self.0 {
             Repr::NaN => Err(special("NaN")),
             Repr::Infinity | Repr::NegInfinity => Err(special("infinity")),
@@ -38,15 +38,15 @@ impl Numeric {
         }
     }
 
-    pub fn to_i64(&self) -> EvalResult<i64> {
+    pub fn to_i64(&self) -> SqlResult<i64> {
         i64::try_from(self.to_integer("bigint")?).map_err(|_| out_of_range("bigint"))
     }
 
-    pub fn to_i32(&self) -> EvalResult<i32> {
+    pub fn to_i32(&self) -> SqlResult<i32> {
         i32::try_from(self.to_integer("integer")?).map_err(|_| out_of_range("integer"))
     }
 
-    pub fn to_i16(&self) -> EvalResult<i16> {
+    pub fn to_i16(&self) -> SqlResult<i16> {
         i16::try_from(self.to_integer("smallint")?).map_err(|_| out_of_range("smallint"))
     }
 
@@ -66,10 +66,10 @@ impl Numeric {
     }
 
     /// 22003 if there is no finite double.
-    pub fn to_f64(&self) -> EvalResult<f64> {
+    pub fn to_f64(&self) -> SqlResult<f64> {
         let value = self.to_f64_lossy();
         if self.is_finite() && value.is_infinite() || value == 0.0 && !self.is_zero() {
-            return Err(EvalError::new(
+            return Err(SqlError::new(
                 sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
                 format!("\"{self}\" is out of range for type double precision"),
             ));
@@ -77,13 +77,13 @@ impl Numeric {
         Ok(value)
     }
 
-    pub fn to_f32(&self) -> EvalResult<f32> {
+    pub fn to_f32(&self) -> SqlResult<f32> {
         let value: f32 = match self.is_finite() {
             true => self.to_string().parse().unwrap_or(f32::NAN),
             false => self.to_f64_lossy() as f32,
         };
         if self.is_finite() && value.is_infinite() || value == 0.0 && !self.is_zero() {
-            return Err(EvalError::new(
+            return Err(SqlError::new(
                 sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
                 format!("\"{self}\" is out of range for type real"),
             ));
@@ -116,8 +116,8 @@ impl Numeric {
     }
 }
 
-pub fn out_of_range(name: &str) -> EvalError {
-    EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, format!("{name} out of range"))
+pub fn out_of_range(name: &str) -> SqlError {
+    SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, format!("{name} out of range"))
 }
 
 #[cfg(test)]

@@ -1,12 +1,13 @@
 //! Long multiplication and division, which can take long enough to be cancelled.
 
 use super::digits::{BASE, Digits};
+use crate::EvalContext;
 use crate::cancel::Progress;
-use crate::{EvalContext, EvalResult};
+use sqlstate::SqlResult;
 
 impl Digits {
     /// The exact product, with the sum of the scales.
-    pub fn mul(&self, other: &Digits, ctx: &EvalContext<'_>) -> EvalResult<Digits> {
+    pub fn mul(&self, other: &Digits, ctx: &EvalContext<'_>) -> SqlResult<Digits> {
         if self.is_zero() || other.is_zero() {
             return Ok(Digits::zero(self.scale + other.scale));
         }
@@ -37,7 +38,7 @@ impl Digits {
     }
 
     /// The quotient to `scale` decimal digits, rounded half away from zero or truncated. The divisor is not zero.
-    pub fn div(&self, other: &Digits, scale: i32, round: bool, ctx: &EvalContext<'_>) -> EvalResult<Digits> {
+    pub fn div(&self, other: &Digits, scale: i32, round: bool, ctx: &EvalContext<'_>) -> SqlResult<Digits> {
         assert!(!other.is_zero(), "the caller has reported a division by zero");
         if self.is_zero() {
             return Ok(Digits::zero(scale));
@@ -62,7 +63,7 @@ impl Digits {
 
 /// `count` base-10000 digits of `a / b`, both read as `0.d₀d₁…`; the first has the weight of the difference
 /// of the weights. Knuth's algorithm D, with the divisor scaled so that its first digit is large.
-fn long_division(a: &[u16], b: &[u16], count: usize, ctx: &EvalContext<'_>) -> EvalResult<Vec<u16>> {
+fn long_division(a: &[u16], b: &[u16], count: usize, ctx: &EvalContext<'_>) -> SqlResult<Vec<u16>> {
     if let [divisor] = b {
         return Ok(short_division(a, u32::from(*divisor), count));
     }

@@ -25,7 +25,7 @@ pub use convert::out_of_range;
 use digits::Digits;
 pub use variance::NumericMoments;
 
-use crate::{EvalError, EvalResult};
+use sqlstate::{SqlError, SqlResult};
 
 /// The maximum scale of a result, unless an operand has a larger one.
 pub(crate) const DISPLAY_SCALE_MAX: i32 = 1000;
@@ -99,7 +99,7 @@ impl Numeric {
     }
 
     /// The fast form where it fits. 22003 if the value is beyond what numeric can hold.
-    fn from_digits(digits: Digits) -> EvalResult<Numeric> {
+    fn from_digits(digits: Digits) -> SqlResult<Numeric> {
         if digits.weight > WEIGHT_MAX && !digits.is_zero() || digits.scale > SCALE_MAX {
             return Err(overflow());
         }
@@ -168,7 +168,7 @@ impl Numeric {
     }
 
     /// The inverse of [`Numeric::with_digits`]. The error is 22003 for a value that is out of range.
-    pub(crate) fn from_parts(negative: bool, weight: i32, digits: &[u16], scale: i32) -> EvalResult<Numeric> {
+    pub(crate) fn from_parts(negative: bool, weight: i32, digits: &[u16], scale: i32) -> SqlResult<Numeric> {
         if digits.iter().any(|digit| *digit >= 10_000)
             || !(0..=SCALE_MAX).contains(&scale)
             || weight.abs() > WEIGHT_MAX + 1
@@ -202,8 +202,8 @@ impl Numeric {
 }
 
 /// The error for a value with too many digits.
-pub(crate) fn overflow() -> EvalError {
-    EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value overflows numeric format")
+pub(crate) fn overflow() -> SqlError {
+    SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value overflows numeric format")
 }
 
 impl Default for Numeric {

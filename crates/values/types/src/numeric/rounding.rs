@@ -2,22 +2,22 @@
 
 use super::powers::power_of_ten;
 use super::{Numeric, Repr, SCALE_MAX};
-use crate::{EvalError, EvalResult};
+use sqlstate::{SqlError, SqlResult};
 
 /// The most negative scale that rounding can use.
 const ROUND_SCALE_MIN: i32 = -4 * (super::WEIGHT_MAX + 1) - 1;
 
 impl Numeric {
     /// Rounds half away from zero to `scale` fractional digits. A negative scale rounds before the point.
-    pub fn round(&self, scale: i32) -> EvalResult<Numeric> {
+    pub fn round(&self, scale: i32) -> SqlResult<Numeric> {
         self.cut(scale.clamp(ROUND_SCALE_MIN, SCALE_MAX), true)
     }
 
-    pub fn trunc(&self, scale: i32) -> EvalResult<Numeric> {
+    pub fn trunc(&self, scale: i32) -> SqlResult<Numeric> {
         self.cut(scale.clamp(ROUND_SCALE_MIN, SCALE_MAX), false)
     }
 
-    fn cut(&self, scale: i32, round: bool) -> EvalResult<Numeric> {
+    fn cut(&self, scale: i32, round: bool) -> SqlResult<Numeric> {
         if let Some(result) = self.cut_scaled(scale, round) {
             return Ok(result);
         }
@@ -42,12 +42,12 @@ impl Numeric {
         Some(Numeric::small(quotient + if up { mantissa.signum() } else { 0 }, want))
     }
 
-    pub fn ceil(&self) -> EvalResult<Numeric> {
+    pub fn ceil(&self) -> SqlResult<Numeric> {
         let cut = self.cut(0, false)?;
         if self.is_finite() && *self > cut { cut.add(&Numeric::ONE) } else { Ok(cut) }
     }
 
-    pub fn floor(&self) -> EvalResult<Numeric> {
+    pub fn floor(&self) -> SqlResult<Numeric> {
         let cut = self.cut(0, false)?;
         if self.is_finite() && *self < cut { cut.sub(&Numeric::ONE) } else { Ok(cut) }
     }
@@ -74,24 +74,24 @@ impl Numeric {
     }
 
     /// Reduces the scale by removing trailing zeros.
-    pub fn trim_scale(&self) -> EvalResult<Numeric> {
+    pub fn trim_scale(&self) -> SqlResult<Numeric> {
         match self.min_scale() {
             Some(scale) => self.round(scale),
             None => Ok(self.clone()),
         }
     }
 
-    pub(crate) fn with_display_scale(&self, scale: i32) -> EvalResult<Numeric> {
+    pub(crate) fn with_display_scale(&self, scale: i32) -> SqlResult<Numeric> {
         self.cut(scale, true)
     }
 
     /// Rounds to a column's declared scale. 22003 if the result has more digits than its precision.
-    pub fn apply_typmod(&self, typmod: i32) -> EvalResult<Numeric> {
+    pub fn apply_typmod(&self, typmod: i32) -> SqlResult<Numeric> {
         let Some((precision, scale)) = crate::numeric_precision_and_scale(typmod) else {
             return Ok(self.clone());
         };
         let field_overflow = |detail: String| {
-            EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "numeric field overflow").with_detail(detail)
+            SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "numeric field overflow").with_detail(detail)
         };
         if !self.is_finite() {
             let detail = format!("A field with precision {precision}, scale {scale} cannot hold an infinite value.");

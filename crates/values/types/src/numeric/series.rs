@@ -9,7 +9,8 @@ use std::cmp::Ordering;
 use super::arithmetic::division_by_zero;
 use super::digits::Digits;
 use super::{DISPLAY_SCALE_MAX, Numeric, SIGNIFICANT_DIGITS_MIN, WEIGHT_MAX, overflow};
-use crate::{EvalContext, EvalError, EvalResult};
+use crate::EvalContext;
+use sqlstate::{SqlError, SqlResult};
 
 const LN_10: f64 = std::f64::consts::LN_10;
 const LOG10_E: f64 = std::f64::consts::LOG10_E;
@@ -32,17 +33,17 @@ fn rounded(mut value: Digits, scale: i32) -> Digits {
     value
 }
 
-fn mul(a: &Digits, b: &Digits, scale: i32, ctx: &EvalContext<'_>) -> EvalResult<Digits> {
+fn mul(a: &Digits, b: &Digits, scale: i32, ctx: &EvalContext<'_>) -> SqlResult<Digits> {
     Ok(rounded(a.mul(b, ctx)?, scale))
 }
 
 impl Numeric {
-    pub fn sqrt(&self, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
+    pub fn sqrt(&self, ctx: &EvalContext<'_>) -> SqlResult<Numeric> {
         if self.is_nan() {
             return Ok(Numeric::NAN);
         }
         if self.signum() < 0 {
-            return Err(EvalError::new(
+            return Err(SqlError::new(
                 sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
                 "cannot take square root of a negative number",
             ));
@@ -52,7 +53,7 @@ impl Numeric {
         Numeric::from_digits(sqrt(&value, result_scale(weight, value.scale), ctx)?)
     }
 
-    pub fn exp(&self, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
+    pub fn exp(&self, ctx: &EvalContext<'_>) -> SqlResult<Numeric> {
         let Some(value) = self.to_digits() else {
             return Ok(if self.is_nan() {
                 Numeric::NAN
@@ -66,18 +67,18 @@ impl Numeric {
         Numeric::from_digits(exp(&value, result_scale(weight as i32, value.scale), ctx)?)
     }
 
-    pub fn ln(&self, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
+    pub fn ln(&self, ctx: &EvalContext<'_>) -> SqlResult<Numeric> {
         let Some(value) = self.logarithm_operand()? else { return Ok(self.clone()) };
         let scale = result_scale(ln_decimal_weight(&value), value.scale);
         Numeric::from_digits(ln(&value, scale, ctx)?)
     }
 
     /// The finite value whose logarithm is wanted; `None` for NaN and Infinity.
-    fn logarithm_operand(&self) -> EvalResult<Option<Digits>> {
+    fn logarithm_operand(&self) -> SqlResult<Option<Digits>> {
         match self.signum() {
             _ if self.is_nan() => Ok(None),
-            0 => Err(EvalError::new(sqlstate::INVALID_ARGUMENT_FOR_LOGARITHM, "cannot take logarithm of zero")),
-            -1 => Err(EvalError::new(
+            0 => Err(SqlError::new(sqlstate::INVALID_ARGUMENT_FOR_LOGARITHM, "cannot take logarithm of zero")),
+            -1 => Err(SqlError::new(
                 sqlstate::INVALID_ARGUMENT_FOR_LOGARITHM,
                 "cannot take logarithm of a negative number",
             )),
@@ -86,13 +87,13 @@ impl Numeric {
     }
 
     /// The logarithm of `value` to this base.
-    pub fn log(&self, value: &Numeric, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
+    pub fn log(&self, value: &Numeric, ctx: &EvalContext<'_>) -> SqlResult<Numeric> {
         if self.is_nan() || value.is_nan() {
             return Ok(Numeric::NAN);
         }
         let special = !self.is_finite() || !value.is_finite();
         if special && (self.signum() < 0 || value.signum() < 0) {
-            return Err(EvalError::new(
+            return Err(SqlError::new(
                 sqlstate::INVALID_ARGUMENT_FOR_LOGARITHM,
                 "cannot take logarithm of a negative number",
             ));
@@ -116,11 +117,11 @@ impl Numeric {
         Numeric::from_digits(ln_number.div(&ln_base, scale, true, ctx)?)
     }
 
-    pub fn power(&self, exponent: &Numeric, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
+    pub fn power(&self, exponent: &Numeric, ctx: &EvalContext<'_>) -> SqlResult<Numeric> {
         match (self.to_digits(), exponent.to_digits()) {
             (Some(base), Some(exponent)) => {
                 if base.is_zero() && exponent.negative {
-                    return Err(EvalError::new(
+                    return Err(SqlError::new(
                         sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
                         "zero raised to a negative power is undefined",
                     ));
@@ -132,7 +133,7 @@ impl Numeric {
     }
 
     /// The cases in which an operand is NaN or infinite, as POSIX defines them for `pow`.
-    fn power_special(&self, exponent: &Numeric) -> EvalResult<Numeric> {
+    fn power_special(&self, exponent: &Numeric) -> SqlResult<Numeric> {
         if self.is_nan() {
             return Ok(if exponent.is_zero() { Numeric::ONE } else { Numeric::NAN });
         }
@@ -153,7 +154,7 @@ impl Numeric {
         // The exponent is infinite.
         match self.abs().cmp(&Numeric::ONE) {
             Ordering::Equal => Ok(Numeric::ONE),
-            _ if self.is_zero() && exponent.signum() < 0 => Err(EvalError::new(
+            _ if self.is_zero() && exponent.signum() < 0 => Err(SqlError::new(
                 sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
                 "zero raised to a negative power is undefined",
             )),
@@ -163,15 +164,15 @@ impl Numeric {
     }
 }
 
-fn complex_result() -> EvalError {
-    EvalError::new(
+fn complex_result() -> SqlError {
+    SqlError::new(
         sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
         "a negative number raised to a non-integer power yields a complex result",
     )
 }
 
 /// Newton's iteration from a double's approximation. Each step doubles the number of correct digits.
-pub(super) fn sqrt(value: &Digits, scale: i32, ctx: &EvalContext<'_>) -> EvalResult<Digits> {
+pub(super) fn sqrt(value: &Digits, scale: i32, ctx: &EvalContext<'_>) -> SqlResult<Digits> {
     if value.is_zero() {
         return Ok(Digits::zero(scale));
     }
@@ -204,7 +205,7 @@ pub(super) fn sqrt(value: &Digits, scale: i32, ctx: &EvalContext<'_>) -> EvalRes
 }
 
 /// Taylor's series of a reduced argument, squared back.
-fn exp(value: &Digits, scale: i32, ctx: &EvalContext<'_>) -> EvalResult<Digits> {
+fn exp(value: &Digits, scale: i32, ctx: &EvalContext<'_>) -> SqlResult<Digits> {
     let approximate = value.to_f64();
     if approximate.abs() >= RESULT_SCALE_MAX * 3.0 {
         return if approximate > 0.0 { Err(overflow()) } else { Ok(Digits::zero(scale)) };
@@ -236,7 +237,7 @@ fn exp(value: &Digits, scale: i32, ctx: &EvalContext<'_>) -> EvalResult<Digits> 
 }
 
 /// `2 artanh((x - 1) / (x + 1))` of an argument that roots have brought near one.
-fn ln(value: &Digits, scale: i32, ctx: &EvalContext<'_>) -> EvalResult<Digits> {
+fn ln(value: &Digits, scale: i32, ctx: &EvalContext<'_>) -> SqlResult<Digits> {
     let mut x = value.clone();
     let mut doublings = 0_u32;
     let (low, high) = (Digits::from_scaled(9, 1), Digits::from_scaled(11, 1));
@@ -279,7 +280,7 @@ fn ln_decimal_weight(value: &Digits) -> i32 {
     (head.ln() + f64::from(weight) * LN_10).abs().log10() as i32
 }
 
-fn power(base: &Digits, exponent: &Digits, ctx: &EvalContext<'_>) -> EvalResult<Digits> {
+fn power(base: &Digits, exponent: &Digits, ctx: &EvalContext<'_>) -> SqlResult<Digits> {
     let whole = exponent.is_integer().then(|| exponent.clone().with_scale(0).to_scaled()).flatten();
     if let Some(n) = whole.and_then(|(n, _)| i32::try_from(n).ok()) {
         return power_of_integer(base, n, ctx);
@@ -311,7 +312,7 @@ fn power(base: &Digits, exponent: &Digits, ctx: &EvalContext<'_>) -> EvalResult<
 }
 
 /// Exponentiation by squaring. The result has a scale of 16, or that of the base if it is larger.
-fn power_of_integer(base: &Digits, exponent: i32, ctx: &EvalContext<'_>) -> EvalResult<Digits> {
+fn power_of_integer(base: &Digits, exponent: i32, ctx: &EvalContext<'_>) -> SqlResult<Digits> {
     let scale = SIGNIFICANT_DIGITS_MIN.max(base.scale).clamp(0, DISPLAY_SCALE_MAX);
     match exponent {
         0 => return Ok(rounded(one(), scale)),

@@ -5,14 +5,14 @@ use std::str::FromStr;
 
 use super::digits::Digits;
 use super::{Numeric, Repr, SCALE_MAX, WEIGHT_MAX, overflow};
-use crate::{EvalError, EvalResult};
+use sqlstate::{SqlError, SqlResult};
 
 impl FromStr for Numeric {
-    type Err = EvalError;
+    type Err = SqlError;
 
     /// Parses an optional sign, digits with an optional point, and an optional exponent; or `NaN`, `inf`, `Infinity`.
     /// Surrounding blanks are ignored. The error is 22P02.
-    fn from_str(text: &str) -> EvalResult<Numeric> {
+    fn from_str(text: &str) -> SqlResult<Numeric> {
         let trimmed = text.trim_matches(|c: char| c.is_ascii_whitespace() || c == '\x0b');
         let (negative, unsigned) = match trimmed.as_bytes().first() {
             Some(b'-') => (true, &trimmed[1..]),
@@ -29,7 +29,7 @@ impl FromStr for Numeric {
             return Ok(if negative { Numeric::NEG_INFINITY } else { Numeric::INFINITY });
         }
         long(unsigned, negative)?.ok_or_else(|| {
-            EvalError::new(
+            SqlError::new(
                 sqlstate::INVALID_TEXT_REPRESENTATION,
                 format!("invalid input syntax for type numeric: \"{text}\""),
             )
@@ -57,7 +57,7 @@ fn short(text: &str, negative: bool) -> Option<Numeric> {
     (digits > 0).then(|| Numeric::small(if negative { -mantissa } else { mantissa }, scale))
 }
 
-fn long(text: &str, negative: bool) -> EvalResult<Option<Numeric>> {
+fn long(text: &str, negative: bool) -> SqlResult<Option<Numeric>> {
     let (mantissa, exponent) = match text.find(['e', 'E']) {
         Some(at) => (&text[..at], Some(&text[at + 1..])),
         None => (text, None),

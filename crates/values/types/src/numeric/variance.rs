@@ -2,7 +2,8 @@
 
 use super::digits::Digits;
 use super::{DISPLAY_SCALE_MAX, Numeric, Repr, series};
-use crate::{EvalContext, EvalResult};
+use crate::EvalContext;
+use sqlstate::SqlResult;
 
 /// The sums from which a variance is computed.
 #[derive(Clone, Debug, Default)]
@@ -20,7 +21,7 @@ struct ExactSum {
 }
 
 impl ExactSum {
-    fn add(&mut self, narrow: &Numeric, wide: Option<Digits>) -> EvalResult<()> {
+    fn add(&mut self, narrow: &Numeric, wide: Option<Digits>) -> SqlResult<()> {
         self.narrow = self.narrow.add(narrow)?;
         if let Some(term) = wide {
             self.wide = Some(self.wide.as_ref().map(|sum| sum.add(&term)).unwrap_or(term));
@@ -36,7 +37,7 @@ impl ExactSum {
 }
 
 impl NumericMoments {
-    pub fn add(&mut self, value: &Numeric) -> EvalResult<()> {
+    pub fn add(&mut self, value: &Numeric) -> SqlResult<()> {
         self.count += 1;
         if value.as_scaled().is_none_or(|(_, scale)| i32::from(scale) > DISPLAY_SCALE_MAX)
             && let Some(digits) = value.to_digits()
@@ -48,14 +49,14 @@ impl NumericMoments {
         self.sum.add(value, None)
     }
 
-    pub fn merge(&mut self, other: NumericMoments) -> EvalResult<()> {
+    pub fn merge(&mut self, other: NumericMoments) -> SqlResult<()> {
         self.count += other.count;
         self.sum.add(&other.sum.narrow, other.sum.wide)?;
         self.squares.add(&other.squares.narrow, other.squares.wide)
     }
 
     /// The variance of the sample or of the population, or with `root` the standard deviation. `None` for too few values.
-    pub fn variance(&self, of_sample: bool, root: bool) -> EvalResult<Option<Numeric>> {
+    pub fn variance(&self, of_sample: bool, root: bool) -> SqlResult<Option<Numeric>> {
         let degrees = self.count - i64::from(of_sample);
         if degrees < 1 {
             return Ok(None);

@@ -8,8 +8,9 @@ use super::parse::Bounds;
 use super::plan::{Kind, Part};
 use super::scanner::{Direction, Positions, Scanner, Seeds};
 use super::{Captures, Regex, Span};
+use crate::EvalContext;
 use crate::letter_case::lower_char;
-use crate::{EvalContext, EvalResult};
+use sqlstate::SqlResult;
 
 /// The fast searcher cannot be cancelled, so it is used only while the text's length times the pattern's size is below this.
 const SEARCHER_WORK_MAX: usize = 1 << 26;
@@ -25,14 +26,14 @@ pub struct Matcher<'a> {
 }
 
 impl<'a> Matcher<'a> {
-    pub fn new(regex: &'a Regex, text: &'a str, ctx: &EvalContext<'a>) -> EvalResult<Matcher<'a>> {
+    pub fn new(regex: &'a Regex, text: &'a str, ctx: &EvalContext<'a>) -> SqlResult<Matcher<'a>> {
         let is_short = text.len().saturating_mul(regex.automaton.edges) <= SEARCHER_WORK_MAX;
         let searcher = regex.searcher.as_ref().filter(|_| is_short);
         let scanner = Scanner::new(regex, text, ctx)?;
         Ok(Matcher { regex, text, searcher, scanner, starts: None, captures: Vec::new() })
     }
 
-    pub fn is_match(&mut self) -> EvalResult<bool> {
+    pub fn is_match(&mut self) -> SqlResult<bool> {
         Ok(match self.searcher {
             Some(searcher) => searcher.is_match(self.text),
             None if self.regex.root.properties.has_back_references => self.find(0)?.is_some(),
@@ -41,7 +42,7 @@ impl<'a> Matcher<'a> {
     }
 
     /// The first match that starts at the byte `from` or later.
-    pub fn find(&mut self, mut from: usize) -> EvalResult<Option<Span>> {
+    pub fn find(&mut self, mut from: usize) -> SqlResult<Option<Span>> {
         let root = &self.regex.root;
         self.captures.clear();
         self.captures.resize(self.regex.groups + 1, None);
@@ -61,7 +62,7 @@ impl<'a> Matcher<'a> {
 
     /// Whether PostgreSQL tries an empty match at the end of the text after back references have ruled out earlier ones.
     /// It searches in rounds, each up to the earliest end of a candidate, and begins no round at the end of the text.
-    fn search_reaches_end(&mut self, mut from: usize) -> EvalResult<bool> {
+    fn search_reaches_end(&mut self, mut from: usize) -> SqlResult<bool> {
         let (fragment, length) = (self.regex.root.fragment, self.text.len());
         while from < length {
             let mut earliest = length;
@@ -80,7 +81,7 @@ impl<'a> Matcher<'a> {
         &self.captures
     }
 
-    fn next_start(&mut self, from: usize) -> EvalResult<Option<usize>> {
+    fn next_start(&mut self, from: usize) -> SqlResult<Option<usize>> {
         let length = self.text.len();
         if from > length {
             return Ok(None);
@@ -104,7 +105,7 @@ impl<'a> Matcher<'a> {
         span: Span,
         mut rejected: Option<usize>,
         allowed: impl Fn(usize) -> bool,
-    ) -> EvalResult<Option<usize>> {
+    ) -> SqlResult<Option<usize>> {
         let shortest = part.properties.prefers_shortest();
         loop {
             let mut best = None;
@@ -125,7 +126,7 @@ impl<'a> Matcher<'a> {
     }
 
     /// Assigns the groups of `part`, whose automaton accepts `span`. False if a back reference rules the span out.
-    fn assign(&mut self, part: &Part, span: Span) -> EvalResult<bool> {
+    fn assign(&mut self, part: &Part, span: Span) -> SqlResult<bool> {
         self.clear_groups(part);
         let matches = match &part.kind {
             Kind::Plain => true,
@@ -151,7 +152,7 @@ impl<'a> Matcher<'a> {
     }
 
     /// True if `span` is the text of `group`, repeated within `bounds`.
-    fn repeats_group(&mut self, group: usize, bounds: Bounds, span: Span) -> EvalResult<bool> {
+    fn repeats_group(&mut self, group: usize, bounds: Bounds, span: Span) -> SqlResult<bool> {
         let Some((start, end)) = self.captures[group] else { return Ok(false) };
         let (unit, text) = (&self.text[start..end], &self.text[span.0..span.1]);
         if unit.is_empty() {
@@ -166,7 +167,7 @@ impl<'a> Matcher<'a> {
     }
 
     /// The first branch that matches all of `span` is taken.
-    fn assign_alternatives(&mut self, branches: &[Part], span: Span) -> EvalResult<bool> {
+    fn assign_alternatives(&mut self, branches: &[Part], span: Span) -> SqlResult<bool> {
         for branch in branches {
             if self.choose_end(branch, span, None, |end| end == span.1)?.is_some() {
                 return Ok(true);
@@ -176,7 +177,7 @@ impl<'a> Matcher<'a> {
     }
 
     /// Each part in turn takes its most preferred span that lets the others match the rest.
-    fn assign_sequence(&mut self, parts: &[Part], span: Span) -> EvalResult<bool> {
+    fn assign_sequence(&mut self, parts: &[Part], span: Span) -> SqlResult<bool> {
         let mut last = Positions::new(span);
         last.insert(span.1);
         let mut allowed_ends = vec![last];
@@ -199,7 +200,7 @@ impl<'a> Matcher<'a> {
     }
 
     /// Each iteration in turn takes its most preferred span; the groups are those of the last.
-    fn assign_iteration(&mut self, body: &Part, bounds: Bounds, span: Span) -> EvalResult<bool> {
+    fn assign_iteration(&mut self, body: &Part, bounds: Bounds, span: Span) -> SqlResult<bool> {
         let may_skip = bounds.min == 0 && span.0 == span.1;
         if may_skip && body.properties.prefers_shortest() {
             return Ok(true);

@@ -29,7 +29,7 @@ pub use options::Options;
 use plan::Part;
 use reason::{Reason, TOO_COMPLEX};
 
-use crate::{EvalError, EvalResult};
+use sqlstate::{SqlError, SqlResult};
 
 const PATTERN_BYTES_MAX: usize = 64 << 10;
 const CACHE_ENTRIES: usize = 32;
@@ -65,14 +65,14 @@ thread_local! {
 
 impl Regex {
     /// 2201B if the pattern is invalid.
-    pub fn new(pattern: &str, options: Options) -> EvalResult<Arc<Regex>> {
+    pub fn new(pattern: &str, options: Options) -> SqlResult<Arc<Regex>> {
         CACHE.with_borrow_mut(|cache| {
             if let Some(at) = cache.iter().position(|c| c.options == options && c.pattern == pattern) {
                 cache[..=at].rotate_right(1);
                 return Ok(cache[0].regex.clone());
             }
             let invalid = |reason| {
-                EvalError::new(sqlstate::INVALID_REGULAR_EXPRESSION, format!("invalid regular expression: {reason}"))
+                SqlError::new(sqlstate::INVALID_REGULAR_EXPRESSION, format!("invalid regular expression: {reason}"))
             };
             let regex = Arc::new(Regex::compile(pattern, options).map_err(invalid)?);
             cache.truncate(CACHE_ENTRIES - 1);

@@ -5,8 +5,9 @@ use std::ops::ControlFlow;
 use super::automaton::{Automaton, Fragment, Label, State};
 use super::parse::Constraint;
 use super::{Regex, Span, classes};
+use crate::EvalContext;
 use crate::cancel::Progress;
-use crate::{EvalContext, EvalError, EvalResult};
+use sqlstate::{SqlError, SqlResult};
 
 /// Back references can need exponential time. A search with them may take this many steps, and a few more for each byte.
 const BACKTRACKING_STEPS: usize = 50_000_000;
@@ -65,7 +66,7 @@ pub(super) struct Scanner<'a> {
 }
 
 impl<'a> Scanner<'a> {
-    pub fn new(regex: &'a Regex, text: &'a str, ctx: &EvalContext<'a>) -> EvalResult<Scanner<'a>> {
+    pub fn new(regex: &'a Regex, text: &'a str, ctx: &EvalContext<'a>) -> SqlResult<Scanner<'a>> {
         if regex.automaton.fragments.saturating_mul(text.len()) > POSITION_BITS_MAX {
             return Err(too_complex());
         }
@@ -92,7 +93,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Accounts for work. Fails if the statement is cancelled or the search has used up its steps.
-    pub fn spend(&mut self, steps: usize) -> EvalResult<()> {
+    pub fn spend(&mut self, steps: usize) -> SqlResult<()> {
         self.steps_left = self.steps_left.checked_sub(steps).ok_or_else(too_complex)?;
         self.progress.advance(steps)
     }
@@ -104,7 +105,7 @@ impl<'a> Scanner<'a> {
         direction: Direction,
         span: Span,
         seeds: Seeds<'_>,
-    ) -> EvalResult<Positions> {
+    ) -> SqlResult<Positions> {
         let mut found = Positions::new(span);
         self.scan(fragment, direction, span, seeds, |at| {
             found.insert(at);
@@ -121,7 +122,7 @@ impl<'a> Scanner<'a> {
         span: Span,
         seeds: Seeds<'_>,
         mut report: impl FnMut(usize) -> ControlFlow<()>,
-    ) -> EvalResult<()> {
+    ) -> SqlResult<()> {
         let is_forward = direction == Direction::Forward;
         let (start, goal) = if is_forward { (fragment.entry, fragment.exit) } else { (fragment.exit, fragment.entry) };
         let origin = if is_forward { span.0 } else { span.1 };
@@ -150,7 +151,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Follows the edges that consume nothing at `at`, and notes the states to which the character `next` leads.
-    fn step(&mut self, direction: Direction, at: usize, next: Option<char>) -> EvalResult<()> {
+    fn step(&mut self, direction: Direction, at: usize, next: Option<char>) -> SqlResult<()> {
         let automaton = self.automaton;
         let edges = if direction == Direction::Forward { &automaton.forward } else { &automaton.backward };
         std::mem::swap(&mut self.current, &mut self.following);
@@ -190,7 +191,7 @@ impl<'a> Scanner<'a> {
     }
 }
 
-fn too_complex() -> EvalError {
-    EvalError::new(sqlstate::STATEMENT_TOO_COMPLEX, "regular expression is too complex")
+fn too_complex() -> SqlError {
+    SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "regular expression is too complex")
         .with_detail("The search needs too much time or memory for a text of this length.")
 }

@@ -7,7 +7,8 @@ use icu_collator::CollatorBorrowed;
 use icu_collator::options::{AlternateHandling, CaseLevel, CollatorOptions, MaxVariable, Strength};
 use icu_locale_core::Locale;
 
-use crate::{EvalError, EvalResult, Oid};
+use crate::Oid;
+use sqlstate::{SqlError, SqlResult};
 
 /// Above the OIDs that the catalog allocates.
 pub(super) const FIRST_OID: u32 = 400_000_000;
@@ -83,7 +84,7 @@ pub struct CollationRules {
 impl CollationRules {
     /// Reads a locale such as `de-u-co-phonebk-ks-level2` or `de@collation=phonebook`. As in ICU, a language without
     /// rules of its own has the root order.
-    pub fn icu(locale: &str, deterministic: bool) -> EvalResult<CollationRules> {
+    pub fn icu(locale: &str, deterministic: bool) -> SqlResult<CollationRules> {
         let provider = if deterministic { Provider::Icu } else { Provider::NondeterministicIcu };
         let (tag, legacy) = locale.split_once('@').unwrap_or((locale, ""));
         let parsed = parse_tag(tag).ok_or_else(|| invalid_locale(locale))?;
@@ -101,14 +102,14 @@ impl CollationRules {
     }
 
     /// Reads a locale such as `de_DE.utf8`. `None` for a locale that orders strings by their bytes.
-    pub fn libc(locale: &str) -> EvalResult<Option<CollationRules>> {
+    pub fn libc(locale: &str) -> SqlResult<Option<CollationRules>> {
         let name = locale.split(['.', '@']).next().unwrap_or_default();
         if matches!(name, "C" | "POSIX") {
             return Ok(None);
         }
         let unknown = || {
             let message = format!("could not create locale \"{locale}\": No such file or directory");
-            EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+            SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
         };
         let parsed = parse_tag(name).filter(|parsed| parsed.id.region.is_some()).ok_or_else(unknown)?;
         Ok(Some(CollationRules::of_language(Provider::Libc, &parsed, "")))
@@ -128,7 +129,7 @@ impl CollationRules {
         rules
     }
 
-    fn set(&mut self, key: &str, value: &str, locale: &str) -> EvalResult<()> {
+    fn set(&mut self, key: &str, value: &str, locale: &str) -> SqlResult<()> {
         if let Some(position) = KEYWORDS.iter().position(|keyword| keyword.key == key || keyword.legacy_key == key) {
             let choice = KEYWORDS[position].values.iter().position(|spellings| spellings.contains(&value));
             self.options[position] = choice.ok_or_else(|| invalid_locale(locale))?;
@@ -138,7 +139,7 @@ impl CollationRules {
             | ("kb" | "colbackwards", "" | "true" | "yes")
             | ("co" | "collation", "search") => {
                 let message = format!("the option \"{key}\" of locale \"{locale}\" is not supported");
-                Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
+                Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
             }
             _ => Ok(()),
         }
@@ -220,9 +221,9 @@ fn tailoring_candidates(locale: &Locale, kind: &str) -> Vec<String> {
     ]
 }
 
-fn invalid_locale(locale: &str) -> EvalError {
+fn invalid_locale(locale: &str) -> SqlError {
     let message = format!("could not open collator for locale \"{locale}\": U_ILLEGAL_ARGUMENT_ERROR");
-    EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
 }
 
 #[cfg(test)]

@@ -2,7 +2,8 @@
 
 use super::modifier::{interval_field, interval_precision_only};
 use super::{by_name, by_oid, typmod_in, typmod_out};
-use crate::{Environment, EvalError, EvalResult, Oid, SqlType};
+use crate::{Environment, Oid, SqlType};
+use sqlstate::{SqlError, SqlResult};
 
 /// PostgreSQL's `format_type` for built-in types: `character varying(20)`, `integer[]`. `typmod: None` is SQL NULL,
 /// which `bpchar` and `bit` distinguish from -1. The result is "???" for an unknown OID, and "-" for 0.
@@ -52,7 +53,7 @@ pub fn format_type_under(session: &dyn Environment, oid: Oid, typmod: Option<i32
 
 /// Reads a type as SQL writes it: built-in names, SQL's spellings, modifiers, array brackets, quotes and
 /// the schema `pg_catalog`. 42704 if there is no such type.
-pub fn parse_name(text: &str) -> EvalResult<SqlType> {
+pub fn parse_name(text: &str) -> SqlResult<SqlType> {
     let mut words = Words { rest: text.trim(), text };
     let ty = words.type_name()?;
     if words.rest.is_empty() { Ok(ty) } else { Err(words.unknown()) }
@@ -64,8 +65,8 @@ struct Words<'a> {
 }
 
 impl<'a> Words<'a> {
-    fn unknown(&self) -> EvalError {
-        EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("type \"{}\" does not exist", self.text.trim()))
+    fn unknown(&self) -> SqlError {
+        SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("type \"{}\" does not exist", self.text.trim()))
     }
 
     /// The next word if it is `word`.
@@ -96,7 +97,7 @@ impl<'a> Words<'a> {
     }
 
     /// An identifier, and whether it was quoted.
-    fn identifier(&mut self) -> EvalResult<(String, bool)> {
+    fn identifier(&mut self) -> SqlResult<(String, bool)> {
         if self.symbol('"') {
             let mut name = String::new();
             loop {
@@ -123,16 +124,16 @@ impl<'a> Words<'a> {
         Ok((name.to_lowercase(), false))
     }
 
-    fn number(&mut self) -> EvalResult<i32> {
+    fn number(&mut self) -> SqlResult<i32> {
         let end = self.rest.char_indices().find(|(at, c)| !(c.is_ascii_digit() || *at == 0 && *c == '-'));
         let (number, rest) = self.rest.split_at(end.map_or(self.rest.len(), |(at, _)| at));
         let number =
-            number.parse().map_err(|_| EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid type modifier"))?;
+            number.parse().map_err(|_| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid type modifier"))?;
         self.rest = rest.trim_start();
         Ok(number)
     }
 
-    fn numbers(&mut self) -> EvalResult<Option<Vec<i32>>> {
+    fn numbers(&mut self) -> SqlResult<Option<Vec<i32>>> {
         if !self.symbol('(') {
             return Ok(None);
         }
@@ -143,7 +144,7 @@ impl<'a> Words<'a> {
         if self.symbol(')') { Ok(Some(numbers)) } else { Err(self.unknown()) }
     }
 
-    fn type_name(&mut self) -> EvalResult<SqlType> {
+    fn type_name(&mut self) -> SqlResult<SqlType> {
         let base = self.scalar()?;
         let mut is_array = self.accept("array");
         while self.symbol('[') {
@@ -158,7 +159,7 @@ impl<'a> Words<'a> {
         if is_array { base.array().ok_or_else(|| self.unknown()) } else { Ok(base) }
     }
 
-    fn scalar(&mut self) -> EvalResult<SqlType> {
+    fn scalar(&mut self) -> SqlResult<SqlType> {
         let (mut name, mut quoted) = self.identifier()?;
         if name == "pg_catalog" && self.symbol('.') {
             name = self.identifier()?.0;
@@ -176,7 +177,7 @@ impl<'a> Words<'a> {
     }
 
     /// The type names that are keywords of the SQL grammar.
-    fn sql_spelling(&mut self, name: &str) -> EvalResult<Option<SqlType>> {
+    fn sql_spelling(&mut self, name: &str) -> SqlResult<Option<SqlType>> {
         let ty = match name {
             "int" | "integer" => SqlType::INT4,
             "bigint" => SqlType::INT8,
@@ -198,23 +199,22 @@ impl<'a> Words<'a> {
         Ok(Some(ty))
     }
 
-    fn with_numbers(&mut self, ty: SqlType) -> EvalResult<SqlType> {
+    fn with_numbers(&mut self, ty: SqlType) -> SqlResult<SqlType> {
         match self.numbers()? {
             Some(numbers) => Ok(ty.with_typmod(typmod_in(ty.oid, &numbers)?)),
             None => Ok(ty),
         }
     }
 
-    fn float(&mut self) -> EvalResult<SqlType> {
+    fn float(&mut self) -> SqlResult<SqlType> {
         match self.numbers()?.as_deref() {
             None => Ok(SqlType::FLOAT8),
-            Some([i32::MIN..=0]) => Err(EvalError::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
-                "precision for type float must be at least 1 bit",
-            )),
+            Some([i32::MIN..=0]) => {
+                Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "precision for type float must be at least 1 bit"))
+            }
             Some([1..=24]) => Ok(SqlType::FLOAT4),
             Some([25..=53]) => Ok(SqlType::FLOAT8),
-            Some(_) => Err(EvalError::new(
+            Some(_) => Err(SqlError::new(
                 sqlstate::INVALID_PARAMETER_VALUE,
                 "precision for type float must be less than 54 bits",
             )),
@@ -222,7 +222,7 @@ impl<'a> Words<'a> {
     }
 
     /// `character` alone is `character(1)`; `varying` makes it varchar.
-    fn character(&mut self) -> EvalResult<SqlType> {
+    fn character(&mut self) -> SqlResult<SqlType> {
         if self.accept("varying") {
             return self.with_numbers(SqlType::VARCHAR);
         }
@@ -230,7 +230,7 @@ impl<'a> Words<'a> {
         Ok(SqlType::BPCHAR.with_typmod(typmod_in(SqlType::BPCHAR.oid, &numbers)?))
     }
 
-    fn bit(&mut self) -> EvalResult<SqlType> {
+    fn bit(&mut self) -> SqlResult<SqlType> {
         if self.accept("varying") {
             return self.with_numbers(SqlType::VARBIT);
         }
@@ -238,7 +238,7 @@ impl<'a> Words<'a> {
         Ok(SqlType::BIT.with_typmod(typmod_in(SqlType::BIT.oid, &numbers)?))
     }
 
-    fn time(&mut self, without: SqlType, with: SqlType) -> EvalResult<SqlType> {
+    fn time(&mut self, without: SqlType, with: SqlType) -> SqlResult<SqlType> {
         let numbers = self.numbers()?;
         let ty = if self.accept_all(&["with", "time", "zone"]) {
             with
@@ -252,10 +252,10 @@ impl<'a> Words<'a> {
         }
     }
 
-    fn interval(&mut self) -> EvalResult<SqlType> {
+    fn interval(&mut self) -> SqlResult<SqlType> {
         if let Some(numbers) = self.numbers()? {
             let [n] = numbers[..] else {
-                return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid INTERVAL type modifier"));
+                return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid INTERVAL type modifier"));
             };
             return Ok(SqlType::INTERVAL.with_typmod(interval_precision_only(n)?));
         }

@@ -1,6 +1,7 @@
 //! Type modifiers: the numbers in `numeric(10,2)`, packed as PostgreSQL packs them.
 
-use crate::{EvalError, EvalResult, Oid, SqlType};
+use crate::{Oid, SqlType};
+use sqlstate::{SqlError, SqlResult};
 
 /// The varlena header size, which PostgreSQL adds to the length in a modifier.
 const HEADER: i32 = 4;
@@ -21,7 +22,7 @@ pub(crate) mod interval_field {
 }
 
 /// The modifier of `type(args)`. The error is 22023 if the arguments are invalid for the type.
-pub fn typmod_in(oid: Oid, args: &[i32]) -> EvalResult<i32> {
+pub fn typmod_in(oid: Oid, args: &[i32]) -> SqlResult<i32> {
     match SqlType::from(oid) {
         SqlType::VARCHAR => length(args, "varchar").map(|n| n + HEADER),
         SqlType::BPCHAR => length(args, "char").map(|n| n + HEADER),
@@ -36,7 +37,7 @@ pub fn typmod_in(oid: Oid, args: &[i32]) -> EvalResult<i32> {
         SqlType::VECTOR => length(args, "vector"),
         ty => match ty.entry() {
             Some(entry) if entry.is_array() => typmod_in(entry.element, args),
-            _ => Err(EvalError::new(
+            _ => Err(SqlError::new(
                 sqlstate::SYNTAX_ERROR,
                 format!("type modifier is not allowed for type \"{}\"", type_name(oid)),
             )),
@@ -48,64 +49,64 @@ fn type_name(oid: Oid) -> &'static str {
     super::by_oid(oid).map_or("???", |entry| entry.name)
 }
 
-fn length(args: &[i32], name: &str) -> EvalResult<i32> {
+fn length(args: &[i32], name: &str) -> SqlResult<i32> {
     match args {
         [n] if *n < 1 => {
-            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("length for type {name} must be at least 1")))
+            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("length for type {name} must be at least 1")))
         }
-        [n] if *n > LENGTH_MAX => Err(EvalError::new(
+        [n] if *n > LENGTH_MAX => Err(SqlError::new(
             sqlstate::INVALID_PARAMETER_VALUE,
             format!("length for type {name} cannot exceed {LENGTH_MAX}"),
         )),
         [n] => Ok(*n),
-        _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid type modifier")),
+        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid type modifier")),
     }
 }
 
-fn numeric(args: &[i32]) -> EvalResult<i32> {
+fn numeric(args: &[i32]) -> SqlResult<i32> {
     let (precision, scale) = match args {
         [precision] => (*precision, 0),
         [precision, scale] => (*precision, *scale),
-        _ => return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid NUMERIC type modifier")),
+        _ => return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid NUMERIC type modifier")),
     };
     if !(1..=PRECISION_MAX).contains(&precision) {
         let message = format!("NUMERIC precision {precision} must be between 1 and {PRECISION_MAX}");
-        return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
     }
     if !(-PRECISION_MAX..=PRECISION_MAX).contains(&scale) {
         let message = format!("NUMERIC scale {scale} must be between -{PRECISION_MAX} and {PRECISION_MAX}");
-        return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
     }
     Ok(((precision << 16) | (scale & 0x7ff)) + HEADER)
 }
 
-fn precision(args: &[i32], name: &str, zone: &str) -> EvalResult<i32> {
+fn precision(args: &[i32], name: &str, zone: &str) -> SqlResult<i32> {
     match args {
-        [n] if *n < 0 => Err(EvalError::new(
+        [n] if *n < 0 => Err(SqlError::new(
             sqlstate::INVALID_PARAMETER_VALUE,
             format!("{name}({n}){zone} precision must not be negative"),
         )),
         // PostgreSQL warns and reduces the precision to the maximum.
         [n] => Ok((*n).min(TIME_PRECISION_MAX)),
-        _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid type modifier")),
+        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid type modifier")),
     }
 }
 
 /// `[range]` or `[range, precision]`, the range as bits of [`interval_field`].
-fn interval(args: &[i32]) -> EvalResult<i32> {
+fn interval(args: &[i32]) -> SqlResult<i32> {
     match args {
         [range] => Ok((*range << 16) | INTERVAL_FULL_PRECISION),
-        [_, n] if *n < 0 => Err(EvalError::new(
+        [_, n] if *n < 0 => Err(SqlError::new(
             sqlstate::INVALID_PARAMETER_VALUE,
             format!("INTERVAL({n}) precision must not be negative"),
         )),
         [range, n] => Ok((*range << 16) | (*n).min(TIME_PRECISION_MAX)),
-        _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid INTERVAL type modifier")),
+        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid INTERVAL type modifier")),
     }
 }
 
 /// The interval modifier of `interval(n)`.
-pub(crate) fn interval_precision_only(n: i32) -> EvalResult<i32> {
+pub(crate) fn interval_precision_only(n: i32) -> SqlResult<i32> {
     interval(&[INTERVAL_FULL_RANGE, n])
 }
 

@@ -3,14 +3,14 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use expr::columnar::{BLOCK_ROWS_MAX, BlockBuilder, ColumnSource};
-use expr::fragment::{Fragment, Reducer};
-use expr::rows::Layout;
+use columnar::fragment::{Fragment, Reducer};
+use columnar::{BLOCK_ROWS_MAX, BlockBuilder, ColumnSource};
 use keyspace::{Key, Span, Timestamp};
 use mvcc::{Direction, Limits, Row, Visit};
 use rpc::range::{KeyValue, ReadResult, ScanOp};
 use rpc::{KvError, KvResult};
 use storage::{OneOff, Snapshot};
+use types::rows::Layout;
 
 use super::{
     Failure, Page, ROW_OVERHEAD, VISITED_BYTES_MAX, direction, evaluation_error, rest_of, row_bytes, scan_occupied,

@@ -1,10 +1,10 @@
 //! The expressions of a stored query, from their syntax trees.
 
-use expr::{SqlType, operators, types};
 use syntax::ast::{
     At, Between, Bound, Call, Case, Expr, ExprKind, Frame, FrameExclude, FrameUnit, Like, LikeKind, Name, Subscript,
     TypeName, WindowSpec,
 };
+use types::{SqlType, operators};
 
 use super::{QueryWriter, dotted};
 use crate::deparse::constant::quoted;

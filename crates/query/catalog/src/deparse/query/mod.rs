@@ -9,8 +9,8 @@ mod policy;
 mod select;
 mod write;
 
-use expr::Oid;
 use syntax::ast::{self, At, Name, PreparableStatement, QueryBody, Statement};
+use types::Oid;
 
 use self::naming::Naming;
 use super::Deparser;

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use expr::Oid;
+use types::Oid;
 
 use crate::descriptor::{RelationReference, TableDescriptor};
 

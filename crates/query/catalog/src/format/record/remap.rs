@@ -5,9 +5,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use expr::stored::OidMap;
-use expr::{Oid, SqlType};
 use keyspace::{IndexId, TableId};
+use types::stored::OidMap;
+use types::{Oid, SqlType};
 
 use crate::descriptor::*;
 

@@ -3,13 +3,15 @@
 use std::collections::BTreeSet;
 
 use catalog::{
-    ColumnDescriptor, ColumnId, IndexColumn, IndexDescriptor, IndexMethod, IndexState, SHARDED_SINCE, SqlError,
-    SqlResult, StoredExpr, SystemColumn, TableDescriptor, Volatility,
+    ColumnDescriptor, ColumnId, IndexColumn, IndexDescriptor, IndexMethod, IndexState, SHARDED_SINCE, StoredExpr,
+    SystemColumn, TableDescriptor, Volatility,
 };
-use expr::{Collation, Expr, Oid};
+use functions::Expr;
 use keyspace::IndexId;
 use planner::bind::Definition;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Direction, IndexElement, IndexExpr, Name};
+use types::{Collation, Oid};
 
 use crate::relation::index::method;
 use crate::relation::index::method::key_type;

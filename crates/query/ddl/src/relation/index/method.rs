@@ -1,12 +1,10 @@
 //! Access methods and operator classes: which indexes PostgreSQL allows on which types.
 
-use catalog::{
-    IndexColumn, IndexDescriptor, IndexMethod, ObjectId, OperatorClass, SqlError, SqlResult, StoredExpr,
-    TableDescriptor,
-};
-use expr::resolve::Resolver;
-use expr::{Collation, Oid, SqlType};
+use catalog::{IndexColumn, IndexDescriptor, IndexMethod, ObjectId, OperatorClass, StoredExpr, TableDescriptor};
+use functions::resolve::Resolver;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Direction, IndexElement, Name, OperatorName, Setting};
+use types::{Collation, Oid, SqlType};
 
 use crate::options::Values;
 use crate::relation::index::spec::{IndexSpec, Purpose};

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalog::{ColumnId, ObjectId, SqlResult, StoredExpr, Table, TableDescriptor};
-use expr::Expr;
+use catalog::{ColumnId, ObjectId, StoredExpr, Table, TableDescriptor};
+use functions::Expr;
+use sqlstate::SqlResult;
 
 use crate::Editor;
 use crate::relation::rewrite;

@@ -1,12 +1,11 @@
 //! ADD COLUMN, DROP COLUMN and ALTER COLUMN.
 
-use catalog::{
-    ColumnDescriptor, ColumnId, ObjectId, SqlError, SqlResult, StoredExpr, SystemColumn, Table, TableDescriptor,
-    Volatility,
-};
-use expr::{Expr, Oid};
+use catalog::{ColumnDescriptor, ColumnId, ObjectId, StoredExpr, SystemColumn, Table, TableDescriptor, Volatility};
+use functions::Expr;
 use planner::bind;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ColumnChange, ColumnDefinition, DropBehavior, Name, SequenceOption};
+use types::Oid;
 
 use crate::editor::lookup;
 use crate::relation::columns::ColumnType;

@@ -1,11 +1,13 @@
 //! ALTER COLUMN … TYPE.
 
 use catalog::quote::quote_ident;
-use catalog::{ColumnDescriptor, ColumnId, SqlError, SqlResult, StoredExpr, TableDescriptor};
-use expr::casts::CastContext;
-use expr::{Definitions, Expr, SqlType};
+use catalog::{ColumnDescriptor, ColumnId, StoredExpr, TableDescriptor};
+use functions::Expr;
 use planner::bind::Definition;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::SourceExpr;
+use types::casts::CastContext;
+use types::{Definitions, SqlType};
 
 use crate::relation::columns::{ColumnType, check_unused};
 use crate::relation::index::define;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{IndexColumn, IndexDescriptor, IndexState, ObjectId, SqlError, SqlResult, Table, TableDescriptor};
+use catalog::{IndexColumn, IndexDescriptor, IndexState, ObjectId, Table, TableDescriptor};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ColumnDefinition, Deferral, DropBehavior, Name, TableConstraint, TableConstraintKind};
 
 use crate::relation::index::spec::IndexSpec;

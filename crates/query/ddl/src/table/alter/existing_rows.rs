@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use catalog::{ForeignKeyDescriptor, SqlResult, Table, TableDescriptor};
-use expr::Oid;
+use catalog::{ForeignKeyDescriptor, Table, TableDescriptor};
+use sqlstate::SqlResult;
+use types::Oid;
 
 use crate::Editor;
 use crate::relation::{foreign_keys, rewrite};

@@ -1,8 +1,9 @@
 //! ALTER INDEX.
 
-use catalog::{IndexDescriptor, IndexState, ObjectId, SqlError, SqlResult, TableDescriptor};
-use expr::Oid;
+use catalog::{IndexDescriptor, IndexState, ObjectId, TableDescriptor};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{AlterTableAction, ColumnChange, ColumnHint, Name, ObjectKind, ObjectName, ObjectReference};
+use types::Oid;
 
 use crate::relation::index::define;
 use crate::{Editor, address, options};

@@ -1,8 +1,7 @@
 //! Keeps partitions in step with their partitioned table.
 
-use catalog::{
-    CheckDescriptor, ForeignKeyDescriptor, IndexDescriptor, IndexState, SqlError, SqlResult, TableDescriptor,
-};
+use catalog::{CheckDescriptor, ForeignKeyDescriptor, IndexDescriptor, IndexState, TableDescriptor};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{AlterTableAction, ColumnChange, TableConstraint, TableConstraintKind, TriggerSelection};
 
 use crate::relation::index::define;

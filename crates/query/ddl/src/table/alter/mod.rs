@@ -12,9 +12,10 @@ mod settings;
 
 use std::collections::BTreeSet;
 
-use catalog::{ObjectId, SqlError, SqlResult, TableDescriptor};
-use expr::Oid;
+use catalog::{ObjectId, TableDescriptor};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{AlterTable, AlterTableAction, ColumnChange, ObjectKind, ObjectReference};
+use types::Oid;
 
 use self::alteration::{AddedColumns, Alteration, Scope};
 use self::order::Step;

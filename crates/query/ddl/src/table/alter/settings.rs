@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use catalog::{Persistence, RelationKind, SqlError, SqlResult, TableDescriptor};
+use catalog::{Persistence, RelationKind, TableDescriptor};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{AlterTableAction, ObjectKind};
 
 use crate::editor::kinds;

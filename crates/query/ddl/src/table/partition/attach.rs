@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{
-    CheckDescriptor, ObjectId, Partition, PartitionScheme, RelationKind, SqlError, SqlResult, Table, TableDescriptor,
-};
-use expr::Oid;
+use catalog::{CheckDescriptor, ObjectId, Partition, PartitionScheme, RelationKind, Table, TableDescriptor};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ColumnConstraint, ColumnConstraintKind, ObjectKind, ObjectName, PartitionColumn};
+use types::Oid;
 
 use crate::editor::kinds;
 use crate::relation::partitions::add_missing_columns;

@@ -3,12 +3,12 @@
 use std::cmp::Ordering;
 
 use catalog::{
-    IndexColumn, Partition, PartitionBound, PartitionScheme, PartitionStrategy, RangeDatum, SqlError, SqlResult,
-    StoredExpr, TableDescriptor,
+    IndexColumn, Partition, PartitionBound, PartitionScheme, PartitionStrategy, RangeDatum, StoredExpr, TableDescriptor,
 };
-use expr::casts::CastContext;
-use expr::{Datum, SqlType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, PartitionBoundKind, RangeBound};
+use types::casts::CastContext;
+use types::{Datum, SqlType};
 
 use crate::Editor;
 use crate::relation::index::method;
@@ -149,7 +149,7 @@ impl Key {
     /// NULL is equal to NULL, and greater than any other value.
     fn compare(&self, position: usize, a: &StoredExpr, b: &StoredExpr) -> Ordering {
         match [a, b].map(|constant| constant.value().filter(|value| !value.is_null())) {
-            [Some(a), Some(b)] => expr::compare(a, b, self.0[position].1),
+            [Some(a), Some(b)] => types::compare(a, b, self.0[position].1),
             [a, b] => a.is_none().cmp(&b.is_none()),
         }
     }

@@ -1,12 +1,13 @@
 //! PARTITION BY: binds and checks the partition key.
 
 use catalog::{
-    IndexColumn, IndexMethod, PartitionScheme, PartitionStrategy, RelationKind, SqlError, SqlResult, SystemColumn,
-    TableDescriptor, Volatility,
+    IndexColumn, IndexMethod, PartitionScheme, PartitionStrategy, RelationKind, SystemColumn, TableDescriptor,
+    Volatility,
 };
-use expr::{SqlType, TypeCategory};
 use planner::bind::Definition;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, IndexExpr, PartitionBy, TableStorage};
+use types::{SqlType, TypeCategory};
 
 use crate::Editor;
 use crate::relation::index::{define, method};

@@ -3,9 +3,10 @@
 //! Arguments that need an order are kept until the group has ended. After a spill the set of distinct arguments stops growing, and
 //! those that it lacks are kept too: the sort makes their duplicates adjacent.
 
-use catalog::SqlResult;
-use expr::key_index::KeyIndex;
-use expr::{Aggregate, Datum, Expr, Row, SqlType, same_group};
+use functions::{Aggregate, Expr};
+use sqlstate::SqlResult;
+use types::key_index::KeyIndex;
+use types::{Datum, Row, SqlType, same_group};
 
 use super::Transition;
 use crate::ordering::{Entry, RowOrder, Sorter};

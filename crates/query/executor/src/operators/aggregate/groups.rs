@@ -2,10 +2,11 @@
 
 use std::ops::Range;
 
-use catalog::SqlResult;
 use env::Reservation;
-use expr::key_index::KeyIndex;
-use expr::{Aggregate, Datum, SqlType};
+use functions::Aggregate;
+use sqlstate::SqlResult;
+use types::key_index::KeyIndex;
+use types::{Datum, SqlType};
 
 use super::Transition;
 use super::overflow::Overflow;

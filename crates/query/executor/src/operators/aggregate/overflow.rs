@@ -1,7 +1,7 @@
 //! The input rows that a full hash table of groups leaves for later.
 
-use catalog::SqlResult;
-use expr::{Datum, SqlType};
+use sqlstate::SqlResult;
+use types::{Datum, SqlType};
 
 use crate::ordering::{RowOrder, Sorter};
 use crate::spill::{Meter, Partition, Partitioner};

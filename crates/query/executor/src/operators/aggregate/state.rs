@@ -1,8 +1,9 @@
 //! The state of one aggregate call for one group: FILTER, DISTINCT and ORDER BY around the function's state.
 
-use catalog::SqlResult;
 use env::Reservation;
-use expr::{Accumulator, Aggregate, Datum};
+use functions::{Accumulator, Aggregate};
+use sqlstate::SqlResult;
+use types::Datum;
 
 use super::Transition;
 use super::arguments::Arguments;

@@ -1,8 +1,8 @@
 //! Groups that wait in memory while the rest of their rows are sorted, so that their states then grow one at a time.
 
 use env::Reservation;
-use expr::Datum;
-use expr::key_index::KeyIndex;
+use types::Datum;
+use types::key_index::KeyIndex;
 
 use super::state::AggregateState;
 use crate::Batch;

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use catalog::SqlResult;
-use expr::{Accumulator, Aggregate, Datum, Row, UserAggregate};
+use functions::{Accumulator, Aggregate, UserAggregate};
+use sqlstate::SqlResult;
+use types::{Datum, Row};
 
 use crate::Context;
 use crate::hash_key::has_null;

@@ -2,11 +2,12 @@
 //!
 //! The wanted values and the bounds of range and list partitions are encoded as spans of keys, and tested for overlap.
 
-use catalog::{PartitionBound, PartitionScheme, PartitionStrategy, RangeDatum, SqlResult, StoredExpr, TableDescriptor};
-use expr::keys::{self, KeyColumn};
-use expr::{Collation, Datum, Oid};
+use catalog::{PartitionBound, PartitionScheme, PartitionStrategy, RangeDatum, StoredExpr, TableDescriptor};
 use keyspace::{Key, Span};
 use planner::plan::{KeyMatch, KeyRange, KeyRanges, Partitioning};
+use sqlstate::SqlResult;
+use types::keys::{self, KeyColumn};
+use types::{Collation, Datum, Oid};
 
 use crate::Context;
 use crate::spans::{bounds_of, combinations, disjoint};

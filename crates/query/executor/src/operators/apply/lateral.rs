@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use catalog::SqlResult;
-use expr::Row;
 use planner::plan::{ApplyKind, JoinKind};
+use sqlstate::SqlResult;
+use types::Row;
 
 use super::subquery::Subquery;
 use crate::batch::copy_batch;

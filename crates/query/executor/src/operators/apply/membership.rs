@@ -1,11 +1,11 @@
 //! `IN` and `NOT IN` against the rows of an uncorrelated subquery, by hashing.
 
-use expr::{Datum, FunctionId, Row, SqlType, operators, same_group};
+use types::{Datum, FunctionId, Row, SqlType, operators, same_group};
 
 use crate::hash_key::{KeySet, has_null};
 use crate::{Context, HeldRows, Operator};
-use catalog::SqlResult;
 use planner::plan::JoinKey;
+use sqlstate::SqlResult;
 
 pub(super) struct Membership {
     types: Vec<SqlType>,

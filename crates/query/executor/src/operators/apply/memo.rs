@@ -1,9 +1,9 @@
 //! The results of a correlated subquery for the values that it has been run with.
 
-use expr::{Datum, rows};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use planner::plan::{Apply, ApplyKind};
+use types::{Datum, rows};
 
 /// With fewer outer rows than this, no values are expected to repeat.
 const OUTER_ROWS_MIN: f64 = 20.0;

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use catalog::SqlResult;
-use expr::Datum;
 use planner::plan::Apply;
+use sqlstate::SqlResult;
+use types::Datum;
 
 use crate::expressions::Evaluator;
 use crate::scope::Opener;

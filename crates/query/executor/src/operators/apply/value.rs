@@ -1,8 +1,9 @@
 //! Appends the value of a scalar, EXISTS, ARRAY, ANY or ALL subquery to each outer row.
 
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, Expr, FunctionId, SqlType};
+use functions::Expr;
 use planner::plan::{ApplyKind, Field};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, FunctionId, SqlType};
 
 use super::membership::Membership;
 use super::memo::Memo;

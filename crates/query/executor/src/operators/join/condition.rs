@@ -1,8 +1,9 @@
 //! Which pairs of rows match in a join, and what a left row yields by itself.
 
-use catalog::SqlResult;
-use expr::{Datum, Expr, Row};
+use functions::Expr;
 use planner::plan::JoinKind;
+use sqlstate::SqlResult;
+use types::{Datum, Row};
 
 use crate::expressions::Predicate;
 use crate::{Batch, Context, PlanRef};

@@ -3,11 +3,11 @@
 //! A range that knows which keys can match does not send the other rows. Usually the right input, which is read first,
 //! filters the left one. A small left input that cannot go to the right is read ahead, and filters the right one.
 
-use catalog::SqlResult;
-use expr::Expr;
-use expr::fragment::KeyFilter;
+use columnar::fragment::KeyFilter;
+use functions::Expr;
 use planner::plan::failure::can_fail;
 use planner::plan::{Join, JoinKind, Node, Plan};
+use sqlstate::SqlResult;
 
 use super::spec::JoinSpec;
 use crate::operator::{BufferedInput, KeyFilters};

@@ -4,8 +4,8 @@
 //! read in sections that end between two values of that key, and each section is joined like a whole input. From a section
 //! that does not fit into memory on, the join is a partitioned hash join.
 
-use catalog::SqlResult;
-use expr::{Datum, SqlType, compare};
+use sqlstate::SqlResult;
+use types::{Datum, SqlType, compare};
 
 use super::spec::JoinSpec;
 use super::table::JoinTable;

@@ -3,9 +3,10 @@
 //! Both inputs are divided into files by a hash of their keys, and each pair of files is joined by itself, which may divide
 //! it again. If the plan relies on the order of the left input, its rows are numbered and the result is sorted back.
 
-use catalog::SqlResult;
-use expr::key_index::put_key;
-use expr::{Datum, Expr, SqlType};
+use functions::Expr;
+use sqlstate::SqlResult;
+use types::key_index::put_key;
+use types::{Datum, SqlType};
 
 use super::Join;
 use super::spec::JoinSpec;

@@ -1,8 +1,8 @@
 //! Pairs left rows with the right rows that have their keys.
 
-use catalog::{SqlError, SqlResult};
-use expr::Datum;
 use planner::plan;
+use sqlstate::{SqlError, SqlResult};
+use types::Datum;
 
 use super::JoinCondition;
 use super::condition::padding;

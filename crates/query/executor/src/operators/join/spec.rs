@@ -1,7 +1,8 @@
 //! The keys and the plan node of a join, which all its partitions share.
 
-use expr::{Expr, SqlType};
+use functions::Expr;
 use planner::plan::{self, JoinKind};
+use types::SqlType;
 
 use crate::PlanRef;
 use crate::expressions::Evaluator;

@@ -4,9 +4,9 @@
 
 use std::ops::Range;
 
-use catalog::SqlResult;
-use expr::Datum;
-use expr::key_index::KeyIndex;
+use sqlstate::SqlResult;
+use types::Datum;
+use types::key_index::KeyIndex;
 
 use super::probe::Candidates;
 use super::spec::JoinSpec;

@@ -2,12 +2,12 @@
 
 use std::hash::BuildHasher;
 
-use catalog::SqlResult;
-use expr::fragment::KeyFilter;
-use expr::key_index::KeyIndex;
-use expr::{Datum, SqlType};
+use columnar::fragment::KeyFilter;
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
+use sqlstate::SqlResult;
+use types::key_index::KeyIndex;
+use types::{Datum, SqlType};
 
 use super::probe::Candidates;
 use crate::hash_key::has_null;

@@ -5,8 +5,9 @@ use txn::{Conflict, Isolation, LockWait, TxnError};
 
 use crate::operator::BufferedInput;
 use crate::{Batch, BoxOperator, Context};
-use catalog::{SqlResult, Table};
+use catalog::Table;
 use planner::plan::{LockTarget, Node, Plan};
+use sqlstate::SqlResult;
 
 /// An input whose reads of the tables under `SKIP LOCKED` stay out of the transaction's read set. Otherwise every consumer of
 /// a queue would conflict with every other one, and with every producer.

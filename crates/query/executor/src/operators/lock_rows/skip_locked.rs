@@ -2,18 +2,18 @@
 
 use std::collections::VecDeque;
 
-use expr::Row;
 use keyspace::{Key, table_span};
 use txn::{LockMode, LockWait};
+use types::Row;
 
 use super::{Candidates, row_keys};
 use crate::operators::project::Project;
 use crate::plan_ref::node_part;
 use crate::scan::SkipLockedScan;
 use crate::{BATCH_ROWS, Batch, BoxOperator, Context, Demand, NextBatch, OnNewer, Operator, PlanRef, Scope};
-use catalog::SqlResult;
 use catalog::cluster_version::V3;
 use planner::plan::{LockTarget, Node};
+use sqlstate::SqlResult;
 
 /// The only target, if its leaders may skip rows on their own. They also skip a row with a newer version, which is right
 /// only if its writer ran during this statement and excludes this lock mode. They know nothing of buffered writes.

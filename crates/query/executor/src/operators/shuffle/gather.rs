@@ -6,13 +6,13 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
+use columnar::fragment::Tuples;
 use env::{Env, probe};
-use expr::fragment::Tuples;
 use futures::future::try_join_all;
 use keyspace::NodeId;
 use planner::plan::Node;
 use prost::Message as _;
+use sqlstate::{SqlError, SqlResult};
 
 use super::POLL_TIME;
 use super::malformed;

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, SqlError, SqlResult};
+use catalog::{Catalog, ColumnId};
 use env::BoxFuture;
-use expr::{Datum, Environment, EvalContext, Expr, FunctionId, NoEnvironment, Oid, Row, Settings, SqlType};
+use functions::Expr;
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, Environment, EvalContext, FunctionId, NoEnvironment, Oid, Row, Settings, SqlType};
 
 use crate::write::TriggerCall;
 use crate::{Context, Host, SpillSpace};

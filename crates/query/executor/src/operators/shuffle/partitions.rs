@@ -1,6 +1,6 @@
 //! The description of the tasks of a stage, one for each hash partition.
 
-use expr::fragment::Fragment;
+use columnar::fragment::Fragment;
 use keyspace::Span;
 
 use super::proto;

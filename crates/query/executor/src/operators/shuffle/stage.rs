@@ -1,11 +1,11 @@
 //! Recognises the parts of a plan that can be shuffled, and describes their tasks.
 
-use catalog::SqlResult;
-use expr::fragment::{Partition, Reduction};
-use expr::rows::Layout;
-use expr::{Aggregate, Expr};
+use columnar::fragment::{Partition, Reduction};
+use functions::{Aggregate, Expr};
 use keyspace::cluster_version::V7;
 use planner::plan::{Join, JoinKind, Node, Plan, Scan};
+use sqlstate::SqlResult;
+use types::rows::Layout;
 
 use super::gather::{self, Gather};
 use super::partitions::Tasks;

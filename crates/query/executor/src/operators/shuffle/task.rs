@@ -5,17 +5,18 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use catalog::SqlResult;
+use columnar::fragment::{Fragment, Reducer, Reduction};
+use columnar::program::Program;
+use columnar::{BLOCK_ROWS_MAX, Block};
 use env::{Budget, Env};
-use expr::columnar::{BLOCK_ROWS_MAX, Block};
-use expr::fragment::{Fragment, Reducer, Reduction};
-use expr::program::Program;
-use expr::stored::Malformed;
-use expr::{Expr, FunctionId, SqlType};
+use functions::Expr;
 use keyspace::{Span, Timestamp, TxnId};
 use planner::plan::{self, Field, JoinKey, JoinKind, Node, Plan};
+use sqlstate::SqlResult;
 use tokio::sync::mpsc;
 use txn::{DelegatedRead, ScanSpec, TxnClient};
+use types::stored::Malformed;
+use types::{FunctionId, SqlType};
 
 use super::host::TaskHost;
 use super::malformed;

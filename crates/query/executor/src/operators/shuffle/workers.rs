@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catalog::SqlResult;
 use env::{Budget, Env, Mono};
 use parking_lot::Mutex;
 use prost::Message as _;
+use sqlstate::SqlResult;
 use tokio::sync::mpsc;
 use txn::TxnClient;
 

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use catalog::{SqlError, SqlResult};
-use expr::Datum;
 use planner::plan::{FrameBound, FrameExclude, FrameUnit, WindowCall};
+use sqlstate::{SqlError, SqlResult};
+use types::Datum;
 
 use super::partition::Partition;
 use super::range_offset::RangeKeys;

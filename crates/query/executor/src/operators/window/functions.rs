@@ -1,8 +1,9 @@
 //! The values of a window function for the rows of one partition.
 
-use catalog::{SqlError, SqlResult};
-use expr::{Aggregate, Datum, functions};
+use functions::Aggregate;
 use planner::plan::{FrameBound, FrameExclude, WindowCall, WindowFunction};
+use sqlstate::{SqlError, SqlResult};
+use types::Datum;
 
 use super::frame::Frames;
 use super::partition::Partition;

@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
-use catalog::SqlResult;
-use expr::{Datum, SortKey};
+use functions::SortKey;
+use sqlstate::SqlResult;
+use types::Datum;
 
 use crate::ordering::RowOrder;
 use crate::spill::{Meter, Spool, SpooledRow};

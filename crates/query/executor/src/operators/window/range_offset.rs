@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
-use catalog::{SqlError, SqlResult};
-use expr::{CastMethod, Datum, Expr, SortKey, SqlType, compare, operators};
+use functions::{Expr, SortKey};
+use sqlstate::{SqlError, SqlResult};
+use types::{CastMethod, Datum, SqlType, compare, operators};
 
 use super::frame::Edge;
 use super::partition::Partition;

@@ -5,9 +5,10 @@
 
 use std::ops::Range;
 
-use catalog::SqlResult;
 use env::Reservation;
-use expr::{Accumulator, Datum};
+use functions::Accumulator;
+use sqlstate::SqlResult;
+use types::Datum;
 
 use super::functions::passing_args;
 use crate::Context;

@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 
-use catalog::SqlResult;
-use expr::Datum;
-use expr::fragment::Tuples;
-use expr::stored::Malformed;
+use columnar::fragment::Tuples;
+use sqlstate::SqlResult;
+use types::Datum;
+use types::stored::Malformed;
 
 use crate::row_format::malformed;
 use crate::{BATCH_ROWS, Batch};

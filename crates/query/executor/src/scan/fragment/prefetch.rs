@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
 use env::{Budget, Env, Reservation};
+use sqlstate::{SqlError, SqlResult};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::part::{Page, Part};

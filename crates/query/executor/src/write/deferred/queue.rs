@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catalog::{Catalog, ForeignKeyDescriptor, IndexDescriptor, SqlResult, Table, TriggerDescriptor, TriggerEvent};
+use catalog::{Catalog, ForeignKeyDescriptor, IndexDescriptor, Table, TriggerDescriptor, TriggerEvent};
 use env::Reservation;
-use expr::{Oid, Row};
 use imbl::Vector;
 use keyspace::Key;
 use parking_lot::Mutex;
+use sqlstate::SqlResult;
+use types::{Oid, Row};
 
 use crate::row_bytes;
 

@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::{ReferentialAction, SearchPath, SqlResult, TriggerEvent};
-use expr::{Datum, Expr, Oid, Row};
+use catalog::{ReferentialAction, SearchPath, TriggerEvent};
+use functions::{Expr, ExprDefinitions};
+use sqlstate::SqlResult;
 use txn::{LockMode, Snapshot};
+use types::{Datum, Oid, Row};
 
 use super::children::{Child, Children};
 use super::key::original_key;
@@ -187,7 +189,7 @@ fn new_value(
         _ => Expr::Const { value: Datum::Null, ty: column.ty },
     };
     let (path, declared) = (SearchPath::empty(plan.table.database), column.declared_type());
-    Ok(match expr::Definitions::domain(&catalog.definitions(&path), declared) {
+    Ok(match catalog.definitions(&path).bound_domain(declared) {
         Some(domain) => Expr::CheckDomain { arg: Box::new(value), domain, each_element: !declared.is_domain() },
         None => value,
     })

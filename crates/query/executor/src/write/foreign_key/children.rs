@@ -3,11 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{IndexState, SqlResult};
-use expr::keys::KeyColumn;
-use expr::{Datum, Row, SqlType};
+use catalog::IndexState;
 use keyspace::{Key, Span};
+use sqlstate::SqlResult;
 use txn::LockMode;
+use types::keys::KeyColumn;
+use types::{Datum, Row, SqlType};
 
 use super::key::equal_value;
 use crate::hash_key::{KeyMap, has_null};

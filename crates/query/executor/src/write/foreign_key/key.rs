@@ -4,11 +4,13 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, ForeignKeyDescriptor, ReferentialAction, SqlError, SqlResult, Table};
-use expr::casts::CastContext;
-use expr::resolve::{Coercion, Resolver};
-use expr::{BuiltIn, CastMethod, Datum, EvalResult, Expr, Oid, Row, SqlType};
+use catalog::{Catalog, ColumnId, ForeignKeyDescriptor, ReferentialAction, Table};
+use functions::Expr;
+use functions::resolve::{Coercion, Resolver};
 use keyspace::Key;
+use sqlstate::{SqlError, SqlResult};
+use types::casts::CastContext;
+use types::{BuiltIn, CastMethod, Datum, Oid, Row, SqlType};
 
 use super::parents::ParentRead;
 use crate::write::deferred::Constraint;
@@ -85,7 +87,7 @@ impl ForeignKey {
             .iter()
             .zip(types)
             .map(|(value, (from, to))| cast(ctx, value, *from, *to))
-            .collect::<EvalResult<Row>>()?)
+            .collect::<SqlResult<Row>>()?)
     }
 
     /// 23503 unless each of these child rows has its parent at the statement's snapshot.
@@ -217,7 +219,7 @@ pub(super) fn equal_value(ctx: &Context, value: &Datum, from: SqlType, to: SqlTy
 }
 
 /// Converts a value and applies the type modifier of `to`, with the length checks of an assignment.
-pub fn cast(ctx: &Context, value: &Datum, from: SqlType, to: SqlType) -> EvalResult<Datum> {
+pub fn cast(ctx: &Context, value: &Datum, from: SqlType, to: SqlType) -> SqlResult<Datum> {
     let method = match Resolver::new(&BuiltIn).coercion(from.oid, to.oid, CastContext::Explicit) {
         Some(Coercion::Cast(method)) => method,
         _ => CastMethod::InOut,
@@ -230,7 +232,7 @@ pub fn cast(ctx: &Context, value: &Datum, from: SqlType, to: SqlType) -> EvalRes
 fn are_equal(types: &[SqlType], left: &[Datum], right: &[Datum]) -> bool {
     let encode = |values: &[Datum]| {
         let mut bytes = Vec::new();
-        values.iter().zip(types).for_each(|(value, ty)| expr::keys::put_grouping(&mut bytes, value, *ty));
+        values.iter().zip(types).for_each(|(value, ty)| types::keys::put_grouping(&mut bytes, value, *ty));
         bytes
     };
     encode(left) == encode(right)

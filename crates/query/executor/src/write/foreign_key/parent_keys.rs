@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use catalog::{ReferentialAction, SqlResult};
+use catalog::ReferentialAction;
 use env::PinnedCharge;
-use expr::Row;
+use sqlstate::SqlResult;
+use types::Row;
 
 use crate::write::plan::ForeignKey;
 use crate::{Context, Spool, row_bytes};

@@ -1,10 +1,11 @@
 //! The referenced side of a foreign key: finding out which parent rows exist.
 
 use bytes::Bytes;
-use catalog::{ColumnId, SqlResult, Table};
-use expr::{Datum, Row};
+use catalog::{ColumnId, Table};
 use keyspace::Key;
+use sqlstate::SqlResult;
 use txn::{Conflict, Isolation, LockMode, TxnError};
+use types::{Datum, Row};
 
 use crate::Context;
 use crate::row_format::{IndexFormat, TableFormat};
@@ -36,7 +37,7 @@ impl Parents {
     }
 
     /// For each key, whether a row has it. No row has the key `None`.
-    pub async fn exist(&self, ctx: &Context, keys: Vec<Option<Row>>, read: ParentRead) -> SqlResult<Vec<bool>> {
+    pub(super) async fn exist(&self, ctx: &Context, keys: Vec<Option<Row>>, read: ParentRead) -> SqlResult<Vec<bool>> {
         let entries = match self.table.stores_rows() {
             true => self.entries(ctx, keys)?,
             false => Box::pin(self.entries_in_partitions(ctx, keys)).await?,

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, Oid, Row, SqlType};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, Oid, Row, SqlType};
 
 use super::children::Children;
 use super::parent_keys::{KeyChanges, QueuedKeys};

@@ -1,7 +1,9 @@
 //! The trigger functions that PostgreSQL has built in.
 
-use catalog::{ColumnDescriptor, SqlError, SqlResult, TriggerEvent, TriggerTiming};
-use expr::{CastMethod, Datum, Expr, FunctionId, Oid, Row, SqlType};
+use catalog::{ColumnDescriptor, TriggerEvent, TriggerTiming};
+use functions::Expr;
+use sqlstate::{SqlError, SqlResult};
+use types::{CastMethod, Datum, FunctionId, Oid, Row, SqlType};
 
 use super::TriggerCall;
 use crate::Context;

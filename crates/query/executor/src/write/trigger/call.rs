@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use catalog::Table;
-use expr::{Datum, Oid};
+use types::{Datum, Oid};
 
 use crate::Spool;
 

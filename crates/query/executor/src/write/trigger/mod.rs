@@ -4,9 +4,10 @@ mod builtin;
 mod call;
 
 pub use call::{TransitionTable, TriggerCall};
-use catalog::{SqlResult, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
-use expr::{Datum, Row};
+use catalog::{Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use smallvec::SmallVec;
+use sqlstate::SqlResult;
+use types::{Datum, Row};
 
 use super::plan::{Triggers, WritePlan};
 use super::planning::evaluable;

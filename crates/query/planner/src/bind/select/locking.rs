@@ -3,7 +3,7 @@
 //! `Node::LockRows` locks rows after all filters and joins, so primary key columns must be passed up to it. A subquery
 //! with a LIMIT locks its own rows.
 
-use expr::Expr;
+use functions::Expr;
 
 use super::{Pending, pass_on};
 use crate::bind::Binder;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use expr::Expr;
+use functions::Expr;
 
 use super::{any_column, children};
 use crate::bind::placeholder::Placeholder;

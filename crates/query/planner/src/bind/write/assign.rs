@@ -1,10 +1,11 @@
 //! Assignments to columns, and to their elements and fields.
 
 use catalog::{ColumnDescriptor, Identity, Privileges, SystemColumn, TriggerEvent};
-use expr::casts::CastContext;
-use expr::{Datum, Definitions, Expr, SqlType};
+use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind, Indirection};
+use types::casts::CastContext;
+use types::{Datum, Definitions, SqlType};
 
 use super::target::{Target, TargetColumn};
 use crate::bind::Binder;

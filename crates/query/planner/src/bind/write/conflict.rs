@@ -1,10 +1,11 @@
 //! ON CONFLICT: the inference of arbiter indexes, and DO UPDATE.
 
 use catalog::{IndexColumn, IndexDescriptor, IndexState, Privileges, Table};
-use expr::{Expr, SqlType};
+use functions::Expr;
 use keyspace::IndexId;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ConflictTarget};
+use types::SqlType;
 
 use super::target::Target;
 use crate::bind::Binder;

@@ -1,9 +1,10 @@
 //! INSERT. Its input has a value for every visible column of the table.
 
 use catalog::{ColumnDescriptor, Identity, Privileges, TriggerEvent};
-use expr::{Expr, SqlType};
+use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind, Overriding, QueryBody};
+use types::SqlType;
 
 use super::assign::{Assignments, Destination};
 use super::target::{Target, field_of};

@@ -1,9 +1,10 @@
 //! MERGE: the source is joined to the target, and a CASE expression picks the WHEN clause for each joined row.
 
 use catalog::{RelationKind, TriggerEvent};
-use expr::{Expr, SqlType};
+use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
+use types::SqlType;
 
 use super::assign::Assignments;
 use super::returning::Returning;

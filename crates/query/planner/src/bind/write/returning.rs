@@ -9,9 +9,10 @@
 //! ```
 
 use catalog::{SystemColumn, TriggerEvent};
-use expr::{CastMethod, Datum, Expr, FunctionId, SqlType};
+use functions::Expr;
 use sqlstate::SqlResult;
 use syntax::ast;
+use types::{CastMethod, Datum, FunctionId, SqlType};
 
 use super::target::Target;
 use super::view::redirect;

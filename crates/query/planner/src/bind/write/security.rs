@@ -4,8 +4,8 @@
 //! below. SELECT is needed, and SELECT policies apply, only if the statement reads a column of its target.
 
 use catalog::{PolicyCommand, Privileges, TriggerEvent};
-use expr::Oid;
 use sqlstate::SqlResult;
+use types::Oid;
 
 use super::target::Target;
 use crate::bind::Binder;

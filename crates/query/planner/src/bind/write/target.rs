@@ -1,7 +1,7 @@
 //! The relation that a statement writes to.
 
 use catalog::{ColumnDescriptor, PolicyCommand, Privileges, RelationKind, Table, TableUse, TriggerEvent};
-use expr::Expr;
+use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 

@@ -1,7 +1,7 @@
 //! Automatically updatable views: a write to one becomes a write to the relation in its FROM clause.
 
 use catalog::{CheckOption, RelationKind, Table, TriggerEvent, TriggerTiming};
-use expr::Expr;
+use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Distinctness, QueryBody, TableRef};
 

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::mem::discriminant;
 
-use expr::{Datum, compare};
+use types::{Datum, compare};
 
 use crate::statistics::ColumnStatistics;
 

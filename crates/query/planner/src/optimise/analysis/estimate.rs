@@ -1,6 +1,7 @@
 //! Estimates of the number of rows that a plan returns.
 
-use expr::{Datum, Expr, SqlType};
+use functions::Expr;
+use types::{Datum, SqlType};
 
 use super::indexes::{TableScan, is_key};
 use super::sargs::plain_column;

@@ -1,7 +1,7 @@
 //! The key ranges that conditions give an index.
 
 use catalog::IndexColumn;
-use expr::Expr;
+use functions::Expr;
 
 use super::indexes::Candidate;
 use super::sargs::{Sarg, SargKind};
@@ -59,7 +59,7 @@ fn most_values(values: &KeyMatch) -> usize {
     match values {
         KeyMatch::Value(_) | KeyMatch::Null => 1,
         KeyMatch::OneOf(list) | KeyMatch::AnyOf(Expr::Array { elements: list, .. }) => list.len(),
-        KeyMatch::AnyOf(Expr::Const { value: expr::Datum::Array(array), .. }) => array.elements.len(),
+        KeyMatch::AnyOf(Expr::Const { value: types::Datum::Array(array), .. }) => array.elements.len(),
         KeyMatch::AnyOf(_) => usize::MAX,
     }
 }

@@ -5,7 +5,8 @@
 
 use std::cmp::Ordering;
 
-use expr::{Datum, Expr, FunctionId, Quantifier, SqlType, Volatility, compare, operators};
+use functions::{Expr, Quantifier};
+use types::{Datum, FunctionId, SqlType, Volatility, compare, operators};
 
 use super::nulls::is_strict;
 use super::sargs::without_widening;
@@ -95,7 +96,7 @@ impl<'e> Formula<'e> {
             ">=" => &[Equal, Greater],
             _ => return None,
         };
-        let is_immutable = expr::functions::by_id(function)?.volatility == Volatility::Immutable;
+        let is_immutable = functions::by_id(function)?.volatility == Volatility::Immutable;
         let (value, ty) = match value {
             Datum::Null => return None,
             _ if !is_immutable || ty.capabilities().key.is_none() => return None,

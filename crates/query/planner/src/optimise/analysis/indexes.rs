@@ -1,8 +1,8 @@
 //! The indexes that a scan may read.
 
 use catalog::{ColumnId, IndexDescriptor, IndexState, StoredExpr, TableDescriptor};
-use expr::Expr;
-use expr::inverted::OperatorClass;
+use functions::Expr;
+use functions::inverted::OperatorClass;
 
 use super::implication::implies;
 use super::sargs::{Keys, Sarg, conditions_of, plain_column};

@@ -1,7 +1,7 @@
 //! How NULLs propagate through expressions, and which columns are never NULL.
 
-use expr::functions;
-use expr::{Datum, Expr, FunctionId, Quantifier};
+use functions::{Expr, Quantifier};
+use types::{Datum, FunctionId};
 
 use crate::plan::{JoinKind, Node, Plan};
 use catalog::SystemColumn;
@@ -86,7 +86,7 @@ pub fn is_never_null(expr: &Expr, input: &Plan) -> bool {
     match expr {
         Expr::Column { index, .. } => is_not_null(input, *index),
         Expr::Const { value, .. } => !value.is_null(),
-        Expr::Cast { arg, method: expr::CastMethod::Relabel, .. } => is_never_null(arg, input),
+        Expr::Cast { arg, method: types::CastMethod::Relabel, .. } => is_never_null(arg, input),
         Expr::IsNull { .. } | Expr::IsBool { .. } | Expr::IsDistinct { .. } => true,
         Expr::Coalesce { args, .. } => args.iter().any(|arg| is_never_null(arg, input)),
         _ => false,

@@ -1,7 +1,8 @@
 //! Search arguments: conditions that compare a key part with a value that is constant during a scan.
 
 use catalog::{ColumnId, IndexColumn, StoredExpr, TableDescriptor};
-use expr::{Collation, Datum, Expr, FunctionId, Quantifier, SqlType, operators};
+use functions::{Expr, Quantifier};
+use types::{Collation, Datum, FunctionId, SqlType, operators};
 
 use super::simplify::simplify_expr;
 use crate::plan::expression::{boolean, is_row_free, is_volatile};

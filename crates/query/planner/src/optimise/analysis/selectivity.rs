@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catalog::ColumnId;
-use expr::{Datum, EvalContext, Expr, FunctionId, Quantifier, TypeCategory, operators};
+use functions::{Expr, Quantifier};
 use smallvec::SmallVec;
+use types::{Datum, EvalContext, FunctionId, TypeCategory, operators};
 
 use super::indexes::{TableScan, is_key};
 use super::sargs::{conditions_of, is_scan_constant, without_widening};

@@ -2,7 +2,8 @@
 //!
 //! Parameters are not looked at, because the plan also serves their other values.
 
-use expr::{Datum, Expr, functions};
+use functions::Expr;
+use types::Datum;
 
 use super::distribution::scalar;
 use super::selectivity::Estimator;

@@ -3,7 +3,8 @@
 //! Equal values of a key's two sides must hash alike. That holds within a type, and among the integer, the floating-point
 //! and the text types. A date or timestamp is converted to the type of the other side.
 
-use expr::{CastMethod, Expr, FunctionId, SqlType, operators};
+use functions::Expr;
+use types::{CastMethod, FunctionId, SqlType, operators};
 
 use super::sargs::is_later_datetime;
 use crate::optimise::logical::ColumnSet;

@@ -1,6 +1,7 @@
 //! The canonical form of expressions: constants are folded, AND and OR are flat, and NOT is pushed inwards.
 
-use expr::{Datum, Expr, SqlType, Volatility, operators};
+use functions::Expr;
+use types::{Datum, SqlType, Volatility, operators};
 
 use super::nulls::is_strict;
 use super::sargs::conditions_of;

@@ -1,6 +1,6 @@
 //! The parameter slots through which a correlated subquery sees the outer row.
 
-use expr::Expr;
+use functions::Expr;
 
 use crate::plan::{Apply, Plan};
 

@@ -1,6 +1,6 @@
 //! Converts the binder's plan to the logical form.
 
-use expr::Expr;
+use functions::Expr;
 use hashbrown::HashMap;
 use sqlstate::SqlResult;
 

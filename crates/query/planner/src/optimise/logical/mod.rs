@@ -14,8 +14,9 @@ mod context;
 mod lower;
 mod validate;
 
-use expr::{Expr, SqlType};
+use functions::Expr;
 use smallvec::{SmallVec, smallvec};
+use types::SqlType;
 
 pub use self::assign::assign_ids;
 pub use self::column_set::ColumnSet;

@@ -1,6 +1,6 @@
 //! Checks the invariants of a logical plan. Debug builds do so after each pass.
 
-use expr::Expr;
+use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 
 use super::{ColumnSet, InputUse, PassContext, refers_to};

@@ -8,8 +8,9 @@ mod inverted;
 mod path;
 
 use catalog::ColumnId;
-use expr::{Expr, SortKey, SqlType};
+use functions::{Expr, SortKey};
 use sqlstate::SqlResult;
+use types::SqlType;
 
 use self::path::{best_path, choose_path};
 use super::prune::drop_scan_columns;

@@ -16,8 +16,9 @@
 mod pull;
 mod scalar;
 
-use expr::{Datum, Expr, SqlType};
+use functions::Expr;
 use sqlstate::SqlResult;
+use types::{Datum, SqlType};
 
 use self::pull::pull_join_conditions;
 use super::push_filters::push_filters;

@@ -2,7 +2,7 @@
 //!
 //! `SELECT k, count(DISTINCT x) FROM t GROUP BY k` becomes `SELECT k, count(x) FROM (SELECT DISTINCT k, x FROM t) GROUP BY k`.
 
-use expr::Aggregate;
+use functions::Aggregate;
 use sqlstate::SqlResult;
 
 use crate::optimise::logical::{PassContext, column};
@@ -35,6 +35,6 @@ pub fn count_after_distinct(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlRes
 }
 
 fn is_distinct_count(call: &Aggregate) -> bool {
-    let is_count = expr::aggregates::by_kind(call.function).is_some_and(|entry| entry.function.name == "count");
+    let is_count = types::aggregates::by_kind(call.function).is_some_and(|entry| entry.function.name == "count");
     is_count && call.distinct && call.filter.is_none() && call.user.is_none()
 }

@@ -7,8 +7,9 @@
 //!
 //! The join keeps its own condition. Only conditions that cannot fail are added, since they see more rows than it does.
 
-use expr::{Expr, operators};
+use functions::Expr;
 use sqlstate::SqlResult;
+use types::operators;
 
 use crate::optimise::analysis::sargs::{conditions_of, is_scan_constant};
 use crate::optimise::analysis::simplify::simplify_expr;

@@ -3,7 +3,7 @@
 //! `WHERE id = (SELECT …)` and `WHERE id = ANY (ARRAY(SELECT …))` become conditions on a parameter slot, which an
 //! `InitPlan` fills before the scan starts. Other subqueries stay as they are, and run only if a row needs them.
 
-use expr::Expr;
+use functions::Expr;
 use sqlstate::SqlResult;
 
 use super::push_filters::push_filters;

@@ -10,7 +10,7 @@ mod exhaustive;
 mod graph;
 mod greedy;
 
-use expr::SortKey;
+use functions::SortKey;
 use sqlstate::SqlResult;
 
 use self::graph::JoinGraph;

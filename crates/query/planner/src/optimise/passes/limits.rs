@@ -1,7 +1,8 @@
 //! Pushes limits down: a sort becomes a top-n, and a scan fetches no more rows than are needed.
 
-use expr::{Datum, Expr, SortKey, SqlType};
+use functions::{Expr, SortKey};
 use sqlstate::SqlResult;
+use types::{Datum, SqlType};
 
 use crate::optimise::analysis::estimate::number;
 use crate::optimise::analysis::sargs::plain_column;

@@ -3,7 +3,7 @@
 //! If few outer rows meet a large table that has an index on the join keys, looking them up is cheaper than hashing the
 //! table. Otherwise the smaller side of an inner join goes to the right, where the hash table is built.
 
-use expr::Expr;
+use functions::Expr;
 use keyspace::IndexId;
 use sqlstate::SqlResult;
 
@@ -188,7 +188,7 @@ fn build_on_smaller(join: &mut Join, has_statistics: bool) {
     std::mem::swap(&mut join.left, &mut join.right);
     for key in &mut join.equal {
         std::mem::swap(&mut key.left, &mut key.right);
-        key.equals = expr::operators::commutator(key.equals).unwrap_or(key.equals);
+        key.equals = types::operators::commutator(key.equals).unwrap_or(key.equals);
     }
 }
 

@@ -2,8 +2,9 @@
 //!
 //! `SELECT max(a) FROM t WHERE c` becomes `SELECT (SELECT a FROM t WHERE c AND a IS NOT NULL ORDER BY a DESC LIMIT 1)`.
 
-use expr::{Aggregate, Datum, Expr, SortKey, SqlType};
+use functions::{Aggregate, Expr, SortKey};
 use sqlstate::SqlResult;
+use types::{Datum, SqlType};
 
 use super::access::has_first_row_by;
 use crate::optimise::analysis::nulls::is_never_null;
@@ -31,7 +32,7 @@ pub fn min_max(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
 
 /// The query for the aggregate's value, if an index serves it.
 fn first_row(input: &Plan, aggregate: &Aggregate, cx: &mut PassContext<'_>) -> Option<Plan> {
-    let descending = match expr::aggregates::by_kind(aggregate.function)?.function.name {
+    let descending = match types::aggregates::by_kind(aggregate.function)?.function.name {
         "min" => false,
         "max" => true,
         _ => return None,

@@ -3,7 +3,7 @@
 //! They are also the cheap ones, and PostgreSQL evaluates cheap conditions first. Queries rely on that without saying
 //! so: `WHERE val::int > 8 AND is_number`.
 
-use expr::Expr;
+use functions::Expr;
 use sqlstate::SqlResult;
 
 use crate::optimise::logical::PassContext;

@@ -3,7 +3,7 @@
 //! Only the ancestors of a node can read its columns. So one walk from the root, which collects the columns that it has
 //! seen read, knows at each node which ones are needed.
 
-use expr::Expr;
+use functions::Expr;
 use sqlstate::SqlResult;
 
 use crate::optimise::logical::{ColumnSet, InputUse, PassContext, forwards, retain_marked};

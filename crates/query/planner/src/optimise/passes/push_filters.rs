@@ -3,8 +3,9 @@
 //! A condition above an outer join that rejects null-extended rows makes the join an inner one on that side. A volatile
 //! condition never moves past a node that changes the number of rows.
 
-use expr::{Datum, Expr};
+use functions::Expr;
 use sqlstate::SqlResult;
+use types::Datum;
 
 use crate::optimise::analysis::fit::Fit;
 use crate::optimise::analysis::nulls::rejects_nulls;

@@ -1,6 +1,6 @@
 //! EXPLAIN (FORMAT JSON), as PostgreSQL lays it out.
 
-use expr::Jsonb;
+use types::Jsonb;
 
 use super::{ExplainStyle, Node, Shown, width_of};
 

@@ -441,7 +441,7 @@ fn window_name(call: &WindowCall, names: &[String]) -> String {
     match &call.function {
         WindowFunction::Aggregate(one) => format!("{} OVER (?)", aggregate(one, names)),
         WindowFunction::Builtin(function) => {
-            let name = expr::functions::by_id(*function).map_or("?", |entry| entry.name);
+            let name = functions::by_id(*function).map_or("?", |entry| entry.name);
             format!("{name}({}) OVER (?)", list(&call.args, names))
         }
     }

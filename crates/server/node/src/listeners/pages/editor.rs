@@ -6,12 +6,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use console::Denial;
 use env::BoxFuture;
-use expr::{Datum, EvalContext, Row, TypeCategory};
 use planner::plan::Field;
 use serde_json::{Value, json};
 use sql::session::{CopyFormat, Mark, Notice, Output, Server, Startup, TransactionStatus};
 use sql::{SqlError, SqlResult};
 use tokio::sync::oneshot;
+use types::{Datum, EvalContext, Row, TypeCategory};
 
 use crate::Node;
 

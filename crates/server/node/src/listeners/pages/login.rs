@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use catalog::{Catalog, DatabaseDescriptor, Privileges, Securable};
 use console::{Client, Credentials, Denial, User};
-use expr::Oid;
 use security::{Login, Method, Security};
 use serde_json::{Value, json};
 use sql::services::{Account, Verifier};
+use types::Oid;
 
 use crate::Node;
 

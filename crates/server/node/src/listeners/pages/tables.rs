@@ -1,10 +1,10 @@
 //! The console's lists of tables and of ranges as JSON.
 
 use catalog::{Catalog, Table};
-use expr::Oid;
 use keyspace::{Span, table_span};
 use rpc::cluster::RangeSurvey;
 use serde_json::{Value, json};
+use types::Oid;
 
 use super::login::Viewer;
 use crate::Node;

@@ -3,8 +3,8 @@
 use catalog::builtin::CAIRN;
 use catalog::virtual_relations;
 use console::Denial;
-use expr::{Datum, EvalContext};
 use serde_json::{Map, Value, json};
+use types::{Datum, EvalContext};
 
 use super::login::Viewer;
 use crate::Node;

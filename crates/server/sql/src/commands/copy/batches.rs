@@ -7,10 +7,10 @@ use std::collections::VecDeque;
 use std::mem::{replace, take};
 use std::ops::RangeInclusive;
 
-use catalog::{SqlError, SqlResult};
 use env::{BoxFuture, Env};
 use executor::{BATCH_ROWS, Batch};
 use futures::future::{poll_immediate, ready};
+use sqlstate::{SqlError, SqlResult};
 
 use super::rows::RowReader;
 use crate::session_functions::EvalScope;

@@ -1,8 +1,7 @@
 //! COPY's binary format: a signature, then for each row its fields with their lengths.
 
 use super::fields::{Fields, bad_format};
-use catalog::SqlError;
-use catalog::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 
 const SIGNATURE: &[u8; 11] = b"PGCOPY\n\xff\r\n\0";
 

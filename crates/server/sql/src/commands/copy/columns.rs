@@ -1,10 +1,9 @@
 //! The columns of a table that COPY reads or writes, and the query that stands for the statement.
 
-use expr::SqlType;
+use types::SqlType;
 
-use catalog::SqlError;
-use catalog::SqlResult;
 use catalog::{ColumnDescriptor, Table};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, Query, QueryBody};
 
 pub(crate) struct Column {

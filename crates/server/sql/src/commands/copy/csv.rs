@@ -3,7 +3,7 @@
 use super::fields::{Fields, bad_format};
 use super::options::Options;
 use super::search::ordinary_prefix;
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 
 /// Flags for each column that is copied.
 pub(crate) struct Forced {

@@ -1,6 +1,6 @@
 //! The fields of one row of COPY data, which the three formats split their input into.
 
-use catalog::SqlError;
+use sqlstate::SqlError;
 
 /// The columns of one row as bytes, in one buffer that is used again.
 #[derive(Default)]

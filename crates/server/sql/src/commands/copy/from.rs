@@ -7,7 +7,7 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use expr::{Datum, Oid, SqlType};
+use types::{Datum, Oid, SqlType};
 
 use super::batches::{Batches, ParsedLines};
 use super::columns::{Column, copied_columns, query};
@@ -18,10 +18,11 @@ use crate::commands::maintenance::require_rows;
 use crate::monitor::proto::Progress;
 use crate::statement::{Prepared, Request, ResultWriter, StatementContext, runner};
 use crate::statement::{snapshot, transaction};
-use catalog::{Catalog, RelationKind, SqlError, SqlResult, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
+use catalog::{Catalog, RelationKind, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use executor::write::{Modification, Subplans};
 use executor::{Batch, Context, PlanRef, Scope};
 use planner::plan::Node;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{
     Alias, AssignTarget, CopyFormat, CopySource, CopyStatement, Expr, ExprKind, Insert, ObjectName, QueryBody, Select,
     Statement, TableRef, Target,
@@ -148,14 +149,14 @@ struct Input {
     /// Computes the row to insert from the parameters, which are the fields of one line.
     plan: PlanRef,
     /// The same as expressions, if the plan does nothing else.
-    exprs: Option<Arc<[expr::Expr]>>,
+    exprs: Option<Arc<[functions::Expr]>>,
     ctx: Context,
 }
 
 /// The field, if `expr` only applies the length or precision that the field's input function has applied already.
-fn fitted_field<'e>(expr: &'e expr::Expr, columns: &[Column]) -> Option<&'e expr::Expr> {
-    let expr::Expr::Cast { arg, ty, .. } = expr else { return None };
-    let expr::Expr::Param { index, .. } = **arg else { return None };
+fn fitted_field<'e>(expr: &'e functions::Expr, columns: &[Column]) -> Option<&'e functions::Expr> {
+    let functions::Expr::Cast { arg, ty, .. } = expr else { return None };
+    let functions::Expr::Param { index, .. } = **arg else { return None };
     let fitted = [SqlType::VARCHAR, SqlType::BPCHAR, SqlType::NUMERIC, SqlType::TIMESTAMP, SqlType::TIMESTAMPTZ];
     (columns.get(index)?.ty == *ty && fitted.contains(&ty.base())).then_some(arg)
 }
@@ -180,8 +181,8 @@ impl Input {
     }
 
     /// Replaces the fields of each line by the values of `exprs`.
-    async fn compute(&mut self, exprs: &[expr::Expr], mut lines: Batch) -> SqlResult<Batch> {
-        let is_field = |(position, expr): (usize, &expr::Expr)| matches!(expr, expr::Expr::Param { index, .. } if *index == position);
+    async fn compute(&mut self, exprs: &[functions::Expr], mut lines: Batch) -> SqlResult<Batch> {
+        let is_field = |(position, expr): (usize, &functions::Expr)| matches!(expr, functions::Expr::Param { index, .. } if *index == position);
         if lines.width() == exprs.len() && exprs.iter().enumerate().all(is_field) {
             return Ok(lines);
         }

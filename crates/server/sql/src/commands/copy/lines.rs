@@ -1,11 +1,10 @@
 //! Divides the client's data into lines of UTF-8, wherever its messages happen to end.
 
-use expr::encoding::Converter;
+use types::encoding::Converter;
 
 use super::fields::bad_format;
 use super::search::ordinary_prefix;
-use catalog::SqlError;
-use catalog::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 
 const LINE_BYTES_MAX: usize = 1 << 30;
 
@@ -200,7 +199,7 @@ impl Lines {
 
 #[cfg(test)]
 mod tests {
-    use expr::encoding::Encoding;
+    use types::encoding::Encoding;
 
     use super::*;
 

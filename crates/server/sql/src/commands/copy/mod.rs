@@ -22,7 +22,7 @@ mod to;
 
 pub(crate) use self::to::select;
 use crate::statement::{Execution, Prepared, ResultWriter, StatementContext};
-use catalog::{SqlError, SqlResult};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CopyStatement, CopyTarget};
 
 pub async fn run(

@@ -1,9 +1,8 @@
 //! The options of COPY, with PostgreSQL's defaults and checks.
 
-use expr::encoding::{Converter, Encoding};
+use types::encoding::{Converter, Encoding};
 
-use catalog::SqlError;
-use catalog::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::CopyFormat;
 use syntax::ast::{CopyHeader, CopyStatement, Name};
 

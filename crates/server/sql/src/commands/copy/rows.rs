@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use executor::Batch;
-use expr::encoding::utf8_text;
-use expr::{Datum, EvalContext};
+use types::encoding::utf8_text;
+use types::{Datum, EvalContext};
 
 use super::columns::Column;
 use super::csv::Forced;
@@ -12,7 +12,7 @@ use super::fields::{Fields, bad_format};
 use super::lines::Lines;
 use super::options::Options;
 use super::{binary, csv, text};
-use catalog::{SqlError, SqlResult};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CopyFormat, CopyHeader};
 
 pub(crate) struct RowReader {

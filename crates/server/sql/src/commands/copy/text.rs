@@ -1,10 +1,10 @@
 //! COPY's text format: fields between delimiters, backslash sequences.
 
-use expr::encoding::utf8_text;
+use types::encoding::utf8_text;
 
 use super::fields::Fields;
 use super::search::ordinary_prefix;
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 
 /// Cuts a line into fields.
 pub(crate) fn split(line: &[u8], delimiter: u8, null: &[u8], out: &mut Fields) -> SqlResult<()> {

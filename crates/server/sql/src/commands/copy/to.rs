@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use expr::{Datum, EvalContext};
+use types::{Datum, EvalContext};
 
 use super::columns::{copied_columns, query};
 use super::options::Options;
@@ -14,9 +14,8 @@ use crate::statement::runner;
 use crate::statement::{Prepared, Request, ResultWriter, StatementContext, history, snapshot};
 use catalog::Catalog;
 use catalog::RelationKind;
-use catalog::SqlError;
-use catalog::SqlResult;
 use planner::plan::Field;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::CopyFormat;
 use syntax::ast::{
     CopyHeader, CopySource, CopyStatement, Distinctness, Expr, ExprKind, Name, ObjectName, Query, QueryBody, Select,

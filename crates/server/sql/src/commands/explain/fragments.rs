@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use catalog::SqlResult;
 use executor::{Context, PlanRef, ScanFragment};
 use keyspace::Span;
 use planner::plan::explain::json::{Object, Value};
+use sqlstate::SqlResult;
 
 use crate::services::providers::RangeRow;
 use crate::statement::StatementContext;

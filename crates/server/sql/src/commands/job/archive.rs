@@ -1,12 +1,12 @@
 //! The statements that open an archive. They check the destination and the passphrase before they create a job.
 
 use backup::{Archive, BackupDetails, BackupSummary, RestoreDetails, Scope};
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, Row};
 use external::Store;
 use jobs::NewJob;
 use keyspace::Timestamp;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, ObjectName, RestoreScope, Setting};
+use types::{Datum, Row};
 
 use super::options::{self, Options};
 use crate::services::EPOCH_MS;

@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 
 use catalog::builtin::roles::WRITE_SERVER_FILES;
-use catalog::{Catalog, SqlError, SqlResult, StoredExpr, Table};
+use catalog::{Catalog, StoredExpr, Table};
 use changes::feed::{Feed, FeedColumn, FeedTable};
-use expr::{Expr, Volatility};
+use functions::Expr;
 use jobs::parse_duration;
 use planner::bind::{self, Definition, Environment};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ChangefeedSource, CreateChangefeed, ExprKind, Setting, Target};
+use types::Volatility;
 
 use super::options::{self, flag, secret, text};
 use crate::statement::{StatementContext, history, transaction};

@@ -7,11 +7,11 @@ mod options;
 
 use backup::Caller;
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, SqlType};
 use jobs::Control;
 use planner::plan::Field;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{JobAction, JobStatement, SourceExpr};
+use types::{Datum, SqlType};
 
 use crate::services::job_service::JobService;
 use crate::statement::{Command, Execution, StatementContext, history, transaction};

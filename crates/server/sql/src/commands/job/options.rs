@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use backup::BackupOptions;
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, EvalContext, SqlType};
 use jobs::parse_duration;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Setting, SettingValue};
+use types::{Datum, EvalContext, SqlType};
 
 pub const OF_LIST: &[&str] = &["passphrase"];
 pub const OF_RESTORE: &[&str] = &["passphrase", "detached"];

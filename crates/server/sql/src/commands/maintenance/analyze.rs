@@ -1,8 +1,9 @@
 //! ANALYZE, and VACUUM, which only counts rows: garbage collection needs no command.
 
-use catalog::{Catalog, ColumnDescriptor, Notice, RelationKind, SqlError, SqlResult, Table, TableDescriptor};
+use catalog::{Catalog, ColumnDescriptor, RelationKind, Table, TableDescriptor};
 use executor::Pace;
 use executor::statistics::Analysis;
+use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{MaintenanceTarget, Name};
 
 use crate::statement::{StatementContext, snapshot};

@@ -35,7 +35,7 @@ pub(crate) use self::name::LockName;
 pub(crate) use self::state::{AdvisoryLocks, AtSavepoint, Scope, Wanted};
 use self::state::{Count, Counts, Held, Queues};
 use super::Server;
-use catalog::{SqlError, SqlResult};
+use sqlstate::{SqlError, SqlResult};
 
 /// The polling interval of a session at the head of the queue whose record still names another holder.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

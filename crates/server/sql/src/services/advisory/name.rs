@@ -1,8 +1,8 @@
 //! The name of an advisory lock, and its two keys in the system range.
 
-use expr::Oid;
 use keyspace::encoding::{put_uint, take_uint};
 use keyspace::{IndexId, Key, TableId};
+use types::Oid;
 
 /// See the list in `catalog_store::rows`.
 const ADVISORY: TableId = TableId(6);

@@ -13,7 +13,7 @@ use txn::{Isolation, LockMode, LockSpec, LockWait, TxnOptions};
 
 use super::name::LockName;
 use crate::services::Server;
-use catalog::{Retry, SqlError, SqlResult};
+use sqlstate::{Retry, SqlError, SqlResult};
 
 const FORMAT: u8 = 1;
 

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use expr::Oid;
 use keyspace::Timestamp;
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use types::Oid;
 
 use super::Notification;
 use super::mailbox::Mailbox;
-use catalog::SqlError;
+use sqlstate::SqlError;
 
 #[derive(Default)]
 pub(crate) struct Channels {

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
-use expr::Oid;
 use parking_lot::Mutex;
+use sqlstate::{SqlError, SqlResult};
 use txn::{Transaction, TxnResult};
+use types::Oid;
 
 use super::channels::Subscription;
 use super::mailbox::Mailbox;

@@ -4,7 +4,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::Notification;
-use catalog::{SqlError, SqlResult};
+use sqlstate::{SqlError, SqlResult};
 
 /// A session that falls further behind is terminated. Sessions share the texts, so this is not a cost per session.
 const BYTES_MAX: usize = 256 << 20;

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use expr::Oid;
 use keyspace::Timestamp;
 use txn::{TxnError, TxnOptions, TxnResult};
+use types::Oid;
 
 use super::Notification;
 use super::log::{self, Cursor, Entry};
 use crate::services::Server;
-use catalog::SqlError;
+use sqlstate::SqlError;
 
 /// The longest delay of a notification whose wake-up was lost.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use catalog::cluster_version::V3;
 use env::Env;
-use expr::Oid;
 use keyspace::Timestamp;
 use txn::{Transaction, TxnResult};
+use types::Oid;
 
 use super::log::Position;
 use super::{Notification, log};

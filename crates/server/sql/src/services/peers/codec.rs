@@ -1,10 +1,10 @@
 //! The bytes of peer requests and responses. Both begin with a version, and a node rejects a request that it does not know.
 
 use bytes::Bytes;
-use expr::Oid;
 use keyspace::encoding::{put_bytes, put_uint, take_bytes, take_uint};
 use keyspace::{Key, NodeId, Timestamp, TxnId};
 use txn::{CatalogTimestamp, LockMode};
+use types::Oid;
 
 use super::{PeerRequest, PeerResponse};
 use crate::services::providers::{AdvisoryLockRow, OwnerRow, TransactionRow};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use expr::Oid;
 use txn::{Allocation, SequenceState};
+use types::Oid;
 
 use catalog::SequenceDescriptor;
 

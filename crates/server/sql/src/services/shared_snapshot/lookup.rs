@@ -1,7 +1,7 @@
 //! Finds an exported snapshot on the node of the session that exported it.
 
-use catalog::SqlResult;
 use keyspace::NodeId;
+use sqlstate::SqlResult;
 
 use super::{SharedSnapshot, SnapshotId};
 use crate::services::peers::{PeerRequest, PeerResponse};

@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering, fence};
 
-use expr::Oid;
 use keyspace::{NodeId, TxnId};
 use parking_lot::Mutex;
 use txn::LockMode;
+use types::Oid;
 
 use catalog::{Table, TableUse};
 

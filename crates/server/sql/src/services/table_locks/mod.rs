@@ -17,14 +17,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use catalog::{SqlError, SqlResult};
 use catalog_store::rows::table_lock_key;
 use env::BoxFuture;
-use expr::Oid;
 use futures::future::join_all;
 use keyspace::{NodeId, TxnId};
 use parking_lot::Mutex;
+use sqlstate::{SqlError, SqlResult};
 use txn::{LockMode, TxnError};
+use types::Oid;
 
 pub(crate) use self::announced::{Announcement, TableLocks, modes_of};
 use super::Server;

@@ -1,6 +1,7 @@
 //! The functions that administration and monitoring tools call to learn the state of a PostgreSQL server.
 
-use expr::{Datum, EvalError, EvalResult, Oid, Row};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, Oid, Row};
 
 use super::present;
 use crate::server_views;
@@ -23,12 +24,12 @@ const COUNTERS: [&str; 11] = [
 
 impl Functions {
     /// `None` if `source` is another function.
-    pub(super) fn call_administrative(&self, source: &str, args: &[&Datum]) -> EvalResult<Option<Datum>> {
+    pub(super) fn call_administrative(&self, source: &str, args: &[&Datum]) -> SqlResult<Option<Datum>> {
         Ok(Some(match source {
             // A node is never a standby.
             "pg_last_wal_receive_lsn" | "pg_last_wal_replay_lsn" | "pg_last_xact_replay_timestamp" => Datum::Null,
             "pg_is_wal_replay_paused" | "pg_get_wal_replay_pause_state" => {
-                return Err(EvalError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "recovery is not in progress"));
+                return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "recovery is not in progress"));
             }
             // Transaction ids do not wrap around, so no row ever needs freezing.
             "xid_age" | "mxid_age" => Datum::Int4(0),

@@ -1,15 +1,16 @@
 //! `pg_get_expr`, `pg_get_indexdef` and the other functions that print an object's definition.
 
 use catalog::{Deparser, RoutineDescriptor};
-use expr::functions::{self, FunctionEntry};
-use expr::{Datum, EvalError, EvalResult, FunctionId, Oid};
+use functions::FunctionEntry;
+use sqlstate::{SqlError, SqlResult};
 use system_views::{NodeTree, view_definition, view_of_rule};
+use types::{Datum, FunctionId, Oid};
 
 use crate::session_functions::{Functions, flag, integer, oid, text};
 
 impl Functions {
     /// The outer `None` means that `source` is another function, the inner that the object does not exist.
-    pub(super) fn definition(&self, source: &str, args: &[&Datum]) -> EvalResult<Option<Option<String>>> {
+    pub(super) fn definition(&self, source: &str, args: &[&Datum]) -> SqlResult<Option<Option<String>>> {
         let Some(function) = source.strip_prefix("pg_get_") else { return Ok(None) };
         let (catalog, object) = (&self.catalog, Oid(args.first().map_or(0, |arg| oid(arg))));
         // The last argument of the `_ext` variants is `pretty`.
@@ -63,11 +64,11 @@ fn index_definition(deparser: Deparser<'_>, index: Oid, column: i64) -> Option<S
     })
 }
 
-fn is_aggregate(name: &str) -> EvalError {
-    EvalError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{name}\" is an aggregate function"))
+fn is_aggregate(name: &str) -> SqlError {
+    SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{name}\" is an aggregate function"))
 }
 
-fn user_routine(deparser: Deparser<'_>, function: &str, routine: &RoutineDescriptor) -> EvalResult<Option<String>> {
+fn user_routine(deparser: Deparser<'_>, function: &str, routine: &RoutineDescriptor) -> SqlResult<Option<String>> {
     Ok(match function {
         "function_arguments" => Some(deparser.routine_arguments(routine, true)),
         "function_identity_arguments" => Some(deparser.routine_arguments(routine, false)),
@@ -78,7 +79,7 @@ fn user_routine(deparser: Deparser<'_>, function: &str, routine: &RoutineDescrip
     })
 }
 
-fn built_in_function(deparser: Deparser<'_>, function: &str, entry: &FunctionEntry) -> EvalResult<Option<String>> {
+fn built_in_function(deparser: Deparser<'_>, function: &str, entry: &FunctionEntry) -> SqlResult<Option<String>> {
     Ok(match function {
         "function_arguments" => Some(entry.arguments_text(true)),
         "function_identity_arguments" => Some(entry.arguments_text(false)),

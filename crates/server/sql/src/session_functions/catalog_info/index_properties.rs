@@ -3,7 +3,7 @@
 
 use catalog::IndexMethod::{BTree, Brin, Gin, Gist, Hash, SpGist};
 use catalog::{Catalog, IndexMethod};
-use expr::Oid;
+use types::Oid;
 
 /// `None` if the object or the property does not exist.
 pub(super) fn of_method(method: Oid, property: &str) -> Option<bool> {

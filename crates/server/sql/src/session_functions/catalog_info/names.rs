@@ -1,15 +1,16 @@
 //! Input and output of the `reg*` types, under the session's search path.
 
+use catalog::Named;
 use catalog::quote::split_name;
-use catalog::{Named, SqlError, SqlResult};
-use expr::{Collation, Definitions, Environment, EvalResult, Oid, SqlType};
 use planner::bind;
+use sqlstate::{SqlError, SqlResult};
+use types::{Collation, Definitions, Environment, Oid, SqlType};
 
 use crate::session_functions::{Functions, eval_error};
 
 impl Functions {
     /// The OID that a name stands for as a value of the type `kind`; `None` if there is no such object.
-    pub(crate) fn resolve_name_of(&self, kind: SqlType, text: &str) -> EvalResult<Option<u32>> {
+    pub(crate) fn resolve_name_of(&self, kind: SqlType, text: &str) -> SqlResult<Option<u32>> {
         let found = match kind {
             SqlType::REGTYPE => self.type_named(text).map(Some).or_else(|error| match error.state() {
                 sqlstate::UNDEFINED_OBJECT | sqlstate::INVALID_SCHEMA_NAME => Ok(None),
@@ -109,7 +110,7 @@ impl Functions {
                 .map(|operator| (operator.oid, vec![operator.left.unwrap_or_default(), operator.right]))
                 .collect();
         }
-        let signature = |function: expr::Function| {
+        let signature = |function: functions::Function| {
             let oid = Oid(function.id().0);
             (oid, self.catalog.routine(oid).map_or_else(|| function.args().to_vec(), |routine| routine.signature()))
         };

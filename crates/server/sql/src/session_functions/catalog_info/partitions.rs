@@ -1,6 +1,6 @@
 //! `pg_partition_tree`, `pg_partition_ancestors` and `pg_partition_root`. They accept tables and indexes.
 
-use expr::{Datum, Oid, Row};
+use types::{Datum, Oid, Row};
 
 use crate::session_functions::{Functions, oid};
 

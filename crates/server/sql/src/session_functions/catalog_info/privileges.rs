@@ -3,7 +3,8 @@
 //! As in PostgreSQL, an unknown name is an error and an unknown OID gives NULL.
 
 use catalog::{AclClass, ColumnId, PUBLIC_ROLE, Principal, Privileges, Securable, SystemColumn, Table};
-use expr::{Datum, EvalContext, EvalError, EvalResult, Oid, SqlType};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, EvalContext, Oid, SqlType};
 
 use super::present;
 use crate::session_functions::{Functions, integer, oid, text};
@@ -18,7 +19,7 @@ struct Wanted {
 }
 
 impl Wanted {
-    fn parse(list: &str, class: AclClass) -> EvalResult<Wanted> {
+    fn parse(list: &str, class: AclClass) -> SqlResult<Wanted> {
         let mut wanted = Wanted::default();
         for item in list.split(',') {
             let (name, with_option) = split_option(item, &[GRANT_OPTION]);
@@ -45,16 +46,16 @@ fn split_option(item: &str, options: &[&str]) -> (String, bool) {
     }
 }
 
-fn unrecognized(item: &str) -> EvalError {
-    EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unrecognized privilege type: \"{}\"", item.trim()))
+fn unrecognized(item: &str) -> SqlError {
+    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unrecognized privilege type: \"{}\"", item.trim()))
 }
 
-fn undefined(kind: &str, name: &str) -> EvalError {
-    EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("{kind} \"{name}\" does not exist"))
+fn undefined(kind: &str, name: &str) -> SqlError {
+    SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("{kind} \"{name}\" does not exist"))
 }
 
 /// One of the built-in objects of a kind, by its name or its OID.
-fn built_in(kind: &str, mut all: impl Iterator<Item = (Oid, &'static str)>, object: &Datum) -> EvalResult<Option<Oid>> {
+fn built_in(kind: &str, mut all: impl Iterator<Item = (Oid, &'static str)>, object: &Datum) -> SqlResult<Option<Oid>> {
     match object {
         Datum::Text(name) => {
             all.find(|(_, known)| *known == &**name).map(|(oid, _)| Some(oid)).ok_or_else(|| undefined(kind, name))
@@ -64,7 +65,7 @@ fn built_in(kind: &str, mut all: impl Iterator<Item = (Oid, &'static str)>, obje
 }
 
 /// The OID of an object that is given by name or by OID.
-fn resolve(object: &Datum, by_name: impl FnOnce(&str) -> EvalResult<Oid>) -> EvalResult<Oid> {
+fn resolve(object: &Datum, by_name: impl FnOnce(&str) -> SqlResult<Oid>) -> SqlResult<Oid> {
     match object {
         Datum::Text(name) => by_name(name),
         _ => Ok(Oid(oid(object))),
@@ -73,7 +74,7 @@ fn resolve(object: &Datum, by_name: impl FnOnce(&str) -> EvalResult<Oid>) -> Eva
 
 impl Functions {
     /// `has_KIND_privilege([role,] object, [column,] privileges)`; `None` if `source` is another function.
-    pub(crate) fn has_privilege(&self, source: &str, args: &[&Datum]) -> EvalResult<Option<Datum>> {
+    pub(crate) fn has_privilege(&self, source: &str, args: &[&Datum]) -> SqlResult<Option<Datum>> {
         let Some((kind, _)) = source.strip_prefix("has_").and_then(|rest| rest.split_once("_privilege")) else {
             return Ok(None);
         };
@@ -104,7 +105,7 @@ impl Functions {
     }
 
     /// The role in an optional first argument. Without one it is the current role, or PUBLIC if `is_public`.
-    fn principal_named(&self, role: Option<&Datum>, is_public: bool) -> EvalResult<Principal<'_>> {
+    fn principal_named(&self, role: Option<&Datum>, is_public: bool) -> SqlResult<Principal<'_>> {
         let role = match role {
             Some(role) => self.role_oid(role)?,
             None if is_public => PUBLIC_ROLE,
@@ -114,7 +115,7 @@ impl Functions {
     }
 
     /// `acldefault`: the privileges that PUBLIC and the owner have on a new object of a kind.
-    pub(super) fn default_privileges(&self, kind: &str, owner: Oid) -> EvalResult<Datum> {
+    pub(super) fn default_privileges(&self, kind: &str, owner: Oid) -> SqlResult<Datum> {
         let of_owner = |privileges| vec![catalog::AclItem::new(owner, owner, privileges)];
         let items = match kind {
             "c" => AclClass::Column.default_items(owner),
@@ -129,7 +130,7 @@ impl Functions {
             "L" => of_owner(Privileges::SELECT | Privileges::UPDATE),
             "F" | "S" => of_owner(Privileges::USAGE),
             _ => {
-                return Err(EvalError::new(
+                return Err(SqlError::new(
                     sqlstate::INTERNAL_ERROR,
                     format!("unrecognized objtype abbreviation: {kind}"),
                 ));
@@ -139,7 +140,7 @@ impl Functions {
     }
 
     /// `pg_has_role([member,] group, privileges)`.
-    pub(crate) fn has_role(&self, args: &[&Datum]) -> EvalResult<Datum> {
+    pub(crate) fn has_role(&self, args: &[&Datum]) -> SqlResult<Datum> {
         let (member, args) = args.split_at(args.len() - 2);
         let (member, group) = (self.principal_named(member.first().copied(), false)?, self.role_oid(args[0])?);
         let mut holds = false;
@@ -156,17 +157,17 @@ impl Functions {
     }
 
     /// `row_security_active(table)`.
-    pub(super) fn is_row_security_active(&self, table: &Datum) -> EvalResult<Datum> {
+    pub(super) fn is_row_security_active(&self, table: &Datum) -> SqlResult<Datum> {
         let table = self.catalog.table(resolve(table, |name| self.relation(name))?);
         Ok(Datum::Bool(table.is_some_and(|table| self.principal().is_subject_to_policies(table))))
     }
 
-    fn role_oid(&self, role: &Datum) -> EvalResult<Oid> {
+    fn role_oid(&self, role: &Datum) -> SqlResult<Oid> {
         resolve(role, |name| self.catalog.role(name).map(|role| role.oid).ok_or_else(|| undefined("role", name)))
     }
 
     /// The class of the privileges that the function takes, and its object; `None` for an unknown OID.
-    fn securable(&self, kind: &str, object: &Datum) -> EvalResult<(AclClass, Option<Securable>)> {
+    fn securable(&self, kind: &str, object: &Datum) -> SqlResult<(AclClass, Option<Securable>)> {
         let catalog = &self.catalog;
         let parse = |ty: SqlType| {
             resolve(object, |name| Ok(Oid(oid(&Datum::parse(name, ty, &EvalContext::new(&self.active.eval, self))?))))
@@ -208,12 +209,12 @@ impl Functions {
     }
 
     /// An index has the privileges of its table here. In PostgreSQL only its owner has any.
-    fn relation_securable(&self, object: &Datum, wants_sequence: bool) -> EvalResult<Option<Securable>> {
+    fn relation_securable(&self, object: &Datum, wants_sequence: bool) -> SqlResult<Option<Securable>> {
         let relation = resolve(object, |name| self.relation(name))?;
         let of_index = || self.catalog.index(relation).map(|(table, index)| (table, &index.name));
         match self.catalog.table(relation).map(|table| (table, &table.name)).or_else(of_index) {
             Some((table, name)) if wants_sequence && table.acl_class() != AclClass::Sequence => {
-                Err(EvalError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a sequence")))
+                Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a sequence")))
             }
             found => Ok(found.map(|(table, _)| Securable::Relation(table.oid))),
         }
@@ -221,14 +222,14 @@ impl Functions {
 }
 
 /// `column` is a name or an attribute number. Returns `None` for an unknown number.
-fn column_of(table: &Table, column: &Datum) -> EvalResult<Option<ColumnId>> {
+fn column_of(table: &Table, column: &Datum) -> SqlResult<Option<ColumnId>> {
     let system = SystemColumn::ALL.into_iter().filter(|_| table.has_system_columns()).map(SystemColumn::id);
     let mut columns = table.visible_columns().map(|column| column.id).chain(system);
     let Datum::Text(name) = column else {
         return Ok(columns.find(|id| i64::from(table.attnum_of(*id)) == integer(column)));
     };
     columns.find(|id| table.column_name(*id) == &**name).map(Some).ok_or_else(|| {
-        EvalError::new(
+        SqlError::new(
             sqlstate::UNDEFINED_COLUMN,
             format!("column \"{name}\" of relation \"{}\" does not exist", table.name),
         )

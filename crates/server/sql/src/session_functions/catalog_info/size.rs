@@ -4,12 +4,13 @@
 //! as the size of the table.
 
 use catalog::builtin::roles::READ_ALL_STATS;
-use catalog::{Catalog, Descriptor, Privileges, RelationKind, Securable, SqlError, SqlResult, TableDescriptor};
+use catalog::{Catalog, Descriptor, Privileges, RelationKind, Securable, TableDescriptor};
 use env::BoxFuture;
 use executor::Context;
-use expr::{Datum, Oid};
 use keyspace::{IndexId, Key, Span, TableId, index_span};
+use sqlstate::{SqlError, SqlResult};
 use txn::ScanSpec;
+use types::{Datum, Oid};
 
 use crate::services::Server;
 use crate::services::providers::RangeRow;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use expr::{Datum, EvalContext, Expr, Oid, functions};
+use functions::Expr;
+use types::{Datum, EvalContext, Oid};
 
 use crate::session_functions::Functions;
 use planner::plan::expression::{is_row_free, is_volatile};

@@ -1,8 +1,9 @@
 //! Fills in the key of the row that WHERE CURRENT OF refers to.
 
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, Expr};
+use functions::Expr;
 use planner::bind::CurrentOf;
+use sqlstate::{SqlError, SqlResult};
+use types::Datum;
 
 use super::state::no_such_cursor;
 use crate::statement::StatementContext;

@@ -1,9 +1,9 @@
 //! The options of a cursor, its position, and the rows that it remembers.
 
-use catalog::SqlError;
 use executor::HeldRows;
-use expr::Row;
 use planner::plan::Field;
+use sqlstate::SqlError;
+use types::Row;
 
 #[derive(Clone, Copy, Default)]
 pub struct CursorOptions {

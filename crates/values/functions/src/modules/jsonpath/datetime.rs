@@ -2,8 +2,9 @@
 
 use std::cmp::Ordering;
 
+use sqlstate::{SqlError, SqlResult};
 use types::datetime::{DAY, TimeZone, write_json_moment};
-use types::{Datum, EvalContext, EvalError, EvalResult, Jsonb, Settings, SqlType, compare};
+use types::{Datum, EvalContext, Jsonb, Settings, SqlType, compare};
 
 use crate::formatting::parse_datetime;
 
@@ -25,10 +26,10 @@ fn default_templates() -> impl Iterator<Item = String> {
 }
 
 impl Datetime {
-    pub fn parse(text: &str, template: Option<&str>) -> EvalResult<Datetime> {
+    pub fn parse(text: &str, template: Option<&str>) -> SqlResult<Datetime> {
         let unrecognized = || {
             let message = format!("datetime format is not recognized: \"{text}\"");
-            EvalError::new(sqlstate::INVALID_ARGUMENT_FOR_SQL_JSON_DATETIME_FUNCTION, message)
+            SqlError::new(sqlstate::INVALID_ARGUMENT_FOR_SQL_JSON_DATETIME_FUNCTION, message)
                 .with_hint("Use a datetime template argument to specify the input data format.")
         };
         let (value, offset) = match template {
@@ -61,11 +62,11 @@ impl Datetime {
     }
 
     /// `None` if only one of the two is a time of day. Without `uses_zone`, it is an error if only one has a time zone.
-    pub fn compare(&self, other: &Datetime, uses_zone: bool, ctx: &EvalContext<'_>) -> EvalResult<Option<Ordering>> {
+    pub fn compare(&self, other: &Datetime, uses_zone: bool, ctx: &EvalContext<'_>) -> SqlResult<Option<Ordering>> {
         use Datum::{Date, Time, TimeTz, Timestamp, TimestampTz};
         let zone = |from: &str, to: &str| {
             let message = format!("cannot convert value from {from} to {to} without time zone usage");
-            let error = EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, message);
+            let error = SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message);
             uses_zone
                 .then_some(&ctx.settings.time_zone)
                 .ok_or(error.with_hint("Use *_tz() function for time zone support."))

@@ -1,17 +1,18 @@
 //! The evaluation of a path. Each node passes its items to a sink, one at a time, so that no subdocument is copied.
 
+use sqlstate::{SqlError, SqlResult};
 use std::cell::{OnceCell, RefCell};
 use types::cancel::Progress;
 use types::modules::jsonpath::{JsonPath, LAST_LEVEL, Node, Step, compile_regex};
 use types::regular::Matcher;
 use types::table::StaticMap;
-use types::{Datum, EvalContext, EvalError, EvalResult, Jsonb, Numeric, SqlType};
+use types::{Datum, EvalContext, Jsonb, Numeric, SqlType};
 
 use super::datetime::Datetime;
 use super::item::Item::{self, Json};
 use super::item::OwnedItem;
 
-type Sink<'s> = &'s mut dyn FnMut(Item<'_>) -> EvalResult<()>;
+type Sink<'s> = &'s mut dyn FnMut(Item<'_>) -> SqlResult<()>;
 
 /// Bounds the memory of a path that multiplies its items, such as `$.**.**`.
 const RESULT_BYTES_MAX: usize = 256 << 20;
@@ -32,21 +33,21 @@ pub(super) struct Evaluation<'a> {
     /// The ids of the document's objects for `.keyvalue()`, by address.
     object_ids: &'a OnceCell<StaticMap<*const Jsonb, i64>>,
     ctx: &'a EvalContext<'a>,
-    advance: &'a dyn Fn() -> EvalResult<()>,
+    advance: &'a dyn Fn() -> SqlResult<()>,
 }
 
 /// Data exceptions make a predicate unknown, and end a silent evaluation. Other errors always surface.
-pub(super) fn is_suppressible(error: &EvalError) -> bool {
+pub(super) fn is_suppressible(error: &SqlError) -> bool {
     error.0.state.as_str().starts_with("22")
 }
 
 /// A sink that copies its items.
-fn collector(items: &mut Vec<OwnedItem>) -> impl FnMut(Item<'_>) -> EvalResult<()> {
+fn collector(items: &mut Vec<OwnedItem>) -> impl FnMut(Item<'_>) -> SqlResult<()> {
     let mut bytes = 0;
     move |item| {
         bytes += size_of::<Jsonb>() + item.heap_bytes();
         if bytes > RESULT_BYTES_MAX {
-            return Err(EvalError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "jsonpath result is too large"));
+            return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "jsonpath result is too large"));
         }
         items.push(item.owned());
         Ok(())
@@ -62,7 +63,7 @@ impl Evaluation<'_> {
         uses_zone: bool,
         ctx: &EvalContext<'_>,
         items: &mut Vec<OwnedItem>,
-    ) -> EvalResult<()> {
+    ) -> SqlResult<()> {
         let (lax, progress) = (!path.strict, RefCell::new(Progress::new(ctx)));
         let advance = &|| progress.borrow_mut().advance(16);
         let evaluation = Evaluation {
@@ -80,7 +81,7 @@ impl Evaluation<'_> {
         evaluation.node(&path.root, &mut collector(items))
     }
 
-    fn node(&self, node: &Node, sink: Sink<'_>) -> EvalResult<()> {
+    fn node(&self, node: &Node, sink: Sink<'_>) -> SqlResult<()> {
         match node {
             Node::Literal(value) => sink(Json(value)),
             Node::Root => sink(Json(self.root)),
@@ -89,7 +90,7 @@ impl Evaluation<'_> {
             Node::Variable(name) => match self.variables.map(|variables| variables.field(name)) {
                 None => sink(Json(&Jsonb::Null)),
                 Some(Some(value)) => sink(Json(value)),
-                Some(None) => Err(EvalError::new(
+                Some(None) => Err(SqlError::new(
                     sqlstate::UNDEFINED_OBJECT,
                     format!("could not find jsonpath variable \"{name}\""),
                 )),
@@ -101,7 +102,7 @@ impl Evaluation<'_> {
                 }
                 _ => {
                     let message = format!("operand of unary jsonpath operator {sign} is not a numeric value");
-                    Err(EvalError::new(sqlstate::SQL_JSON_NUMBER_NOT_FOUND, message))
+                    Err(SqlError::new(sqlstate::SQL_JSON_NUMBER_NOT_FOUND, message))
                 }
             }),
             Node::Binary(operator, left, right) if !node.is_predicate() => {
@@ -112,7 +113,7 @@ impl Evaluation<'_> {
     }
 
     /// The items of a node. In lax mode, arrays are replaced by their elements.
-    fn unwrapped(&self, node: &Node) -> EvalResult<Vec<OwnedItem>> {
+    fn unwrapped(&self, node: &Node) -> SqlResult<Vec<OwnedItem>> {
         let mut items = Vec::new();
         {
             let mut collect = collector(&mut items);
@@ -121,12 +122,12 @@ impl Evaluation<'_> {
         Ok(items)
     }
 
-    fn arithmetic(&self, operator: &str, left: &Node, right: &Node) -> EvalResult<Numeric> {
+    fn arithmetic(&self, operator: &str, left: &Node, right: &Node) -> SqlResult<Numeric> {
         let operand = |node, side: &str| match &self.unwrapped(node)?[..] {
             [OwnedItem::Json(Jsonb::Number(number))] => Ok(number.clone()),
             _ => {
                 let message = format!("{side} operand of jsonpath operator {operator} is not a single numeric value");
-                Err(EvalError::new(sqlstate::SINGLETON_SQL_JSON_ITEM_REQUIRED, message))
+                Err(SqlError::new(sqlstate::SINGLETON_SQL_JSON_ITEM_REQUIRED, message))
             }
         };
         let (a, b) = (operand(left, "left")?, operand(right, "right")?);
@@ -139,7 +140,7 @@ impl Evaluation<'_> {
         }
     }
 
-    fn steps(&self, item: Item<'_>, steps: &[Step], sink: Sink<'_>) -> EvalResult<()> {
+    fn steps(&self, item: Item<'_>, steps: &[Step], sink: Sink<'_>) -> SqlResult<()> {
         (self.advance)()?;
         let Some((step, rest)) = steps.split_first() else { return sink(item) };
         let next = Evaluation {
@@ -154,11 +155,11 @@ impl Evaluation<'_> {
         targets.try_for_each(|target| self.step(target, step, &mut |found| next.steps(found, rest, sink)))
     }
 
-    fn mismatch(&self, state: &'static str, message: impl Into<String>) -> EvalResult<()> {
-        if self.ignores_mismatches { Ok(()) } else { Err(EvalError::new(state, message)) }
+    fn mismatch(&self, state: &'static str, message: impl Into<String>) -> SqlResult<()> {
+        if self.ignores_mismatches { Ok(()) } else { Err(SqlError::new(state, message)) }
     }
 
-    fn step(&self, item: Item<'_>, step: &Step, sink: Sink<'_>) -> EvalResult<()> {
+    fn step(&self, item: Item<'_>, step: &Step, sink: Sink<'_>) -> SqlResult<()> {
         let is_array = self.lax || item.is_array();
         match (step, item) {
             (Step::Key(key), Json(object @ Jsonb::Object(_))) => match object.field(key) {
@@ -207,10 +208,10 @@ impl Evaluation<'_> {
         }
     }
 
-    fn slice(&self, array: Item<'_>, from: &Node, to: Option<&Node>, sink: Sink<'_>) -> EvalResult<()> {
+    fn slice(&self, array: Item<'_>, from: &Node, to: Option<&Node>, sink: Sink<'_>) -> SqlResult<()> {
         let last_index = array.elements(true).len() as i64 - 1;
         let invalid = |problem: &str| {
-            EvalError::new(sqlstate::INVALID_SQL_JSON_SUBSCRIPT, format!("jsonpath array subscript is {problem}"))
+            SqlError::new(sqlstate::INVALID_SQL_JSON_SUBSCRIPT, format!("jsonpath array subscript is {problem}"))
         };
         let index = |node| {
             let mut items = Vec::new();
@@ -228,9 +229,9 @@ impl Evaluation<'_> {
         (from.max(0)..=to.min(last_index)).try_for_each(|index| sink(array.element(index as usize)))
     }
 
-    fn method(&self, name: &str, argument: Option<&str>, item: Item<'_>, sink: Sink<'_>) -> EvalResult<()> {
+    fn method(&self, name: &str, argument: Option<&str>, item: Item<'_>, sink: Sink<'_>) -> SqlResult<()> {
         let needs = |state, operand: &str| {
-            Err(EvalError::new(state, format!("jsonpath item method .{name}() can only be applied to {operand}")))
+            Err(SqlError::new(state, format!("jsonpath item method .{name}() can only be applied to {operand}")))
         };
         match (name, item) {
             ("type", Json(value)) => sink(Json(&Jsonb::String(value.type_name().into()))),
@@ -239,13 +240,13 @@ impl Evaluation<'_> {
             ("floor", Json(Jsonb::Number(number))) => sink(Json(&Jsonb::Number(number.floor()?))),
             ("ceiling", Json(Jsonb::Number(number))) => sink(Json(&Jsonb::Number(number.ceil()?))),
             ("double", Json(Jsonb::Number(number))) if number.to_f64().is_ok() => sink(item),
-            ("double", Json(Jsonb::Number(_))) => Err(EvalError::new(
+            ("double", Json(Jsonb::Number(_))) => Err(SqlError::new(
                 sqlstate::NON_NUMERIC_SQL_JSON_ITEM,
                 "numeric argument of jsonpath item method .double() is out of range for type double precision",
             )),
             ("double", Json(Jsonb::String(text))) => match Datum::parse(text, SqlType::FLOAT8, self.ctx) {
                 Ok(Datum::Float8(value)) if value.is_finite() => sink(Json(&Jsonb::Number(Numeric::from_f64(value)))),
-                _ => Err(EvalError::new(
+                _ => Err(SqlError::new(
                     sqlstate::NON_NUMERIC_SQL_JSON_ITEM,
                     "string argument of jsonpath item method .double() is not a valid representation of a double precision number",
                 )),
@@ -267,14 +268,14 @@ impl Evaluation<'_> {
     }
 
     /// `None` is unknown.
-    fn predicate(&self, node: &Node) -> EvalResult<Option<bool>> {
+    fn predicate(&self, node: &Node) -> SqlResult<Option<bool>> {
         match self.fallible_predicate(node) {
             Err(error) if is_suppressible(&error) => Ok(None),
             result => result,
         }
     }
 
-    fn fallible_predicate(&self, node: &Node) -> EvalResult<Option<bool>> {
+    fn fallible_predicate(&self, node: &Node) -> SqlResult<Option<bool>> {
         match node {
             Node::Binary(operator @ ("&&" | "||"), left, right) => {
                 let (decisive, left) = (Some(*operator == "||"), self.predicate(left)?);
@@ -312,7 +313,7 @@ impl Evaluation<'_> {
     }
 
     /// In lax mode one true result outweighs unknown ones; in strict mode it is the reverse.
-    fn any(&self, results: impl Iterator<Item = EvalResult<Option<bool>>>) -> EvalResult<Option<bool>> {
+    fn any(&self, results: impl Iterator<Item = SqlResult<Option<bool>>>) -> SqlResult<Option<bool>> {
         let (decisive, mut outcome) = (self.lax.then_some(true), Some(false));
         for result in results {
             (self.advance)()?;
@@ -326,7 +327,7 @@ impl Evaluation<'_> {
     }
 
     /// Only scalars of one type have an order. Null differs from everything else.
-    fn compare(&self, operator: &str, a: Item<'_>, b: Item<'_>) -> EvalResult<Option<bool>> {
+    fn compare(&self, operator: &str, a: Item<'_>, b: Item<'_>) -> SqlResult<Option<bool>> {
         use Jsonb::{Bool, Null, Number};
         let order = match (a, b) {
             (Json(Jsonb::String(text)), Json(Jsonb::String(prefix))) if operator == "starts with" => {
@@ -360,7 +361,7 @@ fn children(item: &Jsonb) -> impl Iterator<Item = &Jsonb> {
 }
 
 /// `.**{last}` yields the scalars below the item.
-fn descend(item: &Jsonb, level: u32, (from, to): (u32, u32), sink: Sink<'_>) -> EvalResult<()> {
+fn descend(item: &Jsonb, level: u32, (from, to): (u32, u32), sink: Sink<'_>) -> SqlResult<()> {
     if level >= from
         || (from, to) == (LAST_LEVEL, LAST_LEVEL) && level > 0 && !matches!(item, Jsonb::Array(_) | Jsonb::Object(_))
     {

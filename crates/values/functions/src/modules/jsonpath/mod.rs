@@ -5,9 +5,10 @@ mod execute;
 mod item;
 
 use execute::Evaluation;
+use sqlstate::{SqlError, SqlResult};
 use types::convert::FromDatum;
 use types::modules::jsonpath::JsonPath;
-use types::{Datum, EvalError, EvalResult, Jsonb};
+use types::{Datum, Jsonb};
 
 use crate::native::{Call, Module, column};
 
@@ -40,11 +41,11 @@ fn is_silent(args: &[&Datum]) -> bool {
 }
 
 /// `target, path [, variables, silent]`
-fn evaluate(call: &Call<'_>, args: &[&Datum], uses_zone: bool) -> EvalResult<Outcome> {
+fn evaluate(call: &Call<'_>, args: &[&Datum], uses_zone: bool) -> SqlResult<Outcome> {
     let (root, path) = (<&Jsonb>::from_datum(args[0])?, <&JsonPath>::from_datum(args[1])?);
     let variables = args.get(2).map(|variables| <&Jsonb>::from_datum(variables)).transpose()?;
     if variables.is_some_and(|variables| !matches!(variables, Jsonb::Object(_))) {
-        return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "\"vars\" argument is not an object")
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "\"vars\" argument is not an object")
             .with_detail("Jsonpath parameters should be encoded as key-value pairs of \"vars\" object."));
     }
     let mut items = Vec::new();
@@ -55,7 +56,7 @@ fn evaluate(call: &Call<'_>, args: &[&Datum], uses_zone: bool) -> EvalResult<Out
     Ok(Outcome { items: items.into_iter().map(|item| item.into_json(call.ctx)).collect(), is_complete })
 }
 
-fn exists<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn exists<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     // A lax path is decided by its first item, whatever error follows it.
     let is_lax = !<&JsonPath>::from_datum(args[1])?.strict;
     let silently = evaluate(call, &args[..args.len().min(3)], USES_ZONE)?;
@@ -65,23 +66,23 @@ fn exists<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> EvalResult
     evaluate(call, args, USES_ZONE).map(|_| Datum::Null)
 }
 
-fn matches<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn matches<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     match evaluate(call, args, USES_ZONE)?.items[..] {
         [Jsonb::Bool(value)] => Ok(Datum::Bool(value)),
         [Jsonb::Null] => Ok(Datum::Null),
         _ if is_silent(args) => Ok(Datum::Null),
-        _ => Err(EvalError::new(sqlstate::SINGLETON_SQL_JSON_ITEM_REQUIRED, "single boolean result is expected")),
+        _ => Err(SqlError::new(sqlstate::SINGLETON_SQL_JSON_ITEM_REQUIRED, "single boolean result is expected")),
     }
 }
 
-fn as_array<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn as_array<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     Ok(Datum::Jsonb(Jsonb::Array(evaluate(call, args, USES_ZONE)?.items).into()))
 }
 
-fn first<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn first<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     Ok(evaluate(call, args, USES_ZONE)?.items.into_iter().next().map_or(Datum::Null, |item| Datum::Jsonb(item.into())))
 }
 
-fn all<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> EvalResult<crate::native::Rows> {
+fn all<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> SqlResult<crate::native::Rows> {
     Ok(column(evaluate(call, args, USES_ZONE)?.items.into_iter().map(|item| Datum::Jsonb(item.into())).collect()))
 }

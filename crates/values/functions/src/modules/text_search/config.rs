@@ -2,12 +2,13 @@
 
 use std::sync::LazyLock;
 
+use sqlstate::{SqlError, SqlResult};
 use types::modules::text_search::lexeme;
 use types::modules::text_search::query::{Node, Operator, Term};
 use types::modules::text_search::vector::{Entry, Position, TsVector};
 use types::table::{Rows, StaticMap};
 use types::text_search::{self, Configuration};
-use types::{EvalContext, EvalError, EvalResult, letter_case};
+use types::{EvalContext, letter_case};
 
 use super::parser::{Token, tokenize};
 use super::stemmer::Stemmer;
@@ -34,11 +35,11 @@ pub(super) struct Config {
 }
 
 /// The value of `default_text_search_config`.
-pub(super) fn current(ctx: &EvalContext<'_>) -> EvalResult<&'static Configuration> {
+pub(super) fn current(ctx: &EvalContext<'_>) -> SqlResult<&'static Configuration> {
     let name = ctx.environment.setting("default_text_search_config");
     let name = name.as_deref().unwrap_or("english");
     text_search::configuration_named(name).ok_or_else(|| {
-        EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("text search configuration \"{name}\" does not exist"))
+        SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("text search configuration \"{name}\" does not exist"))
     })
 }
 
@@ -103,7 +104,7 @@ impl Config {
     }
 
     /// The lexemes of the term's text, each with its modifiers, as a phrase or joined by AND.
-    pub fn query(&self, term: &Term, as_phrase: bool) -> EvalResult<Option<Node>> {
+    pub fn query(&self, term: &Term, as_phrase: bool) -> SqlResult<Option<Node>> {
         let (mut query, mut previous) = (None, 0);
         for (index, lexeme) in self.lexemes(&term.lexeme).enumerate() {
             let Some(lexeme) = lexeme else { continue };

@@ -1,5 +1,6 @@
 //! The SQL functions and operators of text search, but for ranking.
 
+use sqlstate::{SqlError, SqlResult};
 use types::convert::{FromDatum, OidArg};
 use types::json::NodeKind;
 use types::modules::text_search::lexeme::{self, WEIGHT_LETTERS};
@@ -7,7 +8,7 @@ use types::modules::text_search::query::{Node, Operator, Term, TsQuery};
 use types::modules::text_search::query_text;
 use types::modules::text_search::vector::{Entry, TsVector};
 use types::text_search::{self, Configuration};
-use types::{ArrayValue, Datum, EvalError, EvalResult, Jsonb, SqlType};
+use types::{ArrayValue, Datum, Jsonb, SqlType};
 
 use super::config::{self, Config};
 use super::headline::{Options, headline};
@@ -123,20 +124,20 @@ pub(super) const SET_FUNCTIONS: SetTable = &[
     ("ts_token_type_byid", token_types),
 ];
 
-fn tokens(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn tokens(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     check_parser(args[0])?;
     let row = |token: parser::Token<'_>| vec![Datum::Int4(token.kind as i32), Datum::text(token.text)];
     Ok(rows(parser::tokenize(FromDatum::from_datum(args[1])?).into_iter().map(row).collect()))
 }
 
-fn token_types(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn token_types(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     check_parser(args[0])?;
     let row = |(id, (alias, description))| vec![Datum::Int4(id), Datum::text(alias), Datum::text(description)];
     Ok(rows((1..).zip(parser::KIND_NAMES).map(row).collect()))
 }
 
 /// `ts_debug`: each token with its kind, its dictionary and its lexemes.
-fn debug(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+fn debug(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     let (config, args) = configured(call, args)?;
     let row = |token: parser::Token<'_>| {
         let (alias, description) = parser::KIND_NAMES[token.kind as usize - 1];
@@ -152,7 +153,7 @@ fn debug(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
 }
 
 /// Accepts the name or the OID of the only parser.
-fn check_parser(parser: &Datum) -> EvalResult<()> {
+fn check_parser(parser: &Datum) -> SqlResult<()> {
     const DEFAULT_PARSER: u32 = 3722;
     let shown = match parser {
         Datum::Oid(DEFAULT_PARSER) => return Ok(()),
@@ -162,24 +163,24 @@ fn check_parser(parser: &Datum) -> EvalResult<()> {
             name => format!("\"{name}\""),
         },
     };
-    Err(EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("text search parser {shown} does not exist")))
+    Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("text search parser {shown} does not exist")))
 }
 
-fn config_where(kind: &str, oid: OidArg, oid_of: fn(&Configuration) -> u32) -> EvalResult<Config> {
+fn config_where(kind: &str, oid: OidArg, oid_of: fn(&Configuration) -> u32) -> SqlResult<Config> {
     let missing =
-        || EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("text search {kind} with OID {} does not exist", oid.0));
+        || SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("text search {kind} with OID {} does not exist", oid.0));
     text_search::configurations().iter().find(|entry| oid_of(entry) == oid.0).map(Config::new).ok_or_else(missing)
 }
 
 /// The configuration that the first argument names or else the default one, and the other arguments.
-fn configured<'a, 'b>(call: &Call<'_>, args: &'a [&'b Datum]) -> EvalResult<(Config, &'a [&'b Datum])> {
+fn configured<'a, 'b>(call: &Call<'_>, args: &'a [&'b Datum]) -> SqlResult<(Config, &'a [&'b Datum])> {
     match args {
         [Datum::Oid(oid), rest @ ..] => Ok((config_where("configuration", OidArg(*oid), |entry| entry.oid.0)?, rest)),
         _ => Ok((Config::new(config::current(call.ctx)?), args)),
     }
 }
 
-fn to_vector(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn to_vector(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let (config, args) = configured(call, args)?;
     Ok(Datum::custom(config.vector([<&str>::from_datum(args[0])?])))
 }
@@ -187,18 +188,18 @@ fn to_vector(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
 fn to_query(
     call: &Call<'_>,
     args: &[&Datum],
-    parse: fn(&str, query_text::Normalize<'_>) -> EvalResult<TsQuery>,
-) -> EvalResult<Datum> {
+    parse: fn(&str, query_text::Normalize<'_>) -> SqlResult<TsQuery>,
+) -> SqlResult<Datum> {
     let (config, args) = configured(call, args)?;
     parse(FromDatum::from_datum(args[0])?, &|term| config.query(&term, true)).map(Datum::custom)
 }
 
-fn words_to_query<const AS_PHRASE: bool>(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn words_to_query<const AS_PHRASE: bool>(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let (config, args) = configured(call, args)?;
     Ok(Datum::custom(TsQuery(config.query(&Term::plain(FromDatum::from_datum(args[0])?), AS_PHRASE)?)))
 }
 
-fn text_headline(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn text_headline(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let (config, args) = configured(call, args)?;
     let options = Options::parse(args.get(2).map_or(Ok(""), |options| FromDatum::from_datum(options))?, call.ctx)?;
     headline(&config, FromDatum::from_datum(args[0])?, FromDatum::from_datum(args[1])?, &options, call.ctx)
@@ -206,7 +207,7 @@ fn text_headline(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
 }
 
 /// Replaces each string of a json or jsonb document by its headline.
-fn json_headline(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn json_headline(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let (config, args) = configured(call, args)?;
     let options = Options::parse(args.get(2).map_or(Ok(""), |options| FromDatum::from_datum(options))?, call.ctx)?;
     let (query, source) = (FromDatum::from_datum(args[1])?, args[0].text_form(SqlType::JSON, call.ctx));
@@ -215,9 +216,9 @@ fn json_headline(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
 }
 
 /// The compact JSON text of a node, with `map` applied to its string values.
-fn map_strings(node: &types::json::Node<'_>, map: &dyn Fn(&str) -> EvalResult<String>) -> EvalResult<String> {
+fn map_strings(node: &types::json::Node<'_>, map: &dyn Fn(&str) -> SqlResult<String>) -> SqlResult<String> {
     let quoted = |text: &str| Jsonb::String(text.into()).to_string();
-    let joined = |parts: EvalResult<Vec<String>>| parts.map(|parts| parts.join(","));
+    let joined = |parts: SqlResult<Vec<String>>| parts.map(|parts| parts.join(","));
     Ok(match &node.kind {
         NodeKind::String(text) => quoted(&map(text)?),
         NodeKind::Array(elements) => {
@@ -232,11 +233,11 @@ fn map_strings(node: &types::json::Node<'_>, map: &dyn Fn(&str) -> EvalResult<St
 }
 
 /// Indexes the parts of a json or jsonb document that the optional filter names; by default its strings.
-fn json_to_vector(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn json_to_vector(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let (config, args) = configured(call, args)?;
     let flags = match args.get(1).map(|filter| <&Jsonb>::from_datum(filter)).transpose()? {
         None => vec!["string".to_owned()],
-        Some(Jsonb::Array(flags)) => flags.iter().map(json_flag).collect::<EvalResult<_>>()?,
+        Some(Jsonb::Array(flags)) => flags.iter().map(json_flag).collect::<SqlResult<_>>()?,
         Some(flag) => vec![json_flag(flag)?],
     };
     let source = args[0].text_form(SqlType::JSON, call.ctx);
@@ -245,12 +246,12 @@ fn json_to_vector(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
     Ok(Datum::custom(config.vector(texts)))
 }
 
-fn json_flag(flag: &Jsonb) -> EvalResult<String> {
+fn json_flag(flag: &Jsonb) -> SqlResult<String> {
     let name = flag.as_text().unwrap_or_default().to_ascii_lowercase();
     if ["string", "numeric", "boolean", "key", "all"].contains(&&name[..]) {
         return Ok(name);
     }
-    Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("wrong flag in flag array: \"{name}\""))
+    Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("wrong flag in flag array: \"{name}\""))
         .with_hint("Possible values are: \"string\", \"numeric\", \"boolean\", \"key\", and \"all\"."))
 }
 
@@ -270,7 +271,7 @@ fn collect_texts<'a>(node: &'a types::json::Node<'_>, is_wanted: &dyn Fn(&str) -
     }
 }
 
-fn join(a: &TsQuery, operator: Operator, b: &TsQuery) -> EvalResult<TsQuery> {
+fn join(a: &TsQuery, operator: Operator, b: &TsQuery) -> SqlResult<TsQuery> {
     Node::join(a.0.clone(), operator, b.0.clone()).map(TsQuery)
 }
 
@@ -283,12 +284,12 @@ fn stripped<'a>(lexemes: impl IntoIterator<Item = &'a str>) -> TsVector {
     TsVector::new(lexemes.into_iter().map(|lexeme| Entry { lexeme: lexeme.to_owned(), positions: Vec::new() }))
 }
 
-fn from_array(lexemes: &ArrayValue) -> EvalResult<TsVector> {
+fn from_array(lexemes: &ArrayValue) -> SqlResult<TsVector> {
     if lexemes.elements.iter().any(Datum::is_null) {
-        return Err(EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "lexeme array may not contain nulls"));
+        return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "lexeme array may not contain nulls"));
     }
     if lexemes.texts().any(str::is_empty) {
-        return Err(EvalError::new(
+        return Err(SqlError::new(
             sqlstate::ZERO_LENGTH_CHARACTER_STRING,
             "lexeme array may not contain empty strings",
         ));
@@ -296,16 +297,15 @@ fn from_array(lexemes: &ArrayValue) -> EvalResult<TsVector> {
     Ok(stripped(lexemes.texts()))
 }
 
-fn weight(letter: &Datum) -> EvalResult<u8> {
+fn weight(letter: &Datum) -> SqlResult<u8> {
     let Datum::Text(letter) = letter else {
-        return Err(EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "weight array may not contain nulls"));
+        return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "weight array may not contain nulls"));
     };
     let weight = letter.chars().next().and_then(lexeme::weight_of);
-    weight
-        .ok_or_else(|| EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unrecognized weight: \"{letter}\"")))
+    weight.ok_or_else(|| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unrecognized weight: \"{letter}\"")))
 }
 
-fn set_weight(vector: &TsVector, letter: &Datum, is_chosen: impl Fn(&str) -> bool) -> EvalResult<TsVector> {
+fn set_weight(vector: &TsVector, letter: &Datum, is_chosen: impl Fn(&str) -> bool) -> SqlResult<TsVector> {
     let (weight, mut vector) = (weight(letter)?, vector.clone());
     let chosen = vector.0.iter_mut().filter(|entry| is_chosen(&entry.lexeme));
     chosen.flat_map(|entry| &mut entry.positions).for_each(|position| position.weight = weight);
@@ -316,8 +316,8 @@ fn delete(vector: &TsVector, unwanted: &TsVector) -> TsVector {
     TsVector(vector.0.iter().filter(|entry| unwanted.find(&entry.lexeme, false).is_empty()).cloned().collect())
 }
 
-fn filter(vector: &TsVector, letters: &ArrayValue) -> EvalResult<TsVector> {
-    let (weights, mut vector) = (letters.elements.iter().map(weight).collect::<EvalResult<Vec<_>>>()?, vector.clone());
+fn filter(vector: &TsVector, letters: &ArrayValue) -> SqlResult<TsVector> {
+    let (weights, mut vector) = (letters.elements.iter().map(weight).collect::<SqlResult<Vec<_>>>()?, vector.clone());
     vector.0.retain_mut(|entry| {
         entry.positions.retain(|position| weights.contains(&position.weight));
         !entry.positions.is_empty()

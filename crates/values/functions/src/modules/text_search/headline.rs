@@ -3,10 +3,11 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
+use sqlstate::{SqlError, SqlResult};
 use types::cancel::Progress;
 use types::modules::text_search::matching::Occurrences;
 use types::modules::text_search::query::TsQuery;
-use types::{Datum, EvalContext, EvalError, EvalResult, SqlType};
+use types::{Datum, EvalContext, SqlType};
 
 use super::config::Config;
 use super::parser::{Kind, Token, tokenize};
@@ -22,13 +23,13 @@ pub(super) struct Options {
     highlight_all: bool,
 }
 
-fn invalid(message: impl Into<String>) -> EvalError {
-    EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+fn invalid(message: impl Into<String>) -> SqlError {
+    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
 }
 
 impl Options {
     /// `name=value` pairs that commas or blanks separate. A value can be quoted.
-    pub fn parse(text: &str, ctx: &EvalContext<'_>) -> EvalResult<Options> {
+    pub fn parse(text: &str, ctx: &EvalContext<'_>) -> SqlResult<Options> {
         let (start, stop, delimiter) = ("<b>".into(), "</b>".into(), " ... ".into());
         let mut options = Options {
             start,
@@ -44,7 +45,7 @@ impl Options {
         let mut rest = text.trim_start_matches(is_separator);
         while !rest.is_empty() {
             let malformed =
-                || EvalError::new(sqlstate::SYNTAX_ERROR, format!("invalid parameter list format: \"{text}\""));
+                || SqlError::new(sqlstate::SYNTAX_ERROR, format!("invalid parameter list format: \"{text}\""));
             let (name, after) = rest.split_once('=').ok_or_else(malformed)?;
             let after = after.trim_start();
             let (value, after) = match after.chars().next().ok_or_else(malformed)? {
@@ -64,7 +65,7 @@ impl Options {
         }
     }
 
-    fn set(&mut self, name: &str, value: String, ctx: &EvalContext<'_>) -> EvalResult<()> {
+    fn set(&mut self, name: &str, value: String, ctx: &EvalContext<'_>) -> SqlResult<()> {
         let number = || match Datum::parse(&value, SqlType::INT4, ctx)? {
             Datum::Int4(number @ 0..) => Ok(number as usize),
             _ => Err(invalid(format!("{name} should be >= 0"))),
@@ -117,7 +118,7 @@ pub(super) fn headline(
     query: &TsQuery,
     options: &Options,
     ctx: &EvalContext<'_>,
-) -> EvalResult<String> {
+) -> SqlResult<String> {
     let mut position = 0;
     let word = |token| {
         let lexeme = config.lexeme(token);
@@ -179,7 +180,7 @@ impl Document<'_> {
     }
 
     /// For each hit, the shortest run of tokens from there that satisfies the query.
-    fn covers(&self, progress: &mut Progress<'_>) -> EvalResult<Vec<Range<usize>>> {
+    fn covers(&self, progress: &mut Progress<'_>) -> SqlResult<Vec<Range<usize>>> {
         let length_max =
             self.options.max_words.saturating_mul(10).max(100).saturating_mul(self.options.max_fragments.max(1));
         let hits: Vec<usize> = (0..self.words.len()).filter(|index| self.is_hit(*index)).collect();

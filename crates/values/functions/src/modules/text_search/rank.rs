@@ -1,11 +1,12 @@
 //! `ts_rank` and `ts_rank_cd`. The arithmetic follows PostgreSQL's, including its precision.
 
+use sqlstate::{SqlError, SqlResult};
 use types::cancel::Progress;
 use types::convert::FromDatum;
 use types::modules::text_search::matching::Occurrences;
 use types::modules::text_search::query::{Node, Operator, Term, TsQuery};
 use types::modules::text_search::vector::{Entry, POSITION_MAX, Position, TsVector};
-use types::{ArrayValue, Datum, EvalError, EvalResult};
+use types::{ArrayValue, Datum};
 
 use crate::native::{Call, Table};
 
@@ -39,7 +40,7 @@ struct Ranking<'a> {
 
 impl<'a> Ranking<'a> {
     /// `[weights,] vector, query [, normalization]`
-    fn of(args: &[&'a Datum]) -> EvalResult<Ranking<'a>> {
+    fn of(args: &[&'a Datum]) -> SqlResult<Ranking<'a>> {
         let (weights, args) = match args {
             [Datum::Array(weights), rest @ ..] => (weights_of(weights)?, rest),
             _ => (DEFAULT_WEIGHTS, args),
@@ -90,7 +91,7 @@ impl<'a> Ranking<'a> {
     }
 
     /// Each pair of occurrences of two terms counts by its distance.
-    fn of_all_terms(&self, terms: &[&[Entry]], progress: &mut Progress<'_>) -> EvalResult<f32> {
+    fn of_all_terms(&self, terms: &[&[Entry]], progress: &mut Progress<'_>) -> SqlResult<f32> {
         let mut rank = None;
         for (number, entries) in terms.iter().enumerate() {
             let earlier = || terms[..number].iter().filter_map(|entries| entries.last());
@@ -137,7 +138,7 @@ impl<'a> Ranking<'a> {
     }
 
     /// The bounds of the first minimal run of hits that satisfies the query.
-    fn cover(&self, hits: &[(Position, &str)], progress: &mut Progress<'_>) -> EvalResult<Option<(usize, usize)>> {
+    fn cover(&self, hits: &[(Position, &str)], progress: &mut Progress<'_>) -> SqlResult<Option<(usize, usize)>> {
         for last in 0..hits.len() {
             progress.advance(16 * last)?;
             if self.is_satisfied_by(&hits[..=last]) {
@@ -156,8 +157,8 @@ fn positions_of(entry: &Entry) -> &[Position] {
     if entry.positions.is_empty() { &[Position { index: POSITION_MAX, weight: 0 }] } else { &entry.positions }
 }
 
-fn weights_of(array: &ArrayValue) -> EvalResult<[f32; 4]> {
-    let error = |state, message: &str| Err(EvalError::new(state, message));
+fn weights_of(array: &ArrayValue) -> SqlResult<[f32; 4]> {
+    let error = |state, message: &str| Err(SqlError::new(state, message));
     if array.dimensions.len() != 1 {
         return error(sqlstate::ARRAY_SUBSCRIPT_ERROR, "array of weight must be one-dimensional");
     }
@@ -175,7 +176,7 @@ fn weights_of(array: &ArrayValue) -> EvalResult<[f32; 4]> {
     Ok(weights)
 }
 
-fn by_frequency(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn by_frequency(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let ranking = Ranking::of(args)?;
     let mut terms: Vec<&Term> = ranking.query.terms().collect();
     terms.sort_by_key(|term| &term.lexeme);
@@ -192,7 +193,7 @@ fn by_frequency(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
     Ok(Datum::Float4(if ranking.normalization & RANK_PLUS_ONE != 0 { rank / (rank + 1.0) } else { rank }))
 }
 
-fn by_cover_density(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn by_cover_density(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let ranking = Ranking::of(args)?;
     let (hits, mut progress) = (ranking.hits(), Progress::new(call.ctx));
     let (mut rest, mut rank, mut centers) = (&hits[..], 0.0, Vec::new());

@@ -5,9 +5,10 @@
 
 use std::cmp::Ordering;
 
+use sqlstate::{SqlError, SqlResult};
+use types::Datum;
 use types::convert::FromDatum;
 use types::modules::text_search::query::{Node, Operator, Term, TsQuery, deeper};
-use types::{Datum, EvalError, EvalResult};
 
 /// Each rule can multiply the size of a query, so the size has a limit.
 const NODES_MAX: usize = 100_000;
@@ -24,12 +25,12 @@ enum Tree {
 pub struct Rewriter(Option<Tree>);
 
 impl Rewriter {
-    pub fn new(query: &Datum) -> EvalResult<Rewriter> {
+    pub fn new(query: &Datum) -> SqlResult<Rewriter> {
         tree_of(query).map(Rewriter)
     }
 
     /// Replaces `target` by `substitute`. An empty substitute removes it.
-    pub fn apply(&mut self, target: &Datum, substitute: &Datum) -> EvalResult<()> {
+    pub fn apply(&mut self, target: &Datum, substitute: &Datum) -> SqlResult<()> {
         let Some(target) = tree_of(target)?.map(Tree::normalized) else { return Ok(()) };
         let substitute = tree_of(substitute)?;
         let size = substitute.as_ref().map_or(0, |substitute| substitute.size());
@@ -44,17 +45,17 @@ impl Rewriter {
         self.0 = self.0.take().map(Tree::normalized);
     }
 
-    pub fn finish(self) -> EvalResult<Datum> {
+    pub fn finish(self) -> SqlResult<Datum> {
         Ok(Datum::custom(TsQuery(self.0.map(Tree::into_node).transpose()?.flatten())))
     }
 }
 
-fn tree_of(query: &Datum) -> EvalResult<Option<Tree>> {
+fn tree_of(query: &Datum) -> SqlResult<Option<Tree>> {
     Ok(<&TsQuery>::from_datum(query)?.0.as_ref().map(Tree::of))
 }
 
-fn too_large() -> EvalError {
-    EvalError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "tsquery is too large")
+fn too_large() -> SqlError {
+    SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "tsquery is too large")
 }
 
 struct Rule {
@@ -67,12 +68,12 @@ struct Rule {
 }
 
 impl Rule {
-    fn substitute(&mut self) -> EvalResult<Option<Tree>> {
+    fn substitute(&mut self) -> SqlResult<Option<Tree>> {
         self.budget = self.budget.checked_sub(self.size).ok_or_else(too_large)?;
         Ok(self.substitute.clone())
     }
 
-    fn apply(&mut self, tree: Tree) -> EvalResult<Option<Tree>> {
+    fn apply(&mut self, tree: Tree) -> SqlResult<Option<Tree>> {
         if tree.order(&self.target).is_eq() {
             return self.substitute();
         }
@@ -120,7 +121,7 @@ impl Tree {
         }
     }
 
-    fn into_node(self) -> EvalResult<Option<Node>> {
+    fn into_node(self) -> SqlResult<Option<Node>> {
         let (operator, mut operands) = match self {
             Tree::Term(term) => return Ok(Some(Node::Term(term))),
             Tree::Operation(operator, operands) => (operator, operands.into_iter().map(Tree::into_node)),
@@ -140,7 +141,7 @@ impl Tree {
         1 + self.operands().iter().map(Tree::size).sum::<usize>()
     }
 
-    fn check_depth(&self, depth: u16) -> EvalResult<()> {
+    fn check_depth(&self, depth: u16) -> SqlResult<()> {
         let depth = deeper(depth)?;
         self.operands().iter().try_for_each(|operand| operand.check_depth(depth))
     }

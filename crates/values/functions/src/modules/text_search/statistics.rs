@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use sqlstate::SqlResult;
 use types::convert::FromDatum;
 use types::modules::text_search::lexeme::weight_of;
 use types::modules::text_search::vector::TsVector;
-use types::{Datum, EvalResult, Row};
+use types::{Datum, Row};
 
 pub struct LexemeCounts {
     /// The weights of the occurrences that count; all count if it is empty.
@@ -21,7 +22,7 @@ impl LexemeCounts {
     }
 
     /// Counts a tsvector, and returns the bytes of memory that this took.
-    pub fn add(&mut self, document: &Datum) -> EvalResult<usize> {
+    pub fn add(&mut self, document: &Datum) -> SqlResult<usize> {
         let mut bytes = 0;
         for entry in &<&TsVector>::from_datum(document)?.0 {
             let found = match self.weights[..] {

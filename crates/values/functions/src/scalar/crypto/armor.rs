@@ -1,7 +1,8 @@
 //! The ASCII armor of OpenPGP: Base64 with headers and a checksum.
 
+use sqlstate::{SqlError, SqlResult};
 use types::convert::FromDatum;
-use types::{ArrayValue, Datum, EvalError, EvalResult};
+use types::{ArrayValue, Datum};
 
 use super::{invalid, pgp_error};
 use crate::native::{SetTable, Table, rows, scalar};
@@ -21,25 +22,25 @@ pub(crate) const SET_FUNCTIONS: SetTable = &[("pgp_armor_headers", |_, args| {
     headers.iter().map(row).collect::<Option<_>>().map(rows).ok_or_else(corrupt)
 })];
 
-fn corrupt() -> EvalError {
+fn corrupt() -> SqlError {
     pgp_error("Corrupt ascii-armor")
 }
 
-fn headers(keys: &Datum, values: &Datum) -> EvalResult<String> {
+fn headers(keys: &Datum, values: &Datum) -> SqlResult<String> {
     let (keys, values) = (<&ArrayValue>::from_datum(keys)?, <&ArrayValue>::from_datum(values)?);
     if keys.dimensions.len() > 1 || keys.dimensions.len() != values.dimensions.len() {
-        return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts"));
+        return Err(SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts"));
     }
     if keys.elements.len() != values.elements.len() {
-        return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "mismatched array dimensions"));
+        return Err(SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "mismatched array dimensions"));
     }
     let line = |(key, value)| Ok(format!("{}: {}\n", header_part(key, "key")?, header_part(value, "value")?));
     keys.elements.iter().zip(&values.elements).map(line).collect()
 }
 
-fn header_part<'a>(part: &'a Datum, name: &str) -> EvalResult<&'a str> {
+fn header_part<'a>(part: &'a Datum, name: &str) -> SqlResult<&'a str> {
     let Datum::Text(text) = part else {
-        return Err(EvalError::new(
+        return Err(SqlError::new(
             sqlstate::NULL_VALUE_NOT_ALLOWED,
             format!("null value not allowed for header {name}"),
         ));

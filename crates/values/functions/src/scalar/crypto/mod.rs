@@ -10,7 +10,8 @@ pub(crate) use armor::SET_FUNCTIONS;
 use aes::cipher::{BlockDecrypt, BlockEncrypt, KeyInit};
 use aes::{Aes128, Aes192, Aes256, Block};
 use md5::{Digest, Md5};
-use types::{EvalContext, EvalError, EvalResult};
+use sqlstate::{SqlError, SqlResult};
+use types::EvalContext;
 
 use super::hash::random_bytes;
 use crate::native::{Table, scalar};
@@ -38,20 +39,20 @@ const BCRYPT_SALT_CHARS: usize = 22;
 const BCRYPT_COST_MAX: u32 = 16;
 const BLOCK_BYTES: usize = 16;
 
-fn unsupported(what: String) -> EvalError {
-    EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("{what} is not supported"))
+fn unsupported(what: String) -> SqlError {
+    SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("{what} is not supported"))
 }
 
-fn invalid(message: impl Into<String>) -> EvalError {
-    EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+fn invalid(message: impl Into<String>) -> SqlError {
+    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
 }
 
 /// The error for a PGP message that cannot be read.
-fn pgp_error(message: &str) -> EvalError {
-    EvalError::new(sqlstate::EXTERNAL_ROUTINE_INVOCATION_EXCEPTION, message)
+fn pgp_error(message: &str) -> SqlError {
+    SqlError::new(sqlstate::EXTERNAL_ROUTINE_INVOCATION_EXCEPTION, message)
 }
 
-fn generate_salt(algorithm: &str, rounds: i32, ctx: &EvalContext<'_>) -> EvalResult<String> {
+fn generate_salt(algorithm: &str, rounds: i32, ctx: &EvalContext<'_>) -> SqlResult<String> {
     let random = random_bytes(BCRYPT_SALT_CHARS as i32, ctx)?;
     let digit = |byte: &u8| char::from(BCRYPT_ALPHABET[usize::from(byte % 64)]);
     match (&algorithm.to_ascii_lowercase()[..], rounds) {
@@ -67,7 +68,7 @@ fn generate_salt(algorithm: &str, rounds: i32, ctx: &EvalContext<'_>) -> EvalRes
     }
 }
 
-fn crypt(password: &[u8], setting: &str) -> EvalResult<String> {
+fn crypt(password: &[u8], setting: &str) -> SqlResult<String> {
     if let Some(salt) = setting.strip_prefix("$1$") {
         let salt = salt.split('$').next().unwrap_or(salt);
         return Ok(md5_crypt(password, &salt[..salt.floor_char_boundary(8)]));
@@ -128,12 +129,12 @@ fn resized(bytes: &[u8], length: usize) -> Vec<u8> {
     bytes.iter().copied().chain(std::iter::repeat(0)).take(length).collect()
 }
 
-fn cipher_error(operation: &str, problem: &str) -> EvalError {
-    EvalError::new(sqlstate::EXTERNAL_ROUTINE_INVOCATION_EXCEPTION, format!("{operation} error: {problem}"))
+fn cipher_error(operation: &str, problem: &str) -> SqlError {
+    SqlError::new(sqlstate::EXTERNAL_ROUTINE_INVOCATION_EXCEPTION, format!("{operation} error: {problem}"))
 }
 
 impl Cipher {
-    fn new(name: &str, key: &[u8]) -> EvalResult<Cipher> {
+    fn new(name: &str, key: &[u8]) -> SqlResult<Cipher> {
         fn keyed<C: KeyInit + BlockEncrypt<BlockSize = aes::cipher::consts::U16> + BlockDecrypt + 'static>(
             key: &[u8],
         ) -> Box<dyn Fn(&mut Block, bool)> {
@@ -164,7 +165,7 @@ impl Cipher {
         block.iter_mut().zip(previous).filter(|_| self.is_chained).for_each(|(byte, mask)| *byte ^= mask);
     }
 
-    fn encrypt(&self, data: &[u8], iv: &[u8]) -> EvalResult<Vec<u8>> {
+    fn encrypt(&self, data: &[u8], iv: &[u8]) -> SqlResult<Vec<u8>> {
         let padding = if self.is_padded { BLOCK_BYTES - data.len() % BLOCK_BYTES } else { 0 };
         let mut out = [data, &vec![padding as u8; padding]].concat();
         if !out.len().is_multiple_of(BLOCK_BYTES) {
@@ -179,7 +180,7 @@ impl Cipher {
         Ok(out)
     }
 
-    fn decrypt(&self, data: &[u8], iv: &[u8]) -> EvalResult<Vec<u8>> {
+    fn decrypt(&self, data: &[u8], iv: &[u8]) -> SqlResult<Vec<u8>> {
         let mut out = data.to_vec();
         for (block, previous) in out.chunks_exact_mut(BLOCK_BYTES).zip([iv].into_iter().chain(data.chunks(BLOCK_BYTES)))
         {

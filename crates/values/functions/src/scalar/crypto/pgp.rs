@@ -2,8 +2,9 @@
 
 use aes::Block;
 use sha1::{Digest, Sha1};
+use sqlstate::{SqlError, SqlResult};
+use types::Datum;
 use types::convert::FromDatum;
-use types::{Datum, EvalError, EvalResult};
 
 use super::pgp_options::{CIPHERS, Options, hashed_bytes};
 use super::{BLOCK_BYTES, Cipher, deflate, pgp_error, random_bytes, unsupported};
@@ -51,17 +52,17 @@ const ZIP: u8 = 1;
 const ZLIB: u8 = 2;
 const ZLIB_HEADER: [u8; 2] = [0x78, 0x01];
 
-fn corrupt() -> EvalError {
+fn corrupt() -> SqlError {
     pgp_error("Wrong key or corrupt data")
 }
 
 /// The optional third argument.
-fn options(args: &[&Datum]) -> EvalResult<Options> {
+fn options(args: &[&Datum]) -> SqlResult<Options> {
     Options::parse(args.get(2).map_or(Ok(""), |options| <&str>::from_datum(options))?)
 }
 
 /// The cipher that a session key packet and the password give.
-fn derive(packet: &[u8], password: &str) -> EvalResult<Cipher> {
+fn derive(packet: &[u8], password: &str) -> SqlResult<Cipher> {
     let [4, id, mode, digest, rest @ ..] = packet else { return Err(corrupt()) };
     let key_bytes = CIPHERS.iter().find(|(_, known, _)| known == id).map(|(.., bytes)| *bytes);
     let (Some(key_bytes), DERIVATION, Some((salt, &[iterations]))) =
@@ -150,7 +151,7 @@ fn decompress((tag, body): (u8, Vec<u8>)) -> Option<(u8, Vec<u8>)> {
     }
 }
 
-fn encrypt(call: &Call<'_>, data: &[u8], format: u8, args: &[&Datum]) -> EvalResult<Datum> {
+fn encrypt(call: &Call<'_>, data: &[u8], format: u8, args: &[&Datum]) -> SqlResult<Datum> {
     let Options { cipher, compression, iterations, .. } = options(args)?;
     let key_packet = [&[4, cipher][..], &DERIVATION, &random_bytes(8, call.ctx)?, &[iterations]].concat();
     let cipher = derive(&key_packet, FromDatum::from_datum(args[1])?)?;
@@ -164,7 +165,7 @@ fn encrypt(call: &Call<'_>, data: &[u8], format: u8, args: &[&Datum]) -> EvalRes
 }
 
 /// The format and the data of a message whose digest is correct.
-fn decrypt(args: &[&Datum]) -> EvalResult<(u8, Vec<u8>)> {
+fn decrypt(args: &[&Datum]) -> SqlResult<(u8, Vec<u8>)> {
     let mut message = <&[u8]>::from_datum(args[0])?;
     let (Some((SESSION_KEY, key_packet)), Some((ENCRYPTED, body))) =
         (take_packet(&mut message), take_packet(&mut message))

@@ -1,6 +1,6 @@
 //! The options of `pgp_sym_encrypt` and `pgp_sym_decrypt`, such as `compress-algo=1, cipher-algo=aes256`.
 
-use types::EvalResult;
+use sqlstate::SqlResult;
 
 use super::{invalid, unsupported};
 
@@ -26,7 +26,7 @@ pub(super) fn hashed_bytes(iterations: u8) -> usize {
 }
 
 impl Options {
-    pub fn parse(text: &str) -> EvalResult<Options> {
+    pub fn parse(text: &str) -> SqlResult<Options> {
         // The count is 253,952, the most that pgcrypto chooses by default.
         let mut options = Options {
             cipher: CIPHERS[0].1,
@@ -40,7 +40,7 @@ impl Options {
         Ok(options)
     }
 
-    fn set(&mut self, option: &str) -> EvalResult<()> {
+    fn set(&mut self, option: &str) -> SqlResult<()> {
         let illegal = || invalid("Illegal argument to function");
         let (name, value) = option.split_once('=').ok_or_else(illegal)?;
         match (name, value.parse::<usize>()) {

@@ -1,6 +1,7 @@
 //! The tokens of a path.
 
-use crate::{EvalError, EvalResult, Numeric};
+use crate::Numeric;
+use sqlstate::{SqlError, SqlResult};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Token {
@@ -18,9 +19,9 @@ const SYMBOLS: [&str; 27] = [
     "-", "/", "%", "<", ">", "!",
 ];
 
-pub(super) fn syntax_error(problem: &str, near: Option<&str>) -> EvalError {
+pub(super) fn syntax_error(problem: &str, near: Option<&str>) -> SqlError {
     let place = near.map_or("at end".to_owned(), |near| format!("at or near \"{near}\""));
-    EvalError::new(sqlstate::SYNTAX_ERROR, format!("{problem} {place} of jsonpath input"))
+    SqlError::new(sqlstate::SYNTAX_ERROR, format!("{problem} {place} of jsonpath input"))
 }
 
 fn is_word_char(c: char) -> bool {
@@ -28,7 +29,7 @@ fn is_word_char(c: char) -> bool {
 }
 
 /// Each token with its source text.
-pub(super) fn tokenize(text: &str) -> EvalResult<Vec<(Token, &str)>> {
+pub(super) fn tokenize(text: &str) -> SqlResult<Vec<(Token, &str)>> {
     let (mut rest, mut tokens) = (text.trim_ascii_start(), Vec::new());
     while !rest.is_empty() {
         let start = rest;
@@ -42,7 +43,7 @@ pub(super) fn tokenize(text: &str) -> EvalResult<Vec<(Token, &str)>> {
     Ok(tokens)
 }
 
-fn take_token(rest: &mut &str) -> EvalResult<Token> {
+fn take_token(rest: &mut &str) -> SqlResult<Token> {
     let is_name = |text: &str| text.starts_with(|c| c == '"' || is_word_char(c));
     if rest.strip_prefix('.').unwrap_or(rest).starts_with(|c: char| c.is_ascii_digit()) {
         return take_number(rest).map(Token::Number);
@@ -61,7 +62,7 @@ fn take_token(rest: &mut &str) -> EvalResult<Token> {
     Ok(Token::Symbol(if symbol == "<>" { "!=" } else { symbol }))
 }
 
-fn take_number(rest: &mut &str) -> EvalResult<Numeric> {
+fn take_number(rest: &mut &str) -> SqlResult<Numeric> {
     fn after_digits(text: &str) -> &str {
         text.trim_start_matches(|c: char| c.is_ascii_digit())
     }
@@ -78,7 +79,7 @@ fn take_number(rest: &mut &str) -> EvalResult<Numeric> {
 }
 
 /// A quoted string or a bare word, both with the escapes of JavaScript.
-fn take_name(rest: &mut &str) -> EvalResult<String> {
+fn take_name(rest: &mut &str) -> SqlResult<String> {
     let is_quoted = rest.starts_with('"');
     let mut chars = rest[usize::from(is_quoted)..].chars();
     let mut units: Vec<u16> = Vec::new();
@@ -92,11 +93,11 @@ fn take_name(rest: &mut &str) -> EvalResult<String> {
     }
     *rest = chars.as_str();
     if units.contains(&0) {
-        return Err(EvalError::new(sqlstate::UNTRANSLATABLE_CHARACTER, "unsupported Unicode escape sequence")
+        return Err(SqlError::new(sqlstate::UNTRANSLATABLE_CHARACTER, "unsupported Unicode escape sequence")
             .with_detail("\\u0000 cannot be converted to text."));
     }
     String::from_utf16(&units)
-        .map_err(|_| EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "invalid input syntax for type jsonpath"))
+        .map_err(|_| SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "invalid input syntax for type jsonpath"))
 }
 
 fn take_escape(chars: &mut std::str::Chars<'_>, units: &mut Vec<u16>) -> Option<()> {

@@ -9,7 +9,8 @@ pub use syntax::{JsonPath, LAST_LEVEL, Node, Step};
 
 use super::CustomType;
 use crate::binary::{invalid, write_text};
-use crate::{CustomValue, Datum, EvalContext, EvalResult, SqlType};
+use crate::{CustomValue, Datum, EvalContext, SqlType};
+use sqlstate::SqlResult;
 
 pub(super) const TYPE: CustomType = CustomType {
     is: |ty| ty == SqlType::JSONPATH,
@@ -33,7 +34,7 @@ impl CustomValue for JsonPath {
         out.push_str(&self.to_string());
     }
 
-    fn write_binary(&self, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()> {
+    fn write_binary(&self, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {
         out.push(BINARY_VERSION);
         write_text(out, &self.to_string(), ctx)
     }

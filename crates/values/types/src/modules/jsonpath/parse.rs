@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use super::lexer::{Token, syntax_error, tokenize};
 use super::syntax::{ADDITION, COMPARISON, JsonPath, LAST_LEVEL, METHODS, Node, Step, UNARY, precedence};
+use crate::Jsonb;
 use crate::regular::{Options, Regex};
-use crate::{EvalError, EvalResult, Jsonb};
+use sqlstate::{SqlError, SqlResult};
 
 /// Evaluation recurses over operators and steps, so this limits their count.
 const OPERATIONS_MAX: usize = 500;
@@ -17,7 +18,7 @@ struct Parser<'a> {
     in_subscript: bool,
 }
 
-pub(super) fn parse(text: &str) -> EvalResult<JsonPath> {
+pub(super) fn parse(text: &str) -> SqlResult<JsonPath> {
     let tokens = tokenize(text)?;
     if tokens.is_empty() {
         return Err(crate::error::invalid_syntax("jsonpath", text));
@@ -29,7 +30,7 @@ pub(super) fn parse(text: &str) -> EvalResult<JsonPath> {
 }
 
 impl Parser<'_> {
-    fn error(&self) -> EvalError {
+    fn error(&self) -> SqlError {
         syntax_error("syntax error", self.tokens.first().map(|(_, source)| *source))
     }
 
@@ -38,7 +39,7 @@ impl Parser<'_> {
     }
 
     /// Consumes the next token if `read` accepts it.
-    fn take<T>(&mut self, read: impl FnOnce(&Token) -> Option<T>) -> EvalResult<T> {
+    fn take<T>(&mut self, read: impl FnOnce(&Token) -> Option<T>) -> SqlResult<T> {
         let value = self.peek().and_then(read).ok_or_else(|| self.error())?;
         self.tokens = &self.tokens[1..];
         Ok(value)
@@ -55,40 +56,40 @@ impl Parser<'_> {
         found
     }
 
-    fn expect(&mut self, wanted: &str) -> EvalResult<()> {
+    fn expect(&mut self, wanted: &str) -> SqlResult<()> {
         if self.accept(wanted) { Ok(()) } else { Err(self.error()) }
     }
 
-    fn string(&mut self) -> EvalResult<String> {
+    fn string(&mut self) -> SqlResult<String> {
         self.take(|token| if let Token::String(text) = token { Some(text.clone()) } else { None })
     }
 
-    fn count_operation(&mut self) -> EvalResult<()> {
+    fn count_operation(&mut self) -> SqlResult<()> {
         self.operations += 1;
         if self.operations > OPERATIONS_MAX {
-            return Err(EvalError::new(sqlstate::STATEMENT_TOO_COMPLEX, "jsonpath expression is too complex"));
+            return Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "jsonpath expression is too complex"));
         }
         Ok(())
     }
 
     /// `node`, if it is a predicate exactly when one is required.
-    fn of_kind(&self, node: Node, is_predicate: bool) -> EvalResult<Box<Node>> {
+    fn of_kind(&self, node: Node, is_predicate: bool) -> SqlResult<Box<Node>> {
         if node.is_predicate() == is_predicate { Ok(Box::new(node)) } else { Err(self.error()) }
     }
 
-    fn operand(&mut self, lowest: u8, is_predicate: bool) -> EvalResult<Box<Node>> {
+    fn operand(&mut self, lowest: u8, is_predicate: bool) -> SqlResult<Box<Node>> {
         let node = self.expression(lowest)?;
         self.of_kind(node, is_predicate)
     }
 
-    fn parenthesized(&mut self, is_predicate: bool) -> EvalResult<Box<Node>> {
+    fn parenthesized(&mut self, is_predicate: bool) -> SqlResult<Box<Node>> {
         self.expect("(")?;
         let node = self.operand(0, is_predicate)?;
         self.expect(")").map(|()| node)
     }
 
     /// An expression whose operators have at least the precedence `lowest`.
-    fn expression(&mut self, lowest: u8) -> EvalResult<Node> {
+    fn expression(&mut self, lowest: u8) -> SqlResult<Node> {
         self.count_operation()?;
         let mut left = self.unary()?;
         loop {
@@ -111,7 +112,7 @@ impl Parser<'_> {
         }
     }
 
-    fn like_regex(&mut self, text: Node) -> EvalResult<Node> {
+    fn like_regex(&mut self, text: Node) -> SqlResult<Node> {
         let pattern = self.string()?;
         let given = if self.accept("flag") { self.string()? } else { String::new() };
         compile_regex(&pattern, &given)?;
@@ -119,7 +120,7 @@ impl Parser<'_> {
         Ok(Node::LikeRegex { text: self.of_kind(text, false)?, pattern, flags })
     }
 
-    fn unary(&mut self) -> EvalResult<Node> {
+    fn unary(&mut self) -> SqlResult<Node> {
         if let Some(sign) = ["+", "-"].into_iter().find(|sign| self.accept(sign)) {
             return Ok(match *self.operand(UNARY, false)? {
                 Node::Literal(Jsonb::Number(number)) => {
@@ -154,23 +155,23 @@ impl Parser<'_> {
         Ok(if steps.is_empty() { base } else { Node::Path(base.into(), steps) })
     }
 
-    fn base(&mut self) -> EvalResult<Node> {
+    fn base(&mut self) -> SqlResult<Node> {
         if self.accept("(") {
             let inner = self.expression(0)?;
             return self.expect(")").map(|()| inner);
         }
         match self.take(primary)? {
             Node::Current if !self.in_filter => {
-                Err(EvalError::new(sqlstate::SYNTAX_ERROR, "@ is not allowed in root expressions"))
+                Err(SqlError::new(sqlstate::SYNTAX_ERROR, "@ is not allowed in root expressions"))
             }
             Node::Last if !self.in_subscript => {
-                Err(EvalError::new(sqlstate::SYNTAX_ERROR, "LAST is allowed only in array subscripts"))
+                Err(SqlError::new(sqlstate::SYNTAX_ERROR, "LAST is allowed only in array subscripts"))
             }
             node => Ok(node),
         }
     }
 
-    fn step(&mut self) -> EvalResult<Option<Step>> {
+    fn step(&mut self) -> SqlResult<Option<Step>> {
         let (in_filter, in_subscript) = (self.in_filter, self.in_subscript);
         let step = if self.accept(".") {
             self.member()?
@@ -188,7 +189,7 @@ impl Parser<'_> {
         Ok(Some(step))
     }
 
-    fn subscripts(&mut self) -> EvalResult<Step> {
+    fn subscripts(&mut self) -> SqlResult<Step> {
         let mut list = Vec::new();
         while list.is_empty() || self.accept(",") {
             let from = *self.operand(ADDITION, false)?;
@@ -198,7 +199,7 @@ impl Parser<'_> {
     }
 
     /// What follows a dot.
-    fn member(&mut self) -> EvalResult<Step> {
+    fn member(&mut self) -> SqlResult<Step> {
         if self.accept("*") {
             return Ok(Step::Members);
         }
@@ -222,7 +223,7 @@ impl Parser<'_> {
         )
     }
 
-    fn level(&mut self) -> EvalResult<u32> {
+    fn level(&mut self) -> SqlResult<u32> {
         if self.accept("last") {
             return Ok(LAST_LEVEL);
         }
@@ -244,16 +245,16 @@ fn primary(token: &Token) -> Option<Node> {
     })
 }
 
-pub fn compile_regex(pattern: &str, flags: &str) -> EvalResult<Arc<Regex>> {
+pub fn compile_regex(pattern: &str, flags: &str) -> SqlResult<Arc<Regex>> {
     if let Some(flag) = flags.chars().find(|flag| !"ismxq".contains(*flag)) {
-        return Err(EvalError::new(sqlstate::SYNTAX_ERROR, "invalid input syntax for type jsonpath")
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "invalid input syntax for type jsonpath")
             .with_detail(format!("Unrecognized flag character \"{flag}\" in LIKE_REGEX predicate.")));
     }
     let mode = match (flags.contains('s'), flags.contains('m')) {
         _ if flags.contains('q') => 'q',
         _ if flags.contains('x') => {
             let message = "XQuery \"x\" flag (expanded regular expressions) is not implemented";
-            return Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         (true, true) => 'w',
         (true, false) => 's',

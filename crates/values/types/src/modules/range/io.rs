@@ -3,7 +3,8 @@
 use super::{Edge, Ranges, Span};
 use crate::binary::{self, Input};
 use crate::quoted::{self, is_blank};
-use crate::{Datum, EvalContext, EvalError, EvalResult, SqlType, stored};
+use crate::{Datum, EvalContext, SqlType, stored};
+use sqlstate::{SqlError, SqlResult};
 
 /// The flags of the binary form.
 pub(super) const EMPTY: u8 = 0x01;
@@ -13,9 +14,9 @@ const LOWER_INFINITE: u8 = 0x08;
 const UPPER_INFINITE: u8 = 0x10;
 
 /// The range type and the subtype of a range or multirange type.
-fn types_of(ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<(SqlType, SqlType)> {
+fn types_of(ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<(SqlType, SqlType)> {
     let range = ty.member_range().unwrap_or(ty);
-    let missing = || EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("type with OID {} does not exist", ty.oid));
+    let missing = || SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("type with OID {} does not exist", ty.oid));
     Ok((range, ctx.definitions_for(range).range_subtype(range).ok_or_else(missing)?))
 }
 
@@ -25,7 +26,7 @@ struct Reader<'a> {
     is_multirange: bool,
 }
 
-pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     let (range, subtype) = types_of(ty, ctx)?;
     let mut reader = Reader { text, rest: text, is_multirange: range != ty };
     let mut spans = Vec::new();
@@ -55,13 +56,13 @@ pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResul
 }
 
 impl Reader<'_> {
-    fn malformed(&self, detail: &str) -> EvalError {
+    fn malformed(&self, detail: &str) -> SqlError {
         let kind = if self.is_multirange { "multirange" } else { "range" };
-        EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, format!("malformed {kind} literal: \"{}\"", self.text))
+        SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, format!("malformed {kind} literal: \"{}\"", self.text))
             .with_detail(detail)
     }
 
-    fn malformed_unless_ended(&self, detail: &str) -> EvalError {
+    fn malformed_unless_ended(&self, detail: &str) -> SqlError {
         self.malformed(if self.rest.is_empty() { "Unexpected end of input." } else { detail })
     }
 
@@ -75,11 +76,11 @@ impl Reader<'_> {
         if self.accept(inclusive) { Some(true) } else { self.accept(exclusive).then_some(false) }
     }
 
-    fn bound(&mut self) -> EvalResult<Option<String>> {
+    fn bound(&mut self) -> SqlResult<Option<String>> {
         quoted::take_field(&mut self.rest, &[',', ')', ']']).ok_or_else(|| self.malformed("Unexpected end of input."))
     }
 
-    fn range(&mut self, ty: SqlType, subtype: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Option<Span>> {
+    fn range(&mut self, ty: SqlType, subtype: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Option<Span>> {
         let Some(lower_inclusive) = self.bracket('[', '(') else {
             self.rest = match self.rest.split_at_checked("empty".len()) {
                 Some((word, rest)) if word.eq_ignore_ascii_case("empty") => rest,
@@ -134,7 +135,7 @@ fn edges<E>(flags: u8, mut value: impl FnMut() -> Result<Datum, E>) -> Result<(E
     Ok((lower, Edge::upper(bound(UPPER_INFINITE)?, flags & UPPER_INCLUSIVE != 0)))
 }
 
-pub(super) fn send(ranges: &Ranges, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()> {
+pub(super) fn send(ranges: &Ranges, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {
     let send_span = |out: &mut Vec<u8>, span: Option<&Span>| {
         out.push(span.map_or(EMPTY, flags));
         let mut values = span.into_iter().flat_map(|span| [span.lower.value(), span.upper.value()]).flatten();
@@ -147,7 +148,7 @@ pub(super) fn send(ranges: &Ranges, ctx: &EvalContext<'_>, out: &mut Vec<u8>) ->
     ranges.spans.iter().try_for_each(|span| binary::with_length(out, |out| send_span(out, Some(span))))
 }
 
-pub(super) fn receive(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+pub(super) fn receive(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     let (range, subtype) = types_of(ty, ctx)?;
     let mut spans = Vec::new();
     if range != ty {

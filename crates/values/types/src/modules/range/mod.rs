@@ -10,7 +10,8 @@ use std::cmp::Ordering;
 use super::CustomType;
 use crate::datetime::arithmetic::date_plus_days;
 use crate::datetime::is_finite_date;
-use crate::{CustomValue, Datum, EvalContext, EvalError, EvalResult, SqlType, compare, hash, keys, lookup3};
+use crate::{CustomValue, Datum, EvalContext, SqlType, compare, hash, keys, lookup3};
+use sqlstate::{SqlError, SqlResult};
 
 pub(super) const TYPE: CustomType = CustomType {
     is: |ty| ty.multirange().is_some() || ty.member_range().is_some(),
@@ -79,7 +80,7 @@ impl Edge {
     }
 
     /// In a discrete subtype, the edge after a value is the edge before the next one. That gives the form `[a,b)`.
-    fn canonical(self) -> EvalResult<Edge> {
+    fn canonical(self) -> SqlResult<Edge> {
         use crate::numeric::out_of_range;
         Ok(Edge::Before(match self {
             Edge::After(Datum::Int4(value)) => {
@@ -119,16 +120,16 @@ impl Span {
         (lower < upper).then_some(Span { lower, upper })
     }
 
-    fn hash(&self, seed: i64) -> EvalResult<i64> {
+    fn hash(&self, seed: i64) -> SqlResult<i64> {
         let bound = |edge: &Edge| edge.value().map_or(Ok(0), |value| hash::value(value, value.natural_type(), seed));
         Ok(hash::rotate(lookup3::integer(io::flags(self).into(), seed) ^ bound(&self.lower)?) ^ bound(&self.upper)?)
     }
 
     /// The span of a range of type `ty` with bounds that a user gave. Only built-in range types have a canonical form.
-    pub fn checked(ty: SqlType, lower: Edge, upper: Edge) -> EvalResult<Option<Span>> {
+    pub fn checked(ty: SqlType, lower: Edge, upper: Edge) -> SqlResult<Option<Span>> {
         if lower.value().zip(upper.value()).is_some_and(|(a, b)| compare(a, b, SqlType::UNKNOWN).is_gt()) {
             let message = "range lower bound must be less than or equal to range upper bound";
-            return Err(EvalError::new(sqlstate::DATA_EXCEPTION, message));
+            return Err(SqlError::new(sqlstate::DATA_EXCEPTION, message));
         }
         match Span::between(lower, upper) {
             Some(span) if ty.user_id().is_none() => Ok(Span::between(span.lower.canonical()?, span.upper.canonical()?)),
@@ -180,7 +181,7 @@ impl CustomValue for Ranges {
         io::write(self, ctx, out);
     }
 
-    fn write_binary(&self, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()> {
+    fn write_binary(&self, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {
         io::send(self, ctx, out)
     }
 
@@ -196,7 +197,7 @@ impl CustomValue for Ranges {
         }
     }
 
-    fn hash(&self, seed: i64) -> EvalResult<i64> {
+    fn hash(&self, seed: i64) -> SqlResult<i64> {
         match self.spans.first() {
             _ if self.is_multirange() => hash::sequence(1, self.spans.iter().map(|span| span.hash(seed))),
             Some(span) => span.hash(seed),

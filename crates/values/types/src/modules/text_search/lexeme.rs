@@ -1,7 +1,7 @@
 //! Lexemes as tsvector and tsquery literals write them.
 
 use crate::binary::{Input, insufficient};
-use crate::{EvalError, EvalResult};
+use sqlstate::{SqlError, SqlResult};
 
 pub const BYTES_MAX: usize = 2046;
 
@@ -40,10 +40,10 @@ pub(super) fn take_number(rest: &mut &str) -> Option<u32> {
     (!digits.is_empty()).then(|| digits.parse().unwrap_or(u32::MAX))
 }
 
-pub(super) fn check_length(lexeme: &str) -> EvalResult<()> {
+pub(super) fn check_length(lexeme: &str) -> SqlResult<()> {
     if lexeme.len() > BYTES_MAX {
         let message = format!("word is too long ({} bytes, max {BYTES_MAX} bytes)", lexeme.len());
-        return Err(EvalError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+        return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
     }
     Ok(())
 }
@@ -61,7 +61,7 @@ pub(super) fn send(out: &mut Vec<u8>, lexeme: &str) {
     out.push(0);
 }
 
-pub(super) fn receive(input: &mut Input<'_>) -> EvalResult<String> {
+pub(super) fn receive(input: &mut Input<'_>) -> SqlResult<String> {
     let length = input.0.iter().position(|byte| *byte == 0).ok_or_else(insufficient)?;
     Ok(crate::encoding::utf8_text(&input.bytes(length + 1)?[..length])?.to_owned())
 }

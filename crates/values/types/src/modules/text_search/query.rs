@@ -3,7 +3,8 @@
 use super::lexeme::{self, WEIGHT_LETTERS};
 use crate::binary::{Input, invalid};
 use crate::modules::CustomType;
-use crate::{CustomValue, Datum, EvalContext, EvalError, EvalResult, SqlType};
+use crate::{CustomValue, Datum, EvalContext, SqlType};
+use sqlstate::{SqlError, SqlResult};
 
 pub(crate) const TYPE: CustomType = CustomType {
     is: |ty| ty == SqlType::TSQUERY,
@@ -67,13 +68,13 @@ impl Term {
 }
 
 impl Operator {
-    pub fn phrase(distance: i64) -> EvalResult<Operator> {
+    pub fn phrase(distance: i64) -> SqlResult<Operator> {
         u16::try_from(distance).ok().filter(|distance| *distance <= DISTANCE_MAX).map(Operator::Phrase).ok_or_else(
             || {
                 let message = format!(
                     "distance in phrase operator must be an integer value between zero and {DISTANCE_MAX} inclusive"
                 );
-                EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+                SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
             },
         )
     }
@@ -88,21 +89,21 @@ impl Operator {
 }
 
 /// One more than `height`, within the limit.
-pub fn deeper(height: u16) -> EvalResult<u16> {
+pub fn deeper(height: u16) -> SqlResult<u16> {
     if height < HEIGHT_MAX {
         Ok(height + 1)
     } else {
-        Err(EvalError::new(sqlstate::STATEMENT_TOO_COMPLEX, "tsquery is too complex"))
+        Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "tsquery is too complex"))
     }
 }
 
 impl Node {
-    pub fn not(operand: Option<Node>) -> EvalResult<Option<Node>> {
+    pub fn not(operand: Option<Node>) -> SqlResult<Option<Node>> {
         operand.map(|operand| Ok(Node::Not { height: deeper(operand.height())?, operand: operand.into() })).transpose()
     }
 
     /// An absent operand leaves the other one.
-    pub fn join(left: Option<Node>, operator: Operator, right: Option<Node>) -> EvalResult<Option<Node>> {
+    pub fn join(left: Option<Node>, operator: Operator, right: Option<Node>) -> SqlResult<Option<Node>> {
         Ok(match (left, right) {
             (Some(left), Some(right)) => {
                 let height = deeper(left.height().max(right.height()))?;
@@ -120,7 +121,7 @@ impl Node {
     }
 
     /// The part of the query that an index can search for: everything but negations.
-    pub fn indexable(&self) -> EvalResult<Option<Node>> {
+    pub fn indexable(&self) -> SqlResult<Option<Node>> {
         match self {
             Node::Term(_) => Ok(Some(self.clone())),
             Node::Not { .. } => Ok(None),
@@ -207,11 +208,11 @@ impl TsQuery {
     }
 }
 
-fn receive(input: &mut Input<'_>) -> EvalResult<TsQuery> {
+fn receive(input: &mut Input<'_>) -> SqlResult<TsQuery> {
     Ok(TsQuery(if input.count(2)? == 0 { None } else { receive_node(input, 0)? }))
 }
 
-fn receive_node(input: &mut Input<'_>, depth: u16) -> EvalResult<Option<Node>> {
+fn receive_node(input: &mut Input<'_>, depth: u16) -> SqlResult<Option<Node>> {
     let depth = deeper(depth)?;
     let operator = match input.take()? {
         [TERM, weights @ ..16] => {
@@ -240,7 +241,7 @@ impl CustomValue for TsQuery {
         self.0.iter().for_each(|root| root.write(out, 0));
     }
 
-    fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()> {
+    fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {
         self.send(out);
         Ok(())
     }

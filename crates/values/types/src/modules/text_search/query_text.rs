@@ -2,12 +2,12 @@
 
 use super::lexeme;
 use super::query::{Node, Operator, Term, TsQuery, deeper};
-use crate::{EvalError, EvalResult};
+use sqlstate::{SqlError, SqlResult};
 
 const OPERATOR_CHARS: [char; 6] = ['!', '&', '|', '(', ')', '<'];
 
 /// Turns a written term into lexemes; `None` for a stop word.
-pub type Normalize<'a> = &'a dyn Fn(Term) -> EvalResult<Option<Node>>;
+pub type Normalize<'a> = &'a dyn Fn(Term) -> SqlResult<Option<Node>>;
 
 /// A subquery without its stop words, and the distances that those covered at its start and its end.
 #[derive(Default)]
@@ -23,7 +23,7 @@ impl Part {
     }
 
     /// A phrase grows by the stop words that it loses, so `a <-> the <-> b` becomes `a <2> b`.
-    fn join(self, operator: Operator, right: Part) -> EvalResult<Part> {
+    fn join(self, operator: Operator, right: Part) -> SqlResult<Part> {
         let distance = if let Operator::Phrase(distance) = operator { Some(i64::from(distance)) } else { None };
         let across = |a: i64, b: i64| distance.map(|distance| a + distance + b);
         Ok(match (&self.node, &right.node) {
@@ -53,7 +53,7 @@ struct Parser<'a> {
     normalize: Normalize<'a>,
 }
 
-pub fn parse(text: &str, normalize: Normalize<'_>) -> EvalResult<TsQuery> {
+pub fn parse(text: &str, normalize: Normalize<'_>) -> SqlResult<TsQuery> {
     if text.trim().is_empty() {
         return Ok(TsQuery(None));
     }
@@ -63,8 +63,8 @@ pub fn parse(text: &str, normalize: Normalize<'_>) -> EvalResult<TsQuery> {
 }
 
 impl Parser<'_> {
-    fn error(&self, problem: &str) -> EvalError {
-        EvalError::new(sqlstate::SYNTAX_ERROR, format!("{problem} in tsquery: \"{}\"", self.text))
+    fn error(&self, problem: &str) -> SqlError {
+        SqlError::new(sqlstate::SYNTAX_ERROR, format!("{problem} in tsquery: \"{}\"", self.text))
     }
 
     fn accept(&mut self, symbol: &str) -> bool {
@@ -73,7 +73,7 @@ impl Parser<'_> {
     }
 
     /// Operands that are joined by operators of a higher precedence than `outer`.
-    fn expression(&mut self, outer: u8, depth: u16) -> EvalResult<Part> {
+    fn expression(&mut self, outer: u8, depth: u16) -> SqlResult<Part> {
         let depth = deeper(depth)?;
         let mut left = self.operand(depth)?;
         loop {
@@ -88,7 +88,7 @@ impl Parser<'_> {
         }
     }
 
-    fn operator(&mut self) -> EvalResult<Option<Operator>> {
+    fn operator(&mut self) -> SqlResult<Option<Operator>> {
         let fixed = [("&", Operator::And), ("|", Operator::Or), ("<->", Operator::Phrase(1))];
         if let Some((_, operator)) = fixed.into_iter().find(|(symbol, _)| self.accept(symbol)) {
             return Ok(Some(operator));
@@ -97,7 +97,7 @@ impl Parser<'_> {
         distance.filter(|_| self.accept(">")).map(|distance| Operator::phrase(distance.into())).transpose()
     }
 
-    fn operand(&mut self, depth: u16) -> EvalResult<Part> {
+    fn operand(&mut self, depth: u16) -> SqlResult<Part> {
         if self.accept("!") {
             let operand = self.operand(deeper(depth)?)?;
             return Ok(Part { node: Node::not(operand.node)?, ..operand });
@@ -127,7 +127,7 @@ impl Parser<'_> {
 }
 
 /// Words, "quoted phrases", `or` and `-`. No text is a syntax error.
-pub fn parse_web_search(text: &str, normalize: Normalize<'_>) -> EvalResult<TsQuery> {
+pub fn parse_web_search(text: &str, normalize: Normalize<'_>) -> SqlResult<TsQuery> {
     let is_separator = |c: char| c.is_whitespace() || OPERATOR_CHARS.contains(&c) || c == ':';
     let (mut alternatives, mut conjunction, mut after_operand) = (None, None, false);
     let mut rest = text.trim_start_matches(is_separator);

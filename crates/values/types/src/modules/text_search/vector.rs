@@ -7,7 +7,8 @@ use keyspace::encoding;
 use super::lexeme::{self, WEIGHT_LETTERS};
 use crate::binary::Input;
 use crate::modules::CustomType;
-use crate::{CustomValue, Datum, EvalContext, EvalError, EvalResult, SqlType};
+use crate::{CustomValue, Datum, EvalContext, SqlType};
+use sqlstate::{SqlError, SqlResult};
 
 pub(crate) const TYPE: CustomType = CustomType {
     is: |ty| ty == SqlType::TSVECTOR,
@@ -96,8 +97,8 @@ impl TsVector {
     }
 }
 
-fn parse(text: &str) -> EvalResult<TsVector> {
-    let error = |problem: &str| EvalError::new(sqlstate::SYNTAX_ERROR, format!("{problem} in tsvector: \"{text}\""));
+fn parse(text: &str) -> SqlResult<TsVector> {
+    let error = |problem: &str| SqlError::new(sqlstate::SYNTAX_ERROR, format!("{problem} in tsvector: \"{text}\""));
     let (mut rest, mut entries) = (text.trim_start(), Vec::new());
     while !rest.is_empty() {
         let lexeme = lexeme::take(&mut rest, &[]).ok_or_else(|| error("syntax error"))?;
@@ -123,14 +124,14 @@ fn parse(text: &str) -> EvalResult<TsVector> {
     Ok(TsVector::new(entries))
 }
 
-fn receive(input: &mut Input<'_>) -> EvalResult<TsVector> {
+fn receive(input: &mut Input<'_>) -> SqlResult<TsVector> {
     let entries = (0..input.count(3)?).map(|_| {
         let lexeme = lexeme::receive(input)?;
         let unpack = |packed: u16| Position { index: packed & POSITION_MAX, weight: (packed >> 14) as u8 };
-        let positions = (0..input.u16()?).map(|_| input.u16().map(unpack)).collect::<EvalResult<_>>()?;
+        let positions = (0..input.u16()?).map(|_| input.u16().map(unpack)).collect::<SqlResult<_>>()?;
         Ok(Entry { lexeme, positions })
     });
-    entries.collect::<EvalResult<Vec<_>>>().map(TsVector::new)
+    entries.collect::<SqlResult<Vec<_>>>().map(TsVector::new)
 }
 
 impl CustomValue for TsVector {
@@ -150,7 +151,7 @@ impl CustomValue for TsVector {
         }
     }
 
-    fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()> {
+    fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {
         out.extend((self.0.len() as i32).to_be_bytes());
         for entry in &self.0 {
             lexeme::send(out, &entry.lexeme);

@@ -1,6 +1,7 @@
 //! Matches conditions with inverted indexes.
 
-use expr::{Expr, FunctionId, SqlType, operators};
+use functions::Expr;
+use types::{FunctionId, SqlType, operators};
 
 use crate::optimise::analysis::indexes::Candidate;
 use crate::optimise::analysis::sargs::is_scan_constant;

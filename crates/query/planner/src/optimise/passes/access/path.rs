@@ -6,7 +6,7 @@
 //! its primary key.
 
 use catalog::{ColumnId, IndexDescriptor};
-use expr::Expr;
+use functions::Expr;
 use keyspace::IndexId;
 
 use super::{Required, inverted};

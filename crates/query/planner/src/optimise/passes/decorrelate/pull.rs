@@ -3,7 +3,7 @@
 //! A subquery sees the outer row through parameter slots. If they occur only in conditions that all its rows must meet,
 //! these can become the condition of a join between the outer rows and the rest of the subquery.
 
-use expr::Expr;
+use functions::Expr;
 
 use crate::optimise::analysis::slots::{bound_by, fill_slots, has_slot, refers_to_slots};
 use crate::plan::expression::{boolean, conjunction, conjuncts};

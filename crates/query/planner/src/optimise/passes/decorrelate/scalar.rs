@@ -1,7 +1,8 @@
 //! Scalar subqueries as left joins.
 
-use expr::fragment::KeyFilter;
-use expr::{Aggregate, Datum, Expr, FunctionId, SqlType, operators};
+use columnar::fragment::KeyFilter;
+use functions::{Aggregate, Expr};
+use types::{Datum, FunctionId, SqlType, operators};
 
 use super::finds_by_index;
 use super::pull::{pull_conditions, pull_join_conditions};
@@ -69,7 +70,7 @@ fn is_cheaper_whole(apply: &Apply, input: &Plan, cx: &PassContext<'_>) -> bool {
 
 /// An outer row without a group gets the aggregate of no rows: 0 for a count, and NULL otherwise.
 fn or_empty_group(result: Column<'_>, aggregate: &Aggregate) -> Expr {
-    match expr::aggregates::by_kind(aggregate.function).map(|entry| entry.function.name) {
+    match types::aggregates::by_kind(aggregate.function).map(|entry| entry.function.name) {
         Some("count" | "regr_count") => {
             Expr::Coalesce { args: vec![result.expr(), constant(Datum::Int8(0), SqlType::INT8)], ty: SqlType::INT8 }
         }

@@ -3,8 +3,9 @@
 //! Each split of a subset is priced as a hash join and, if its right side is one table, as lookups in that table's indexes.
 //! A cross product is considered only where the conditions leave no other way.
 
-use expr::{Expr, operators};
+use functions::Expr;
 use sqlstate::SqlResult;
+use types::operators;
 
 use super::graph::{JoinGraph, Step, Tree};
 use super::{Goal, expect_rows};

@@ -1,6 +1,6 @@
 //! A tree of inner joins as a set of relations and conditions.
 
-use expr::Expr;
+use functions::Expr;
 use hashbrown::HashMap;
 use sqlstate::SqlResult;
 

@@ -2,7 +2,7 @@
 //!
 //! Relations that no condition connects come last. Ties keep the order of the query.
 
-use expr::Expr;
+use functions::Expr;
 use sqlstate::SqlResult;
 
 use super::graph::{Condition, JoinGraph, Step, Tree};
@@ -45,7 +45,7 @@ pub fn smallest_first(graph: &JoinGraph, cx: &mut PassContext<'_>) -> SqlResult<
 
 fn guess_for_equality(graph: &JoinGraph, condition: &Expr) -> Option<f64> {
     let Expr::Call { function, args, .. } = condition else { return None };
-    expr::operators::by_function(*function).filter(|operator| operator.name == "=")?;
+    types::operators::by_function(*function).filter(|operator| operator.name == "=")?;
     let distinct = |side: &Expr| match graph.needs(side)[..] {
         [relation] => guess_distinct(&graph.relations[relation], graph.relations[relation].rows, side),
         _ => 1.0,
