@@ -27,7 +27,7 @@ pub struct Service {
 
 impl Service {
     pub async fn now(&self) -> SqlResult<Timestamp> {
-        Ok(self.txn.stamp().await?.at)
+        Ok(self.txn.timestamp().await?.at)
     }
 
     /// The catalog at a past timestamp.

@@ -98,7 +98,7 @@ impl Jobs {
             kind: new.kind.to_owned(),
             description: new.description.clone(),
             user: new.user.clone(),
-            created_ms: txn.stamp().at.unix_ms(),
+            created_ms: txn.timestamp().at.unix_ms(),
             is_client_driven: new.is_client_driven,
             subject: new.subject,
             ..Job::default()
@@ -143,7 +143,7 @@ impl Jobs {
     }
 
     pub(crate) async fn details(&self, id: u64) -> SqlResult<Bytes> {
-        let now = self.client.stamp().await?.at;
+        let now = self.client.timestamp().await?.at;
         Ok(self.client.read_one(now, &Index::Details.key(id)).await?.unwrap_or_default())
     }
 
@@ -239,7 +239,7 @@ impl Jobs {
 
 impl JobUpdate {
     pub fn now_ms(&self) -> u64 {
-        self.txn.stamp().at.unix_ms()
+        self.txn.timestamp().at.unix_ms()
     }
 
     pub fn succeed(&mut self, result: &str) {

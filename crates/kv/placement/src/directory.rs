@@ -10,7 +10,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 use env::Mono;
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId};
-use rpc::cluster::{RangeSurvey, ReplicaStatus};
+use rpc::cluster::{RangeSummary, ReplicaStatus};
 use rpc::codec::{self, DecodeError};
 use rpc::range::RangeDescriptor;
 
@@ -162,15 +162,15 @@ impl Directory {
         self.ranges.get(range).filter(|entry| entry.descriptor.span.contains(key))
     }
 
-    pub fn survey(&self) -> Vec<RangeSurvey> {
-        let survey = |entry: &Entry| RangeSurvey {
+    pub fn cluster_state(&self) -> Vec<RangeSummary> {
+        let cluster_state = |entry: &Entry| RangeSummary {
             descriptor: entry.descriptor.clone(),
             leader: entry.leader.map(|(_, node)| node),
             size_bytes: entry.size_bytes,
             keys: entry.keys,
         };
         let by_key = self.by_start.values().filter_map(|range| self.ranges.get(range));
-        by_key.map(survey).collect()
+        by_key.map(cluster_state).collect()
     }
 }
 

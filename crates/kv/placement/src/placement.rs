@@ -13,7 +13,7 @@ use std::time::Duration;
 use env::{BoxFuture, Env};
 use keyspace::{Key, NodeId, PlacementRules, RangeId, SYSTEM_RANGE, Span};
 use parking_lot::Mutex;
-use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse, PlacementLine, Survey, Versions, Wish};
+use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse, ClusterState, PlacementLine, Versions, Wish};
 use rpc::{KvError, KvResult, Network};
 use tokio::sync::{Notify, watch};
 
@@ -128,8 +128,8 @@ impl Placement {
     }
 
     /// Nodes and ranges as the leader sees them; `None` when this node does not lead.
-    pub fn survey(&self) -> Option<Survey> {
-        self.0.leading().map(|leading| leading.survey(self.0.env.now()))
+    pub fn cluster_state(&self) -> Option<ClusterState> {
+        self.0.leading().map(|leading| leading.cluster_state(self.0.env.now()))
     }
 
     /// Sets the placement rules of tables, in key order. Only the leader of the system range accepts them.
@@ -177,11 +177,11 @@ impl Shared {
                 let (descriptor, leader) = self.must_lead()?.locate(&key)?;
                 Ok(ClusterReply::Located { descriptor, leader })
             }
-            ClusterRequest::Survey => match self.leading() {
-                Some(leading) => Ok(ClusterReply::Survey(leading.survey(self.env.now()))),
+            ClusterRequest::ClusterState => match self.leading() {
+                Some(leading) => Ok(ClusterReply::ClusterState(leading.cluster_state(self.env.now()))),
                 // A node outside the cluster learns which other nodes it can ask.
                 None if from == NodeId(0) => {
-                    Ok(ClusterReply::Survey(Survey { nodes: self.peers.list(), ranges: Vec::new() }))
+                    Ok(ClusterReply::ClusterState(ClusterState { nodes: self.peers.list(), ranges: Vec::new() }))
                 }
                 None => Err(self.not_leader()),
             },
@@ -313,7 +313,7 @@ impl Shared {
     async fn begin(self: &Arc<Self>, term: u64) -> KvResult<()> {
         let leading = Arc::new(Leading::load(term, &*self.range, &self.env, self.versions)?);
         leading.settle_version(self).await?;
-        leading.settle_given_up(self).await?;
+        leading.persist_lost_nodes(self).await?;
         self.oracle.lead(term).await?;
         leading.inherit_gc_threshold(self);
         *self.leading.lock() = Some(leading.clone());

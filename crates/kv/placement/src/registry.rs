@@ -29,12 +29,12 @@ pub const NODE_MODES: &str = "duties";
 pub const LOCALITIES: &str = "localities";
 
 /// The metadata key of the nodes that an offline recovery has excluded.
-pub const GIVEN_UP: &str = "given up";
+pub const LOST_NODES: &str = "given up";
 
 #[derive(Clone, Debug)]
 pub struct Registry {
     nodes: BTreeMap<NodeId, Member>,
-    given_up: BTreeSet<NodeId>,
+    lost_nodes: BTreeSet<NodeId>,
     expiry: Duration,
 }
 
@@ -95,7 +95,7 @@ impl Registry {
     pub fn load(persisted: Option<Bytes>, expiry: Duration, now: Mono) -> Result<Registry, DecodeError> {
         let members: Vec<(u64, NodeInfo)> = persisted.map(codec::decode_record).transpose()?.unwrap_or_default();
         let nodes = members.into_iter().map(|(token, info)| (info.node, Member::new(token, info, now))).collect();
-        Ok(Registry { nodes, given_up: BTreeSet::new(), expiry })
+        Ok(Registry { nodes, lost_nodes: BTreeSet::new(), expiry })
     }
 
     pub fn encode(&self, cluster_version: u32) -> Bytes {
@@ -117,28 +117,28 @@ impl Registry {
         Ok(())
     }
 
-    /// Loads the output of [`Registry::encode_given_up`].
-    pub fn load_given_up(&mut self, persisted: Bytes) -> Result<(), DecodeError> {
+    /// Loads the output of [`Registry::encode_lost_nodes`].
+    pub fn load_lost_nodes(&mut self, persisted: Bytes) -> Result<(), DecodeError> {
         let nodes: Vec<NodeId> = codec::decode_record(persisted)?;
-        self.give_up(nodes);
+        self.mark_lost(nodes);
         Ok(())
     }
 
     /// `None`: there are no such nodes.
-    pub fn encode_given_up(&self, cluster_version: u32) -> Option<Bytes> {
-        let nodes: Vec<NodeId> = self.given_up.iter().copied().collect();
+    pub fn encode_lost_nodes(&self, cluster_version: u32) -> Option<Bytes> {
+        let nodes: Vec<NodeId> = self.lost_nodes.iter().copied().collect();
         (!nodes.is_empty()).then(|| codec::encode_record(&nodes, cluster_version))
     }
 
-    pub fn give_up(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
+    pub fn mark_lost(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
         for node in nodes {
             self.nodes.remove(&node);
-            self.given_up.insert(node);
+            self.lost_nodes.insert(node);
         }
     }
 
-    pub fn is_given_up(&self, node: NodeId) -> bool {
-        self.given_up.contains(&node)
+    pub fn is_lost(&self, node: NodeId) -> bool {
+        self.lost_nodes.contains(&node)
     }
 
     /// Adds a member that the persisted registry may have missed. A known member is not changed.
@@ -309,8 +309,8 @@ impl Registry {
 
     pub fn sessions_over(&self) -> Vec<(NodeId, Timestamp)> {
         let over = self.nodes.iter().filter(|(_, member)| member.sessions_over > Timestamp::ZERO);
-        let given_up = self.given_up.iter().map(|node| (*node, Timestamp::MAX));
-        over.map(|(node, member)| (*node, member.sessions_over)).chain(given_up).collect()
+        let lost_nodes = self.lost_nodes.iter().map(|node| (*node, Timestamp::MAX));
+        over.map(|(node, member)| (*node, member.sessions_over)).chain(lost_nodes).collect()
     }
 
     /// The highest GC threshold up to `wanted` that is below the reads of all sessions. Zero while a node that may have
@@ -426,16 +426,16 @@ mod tests {
         let mut registry = Registry::load(None, expiry, Mono(0)).unwrap();
         registry.join(NodeId(1), &request(1), Mono(0));
         registry.join(NodeId(2), &request(2), Mono(0));
-        assert_eq!(registry.encode_given_up(0), None);
+        assert_eq!(registry.encode_lost_nodes(0), None);
         let before = registry.encode(0);
-        registry.give_up([NodeId(2)]);
+        registry.mark_lost([NodeId(2)]);
         assert!(!registry.knows(NodeId(2)) && registry.with_token(2).is_none());
         assert_eq!(registry.sessions_over(), [(NodeId(2), Timestamp::MAX)]);
 
         // The persisted members may be older.
         let mut loaded = Registry::load(Some(before), expiry, Mono(0)).unwrap();
-        loaded.load_given_up(registry.encode_given_up(0).unwrap()).unwrap();
-        assert!(loaded.is_given_up(NodeId(2)) && !loaded.knows(NodeId(2)) && loaded.knows(NodeId(1)));
+        loaded.load_lost_nodes(registry.encode_lost_nodes(0).unwrap()).unwrap();
+        assert!(loaded.is_lost(NodeId(2)) && !loaded.knows(NodeId(2)) && loaded.knows(NodeId(1)));
     }
 
     #[test]

@@ -20,8 +20,8 @@
 //! is either used or removed.
 
 mod leaders;
+mod node_model;
 mod spread;
-mod survey;
 mod topology;
 
 use std::cmp::Reverse;
@@ -36,7 +36,7 @@ use rpc::range::{ReplicaDescriptor, ReplicaRole};
 use crate::directory::{Directory, Entry};
 use crate::loads::MainGateway;
 pub use leaders::FOLLOWED_PERCENT;
-use survey::Survey;
+use node_model::NodeModel;
 pub(crate) use topology::rules_for;
 use topology::{Misfit, after_move};
 
@@ -143,38 +143,38 @@ impl Default for Limits {
 
 /// One decision at most for each range.
 pub fn plan(situation: &Situation<'_>) -> Vec<Decision> {
-    let mut survey = Survey::new(situation);
+    let mut model = NodeModel::new(situation);
     let mut decisions = Vec::new();
     let mut busy = BTreeSet::new();
     for entry in situation.directory.entries() {
-        let Some(leader) = survey.live_leader(entry) else { continue };
-        let Some((action, why)) = survey.range(entry, leader) else { continue };
-        survey.note(entry, leader, &action);
+        let Some(leader) = model.live_leader(entry) else { continue };
+        let Some((action, why)) = model.range(entry, leader) else { continue };
+        model.note(entry, leader, &action);
         busy.insert(entry.descriptor.id);
         decisions.push(Decision { range: entry.descriptor.id, leader, action, why });
     }
     if situation.may_balance {
-        survey.repair_and_balance(&mut busy, &mut decisions);
-        survey.spread_leaders(&busy, &mut decisions);
+        model.repair_and_balance(&mut busy, &mut decisions);
+        model.spread_leaders(&busy, &mut decisions);
     }
     decisions
 }
 
 /// Why a decommissioning node's replicas cannot move. `None` if they are moving or gone.
 pub fn why_it_stays(situation: &Situation<'_>, node: NodeId) -> Option<String> {
-    let survey = Survey::new(situation);
+    let model = NodeModel::new(situation);
     let holds = |entry: &&Entry| entry.descriptor.replicas.iter().any(|replica| replica.node == node);
     situation.directory.entries().filter(holds).find_map(|entry| {
         let range = entry.descriptor.id;
-        if survey.live_leader(entry).is_none() {
+        if model.live_leader(entry).is_none() {
             return Some(format!("{range} has no live leader"));
         }
         let voters = entry.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter).count();
         let is_on_its_way = entry.descriptor.replicas.iter().any(|replica| replica.role == ReplicaRole::Learner);
-        if is_on_its_way || voters > survey.wanted(entry) || survey.free_nodes(entry).next().is_some() {
+        if is_on_its_way || voters > model.wanted(entry) || model.free_nodes(entry).next().is_some() {
             return None;
         }
-        let constraints = survey.topology.rules(range).map(|ruled| &ruled.rules.constraints);
+        let constraints = model.topology.rules(range).map(|ruled| &ruled.rules.constraints);
         let wanted = match constraints.filter(|constraints| !constraints.is_empty()) {
             Some(constraints) => format!(" that matches {constraints}"),
             None => String::new(),
@@ -188,22 +188,22 @@ pub fn violations(situation: &Situation<'_>) -> Vec<(RangeId, String)> {
     if situation.rules.is_empty() {
         return Vec::new();
     }
-    let survey = Survey::new(situation);
-    let violation = |entry: &Entry| Some((entry.descriptor.id, survey.violation(entry)?));
+    let model = NodeModel::new(situation);
+    let violation = |entry: &Entry| Some((entry.descriptor.id, model.violation(entry)?));
     situation.directory.entries().filter_map(violation).collect()
 }
 
 /// Ranges that have fewer voters than they should, and how many they lack. A damaged replica does not count as a voter; one on a
 /// silent node does, until it is replaced.
 pub fn lacking_voters(situation: &Situation<'_>) -> Vec<(RangeId, u64)> {
-    let survey = Survey::new(situation);
-    let lacking = |entry: &Entry| (entry.descriptor.id, survey.lacking(entry) as u64);
+    let model = NodeModel::new(situation);
+    let lacking = |entry: &Entry| (entry.descriptor.id, model.lacking(entry) as u64);
     situation.directory.entries().map(lacking).filter(|(_, lacking)| *lacking > 0).collect()
 }
 
 type Step = Option<(Action, String)>;
 
-impl Survey<'_> {
+impl NodeModel<'_> {
     /// The most urgent action for one range.
     fn range(&self, entry: &Entry, leader: NodeId) -> Step {
         self.drain(entry, leader)
@@ -237,15 +237,15 @@ impl Survey<'_> {
 
     fn replicate(&self, entry: &Entry, leader: NodeId) -> Step {
         let Members { voters, learners, ready } = self.members(entry);
-        let lost: Vec<_> = voters.iter().filter(|voter| self.is_given_up(voter.node)).copied().collect();
+        let lost: Vec<_> = voters.iter().filter(|voter| self.must_drain(voter.node)).copied().collect();
         let wanted = self.wanted(entry);
 
         if let Some(damaged) = self.damaged(entry, leader, &voters) {
             let why = format!("its replica on {} is damaged", damaged.node);
             return Some((Action::Change { promote: vec![], remove: vec![damaged] }, why));
         }
-        if let Some(learner) = learners.iter().find(|learner| self.is_given_up(learner.node)) {
-            let why = self.why_given_up(learner.node);
+        if let Some(learner) = learners.iter().find(|learner| self.must_drain(learner.node)) {
+            let why = self.drain_reason(learner.node);
             return Some((Action::Change { promote: vec![], remove: vec![*learner] }, why));
         }
         if let Some(learner) = learners.iter().find(|learner| self.is_stuck(entry, learner)) {
@@ -258,12 +258,12 @@ impl Survey<'_> {
         // Replace a follower first. If all voters are on lost nodes, no other replica could take over from the leader.
         let next_lost = lost.iter().find(|lost| lost.node != leader).or(lost.first());
         if let (Some(lost), Some(ready)) = (next_lost, ready.first()) {
-            let why = self.why_given_up(lost.node);
+            let why = self.drain_reason(lost.node);
             return self.replace(entry, leader, *lost, *ready, why);
         }
         // The former sole voter, which is being replaced (see `replace`).
         if let (2, Some(lost)) = (voters.len(), next_lost.filter(|lost| lost.node != leader)) {
-            let why = self.why_given_up(lost.node);
+            let why = self.drain_reason(lost.node);
             return Some((Action::Change { promote: vec![], remove: vec![*lost] }, why));
         }
         let missing = wanted - voters.len();
@@ -277,7 +277,7 @@ impl Survey<'_> {
         if kept < wanted {
             let node = self.place_for(entry)?;
             let why = match lost.first() {
-                Some(lost) if voters.len() >= wanted => self.why_given_up(lost.node),
+                Some(lost) if voters.len() >= wanted => self.drain_reason(lost.node),
                 _ => format!("it has {kept} of {wanted} replicas"),
             };
             return Some((Action::AddLearner { node }, why));
@@ -324,7 +324,7 @@ impl Survey<'_> {
     /// Handles surplus learners, which belong to a balancing move that has caught up or is no longer wanted.
     fn surplus(&self, entry: &Entry, leader: NodeId) -> Step {
         let Members { voters, learners, ready } = self.members(entry);
-        let is_whole = voters.len() == self.wanted(entry) && voters.iter().all(|voter| !self.is_given_up(voter.node));
+        let is_whole = voters.len() == self.wanted(entry) && voters.iter().all(|voter| !self.must_drain(voter.node));
         if !is_whole || learners.is_empty() || self.situation.wishes.contains_key(&entry.descriptor.id) {
             return None;
         }
@@ -397,7 +397,7 @@ impl Survey<'_> {
             .map(|replica| replica.node.to_string())
             .collect();
         let there = replicas.iter().filter(|replica| {
-            let stays = ruled.may_hold.contains(&replica.node) && !self.is_given_up(replica.node);
+            let stays = ruled.may_hold.contains(&replica.node) && !self.must_drain(replica.node);
             replica.role == ReplicaRole::Voter && stays
         });
         if misplaced.is_empty() && there.count() >= wanted {
@@ -451,8 +451,8 @@ impl Survey<'_> {
             };
             let others = stay.iter().filter(|voter| voter.node != leader);
             let leaves = *others.max_by_key(|voter| {
-                let (given_up, relief) = (self.is_given_up(voter.node), self.relief(voter.node, entry.size_bytes));
-                (given_up, !self.is_live(voter.node), Reverse(without(voter)), relief, voter.node)
+                let (must_drain, relief) = (self.must_drain(voter.node), self.relief(voter.node, entry.size_bytes));
+                (must_drain, !self.is_live(voter.node), Reverse(without(voter)), relief, voter.node)
             })?;
             remove.push(leaves);
             stay.retain(|voter| voter.node != leaves.node);
@@ -461,7 +461,7 @@ impl Survey<'_> {
         let as_only_one = |node: NodeId| if wanted == 1 { self.relief(node, entry.size_bytes) } else { 0 };
         let with = |node: NodeId| {
             let misfit = self.topology.misfit(entry.descriptor.id, after_move(&stay, leader, node));
-            (self.is_given_up(node), misfit, as_only_one(node))
+            (self.must_drain(node), misfit, as_only_one(node))
         };
         let others = remove.iter().filter(|other| self.takes_leaders(other.node));
         let best = others.min_by_key(|other| (with(other.node), other.node));
@@ -478,7 +478,7 @@ impl Survey<'_> {
         };
         let (voters, learners) = (has_role(ReplicaRole::Voter), has_role(ReplicaRole::Learner));
         let is_ready = |learner: &&ReplicaDescriptor| {
-            self.is_live(learner.node) && entry.caught_up.contains(&learner.replica) && !self.is_given_up(learner.node)
+            self.is_live(learner.node) && entry.caught_up.contains(&learner.replica) && !self.must_drain(learner.node)
         };
         let ready = learners.iter().filter(is_ready).copied().collect();
         Members { voters, learners, ready }

@@ -42,7 +42,7 @@ pub trait SystemRange: Send + Sync + 'static {
     fn number(&self, name: &str) -> KvResult<u64>;
 
     /// The nodes that an offline recovery of this node has excluded.
-    fn given_up(&self) -> Vec<NodeId> {
+    fn lost_nodes(&self) -> Vec<NodeId> {
         Vec::new()
     }
 

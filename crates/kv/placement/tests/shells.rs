@@ -388,7 +388,7 @@ async fn the_founder_is_a_member_even_if_a_node_joins_before_its_first_heartbeat
 }
 
 #[tokio::test]
-async fn the_cluster_works_at_the_version_that_all_its_members_know() {
+async fn the_active_version_is_the_one_that_all_members_know() {
     let build = |min, max| Versions { min, max };
     let cluster = Cluster::of_builds(&[build(1, 1), build(1, 2)]);
     cluster.elect(1).await;
@@ -461,8 +461,10 @@ async fn a_retried_join_is_known_to_the_next_leader() {
     let reply = leader.ask(join).await.unwrap();
     let ClusterReply::Joined { node, .. } = reply else { panic!("{reply:?}") };
     cluster.elect(2).await;
-    let Ok(ClusterReply::Survey(survey)) = leader.ask(|| ClusterRequest::Survey).await else { panic!("no survey") };
-    assert!(survey.nodes.iter().any(|info| info.node == node), "{survey:?}");
+    let Ok(ClusterReply::ClusterState(cluster_state)) = leader.ask(|| ClusterRequest::ClusterState).await else {
+        panic!("no cluster state")
+    };
+    assert!(cluster_state.nodes.iter().any(|info| info.node == node), "{cluster_state:?}");
 }
 
 #[tokio::test]
@@ -558,7 +560,7 @@ fn graveyard(env: Env, leader: u64) -> (LeaderClient, Arc<Graveyard>) {
 /// The nodes that are tried, starting with the last one.
 async fn search((client, network): &(LeaderClient, Arc<Graveyard>)) -> Vec<u64> {
     client.hint(NodeId(9));
-    client.ask(|| ClusterRequest::Survey).await.unwrap();
+    client.ask(|| ClusterRequest::ClusterState).await.unwrap();
     std::mem::take(&mut network.asked.lock())
 }
 

@@ -75,7 +75,7 @@ pub enum Input {
         arrived: bool,
     },
     /// Quarantines a damaged replica.
-    Condemn {
+    MarkDamaged {
         range: RangeId,
         replica: ReplicaId,
         why: String,

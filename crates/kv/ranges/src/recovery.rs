@@ -194,10 +194,10 @@ fn reconnect_log(engine: &Arc<dyn Engine>, range: RangeId, batch: &mut Batch) ->
 }
 
 /// Makes the store ignore all messages from these nodes.
-pub fn give_up(engine: &Arc<dyn Engine>, nodes: &BTreeSet<NodeId>, batch: &mut Batch) -> storage::Result<()> {
-    let mut all = state::given_up(&**engine)?;
+pub fn mark_lost(engine: &Arc<dyn Engine>, nodes: &BTreeSet<NodeId>, batch: &mut Batch) -> storage::Result<()> {
+    let mut all = state::lost_nodes(&**engine)?;
     all.extend(nodes);
-    state::put_given_up(batch, &all);
+    state::put_lost_nodes(batch, &all);
     Ok(())
 }
 

@@ -86,7 +86,7 @@ pub struct Shared {
     pub metrics: StoreMetrics,
     pub disk_space: DiskSpace,
     /// The nodes whose messages are ignored; see `recovery.rs`.
-    pub given_up: BTreeSet<NodeId>,
+    pub lost_nodes: BTreeSet<NodeId>,
     /// Serializes the corrections of range sizes; see `format/size.rs`.
     pub counting: tokio::sync::Mutex<()>,
     pub admission: Admission,
@@ -109,7 +109,7 @@ impl Shared {
         let metrics = StoreMetrics::new(env.metrics());
         let started_at = env.now();
         let shared = Arc::new(Shared {
-            given_up: state::given_up(&*engine)?,
+            lost_nodes: state::lost_nodes(&*engine)?,
             env,
             node,
             engine,
@@ -165,8 +165,8 @@ impl Shared {
     }
 
     /// Reports a damaged replica. The log loop quarantines it if the range has a quorum without it.
-    pub(crate) fn condemn(&self, range: RangeId, replica: ReplicaId, why: String) {
-        let _stopped = self.send(Input::Condemn { range, replica, why });
+    pub(crate) fn mark_damaged(&self, range: RangeId, replica: ReplicaId, why: String) {
+        let _stopped = self.send(Input::MarkDamaged { range, replica, why });
     }
 
     /// Raises the cluster version, which never decreases.

@@ -184,7 +184,7 @@ async fn a_node_stops_if_a_bad_block_prevents_a_new_replica() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_comparison_without_a_majority_does_not_condemn_the_leader() {
+async fn a_comparison_without_a_majority_does_not_mark_the_leader_as_damaged() {
     let (cluster, client) = three_nodes(350).await;
     let leader = cluster.leader("k").await;
     cluster.falsify(1 + leader % 3, "k07");

@@ -9,7 +9,7 @@ use rpc::{KvError, KvResult};
 
 const ATTEMPT: u64 = 7;
 
-/// The steps of `node/merges.rs`.
+/// The steps of `node/maintenance/merges.rs`.
 struct Merge {
     client: Client,
     left: RangeDescriptor,

@@ -43,7 +43,7 @@ fn go_on_alone(cluster: &Cluster, node: u64, without: &[u64]) {
         let epoch = Epoch { config: 1_000, span: 10 };
         assert!(recovery::stand_alone(engine, NodeId(node), RANGE, epoch, None, batch).unwrap());
         let without: BTreeSet<NodeId> = without.iter().copied().map(NodeId).collect();
-        recovery::give_up(engine, &without, batch).unwrap();
+        recovery::mark_lost(engine, &without, batch).unwrap();
     });
 }
 

@@ -24,7 +24,7 @@ pub enum ClusterRequest {
     /// Looks up the range that holds this key.
     Locate { key: Key },
     /// Lists all ranges and nodes.
-    Survey,
+    ClusterState,
     /// Reports one node's edges of the waits-for graph (rule 10).
     WaitsFor { edges: Vec<WaitEdge> },
     /// To a node: lists its current waits.
@@ -109,7 +109,7 @@ pub enum ClusterReply {
         descriptor: RangeDescriptor,
         leader: Option<NodeId>,
     },
-    Survey(Survey),
+    ClusterState(ClusterState),
     Hello {
         cluster: Option<u64>,
         node: Option<NodeId>,
@@ -261,13 +261,13 @@ pub struct ReplicaStatus {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Survey {
+pub struct ClusterState {
     pub nodes: Vec<NodeInfo>,
-    pub ranges: Vec<RangeSurvey>,
+    pub ranges: Vec<RangeSummary>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RangeSurvey {
+pub struct RangeSummary {
     pub descriptor: RangeDescriptor,
     pub leader: Option<NodeId>,
     pub size_bytes: u64,

@@ -383,8 +383,8 @@ mod tests {
     async fn unknown_nodes_are_answered_by_address() {
         let (network, _nodes, _echoes) = pair();
         let stranger = network.endpoint("c");
-        let answer = stranger.ask("b", ClusterRequest::Survey).await.unwrap();
+        let answer = stranger.ask("b", ClusterRequest::ClusterState).await.unwrap();
         assert!(answer.is_ok());
-        assert!(matches!(stranger.ask("d", ClusterRequest::Survey).await, Err(AskError::NoAnswer { .. })));
+        assert!(matches!(stranger.ask("d", ClusterRequest::ClusterState).await, Err(AskError::NoAnswer { .. })));
     }
 }

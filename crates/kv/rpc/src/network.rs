@@ -83,7 +83,7 @@ pub trait Transport: Network {
     /// Updates the addresses and the liveness of nodes.
     fn learn(&self, nodes: &[NodeInfo]);
 
-    /// Sends `Hello`, `Join` or `Survey` to an address, before node ids are known.
+    /// Sends `Hello`, `Join` or `ClusterState` to an address, before node ids are known.
     fn ask(&self, address: &str, request: ClusterRequest) -> BoxFuture<'_, Result<ClusterResponse, AskError>>;
 
     /// Closes all connections and drops the service. Later calls fail.
@@ -93,7 +93,7 @@ pub trait Transport: Network {
 /// The handler of a node's incoming messages.
 pub trait Service: Send + Sync + 'static {
     /// `from` is node 0 for a process that belongs to no cluster yet. The transport lets it send only `Hello`, `Join`
-    /// and `Survey`.
+    /// and `ClusterState`.
     fn call(&self, from: NodeId, request: Request) -> BoxFuture<'_, Response>;
 
     /// Must not block and not call back into the network.
@@ -105,5 +105,8 @@ pub trait Service: Send + Sync + 'static {
 
 /// True if a process outside the cluster may send this request.
 pub(crate) fn is_open_to_strangers(request: &Request) -> bool {
-    matches!(request, Request::Cluster(ClusterRequest::Hello { .. } | ClusterRequest::Join(_) | ClusterRequest::Survey))
+    matches!(
+        request,
+        Request::Cluster(ClusterRequest::Hello { .. } | ClusterRequest::Join(_) | ClusterRequest::ClusterState)
+    )
 }

@@ -514,7 +514,7 @@ pub enum AdminRequest {
         id: u64,
     },
     /// To a replica: it differs from the majority, and must quarantine itself.
-    Condemn {
+    MarkDamaged {
         replica: ReplicaId,
         why: String,
     },

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use keyspace::{NodeId, Timestamp};
 use parking_lot::Mutex;
 
-use crate::cluster::{ClusterReply, ClusterRequest, Survey, TimestampReply};
+use crate::cluster::{ClusterReply, ClusterRequest, ClusterState, TimestampReply};
 use crate::{BoxFuture, KvError, LinkHealth, Network, NetworkError, RaftEnvelope, Request, Response, Service};
 
 #[derive(Debug, Default)]
@@ -51,8 +51,8 @@ impl Service for Echo {
                         TimestampReply { first: Timestamp(from.0), count, catalog: Timestamp::ZERO, unsettled: false };
                     Response::Cluster(Ok(ClusterReply::Timestamps(reply)))
                 }
-                Request::Cluster(ClusterRequest::Survey) => {
-                    Response::Cluster(Ok(ClusterReply::Survey(Survey::default())))
+                Request::Cluster(ClusterRequest::ClusterState) => {
+                    Response::Cluster(Ok(ClusterReply::ClusterState(ClusterState::default())))
                 }
                 Request::Cluster(_) => Response::Cluster(Err(KvError::OracleUnavailable)),
                 Request::Range(request) => Response::Range(Err(KvError::RangeNotFound { range: request.range })),

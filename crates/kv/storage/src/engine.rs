@@ -28,7 +28,7 @@ pub trait Engine: Send + Sync + 'static {
 
     /// Drops cached iterators, which pin obsolete files and memtables, and cached rows that are deleted. Call it about once
     /// a second.
-    fn let_go(&self) {}
+    fn release_stale(&self) {}
 
     /// The state now; later writes do not show in it.
     fn snapshot(&self) -> Box<dyn Snapshot>;

@@ -65,11 +65,11 @@ impl Transaction {
                 if !is_owned && !is_large || may_be_buffered && state.buffer.writes(key)? {
                     return Ok(false);
                 }
-                if !is_owned && !state.locks.vacancies.contains(key, state.stamp.at) {
+                if !is_owned && !state.locks.vacancies.contains(key, state.timestamp.at) {
                     unknown.push(*key);
                 }
             }
-            state.stamp.at
+            state.timestamp.at
         };
         if unknown.is_empty() {
             return Ok(true);

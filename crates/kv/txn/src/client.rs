@@ -111,10 +111,10 @@ impl TxnClient {
         self.shared.load_control.running()
     }
 
-    /// Begins a transaction at a timestamp from [`TxnClient::stamp`], which becomes its id. The timestamp must have been
+    /// Begins a transaction at a timestamp from [`TxnClient::timestamp`], which becomes its id. The timestamp must have been
     /// fetched after the client asked for the transaction, and must not be used for another one.
     pub fn begin_at(&self, fresh: CatalogTimestamp, options: TxnOptions) -> TxnResult<Transaction> {
-        let stamp = match options.as_of {
+        let timestamp = match options.as_of {
             None => fresh,
             Some(at) if at < fresh.at => CatalogTimestamp { at, catalog: Timestamp::ZERO, unsettled: true },
             Some(at) => {
@@ -132,7 +132,7 @@ impl TxnClient {
             settled: is_long_past.then_some(settled),
             reads_for: options.reads_for,
             state: Mutex::new(State::new(
-                stamp,
+                timestamp,
                 options.lock_timeout,
                 self.shared.buffer(),
                 self.shared.pinned_memory.charge(),
@@ -142,7 +142,7 @@ impl TxnClient {
     }
 
     /// Fetches a fresh timestamp, for [`TxnClient::read_one`] or [`TxnClient::begin_at`].
-    pub async fn stamp(&self) -> TxnResult<CatalogTimestamp> {
+    pub async fn timestamp(&self) -> TxnResult<CatalogTimestamp> {
         self.shared.fresh().await
     }
 

@@ -67,8 +67,8 @@ pub(crate) fn commit(core: &Arc<Core>) -> BoxFuture<'_, TxnResult<Timestamp>> {
             }
             Commit {
                 core,
-                stamp: state.stamp,
-                snapshot: state.stamp.at.max(state.nested_timestamp),
+                timestamp: state.timestamp,
+                snapshot: state.timestamp.at.max(state.nested_timestamp),
                 is_behind: false,
                 attempt: 0,
                 refusals: 0,
@@ -105,7 +105,7 @@ pub(crate) fn commit(core: &Arc<Core>) -> BoxFuture<'_, TxnResult<Timestamp>> {
 struct Commit<'a> {
     core: &'a Arc<Core>,
     /// The commit timestamp of the current attempt.
-    stamp: CatalogTimestamp,
+    timestamp: CatalogTimestamp,
     /// See [`Writes::snapshot`].
     snapshot: Timestamp,
     /// True if reads and locks are not yet validated at the current timestamp. The transaction must not be staged or
@@ -135,7 +135,7 @@ impl Commit<'_> {
         if self.core.state.lock().buffer.is_empty() {
             self.validate_locks().await?;
             metrics.commits_read_only.inc();
-            return Ok(self.stamp.at);
+            return Ok(self.timestamp.at);
         }
         self.write_ahead().await?;
         if self.must_move_first() {
@@ -195,7 +195,7 @@ impl Commit<'_> {
     /// True if the read timestamp cannot be the commit timestamp.
     fn must_move_first(&self) -> bool {
         let state = self.core.state.lock();
-        let is_below = state.commit_floor > self.stamp.at && !env::sabotage("commit_below_what_was_seen");
+        let is_below = state.commit_floor > self.timestamp.at && !env::sabotage("commit_below_what_was_seen");
         self.version_key.is_some() || is_below || !state.pins.is_empty()
     }
 
@@ -229,7 +229,7 @@ impl Commit<'_> {
         if self.version_key.is_some() {
             self.core.client.oracle.announce_catalog_change(self.core.id).await?;
         }
-        self.stamp = self.core.fresh_timestamp().await?;
+        self.timestamp = self.core.fresh_timestamp().await?;
         self.is_behind = true;
         let may_write_over = match self.core.isolation {
             // If the overwritten key was read, the refresh fails.
@@ -239,16 +239,16 @@ impl Commit<'_> {
             Isolation::RepeatableRead => false,
         };
         if may_write_over {
-            self.snapshot = self.stamp.at;
+            self.snapshot = self.timestamp.at;
         }
         Ok(())
     }
 
     /// Refreshes the reads to the current commit timestamp.
     async fn catch_up(&mut self) -> TxnResult<()> {
-        self.core.refresh(self.stamp.at).await?;
+        self.core.refresh(self.timestamp.at).await?;
         if self.core.isolation == Isolation::Serializable {
-            self.core.state.lock().stamp = self.stamp;
+            self.core.state.lock().timestamp = self.timestamp;
         }
         self.is_behind = false;
         Ok(())
@@ -314,13 +314,13 @@ impl Commit<'_> {
 
     /// The value of the version key, which is the commit timestamp.
     fn version(&self) -> Bytes {
-        self.stamp.at.0.to_be_bytes().to_vec().into()
+        self.timestamp.at.0.to_be_bytes().to_vec().into()
     }
 
     fn writes(&self, mutations: Vec<Mutation>, locked: Vec<LockedKey>) -> Writes {
         Writes {
             txn: self.core.id,
-            at: self.stamp.at,
+            at: self.timestamp.at,
             snapshot: self.snapshot,
             mutations,
             locked,

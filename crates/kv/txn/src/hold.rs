@@ -122,7 +122,7 @@ impl Core {
                 LockWait::Block { timeout: None } => LockWait::Block { timeout: state.lock_timeout },
                 wait => wait,
             };
-            (state.stamp.at, wait)
+            (state.timestamp.at, wait)
         };
         let lock = self.within_time_limit(Some(LockSpec { mode, wait, absent_too: true }));
         let mut backoff = Backoff::new();

@@ -34,7 +34,7 @@ impl Core {
         let reread = self.state.lock().reread.take();
         let span = Span::point(key.clone());
         self.ask_for_locks_in(span.clone())?;
-        let (reply, reread) = match reread.filter(|it| (&it.key, it.stamp.at, it.mode) == (key, at, lock.mode)) {
+        let (reply, reread) = match reread.filter(|it| (&it.key, it.timestamp.at, it.mode) == (key, at, lock.mode)) {
             Some(reread) => (reread.reply, None),
             None => self.request_row_lock(key, at, lock).await?,
         };
@@ -67,10 +67,10 @@ impl Core {
             match router.send(&route, &mut backoff, request).await? {
                 Sent::Reply(RangeReply::Read(reply)) => return Ok((reply, None)),
                 Sent::Reply(RangeReply::Reread(both)) => {
-                    let (stamp, key) = (both.timestamp.into(), key.clone());
+                    let (timestamp, key) = (both.timestamp.into(), key.clone());
                     return Ok((
                         both.first,
-                        Some(Box::new(Reread { stamp, key, mode: lock.mode, reply: both.second })),
+                        Some(Box::new(Reread { timestamp, key, mode: lock.mode, reply: both.second })),
                     ));
                 }
                 Sent::Reply(other) => return Err(unexpected(&other)),

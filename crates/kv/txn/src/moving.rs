@@ -22,7 +22,7 @@ impl State {
     /// Returns true if every read is of a row that the transaction has kept locked since. The commit validates those locks, so
     /// the reads need no refresh unless a rollback releases them.
     fn rely_on_locks(&mut self) -> bool {
-        let (spans, from) = (self.reads.spans(), self.stamp.at);
+        let (spans, from) = (self.reads.spans(), self.timestamp.at);
         let is_locked = |key| self.locks.table_of(key).is_some_and(|(_, seen)| seen <= from);
         let may = self.unrefreshed.len() + spans.len() <= UNREFRESHED_MAX
             && spans.iter().all(|span| span.as_point().is_some_and(is_locked));
@@ -40,27 +40,27 @@ impl Core {
         self.check_schema(self.client.fresh().await?).await
     }
 
-    async fn check_schema(&self, stamp: CatalogTimestamp) -> TxnResult<CatalogTimestamp> {
+    async fn check_schema(&self, timestamp: CatalogTimestamp) -> TxnResult<CatalogTimestamp> {
         let (old, guard, changes_catalog) = {
             let state = self.state.lock();
-            (state.stamp, state.guard.clone(), state.catalog_change.is_some())
+            (state.timestamp, state.guard.clone(), state.catalog_change.is_some())
         };
-        assert!(stamp.at > old.at, "the oracle's timestamps increase");
-        let same_catalog = stamp.catalog == old.catalog && !stamp.unsettled && !old.unsettled;
+        assert!(timestamp.at > old.at, "the oracle's timestamps increase");
+        let same_catalog = timestamp.catalog == old.catalog && !timestamp.unsettled && !old.unsettled;
         if let (false, Some(guard)) = (same_catalog, guard)
-            && let Some(what) = guard.changed_at(stamp, GuardedTxn { id: self.id, changes_catalog }).await?
+            && let Some(what) = guard.changed_at(timestamp, GuardedTxn { id: self.id, changes_catalog }).await?
         {
             return Err(TxnError::SchemaChanged { what });
         }
-        Ok(stamp)
+        Ok(timestamp)
     }
 
     /// Moves to a fresh timestamp without a refresh, as READ COMMITTED does. The schema may change as long as nothing
     /// is written, because each statement is bound again.
     pub async fn move_statement(&self) -> TxnResult<()> {
         let has_writes = !self.state.lock().buffer.is_empty();
-        let stamp = if has_writes { self.fresh_timestamp().await? } else { self.client.fresh().await? };
-        self.state.lock().move_to(stamp);
+        let timestamp = if has_writes { self.fresh_timestamp().await? } else { self.client.fresh().await? };
+        self.state.lock().move_to(timestamp);
         Ok(())
     }
 
@@ -68,21 +68,21 @@ impl Core {
     pub async fn move_for_restart(&self) -> TxnResult<()> {
         let (issued, has_writes) = {
             let state = self.state.lock();
-            let issued = state.reread.as_ref().map(|reread| reread.stamp);
-            (issued.filter(|issued| issued.at > state.stamp.at.max(state.commit_floor)), !state.buffer.is_empty())
+            let issued = state.reread.as_ref().map(|reread| reread.timestamp);
+            (issued.filter(|issued| issued.at > state.timestamp.at.max(state.commit_floor)), !state.buffer.is_empty())
         };
-        let stamp = match issued {
+        let timestamp = match issued {
             Some(issued) => issued,
             None => self.client.fresh().await?,
         };
         let is_serializable = self.isolation == Isolation::Serializable;
         if is_serializable || has_writes {
-            self.check_schema(stamp).await?;
+            self.check_schema(timestamp).await?;
         }
         if is_serializable && !self.state.lock().rely_on_locks() {
-            self.refresh(stamp.at).await?;
+            self.refresh(timestamp.at).await?;
         }
-        self.state.lock().move_to(stamp);
+        self.state.lock().move_to(timestamp);
         Ok(())
     }
 
@@ -90,7 +90,7 @@ impl Core {
     pub async fn refresh_locked_reads(&self) -> TxnResult<()> {
         let (reads, to) = {
             let state = self.state.lock();
-            (state.unrefreshed.clone(), state.stamp.at)
+            (state.unrefreshed.clone(), state.timestamp.at)
         };
         for (span, from) in reads {
             self.refresh_spans(vec![span], from, to).await?;
@@ -103,7 +103,7 @@ impl Core {
     pub async fn refresh(&self, to: Timestamp) -> TxnResult<()> {
         let (reads, pins) = {
             let state = self.state.lock();
-            let from = state.stamp.at;
+            let from = state.timestamp.at;
             match self.isolation {
                 Isolation::Serializable if state.reads.is_empty() => (None, Vec::new()),
                 // The read set includes the pinned spans.

@@ -45,6 +45,6 @@ pub struct GuardedTxn {
 
 /// Consulted when a transaction moves to a timestamp with another catalog version.
 pub trait SchemaGuard: Send + Sync + 'static {
-    /// Describes an object that the transaction has used and that differs at `stamp`, or returns `None`.
-    fn changed_at(&self, stamp: CatalogTimestamp, txn: GuardedTxn) -> BoxFuture<'_, TxnResult<Option<String>>>;
+    /// Describes an object that the transaction has used and that differs at `timestamp`, or returns `None`.
+    fn changed_at(&self, timestamp: CatalogTimestamp, txn: GuardedTxn) -> BoxFuture<'_, TxnResult<Option<String>>>;
 }

@@ -19,7 +19,7 @@ pub struct AheadRows {
     /// them succeeds.
     pub claim: Key,
     /// The key that the transaction writes if it drops the span again.
-    pub given_up: Key,
+    pub dropped: Key,
 }
 
 /// Disjoint spans.

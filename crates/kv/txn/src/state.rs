@@ -34,7 +34,7 @@ pub(crate) struct Core {
 
 pub(crate) struct State {
     /// The read timestamp of the running top-level statement.
-    pub stamp: CatalogTimestamp,
+    pub timestamp: CatalogTimestamp,
     /// The highest timestamp that a nested statement has fetched under READ COMMITTED.
     pub nested_timestamp: Timestamp,
     /// The lowest permitted commit timestamp: the highest one at which a constraint was checked or a nested statement read.
@@ -43,7 +43,7 @@ pub(crate) struct State {
     pub command: CommandId,
     pub boundaries: Boundaries,
     pub statements_begun: u64,
-    /// The value of `statements_begun` when `stamp` was fetched.
+    /// The value of `statements_begun` when `timestamp` was fetched.
     pub fetched_for: u64,
     pub buffer: Buffer,
     pub reads: ReadSet,
@@ -91,18 +91,18 @@ pub(crate) enum Phase {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SuspendedSnapshot {
     /// The timestamp to restore afterwards. `None` keeps the statement's timestamp.
-    pub stamp: Option<CatalogTimestamp>,
+    pub timestamp: Option<CatalogTimestamp>,
 }
 
 impl State {
     pub fn new(
-        stamp: CatalogTimestamp,
+        timestamp: CatalogTimestamp,
         lock_timeout: Option<Duration>,
         buffer: Buffer,
         lock_memory: PinnedCharge,
     ) -> State {
         State {
-            stamp,
+            timestamp,
             nested_timestamp: Timestamp::ZERO,
             commit_floor: Timestamp::ZERO,
             command: CommandId::FIRST,
@@ -132,7 +132,7 @@ impl State {
     }
 
     pub fn snapshot(&self) -> Snapshot {
-        Snapshot { timestamp: self.stamp.at, command: self.command }
+        Snapshot { timestamp: self.timestamp.at, command: self.command }
     }
 
     pub fn next_command(&mut self) -> CommandId {
@@ -151,9 +151,9 @@ impl State {
         self.lock_memory.set(self.locks.bytes());
     }
 
-    /// Advances the read timestamp to `stamp`, which was just fetched.
-    pub fn move_to(&mut self, stamp: CatalogTimestamp) {
-        (self.stamp, self.fetched_for) = (stamp, self.statements_begun);
+    /// Advances the read timestamp to `timestamp`, which was just fetched.
+    pub fn move_to(&mut self, timestamp: CatalogTimestamp) {
+        (self.timestamp, self.fetched_for) = (timestamp, self.statements_begun);
     }
 
     pub fn raise_commit_floor(&mut self, to: Timestamp) {
@@ -162,8 +162,8 @@ impl State {
 
     /// The lowest timestamp at which a new statement may read.
     pub fn oldest_read(&self) -> Timestamp {
-        let suspended = self.reads_now.and_then(|suspended| suspended.stamp);
-        suspended.map_or(self.stamp.at, |stamp| stamp.at.min(self.stamp.at))
+        let suspended = self.reads_now.and_then(|suspended| suspended.timestamp);
+        suspended.map_or(self.timestamp.at, |timestamp| timestamp.at.min(self.timestamp.at))
     }
 }
 
@@ -172,7 +172,7 @@ impl Core {
     pub fn read_timestamp(&self, state: &State, snapshot: Snapshot) -> Timestamp {
         match self.isolation {
             // The whole read set is refreshed from one timestamp.
-            Isolation::Serializable => state.stamp.at,
+            Isolation::Serializable => state.timestamp.at,
             Isolation::ReadCommitted | Isolation::RepeatableRead => snapshot.timestamp,
         }
     }
@@ -217,7 +217,7 @@ impl Drop for Core {
 
 /// A response that has arrived ahead of its request. It is valid until the statement ends or releases a lock.
 pub(crate) struct Reread {
-    pub stamp: CatalogTimestamp,
+    pub timestamp: CatalogTimestamp,
     pub key: Key,
     pub mode: LockMode,
     pub reply: ReadReply,

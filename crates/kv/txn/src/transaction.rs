@@ -42,22 +42,22 @@ impl Transaction {
     }
 
     /// The read timestamp of the top-level statement, with the catalog version at that timestamp.
-    pub fn stamp(&self) -> CatalogTimestamp {
-        self.core.state.lock().stamp
+    pub fn timestamp(&self) -> CatalogTimestamp {
+        self.core.state.lock().timestamp
     }
 
     /// Exports the read timestamp for [`Transaction::adopt_snapshot`]. The transaction then commits above it, so that
     /// importers do not see its writes.
     pub fn share_snapshot(&self) -> CatalogTimestamp {
         self.require_later_commit();
-        self.stamp()
+        self.timestamp()
     }
 
     /// Rules out the current read timestamp as the commit timestamp: unless the transaction moves before, its commit fetches
     /// a fresh one.
     pub fn require_later_commit(&self) {
         let mut state = self.core.state.lock();
-        let later = Timestamp(state.stamp.at.0.saturating_add(1));
+        let later = Timestamp(state.timestamp.at.0.saturating_add(1));
         state.raise_commit_floor(later);
     }
 
@@ -76,7 +76,7 @@ impl Transaction {
         }
         let mut state = self.core.state.lock();
         assert!(state.reads.is_empty() && state.buffer.is_empty(), "a snapshot is adopted before any read or write");
-        state.stamp = snapshot;
+        state.timestamp = snapshot;
         state.has_adopted = true;
         state.raise_commit_floor(start);
         Ok(())
@@ -142,7 +142,7 @@ impl Transaction {
         let reads_now = {
             let mut state = self.core.state.lock();
             assert!(state.reads_now.is_none(), "the snapshot is suspended only once at a time");
-            state.reads_now = Some(SuspendedSnapshot { stamp: has_read.then_some(state.stamp) });
+            state.reads_now = Some(SuspendedSnapshot { timestamp: has_read.then_some(state.timestamp) });
             state.locks.reads_latest = true;
             ReadsNow { core: self.core.clone() }
         };
@@ -183,11 +183,11 @@ impl Transaction {
             let mut state = core.state.lock();
             let command = state.next_command();
             if let Some(fresh) = fresh {
-                // `state.stamp` stays, so the commit still checks the schema from the outer statement's timestamp on.
+                // `state.timestamp` stays, so the commit still checks the schema from the outer statement's timestamp on.
                 state.raise_commit_floor(fresh);
                 state.nested_timestamp = state.nested_timestamp.max(fresh);
             }
-            Snapshot { timestamp: fresh.unwrap_or(state.stamp.at), command }
+            Snapshot { timestamp: fresh.unwrap_or(state.timestamp.at), command }
         };
         Ok(self.register(snapshot))
     }
@@ -196,7 +196,7 @@ impl Transaction {
     pub fn is_fresh(&self, snapshot: Snapshot) -> bool {
         let core = &self.core;
         let state = core.state.lock();
-        let is_current = core.read_timestamp(&state, snapshot) >= state.stamp.at;
+        let is_current = core.read_timestamp(&state, snapshot) >= state.timestamp.at;
         is_current && state.fetched_for == state.statements_begun && !state.has_adopted && !core.historic
     }
 
@@ -250,7 +250,7 @@ impl Transaction {
         let state = &mut *self.core.state.lock();
         // The only other writers of an owned span are the transactions that write it ahead for this commit.
         if !state.owned.contains_span(&span) {
-            state.pins.push((state.boundaries.statement, state.stamp.at, span));
+            state.pins.push((state.boundaries.statement, state.timestamp.at, span));
         }
     }
 
@@ -409,8 +409,8 @@ impl Drop for ReadsNow {
     fn drop(&mut self) {
         let mut state = self.core.state.lock();
         state.locks.reads_latest = false;
-        if let Some(SuspendedSnapshot { stamp: Some(stamp) }) = state.reads_now.take() {
-            state.stamp = stamp;
+        if let Some(SuspendedSnapshot { timestamp: Some(timestamp) }) = state.reads_now.take() {
+            state.timestamp = timestamp;
         }
     }
 }

@@ -126,7 +126,7 @@ async fn cleanup_that_claims_first_stops_the_commit() {
 async fn a_dropped_owned_span_is_not_written() {
     let (fake, client) = two_ranges();
     let txn = owner(&client, Isolation::Serializable).await;
-    txn.put(ahead().given_up, Some(Bytes::new()), false).unwrap();
+    txn.put(ahead().dropped, Some(Bytes::new()), false).unwrap();
     txn.commit().await.unwrap();
     assert!(fake.take_traffic().iter().filter(|message| message.starts_with("Commit")).count() < 3);
     assert_eq!(present(&client).await, (0, false, false, true));
@@ -139,7 +139,7 @@ fn catalog_row() -> Key {
 }
 
 fn ahead() -> AheadRows {
-    AheadRows { note: (Key::from("note"), Bytes::new()), claim: Key::from("claim"), given_up: Key::from("given up") }
+    AheadRows { note: (Key::from("note"), Bytes::new()), claim: Key::from("claim"), dropped: Key::from("given up") }
 }
 
 /// The owned rows in one range, and all others after them in the other.

@@ -15,7 +15,7 @@
 //! t1: get KEY… [LOCK] [nowait|skip|timeout=MS] [everything] [check] [absent]      LOCK: update no-key share key-share
 //! t1: scan FROM TO [limit=N] [reverse] [LOCK…] [everything] [check]
 //! t1: put KEY=VALUE… [key] · delete KEY… · new KEY=VALUE…
-//! t1: savepoint NAME · back-to NAME · locks · stamp · bytes
+//! t1: savepoint NAME · back-to NAME · locks · timestamp · bytes
 //! t1: catalog KEY · guard refuses|accepts                       this transaction changes the catalog; the answer of its schema guard
 //! t1: commit · rollback · drop · abandon                       abandon drops the commit's future when it first waits
 //! ```
@@ -88,7 +88,7 @@ struct Guard {
 }
 
 impl SchemaGuard for Guard {
-    fn changed_at(&self, _stamp: CatalogTimestamp, _txn: GuardedTxn) -> BoxFuture<'_, TxnResult<Option<String>>> {
+    fn changed_at(&self, _timestamp: CatalogTimestamp, _txn: GuardedTxn) -> BoxFuture<'_, TxnResult<Option<String>>> {
         Box::pin(async { Ok(self.refuses.load(Ordering::Relaxed).then(|| "a table".to_owned())) })
     }
 }
@@ -213,7 +213,7 @@ impl Runner {
         let task: BoxFuture<'static, TxnResult<String>> = match command {
             "statement" => Box::pin(async move { txn.begin_statement().await.map(|()| String::new()) }),
             "restart" => {
-                Box::pin(async move { txn.restart_statement().await.map(|()| format!("at {}", txn.stamp().at)) })
+                Box::pin(async move { txn.restart_statement().await.map(|()| format!("at {}", txn.timestamp().at)) })
             }
             "command" => {
                 txn.next_command();
@@ -277,7 +277,7 @@ impl Runner {
             "locks" => {
                 return Ok(lines(txn.locks().iter().map(|(key, mode)| format!("{} {mode:?}", text(key))).collect()));
             }
-            "stamp" => return Ok(format!("{} catalog {}", txn.stamp().at, txn.stamp().catalog)),
+            "timestamp" => return Ok(format!("{} catalog {}", txn.timestamp().at, txn.timestamp().catalog)),
             "bytes" => return Ok(txn.buffered_bytes().to_string()),
             "catalog" => {
                 txn.mark_catalog_change(words.key()?);

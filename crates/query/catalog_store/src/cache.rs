@@ -69,7 +69,7 @@ impl CatalogCache {
     pub async fn latest(&self, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
         let mut attempts = 1;
         loop {
-            match self.at(self.client.stamp().await?, held).await {
+            match self.at(self.client.timestamp().await?, held).await {
                 Err(TxnError::SnapshotTooOld { .. }) if attempts < ATTEMPTS_MAX => attempts += 1,
                 outcome => return outcome,
             }

@@ -159,7 +159,7 @@ pub fn ahead_rows(storage: TableId, index: Option<IndexId>) -> AheadRows {
         Key::from(key)
     };
     let note = (key(0), Bytes::from_static(&[FORMAT]));
-    AheadRows { note, claim: key(1), given_up: dropped_key(storage, index) }
+    AheadRows { note, claim: key(1), dropped: dropped_key(storage, index) }
 }
 
 fn temporary_prefix(node: NodeId) -> Vec<u8> {

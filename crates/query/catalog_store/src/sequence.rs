@@ -37,6 +37,6 @@ pub async fn current_state(
     if leaders_count {
         return Ok(client.allocate(request(sequence, 0)).await?.state);
     }
-    let stored = client.read_one(client.stamp().await?.at, &value_key(sequence.storage)).await?;
+    let stored = client.read_one(client.timestamp().await?.at, &value_key(sequence.storage)).await?;
     Ok(SequenceState::load(stored.as_deref(), &options(sequence))?)
 }

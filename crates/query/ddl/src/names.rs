@@ -1,8 +1,8 @@
 //! Generated names, as PostgreSQL chooses them: `t_a_seq`, `t_pkey`, `t_a_b_key`, `t_a_fkey1`.
 
 use catalog::{Catalog, ColumnId, TableDescriptor};
-use functions::Expr;
-use types::{Definitions, Oid};
+use functions::{Expr, ExprDefinitions};
+use types::Oid;
 
 /// The maximum length of an identifier in bytes.
 const NAME_MAX: usize = 63;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use catalog::cluster_version::V3;
 use catalog::{ColumnId, RelationKind, SequenceDescriptor, Table, TableDescriptor};
 use catalog_store::rows;
-use catalog_store::sequence::{current_state, value_key};
+use catalog_store::sequence::{current_state, options, value_key};
 use keyspace::TableId;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateSequence, ObjectKind, ObjectName, ObjectReference, SequenceOption};
@@ -126,7 +126,7 @@ async fn keep_position(editor: &Editor<'_>, old: &SequenceDescriptor, new: &Sequ
     let leaders_count = editor.cx.host.is_version_active(V3).await;
     let state = current_state(old, editor.cx.used.cache().client(), leaders_count).await?;
     check_in_range(new, state.last_value, "RESTART")?;
-    if new.start == old.start || state != SequenceState::initial(old) {
+    if new.start == old.start || state != SequenceState::initial(options(old)) {
         return Ok(());
     }
     let txn = begin(editor).await?;

@@ -192,8 +192,8 @@ impl Cluster {
         let mut log_at = self.env.now() + SLOW_REPLICATION;
         while !self.running().any(|node| is_replicated(node, voters)) {
             if self.env.now() >= log_at {
-                let survey = self.running().find_map(|node| node.placement().survey());
-                tracing::warn!(?survey, "the ranges are not replicated yet");
+                let cluster_state = self.running().find_map(|node| node.placement().cluster_state());
+                tracing::warn!(?cluster_state, "the ranges are not replicated yet");
                 log_at = self.env.now() + SLOW_REPLICATION;
             }
             self.env.sleep(Duration::from_millis(20)).await;
@@ -231,9 +231,9 @@ impl Cluster {
 }
 
 fn is_replicated(node: &Node, voters: usize) -> bool {
-    let Some(survey) = node.placement().survey() else { return false };
-    survey.ranges.len() >= 2
-        && survey.ranges.iter().all(|range| {
+    let Some(cluster_state) = node.placement().cluster_state() else { return false };
+    cluster_state.ranges.len() >= 2
+        && cluster_state.ranges.iter().all(|range| {
             let voting = range.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter).count();
             voting == voters && range.leader.is_some()
         })

@@ -17,33 +17,26 @@
 // The future of a client's session holds those of everything that it may do.
 #![recursion_limit = "256"]
 
-mod clearing;
 mod cluster;
 mod config;
-mod consistency;
-mod detours;
 mod directory;
 mod error;
 mod form;
-mod garbage;
 mod heartbeat;
 mod home;
 mod job_runner;
-mod key_labels;
 mod listeners;
 mod local_cluster;
-mod merges;
+mod maintenance;
 mod node;
 mod operate;
 mod oracle;
 pub mod recovery;
+mod relay;
 mod service;
-mod splits;
 mod status;
 mod system_range;
-mod table_rules;
 mod traffic;
-mod view;
 
 pub use cluster::{Cluster, ClusterOptions, Disk};
 pub use config::{Addresses, Formation, NodeConfig};

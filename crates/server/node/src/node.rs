@@ -27,7 +27,7 @@ use txn::TxnClient;
 use crate::directory::StoreClusterAccess;
 use crate::form::Place;
 use crate::heartbeat::Contact;
-use crate::merges::Merges;
+use crate::maintenance::merges::Merges;
 use crate::traffic::Traffic;
 
 /// Time a stopping node gives its leaders to move.
@@ -184,12 +184,12 @@ impl Node {
         }
         self.0.placement.stop();
         self.0.store.stop().await;
-        self.let_go();
+        self.break_cycles();
     }
 
     /// Breaks the reference cycles of a stopped node, so that its memory is freed. That matters in simulations, which
     /// stop many nodes in one process.
-    pub fn let_go(&self) {
+    pub fn break_cycles(&self) {
         self.0.outside.close();
         self.0.transport.close();
     }

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use keyspace::{NodeId, RangeId, ReplicaId, SYSTEM_RANGE};
 use rpc::KvError;
-use rpc::cluster::{ClusterReply, ClusterRequest, NodeMode, RangeSurvey, Wish};
+use rpc::cluster::{ClusterReply, ClusterRequest, NodeMode, RangeSummary, Wish};
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeDescriptor, RangeReply};
 use sql::services::providers::Operation;
 use sql::{SqlError, SqlResult};
 
-use crate::view::ClusterSight;
+use crate::status::view::ClusterSight;
 
 /// How long a leader may take to move.
 const LEADER_MOVE: Duration = Duration::from_secs(10);
@@ -126,21 +126,21 @@ impl ClusterSight {
 
     /// The last serving node must keep serving.
     async fn others_must_serve(&self, node: NodeId) -> SqlResult<()> {
-        let survey = self.survey().await?;
+        let cluster_state = self.cluster_state().await?;
         let ClusterReply::NodeModes { modes } = self.ask(ClusterRequest::NodeModes).await? else {
             return Err(SqlError::new("XX000", "the leader of the system range gave an answer of another kind"));
         };
         let is_in_use = |other: NodeId| !modes.iter().any(|mode| mode.node == other);
-        if survey.nodes.iter().any(|info| info.live && info.node != node && is_in_use(info.node)) {
+        if cluster_state.nodes.iter().any(|info| info.live && info.node != node && is_in_use(info.node)) {
             return Ok(());
         }
         Err(SqlError::new("55000", format!("{node} is the only node in use"))
             .with_hint("Start another one with --join first."))
     }
 
-    async fn range(&self, range: RangeId) -> SqlResult<RangeSurvey> {
-        let survey = self.survey().await?;
-        let found = survey.ranges.into_iter().find(|known| known.descriptor.id == range);
+    async fn range(&self, range: RangeId) -> SqlResult<RangeSummary> {
+        let cluster_state = self.cluster_state().await?;
+        let found = cluster_state.ranges.into_iter().find(|known| known.descriptor.id == range);
         found.ok_or_else(|| SqlError::new("42704", format!("{range} does not exist")))
     }
 

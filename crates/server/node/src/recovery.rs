@@ -160,10 +160,10 @@ impl Stopped {
         if let Some(bounds) = plan.system.as_ref().filter(|_| alone.contains(&SYSTEM_RANGE)) {
             self.catch_up(bounds, &mut batch)?;
         }
-        let given_up: BTreeSet<NodeId> = plan.given_up.iter().copied().map(NodeId).collect();
-        recovery::give_up(&self.engine, &given_up, &mut batch)?;
+        let lost_nodes: BTreeSet<NodeId> = plan.lost_nodes.iter().copied().map(NodeId).collect();
+        recovery::mark_lost(&self.engine, &lost_nodes, &mut batch)?;
         let mut peers = load_peers(&*self.engine)?;
-        peers.retain(|info| !given_up.contains(&info.node));
+        peers.retain(|info| !lost_nodes.contains(&info.node));
         batch.put(Family::Local, NEIGHBOURS, codec::encode_record(&peers, load_version(&*self.engine)?));
         batch.put(Family::Local, APPLIED, number);
         // All that it builds on was flushed by `settle`.

@@ -9,7 +9,7 @@ use ranges::Store;
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse};
 use rpc::{BoxFuture, KvError, LinkHealth, Network, RaftEnvelope, Request, Response, Service, codec};
 
-use crate::detours::{self, Passed};
+use crate::relay::{self, Passed};
 use crate::traffic::Traffic;
 
 /// Serves the process's requests: only a few until it has found its cluster.
@@ -60,7 +60,7 @@ impl Service for NodeService {
             };
             return Box::pin(std::future::ready(answer));
         };
-        if member.store.given_up().contains(&from) {
+        if member.store.lost_nodes().contains(&from) {
             let refused = KvError::Refused { why: placement::recovery::refusal(from) };
             let answer = match request {
                 Request::Range(_) => Response::Range(Err(refused)),
@@ -77,7 +77,7 @@ impl Service for NodeService {
             }
             Request::Cluster(ClusterRequest::PassOn { from, to, request }) => Box::pin(async move {
                 let passed = Passed { from, to, request };
-                Response::Cluster(detours::pass_on(self, &*member.network, member.node, passed).await)
+                Response::Cluster(relay::pass_on(self, &*member.network, member.node, passed).await)
             }),
             Request::Cluster(request) => Box::pin(async move { Response::Cluster(member.answer(from, request).await) }),
         }

@@ -1,21 +1,23 @@
 //! One sentence about the cluster, and the tables behind it, from what this node knows.
 
+pub mod key_labels;
 mod overview;
+pub mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use keyspace::{Locality, NodeId, SYSTEM_RANGE, Span, TableId, encoding};
-use rpc::cluster::{NodeInfo, RangeSurvey, Survey};
+use rpc::cluster::{ClusterState, NodeInfo, RangeSummary};
 use rpc::range::ReplicaRole;
 use serde_json::{Value, json};
 
 pub use self::overview::placement;
-use crate::key_labels::KeyLabels;
+use crate::status::key_labels::KeyLabels;
 
 /// The input of the status page. `silence` is the time since the system range's leader last responded; `None` if never.
-pub struct Outlook<'a> {
-    pub survey: &'a Survey,
+pub struct StatusInput<'a> {
+    pub cluster_state: &'a ClusterState,
     pub localities: &'a [(NodeId, Locality)],
     /// Nodes whose disks are nearly full, and the bytes that are free there.
     pub low_disks: &'a [(NodeId, u64)],
@@ -36,24 +38,24 @@ pub fn nearly_full(free_bytes: u64) -> String {
 }
 
 /// The nodes of a range's voters that do not respond, if without them it has no quorum.
-pub fn missing(range: &RangeSurvey, nodes: &[NodeInfo]) -> Vec<NodeId> {
+pub fn missing(range: &RangeSummary, nodes: &[NodeInfo]) -> Vec<NodeId> {
     let is_live = |node: &NodeId| nodes.iter().any(|info| info.node == *node && info.live);
     let voters = range.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
     let (live, missing): (Vec<NodeId>, Vec<NodeId>) = voters.map(|voter| voter.node).partition(is_live);
     if live.len() > missing.len() { Vec::new() } else { missing }
 }
 
-impl Outlook<'_> {
+impl StatusInput<'_> {
     pub fn to_json(&self, labels: &KeyLabels<'_>) -> Value {
         // Ranges without a quorum come first.
-        let mut ranges: Vec<&RangeSurvey> = self.survey.ranges.iter().collect();
-        ranges.sort_by_cached_key(|range| missing(range, &self.survey.nodes).is_empty());
+        let mut ranges: Vec<&RangeSummary> = self.cluster_state.ranges.iter().collect();
+        ranges.sort_by_cached_key(|range| missing(range, &self.cluster_state.nodes).is_empty());
         json!({
             "summary": self.summary(),
             "has_quorum": self.has_quorum(),
             "node": self.node.0,
             "cluster_version": Some(self.version).filter(|version| *version > 0),
-            "nodes": self.survey.nodes.iter().map(|info| self.node_row(info)).collect::<Vec<_>>(),
+            "nodes": self.cluster_state.nodes.iter().map(|info| self.node_row(info)).collect::<Vec<_>>(),
             "ranges": ranges.into_iter().map(|range| self.range_row(range, labels)).collect::<Vec<_>>(),
         })
     }
@@ -61,7 +63,7 @@ impl Outlook<'_> {
     /// Whether the system range responds, and a majority of every range's voters.
     fn has_quorum(&self) -> bool {
         self.hears_system_range()
-            && self.survey.ranges.iter().all(|range| missing(range, &self.survey.nodes).is_empty())
+            && self.cluster_state.ranges.iter().all(|range| missing(range, &self.cluster_state.nodes).is_empty())
     }
 
     fn hears_system_range(&self) -> bool {
@@ -69,16 +71,16 @@ impl Outlook<'_> {
     }
 
     pub fn summary(&self) -> String {
-        let dead = self.survey.nodes.iter().filter(|info| !info.live);
+        let dead = self.cluster_state.nodes.iter().filter(|info| !info.live);
         let dead = dead.map(|info| info.node.to_string()).collect::<Vec<_>>().join(", ");
-        let is_live = |node: NodeId| self.survey.nodes.iter().any(|info| info.node == node && info.live);
-        let spares: Vec<i64> = self.survey.ranges.iter().map(|range| spare(range, is_live)).collect();
+        let is_live = |node: NodeId| self.cluster_state.nodes.iter().any(|info| info.node == node && info.live);
+        let spares: Vec<i64> = self.cluster_state.ranges.iter().map(|range| spare(range, is_live)).collect();
         let fewest = spares.iter().copied().min().unwrap_or(0);
         if fewest < 0 {
             let (lost, all) = (spares.iter().filter(|spare| **spare < 0).count(), spares.len());
             let part = if lost < all { " in part" } else { "" };
             let missing: BTreeSet<NodeId> =
-                self.survey.ranges.iter().flat_map(|range| missing(range, &self.survey.nodes)).collect();
+                self.cluster_state.ranges.iter().flat_map(|range| missing(range, &self.cluster_state.nodes)).collect();
             let missing = missing.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
             return format!(
                 "Unavailable{part}: no answer from {missing}, and {lost} of {all} ranges have lost their quorum. Start {} of these nodes to go on. If they are permanently lost, read \"Loss of a majority\" in docs/operations/recovery.md.",
@@ -103,10 +105,12 @@ impl Outlook<'_> {
         };
         // A node with a full disk rejects writes of rows.
         let takes_rows = |node: NodeId| is_live(node) && !self.low_disks.iter().any(|(low, _)| *low == node);
-        let spare = self.survey.ranges.iter().map(|range| spare(range, takes_rows)).min().unwrap_or(0);
-        let outlook = match spare {
+        let spare = self.cluster_state.ranges.iter().map(|range| spare(range, takes_rows)).min().unwrap_or(0);
+        let input = match spare {
             ..0 => "Too few nodes have room for new rows.".to_owned(),
-            0 if self.survey.nodes.len() == 1 => "One node: start others with --join to survive its loss.".to_owned(),
+            0 if self.cluster_state.nodes.len() == 1 => {
+                "One node: start others with --join to survive its loss.".to_owned()
+            }
             0 => "Cannot lose a node without losing availability.".to_owned(),
             1 => "Can lose 1 more node without losing data or availability.".to_owned(),
             more => format!("Can lose {more} more nodes without losing data or availability."),
@@ -116,19 +120,19 @@ impl Outlook<'_> {
             [one] => format!(" The disk of {one} is nearly full."),
             several => format!(" The disks of {} are nearly full.", several.join(", ")),
         };
-        format!("{health}. {outlook}{disks}")
+        format!("{health}. {input}{disks}")
     }
 
     fn node_row(&self, info: &NodeInfo) -> Value {
-        let led = self.survey.ranges.iter().filter(|range| range.leader == Some(info.node)).count();
-        let holds = |range: &&RangeSurvey| range.descriptor.replicas.iter().any(|replica| replica.node == info.node);
+        let led = self.cluster_state.ranges.iter().filter(|range| range.leader == Some(info.node)).count();
+        let holds = |range: &&RangeSummary| range.descriptor.replicas.iter().any(|replica| replica.node == info.node);
         let locality = self.localities.iter().find(|(node, _)| *node == info.node).map(|(_, locality)| locality);
         let disk = self.low_disks.iter().find(|(node, _)| *node == info.node).map(|(_, free)| nearly_full(*free));
         json!({
             "node": info.node.0,
             "state": if info.live { "live" } else { "dead" },
             "silent_ms": info.silent_ms,
-            "replicas": self.survey.ranges.iter().filter(holds).count(),
+            "replicas": self.cluster_state.ranges.iter().filter(holds).count(),
             "leaders": led,
             "sql": info.sql_address,
             "rpc": info.rpc_address,
@@ -138,14 +142,14 @@ impl Outlook<'_> {
         })
     }
 
-    fn range_row(&self, range: &RangeSurvey, labels: &KeyLabels<'_>) -> Value {
+    fn range_row(&self, range: &RangeSummary, labels: &KeyLabels<'_>) -> Value {
         let with_role = |role: ReplicaRole| {
             let replicas = range.descriptor.replicas.iter().filter(|replica| replica.role == role);
             replicas.map(|replica| replica.node.0.to_string()).collect::<Vec<_>>().join(",")
         };
         let Span { start, end } = &range.descriptor.span;
         let table = encoding::take_uint(&mut &start[..]).and_then(|table| self.tables.get(&TableId(table)));
-        let missing: Vec<String> = missing(range, &self.survey.nodes).iter().map(ToString::to_string).collect();
+        let missing: Vec<String> = missing(range, &self.cluster_state.nodes).iter().map(ToString::to_string).collect();
         json!({
             "range": range.descriptor.id.0,
             "kind": if range.descriptor.id == SYSTEM_RANGE { "system" } else { "user" },
@@ -165,7 +169,7 @@ impl Outlook<'_> {
 }
 
 /// How many of the usable voters a range could lose; negative if they are no quorum.
-fn spare(range: &RangeSurvey, can: impl Fn(NodeId) -> bool) -> i64 {
+fn spare(range: &RangeSummary, can: impl Fn(NodeId) -> bool) -> i64 {
     let voters = || range.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
     let there = voters().filter(|voter| can(voter.node)).count() as i64;
     there - (voters().count() as i64 / 2 + 1)
@@ -177,7 +181,7 @@ mod tests {
     use keyspace::{RangeId, ReplicaId};
     use rpc::range::{RangeDescriptor, ReplicaDescriptor};
 
-    fn survey(live: &[bool], voters: &[u64]) -> Survey {
+    fn cluster_state(live: &[bool], voters: &[u64]) -> ClusterState {
         let info = |(index, live): (usize, &bool)| NodeInfo {
             node: NodeId(index as u64 + 1),
             rpc_address: String::new(),
@@ -194,8 +198,8 @@ mod tests {
             span: Span::all(),
             replicas: voters.iter().map(replica).collect(),
         };
-        let range = RangeSurvey { descriptor, leader: None, size_bytes: 0, keys: 0 };
-        Survey { nodes: live.iter().enumerate().map(info).collect(), ranges: vec![range] }
+        let range = RangeSummary { descriptor, leader: None, size_bytes: 0, keys: 0 };
+        ClusterState { nodes: live.iter().enumerate().map(info).collect(), ranges: vec![range] }
     }
 
     fn summary(live: &[bool], voters: &[u64], silence_ms: u64) -> String {
@@ -204,10 +208,10 @@ mod tests {
 
     fn summary_with(live: &[bool], voters: &[u64], silence_ms: u64, low: &[u64]) -> String {
         let low_disks: Vec<(NodeId, u64)> = low.iter().map(|node| (NodeId(*node), 100 << 20)).collect();
-        let survey = survey(live, voters);
+        let cluster_state = cluster_state(live, voters);
         let silence = Some(Duration::from_millis(silence_ms));
-        Outlook {
-            survey: &survey,
+        StatusInput {
+            cluster_state: &cluster_state,
             localities: &[],
             low_disks: &low_disks,
             silence,
@@ -222,15 +226,15 @@ mod tests {
 
     #[test]
     fn a_range_without_a_quorum_names_the_missing_nodes() {
-        let mut survey = survey(&[true, false, false], &[1, 2, 3]);
-        let whole = survey.ranges[0].clone();
-        survey.ranges[0].descriptor.span = keyspace::table_span(TableId(1_000));
-        survey.ranges.insert(0, whole);
-        survey.ranges[0].descriptor.replicas.truncate(1);
+        let mut cluster_state = cluster_state(&[true, false, false], &[1, 2, 3]);
+        let whole = cluster_state.ranges[0].clone();
+        cluster_state.ranges[0].descriptor.span = keyspace::table_span(TableId(1_000));
+        cluster_state.ranges.insert(0, whole);
+        cluster_state.ranges[0].descriptor.replicas.truncate(1);
         let tables = BTreeMap::from([(TableId(1_000), "t".to_owned())]);
         let (silence, expiry) = (Some(Duration::ZERO), Duration::from_secs(5));
-        let outlook = Outlook {
-            survey: &survey,
+        let input = StatusInput {
+            cluster_state: &cluster_state,
             localities: &[],
             low_disks: &[(NodeId(2), 100 << 20)],
             silence,
@@ -240,7 +244,7 @@ mod tests {
             version: 1,
             tables: &tables,
         };
-        let json = outlook.to_json(&KeyLabels::new(&catalog::Catalog::default(), None));
+        let json = input.to_json(&KeyLabels::new(&catalog::Catalog::default(), None));
         assert_eq!(json["has_quorum"], false);
         let ranges = &json["ranges"];
         assert_eq!((&ranges[0]["missing"], &ranges[0]["table"]), (&json!("n2, n3"), &json!("t")), "it comes first");

@@ -62,8 +62,8 @@ impl SystemRange for LocalSystemRange {
         self.0.metadata_integer(SYSTEM_RANGE, name.as_bytes())
     }
 
-    fn given_up(&self) -> Vec<NodeId> {
-        self.0.given_up().iter().copied().collect()
+    fn lost_nodes(&self) -> Vec<NodeId> {
+        self.0.lost_nodes().iter().copied().collect()
     }
 
     fn catalog_key(&self, raise_to: Option<Timestamp>) -> KvResult<CatalogKey> {

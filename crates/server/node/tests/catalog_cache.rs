@@ -38,7 +38,7 @@ impl Change {
     async fn prewrite(&self, key: &Key, value: impl Fn(Timestamp) -> Bytes) {
         for attempt in 1..100 {
             self.client.oracle().announce_catalog_change(self.txn.id()).await.unwrap();
-            let at = self.client.stamp().await.unwrap().at;
+            let at = self.client.timestamp().await.unwrap().at;
             let mutations = vec![Mutation {
                 key: key.clone(),
                 value: Some(value(at)),

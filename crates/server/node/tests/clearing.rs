@@ -106,7 +106,7 @@ async fn dropped_spans_are_cleared_during_splits_and_node_failures() {
     })
     .await;
     client.split_at(key(2000, 4_500)).await.unwrap();
-    let leader = (0..3).find(|index| cluster.node(*index).placement().survey().is_some()).unwrap_or_default();
+    let leader = (0..3).find(|index| cluster.node(*index).placement().cluster_state().is_some()).unwrap_or_default();
     limited("stopping", cluster.stop(leader)).await;
     let client = cluster.running().next().unwrap().txn().clone();
     client.split_at(key(2001, 3_000)).await.unwrap();

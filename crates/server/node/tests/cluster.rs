@@ -9,7 +9,7 @@ use env::{Env, Knobs, Os};
 use keyspace::{Key, NodeId, TableId, Timestamp, table_span};
 use node::{Cluster, ClusterOptions, Disk, Formation, MemoryHome, Node, NodeConfig};
 use placement::version::VERSIONS;
-use rpc::cluster::{ClusterReply, ClusterRequest, NodeMode, RangeSurvey, Versions, Wish};
+use rpc::cluster::{ClusterReply, ClusterRequest, NodeMode, RangeSummary, Versions, Wish};
 use rpc::range::{LockMode, LockSpec, LockWait};
 use rpc::{Fate, KvResult};
 use sql::session::Startup;
@@ -140,7 +140,7 @@ async fn every_node_serves_historical_reads() {
 /// Which node leads the system range, as the nodes that can see each other say.
 async fn leader_of_system_range(cluster: &Cluster, among: &[usize]) -> usize {
     loop {
-        let leads = |index: &&usize| cluster.node(**index).placement().survey().is_some();
+        let leads = |index: &&usize| cluster.node(**index).placement().cluster_state().is_some();
         if let Some(index) = among.iter().find(leads) {
             return *index;
         }
@@ -251,13 +251,13 @@ async fn a_deadlock_over_two_nodes_is_broken() {
     limited("stopping", cluster.shut_down()).await;
 }
 
-fn survey(cluster: &Cluster) -> rpc::cluster::Survey {
-    cluster.running().find_map(|node| node.placement().survey()).unwrap_or_default()
+fn cluster_state(cluster: &Cluster) -> rpc::cluster::ClusterState {
+    cluster.running().find_map(|node| node.placement().cluster_state()).unwrap_or_default()
 }
 
 /// The ranges of user data as the leader of the system range sees them, by their first keys.
-fn user_ranges(cluster: &Cluster) -> Vec<RangeSurvey> {
-    survey(cluster).ranges.into_iter().filter(|range| range.descriptor.id != keyspace::SYSTEM_RANGE).collect()
+fn user_ranges(cluster: &Cluster) -> Vec<RangeSummary> {
+    cluster_state(cluster).ranges.into_iter().filter(|range| range.descriptor.id != keyspace::SYSTEM_RANGE).collect()
 }
 
 async fn until(what: &str, mut done: impl FnMut() -> bool) {
@@ -341,9 +341,9 @@ async fn busy_ranges_are_split_where_that_halves_the_load() {
 
 /// Leaders and replicas of a node, as the leader of the system range sees them.
 fn holds(cluster: &Cluster, node: u64) -> (usize, usize) {
-    let ranges = survey(cluster).ranges;
+    let ranges = cluster_state(cluster).ranges;
     let leads = ranges.iter().filter(|range| range.leader == Some(NodeId(node))).count();
-    let has = |range: &&RangeSurvey| range.descriptor.replicas.iter().any(|replica| replica.node == NodeId(node));
+    let has = |range: &&RangeSummary| range.descriptor.replicas.iter().any(|replica| replica.node == NodeId(node));
     (leads, ranges.iter().filter(has).count())
 }
 
@@ -383,9 +383,9 @@ async fn nodes_are_drained_and_decommissioned() {
 
     set_mode(&cluster, 4, NodeMode::Decommissioning).await;
     until("giving everything away", || holds(&cluster, 4) == (0, 0)).await;
-    assert!(survey(&cluster).ranges.iter().all(|range| range.descriptor.replicas.len() == 3));
+    assert!(cluster_state(&cluster).ranges.iter().all(|range| range.descriptor.replicas.len() == 3));
     cluster.stop(3).await;
-    until("forgetting it", || survey(&cluster).nodes.len() == 3).await;
+    until("forgetting it", || cluster_state(&cluster).nodes.len() == 3).await;
     for node in cluster.running() {
         let is_content = async {
             while !node.status().await["summary"].to_string().contains("Healthy.") {
@@ -445,7 +445,7 @@ async fn a_node_whose_disk_fills_up_sheds_its_leaders() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_cluster_works_at_a_new_version_when_the_last_node_is_upgraded() {
+async fn a_new_version_is_active_when_the_last_node_is_upgraded() {
     let build = |min, max| Versions { min, max };
     let mut cluster = limited("starting", Cluster::start(options(3))).await.unwrap();
     let versions = |cluster: &Cluster| cluster.running().map(|node| node.cluster_version()).collect::<Vec<_>>();
@@ -484,12 +484,12 @@ async fn a_zone_that_joins_gets_a_replica_of_each_range() {
         cluster.set_locality(zone.parse().unwrap());
         limited("growing", cluster.grow()).await.unwrap();
     }
-    let lies_apart = |range: &RangeSurvey| {
+    let lies_apart = |range: &RangeSummary| {
         let on: Vec<u64> = range.descriptor.replicas.iter().map(|replica| replica.node.0).collect();
         on.len() == 3 && on.contains(&4) && !(on.contains(&2) && on.contains(&3))
     };
     until("moving to the other zone", || {
-        let ranges = survey(&cluster).ranges;
+        let ranges = cluster_state(&cluster).ranges;
         ranges.len() == 2 && ranges.iter().all(lies_apart)
     })
     .await;

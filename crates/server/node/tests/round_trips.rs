@@ -64,7 +64,7 @@ async fn a_single_node_commits_over_ranges_without_intents() {
     ["a", "b"].into_iter().for_each(|name| put(&writer, name, "new"));
     let reader = begin(client).await;
     reader.get(reader.snapshot(), &[key("b")], None).await.unwrap();
-    assert!(writer.commit().await.unwrap() > reader.stamp().at);
+    assert!(writer.commit().await.unwrap() > reader.timestamp().at);
     assert_eq!(counts(), [commits + 1, intents, pushes + 1]);
 
     let (later, began) = (begin(client).await, Instant::now());
@@ -93,7 +93,7 @@ async fn a_restart_after_a_lock_wait_sends_no_request() {
     cluster.stop(0).await;
     cluster.stop(1).await;
     waiter.restart_statement().await.unwrap();
-    assert!(waiter.stamp().at > committed);
+    assert!(waiter.timestamp().at > committed);
     assert_eq!(lock(&waiter, "b").await.unwrap(), "new");
 }
 

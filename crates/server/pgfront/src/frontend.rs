@@ -3,7 +3,6 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 use sql::SqlError;
-use sqlstate::SqlError;
 use types::encoding::utf8_text;
 
 /// PostgreSQL's limits: the startup packet, and messages that have no reason to be long.

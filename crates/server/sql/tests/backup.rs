@@ -97,7 +97,7 @@ impl Cluster {
     }
 
     async fn now(&self) -> Timestamp {
-        self.txn.stamp().await.unwrap().at
+        self.txn.timestamp().await.unwrap().at
     }
 
     /// Sends a request as the command line does.

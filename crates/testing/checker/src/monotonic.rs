@@ -14,7 +14,7 @@ use crate::{Call, Level, Operation, Verdict};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Row {
     pub value: u32,
-    pub stamp: Option<u64>,
+    pub timestamp: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,15 +29,15 @@ pub enum MonotonicOp {
 
 impl std::fmt::Display for Row {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}@{}", self.value, maybe(self.stamp))
+        write!(f, "{}@{}", self.value, maybe(self.timestamp))
     }
 }
 
 impl Row {
     fn parse(text: &str) -> Option<Row> {
-        let (value, stamp) = text.split_once('@')?;
-        let stamp = if stamp == "-" { None } else { Some(stamp.parse().ok()?) };
-        Some(Row { value: value.parse().ok()?, stamp })
+        let (value, timestamp) = text.split_once('@')?;
+        let timestamp = if timestamp == "-" { None } else { Some(timestamp.parse().ok()?) };
+        Some(Row { value: value.parse().ok()?, timestamp })
     }
 }
 
@@ -106,7 +106,7 @@ fn check_adds(calls: &[Call<'_, MonotonicOp>], verdict: &mut Verdict) {
         if one.value == other.value {
             let why = || format!("both inserted {}\n  {by}\n  {other_by}", one.value);
             verdict.add("fork", Level::SnapshotIsolation, why);
-        } else if let (Some(before), Some(after)) = (one.stamp, other.stamp)
+        } else if let (Some(before), Some(after)) = (one.timestamp, other.timestamp)
             && before >= after
         {
             verdict.add("disorder", Level::StrictSerializable, || {

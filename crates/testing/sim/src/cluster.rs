@@ -11,7 +11,7 @@ use env::{Knobs, Metrics, Mono};
 use keyspace::NodeId;
 use node::{Addresses, Formation, Home, MemoryHome, Node, NodeConfig};
 use parking_lot::Mutex;
-use rpc::cluster::Survey;
+use rpc::cluster::ClusterState;
 use rpc::range::ReplicaRole;
 use storage::memory::Faults as DiskFaults;
 use storage::{Batch, Durability, Engine, FreeSpace, MemoryDisk, MemoryEngine};
@@ -183,7 +183,7 @@ impl SimCluster {
         if let Some(process) = seat.process.lock().take() {
             process.host.crash();
             if let Some(node) = process.node.lock().take() {
-                node.let_go();
+                node.break_cycles();
             }
         }
         let mut random = self.inner.random.lock();
@@ -361,8 +361,8 @@ impl SimCluster {
     }
 
     /// All nodes and ranges as the leader of the system range sees them.
-    pub fn survey(&self) -> Option<Survey> {
-        self.nodes().find_map(|(_, node)| node.placement().survey())
+    pub fn cluster_state(&self) -> Option<ClusterState> {
+        self.nodes().find_map(|(_, node)| node.placement().cluster_state())
     }
 
     /// True if every node accepts clients, and every range has a leader, `voters` voters, and no replica on a lost
@@ -370,8 +370,12 @@ impl SimCluster {
     pub fn is_whole(&self, voters: usize) -> bool {
         let all_ready = (0..self.len()).all(|node| self.is_vacant(node) || self.inner.gateways.get(node).is_some());
         let lost = self.lost();
-        let Some(survey) = self.survey().filter(|survey| all_ready && survey.ranges.len() >= 2) else { return false };
-        survey.ranges.iter().all(|range| {
+        let Some(cluster_state) =
+            self.cluster_state().filter(|cluster_state| all_ready && cluster_state.ranges.len() >= 2)
+        else {
+            return false;
+        };
+        cluster_state.ranges.iter().all(|range| {
             let voting = range.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
             let is_repaired = range.descriptor.replicas.iter().all(|replica| !lost.contains(&replica.node));
             range.leader.is_some() && voting.count() >= voters && is_repaired

@@ -312,9 +312,12 @@ impl Run {
         self.until_damage_is_mended().await;
         self.check_defects();
         // Ranges may still be split, one after the other, until none is too large.
-        self.until(SETTLING, || self.cluster.survey().is_some_and(|survey| gap(&survey).is_none())).await;
-        if let Some(survey) = self.cluster.survey() {
-            check_tiling(&self.world, &survey);
+        self.until(SETTLING, || {
+            self.cluster.cluster_state().is_some_and(|cluster_state| gap(&cluster_state).is_none())
+        })
+        .await;
+        if let Some(cluster_state) = self.cluster.cluster_state() {
+            check_tiling(&self.world, &cluster_state);
         }
         self.compare().await;
     }
@@ -368,7 +371,7 @@ impl Run {
             if let Some(gateway) = self.cluster.gateways().get(node) {
                 left = self.dropped.audit(&gateway).await.or(left);
                 if let Outcome::Committed(now) =
-                    gateway.transact(TxnOptions::default(), |txn| async move { Ok(txn.stamp().at) }).await
+                    gateway.transact(TxnOptions::default(), |txn| async move { Ok(txn.timestamp().at) }).await
                 {
                     numbers = Some((numbers.map_or(now, |(first, _)| first), now));
                 }

@@ -50,7 +50,7 @@ impl Service {
             return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "the restore is at another stage"));
         }
         match piece {
-            Piece::Run(rows) => self.txn.ingest(txn.stamp().at, rows.clone()).await?,
+            Piece::Run(rows) => self.txn.ingest(txn.timestamp().at, rows.clone()).await?,
             Piece::Batch(rows) => {
                 rows.iter().try_for_each(|(key, row)| txn.put(key.clone(), row.clone(), row.is_none()))?
             }

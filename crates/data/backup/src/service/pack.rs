@@ -103,7 +103,7 @@ mod tests {
         let span = index_span(TableId(1000), IndexId::PRIMARY);
         let key = |row: u8| Key::from([&span.start[..], &[row]].concat());
         let client = fake::cluster(env.clone(), [key(2)]);
-        let since = client.stamp().await.unwrap().at;
+        let since = client.timestamp().await.unwrap().at;
         let (mut rows, mut moments) = (BTreeMap::new(), Vec::new());
         for step in 0..50_u8 {
             let (key, value) = (key(step % 4), (step % 7 != 0).then(|| Bytes::from(vec![step])));
@@ -112,7 +112,7 @@ mod tests {
             rows.insert(Bytes::from(key), value);
             moments.push((txn.commit().await.unwrap(), rows.clone()));
         }
-        let at = client.stamp().await.unwrap().at;
+        let at = client.timestamp().await.unwrap().at;
         let spans = vec![KeySpan { start: span.start.to_bytes(), end: span.end.to_bytes() }];
         let (mut next, mut blocks) =
             (Some(Task { layer: Layer::History.into(), spans, ..Task::default() }), Vec::new());

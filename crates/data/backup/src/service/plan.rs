@@ -43,7 +43,8 @@ impl Service {
     /// protection replaces the job's earlier one, so all of them protect the timestamp in the job's checkpoint. That changes
     /// only if it could not be protected.
     async fn protect_interval(&self, lease: Lease, request: &PlanBackup) -> SqlResult<(Timestamp, Timestamp)> {
-        let (owner, at) = (protection_owner(lease.job), request.as_of.map_or(self.txn.stamp().await?.at, Timestamp));
+        let (owner, at) =
+            (protection_owner(lease.job), request.as_of.map_or(self.txn.timestamp().await?.at, Timestamp));
         let (previous, mut lost) =
             (request.previous_at.map(Timestamp).filter(|previous| *previous < at), Timestamp::ZERO);
         loop {

@@ -87,7 +87,7 @@ impl Service {
         let source = &self.source_catalog(selection).await?;
         let plan = || async move {
             let mut update = self.jobs.begin_update(lease).await?;
-            let target = self.catalogs.at(update.txn.stamp(), None).await?;
+            let target = self.catalogs.at(update.txn.timestamp(), None).await?;
             if update.job.checkpoint.is_empty() {
                 update.job.checkpoint = self.allocate(source, &target, selection).await?.encode_to_vec().into();
             }
@@ -120,7 +120,7 @@ impl Service {
 
     async fn try_publish(&self, lease: Lease, source: &Catalog, selection: &Selection) -> SqlResult<Job> {
         let mut update = self.jobs.begin_update(lease).await?;
-        let target = self.catalogs.at(update.txn.stamp(), None).await?;
+        let target = self.catalogs.at(update.txn.timestamp(), None).await?;
         let checkpoint = Checkpoint::of(&update.job)?;
         let mut restored = checkpoint.select(source, &target, selection)?;
         let relocations = checkpoint.relocations(&restored);

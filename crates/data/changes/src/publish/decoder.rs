@@ -46,7 +46,7 @@ impl Decoder {
         hold: Arc<SlotHold>,
         options: DecoderOptions,
     ) -> SqlResult<Decoder> {
-        let (slot, now) = (hold.slot(), service.txn.stamp().await?);
+        let (slot, now) = (hold.slot(), service.txn.timestamp().await?);
         let (position, end) = (hold.confirmed().max(options.start), Lsn::after(now.at));
         if position >= end {
             let message = format!("requested starting point {position} is ahead of the position of this cluster {end}");

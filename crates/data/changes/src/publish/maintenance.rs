@@ -38,7 +38,7 @@ async fn check(service: &Service, had_slots: bool, warns: bool) -> SqlResult<Opt
     // A slot's row is written before its protection, so the protections are listed first.
     let protections = if had_slots { service.protections.list().await? } else { Vec::new() };
     let txn = service.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-    let (slots, now) = (slot::read_all(&txn).await?, txn.stamp().at);
+    let (slots, now) = (slot::read_all(&txn).await?, txn.timestamp().at);
     txn.commit().await?;
     for owner in protections.into_iter().map(|it| it.owner).filter(|owner| owner.starts_with(PROTECTION_PREFIX)) {
         if slots.iter().all(|slot| slot.is_lost || slot.protection() != owner) {

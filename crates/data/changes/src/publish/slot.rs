@@ -158,7 +158,7 @@ pub(super) async fn update<T>(
         let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
         let stored =
             txn.get(txn.snapshot(), &[key(name)], Some(lock)).await?.pop().flatten().map(decode).transpose()?;
-        let (now, catalog) = (txn.stamp().at, service.catalogs.at(txn.stamp(), None).await?);
+        let (now, catalog) = (txn.timestamp().at, service.catalogs.at(txn.timestamp(), None).await?);
         let mut slot = stored.clone().filter(|slot| !slot.is_defunct(now, &catalog));
         let result = change(&mut slot, now)?;
         if slot != stored {

@@ -47,7 +47,7 @@ pub struct NewSlot {
 /// The slots of all databases by name, and the time at which they were read.
 pub async fn list(service: &Service) -> SqlResult<(Vec<Slot>, Timestamp)> {
     let txn = service.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-    let (now, catalog) = (txn.stamp().at, service.catalogs.at(txn.stamp(), None).await?);
+    let (now, catalog) = (txn.timestamp().at, service.catalogs.at(txn.timestamp(), None).await?);
     let mut slots = slot::read_all(&txn).await?;
     slots.retain(|slot| !slot.is_defunct(now, &catalog));
     Ok((slots, now))

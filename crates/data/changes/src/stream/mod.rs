@@ -19,13 +19,11 @@ use std::hash::BuildHasher;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) use self::event::{Change, Event, Selection};
-use catalog::{Catalog, Table};
 use keyspace::Timestamp;
 use sqlstate::SqlResult;
 use txn::CatalogTimestamp;
-use types::Row;
 
+pub(crate) use self::event::{Change, Event, Selection};
 pub(crate) use self::round::Round;
 use self::round::RoundBuilder;
 use self::schema::Schema;
@@ -80,7 +78,7 @@ impl ChangeStream {
 
     async fn try_next_round(&mut self) -> SqlResult<Round> {
         self.service.env.sleep(self.pause.unwrap_or_default()).await;
-        let until = self.service.txn.stamp().await?;
+        let until = self.service.txn.timestamp().await?;
         self.service.env.sleep(self.pause.map_or(Duration::ZERO, |_| SETTLE)).await;
         let round = self.read_until(until).await?;
         let pause = if round.is_empty() { IDLE_PAUSE } else { Duration::ZERO };

@@ -8,8 +8,8 @@ use env::{Env, Mono};
 use keyspace::{Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, SYSTEM_RANGE, Span, Timestamp};
 use parking_lot::Mutex;
 use rpc::cluster::{
-    ClusterReply, ClusterResponse, Demand, IdKind, JoinRequest, NodeMode, NodeModeStatus, NodeStatus, Protection,
-    Survey, Versions, WaitEdge, Wish,
+    ClusterReply, ClusterResponse, ClusterState, Demand, IdKind, JoinRequest, NodeMode, NodeModeStatus, NodeStatus,
+    Protection, Versions, WaitEdge, Wish,
 };
 use rpc::codec::{self, Wire};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
@@ -20,7 +20,7 @@ use crate::directory::{Entry, RANGES};
 use crate::ids::Allocated;
 use crate::loads::Loads;
 use crate::protections::{PROTECTIONS, Protections};
-use crate::registry::{GIVEN_UP, LOCALITIES, LastTimestamps, NODE_MODES, NODES};
+use crate::registry::{LOCALITIES, LOST_NODES, LastTimestamps, NODE_MODES, NODES};
 use crate::replicas::{lacking_voters, rules_for, violations, why_it_stays};
 use crate::version::{self, VERSION};
 use crate::{
@@ -140,10 +140,10 @@ impl Leading {
         if let Some(localities) = range.metadata(LOCALITIES)? {
             registry.load_localities(localities).map_err(corrupt)?;
         }
-        if let Some(given_up) = range.metadata(GIVEN_UP)? {
-            registry.load_given_up(given_up).map_err(corrupt)?;
+        if let Some(lost_nodes) = range.metadata(LOST_NODES)? {
+            registry.load_lost_nodes(lost_nodes).map_err(corrupt)?;
         }
-        registry.give_up(range.given_up());
+        registry.mark_lost(range.lost_nodes());
         let rules: Option<Vec<(Span, PlacementRules)>> =
             range.metadata(RULES)?.map(codec::decode_record).transpose().map_err(corrupt)?;
         let protections = range.metadata(PROTECTIONS)?.map(codec::decode_record).transpose().map_err(corrupt)?;
@@ -216,14 +216,14 @@ impl Leading {
     }
 
     /// Persists the nodes that an offline recovery has excluded, for later leaders.
-    pub async fn settle_given_up(&self, shared: &Shared) -> KvResult<()> {
+    pub async fn persist_lost_nodes(&self, shared: &Shared) -> KvResult<()> {
         let cluster_version = shared.cluster_version()?;
-        let given_up = self.state.lock().registry.encode_given_up(cluster_version);
-        let Some(given_up) = given_up else { return Ok(()) };
-        if shared.range.metadata(GIVEN_UP)?.as_ref() == Some(&given_up) {
+        let lost_nodes = self.state.lock().registry.encode_lost_nodes(cluster_version);
+        let Some(lost_nodes) = lost_nodes else { return Ok(()) };
+        if shared.range.metadata(LOST_NODES)?.as_ref() == Some(&lost_nodes) {
             return Ok(());
         }
-        shared.range.put(self.term, GIVEN_UP.into(), given_up).await?;
+        shared.range.put(self.term, LOST_NODES.into(), lost_nodes).await?;
         self.persist_registry(shared).await
     }
 
@@ -257,7 +257,7 @@ impl Leading {
         let now = shared.env.now();
         let is_member = {
             let mut state = self.state.lock();
-            if state.registry.is_given_up(status.node) {
+            if state.registry.is_lost(status.node) {
                 return Err(KvError::Refused { why: recovery::refusal(status.node) });
             }
             state.check_version(status.versions)?;
@@ -413,7 +413,7 @@ impl Leading {
     }
 
     /// Omits decommissioned nodes that are silent and have no replicas.
-    pub fn survey(&self, now: Mono) -> Survey {
+    pub fn cluster_state(&self, now: Mono) -> ClusterState {
         let state = self.state.lock();
         let modes = state.registry.modes();
         let mut nodes = state.registry.list(now);
@@ -422,7 +422,7 @@ impl Leading {
         nodes.retain(|info| {
             info.live || modes.get(&info.node) != Some(&NodeMode::Decommissioning) || holds_something(info.node)
         });
-        Survey { nodes, ranges: state.directory.survey() }
+        ClusterState { nodes, ranges: state.directory.cluster_state() }
     }
 
     pub fn plan(&self, shared: &Shared) -> Vec<Decision> {

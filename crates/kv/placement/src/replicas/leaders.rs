@@ -16,8 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
 use rpc::range::ReplicaRole;
 
+use super::node_model::{NodeModel, has_replica};
 use super::spread::TOLERANCE;
-use super::survey::{Survey, has_replica};
 use super::{Action, Decision};
 use crate::directory::Entry;
 
@@ -43,7 +43,7 @@ struct Move<'a> {
     why: String,
 }
 
-impl<'a> Survey<'a> {
+impl<'a> NodeModel<'a> {
     pub(super) fn spread_leaders(&mut self, busy: &BTreeSet<RangeId>, decisions: &mut Vec<Decision>) {
         let mut led = Led::new();
         let is_small = self.situation.directory.entries().nth(FEW_RANGES).is_none();

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
 use rpc::range::{ReplicaDescriptor, ReplicaRole};
 
-use super::survey::{Seat, Survey, has_replica};
+use super::node_model::{NodeModel, Seat, has_replica};
 use super::topology::{Misfit, after_move};
 use super::{Action, Decision, leads_all};
 use crate::directory::Entry;
@@ -42,7 +42,7 @@ fn pairs(extremes: &[Extremes]) -> impl Iterator<Item = ((NodeId, Seat), (NodeId
     })
 }
 
-impl<'a> Survey<'a> {
+impl<'a> NodeModel<'a> {
     /// Balances only when no repair is needed and no badly placed replica can be moved.
     pub(super) fn repair_and_balance(&mut self, busy: &mut BTreeSet<RangeId>, decisions: &mut Vec<Decision>) {
         let is_repairing = decisions.iter().any(|decision| matches!(decision.action, Action::AddLearner { .. }));

@@ -57,8 +57,7 @@ static NOWHERE: Locality = Locality { tiers: Vec::new() };
 impl<'a> Topology<'a> {
     pub fn new(situation: &'a Situation<'a>) -> Topology<'a> {
         let at = |node: NodeId| situation.localities.get(&node).unwrap_or(&NOWHERE);
-        let (places, nearness) =
-            survey_places(situation.nodes.iter().map(|info| (&at(info.node).tiers[..], info.node)));
+        let (places, nearness) = model_places(situation.nodes.iter().map(|info| (&at(info.node).tiers[..], info.node)));
         let localities = situation.localities;
         let mut topology = Topology { localities, places, nearness, rules: Vec::new(), of_range: BTreeMap::new() };
         if situation.rules.is_empty() {
@@ -163,7 +162,7 @@ type Tiers<'t> = &'t [(String, String)];
 
 /// Groups the nodes by locality. Tiers that no other node shares are ignored, because two replicas are never on one
 /// node.
-fn survey_places<'t>(nodes: impl Iterator<Item = (Tiers<'t>, NodeId)>) -> (BTreeMap<NodeId, usize>, Vec<Vec<u64>>) {
+fn model_places<'t>(nodes: impl Iterator<Item = (Tiers<'t>, NodeId)>) -> (BTreeMap<NodeId, usize>, Vec<Vec<u64>>) {
     let mut nodes: Vec<_> = nodes.collect();
     // In this order each node is adjacent to its closest one.
     nodes.sort_unstable();

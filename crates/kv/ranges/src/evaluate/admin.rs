@@ -38,8 +38,8 @@ pub async fn admin(request: &Evaluation<'_>, admin: AdminRequest) -> KvResult<Ad
             Some(Checksum::Running) if request.replica.defect().is_none() => Ok(AdminReply::Comparison { hash: None }),
             _ => Err(refused(request, "it takes no part in the comparison")),
         },
-        AdminRequest::Condemn { replica, why } => {
-            request.shared.condemn(request.replica.range, replica, why);
+        AdminRequest::MarkDamaged { replica, why } => {
+            request.shared.mark_damaged(request.replica.range, replica, why);
             Ok(AdminReply::Done)
         }
         AdminRequest::Compare { id } => consistency::compare(request, id).await,

@@ -3,7 +3,7 @@
 //! ```text
 //!   leader:  metadata "compared" = id ──► log ──► every replica checksums its state at this entry, in the background
 //!            Comparison { id } to each ◄── its checksum
-//!            Condemn to one that differs from a majority; several are removed through the log
+//!            MarkDamaged to one that differs from a majority; several are removed through the log
 //! ```
 //!
 //! A replica that differs, or cannot read its state, is quarantined permanently. A durable marker records that
@@ -90,8 +90,8 @@ impl Checker<'_> {
             probe!("replica_checksum_differed");
             tracing::error!(%range, replica = %replica.replica, node = %replica.node, why, "a replica is damaged");
             if comparison.differ.len() == 1 {
-                let condemn = AdminRequest::Condemn { replica: replica.replica, why: why.to_owned() };
-                let _it_is_found_again_the_next_time = self.ask_replica(range, *replica, condemn).await;
+                let mark_damaged = AdminRequest::MarkDamaged { replica: replica.replica, why: why.to_owned() };
+                let _it_is_found_again_the_next_time = self.ask_replica(range, *replica, mark_damaged).await;
             }
         }
         if comparison.differ.len() > 1 {

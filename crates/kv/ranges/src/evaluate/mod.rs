@@ -90,7 +90,7 @@ async fn damage(shared: &Arc<Shared>, range: RangeId, what: String) -> KvError {
     if !replica.can_be_spared() {
         return KvError::Corrupt { what };
     }
-    shared.condemn(range, replica.id, what);
+    shared.mark_damaged(range, replica.id, what);
     KvError::NotLeader { range, leader: None }
 }
 

@@ -1,7 +1,7 @@
 //! Range merges: a range subsumes its right-hand neighbour.
 //!
 //! ```text
-//!   coordinator (node/merges.rs)           the left range                 the right range
+//!   coordinator (node/maintenance/merges) the left range                 the right range
 //!   Begin ──────────────────────────────►  records the attempt
 //!   Freeze ────────────────────────────────────────────────────────────►  stops serving
 //!   Settle, to each of its replicas ───────────────────────────────────►  has durably applied the freeze

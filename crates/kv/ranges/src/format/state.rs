@@ -36,7 +36,7 @@ const CHUNK: u8 = 5;
 const GONE: u8 = 6;
 const DEFECT: u8 = 7;
 const SUBSUMED: u8 = 8;
-const GIVEN_UP: &[u8] = b"given up";
+const LOST_NODES: &[u8] = b"given up";
 
 /// The log index before a range's first entry. It is above zero, so that an empty replica always needs a snapshot.
 pub const INITIAL_INDEX: u64 = 10;
@@ -355,15 +355,15 @@ pub fn left(engine: &dyn Engine) -> storage::Result<Vec<RangeId>> {
 }
 
 /// Stores the nodes whose messages are ignored after an offline recovery.
-pub fn put_given_up(batch: &mut Batch, nodes: &BTreeSet<NodeId>) {
+pub fn put_lost_nodes(batch: &mut Batch, nodes: &BTreeSet<NodeId>) {
     let mut value = vec![VERSION];
     let nodes: Vec<NodeId> = nodes.iter().copied().collect();
     put_list(&mut value, &nodes, |out, node| put_varint(out, node.0));
-    batch.put(Family::Local, GIVEN_UP, value);
+    batch.put(Family::Local, LOST_NODES, value);
 }
 
-pub fn given_up(engine: &dyn Engine) -> storage::Result<BTreeSet<NodeId>> {
-    let Some(bytes) = engine.get(Family::Local, GIVEN_UP)? else { return Ok(BTreeSet::new()) };
+pub fn lost_nodes(engine: &dyn Engine) -> storage::Result<BTreeSet<NodeId>> {
+    let Some(bytes) = engine.get(Family::Local, LOST_NODES)? else { return Ok(BTreeSet::new()) };
     let mut reader = Reader::new("a list of nodes that were given up", bytes);
     reader.version(VERSION)?;
     Ok(reader.list(|reader| Ok(NodeId(reader.varint()?)))?.into_iter().collect())

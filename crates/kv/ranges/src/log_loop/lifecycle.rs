@@ -37,7 +37,7 @@ impl Lifecycle {
         self.fatal.take().map_or(Ok(()), Err)
     }
 
-    pub fn keep_house(&mut self, replicas: &mut Replicas) {
+    pub fn run_maintenance(&mut self, replicas: &mut Replicas) {
         check_memberships(replicas);
         self.removals.notify(&mut replicas.peers, &mut replicas.outbox, replicas.ticks);
     }
@@ -284,7 +284,7 @@ pub fn merge(
     right: &RangeDescriptor,
     low_water: Timestamp,
 ) -> storage::Result<()> {
-    replicas.let_go(right.id);
+    replicas.unload(right.id);
     replicas.subsumed.insert(right.id, right.clone());
     // Its log is needed until the merge is flushed.
     replicas.flushes.erase_after_flush(right.id);
@@ -366,7 +366,7 @@ fn destroy(replicas: &mut Replicas, range: RangeId) {
     if replicas.broken.contains_key(&range) {
         return destroy_broken(replicas, range);
     }
-    let Some(peer) = replicas.let_go(range) else { return };
+    let Some(peer) = replicas.unload(range) else { return };
     tracing::info!(%range, replica = %peer.replica.id, "destroying a replica that was removed from its range");
     let mut batch = Batch::new();
     let durability = if peer.is_initialized() {

@@ -27,7 +27,7 @@ impl Router<'_> {
     /// Handles a message from the network, which is validated before it is used.
     pub fn receive(&mut self, envelope: RaftEnvelope, now: Mono) {
         let RaftEnvelope { range, from, to, message, lane: _ } = envelope;
-        if to.0 != self.replicas.shared.node || self.replicas.shared.given_up.contains(&from.0) {
+        if to.0 != self.replicas.shared.node || self.replicas.shared.lost_nodes.contains(&from.0) {
             return;
         }
         let message = match PeerMessage::decode(message) {

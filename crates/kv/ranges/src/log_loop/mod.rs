@@ -301,7 +301,7 @@ impl LogLoop {
             Input::SnapshotSent { range, to, id, arrived } => {
                 self.transfers.snapshot_sent(&mut self.replicas, range, to, id, arrived)
             }
-            Input::Condemn { range, replica, why } => {
+            Input::MarkDamaged { range, replica, why } => {
                 let is_meant = |peer: &Peer| peer.replica.id == replica && peer.halted.is_none();
                 if self.replicas.peers.get(&range).is_some_and(|peer| is_meant(peer) && peer.replica.can_be_spared()) {
                     self.replicas.quarantine(range, &Defect::Damaged(why));
@@ -327,7 +327,7 @@ impl LogLoop {
         self.applier.check_write_stall(&replicas.shared);
         self.ticker.tick(replicas, now);
         if replicas.ticks.is_multiple_of(HOUSEKEEPING_TICKS) {
-            self.lifecycle.keep_house(replicas);
+            self.lifecycle.run_maintenance(replicas);
             self.sleeper.wake_for_returned_nodes(replicas);
             snapshot::drop_abandoned_parts(replicas, now);
         }

@@ -139,7 +139,7 @@ impl Replicas {
     }
 
     /// Stops driving a replica, and leaves its state on disk.
-    pub fn let_go(&mut self, range: RangeId) -> Option<Peer> {
+    pub fn unload(&mut self, range: RangeId) -> Option<Peer> {
         self.shared.remove_replica(range);
         self.broken.remove(&range);
         self.dirty.remove(&range);
@@ -207,7 +207,7 @@ impl Replicas {
         for range in ranges {
             let Some(identity) = self.identity(range).cloned() else { continue };
             probe!("snapshot_subsumed_ranges");
-            self.let_go(range);
+            self.unload(range);
             let gone = state::gone_descriptor(&identity.descriptor, version);
             state::subsume(log, identity.replica, &gone);
             RaftLog::erase(range.0, log);

@@ -45,7 +45,7 @@ impl Ticker {
         }
         let housekeeping = replicas.ticks.is_multiple_of(HOUSEKEEPING_TICKS);
         if housekeeping {
-            replicas.shared.engine.let_go();
+            replicas.shared.engine.release_stale();
             replicas.shared.metrics.replicas_awake.set(replicas.awake.len() as i64);
         }
         let ranges: Vec<RangeId> = replicas.awake.iter().copied().collect();

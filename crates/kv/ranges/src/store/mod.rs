@@ -124,8 +124,8 @@ impl Store {
     }
 
     /// The nodes that an offline recovery has excluded, whose messages are ignored.
-    pub fn given_up(&self) -> &BTreeSet<NodeId> {
-        &self.shared.given_up
+    pub fn lost_nodes(&self) -> &BTreeSet<NodeId> {
+        &self.shared.lost_nodes
     }
 
     // ---- replicas ----

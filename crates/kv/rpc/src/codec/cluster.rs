@@ -10,7 +10,7 @@ wire_enum!(ClusterRequest {
     4 => Join(request),
     5 => Heartbeat(status),
     6 => Locate { key },
-    7 => Survey,
+    7 => ClusterState,
     8 => WaitsFor { edges },
     9 => CreateReplica { range, replica },
     10 => Hello { cluster, protocol, address },
@@ -44,7 +44,7 @@ wire_enum!(ClusterReply {
     4 => Joined { cluster, node, nodes },
     5 => Heartbeat { nodes, sessions_over, gc_threshold, version },
     6 => Located { descriptor, leader },
-    7 => Survey(survey),
+    7 => ClusterState(cluster_state),
     8 => Hello { cluster, node, protocol, nodes },
     9 => Waits { edges },
     10 => WaitBroken { stood },
@@ -77,8 +77,8 @@ wire_struct!(Versions { min, max });
 wire_struct!(NodeInfo { node, rpc_address, sql_address, http_address, silent_ms, live });
 wire_struct!(NodeStatus { node, info, replicas, life, oldest_read, versions });
 wire_struct!(ReplicaStatus { descriptor, replica, is_leader, term, applied, size_bytes, keys, caught_up });
-wire_struct!(Survey { nodes, ranges });
-wire_struct!(RangeSurvey { descriptor, leader, size_bytes, keys });
+wire_struct!(ClusterState { nodes, ranges });
+wire_struct!(RangeSummary { descriptor, leader, size_bytes, keys });
 wire_struct!(WaitEdge { waiter, holder, range, wait, wanted });
 wire_enum!(NodeMode {
     1 => Active,

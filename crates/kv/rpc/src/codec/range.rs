@@ -169,7 +169,7 @@ wire_enum!(AdminRequest {
     6 => Measure,
     7 => Clear { span, threshold },
     8 => Comparison { id },
-    9 => Condemn { replica, why },
+    9 => MarkDamaged { replica, why },
     10 => Compare { id },
     11 => Merge(step),
     12 => KeepApart,

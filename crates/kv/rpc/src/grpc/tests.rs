@@ -162,9 +162,9 @@ async fn another_cluster_and_another_node_are_refused_by_name() {
 #[tokio::test]
 async fn a_process_without_a_cluster_may_only_send_discovery_requests() {
     let (one, outsider) = (start(7, 1).await, start(0, 0).await);
-    let answer = outsider.network.ask(&one.address.to_string(), ClusterRequest::Survey).await;
+    let answer = outsider.network.ask(&one.address.to_string(), ClusterRequest::ClusterState).await;
     assert!(answer.unwrap().is_ok());
-    let unreachable = outsider.network.ask("127.0.0.1:1", ClusterRequest::Survey).await.unwrap_err();
+    let unreachable = outsider.network.ask("127.0.0.1:1", ClusterRequest::ClusterState).await.unwrap_err();
     assert!(matches!(unreachable, AskError::NoAnswer { .. }), "{unreachable}");
     // It has a node id, but belongs to no cluster.
     introduce(&[&one, &outsider]);

@@ -125,9 +125,9 @@ impl Engine for CachedEngine {
         (!self.failed.load(Ordering::Acquire)).then_some(&self.spans)
     }
 
-    fn let_go(&self) {
+    fn release_stale(&self) {
         self.rows.sweep();
-        self.engine.let_go();
+        self.engine.release_stale();
     }
 
     fn snapshot(&self) -> Box<dyn Snapshot> {

@@ -58,7 +58,7 @@ enum Step {
     Ingest(Batch),
     Seek(u16, u64),
     Scan(Span, bool),
-    LetGo,
+    ReleaseStale,
 }
 
 const ROWS: u16 = 200;
@@ -89,7 +89,7 @@ fn step() -> impl Strategy<Value = Step> {
         5 => (row(), suffix()).prop_map(|(row, suffix)| Step::Seek(row, suffix)),
         5 => (bound(), bound(), any::<bool>())
             .prop_map(|(a, b, is_forward)| Step::Scan(Span::new(a.clone().min(b.clone()), a.max(b)), is_forward)),
-        1 => Just(Step::LetGo),
+        1 => Just(Step::ReleaseStale),
     ]
 }
 
@@ -103,7 +103,7 @@ proptest! {
             match step {
                 Step::Write(batch) => write(&cache, &batch),
                 Step::Ingest(batch) => cache.ingest(&batch.into()).unwrap(),
-                Step::LetGo => cache.let_go(),
+                Step::ReleaseStale => cache.release_stale(),
                 Step::Seek(row, suffix) => prop_assert!(seek(&cache, row, suffix) == seek(&*cache.engine, row, suffix)),
                 Step::Scan(span, is_forward) => {
                     let rows = (0..ROWS).filter(|row| span.contains(&key(*row)));

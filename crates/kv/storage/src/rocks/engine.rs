@@ -79,7 +79,7 @@ impl Engine for RocksEngine {
         Ok(found)
     }
 
-    fn let_go(&self) {
+    fn release_stale(&self) {
         self.inner.cursors.clear();
         self.inner.disk_reads.sample();
         match &self.inner.log {

@@ -112,7 +112,7 @@ impl Commit<'_> {
         }
         let mut chosen = Vec::new();
         for (span, rows) in state.owned.ahead() {
-            if state.buffer.writes(&rows.given_up)? {
+            if state.buffer.writes(&rows.dropped)? {
                 self.skipped_spans.push(span);
             } else if state.buffer.fill_batch(&span, &mut Batch::new(REQUEST_BYTES_MAX), |_, _| ())?.is_some() {
                 chosen.push((span, rows.clone()));

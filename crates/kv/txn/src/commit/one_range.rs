@@ -79,7 +79,7 @@ impl Commit<'_> {
                 return Err(error.into());
             }
             let request = |keys: &[Key]| {
-                RangeBody::CheckKeys(CheckKeysRequest { txn: self.core.id, at: self.stamp.at, keys: keys.to_vec() })
+                RangeBody::CheckKeys(CheckKeysRequest { txn: self.core.id, at: self.timestamp.at, keys: keys.to_vec() })
             };
             let mut responses = self.core.client.router.scatter(vec![key.clone()], request).await;
             match responses.pop() {

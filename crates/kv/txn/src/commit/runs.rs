@@ -134,7 +134,7 @@ impl Commit<'_> {
     pub(super) fn run_request(&self, run: &RunShare, anchor: &Key) -> RangeBody {
         RangeBody::PrewriteRun(PrewriteRunRequest {
             txn: self.core.id,
-            at: self.stamp.at,
+            at: self.timestamp.at,
             attempt: self.attempt,
             anchor: anchor.clone(),
             unchanged_since: run.unchanged_since,

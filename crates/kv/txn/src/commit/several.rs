@@ -128,7 +128,7 @@ impl Commit<'_> {
                         }
                     }
                     Round::Done if work.is_pushed && !env::sabotage("write_under_reads") => {
-                        let pushed = KvError::Pushed { key: anchor.clone(), above: self.stamp.at };
+                        let pushed = KvError::Pushed { key: anchor.clone(), above: self.timestamp.at };
                         self.remaining_work(Work { is_pushed: false, ..work }, pushed).await.map(Some)
                     }
                     Round::Done if self.is_behind && !env::sabotage("decide_without_catching_up") => {
@@ -408,7 +408,7 @@ impl Commit<'_> {
         let anchor = undecided.anchor.clone();
         let metrics = &self.core.client.metrics;
         metrics.commit_rounds.inc();
-        let op = RecordOp::Commit { at: self.stamp.at, attempt: self.attempt };
+        let op = RecordOp::Commit { at: self.timestamp.at, attempt: self.attempt };
         match record(&self.core.client, self.core.id, &anchor, op).await {
             Ok(TxnState::Committed { at }) => {
                 metrics.commits_two_rounds.inc();
@@ -457,14 +457,14 @@ impl Commit<'_> {
 
     /// A mutation point only: the real protocol refreshes before it stages the record (rule 5).
     async fn refresh_late(&self) -> TxnResult<()> {
-        if env::sabotage("refresh_after_staging") { self.core.refresh(self.stamp.at).await } else { Ok(()) }
+        if env::sabotage("refresh_after_staging") { self.core.refresh(self.timestamp.at).await } else { Ok(()) }
     }
 
     /// Finishes a one-round commit, which is implicitly committed because all listed intents exist.
     fn is_staged(&mut self) -> Timestamp {
         moment!(&self.core.client.env, "staged");
         self.core.client.metrics.commits_one_round.inc();
-        let (at, attempt) = (self.stamp.at, self.attempt);
+        let (at, attempt) = (self.timestamp.at, self.attempt);
         if let Some(undecided) = self.undecided.get_mut().take() {
             let (client, txn) = (self.core.client.clone(), self.core.id);
             self.core.client.env.spawn("commit a staged record", async move {

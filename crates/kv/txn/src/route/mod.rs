@@ -332,8 +332,8 @@ impl Router {
                 match self.route(item.start(), backoff).await {
                     Ok(route) => shares.push((route, Vec::new())),
                     Err(error) => {
-                        let given_up = shares.into_iter().flat_map(|(_, share)| share);
-                        return Err((given_up.chain([item]).chain(items).collect(), error));
+                        let unsent = shares.into_iter().flat_map(|(_, share)| share);
+                        return Err((unsent.chain([item]).chain(items).collect(), error));
                     }
                 }
             }

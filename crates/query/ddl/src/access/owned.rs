@@ -162,7 +162,7 @@ pub(super) async fn check_no_new_uses(editor: &mut Editor<'_>, drop: &DropObject
     editor.flush().await?;
     let (cx, cache) = (&editor.cx, editor.cx.used.cache());
     let now = cache.at(cache.client().oracle().fresh().await?, None).await?;
-    let then = cache.at(cx.txn.stamp(), None).await?;
+    let then = cache.at(cx.txn.timestamp(), None).await?;
     for role in drop.names.iter().filter_map(|name| cx.catalog.role(name.name.as_str())) {
         let uses = |catalog: &Catalog| catalog.role_uses().filter(|(oid, ..)| *oid == role.oid).count();
         if uses(&now) > uses(&then) {

@@ -360,7 +360,7 @@ impl<'a> Editor<'a> {
         }
         let cache = self.cx.used.cache();
         let now = cache.at(cache.client().oracle().fresh().await?, None).await?;
-        let then = cache.at(self.cx.txn.stamp(), None).await?;
+        let then = cache.at(self.cx.txn.timestamp(), None).await?;
         if now.base() == then.base() {
             return Ok(());
         }

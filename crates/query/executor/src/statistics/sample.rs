@@ -67,7 +67,7 @@ impl Analysis<'_> {
             table: table.oid,
             rows: census.rows as f64,
             bytes: census.bytes as f64,
-            read_at: self.txn.stamp().at,
+            read_at: self.txn.timestamp().at,
             analyzed_at: None,
             auto_analyzed_at: None,
             columns: if census.sample.is_empty() {

@@ -1,7 +1,7 @@
 //! The contents of `/metrics`. What is kept elsewhere anyway is read at the time of the scrape, so that it costs statements
 //! nothing. The other metrics are in the registry of `env`.
 
-use rpc::cluster::{RangeSurvey, Survey};
+use rpc::cluster::{ClusterState, RangeSummary};
 use rpc::range::ReplicaRole;
 use sql::monitor::StatementKind;
 use sql::session::Server;
@@ -51,8 +51,8 @@ impl Node {
         let pinned = self.0.txn.pinned_memory().used_bytes();
         out.gauge("lock_memory_bytes", "Memory that row locks and foreign key actions hold", pinned);
         self.expose_replicas(&mut out);
-        if let Some(survey) = self.0.placement.survey() {
-            expose_cluster(&survey, &mut out);
+        if let Some(cluster_state) = self.0.placement.cluster_state() {
+            expose_cluster(&cluster_state, &mut out);
         }
         out.followed_by(&self.0.env.metrics().render())
     }
@@ -137,14 +137,14 @@ fn expose_storage(engine: &dyn Engine, out: &mut Exposition) {
 }
 
 /// Only the leader of the system range knows the whole cluster, so only one node has these.
-fn expose_cluster(Survey { nodes, ranges }: &Survey, out: &mut Exposition) {
+fn expose_cluster(ClusterState { nodes, ranges }: &ClusterState, out: &mut Exposition) {
     let live = nodes.iter().filter(|info| info.live).count() as u64;
     let states = [("live", live), ("dead", nodes.len() as u64 - live)];
     out.gauges("cluster_nodes", "Nodes of the cluster, by `state`", "state", states);
     out.gauge("cluster_ranges", "Ranges of the cluster", ranges.len());
     let unavailable = ranges.iter().filter(|range| !missing(range, nodes).is_empty()).count();
     out.gauge("cluster_ranges_unavailable", "Ranges that have lost their quorum", unavailable);
-    let has_dead_voter = |range: &&RangeSurvey| {
+    let has_dead_voter = |range: &&RangeSummary| {
         let mut voters = range.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
         voters.any(|voter| !nodes.iter().any(|info| info.node == voter.node && info.live))
     };

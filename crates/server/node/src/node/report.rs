@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use futures::future::{join, join_all};
 use keyspace::cluster_version::V6;
-use rpc::cluster::{ClusterReply, ClusterRequest, NodeMode, RangeSurvey, ReplicaStatus, Survey};
+use rpc::cluster::{ClusterReply, ClusterRequest, ClusterState, NodeMode, RangeSummary, ReplicaStatus};
 use serde_json::Value;
 use types::Oid;
 
 use super::Node;
-use crate::key_labels::KeyLabels;
-use crate::status::Outlook;
+use crate::status::StatusInput;
+use crate::status::key_labels::KeyLabels;
 use crate::traffic::Traffic;
 
 /// After this many heartbeats without a response, pages stop waiting for the system range's leader.
@@ -18,8 +18,11 @@ const MISSED_HEARTBEATS_MAX: u32 = 4;
 
 impl Node {
     /// Nodes and ranges as far as this node knows, without sending a message.
-    pub fn survey(&self) -> Survey {
-        self.0.placement.survey().unwrap_or_else(|| Survey { nodes: self.0.peers.list(), ranges: self.local_ranges() })
+    pub fn cluster_state(&self) -> ClusterState {
+        self.0
+            .placement
+            .cluster_state()
+            .unwrap_or_else(|| ClusterState { nodes: self.0.peers.list(), ranges: self.local_ranges() })
     }
 
     /// The content of `/status.json`: what this node can find out, and which nodes respond at this moment.
@@ -29,17 +32,18 @@ impl Node {
 
     /// Like [`Node::status`], with only those column values in keys that `role` may read.
     pub(crate) async fn status_for(&self, role: Option<Oid>) -> Value {
-        let survey = self.checked_survey().await;
+        let cluster_state = self.checked_cluster_state().await;
         let catalog = self.0.sql.catalogs().newest().unwrap_or_default();
-        self.with_outlook(&survey, |outlook| outlook.to_json(&KeyLabels::new(&catalog, role)))
+        self.with_status_input(&cluster_state, |input| input.to_json(&KeyLabels::new(&catalog, role)))
     }
 
     /// The status for the console's first page.
     pub(crate) async fn overview(&self) -> Value {
-        let (survey, modes) = join(self.checked_survey(), self.ask_leader(|| ClusterRequest::NodeModes)).await;
-        let mut overview = self.with_outlook(&survey, |outlook| outlook.overview());
+        let (cluster_state, modes) =
+            join(self.checked_cluster_state(), self.ask_leader(|| ClusterRequest::NodeModes)).await;
+        let mut overview = self.with_status_input(&cluster_state, |input| input.overview());
         let modes = if let Some(ClusterReply::NodeModes { modes }) = modes { modes } else { Vec::new() };
-        for (at, info) in survey.nodes.iter().enumerate().filter(|(_, info)| info.live) {
+        for (at, info) in cluster_state.nodes.iter().enumerate().filter(|(_, info)| info.live) {
             overview["nodes"][at]["state"] = match modes.iter().find(|it| it.node == info.node).map(|it| it.mode) {
                 Some(NodeMode::Draining { .. }) => "draining".into(),
                 Some(NodeMode::Decommissioning) => "leaving".into(),
@@ -49,15 +53,15 @@ impl Node {
         overview
     }
 
-    /// The survey of the system range's leader, if it responds promptly. Only the leader knows all ranges and the
+    /// The cluster's state from the system range's leader, if it responds promptly. Only the leader knows all ranges and the
     /// decommissioned nodes. The ranges are in key order.
-    pub(crate) async fn best_survey(&self) -> Survey {
-        let mut survey = match self.ask_leader(|| ClusterRequest::Survey).await {
-            Some(ClusterReply::Survey(survey)) => survey,
-            _ => self.survey(),
+    pub(crate) async fn best_cluster_state(&self) -> ClusterState {
+        let mut cluster_state = match self.ask_leader(|| ClusterRequest::ClusterState).await {
+            Some(ClusterReply::ClusterState(cluster_state)) => cluster_state,
+            _ => self.cluster_state(),
         };
-        survey.ranges.sort_by(|a, b| a.descriptor.span.start.cmp(&b.descriptor.span.start));
-        survey
+        cluster_state.ranges.sort_by(|a, b| a.descriptor.span.start.cmp(&b.descriptor.span.start));
+        cluster_state
     }
 
     /// The traffic of the cluster, with the latest samples of the nodes that respond.
@@ -92,20 +96,20 @@ impl Node {
         self.0.env.timeout(limit, self.0.placement.leader().ask_within(limit, request)).await?.ok()
     }
 
-    /// The best survey, in which only nodes that respond now are live.
-    async fn checked_survey(&self) -> Survey {
-        let mut survey = self.best_survey().await;
-        let responses = join_all(survey.nodes.iter().map(|info| self.greet(info.node))).await;
-        for (info, response) in survey.nodes.iter_mut().zip(responses) {
+    /// The best known state, in which only nodes that respond now are live.
+    async fn checked_cluster_state(&self) -> ClusterState {
+        let mut cluster_state = self.best_cluster_state().await;
+        let responses = join_all(cluster_state.nodes.iter().map(|info| self.greet(info.node))).await;
+        for (info, response) in cluster_state.nodes.iter_mut().zip(responses) {
             // The view of a leader that has fallen silent is stale.
             info.live = response == Some(true) && (info.live || self.has_lost_quorum());
         }
-        survey
+        cluster_state
     }
 
-    fn with_outlook(&self, survey: &Survey, render: impl FnOnce(&Outlook<'_>) -> Value) -> Value {
-        render(&Outlook {
-            survey,
+    fn with_status_input(&self, cluster_state: &ClusterState, render: impl FnOnce(&StatusInput<'_>) -> Value) -> Value {
+        render(&StatusInput {
+            cluster_state,
             localities: &self.0.contact.localities(),
             low_disks: &self.0.contact.low_disks(),
             silence: self.silence(),
@@ -117,11 +121,11 @@ impl Node {
         })
     }
 
-    fn local_ranges(&self) -> Vec<RangeSurvey> {
-        let survey = |status: ReplicaStatus| {
+    fn local_ranges(&self) -> Vec<RangeSummary> {
+        let summary = |status: ReplicaStatus| {
             let leader = self.0.store.leader_view(status.descriptor.id).and_then(|view| view.leader);
-            RangeSurvey { leader, size_bytes: status.size_bytes, keys: status.keys, descriptor: status.descriptor }
+            RangeSummary { leader, size_bytes: status.size_bytes, keys: status.keys, descriptor: status.descriptor }
         };
-        self.0.store.statuses().into_iter().map(survey).collect()
+        self.0.store.statuses().into_iter().map(summary).collect()
     }
 }

@@ -16,22 +16,22 @@ use tokio::sync::watch;
 use txn::TxnClient;
 
 use super::{Inner, Node, Stage};
-use crate::clearing::Clearing;
-use crate::consistency::Consistency;
-use crate::detours::Detours;
 use crate::directory::{ClusterDirectory, StoreClusterAccess};
 use crate::form::{self, Place};
-use crate::garbage::GarbageCollection;
 use crate::heartbeat::{Contact, Heartbeat, keep_peers, load_peers, load_version};
 use crate::job_runner::JobRunner;
-use crate::merges::Merges;
+use crate::maintenance::clearing::Clearing;
+use crate::maintenance::consistency::Consistency;
+use crate::maintenance::garbage::GarbageCollection;
+use crate::maintenance::merges::Merges;
+use crate::maintenance::splits::Splits;
+use crate::maintenance::table_rules::TableRules;
 use crate::oracle::ClusterOracle;
+use crate::relay::RelayingTransport;
 use crate::service::{Membership, NodeService};
-use crate::splits::Splits;
+use crate::status::view::ClusterSight;
 use crate::system_range::LocalSystemRange;
-use crate::table_rules::TableRules;
 use crate::traffic::Traffic;
-use crate::view::ClusterSight;
 use crate::{Home, NodeConfig, NodeError};
 
 /// The write buffers of all transactions spill when they hold this fraction of the SQL memory.
@@ -68,10 +68,10 @@ impl Node {
         if version > 0 {
             version::check(config.versions, version).map_err(NodeError::Config)?;
         }
-        let detours = Detours::new(env.clone(), transport.clone());
+        let relay = RelayingTransport::new(env.clone(), transport.clone());
         let memory = Budget::new(config.sql_memory_bytes);
         let pinned_memory = PinnedMemory::new(memory.clone(), config.pinned_memory_bytes);
-        let parts = Parts { config, env, engine, home, transport: detours.clone(), version, memory, pinned_memory };
+        let parts = Parts { config, env, engine, home, transport: relay.clone(), version, memory, pinned_memory };
         let service = Arc::new(NodeService::default());
         parts.transport.serve(service.clone());
 
@@ -83,7 +83,7 @@ impl Node {
         let node = Node(Arc::new(parts.assemble(place, info, peers, store, failure)));
         node.register(&parts.config, &service, transport);
         node.0.placement.start();
-        node.spawn_tasks(parts, detours);
+        node.spawn_tasks(parts, relay);
         Ok(node)
     }
 
@@ -117,7 +117,7 @@ impl Node {
         });
     }
 
-    fn spawn_tasks(&self, Parts { config, engine, .. }: Parts, detours: Arc<Detours>) {
+    fn spawn_tasks(&self, Parts { config, engine, .. }: Parts, relay: Arc<RelayingTransport>) {
         let Inner { env, place, info, transport, store, placement, peers, txn, sql, contact, merges, stopping, .. } =
             &*self.0;
         let heartbeat = Heartbeat {
@@ -135,7 +135,7 @@ impl Node {
             sql: sql.clone(),
         };
         env.spawn("heartbeat", heartbeat.run(stopping.subscribe()));
-        env.spawn("detours", detours.run(stopping.subscribe()));
+        env.spawn("relay", relay.run(stopping.subscribe()));
         let garbage = GarbageCollection { env: env.clone(), store: store.clone(), contact: contact.clone() };
         env.spawn("garbage", garbage.run(stopping.subscribe()));
         let clearing = Clearing { env: env.clone(), store: store.clone(), txn: txn.clone(), contact: contact.clone() };

@@ -78,8 +78,8 @@ pub struct Plan {
     pub notes: Vec<String>,
     /// The surviving nodes.
     pub nodes: Vec<u64>,
-    /// The lost nodes.
-    pub given_up: Vec<u64>,
+    #[serde(rename = "given_up")]
+    pub lost_nodes: Vec<u64>,
     pub steps: Vec<Step>,
     /// For the node that has the system range, if that has lost its quorum.
     pub system: Option<Bounds>,
@@ -172,7 +172,7 @@ mod tests {
     fn keys_and_large_numbers_round_trip() {
         let known =
             Known { range: 7, start: Hex(Key::MIN), end: Hex(Key::from(vec![0, 0xff, 0x10])), ..Known::default() };
-        let plan = Plan { cluster: Hex(u64::MAX), given_up: vec![3], ..Plan::default() };
+        let plan = Plan { cluster: Hex(u64::MAX), lost_nodes: vec![3], ..Plan::default() };
         let text = serde_json::to_string(&(&known, &plan)).unwrap();
         assert!(text.contains("\"00ff10\"") && text.contains("\"ffffffffffffffff\""), "{text}");
         assert_eq!(serde_json::from_str::<(Known, Plan)>(&text).unwrap(), (known, plan));

@@ -53,7 +53,7 @@ pub fn plan(reports: &[Report], wall_ms: u64, empties_lost_ranges: bool) -> Resu
     let mut plan = Plan {
         cluster,
         nodes: reports.iter().map(|report| report.node).collect(),
-        given_up: given_up(reports),
+        lost_nodes: lost_nodes(reports),
         ..Plan::default()
     };
     let (chosen, waiting) = choose(&ranges);
@@ -111,7 +111,7 @@ fn check(reports: &[Report]) -> Result<Hex<u64>, String> {
 }
 
 /// All nodes that a survivor knows and that were not inspected.
-fn given_up(reports: &[Report]) -> Vec<u64> {
+fn lost_nodes(reports: &[Report]) -> Vec<u64> {
     let of_ranges = reports.iter().flat_map(|report| {
         let members = report.replicas.iter().map(|replica| &replica.members);
         members.chain(report.directory.iter().map(|known| &known.members)).flatten().map(|(node, _)| *node)
@@ -323,7 +323,7 @@ fn bounds(reports: &[Report], wall_ms: u64) -> Bounds {
         let place = report.nodes.iter().find(|place| place.node == report.node).cloned();
         (report.token.clone(), place.unwrap_or_default())
     };
-    let node = reports.iter().map(|report| report.node).chain(given_up(reports)).max().unwrap_or(0);
+    let node = reports.iter().map(|report| report.node).chain(lost_nodes(reports)).max().unwrap_or(0);
     Bounds {
         numbers: seen + (NUMBERS_MARGIN_MS << Timestamp::COUNTER_BITS),
         version: reports.iter().map(|report| report.version).max().unwrap_or(0),
@@ -348,11 +348,11 @@ fn list(letter: &str, ids: impl IntoIterator<Item = u64>) -> String {
 
 fn explain(reports: &[Report], plan: &Plan, more: Vec<String>) -> Vec<String> {
     let mut notes = vec![format!("These nodes go on: {}.", list("n", plan.nodes.iter().copied()))];
-    if !plan.given_up.is_empty() {
+    if !plan.lost_nodes.is_empty() {
         notes.push(format!(
             "Permanently excluded: {}. One of them that still has its disk may have what the others lack: look at it \
              first, and plan with it.",
-            list("n", plan.given_up.iter().copied())
+            list("n", plan.lost_nodes.iter().copied())
         ));
     }
     let mut is_any_alone = false;
@@ -453,7 +453,7 @@ mod tests {
         }
         let made = plan(&reports, 0, false).unwrap();
         assert_eq!(steps(&made), ["r2: n3 alone under 1000004.8", "r2: n1 removed"]);
-        assert_eq!((made.nodes, made.given_up, made.system), (vec![1, 3], vec![2, 4, 5], None));
+        assert_eq!((made.nodes, made.lost_nodes, made.system), (vec![1, 3], vec![2, 4, 5], None));
         reports[1].replicas[1].defect = Some("it cannot be read".to_owned());
         assert_eq!(steps(&plan(&reports, 0, false).unwrap())[0], "r2: n1 alone under 1000004.8");
     }

@@ -1,19 +1,19 @@
 //! The status for the console's first page. Its size does not grow with the number of ranges.
 
-use rpc::cluster::{NodeInfo, RangeSurvey};
+use rpc::cluster::{NodeInfo, RangeSummary};
 use rpc::range::ReplicaRole;
 use serde_json::{Value, json};
 
-use super::{Outlook, missing};
+use super::{StatusInput, missing};
 
 /// With more ranges the page shows counts instead of each replica.
 const MAPPED_RANGES_MAX: usize = 120;
 
-impl Outlook<'_> {
+impl StatusInput<'_> {
     pub fn overview(&self) -> Value {
-        let (nodes, ranges) = (&self.survey.nodes, &self.survey.ranges);
+        let (nodes, ranges) = (&self.cluster_state.nodes, &self.cluster_state.ranges);
         let is_dead = |node| !nodes.iter().any(|info| info.node == node && info.live);
-        let has_dead_replica = |range: &&RangeSurvey| range.descriptor.replicas.iter().any(|it| is_dead(it.node));
+        let has_dead_replica = |range: &&RangeSummary| range.descriptor.replicas.iter().any(|it| is_dead(it.node));
         let unavailable = ranges.iter().filter(|range| !missing(range, nodes).is_empty()).count();
         let mapped = if ranges.len() <= MAPPED_RANGES_MAX { &ranges[..] } else { &[] };
         json!({
@@ -30,15 +30,16 @@ impl Outlook<'_> {
     }
 
     fn node_overview(&self, info: &NodeInfo) -> Value {
-        let is_held = |range: &&RangeSurvey| range.descriptor.replicas.iter().any(|it| it.node == info.node);
+        let is_held = |range: &&RangeSummary| range.descriptor.replicas.iter().any(|it| it.node == info.node);
         let mut row = self.node_row(info);
-        row["size_bytes"] = self.survey.ranges.iter().filter(is_held).map(|range| range.size_bytes).sum::<u64>().into();
+        row["size_bytes"] =
+            self.cluster_state.ranges.iter().filter(is_held).map(|range| range.size_bytes).sum::<u64>().into();
         row
     }
 }
 
 /// Where the replicas of a range are.
-pub fn placement(range: &RangeSurvey) -> Value {
+pub fn placement(range: &RangeSummary) -> Value {
     let with_role = |role: ReplicaRole| -> Vec<u64> {
         range.descriptor.replicas.iter().filter(|it| it.role == role).map(|it| it.node.0).collect()
     };

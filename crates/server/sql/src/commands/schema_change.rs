@@ -70,7 +70,8 @@ pub async fn run(
     let mut reads_latest = None;
     if open.txn.isolation() == Isolation::RepeatableRead && !statement.is_some_and(ddl::runs_query) {
         reads_latest = Some(cx.guard(open.txn.read_now(has_queried)).await?);
-        snapshot.catalog = cx.guard(cx.server().catalogs.to_change(open.txn.stamp(), Some(&snapshot.catalog))).await?;
+        snapshot.catalog =
+            cx.guard(cx.server().catalogs.to_change(open.txn.timestamp(), Some(&snapshot.catalog))).await?;
         snapshot.reads = open.txn.snapshot();
         cx.session().set_catalog(Some(snapshot.catalog.clone()));
     }
@@ -84,7 +85,7 @@ pub async fn run(
     let (before, outcome) = retry(cx, Unit::Step, &mut attempt).await?;
     placement_warning::warn(cx, &before, &outcome.catalog).await;
     let catalog = match reads_latest.take().is_some() && has_queried {
-        true => shown_at_snapshot(cx, open.txn.stamp(), &before, &outcome.catalog).await?,
+        true => shown_at_snapshot(cx, open.txn.timestamp(), &before, &outcome.catalog).await?,
         false => outcome.catalog,
     };
     cx.session().set_catalog(Some(catalog));

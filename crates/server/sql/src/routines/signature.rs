@@ -1,11 +1,12 @@
 //! The actual types of a routine's parameters and result in one call.
 
 use catalog::{RoutineDescriptor, RoutineKind};
+use functions::ExprDefinitions;
 use functions::resolve::Resolver;
 use planner::bind::Environment;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Name;
-use types::{Definitions, Oid, SqlType, TypeCategory};
+use types::{Oid, SqlType, TypeCategory};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Signature {
@@ -22,7 +23,7 @@ impl Signature {
         routine: &RoutineDescriptor,
         arg_types: &[SqlType],
         expected: Option<SqlType>,
-        definitions: &dyn Definitions,
+        definitions: &dyn ExprDefinitions,
     ) -> SqlResult<Signature> {
         let mut arguments = arg_types.iter().copied();
         let instantiate = |ty: Oid| -> SqlResult<SqlType> {
@@ -54,7 +55,7 @@ impl Signature {
 }
 
 /// The record of a routine's output parameters, or plain `record` if it has none.
-fn output_record(routine: &RoutineDescriptor, types: &[SqlType], definitions: &dyn Definitions) -> SqlType {
+fn output_record(routine: &RoutineDescriptor, types: &[SqlType], definitions: &dyn ExprDefinitions) -> SqlType {
     if routine.outputs().count() < if is_procedure(routine) { 1 } else { 2 } {
         return SqlType::RECORD;
     }

@@ -57,7 +57,9 @@ impl ViewHost for ServerViews<'_> {
     fn sequence_state<'a>(&'a self, sequence: &'a SequenceDescriptor) -> BoxFuture<'a, SqlResult<SequenceState>> {
         match self.server {
             Some(server) => Box::pin(server.sequence_state(sequence)),
-            None => Box::pin(std::future::ready(Ok(SequenceState::initial(sequence)))),
+            None => {
+                Box::pin(std::future::ready(Ok(SequenceState::initial(catalog_store::sequence::options(sequence)))))
+            }
         }
     }
 

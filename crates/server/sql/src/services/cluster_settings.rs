@@ -49,7 +49,7 @@ impl Server {
         Box::pin(async move {
             let txn = self.config.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
             let stored = stored_settings(&txn).await?;
-            self.apply_settings(txn.stamp().at, &stored);
+            self.apply_settings(txn.timestamp().at, &stored);
             Ok(())
         })
     }

@@ -7,7 +7,7 @@ use env::BoxFuture;
 use keyspace::{Key, NodeId, Timestamp, TxnId};
 use types::Oid;
 
-use txn::{LockMode, SequenceState};
+use txn::LockMode;
 
 use sqlstate::{SqlError, SqlResult};
 

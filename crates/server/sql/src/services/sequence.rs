@@ -39,8 +39,8 @@ impl Server {
 
     /// A new transaction that has locked the sequence's stored state.
     async fn lock_sequence(&self, sequence: &SequenceDescriptor) -> TxnResult<(Transaction, SequenceState)> {
-        let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
-        let txn = self.config.txn.begin(options).await?;
+        let read_committed = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
+        let txn = self.config.txn.begin(read_committed).await?;
         txn.begin_statement().await?;
         let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
         let mut found =

@@ -149,7 +149,7 @@ impl Server {
 
     async fn analyze_automatically(&self, entry: &StatisticsEntry) -> SqlResult<()> {
         let txn = self.begin_reading().await?;
-        let catalog = self.catalogs.at(txn.stamp(), None).await?;
+        let catalog = self.catalogs.at(txn.timestamp(), None).await?;
         let Some(table) = table_of(&catalog, entry) else { return Ok(()) };
         let (memory, cancel) = (self.config.memory.child(ANALYSIS_BYTES), CancelToken::new());
         let analysis = Analysis {

@@ -57,7 +57,7 @@ async fn read_ahead_of_the_timestamp(cx: &StatementContext, request: Request<'_>
     let client = &cx.server().config.txn;
     let assumed = cx.session().catalog().filter(|_| client.cluster_version() >= V6);
     let lookup = assumed.as_ref().and_then(|catalog| Lookup::plan(cx, request, catalog).ok()?);
-    let Some((assumed, lookup)) = assumed.zip(lookup) else { return Ok(Optimistic::ReadAt(client.stamp().await?)) };
+    let Some((assumed, lookup)) = assumed.zip(lookup) else { return Ok(Optimistic::ReadAt(client.timestamp().await?)) };
     let (timestamp, value) = client.read_fresh(&lookup.key).await?;
     match Arc::ptr_eq(&snapshot::catalog_at(cx, timestamp).await?, &assumed) {
         true => lookup.finish(value).map(Optimistic::Done),

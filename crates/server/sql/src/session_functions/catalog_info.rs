@@ -12,10 +12,10 @@ pub(crate) mod size;
 
 use catalog::quote::split_name;
 use catalog::{Deparser, OperatorClass, RelationKind};
+use functions::ExprDefinitions;
 use sqlstate::{SqlError, SqlResult};
 use system_views::Address;
-use txn::SequenceState;
-use types::{Datum, Definitions, FunctionId, Oid, Row, SqlType};
+use types::{Datum, FunctionId, Oid, Row, SqlType};
 
 use super::{Functions, eval_error, integer, oid, text};
 

@@ -30,8 +30,8 @@ pub async fn describe(
 /// The catalog as a statement would see it now, without beginning a transaction.
 pub async fn current_catalog(cx: &StatementContext) -> SqlResult<Arc<catalog::Catalog>> {
     let timestamp = match cx.session.open() {
-        Some(open) => open.txn.stamp(),
-        None => cx.guard(cx.server().config.txn.stamp()).await?,
+        Some(open) => open.txn.timestamp(),
+        None => cx.guard(cx.server().config.txn.timestamp()).await?,
     };
     snapshot::catalog_at(cx, timestamp).await
 }

@@ -41,7 +41,7 @@ pub async fn planning_timestamp(
         return Ok(CatalogTimestamp { at, catalog: Timestamp::ZERO, unsettled: true });
     }
     let table_lock_ends = cx.server().table_locks.ends();
-    let timestamp = cx.guard(cx.server().config.txn.stamp()).await?;
+    let timestamp = cx.guard(cx.server().config.txn.timestamp()).await?;
     cx.session.transaction().prefetched = prefetches.then_some(Prefetched { timestamp, table_lock_ends });
     Ok(timestamp)
 }

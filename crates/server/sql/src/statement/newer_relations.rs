@@ -106,7 +106,7 @@ async fn extend(server: &Server, open: &Open, held: &Catalog, current: &Catalog)
     let (mut extended, added) = held.extended_by(current, &used);
     for table in added {
         // A bulk load writes a new table's rows ahead of its commit, so the snapshot could show a part of them.
-        if has_rows_at(server, &table, open.txn.stamp().at).await? {
+        if has_rows_at(server, &table, open.txn.timestamp().at).await? {
             extended.remove(DescriptorKind::Relation, table.oid);
         }
     }

@@ -77,7 +77,7 @@ fn publication_tables(cx: &StatementContext, name: &str) -> SqlResult<Datum> {
 }
 
 async fn position(cx: StatementContext) -> SqlResult<Datum> {
-    Ok(Lsn::after(cx.server().config.txn.stamp().await?.at).to_datum())
+    Ok(Lsn::after(cx.server().config.txn.timestamp().await?.at).to_datum())
 }
 
 async fn create(cx: StatementContext, args: &[Datum]) -> SqlResult<Datum> {
@@ -132,7 +132,7 @@ async fn read(
             "the logical decoding output plugin produces binary output, but the function expects textual data";
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
-    let mut until = cx.server().config.txn.stamp().await?;
+    let mut until = cx.server().config.txn.timestamp().await?;
     until.at = Lsn::from_datum(&args[1]).map_or(until.at, |lsn| until.at.min(lsn.last_included()));
     let limit = Some(&args[2]).filter(|limit| !limit.is_null()).map(integer).filter(|limit| *limit != 0);
     let (mut rows, mut memory) = (Vec::new(), ctx.reservation());

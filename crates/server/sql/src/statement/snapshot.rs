@@ -101,7 +101,7 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
 
 /// The catalog as the transaction sees it now. The session keeps it.
 pub async fn catalog_of(cx: &StatementContext, open: &Open) -> SqlResult<Arc<Catalog>> {
-    catalog_at(cx, open.txn.stamp()).await
+    catalog_at(cx, open.txn.timestamp()).await
 }
 
 pub async fn catalog_at(cx: &StatementContext, timestamp: txn::CatalogTimestamp) -> SqlResult<Arc<Catalog>> {

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use keyspace::{IndexId, NodeId, TableId, Timestamp, TxnId, index_span};
-use rpc::cluster::{ClusterReply, ClusterRequest, NodeMode, Survey};
+use rpc::cluster::{ClusterReply, ClusterRequest, ClusterState, NodeMode};
 use storage::Batch;
 use storage::memory::Faults as DiskFaults;
 
@@ -45,12 +45,12 @@ impl Saboteur {
     pub(super) async fn decommission(&self, node: usize, random: &mut Random) {
         let Some(id) = self.cluster.id(node) else { return };
         self.set_mode(id, NodeMode::Decommissioning).await;
-        let is_empty = |survey: Survey| {
-            survey.ranges.iter().flat_map(|range| &range.descriptor.replicas).all(|replica| replica.node != id)
+        let is_empty = |cluster_state: ClusterState| {
+            cluster_state.ranges.iter().flat_map(|range| &range.descriptor.replicas).all(|replica| replica.node != id)
         };
         for _ in 0..random.between(10, 100) {
             self.last(random, 200, 200).await;
-            if self.cluster.survey().is_some_and(is_empty) && self.take_the_loss() {
+            if self.cluster.cluster_state().is_some_and(is_empty) && self.take_the_loss() {
                 return self.replace(node, random).await;
             }
         }

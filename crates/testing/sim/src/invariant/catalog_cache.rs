@@ -13,8 +13,8 @@ use crate::World;
 pub async fn check_catalog_cache(world: &World, cache: &CatalogCache) {
     let Some(cached) = cache.newest() else { return };
     let version = cached.base();
-    let stamp = CatalogTimestamp { at: version, catalog: version, unsettled: true };
-    let Ok(stored) = CatalogCache::new(cache.client().clone()).at(stamp, None).await else { return };
+    let timestamp = CatalogTimestamp { at: version, catalog: version, unsettled: true };
+    let Ok(stored) = CatalogCache::new(cache.client().clone()).at(timestamp, None).await else { return };
     if stored.base() != version {
         world.violation("catalog_cache", format!("version {version} is cached, but was not committed"));
     } else if let Some((id, _)) = commits(&cached).symmetric_difference(&commits(&stored)).next() {

@@ -1,20 +1,20 @@
 //! The ranges tile the key space: no gap, no overlap, from the first key to the last.
 
 use keyspace::Key;
-use rpc::cluster::Survey;
+use rpc::cluster::ClusterState;
 
 use crate::World;
 
-pub fn check_tiling(world: &World, survey: &Survey) {
-    if let Some(what) = gap(survey) {
+pub fn check_tiling(world: &World, cluster_state: &ClusterState) {
+    if let Some(what) = gap(cluster_state) {
         world.violation("ranges_tile", what);
     }
 }
 
 /// Where the ranges do not tile. For a moment after a split the right side may not have reported yet.
-pub fn gap(survey: &Survey) -> Option<String> {
+pub fn gap(cluster_state: &ClusterState) -> Option<String> {
     let mut spans: Vec<_> =
-        survey.ranges.iter().map(|range| (range.descriptor.span.clone(), range.descriptor.id)).collect();
+        cluster_state.ranges.iter().map(|range| (range.descriptor.span.clone(), range.descriptor.id)).collect();
     spans.sort_by(|a, b| a.0.start.cmp(&b.0.start));
     let mut end = Key::MIN;
     for (span, range) in spans {

@@ -121,8 +121,8 @@ impl Backups {
         self.run(gateways, node, "books", text).await?.ok()?;
         let (gateway, _) = gateways.get_sql(node)?;
         let client = gateway.txn.clone();
-        let stamp = gateway.run(async move { client.stamp().await }).await?.ok()?;
-        self.state.lock().moments.push(stamp.at);
+        let timestamp = gateway.run(async move { client.timestamp().await }).await?.ok()?;
+        self.state.lock().moments.push(timestamp.at);
         Some(())
     }
 

@@ -89,14 +89,15 @@ impl Catalog {
     async fn look(&self, gateway: &Gateway) {
         let options = TxnOptions { read_only: true, ..TxnOptions::default() };
         let outcome = gateway.transact(options, |txn| async move {
-            let stamp = txn.stamp();
-            Ok((stamp, version(get(&txn, &catalog_version_key(), None).await?)?))
+            let timestamp = txn.timestamp();
+            Ok((timestamp, version(get(&txn, &catalog_version_key(), None).await?)?))
         });
-        if let Outcome::Committed((stamp, found)) = outcome.await
-            && !stamp.unsettled
-            && stamp.catalog != found
+        if let Outcome::Committed((timestamp, found)) = outcome.await
+            && !timestamp.unsettled
+            && timestamp.catalog != found
         {
-            let what = format!("{} came with the catalog of {}, and it is that of {found}", stamp.at, stamp.catalog);
+            let what =
+                format!("{} came with the catalog of {}, and it is that of {found}", timestamp.at, timestamp.catalog);
             self.world.violation("catalog_at_timestamp", what);
         }
     }

@@ -160,7 +160,7 @@ impl Feed {
     async fn audit(&self, gateways: &Gateways, node: usize, folder: &str) -> Option<()> {
         let (gateway, server) = gateways.get_sql(node)?;
         let client = gateway.txn.clone();
-        let end = gateway.run(async move { client.stamp().await }).await?.ok()?.at;
+        let end = gateway.run(async move { client.timestamp().await }).await?.ok()?.at;
         let store = Store::of_url("file:", server.external_dir(), false).ok()?;
         let mut rows: Vec<String> = Vec::new();
         for _ in 0..CATCH_UP_SECONDS {

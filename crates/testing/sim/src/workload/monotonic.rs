@@ -32,7 +32,7 @@ impl Workload for Monotonic {
         let options = TxnOptions { read_only, ..TxnOptions::default() };
         let body = |txn: std::sync::Arc<Transaction>| async move { statement(&txn, || carry_out(&txn, &op)).await };
         nodes[0].work(options, body).await.map(|(op, at)| match op {
-            MonotonicOp::Add(Some(row)) => MonotonicOp::Add(Some(Row { stamp: Some(at.0), ..row })),
+            MonotonicOp::Add(Some(row)) => MonotonicOp::Add(Some(Row { timestamp: Some(at.0), ..row })),
             other => other,
         })
     }
@@ -44,7 +44,7 @@ async fn carry_out(txn: &Transaction, op: &MonotonicOp) -> TxnResult<MonotonicOp
             let value = highest(txn).await? + 1;
             let table = TABLES[value as usize % TABLES.len()];
             txn.put(row_key(table, &[i64::from(value)]), Some(encode(&[value])), false)?;
-            Ok(MonotonicOp::Add(Some(Row { value, stamp: None })))
+            Ok(MonotonicOp::Add(Some(Row { value, timestamp: None })))
         }
         MonotonicOp::Highest(_) => Ok(MonotonicOp::Highest(Some(highest(txn).await?))),
         MonotonicOp::Read(_) => {

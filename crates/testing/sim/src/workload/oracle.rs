@@ -48,8 +48,8 @@ impl OracleWatch {
                         let before = watch.highest();
                         let client = gateway.txn.clone();
                         let answer = gateway.run(async move { client.oracle().fresh().await });
-                        if let Some(Ok(stamp)) = answer.await {
-                            watch.check(node, before, stamp.at);
+                        if let Some(Ok(timestamp)) = answer.await {
+                            watch.check(node, before, timestamp.at);
                         }
                     }
                 }

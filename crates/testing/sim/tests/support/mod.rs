@@ -27,9 +27,9 @@ pub async fn form(world: &World, knobs: Knobs) -> SimCluster {
     assert!(cluster.until_whole(3, MINUTE).await, "{}", cluster.describe());
     let places = [(0, Key::MIN), (1, key("a")), (2, key("z"))];
     until(world, "spreading the leaders", || {
-        let Some(survey) = cluster.survey() else { return false };
+        let Some(cluster_state) = cluster.cluster_state() else { return false };
         places.iter().all(|(node, key)| {
-            let range = survey.ranges.iter().find(|range| range.descriptor.span.contains(key));
+            let range = cluster_state.ranges.iter().find(|range| range.descriptor.span.contains(key));
             let to = cluster.node(*node).map(|node| node.id());
             let is_there = range.is_some_and(|range| range.leader == to);
             if !is_there && let Some(to) = to {

@@ -41,7 +41,7 @@ impl Workload for Monotonic {
                     Ok(value)
                 };
                 let value = session.transact(SERIALIZABLE, body).await?;
-                Ok(MonotonicOp::Add(Some(Row { value, stamp: None })))
+                Ok(MonotonicOp::Add(Some(Row { value, timestamp: None })))
             }
             MonotonicOp::Highest(_) => {
                 let value = session.transact(READ_ONLY, highest).await?;

@@ -134,7 +134,7 @@ async fn only_validates(editor: &Editor<'_>, table: &TableDescriptor, actions: &
     {
         return Ok(false);
     }
-    let committed = editor.cx.used.cache().at(editor.cx.txn.stamp(), None).await?;
+    let committed = editor.cx.used.cache().at(editor.cx.txn.timestamp(), None).await?;
     let Some(committed) = committed.table(table.oid) else { return Ok(false) };
     Ok(table.constraint_oids().all(|constraint| committed.constraint_name(constraint).is_some()))
 }

@@ -25,7 +25,7 @@ impl Candidates {
         // A second use of the table, in a subquery or a self-join, is an ordinary read.
         let untracked =
             tables.filter(|it| is_only_read(plan, it)).filter_map(|it| it.storage()).map(table_span).collect();
-        Candidates { input: BufferedInput::new(input), untracked, read_at: ctx.txn().stamp().at }
+        Candidates { input: BufferedInput::new(input), untracked, read_at: ctx.txn().timestamp().at }
     }
 
     /// The next rows, at least one and at most `rows_max`; `None` at the end.
@@ -38,7 +38,8 @@ impl Candidates {
     /// timestamp, untracked rows that it had read were not refreshed, and a lock would not notice that they have changed.
     pub fn check_snapshot(&self, ctx: &Context) -> SqlResult<()> {
         let txn = ctx.txn();
-        if self.untracked.is_empty() || txn.isolation() != Isolation::Serializable || txn.stamp().at == self.read_at {
+        if self.untracked.is_empty() || txn.isolation() != Isolation::Serializable || txn.timestamp().at == self.read_at
+        {
             return Ok(());
         }
         Err(TxnError::Serialization { why: Conflict::ReadChanged, key: None, other: None }.into())

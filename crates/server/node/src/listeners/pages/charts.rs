@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::login::Viewer;
 use super::tables::overlapping;
 use crate::Node;
-use crate::key_labels::KeyLabels;
+use crate::status::key_labels::KeyLabels;
 use crate::traffic::Totals;
 
 /// The time over which the rates of hot keys are averaged.
@@ -34,12 +34,12 @@ pub async fn throughput(node: &Node, seconds: u64) -> Value {
 }
 
 pub async fn heatmap(node: &Node, viewer: &Viewer, seconds: u64) -> Value {
-    let (traffic, survey) = tokio::join!(node.cluster_traffic(), node.best_survey());
+    let (traffic, cluster_state) = tokio::join!(node.cluster_traffic(), node.best_cluster_state());
     let columns = traffic.columns(seconds);
     let heatmap = traffic.heatmap(columns);
     let labels = KeyLabels::new(&viewer.catalog, Some(viewer.role));
     let locate = |span: &Span| {
-        let ranges = overlapping(&survey.ranges, span);
+        let ranges = overlapping(&cluster_state.ranges, span);
         json!({
             "key": labels.json(&span.start),
             "ranges": ranges.len(),

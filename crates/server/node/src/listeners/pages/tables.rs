@@ -2,13 +2,13 @@
 
 use catalog::{Catalog, Table};
 use keyspace::{Span, table_span};
-use rpc::cluster::RangeSurvey;
+use rpc::cluster::RangeSummary;
 use serde_json::{Value, json};
 use types::Oid;
 
 use super::login::Viewer;
 use crate::Node;
-use crate::key_labels::KeyLabels;
+use crate::status::key_labels::KeyLabels;
 use crate::status::placement;
 
 const PAGE_LENGTH: usize = 100;
@@ -17,12 +17,12 @@ const NAMED_TABLES_MAX: usize = 3;
 
 /// The tables of the databases to which the role may connect.
 pub async fn list(node: &Node, viewer: &Viewer) -> Value {
-    let (survey, catalog) = (node.best_survey().await, &viewer.catalog);
+    let (cluster_state, catalog) = (node.best_cluster_state().await, &viewer.catalog);
     let (stored, databases) = (StoredTables::of(catalog), viewer.databases().collect::<Vec<_>>());
     let row = |(span, table): &(Span, &Table)| {
         let database = databases.iter().find(|database| database.oid == table.database)?;
-        let ranges = overlapping(&survey.ranges, span);
-        let is_own = |range: &&RangeSurvey| stored.within(&range.descriptor.span).len() == 1;
+        let ranges = overlapping(&cluster_state.ranges, span);
+        let is_own = |range: &&RangeSummary| stored.within(&range.descriptor.span).len() == 1;
         let own_bytes: u64 = ranges.iter().filter(is_own).map(|range| range.size_bytes).sum();
         let all_bytes: u64 = ranges.iter().map(|range| range.size_bytes).sum();
         // A range does not know how its bytes divide among its tables.
@@ -49,15 +49,15 @@ pub async fn list(node: &Node, viewer: &Viewer) -> Value {
 
 /// The ranges from `offset` on, of all, of one table, or with one id.
 pub async fn ranges(node: &Node, viewer: &Viewer, table: Option<u32>, id: Option<u64>, offset: usize) -> Value {
-    let (survey, catalog) = (node.best_survey().await, &viewer.catalog);
+    let (cluster_state, catalog) = (node.best_cluster_state().await, &viewer.catalog);
     let span = match table {
         Some(oid) => catalog.table(Oid(oid)).and_then(|table| table.storage()).map(table_span),
         None => Some(Span::all()),
     };
-    let ranges = span.map_or(&[][..], |span| overlapping(&survey.ranges, &span));
+    let ranges = span.map_or(&[][..], |span| overlapping(&cluster_state.ranges, &span));
     let ranges = ranges.iter().filter(|range| id.is_none_or(|id| range.descriptor.id.0 == id));
     let (stored, labels) = (StoredTables::of(catalog), KeyLabels::new(catalog, Some(viewer.role)));
-    let row = |range: &RangeSurvey| {
+    let row = |range: &RangeSummary| {
         let tables = stored.within(&range.descriptor.span);
         let named = tables.iter().take(NAMED_TABLES_MAX).map(|(_, it)| json!({ "id": it.oid.0, "name": it.name }));
         let mut row = placement(range);
@@ -74,7 +74,7 @@ pub async fn ranges(node: &Node, viewer: &Viewer, table: Option<u32>, id: Option
 }
 
 /// `ranges` are in key order.
-pub fn overlapping<'r>(ranges: &'r [RangeSurvey], span: &Span) -> &'r [RangeSurvey] {
+pub fn overlapping<'r>(ranges: &'r [RangeSummary], span: &Span) -> &'r [RangeSummary] {
     overlap(ranges, |range| &range.descriptor.span, span)
 }
 

@@ -100,7 +100,7 @@ impl Listener {
         if channels.is_empty() {
             return Ok(());
         }
-        let since = self.server.config.txn.stamp().await?.at;
+        let since = self.server.config.txn.timestamp().await?.at;
         let mut subscribed = self.subscribed.lock();
         let subscription = Subscription { database: self.database, since, mailbox: subscribed.mailbox.clone() };
         if self.server.channels.subscribe(self.session, channels, &subscription) {

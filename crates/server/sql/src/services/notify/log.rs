@@ -115,7 +115,7 @@ pub(crate) fn complete_until(timestamp: Timestamp) -> Timestamp {
 /// Deletes the rows of all gateways that are older than [`RETENTION`]. Nodes that do so at once only repeat work.
 pub(crate) async fn trim(client: &TxnClient) -> TxnResult<()> {
     let txn = begin_write(client).await?;
-    let now = txn.stamp().at;
+    let now = txn.timestamp().at;
     let mut cursor = Cursor::after_trimmed(&txn).await?;
     let mut expired = cursor.read(&txn).await?;
     expired.retain(|entry| complete_until(entry.committed_at).unix_ms() < now.unix_ms());

@@ -53,7 +53,7 @@ impl Reader {
         let woken = server.config.env.timeout(POLL_INTERVAL, server.channels.commit_after(self.delivered)).await;
         let target = match woken {
             Some(committed) => committed,
-            None => server.config.txn.stamp().await?.at,
+            None => server.config.txn.timestamp().await?.at,
         };
         // A node that was cut off catches up in steps: older snapshots still have the rows that were trimmed since.
         while self.delivered < target {

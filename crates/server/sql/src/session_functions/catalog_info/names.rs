@@ -2,9 +2,10 @@
 
 use catalog::Named;
 use catalog::quote::split_name;
+use functions::ExprDefinitions;
 use planner::bind;
 use sqlstate::{SqlError, SqlResult};
-use types::{Collation, Definitions, Environment, Oid, SqlType};
+use types::{Collation, Environment, Oid, SqlType};
 
 use crate::session_functions::{Functions, eval_error};
 

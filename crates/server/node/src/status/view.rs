@@ -10,7 +10,8 @@ use keyspace::{Locality, NodeId, RangeId, Timestamp, TxnId};
 use placement::{Peers, Placement};
 use ranges::Store;
 use rpc::cluster::{
-    ClusterReply, ClusterRequest, NodeInfo, NodeMode, NodeModeStatus, PlacementLine, RangeSurvey, Survey, WaitEdge,
+    ClusterReply, ClusterRequest, ClusterState, NodeInfo, NodeMode, NodeModeStatus, PlacementLine, RangeSummary,
+    WaitEdge,
 };
 use rpc::range::ReplicaRole;
 use rpc::{Network, Request, Response};
@@ -19,7 +20,7 @@ use sql::{SqlError, SqlResult};
 use txn::TxnClient;
 
 use crate::heartbeat::Contact;
-use crate::merges::Merges;
+use crate::maintenance::merges::Merges;
 use crate::status::{missing, nearly_full};
 
 pub struct ClusterSight {
@@ -36,12 +37,12 @@ pub struct ClusterSight {
 }
 
 impl ClusterSight {
-    pub(crate) async fn survey(&self) -> SqlResult<Survey> {
-        if let Some(survey) = self.placement.survey() {
-            return Ok(survey);
+    pub(crate) async fn cluster_state(&self) -> SqlResult<ClusterState> {
+        if let Some(cluster_state) = self.placement.cluster_state() {
+            return Ok(cluster_state);
         }
-        match self.placement.leader().ask(|| ClusterRequest::Survey).await {
-            Ok(ClusterReply::Survey(survey)) => Ok(survey),
+        match self.placement.leader().ask(|| ClusterRequest::ClusterState).await {
+            Ok(ClusterReply::ClusterState(cluster_state)) => Ok(cluster_state),
             Ok(_) => Err(SqlError::new(sqlstate::INTERNAL_ERROR, "unexpected kind of response from the system range")),
             Err(error) => Err(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, error.to_string()).with_hint(sql::NO_QUORUM)),
         }
@@ -119,27 +120,27 @@ impl ClusterSight {
 impl ClusterView for ClusterSight {
     fn nodes(&self) -> BoxFuture<'_, SqlResult<Vec<NodeRow>>> {
         Box::pin(async move {
-            let survey = self.survey().await?;
+            let cluster_state = self.cluster_state().await?;
             let (modes, localities, disks) = join3(self.modes(), self.localities(), self.low_disks()).await;
             let row = |info: &NodeInfo| {
                 let mode = modes.iter().find(|mode| mode.node == info.node);
                 let disk = disks.get(&info.node).map(|free| nearly_full(*free));
-                NodeRow { disk, ..node_row(info, localities.get(&info.node), mode, &survey.ranges) }
+                NodeRow { disk, ..node_row(info, localities.get(&info.node), mode, &cluster_state.ranges) }
             };
-            Ok(survey.nodes.iter().map(row).collect())
+            Ok(cluster_state.nodes.iter().map(row).collect())
         })
     }
 
     fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeRow>>> {
         Box::pin(async move {
-            let survey = self.survey().await?;
+            let cluster_state = self.cluster_state().await?;
             let (mut violations, lacking) = join(self.violations(), self.lacking_voters()).await;
-            let row = |range: &RangeSurvey| {
+            let row = |range: &RangeSummary| {
                 let id = range.descriptor.id;
                 let lacking = lacking.as_ref().map(|lacking| lacking.get(&id).copied().unwrap_or(0));
-                range_row(range, &survey.nodes, violations.remove(&id), lacking)
+                range_row(range, &cluster_state.nodes, violations.remove(&id), lacking)
             };
-            Ok(survey.ranges.iter().map(row).collect())
+            Ok(cluster_state.ranges.iter().map(row).collect())
         })
     }
 
@@ -225,9 +226,9 @@ fn node_row(
     info: &NodeInfo,
     locality: Option<&Locality>,
     mode: Option<&NodeModeStatus>,
-    ranges: &[RangeSurvey],
+    ranges: &[RangeSummary],
 ) -> NodeRow {
-    let holds = |range: &&RangeSurvey| range.descriptor.replicas.iter().any(|replica| replica.node == info.node);
+    let holds = |range: &&RangeSummary| range.descriptor.replicas.iter().any(|replica| replica.node == info.node);
     let replicas = ranges.iter().filter(holds).count() as u64;
     let leaders = ranges.iter().filter(|range| range.leader == Some(info.node)).count() as u64;
     let (state, remaining) = progress(info.live, mode, replicas, leaders);
@@ -267,7 +268,7 @@ fn progress(live: bool, mode: Option<&NodeModeStatus>, replicas: u64, leaders: u
 }
 
 fn range_row(
-    range: &RangeSurvey,
+    range: &RangeSummary,
     nodes: &[NodeInfo],
     violation: Option<String>,
     lacking_voters: Option<u64>,

@@ -14,7 +14,7 @@ use crate::directory::Entry;
 /// The least mean size that balancing assumes, so that small ranges are not moved for their size.
 const BYTES_MIN: f64 = (64 << 20) as f64;
 
-pub(super) struct Survey<'a> {
+pub(super) struct NodeModel<'a> {
     pub situation: &'a Situation<'a>,
     pub topology: Topology<'a>,
     pub seats: BTreeMap<NodeId, Seat>,
@@ -31,7 +31,7 @@ pub(super) struct Survey<'a> {
 pub(super) struct Seat {
     pub is_live: bool,
     /// True if its replicas must move, because it is dead or decommissioning.
-    pub is_given_up: bool,
+    pub must_drain: bool,
     /// True if it has reported its replicas to this leader.
     pub has_reported: bool,
     /// Its disk is not nearly full.
@@ -62,14 +62,14 @@ impl Seat {
     }
 }
 
-impl<'a> Survey<'a> {
-    pub fn new(situation: &'a Situation<'a>) -> Survey<'a> {
+impl<'a> NodeModel<'a> {
+    pub fn new(situation: &'a Situation<'a>) -> NodeModel<'a> {
         let seat = |node: &rpc::cluster::NodeInfo| {
             let mode = situation.modes.get(&node.node).copied().unwrap_or(NodeMode::Active);
             let is_gone = Duration::from_millis(node.silent_ms) >= situation.repair_after;
             let seat = Seat {
                 is_live: node.live,
-                is_given_up: is_gone || mode == NodeMode::Decommissioning,
+                must_drain: is_gone || mode == NodeMode::Decommissioning,
                 has_reported: !situation.unheard.contains(&node.node),
                 has_space: !situation.low_disks.contains(&node.node),
                 mode,
@@ -81,7 +81,7 @@ impl<'a> Survey<'a> {
             };
             (node.node, seat)
         };
-        let mut survey = Survey {
+        let mut node_model = NodeModel {
             situation,
             topology: Topology::new(situation),
             seats: situation.nodes.iter().map(seat).collect(),
@@ -91,9 +91,10 @@ impl<'a> Survey<'a> {
             replicas_mean: 0.0,
             bytes_mean: 0.0,
         };
-        survey.members_that_stay = survey.seats.values().filter(|seat| seat.mode != NodeMode::Decommissioning).count();
-        survey.count();
-        survey
+        node_model.members_that_stay =
+            node_model.seats.values().filter(|seat| seat.mode != NodeMode::Decommissioning).count();
+        node_model.count();
+        node_model
     }
 
     fn count(&mut self) {
@@ -172,11 +173,11 @@ impl<'a> Survey<'a> {
     }
 
     /// A node that is no longer a member counts too.
-    pub fn is_given_up(&self, node: NodeId) -> bool {
-        self.seats.get(&node).is_none_or(|seat| seat.is_given_up)
+    pub fn must_drain(&self, node: NodeId) -> bool {
+        self.seats.get(&node).is_none_or(|seat| seat.must_drain)
     }
 
-    pub fn why_given_up(&self, node: NodeId) -> String {
+    pub fn drain_reason(&self, node: NodeId) -> String {
         match self.mode(node) {
             NodeMode::Decommissioning => format!("{node} is taken out of use"),
             _ => format!("{node} is gone"),
@@ -191,7 +192,7 @@ impl<'a> Survey<'a> {
     }
 
     /// How much the balance improves without one replica of that size on this node: the slope of the sum that
-    /// [`Survey::gain`] lowers. It is an integer, so that it can be sorted.
+    /// [`NodeModel::gain`] lowers. It is an integer, so that it can be sorted.
     pub fn relief(&self, node: NodeId, bytes: u64) -> u64 {
         let Some(seat) = self.seats.get(&node) else { return u64::MAX };
         let by_number = seat.replicas as f64 / self.replicas_mean / self.replicas_mean;
@@ -234,7 +235,7 @@ impl<'a> Survey<'a> {
         let range = entry.descriptor.id;
         let others = entry.descriptor.replicas.iter().map(|replica| replica.node);
         let stay: Vec<NodeId> =
-            others.filter(|node| !self.is_given_up(*node) && self.topology.may_hold(range, *node)).collect();
+            others.filter(|node| !self.must_drain(*node) && self.topology.may_hold(range, *node)).collect();
         let with = |node: NodeId| (self.topology.misfit(range, stay.iter().copied().chain([node])), node);
         let free = self.free_nodes(entry).filter(|(_, seat)| seat.takes_replicas());
         let free: Vec<_> = free.map(|(node, _)| with(node)).collect();

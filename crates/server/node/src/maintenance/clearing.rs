@@ -29,8 +29,8 @@ use rpc::range::{AdminReply, AdminRequest, KeyValue, RangeBody, RangeReply};
 use tokio::sync::watch;
 use txn::{ScanSpec, TxnClient, TxnError, TxnOptions, TxnResult};
 
-use crate::garbage::round_interval;
 use crate::heartbeat::Contact;
+use crate::maintenance::garbage::round_interval;
 use crate::oracle::unavailable;
 
 pub struct Clearing {
@@ -164,7 +164,7 @@ impl Clearing {
                 txn.put(claim_key, None, true)?;
             } else {
                 probe!("rows_ahead_of_a_failed_commit");
-                txn.put(ahead.given_up, Some(rows::dropped_value()), false)?;
+                txn.put(ahead.dropped, Some(rows::dropped_value()), false)?;
             }
             txn.put(note.key, None, true)?;
             txn.commit().await?;

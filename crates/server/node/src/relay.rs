@@ -42,7 +42,7 @@ const REST: Duration = Duration::from_secs(1);
 const ASKED_MAX: usize = 5;
 
 /// A node's network, with relaying. Calls to the node itself are cheap.
-pub struct Detours {
+pub struct RelayingTransport {
     env: Env,
     transport: Arc<dyn Transport>,
     node: AtomicU64,
@@ -72,12 +72,12 @@ struct Seen {
     rests_until: Mono,
 }
 
-impl Detours {
-    pub fn new(env: Env, transport: Arc<dyn Transport>) -> Arc<Detours> {
+impl RelayingTransport {
+    pub fn new(env: Env, transport: Arc<dyn Transport>) -> Arc<RelayingTransport> {
         let passed_on = env
             .metrics()
             .counter("requests_passed_on", "Requests that went over a third node, as the other was silent");
-        Arc::new(Detours { env, transport, node: AtomicU64::new(0), peers: RwLock::default(), passed_on })
+        Arc::new(RelayingTransport { env, transport, node: AtomicU64::new(0), peers: RwLock::default(), passed_on })
     }
 
     pub async fn run(self: Arc<Self>, mut stopping: watch::Receiver<bool>) {
@@ -123,7 +123,7 @@ impl Detours {
         {
             return true;
         }
-        let asked = self.go_betweens(peer.node);
+        let asked = self.relay_candidates(peer.node);
         let mut answers: FuturesUnordered<_> =
             asked.iter().map(|via| async { self.is_reached_over(*via, peer).await.then_some(*via) }).collect();
         while let Some(answer) = answers.next().await {
@@ -141,7 +141,7 @@ impl Detours {
 
     /// Candidates for a relay to `silent`, different ones each time. Dead nodes come last, since an old cluster has
     /// many.
-    fn go_betweens(&self, silent: NodeId) -> Vec<NodeId> {
+    fn relay_candidates(&self, silent: NodeId) -> Vec<NodeId> {
         let peers = self.peers.read();
         let mut others: Vec<&Arc<Peer>> = peers.values().filter(|other| other.node != silent).collect();
         let first = self.env.random_below(others.len() as u64) as usize;
@@ -293,7 +293,7 @@ impl Drop for Call<'_> {
     }
 }
 
-impl Network for Detours {
+impl Network for RelayingTransport {
     fn call(&self, to: NodeId, request: Request) -> BoxFuture<'_, Result<Response, NetworkError>> {
         if to == self.this_node() {
             return self.transport.call(to, request);
@@ -309,7 +309,7 @@ impl Network for Detours {
     }
 }
 
-impl Transport for Detours {
+impl Transport for RelayingTransport {
     fn serve(&self, service: Arc<dyn Service>) {
         self.transport.serve(service);
     }
@@ -345,7 +345,8 @@ mod tests {
     #[tokio::test]
     async fn live_nodes_are_tried_as_relays_however_many_are_dead() {
         let env = Env::os();
-        let detours = Detours::new(env.clone(), rpc::InProcessNetwork::new(crate::scheduler(&env)).endpoint("here"));
+        let relay =
+            RelayingTransport::new(env.clone(), rpc::InProcessNetwork::new(crate::scheduler(&env)).endpoint("here"));
         for living in [100, 3] {
             let info = |node| NodeInfo {
                 node: NodeId(node),
@@ -355,8 +356,8 @@ mod tests {
                 silent_ms: 0,
                 live: node <= living,
             };
-            detours.learn(&(2..=100).map(info).collect::<Vec<_>>());
+            relay.learn(&(2..=100).map(info).collect::<Vec<_>>());
         }
-        assert!((0..10).all(|_| detours.go_betweens(NodeId(2)).contains(&NodeId(3))));
+        assert!((0..10).all(|_| relay.relay_candidates(NodeId(2)).contains(&NodeId(3))));
     }
 }

@@ -1,0 +1,9 @@
+//! The background tasks that keep ranges in shape: splits, merges, garbage collection, consistency checks and placement
+//! rules.
+
+pub mod clearing;
+pub mod consistency;
+pub mod garbage;
+pub mod merges;
+pub mod splits;
+pub mod table_rules;
