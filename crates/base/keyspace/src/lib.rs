@@ -7,7 +7,7 @@
 //! uint(table) uint(index) column column …        table = storage id, never reused
 //! ```
 //!
-//! `uint` is the length-prefixed big-endian form of [`encoding::put_uint`]; columns are encoded by `expr`.
+//! `uint` is the length-prefixed big-endian form of [`encoding::put_uint`]; columns are encoded by `types`.
 //! Two properties hold for every key that the database stores, and other crates rely on them:
 //!
 //! * **Prefix-free**: no key is a proper prefix of another, because each part is self-delimiting and all keys of an
@@ -20,6 +20,7 @@ pub mod encoding;
 mod ids;
 mod key;
 mod locality;
+mod lock;
 mod packed_map;
 mod packed_write;
 mod timestamp;
@@ -28,6 +29,7 @@ pub use block::{Block, BlockBuilder, Entries};
 pub use ids::{Epoch, IndexId, NodeId, RangeId, ReplicaId, TableId};
 pub use key::{Key, Span, compare_keys, index_prefix, index_span, row_boundary, table_span};
 pub use locality::{Constraint, Constraints, Locality, PlacementRules};
+pub use lock::{LockMode, LockWait};
 pub use packed_map::PackedMap;
 pub use packed_write::PackedWrite;
 pub use timestamp::{Timestamp, TxnId};

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use backup::ExternalDir;
-use catalog::{Catalog, CatalogCache, SqlResult};
+use catalog::Catalog;
+use catalog_store::CatalogCache;
 use env::{BoxFuture, Env};
+use external::ExternalDir;
 use jobs::{Jobs, ProtectedTimestamps};
 use keyspace::Timestamp;
+use sqlstate::SqlResult;
 use txn::{CatalogTimestamp, TxnClient};
 
 /// One per node.
@@ -25,7 +27,7 @@ pub struct Service {
 
 impl Service {
     pub async fn now(&self) -> SqlResult<Timestamp> {
-        Ok(self.txn.stamp().await?.at)
+        Ok(self.txn.timestamp().await?.at)
     }
 
     /// The catalog at a past timestamp.

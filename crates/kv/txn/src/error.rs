@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use keyspace::{Key, RangeId, Timestamp, TxnId};
 use rpc::KvError;
-use rpc::range::Newer;
+use rpc::range::{Newer, RangeReply};
 use thiserror::Error;
 
 pub type TxnResult<T> = Result<T, TxnError>;
@@ -34,7 +34,7 @@ pub enum TxnError {
     /// 57P03 / 53xxx: a range or the oracle does not respond. The request had no effect.
     #[error("{why}")]
     Unavailable { why: String, range: Option<RangeId> },
-    /// A push-down program failed: `expr`'s error, encoded.
+    /// A push-down program failed: `columnar`'s error, encoded.
     #[error("evaluation failed")]
     Evaluation { error: Bytes },
     /// A conditional write found the key.
@@ -123,4 +123,8 @@ impl From<KvError> for TxnError {
             | KvError::Stopping { .. } => TxnError::Unavailable { why: error.to_string(), range: None },
         }
     }
+}
+
+pub(crate) fn unexpected(reply: &RangeReply) -> TxnError {
+    TxnError::Corrupt { what: format!("unexpected response: {reply:?}") }
 }

@@ -12,9 +12,9 @@ use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::leader::Backoff;
 use rpc::range::{LockMode, LockSpec, LockWait, RangeBody, RangeReply, ReadOp};
 
-use crate::read::unexpected;
+use crate::error::unexpected;
 use crate::route::Sent;
-use crate::transaction::{Core, Phase};
+use crate::state::{Core, Phase};
 use crate::{Conflict, Isolation, Transaction, TxnError, TxnResult};
 
 /// The interval at which a committing transaction is polled.
@@ -122,7 +122,7 @@ impl Core {
                 LockWait::Block { timeout: None } => LockWait::Block { timeout: state.lock_timeout },
                 wait => wait,
             };
-            (state.stamp.at, wait)
+            (state.timestamp.at, wait)
         };
         let lock = self.within_time_limit(Some(LockSpec { mode, wait, absent_too: true }));
         let mut backoff = Backoff::new();

@@ -8,20 +8,12 @@ use bytes::Bytes;
 use keyspace::cluster_version::V6;
 use keyspace::{Key, Span, Timestamp};
 use rpc::leader::Backoff;
-use rpc::range::{LockMode, LockSpec, LockWait, Newer, RangeBody, RangeReply, ReadOp, ReadReply};
+use rpc::range::{LockSpec, LockWait, Newer, RangeBody, RangeReply, ReadOp, ReadReply};
 
-use crate::read::unexpected;
+use crate::error::unexpected;
 use crate::route::Sent;
-use crate::transaction::Core;
-use crate::{CatalogTimestamp, Conflict, TxnError, TxnResult};
-
-/// A response that has arrived ahead of its request. It is valid until the statement ends or releases a lock.
-pub(crate) struct Reread {
-    pub stamp: CatalogTimestamp,
-    key: Key,
-    mode: LockMode,
-    reply: ReadReply,
-}
+use crate::state::{Core, Reread};
+use crate::{Conflict, TxnError, TxnResult};
 
 impl Core {
     /// True if [`Core::lock_row`] may be used. A transaction with a fixed snapshot must fail after it has waited for a writer,
@@ -42,7 +34,7 @@ impl Core {
         let reread = self.state.lock().reread.take();
         let span = Span::point(key.clone());
         self.ask_for_locks_in(span.clone())?;
-        let (reply, reread) = match reread.filter(|it| (&it.key, it.stamp.at, it.mode) == (key, at, lock.mode)) {
+        let (reply, reread) = match reread.filter(|it| (&it.key, it.timestamp.at, it.mode) == (key, at, lock.mode)) {
             Some(reread) => (reread.reply, None),
             None => self.request_row_lock(key, at, lock).await?,
         };
@@ -75,10 +67,10 @@ impl Core {
             match router.send(&route, &mut backoff, request).await? {
                 Sent::Reply(RangeReply::Read(reply)) => return Ok((reply, None)),
                 Sent::Reply(RangeReply::Reread(both)) => {
-                    let (stamp, key) = (both.timestamp.into(), key.clone());
+                    let (timestamp, key) = (both.timestamp.into(), key.clone());
                     return Ok((
                         both.first,
-                        Some(Box::new(Reread { stamp, key, mode: lock.mode, reply: both.second })),
+                        Some(Box::new(Reread { timestamp, key, mode: lock.mode, reply: both.second })),
                     ));
                 }
                 Sent::Reply(other) => return Err(unexpected(&other)),

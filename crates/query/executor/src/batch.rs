@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use expr::{Datum, Row};
+use types::{Datum, Row};
 
 /// The number of rows at which an operator stops filling a batch.
 pub const BATCH_ROWS: usize = 1024;
@@ -283,6 +283,15 @@ pub fn copy_batch(rows: &[Row], position: &mut usize) -> Option<Batch> {
     rows[*position..].iter().take(BATCH_ROWS).for_each(|row| batch.push_parts(&[row]));
     *position += batch.len();
     batch.non_empty()
+}
+
+/// An estimate of a row's size in memory.
+pub fn row_bytes(row: &Row) -> usize {
+    size_of::<Row>() + row.iter().map(datum_bytes).sum::<usize>()
+}
+
+pub fn datum_bytes(datum: &Datum) -> usize {
+    size_of::<Datum>() + datum.heap_bytes()
 }
 
 #[cfg(test)]

@@ -4,10 +4,10 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
+use scratch_postgres::Postgres;
 use serde_json::{Value, json};
 
 use crate::process::operator::{Operator, commands_of};
-use crate::process::postgres::Postgres;
 use crate::process::psql;
 use crate::subscription::wait_for;
 
@@ -77,6 +77,7 @@ fn a_webhook_gets_a_refused_batch_again_and_its_secrets_are_not_listed() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "kafka"), ignore = "needs the feature kafka")]
 fn kafka_gets_the_changes_of_a_key_in_one_partition() {
     let mut kcat = Command::new("kcat");
     kcat.args(["-P", "-t", "unused", "-b", "127.0.0.1:1", "-X", "test.mock.num.brokers=1"]);

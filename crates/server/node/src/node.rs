@@ -27,7 +27,7 @@ use txn::TxnClient;
 use crate::directory::StoreClusterAccess;
 use crate::form::Place;
 use crate::heartbeat::Contact;
-use crate::merges::Merges;
+use crate::maintenance::merges::Merges;
 use crate::traffic::Traffic;
 
 /// Time a stopping node gives its leaders to move.
@@ -184,12 +184,12 @@ impl Node {
         }
         self.0.placement.stop();
         self.0.store.stop().await;
-        self.let_go();
+        self.break_cycles();
     }
 
     /// Breaks the reference cycles of a stopped node, so that its memory is freed. That matters in simulations, which
     /// stop many nodes in one process.
-    pub fn let_go(&self) {
+    pub fn break_cycles(&self) {
         self.0.outside.close();
         self.0.transport.close();
     }
@@ -228,7 +228,7 @@ impl Node {
         let life = self.0.placement.timestamps().fresh().await.map_err(|error| error.to_string())?;
         self.0.contact.set_life(life.first);
         self.0.contact.note_response(self.0.env.now());
-        catalog::bootstrap(&self.0.txn).await.map_err(|error| error.to_string())?;
+        catalog_store::bootstrap(&self.0.txn).await.map_err(|error| error.to_string())?;
         self.0.sql.prepare_for_sessions().await.map_err(|error| error.to_string())
     }
 

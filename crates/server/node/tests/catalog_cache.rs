@@ -3,14 +3,15 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::{CatalogCache, Descriptor, UsedTables, rows};
+use catalog::Descriptor;
+use catalog_store::{CatalogCache, UsedTables, rows};
 use env::Knobs;
-use expr::Oid;
 use keyspace::{Key, Timestamp, catalog_version_key};
 use node::{Cluster, ClusterOptions, Disk};
 use rpc::KvError;
 use rpc::range::{LockTableId, Mutation, PrewriteRequest, RangeBody, RecordOp, RecordRequest, Writes};
 use txn::{Transaction, TxnClient, TxnOptions};
+use types::Oid;
 
 const ROLE: &str = "uncommitted";
 
@@ -37,7 +38,7 @@ impl Change {
     async fn prewrite(&self, key: &Key, value: impl Fn(Timestamp) -> Bytes) {
         for attempt in 1..100 {
             self.client.oracle().announce_catalog_change(self.txn.id()).await.unwrap();
-            let at = self.client.stamp().await.unwrap().at;
+            let at = self.client.timestamp().await.unwrap().at;
             let mutations = vec![Mutation {
                 key: key.clone(),
                 value: Some(value(at)),

@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::Env;
-use expr::Oid;
 use futures::FutureExt;
 use pgwire::messages::data::{NoData, ParameterDescription};
 use pgwire::messages::extendedquery::{BindComplete, CloseComplete, ParseComplete};
@@ -19,13 +18,13 @@ use sql::session::replication::Replication;
 use sql::session::{Session, TransactionStatus};
 use sql::{Severity, SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
+use types::Oid;
 
-use crate::Front;
-use crate::backend::{self, Formats};
+use crate::backend::{self, Formats, fatal};
+use crate::front::Front;
 use crate::frontend::{self, Bind, Message};
 use crate::output::SocketOutput;
 use crate::replication;
-use crate::startup::fatal;
 use crate::wire::{Wire, WireError};
 
 /// How long a statement goes on after the end of its client's input. A client may close its socket right behind a write,

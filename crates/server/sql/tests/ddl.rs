@@ -11,10 +11,10 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catalog::{SqlError, SqlResult};
 use env::BoxFuture;
 use sql::services::providers::{ClusterView, NodeRow, RangeRow};
 use sql::session::{Server, Session, Startup};
+use sqlstate::{SqlError, SqlResult};
 use tokio::sync::mpsc;
 use txn::{ScanSpec, TxnOptions, fake};
 
@@ -116,7 +116,7 @@ fn a_restart_frees_the_temporary_tables_of_a_crashed_node() {
 /// The number of storage ids and indexes that await garbage collection.
 async fn count_dropped(server: &Server) -> usize {
     let txn = server.catalogs().client().begin(TxnOptions::default()).await.unwrap();
-    txn.scan(ScanSpec::new(txn.snapshot(), catalog::rows::dropped_span())).next_page().await.unwrap().len()
+    txn.scan(ScanSpec::new(txn.snapshot(), catalog_store::rows::dropped_span())).next_page().await.unwrap().len()
 }
 
 struct Runner {

@@ -3,12 +3,12 @@
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
-use catalog::rows::descriptor_key;
 use catalog::{Descriptor, testing};
-use expr::{Oid, SqlType};
+use catalog_store::rows::descriptor_key;
 use keyspace::catalog_version_key;
 use sql::session::Server;
 use txn::TxnOptions;
+use types::{Oid, SqlType};
 
 use crate::support::{block_on, connect, run, server};
 

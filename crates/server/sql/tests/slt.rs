@@ -72,8 +72,8 @@ impl AsyncDB for Connection {
     }
 }
 
-fn column_type(ty: expr::SqlType) -> DefaultColumnType {
-    use expr::SqlType;
+fn column_type(ty: types::SqlType) -> DefaultColumnType {
+    use types::SqlType;
     match ty.base() {
         SqlType::INT2 | SqlType::INT4 | SqlType::INT8 => DefaultColumnType::Integer,
         SqlType::FLOAT4 | SqlType::FLOAT8 | SqlType::NUMERIC => DefaultColumnType::FloatingPoint,
@@ -140,7 +140,9 @@ fn scripts_hold() {
     let is_own = given.is_none();
     let mut failures = Vec::new();
     let suits_fake = |path: &PathBuf| !NEEDS_REAL_RANGES.iter().any(|name| path.ends_with(name));
-    for path in scripts(&given.unwrap_or(own)).into_iter().filter(suits_fake) {
+    let paths: Vec<PathBuf> = scripts(&given.unwrap_or(own)).into_iter().filter(suits_fake).collect();
+    assert!(!paths.is_empty(), "no script was found that can run without real ranges");
+    for path in paths {
         let shapes = if is_own { vec![Vec::new(), many_ranges()] } else { vec![Vec::new()] };
         for split_keys in shapes {
             let ranges = split_keys.len() + 1;

@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 
 use catalog::{
-    Descriptor, DescriptorKind, EnumLabel, FIRST_USER_OID, ObjectId, RoutineDescriptor, SqlError, SqlResult,
-    StoredExpr, TableDescriptor, TypeDefinition,
+    Descriptor, DescriptorKind, EnumLabel, FIRST_USER_OID, ObjectId, RoutineDescriptor, StoredExpr, TableDescriptor,
+    TypeDefinition,
 };
-use expr::{Oid, SqlType};
+use sqlstate::{SqlError, SqlResult};
+use types::{Oid, SqlType};
 
-use super::describe;
+use super::lookup::describe;
 use super::oids::{Renumbering, defining_object, mentions, translate};
 
 const RESTORE_THE_DATABASE: &str = "Create it as it was, or restore the whole database under a new name.";

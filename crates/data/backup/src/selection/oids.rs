@@ -2,11 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalog::{
-    Catalog, CollationDescriptor, Descriptor, DescriptorId, DescriptorKind, FIRST_USER_OID, SqlError, SqlResult,
-};
-use expr::Oid;
-use expr::types::{CollationRules, OBJECT_OID_MAX, UserTypeId};
+use catalog::{Catalog, CollationDescriptor, Descriptor, DescriptorId, DescriptorKind, FIRST_USER_OID};
+use sqlstate::{SqlError, SqlResult};
+use types::{CollationRules, OBJECT_OID_MAX, Oid, UserTypeId};
 
 use super::Restored;
 

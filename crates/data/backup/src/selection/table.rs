@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::{
-    Catalog, Descriptor, DescriptorKind, ObjectId, SchemaDescriptor, SqlError, SqlResult, Table, TableDescriptor,
-    builtin,
-};
-use expr::Oid;
+use catalog::{Catalog, Descriptor, DescriptorKind, ObjectId, SchemaDescriptor, Table, TableDescriptor, builtin};
+use sqlstate::{SqlError, SqlResult};
+use types::Oid;
 
+use super::lookup::{EARLIER_TIME, source_database};
 use super::oids::{Renumbering, mentions};
 use super::scope::{NAME_BYTES_MAX, TableName, TableScope};
-use super::{EARLIER_TIME, Restored, dependencies, source_database};
+use super::{Restored, dependencies};
 
 pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult<Restored> {
     let schema = target_schema(oids.target, &scope.target)?;

@@ -1,13 +1,13 @@
 //! Loads the rows of a block into storage that no descriptor refers to yet.
 
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
-use expr::stored::remap_row;
 use jobs::{Job, Lease};
 use keyspace::encoding::{put_uint, take_uint};
 use keyspace::{BlockBuilder, Key, PackedWrite, Timestamp};
 use prost::Message;
+use sqlstate::{SqlError, SqlResult};
 use txn::TxnOptions;
+use types::stored::remap_row;
 
 use super::Service;
 use super::publish::Checkpoint;
@@ -50,7 +50,7 @@ impl Service {
             return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "the restore is at another stage"));
         }
         match piece {
-            Piece::Run(rows) => self.txn.ingest(txn.stamp().at, rows.clone()).await?,
+            Piece::Run(rows) => self.txn.ingest(txn.timestamp().at, rows.clone()).await?,
             Piece::Batch(rows) => {
                 rows.iter().try_for_each(|(key, row)| txn.put(key.clone(), row.clone(), row.is_none()))?
             }

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::rows::{descriptor_key, dropped_key, dropped_value, name_key, name_value};
-use catalog::{Catalog, Descriptor, FIRST_USER_OID, RelationKind, SCHEMA_CHANGED, SqlError, SqlResult, Table};
-use expr::types::OBJECT_OID_MAX;
+use catalog::{Catalog, Descriptor, FIRST_USER_OID, RelationKind, Table};
+use catalog_store::rows::{descriptor_key, dropped_key, dropped_value, name_key, name_value};
 use jobs::{Job, Lease};
 use keyspace::{Key, TableId, Timestamp};
 use prost::Message;
+use sqlstate::{SCHEMA_CHANGED, SqlError, SqlResult};
 use txn::{IdKind, LockMode, LockSpec, LockWait, Transaction};
+use types::OBJECT_OID_MAX;
 
 use super::Service;
 use super::catalog_history::stored_indexes;
@@ -86,7 +87,7 @@ impl Service {
         let source = &self.source_catalog(selection).await?;
         let plan = || async move {
             let mut update = self.jobs.begin_update(lease).await?;
-            let target = self.catalogs.at(update.txn.stamp(), None).await?;
+            let target = self.catalogs.at(update.txn.timestamp(), None).await?;
             if update.job.checkpoint.is_empty() {
                 update.job.checkpoint = self.allocate(source, &target, selection).await?.encode_to_vec().into();
             }
@@ -119,7 +120,7 @@ impl Service {
 
     async fn try_publish(&self, lease: Lease, source: &Catalog, selection: &Selection) -> SqlResult<Job> {
         let mut update = self.jobs.begin_update(lease).await?;
-        let target = self.catalogs.at(update.txn.stamp(), None).await?;
+        let target = self.catalogs.at(update.txn.timestamp(), None).await?;
         let checkpoint = Checkpoint::of(&update.job)?;
         let mut restored = checkpoint.select(source, &target, selection)?;
         let relocations = checkpoint.relocations(&restored);
@@ -192,7 +193,7 @@ async fn write_catalog(txn: &Transaction, restored: &Restored) -> SqlResult<()> 
         txn.put(key, value, is_deleted)?;
     }
     let changed: Vec<_> = restored.replaced.iter().chain(&restored.descriptors).map(Descriptor::id).collect();
-    Ok(catalog::record_changes(txn, changed).await?)
+    Ok(catalog_store::record_changes(txn, changed).await?)
 }
 
 fn rows_of(descriptor: &Descriptor) -> Vec<(Key, Bytes)> {

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
-use expr::Oid;
 use keyspace::Timestamp;
+use sqlstate::{SqlError, SqlResult};
 use txn::CatalogTimestamp;
+use types::Oid;
 
 use super::hold::SlotHold;
-use super::plugin::{self, Plugin, PluginOptions, xid};
+use super::plugin::{Plugin, PluginOptions, xid};
+use super::plugin_registry;
 use crate::Lsn;
 use crate::service::Service;
 use crate::stream::{Change, ChangeStream, Event, Round, TextStyle};
@@ -45,14 +46,14 @@ impl Decoder {
         hold: Arc<SlotHold>,
         options: DecoderOptions,
     ) -> SqlResult<Decoder> {
-        let (slot, now) = (hold.slot(), service.txn.stamp().await?);
+        let (slot, now) = (hold.slot(), service.txn.timestamp().await?);
         let (position, end) = (hold.confirmed().max(options.start), Lsn::after(now.at));
         if position >= end {
             let message = format!("requested starting point {position} is ahead of the position of this cluster {end}");
             return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
         }
         let catalog = service.catalogs.at(now, None).await?;
-        let plugin = plugin::open(&slot.plugin, &catalog, Oid(slot.database), &options.plugin, options.style)?;
+        let plugin = plugin_registry::open(&slot.plugin, &catalog, Oid(slot.database), &options.plugin, options.style)?;
         let stream = ChangeStream::new(service, &slot.protection(), plugin.selection(), position.last_included());
         Ok(Decoder { hold, stream, plugin, round: None, is_open: false, position })
     }

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use catalog::{Catalog, SqlError, SqlResult};
-use expr::Oid;
+use catalog::Catalog;
 use keyspace::encoding::put_bytes;
 use keyspace::{IndexId, Key, Span, TableId, Timestamp, index_span};
 use prost::Message;
+use sqlstate::{SqlError, SqlResult};
 use txn::{LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnOptions};
+use types::Oid;
 
 use crate::Lsn;
 use crate::service::{Service, age};
@@ -157,7 +158,7 @@ pub(super) async fn update<T>(
         let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
         let stored =
             txn.get(txn.snapshot(), &[key(name)], Some(lock)).await?.pop().flatten().map(decode).transpose()?;
-        let (now, catalog) = (txn.stamp().at, service.catalogs.at(txn.stamp(), None).await?);
+        let (now, catalog) = (txn.timestamp().at, service.catalogs.at(txn.timestamp(), None).await?);
         let mut slot = stored.clone().filter(|slot| !slot.is_defunct(now, &catalog));
         let result = change(&mut slot, now)?;
         if slot != stored {

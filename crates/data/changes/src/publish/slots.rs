@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catalog::{SqlError, SqlResult};
-use expr::Oid;
 use keyspace::Timestamp;
 use parking_lot::Mutex;
+use sqlstate::{SqlError, SqlResult};
 use txn::TxnOptions;
+use types::Oid;
 
 use super::decoder::{Decoder, DecoderOptions};
 use super::hold::{SlotHold, expiry};
-use super::plugin;
+use super::plugin_registry;
 use super::slot::{self, Holder, Slot};
 use crate::Lsn;
 use crate::service::Service;
@@ -47,7 +47,7 @@ pub struct NewSlot {
 /// The slots of all databases by name, and the time at which they were read.
 pub async fn list(service: &Service) -> SqlResult<(Vec<Slot>, Timestamp)> {
     let txn = service.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-    let (now, catalog) = (txn.stamp().at, service.catalogs.at(txn.stamp(), None).await?);
+    let (now, catalog) = (txn.timestamp().at, service.catalogs.at(txn.timestamp(), None).await?);
     let mut slots = slot::read_all(&txn).await?;
     slots.retain(|slot| !slot.is_defunct(now, &catalog));
     Ok((slots, now))
@@ -57,7 +57,7 @@ impl SlotSession {
     /// Creates a slot that streams the transactions above `snapshot`, and returns its position.
     pub async fn create(&self, new: &NewSlot, snapshot: Timestamp) -> SqlResult<Lsn> {
         check_name(&new.name)?;
-        plugin::check_exists(&new.plugin)?;
+        plugin_registry::check_exists(&new.plugin)?;
         if new.is_two_phase {
             return Err(SqlError::not_supported("two-phase decoding"));
         }

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::{Catalog, SqlError, SqlResult, SubscriptionDescriptor};
-use expr::Oid;
+use catalog::{Catalog, SubscriptionDescriptor};
 use futures::stream::{self, StreamExt};
+use sqlstate::{SqlError, SqlResult};
+use types::Oid;
 
 use super::connection::violation;
 use super::message::{Message, Relation, Tuple, Value};

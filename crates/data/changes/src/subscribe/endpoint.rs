@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use backup::ExternalDir;
-use catalog::{SqlError, SqlResult};
+use external::ExternalDir;
 use security::{ALPN_POSTGRESQL, ClientTls, Verification};
+use sqlstate::{SqlError, SqlResult};
 
 const SUPPORTED: [&str; 13] = [
     "host",

@@ -23,8 +23,8 @@ use rpc::range::{IngestRequest, RangeBody, RangeReply};
 use super::runs::{Packing, pack};
 use super::{Commit, REQUEST_BYTES_MAX};
 use crate::buffer::{Batch, Write};
+use crate::error::unexpected;
 use crate::owned::AheadRows;
-use crate::read::unexpected;
 use crate::route::Sent;
 use crate::{Isolation, TxnClient, TxnError, TxnOptions, TxnResult};
 
@@ -112,7 +112,7 @@ impl Commit<'_> {
         }
         let mut chosen = Vec::new();
         for (span, rows) in state.owned.ahead() {
-            if state.buffer.writes(&rows.given_up)? {
+            if state.buffer.writes(&rows.dropped)? {
                 self.skipped_spans.push(span);
             } else if state.buffer.fill_batch(&span, &mut Batch::new(REQUEST_BYTES_MAX), |_, _| ())?.is_some() {
                 chosen.push((span, rows.clone()));

@@ -11,8 +11,8 @@ use rpc::range::{LockTableId, Mutation, PrewriteRunRequest, RangeBody};
 
 use super::Commit;
 use crate::buffer::Buffer;
-use crate::client::Client;
 use crate::route::Route;
+use crate::shared::Client;
 use crate::{CommandId, TxnResult};
 
 /// The most keys of a run that is prewritten. A conflict expands it into that many intents, with one log entry.
@@ -134,7 +134,7 @@ impl Commit<'_> {
     pub(super) fn run_request(&self, run: &RunShare, anchor: &Key) -> RangeBody {
         RangeBody::PrewriteRun(PrewriteRunRequest {
             txn: self.core.id,
-            at: self.stamp.at,
+            at: self.timestamp.at,
             attempt: self.attempt,
             anchor: anchor.clone(),
             unchanged_since: run.unchanged_since,

@@ -1,12 +1,12 @@
 //! What a role may do, by its attributes, its memberships and the ACLs of objects.
 
-use expr::Oid;
 use smallvec::{SmallVec, smallvec};
+use sqlstate::{SqlError, SqlResult};
+use types::Oid;
 
 use super::Catalog;
 use crate::builtin::{self, roles};
 use crate::descriptor::*;
-use crate::error::{SqlError, SqlResult};
 
 type Roles = SmallVec<[Oid; 4]>;
 

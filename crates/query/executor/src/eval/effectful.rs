@@ -1,12 +1,12 @@
-//! The asynchronous evaluator, for expressions that may wait. It passes every subtree that cannot to `expr`.
+//! The asynchronous evaluator, for expressions that may wait. It passes every subtree that cannot to `functions`.
 
 use std::task::Poll;
 
-use catalog::SqlResult;
 use env::BoxFuture;
-use expr::functions::{self, Volatility};
-use expr::{Datum, Domain, Expr, FunctionId, SqlType};
+use functions::{Domain, Expr, Volatility};
 use planner::plan::deeper;
+use sqlstate::SqlResult;
+use types::{Datum, FunctionId, SqlType};
 
 use crate::Context;
 

@@ -2,12 +2,15 @@
 
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, Expr, Row, SqlType};
+use functions::Expr;
+use sqlstate::{SqlError, SqlResult};
 use syntax::plpgsql::ast::{Assignment, FragmentId, PathStep, Subscript, Target, VariableId};
+use types::{Datum, Row, SqlType};
 
+use super::Runtime;
 use super::convert::field_of;
-use super::{Interpreter, Runtime, Value};
+use super::interpreter::Interpreter;
+use super::value::Value;
 
 /// A [`PathStep`] with its field resolved or its subscripts evaluated.
 enum Step {
@@ -20,7 +23,7 @@ enum Step {
 pub(super) struct RowShape {
     /// A `record` that names the columns.
     ty: SqlType,
-    columns: expr::types::RecordColumns,
+    columns: types::RecordColumns,
 }
 
 impl RowShape {

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use catalog::SqlError;
-use expr::{Datum, SqlType};
 use parking_lot::Mutex;
+use sqlstate::SqlError;
 use syntax::plpgsql::ast::{Fragment, FragmentId, FragmentKind, Statement};
+use types::{Datum, SqlType};
 
-use super::Value;
-use super::program::Source;
+use super::source::Source;
+use super::value::Value;
 
 /// What a call is doing.
 #[derive(Clone, Copy, Debug)]

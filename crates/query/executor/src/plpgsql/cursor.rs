@@ -3,22 +3,17 @@
 use std::ops::ControlFlow::Break;
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, Row, SqlType};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::FetchDirection;
 use syntax::plpgsql::ast::{CursorSource, Direction, FragmentId, Loop, Target, VariableId};
+use types::{Datum, Row, SqlType};
 
+use super::Runtime;
 use super::assign::RowShape;
-use super::control::Flow;
+use super::flow::Flow;
+use super::interpreter::{Interpreter, LoopCursor};
 use super::query::ReadyStatement;
-use super::{Interpreter, Runtime, Value};
-
-/// The source of the rows of a loop over a cursor.
-pub(super) enum LoopCursor {
-    Open(Arc<str>),
-    /// The cursor was read to its end and closed, because the transaction may end.
-    Materialized(SqlType, std::vec::IntoIter<Row>),
-}
+use super::value::Value;
 
 impl<'a, R: Runtime> Interpreter<'a, R> {
     pub(super) async fn open(&mut self, cursor: VariableId, source: &CursorSource) -> SqlResult<()> {
@@ -69,7 +64,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
 
     /// `None` if the variable is NULL.
     fn cursor_name(&self, cursor: VariableId) -> SqlResult<Option<Arc<str>>> {
-        const REFCURSOR: expr::Oid = expr::Oid(1790);
+        const REFCURSOR: types::Oid = types::Oid(1790);
         match self.frame.get(cursor) {
             Value { datum: Datum::Text(name), ty } if ty.oid == REFCURSOR => Ok(Some(name)),
             Value { ty, .. } if ty.oid == REFCURSOR => Ok(None),

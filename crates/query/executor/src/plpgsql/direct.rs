@@ -2,13 +2,15 @@
 //!
 //! It stops at the first statement that may have to wait, and hands what is left to the asynchronous interpreter.
 
-use catalog::SqlResult;
-use expr::{Datum, SqlType};
+use sqlstate::SqlResult;
 use syntax::plpgsql::ast::{Assignment, Branch, FragmentId, Statement, StatementKind};
+use types::{Datum, SqlType};
 
+use super::Runtime;
 use super::call_stack::Position;
-use super::control::Flow;
-use super::{Interpreter, Runtime, Value};
+use super::flow::Flow;
+use super::interpreter::Interpreter;
+use super::value::Value;
 
 /// How far a statement list has run.
 pub(super) enum Progress<'a> {

@@ -1,10 +1,11 @@
 //! The optional checks of `plpgsql.extra_warnings` and `plpgsql.extra_errors`.
 
-use catalog::{Notice, SqlError, SqlResult};
-use expr::Environment;
+use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::plpgsql::ast::{Function, Target};
+use types::Environment;
 
-use super::{Interpreter, Runtime};
+use super::Runtime;
+use super::interpreter::Interpreter;
 
 /// A check that is switched on.
 pub(super) struct ExtraCheck {

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{SqlResult, Table};
-use expr::Row;
+use catalog::Table;
 use keyspace::{IndexId, Key, Span};
+use sqlstate::SqlResult;
 use txn::{LockMode, ScanSpec};
+use types::Row;
 
 use super::encoded::{Encoded, EncodedEntry};
 use super::exclusion::{ExclusionRead, check_exclusion};
-use super::index::IndexPlan;
 use super::latest::{self, CLAIM, row_lock};
+use super::plan::IndexPlan;
 use super::plan::{WritePlan, missing};
 use crate::Context;
 use crate::row_format::decode_row;

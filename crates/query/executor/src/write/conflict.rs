@@ -6,20 +6,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, Row};
 use keyspace::Key;
 use planner::plan::expression::is_volatile;
 use planner::plan::failure::is_leakproof;
 use planner::plan::write::{CheckedRow, ConflictAction, OnConflict};
 use smallvec::SmallVec;
+use sqlstate::{SqlError, SqlResult};
 use txn::{LockMode, WrittenBy};
+use types::{Datum, Row};
 
 use super::after::SharedQueue;
 use super::change::{Change, assign, differ};
 use super::exclusion::{ExclusionRead, find_conflict};
-use super::index::IndexPlan;
 use super::latest::{CLAIM, row_lock};
+use super::plan::IndexPlan;
 use super::plan::WritePlan;
 use super::store::StoreOptions;
 use super::subplans::Subplans;

@@ -2,13 +2,13 @@
 
 use std::sync::atomic::Ordering;
 
-use catalog::SqlResult;
 use keyspace::{PackedWrite, compare_keys};
 use planner::plan::Modify;
 use planner::plan::write::Operation;
+use sqlstate::SqlResult;
 
 use super::encoded::Encoded;
-use super::index::IndexPlan;
+use super::plan::IndexPlan;
 use super::plan::WritePlan;
 use super::writer::{Writer, row_id};
 use crate::{Batch, Context};

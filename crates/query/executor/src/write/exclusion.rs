@@ -4,27 +4,20 @@
 //! prefix can conflict. A writer locks the prefix's *guard key* and then reads the latest entries with the prefix. It also
 //! writes a tombstone to the guard key, so that a lock that is lost with its leader fails the commit.
 
-use catalog::{IndexDescriptor, SqlError, SqlResult};
-use expr::{Datum, Expr, Row};
+use catalog::IndexDescriptor;
+use functions::Expr;
 use keyspace::{Key, Span};
+use sqlstate::{SqlError, SqlResult};
 use txn::ScanSpec;
+use types::{Datum, Row};
 
-use super::index::IndexPlan;
 use super::latest::{self, CLAIM};
-use super::plan::missing;
+use super::plan::{Exclusion, IndexPlan, missing};
 use crate::row_format::{IndexFormat, decode_row};
 use crate::{BATCH_ROWS, Context};
 
 /// Ends a guard key. No key part begins with this byte, so stored keys remain prefix-free.
 const GUARD: u8 = 0xff;
-
-pub(super) struct Exclusion {
-    /// The operators other than `=`, over two index rows side by side. Two rows conflict if all of them hold.
-    conditions: Vec<Expr>,
-    /// The only other operator is `&&` of ranges. Entries are ordered by lower bound and do not overlap, so a new range
-    /// can overlap one of them only if it overlaps an adjacent one.
-    compares_adjacent: bool,
-}
 
 /// How the other rows are read.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -45,10 +38,14 @@ impl Exclusion {
         }
         let (mut conditions, mut are_overlaps) = (Vec::new(), true);
         for (oid, (position, ty)) in index.exclusion.iter().zip(&format.parts) {
-            let operator = expr::operators::by_oid(*oid).ok_or_else(|| missing("operator"))?;
+            let operator = types::operators::by_oid(*oid).ok_or_else(|| missing("operator"))?;
             if operator.name != "=" {
                 let args = [*position, format.index_row_width + position].map(|index| Expr::Column { index, ty: *ty });
-                conditions.push(Expr::Call { function: operator.function, args: args.into(), ty: expr::SqlType::BOOL });
+                conditions.push(Expr::Call {
+                    function: operator.function,
+                    args: args.into(),
+                    ty: types::SqlType::BOOL,
+                });
                 are_overlaps &= operator.name == "&&" && ty.multirange().is_some();
             }
         }

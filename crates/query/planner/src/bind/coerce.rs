@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
-use catalog::{ObjectId, SqlResult};
-use expr::casts::CastContext;
-use expr::resolve::{self, Coercion, Resolver};
-use expr::{CastMethod, Collation, Datum, Definitions, Domain, Expr, FunctionId, Oid, SqlType};
+use catalog::ObjectId;
+use functions::resolve::{self, Coercion, Resolver};
+use functions::{Domain, Expr, ExprDefinitions};
+use sqlstate::SqlResult;
 use syntax::ast;
+use types::casts::CastContext;
+use types::{CastMethod, Collation, Datum, Definitions, FunctionId, Oid, SqlType};
 
 use super::collation::under_collation;
 use super::pending::Pending;
@@ -23,7 +25,7 @@ impl Binder<'_> {
         self.try_coerce(expr, to, context, at)?.map_err(|expr| self.cannot_cast(expr.ty(), to, at))
     }
 
-    fn cannot_cast(&self, from: SqlType, to: SqlType, at: ast::At) -> catalog::SqlError {
+    fn cannot_cast(&self, from: SqlType, to: SqlType, at: ast::At) -> sqlstate::SqlError {
         let message = format!("cannot cast type {} to {}", self.type_text(from), self.type_text(to));
         self.error_at(at, sqlstate::CANNOT_COERCE, message)
     }
@@ -39,7 +41,7 @@ impl Binder<'_> {
         context: CastContext,
         at: ast::At,
     ) -> SqlResult<Converted> {
-        if let Some(domain) = self.definitions().domain(to) {
+        if let Some(domain) = self.definitions().bound_domain(to) {
             return self.coerce_to_domain(expr, to, domain, context, at);
         }
         let from = expr.ty();

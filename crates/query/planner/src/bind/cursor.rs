@@ -5,9 +5,11 @@
 
 use std::ops::Range;
 
-use catalog::{SqlError, SqlResult, Table};
-use expr::{Datum, Expr, Oid, SqlType};
+use catalog::Table;
+use functions::Expr;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
+use types::{Datum, Oid, SqlType};
 
 use super::Binder;
 use crate::plan::expression::conjunction;

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, SearchPath, SqlResult, StoredQuery, Table};
-use expr::{EvalContext, Oid};
+use catalog::{Catalog, SearchPath, StoredQuery, Table};
+use sqlstate::SqlResult;
+use types::{EvalContext, Oid};
 
 use super::variables::Variables;
 

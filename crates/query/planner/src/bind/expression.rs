@@ -1,14 +1,15 @@
 //! Scalar expressions.
 
-use expr::casts::CastContext;
-use expr::resolve::{self, Resolver};
-use expr::{Datum, EvalContext, Expr, SqlType, types};
+use functions::Expr;
+use functions::resolve::{self, Resolver};
+use types::casts::CastContext;
+use types::{Datum, EvalContext, SqlType};
 
 use super::row::anonymous_row;
 use super::scope::Clause;
 use super::{Binder, literal};
 use crate::plan::expression::is_volatile;
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 use syntax::ast::{self, ExprKind, SpecialValue};
 
 impl Binder<'_> {
@@ -148,7 +149,7 @@ impl Binder<'_> {
         }
     }
 
-    pub(super) fn misplaced_set(&self, at: ast::At, message: String) -> catalog::SqlError {
+    pub(super) fn misplaced_set(&self, at: ast::At, message: String) -> sqlstate::SqlError {
         let hint = "You might be able to move the set-returning function into a LATERAL FROM item.";
         self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint(hint)
     }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use expr::{Expr, SqlType};
+use functions::Expr;
+use types::SqlType;
 
 use super::pending::{Pending, same_value};
 use super::placeholder::Placeholder;
@@ -10,9 +11,8 @@ use super::scope::{Clause, Level};
 use super::stage::{any_column, children};
 use super::target::BoundTarget;
 use super::{Binder, literal};
-use catalog::SqlError;
-use catalog::SqlResult;
 use catalog::{IndexState, ObjectId};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind, GroupItem};
 
 /// PostgreSQL's limit.

@@ -1,6 +1,6 @@
 //! Joins in FROM: ON, USING and NATURAL, and the nullable sides of outer joins.
 
-use expr::Expr;
+use functions::Expr;
 
 use super::from::Item;
 use super::join_subquery::Condition;
@@ -8,8 +8,7 @@ use super::scope::{Clause, Column, Relation, Scope};
 use super::{Binder, literal};
 use crate::plan::expression::conjunction;
 use crate::plan::{Apply, ApplyKind, Join, JoinKind, Node, Plan};
-use catalog::SqlError;
-use catalog::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, JoinConstraint, JoinType, TableRef};
 
 /// PostgreSQL's limit.

@@ -1,7 +1,8 @@
 //! LIMIT and OFFSET, which are evaluated before the first row is read.
 
-use expr::casts::CastContext;
-use expr::{Expr, SortKey, SqlType};
+use functions::{Expr, SortKey};
+use types::SqlType;
+use types::casts::CastContext;
 
 use super::Binder;
 use super::scope::{Clause, Scope};
@@ -9,8 +10,7 @@ use super::select::Around;
 use super::subquery::PendingSubquery;
 use super::upfront::Upfront;
 use crate::plan::{Node, Plan};
-use catalog::SqlError;
-use catalog::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 
 impl Binder<'_> {

@@ -72,9 +72,10 @@ mod write;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use catalog::{Catalog, Requirement, SqlError, SqlResult, StoredQuery, SystemColumn, Table, TableUse};
-use expr::{Oid, SqlType};
+use catalog::{Catalog, Requirement, StoredQuery, SystemColumn, Table, TableUse};
+use sqlstate::{SqlError, SqlResult};
 use syntax::{ast, position};
+use types::{Oid, SqlType};
 
 pub use self::cursor::{CurrentOf, CursorKey};
 pub use self::definition::{Definition, TextConverter, bind_definition, coerce_definition, column_default};

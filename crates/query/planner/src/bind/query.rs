@@ -1,6 +1,7 @@
 //! Queries: set operations, VALUES, and their ORDER BY and LIMIT.
 
-use expr::{Expr, SortKey, SqlType};
+use functions::{Expr, SortKey};
+use types::SqlType;
 
 use super::Binder;
 use super::collation::under_collation;
@@ -9,8 +10,7 @@ use super::row::is_star;
 use super::scope::{Clause, Level, Relation, Scope};
 use super::select::Around;
 use crate::plan::{Field, Node, Plan, SetKind};
-use catalog::SqlError;
-use catalog::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, QueryBody};
 
 impl Binder<'_> {

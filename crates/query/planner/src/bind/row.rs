@@ -1,10 +1,11 @@
 //! Rows as values: row constructors, whole rows of relations, and their fields.
 
-use expr::{Definitions, Expr, SqlType, types};
+use functions::Expr;
+use types::{Definitions, SqlType};
 
 use super::Binder;
 use super::scope::Relation;
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 use syntax::ast::{self, ExprKind};
 
 /// The value of `ROW(…)`. Its fields are called `f1`, `f2` and so on.

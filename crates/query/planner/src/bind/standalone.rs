@@ -1,9 +1,11 @@
 //! Expressions outside a statement: PL/pgSQL's simple expressions, and conversions of its values.
 
-use catalog::{Catalog, Requirement, SearchPath, SqlError, SqlResult};
-use expr::casts::CastContext;
-use expr::{CastMethod, Definitions, Expr, SqlType};
+use catalog::{Catalog, Requirement, SearchPath};
+use functions::Expr;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
+use types::casts::CastContext;
+use types::{CastMethod, Definitions, SqlType};
 
 use super::coerce::cast;
 use super::scope::{Clause, Scope};

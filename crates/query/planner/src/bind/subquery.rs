@@ -1,7 +1,8 @@
 //! Subqueries in expressions. Each is a placeholder column until its stage adds an `Apply`.
 
-use expr::resolve::OperatorMatch;
-use expr::{Expr, SqlType, functions};
+use functions::Expr;
+use functions::resolve::OperatorMatch;
+use types::SqlType;
 
 use super::comparison::Operand;
 use super::lookup::QualifiedName;
@@ -12,7 +13,7 @@ use super::stage::has_subquery;
 use super::{Binder, literal};
 use crate::plan::expression::is_volatile;
 use crate::plan::{ApplyKind, Field, Node, Plan};
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 use syntax::ast::{self, OperatorName};
 
 /// A subquery that waits for its `Apply`.

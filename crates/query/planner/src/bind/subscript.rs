@@ -1,12 +1,12 @@
 //! Subscripts of arrays, jsonb, hstore and `name`.
 
-use expr::casts::CastContext;
-use expr::resolve::Resolver;
-use expr::{Expr, SqlType};
+use functions::Expr;
+use functions::resolve::Resolver;
+use types::SqlType;
+use types::casts::CastContext;
 
 use super::{Binder, literal};
-use catalog::SqlError;
-use catalog::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Subscript};
 
 /// PostgreSQL's limit (MAXDIM).

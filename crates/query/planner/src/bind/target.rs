@@ -1,13 +1,13 @@
 //! Select lists and RETURNING: their expressions and column names, and the references to them in ORDER BY and GROUP BY.
 
-use expr::{Expr, Oid, SortKey};
+use functions::{Expr, SortKey};
+use types::Oid;
 
 use super::Binder;
 use super::pending::same_value;
 use super::placeholder::Placeholder;
 use super::scope::Clause;
-use catalog::SqlError;
-use catalog::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Direction, ExprKind, OrderItem};
 
 /// PostgreSQL's limit (MaxTupleAttributeNumber).

@@ -1,10 +1,10 @@
 //! Tests of error positions, parameter slots and literal lifting. `sql-tests/slt` tests the results of statements.
 
-use expr::{Datum, EvalContext, Oid, SqlType};
+use types::{Datum, EvalContext, Oid, SqlType};
 
 use super::{Bound, Environment, bind};
-use catalog::SqlResult;
 use catalog::testing;
+use sqlstate::SqlResult;
 
 const DATABASE: Oid = Oid(16_384);
 const PUBLIC: Oid = Oid(2200);

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use catalog::{
-    ColumnDescriptor, ColumnUse, ObjectId, Reference, Referent, RelationReference, SqlError, SqlResult, StoredQuery,
-    Table, TableDescriptor, TableUse,
+    ColumnDescriptor, ColumnUse, ObjectId, Reference, Referent, RelationReference, StoredQuery, Table, TableDescriptor,
+    TableUse,
 };
-use expr::{Expr, Oid, SqlType};
+use functions::Expr;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Statement};
+use types::{Oid, SqlType};
 
 use super::privileges::role_within;
 use super::scope::Column;

@@ -1,16 +1,15 @@
 //! Window functions and the windows they are computed over.
 
-use expr::Function;
-use expr::casts::CastContext;
-use expr::functions::FunctionKind;
-use expr::{Expr, SortKey, SqlType};
+use functions::{Expr, Function, FunctionKind, SortKey};
+use types::SqlType;
+use types::casts::CastContext;
 
 use super::Binder;
 use super::lookup::QualifiedName;
 use super::placeholder::Placeholder;
 use super::scope::Clause;
 use crate::plan::{FrameBound, FrameExclude, FrameUnit, WindowCall, WindowFrame, WindowFunction};
-use catalog::SqlResult;
+use sqlstate::SqlResult;
 use syntax::ast::{self, Bound};
 
 impl Binder<'_> {

@@ -7,14 +7,14 @@
 use std::error::Error;
 use std::fmt::Write;
 
-use expr::{Oid, SqlType, types};
 use keyspace::{IndexId, TableId};
+use types::{Oid, SqlType};
 
 use super::{Hints, Planning, logical, optimise_traced};
 use crate::bind::{self, Definition, Environment};
 use crate::plan::{ExplainStyle, Plan, explain};
-use catalog::SqlResult;
 use catalog::{Catalog, IndexColumn, IndexDescriptor, IndexMethod, RelationKind, StoredExpr, TableDescriptor, testing};
+use sqlstate::SqlResult;
 use syntax::ast::{
     self, ColumnConstraintKind, Ddl, Direction, IndexExpr, Statement, TableConstraintKind, TableElement,
 };

@@ -4,11 +4,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use backup::driver::{self, Driver};
-use backup::{Archive, BackupOptions, BackupSummary, Scope, Store, format_timestamp};
-use catalog::{SqlError, SqlResult};
+use backup::{Archive, BackupOptions, BackupSummary, Scope, format_timestamp};
 use env::Env;
+use external::Store;
 use jobs::Job;
 use keyspace::Timestamp;
+use sqlstate::{SqlError, SqlResult};
 
 use super::{CreateArguments, Destination, RestoreArguments, progress_bar};
 use crate::job::Cells;

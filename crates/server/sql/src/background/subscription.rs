@@ -6,20 +6,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use backup::ExternalDir;
 use bytes::Bytes;
-use catalog::{Catalog, SqlError, SqlResult, SubscriptionDescriptor};
+use catalog::{Catalog, SubscriptionDescriptor};
 use changes::subscribe::{JOB_KIND, Progress, Status, Worker, new_job};
 use env::Env;
-use expr::{Oid, quote_identifier};
+use external::ExternalDir;
 use jobs::{Job, JobError, JobKind, JobUpdate, Jobs, is_transient};
 use parking_lot::Mutex;
 use prost::Message;
+use sqlstate::{SqlError, SqlResult};
 use tokio::sync::watch;
+use types::{Oid, quote_identifier};
 
 use super::session::JobSession;
 use crate::services::Server;
-use crate::services::job::JobService;
+use crate::services::job_service::JobService;
 
 /// How often a node checks that each subscription has a job.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);

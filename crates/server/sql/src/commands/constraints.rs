@@ -1,11 +1,11 @@
 //! SET CONSTRAINTS, and the rule that a table with deferred events pending cannot be altered.
 
-use catalog::{Catalog, SqlError, SqlResult, Table, TableDescriptor};
-use expr::Oid;
+use catalog::{Catalog, Table, TableDescriptor};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Ddl, ObjectName};
+use types::Oid;
 
-use crate::ddl;
-use crate::statement::{Execution, StatementContext, snapshot, transaction};
+use crate::statement::{Execution, StatementContext, commit, snapshot, transaction};
 
 /// No names means ALL. Checks that are no longer deferred run now.
 pub async fn set(cx: &StatementContext, names: &[ObjectName], deferred: bool) -> SqlResult<Execution> {
@@ -18,7 +18,7 @@ pub async fn set(cx: &StatementContext, names: &[ObjectName], deferred: bool) ->
         constraints = Some(found.collect::<SqlResult<Vec<_>>>()?.concat());
     }
     cx.session().block(|block| block.deferred.set(constraints, deferred));
-    transaction::check_deferred(cx, false).await?;
+    commit::check_deferred(cx, false).await?;
     Ok(Execution::done("SET CONSTRAINTS"))
 }
 

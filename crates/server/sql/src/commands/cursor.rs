@@ -1,9 +1,10 @@
 //! DECLARE, FETCH, MOVE and CLOSE.
 
-use catalog::{SqlError, SqlResult};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{DeclareCursor, Fetch, Name};
 
-use crate::statement::cursor::{self, CursorOptions};
+use crate::statement::cursor;
+use crate::statement::cursor::state::CursorOptions;
 use crate::statement::{Command, Execution, Request, StatementContext, transaction};
 
 pub async fn declare(cx: &StatementContext, declare: &DeclareCursor, command: Command<'_>) -> SqlResult<Execution> {

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{Catalog, Privileges, RelationKind, Securable, SqlError, SqlResult, Table};
+use catalog::{Catalog, Privileges, RelationKind, Securable, Table};
 use planner::bind;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ObjectName, Statement, TableLockMode};
 use txn::LockMode;
 
 use super::copy;
-use crate::functions::read_only_error;
+use crate::session_functions::read_only_error;
 use crate::statement::{Execution, StatementContext, locks, snapshot, transaction};
 
 /// Locks the tables one after the other, in the order written, as PostgreSQL does.

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, SqlError, SqlResult};
-use expr::Datum;
+use catalog::Catalog;
 use planner::plan::Field;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{SetVariable, TransactionMode};
+use types::Datum;
 
-use super::{text_field, transaction_control};
+use super::fields::text_field;
+use super::transaction_control;
 use crate::services::Modes;
 use crate::settings::{self, Definition, Value};
 use crate::statement::{Execution, StatementContext, transaction};

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catalog::{CatalogCache, TableDescriptor};
-use expr::Oid;
+use catalog::TableDescriptor;
+use catalog_store::CatalogCache;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use keyspace::IndexId;
 use planner::plan::{KeyRanges, Node, Plan, Scan};
+use types::Oid;
 
 use super::Shard;
 use super::proto::Usage;

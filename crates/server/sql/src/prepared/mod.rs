@@ -9,11 +9,11 @@ use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, SearchPath};
-use expr::Oid;
 use parking_lot::Mutex;
 use planner::bind::{Environment, NamedRelation, Variables};
 use syntax::ParsedStatement;
 use syntax::ast::{At, Ddl, Query, Statement, Utility};
+use types::Oid;
 
 pub use self::cache::{Lookup, StatementCache};
 pub use self::literals::Literals;
@@ -82,7 +82,7 @@ impl Prepared {
     }
 
     /// The statement of a routine body that was stored with its names bound.
-    pub fn of_stored(stored: Arc<catalog::StoredQuery>) -> catalog::SqlResult<Prepared> {
+    pub fn of_stored(stored: Arc<catalog::StoredQuery>) -> sqlstate::SqlResult<Prepared> {
         let statement = syntax::parse(&stored.text)?.pop().map(|parsed| parsed.statement);
         let empty = Prepared::empty(stored.text.as_str().into());
         Ok(Prepared { statement, bindings: Some(stored), ..empty })
@@ -174,7 +174,7 @@ impl Prepared {
     /// The name of a statement without a plan, for messages. `None` for one that changes nothing.
     pub fn command_name(&self) -> Option<String> {
         match self.statement.as_ref()? {
-            Statement::Ddl(ddl) => Some(crate::ddl::command_tag(ddl)),
+            Statement::Ddl(ddl) => Some(ddl::command_tag(ddl)),
             Statement::Utility(utility) if matches!(**utility, Utility::Show(_)) => None,
             Statement::Utility(utility) if matches!(**utility, Utility::Set(_)) => Some("SET".to_owned()),
             Statement::Utility(_) => Some("a utility statement".to_owned()),

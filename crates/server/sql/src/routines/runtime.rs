@@ -3,16 +3,19 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use catalog::{Catalog, Notice, SqlError, SqlResult};
+use catalog::Catalog;
 use env::BoxFuture;
 use executor::plpgsql::{CallStack, Parameters, Rows, Runtime};
 use executor::{Context, PlanRef};
-use expr::{Datum, Expr, FunctionId, Row, SqlType};
+use functions::Expr;
 use planner::bind::{self, Environment, NamedRelation, Variables};
 use planner::plan::Field;
+use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{self, FetchDirection, Name};
+use types::{Datum, FunctionId, Row, SqlType};
 
-use super::validate;
+use super::cache::find;
+use super::signature;
 use crate::statement::{Execution, Prepared, StatementContext, Subtransaction};
 
 pub(super) struct StatementRuntime {
@@ -67,7 +70,7 @@ impl Runtime for StatementRuntime {
     }
 
     fn resolve_row_type(&self, table: &[Name]) -> SqlResult<SqlType> {
-        self.with_environment("", |environment| validate::row_type(table, environment))
+        self.with_environment("", |environment| signature::row_type(table, environment))
     }
 
     fn conversion(&self, from: SqlType, to: SqlType) -> SqlResult<Expr> {
@@ -92,7 +95,7 @@ impl Runtime for StatementRuntime {
         let bound = self.with_environment(source, |environment| {
             bind::bind_procedure_call(call, environment.with_variables(variables))
         })?;
-        let routine = super::find(&self.cx, bound.oid)?;
+        let routine = find(&self.cx, bound.oid)?;
         let outputs =
             routine.parameters.iter().zip(&bound.args).enumerate().filter(|(_, (parameter, _))| parameter.is_output());
         let slot = |(index, (parameter, argument)): (usize, (&catalog::Parameter, &Expr))| {

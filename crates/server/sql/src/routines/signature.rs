@@ -1,8 +1,12 @@
 //! The actual types of a routine's parameters and result in one call.
 
-use catalog::{RoutineDescriptor, RoutineKind, SqlResult};
-use expr::resolve::Resolver;
-use expr::{Definitions, Oid, SqlType, TypeCategory};
+use catalog::{RoutineDescriptor, RoutineKind};
+use functions::ExprDefinitions;
+use functions::resolve::Resolver;
+use planner::bind::Environment;
+use sqlstate::{SqlError, SqlResult};
+use syntax::ast::Name;
+use types::{Oid, SqlType, TypeCategory};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Signature {
@@ -19,7 +23,7 @@ impl Signature {
         routine: &RoutineDescriptor,
         arg_types: &[SqlType],
         expected: Option<SqlType>,
-        definitions: &dyn Definitions,
+        definitions: &dyn ExprDefinitions,
     ) -> SqlResult<Signature> {
         let mut arguments = arg_types.iter().copied();
         let instantiate = |ty: Oid| -> SqlResult<SqlType> {
@@ -51,7 +55,7 @@ impl Signature {
 }
 
 /// The record of a routine's output parameters, or plain `record` if it has none.
-fn output_record(routine: &RoutineDescriptor, types: &[SqlType], definitions: &dyn Definitions) -> SqlType {
+fn output_record(routine: &RoutineDescriptor, types: &[SqlType], definitions: &dyn ExprDefinitions) -> SqlType {
     if routine.outputs().count() < if is_procedure(routine) { 1 } else { 2 } {
         return SqlType::RECORD;
     }
@@ -71,4 +75,17 @@ pub(super) fn is_polymorphic(ty: Oid) -> bool {
 
 pub(super) fn is_procedure(routine: &RoutineDescriptor) -> bool {
     routine.kind == RoutineKind::Procedure
+}
+
+/// Resolves `table%ROWTYPE`.
+pub(super) fn row_type(table: &[Name], environment: Environment<'_>) -> SqlResult<SqlType> {
+    let names: Vec<&str> = table.iter().map(Name::as_str).collect();
+    let found = match names[..] {
+        [name] => environment.catalog.resolve_relation(environment.path, None, name),
+        [schema, name] => environment.catalog.resolve_relation(environment.path, Some(schema), name),
+        _ => None,
+    };
+    let missing =
+        || SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation \"{}\" does not exist", names.join(".")));
+    found.and_then(|table| table.row_type()).map(SqlType::from).ok_or_else(missing)
 }

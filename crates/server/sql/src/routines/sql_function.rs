@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use catalog::{RoutineDescriptor, SqlError, SqlResult};
+use catalog::RoutineDescriptor;
 use executor::{BATCH_ROWS, datum_bytes};
-use expr::{Datum, Definitions, SqlType};
 use parking_lot::Mutex;
 use planner::bind::{Environment, Variable, VariableConflict, Variables};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, Definitions, SqlType};
 
 use super::cache::RoutineCache;
 use super::runtime::simple_expression;
@@ -126,7 +127,7 @@ impl Call<'_> {
 /// Adds the CONTEXT line of a function. A position in its body becomes the internal position.
 fn in_sql_function(routine: &RoutineDescriptor, place: &str, error: SqlError) -> SqlError {
     let place = if error.0.position.is_some() { " during startup" } else { place };
-    super::validate::in_body(&routine.source, error).in_context(format!("SQL function \"{}\"{place}", routine.name))
+    super::position::in_body(&routine.source, error).in_context(format!("SQL function \"{}\"{place}", routine.name))
 }
 
 /// The input parameters of a function, for the binder. A parameter's slot is its position among them.

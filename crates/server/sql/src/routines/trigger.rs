@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use catalog::{Language, SqlError, SqlResult};
+use catalog::Language;
 use executor::plpgsql::{self, GrowStack, ResultKind, ResultSpec, Value};
 use executor::write::TriggerCall;
-use expr::types::{UserTypeKind, user_type};
-use expr::{ArrayValue, Datum, Row, SqlType};
 use planner::bind::NamedRelation;
+use sqlstate::{SqlError, SqlResult};
+use types::{ArrayValue, Datum, Row, SqlType, UserTypeKind, user_type};
 
-use super::find;
+use super::cache::find;
 use super::plpgsql::{TriggerKey, program};
 use super::runtime::StatementRuntime;
 use crate::statement::StatementContext;

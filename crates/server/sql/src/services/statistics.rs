@@ -8,11 +8,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use catalog::cluster_version::V5;
-use catalog::{Catalog, ColumnId, SqlResult, Table, TableDescriptor};
+use catalog::{Catalog, ColumnId, Table, TableDescriptor};
 use executor::statistics::{Analysis, StatisticsEntry};
 use executor::{CancelToken, Pace};
 use keyspace::{Key, TableId, TxnId};
 use planner::statistics::{TableStatistics, key_of, parse_key, span};
+use sqlstate::SqlResult;
 use txn::{Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnOptions, TxnResult};
 
 use super::Server;
@@ -148,7 +149,7 @@ impl Server {
 
     async fn analyze_automatically(&self, entry: &StatisticsEntry) -> SqlResult<()> {
         let txn = self.begin_reading().await?;
-        let catalog = self.catalogs.at(txn.stamp(), None).await?;
+        let catalog = self.catalogs.at(txn.timestamp(), None).await?;
         let Some(table) = table_of(&catalog, entry) else { return Ok(()) };
         let (memory, cancel) = (self.config.memory.child(ANALYSIS_BYTES), CancelToken::new());
         let analysis = Analysis {

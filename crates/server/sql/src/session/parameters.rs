@@ -1,8 +1,8 @@
 //! Parameter values as Bind brings them.
 
 use bytes::Bytes;
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, EvalContext, SqlType};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, EvalContext, SqlType};
 
 use crate::statement::SessionContext;
 
@@ -39,7 +39,7 @@ pub fn read_parameters(
 fn read_parameter(at: usize, bytes: &Bytes, format: i16, ty: SqlType, eval: &EvalContext<'_>) -> SqlResult<Datum> {
     let value = match format {
         0 => Datum::parse(&eval.environment.client_encoding().text(bytes)?, ty.base(), eval)?,
-        1 => Datum::from_binary(bytes, ty.base(), eval).map_err(|error| with_parameter(error.into(), at))?,
+        1 => Datum::from_binary(bytes, ty.base(), eval).map_err(|error| with_parameter(error, at))?,
         other => {
             return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unsupported format code: {other}")));
         }

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use super::Identity;
 use super::definition::{Definition, Kind, Unit};
-use catalog::{RoleDescriptor, SqlError, SqlResult};
+use catalog::RoleDescriptor;
+use sqlstate::{SqlError, SqlResult};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Value {
@@ -202,6 +202,13 @@ fn parse_enum(definition: &Definition, words: &[&'static str], text: &str) -> Sq
         format!("invalid value for parameter \"{}\": \"{text}\"", definition.name),
     )
     .with_hint(format!("Available values: {}.", words.join(", "))))
+}
+
+/// A role or a database, with the name that it had when it was looked up. Renaming does not end sessions.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Identity {
+    pub oid: types::Oid,
+    pub name: Arc<str>,
 }
 
 #[cfg(test)]

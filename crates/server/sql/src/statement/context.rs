@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, Notice, SearchPath, SqlError, SqlResult, Table};
+use catalog::{Catalog, SearchPath, Table};
 use env::{Budget, Env, Mono};
-use expr::Oid;
+use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::ObjectName;
+use types::Oid;
 
 use super::{Planned, SessionContext};
-use crate::functions::EvalScope;
 use crate::services::{Server, SessionState};
+use crate::session_functions::EvalScope;
 
 /// A statement's session, time limit and nesting. It is cheap to clone, and does not keep the transaction alive.
 #[derive(Clone)]

@@ -1,14 +1,15 @@
 //! Rewrites errors about keys and ranges in terms of tables and rows.
 
-use catalog::rows::parse_table_lock_key;
-use catalog::{Catalog, RelationKind, SqlError, Table};
+use catalog::{Catalog, RelationKind, Table};
+use catalog_store::rows::parse_table_lock_key;
 use executor::write::NamedKey;
-use expr::EvalContext;
 use keyspace::{Key, RangeId, table_span};
+use sqlstate::SqlError;
 use txn::TxnError;
+use types::EvalContext;
 
 use super::{SessionContext, privileges};
-use crate::functions::Functions;
+use crate::session_functions::Functions;
 
 /// A key that turns out to exist at commit is reported as the statement that wrote it would have reported it.
 pub(super) fn commit_error(session: &SessionContext, error: TxnError) -> SqlError {

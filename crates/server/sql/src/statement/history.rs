@@ -10,12 +10,12 @@
 //!
 //! "Now" comes from the oracle, not from this node's clock. A point in time means the first timestamp of its millisecond.
 
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, EvalContext, NoEnvironment, SqlType};
 use keyspace::Timestamp;
 use planner::bind;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::SourceExpr;
 use txn::CatalogTimestamp;
+use types::{Datum, EvalContext, NoEnvironment, SqlType};
 
 use super::snapshot::{self, StatementSnapshot};
 use super::{Prefetched, Prepared, StatementContext, transaction};
@@ -31,7 +31,7 @@ pub async fn begin_prepared(cx: &StatementContext, prepared: &Prepared) -> SqlRe
 }
 
 /// The timestamp at which a statement is planned while no transaction is open.
-pub async fn planning_stamp(
+pub async fn planning_timestamp(
     cx: &StatementContext,
     prepared: &Prepared,
     prefetches: bool,
@@ -41,9 +41,9 @@ pub async fn planning_stamp(
         return Ok(CatalogTimestamp { at, catalog: Timestamp::ZERO, unsettled: true });
     }
     let table_lock_ends = cx.server().table_locks.ends();
-    let stamp = cx.guard(cx.server().config.txn.stamp()).await?;
-    cx.session.transaction().prefetched = prefetches.then_some(Prefetched { stamp, table_lock_ends });
-    Ok(stamp)
+    let timestamp = cx.guard(cx.server().config.txn.timestamp()).await?;
+    cx.session.transaction().prefetched = prefetches.then_some(Prefetched { timestamp, table_lock_ends });
+    Ok(timestamp)
 }
 
 /// Makes the block, if there is one, read at this timestamp.
@@ -118,7 +118,7 @@ fn point_in_time(value: &Datum, ty: SqlType, now: Timestamp, eval: &EvalContext<
     Ok(match value {
         Some(Datum::TimestampTz(micros)) => Some(micros),
         Some(Datum::Interval(interval)) => {
-            Some(expr::timestamptz_plus_interval(micros(now.unix_ms()), &interval, &eval.settings.time_zone)?)
+            Some(types::timestamptz_plus_interval(micros(now.unix_ms()), &interval, &eval.settings.time_zone)?)
         }
         _ => None,
     })

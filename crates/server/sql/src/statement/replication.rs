@@ -1,16 +1,17 @@
 //! The functions of logical replication.
 
-use catalog::{Published, SqlError, SqlResult};
+use catalog::Published;
 use changes::publish::{Decoder, DecoderOptions, Message, NewSlot, PluginOptions, SlotSession, TemporarySlots};
 use changes::{Lsn, TextStyle};
 use env::BoxFuture;
 use executor::Context;
-use expr::{Datum, FunctionId, SqlType, functions};
+use sqlstate::{SqlError, SqlResult};
+use system_views::listed_columns_and_filter;
+use types::{Datum, FunctionId, SqlType};
 
 use super::StatementContext;
-use crate::functions::{flag, integer, text};
 use crate::services::Effect;
-use crate::system_views::replication::listed_columns_and_filter;
+use crate::session_functions::{flag, integer, text};
 
 /// Starts the call if the function is one of these. The result of a set-returning one is an array of its rows.
 pub(super) fn call<'a>(
@@ -76,7 +77,7 @@ fn publication_tables(cx: &StatementContext, name: &str) -> SqlResult<Datum> {
 }
 
 async fn position(cx: StatementContext) -> SqlResult<Datum> {
-    Ok(Lsn::after(cx.server().config.txn.stamp().await?.at).to_datum())
+    Ok(Lsn::after(cx.server().config.txn.timestamp().await?.at).to_datum())
 }
 
 async fn create(cx: StatementContext, args: &[Datum]) -> SqlResult<Datum> {
@@ -131,7 +132,7 @@ async fn read(
             "the logical decoding output plugin produces binary output, but the function expects textual data";
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
-    let mut until = cx.server().config.txn.stamp().await?;
+    let mut until = cx.server().config.txn.timestamp().await?;
     until.at = Lsn::from_datum(&args[1]).map_or(until.at, |lsn| until.at.min(lsn.last_included()));
     let limit = Some(&args[2]).filter(|limit| !limit.is_null()).map(integer).filter(|limit| *limit != 0);
     let (mut rows, mut memory) = (Vec::new(), ctx.reservation());

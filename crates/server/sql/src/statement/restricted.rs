@@ -7,11 +7,11 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use catalog::{SqlError, SqlResult};
-use expr::Oid;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Statement, Utility};
+use types::Oid;
 
-use super::nested::SettingsGuard;
+use super::settings_guard::SettingsGuard;
 use super::{SessionContext, StatementContext};
 use crate::settings::Layers;
 

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
 use env::BoxFuture;
 use executor::{BATCH_ROWS, Context};
-use expr::{Datum, FunctionId, LexemeCounts, Rewriter, SqlType, Volatility, functions};
+use functions::{LexemeCounts, Rewriter};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, FunctionId, SqlType, Volatility};
 
 use super::{Execution, Prepared, StatementContext};
-use crate::functions::text;
+use crate::session_functions::text;
 
 /// Starts the call if the function is one of these. The result of `ts_stat` is an array of its rows.
 pub(super) fn call<'a>(

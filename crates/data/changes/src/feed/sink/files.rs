@@ -1,10 +1,10 @@
 //! Files of one message per line, in a folder or a bucket. Their names sort in the order of the messages.
 
 use async_trait::async_trait;
-use backup::Store;
-use catalog::SqlResult;
+use external::Store;
+use sqlstate::SqlResult;
 
-use super::{Message, Sink};
+use super::message::{Message, Sink};
 use crate::service::Service;
 
 pub(super) struct Files {

@@ -1,10 +1,11 @@
 //! Pairs left rows with the right rows that have their keys.
 
-use catalog::{SqlError, SqlResult};
-use expr::Datum;
 use planner::plan;
+use sqlstate::{SqlError, SqlResult};
+use types::Datum;
 
-use super::{JoinCondition, padding};
+use super::JoinCondition;
+use super::condition::padding;
 use crate::{Batch, Context};
 
 /// The right rows of a join, by position.

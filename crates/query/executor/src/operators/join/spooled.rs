@@ -4,12 +4,12 @@
 
 use std::ops::Range;
 
-use catalog::SqlResult;
-use expr::Datum;
-use expr::key_index::KeyIndex;
+use sqlstate::SqlResult;
+use types::Datum;
+use types::key_index::KeyIndex;
 
-use super::JoinSpec;
 use super::probe::Candidates;
+use super::spec::JoinSpec;
 use crate::batch::BATCH_BYTES;
 use crate::hash_key::has_null;
 use crate::spill::{LastBlock, Spool, WorkMemory};

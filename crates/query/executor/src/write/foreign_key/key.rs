@@ -2,40 +2,21 @@
 //!
 //! The two sides may have different types. As in PostgreSQL, keys are compared in the referenced column's type.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, ForeignKeyDescriptor, ReferentialAction, SqlError, SqlResult, Table};
-use expr::casts::CastContext;
-use expr::resolve::{Coercion, Resolver};
-use expr::{BuiltIn, CastMethod, Datum, EvalResult, Expr, Oid, Row, SqlType};
+use catalog::{Catalog, ColumnId, ForeignKeyDescriptor, ReferentialAction, Table};
+use functions::Expr;
+use functions::resolve::{Coercion, Resolver};
 use keyspace::Key;
+use sqlstate::{SqlError, SqlResult};
+use types::casts::CastContext;
+use types::{BuiltIn, CastMethod, Datum, Oid, Row, SqlType};
 
-use super::children::Children;
-use super::parents::{ParentRead, Parents};
-use crate::row_format::TableFormat;
+use super::parents::ParentRead;
 use crate::write::deferred::Constraint;
 use crate::write::latest;
-use crate::write::plan::{missing, position_of};
+use crate::write::plan::{ChildColumns, ForeignKey, Parents, missing, position_of};
 use crate::{BATCH_ROWS, Context};
-
-pub struct ForeignKey {
-    pub descriptor: ForeignKeyDescriptor,
-    pub child: ChildColumns,
-    pub(super) parent: Parents,
-    /// If the key is [derived](catalog::TableDescriptor::is_derived_key), the one that references the partitioned table.
-    pub(super) declared: Option<Arc<ForeignKey>>,
-    /// The OID of the [`original_key`], which the copies in all partitions of the child table share.
-    pub(super) original: Oid,
-}
-
-/// The referencing columns.
-pub struct ChildColumns {
-    pub format: Arc<TableFormat>,
-    /// Positions in a table row.
-    pub columns: Vec<usize>,
-    pub types: Vec<SqlType>,
-}
 
 impl ChildColumns {
     fn new(ctx: &Context, table: &Table, ids: &[ColumnId]) -> SqlResult<ChildColumns> {
@@ -106,7 +87,7 @@ impl ForeignKey {
             .iter()
             .zip(types)
             .map(|(value, (from, to))| cast(ctx, value, *from, *to))
-            .collect::<EvalResult<Row>>()?)
+            .collect::<SqlResult<Row>>()?)
     }
 
     /// 23503 unless each of these child rows has its parent at the statement's snapshot.
@@ -140,17 +121,6 @@ impl ForeignKey {
             self.check_rows(ctx, rows.iter().map(|(_, row)| row).collect(), ParentRead::Locked).await?;
         }
         Ok(())
-    }
-
-    /// 23503 if a child row references one of these former parent keys and no parent has that key now.
-    pub async fn check_no_action(&self, ctx: &Context, parent_keys: &[Row]) -> SqlResult<()> {
-        let (mut children, mut positions) = (Children::find(ctx, self, parent_keys).await?, BTreeSet::new());
-        while let Some(batch) = children.next_batch(ctx, None).await? {
-            positions.extend(batch.iter().map(|child| child.parent));
-        }
-        drop(children);
-        let referenced: Vec<Row> = positions.into_iter().map(|position| parent_keys[position].clone()).collect();
-        self.require_parents(ctx, &referenced).await
     }
 
     /// The references that have no parent row, in their order.
@@ -249,7 +219,7 @@ pub(super) fn equal_value(ctx: &Context, value: &Datum, from: SqlType, to: SqlTy
 }
 
 /// Converts a value and applies the type modifier of `to`, with the length checks of an assignment.
-pub fn cast(ctx: &Context, value: &Datum, from: SqlType, to: SqlType) -> EvalResult<Datum> {
+pub fn cast(ctx: &Context, value: &Datum, from: SqlType, to: SqlType) -> SqlResult<Datum> {
     let method = match Resolver::new(&BuiltIn).coercion(from.oid, to.oid, CastContext::Explicit) {
         Some(Coercion::Cast(method)) => method,
         _ => CastMethod::InOut,
@@ -262,7 +232,7 @@ pub fn cast(ctx: &Context, value: &Datum, from: SqlType, to: SqlType) -> EvalRes
 fn are_equal(types: &[SqlType], left: &[Datum], right: &[Datum]) -> bool {
     let encode = |values: &[Datum]| {
         let mut bytes = Vec::new();
-        values.iter().zip(types).for_each(|(value, ty)| expr::keys::put_grouping(&mut bytes, value, *ty));
+        values.iter().zip(types).for_each(|(value, ty)| types::keys::put_grouping(&mut bytes, value, *ty));
         bytes
     };
     encode(left) == encode(right)

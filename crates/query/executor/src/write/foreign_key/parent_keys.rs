@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use catalog::{ReferentialAction, SqlResult};
+use catalog::ReferentialAction;
 use env::PinnedCharge;
-use expr::Row;
+use sqlstate::SqlResult;
+use types::Row;
 
-use super::key::ForeignKey;
+use crate::write::plan::ForeignKey;
 use crate::{Context, Spool, row_bytes};
 
 /// Deleted keys are combined up to this many, because each search for their children may scan a table.

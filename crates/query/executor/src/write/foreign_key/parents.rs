@@ -1,15 +1,16 @@
 //! The referenced side of a foreign key: finding out which parent rows exist.
 
 use bytes::Bytes;
-use catalog::{ColumnId, SqlResult, Table};
-use expr::{Datum, Row, SqlType};
+use catalog::{ColumnId, Table};
 use keyspace::Key;
+use sqlstate::SqlResult;
 use txn::{Conflict, Isolation, LockMode, TxnError};
+use types::{Datum, Row};
 
 use crate::Context;
 use crate::row_format::{IndexFormat, TableFormat};
 use crate::write::latest::{self, row_lock};
-use crate::write::plan::{WritePlan, missing, position_of};
+use crate::write::plan::{Parents, WritePlan, missing, position_of};
 
 /// How parent rows are looked up.
 #[derive(Clone, Copy)]
@@ -18,15 +19,6 @@ pub(super) enum ParentRead {
     Locked,
     /// The statement's snapshot, without locks: for validating existing rows.
     Snapshot,
-}
-
-/// The referenced columns. Their table may be partitioned.
-pub(super) struct Parents {
-    pub table: Table,
-    ids: Vec<ColumnId>,
-    /// Positions in a table row.
-    pub columns: Vec<usize>,
-    pub types: Vec<SqlType>,
 }
 
 impl Parents {
@@ -45,7 +37,7 @@ impl Parents {
     }
 
     /// For each key, whether a row has it. No row has the key `None`.
-    pub async fn exist(&self, ctx: &Context, keys: Vec<Option<Row>>, read: ParentRead) -> SqlResult<Vec<bool>> {
+    pub(super) async fn exist(&self, ctx: &Context, keys: Vec<Option<Row>>, read: ParentRead) -> SqlResult<Vec<bool>> {
         let entries = match self.table.stores_rows() {
             true => self.entries(ctx, keys)?,
             false => Box::pin(self.entries_in_partitions(ctx, keys)).await?,

@@ -8,9 +8,11 @@
 //!   Project ─ Apply (SELECT …) ─ CTE Scan on changed
 //! ```
 
-use catalog::{SqlResult, SystemColumn, TriggerEvent};
-use expr::{CastMethod, Datum, Expr, FunctionId, SqlType};
+use catalog::{SystemColumn, TriggerEvent};
+use functions::Expr;
+use sqlstate::SqlResult;
 use syntax::ast;
+use types::{CastMethod, Datum, FunctionId, SqlType};
 
 use super::target::Target;
 use super::view::redirect;

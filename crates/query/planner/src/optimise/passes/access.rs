@@ -7,8 +7,10 @@
 mod inverted;
 mod path;
 
-use catalog::{ColumnId, SqlResult};
-use expr::{Expr, SortKey, SqlType};
+use catalog::ColumnId;
+use functions::{Expr, SortKey};
+use sqlstate::SqlResult;
+use types::SqlType;
 
 use self::path::{best_path, choose_path};
 use super::prune::drop_scan_columns;

@@ -7,13 +7,13 @@ use std::collections::VecDeque;
 use std::mem::{replace, take};
 use std::ops::RangeInclusive;
 
-use catalog::{SqlError, SqlResult};
 use env::{BoxFuture, Env};
 use executor::{BATCH_ROWS, Batch};
 use futures::future::{poll_immediate, ready};
+use sqlstate::{SqlError, SqlResult};
 
 use super::rows::RowReader;
-use crate::functions::EvalScope;
+use crate::session_functions::EvalScope;
 use crate::statement::Output;
 
 /// A batch of wide lines ends at about this size.

@@ -1,11 +1,10 @@
 //! Divides the client's data into lines of UTF-8, wherever its messages happen to end.
 
-use expr::encoding::Converter;
+use types::encoding::Converter;
 
-use super::bad_format;
+use super::fields::bad_format;
 use super::search::ordinary_prefix;
-use catalog::SqlError;
-use catalog::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 
 const LINE_BYTES_MAX: usize = 1 << 30;
 
@@ -83,7 +82,7 @@ impl Lines {
         self.undecoded.extend_from_slice(data);
         match self.converter.decode(&self.undecoded, self.is_complete, &mut self.buffer) {
             Ok(consumed) => drop(self.undecoded.drain(..consumed)),
-            Err(error) => self.conversion_error = Some(error.into()),
+            Err(error) => self.conversion_error = Some(error),
         }
         Ok(())
     }
@@ -200,7 +199,7 @@ impl Lines {
 
 #[cfg(test)]
 mod tests {
-    use expr::encoding::Encoding;
+    use types::encoding::Encoding;
 
     use super::*;
 

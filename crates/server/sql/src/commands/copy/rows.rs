@@ -3,15 +3,16 @@
 use std::sync::Arc;
 
 use executor::Batch;
-use expr::encoding::utf8_text;
-use expr::{Datum, EvalContext};
+use types::encoding::utf8_text;
+use types::{Datum, EvalContext};
 
 use super::columns::Column;
 use super::csv::Forced;
+use super::fields::{Fields, bad_format};
 use super::lines::Lines;
 use super::options::Options;
-use super::{Fields, bad_format, binary, csv, text};
-use catalog::{SqlError, SqlResult};
+use super::{binary, csv, text};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CopyFormat, CopyHeader};
 
 pub(crate) struct RowReader {
@@ -138,9 +139,7 @@ impl RowParser {
             let bytes = &self.fields.bytes[start..end];
             let text = all.get(start..end).map_or_else(|| utf8_text(bytes), Ok);
             let value = text.and_then(|text| Datum::parse(text, column.ty, eval));
-            value.map_err(|error| {
-                self.in_context(error.into(), format!(", column {}: \"{}\"", column.name, shown(bytes)))
-            })
+            value.map_err(|error| self.in_context(error, format!(", column {}: \"{}\"", column.name, shown(bytes))))
         };
         rows.try_push(self.columns.iter().enumerate().map(value))
     }
@@ -149,7 +148,7 @@ impl RowParser {
         self.line += 1;
         let value = |(at, column): (usize, &Column)| {
             let value = self.fields.get(at).map_or(Ok(Datum::Null), |bytes| Datum::from_binary(bytes, column.ty, eval));
-            value.map_err(|error| self.in_context(error.into(), format!(", column {}", column.name)))
+            value.map_err(|error| self.in_context(error, format!(", column {}", column.name)))
         };
         rows.try_push(self.columns.iter().enumerate().map(value))
     }

@@ -1,15 +1,16 @@
 //! The statements that open an archive. They check the destination and the passphrase before they create a job.
 
-use backup::{Archive, BackupDetails, BackupSummary, RestoreDetails, Scope, Store};
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, Row};
+use backup::{Archive, BackupDetails, BackupSummary, RestoreDetails, Scope};
+use external::Store;
 use jobs::NewJob;
 use keyspace::Timestamp;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, ObjectName, RestoreScope, Setting};
+use types::{Datum, Row};
 
 use super::options::{self, Options};
 use crate::services::EPOCH_MS;
-use crate::services::job::JobService;
+use crate::services::job_service::JobService;
 use crate::statement::StatementContext;
 
 pub async fn back_up(

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use backup::{BackupOptions, parse_duration};
-use catalog::{SqlError, SqlResult};
-use expr::{Datum, EvalContext, SqlType};
+use backup::BackupOptions;
+use jobs::parse_duration;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Setting, SettingValue};
+use types::{Datum, EvalContext, SqlType};
 
 pub const OF_LIST: &[&str] = &["passphrase"];
 pub const OF_RESTORE: &[&str] = &["passphrase", "detached"];

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
-use expr::Oid;
 use parking_lot::Mutex;
+use sqlstate::{SqlError, SqlResult};
 use txn::{Transaction, TxnResult};
+use types::Oid;
 
 use super::channels::Subscription;
 use super::mailbox::Mailbox;
-use super::{Notification, Pending, publisher, reader};
+use super::{Notification, Pending, reader, send};
 use crate::services::Server;
 
 pub(crate) struct Listener {
@@ -83,7 +83,7 @@ impl Listener {
             let (added, removed) = pending.channel_changes(&self.subscribed.lock().channels);
             // A transaction receives its own notifications, so it subscribes before it commits.
             self.subscribe(&added).await?;
-            let committed = publisher::commit(&self.server, txn, self.database, pending.sent()).await;
+            let committed = send::commit(&self.server, txn, self.database, pending.sent()).await;
             self.unsubscribe(if committed.is_ok() { &removed } else { &added });
             committed
         })
@@ -100,7 +100,7 @@ impl Listener {
         if channels.is_empty() {
             return Ok(());
         }
-        let since = self.server.config.txn.stamp().await?.at;
+        let since = self.server.config.txn.timestamp().await?.at;
         let mut subscribed = self.subscribed.lock();
         let subscription = Subscription { database: self.database, since, mailbox: subscribed.mailbox.clone() };
         if self.server.channels.subscribe(self.session, channels, &subscription) {

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use expr::Oid;
 use keyspace::Timestamp;
 use txn::{TxnError, TxnOptions, TxnResult};
+use types::Oid;
 
 use super::Notification;
 use super::log::{self, Cursor, Entry};
 use crate::services::Server;
-use catalog::SqlError;
+use sqlstate::SqlError;
 
 /// The longest delay of a notification whose wake-up was lost.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -53,7 +53,7 @@ impl Reader {
         let woken = server.config.env.timeout(POLL_INTERVAL, server.channels.commit_after(self.delivered)).await;
         let target = match woken {
             Some(committed) => committed,
-            None => server.config.txn.stamp().await?.at,
+            None => server.config.txn.timestamp().await?.at,
         };
         // A node that was cut off catches up in steps: older snapshots still have the rows that were trimmed since.
         while self.delivered < target {

@@ -1,0 +1,269 @@
+//! The planner's model of each node, which it updates as it adds actions.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use keyspace::NodeId;
+use rpc::cluster::NodeMode;
+use rpc::range::{ReplicaDescriptor, ReplicaRole};
+
+use super::topology::Topology;
+use super::{Action, Situation};
+use crate::directory::Entry;
+
+/// The least mean size that balancing assumes, so that small ranges are not moved for their size.
+const BYTES_MIN: f64 = (64 << 20) as f64;
+
+pub(super) struct NodeModel<'a> {
+    pub situation: &'a Situation<'a>,
+    pub topology: Topology<'a>,
+    pub seats: BTreeMap<NodeId, Seat>,
+    /// The count of members, live or not, that are not decommissioning.
+    pub members_that_stay: usize,
+    pub leader_moves_left: usize,
+    pub drain_moves_left: usize,
+    /// The means over the nodes that accept replicas. The mean size is at least [`BYTES_MIN`].
+    replicas_mean: f64,
+    bytes_mean: f64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Seat {
+    pub is_live: bool,
+    /// True if its replicas must move, because it is dead or decommissioning.
+    pub must_drain: bool,
+    /// True if it has reported its replicas to this leader.
+    pub has_reported: bool,
+    /// Its disk is not nearly full.
+    pub has_space: bool,
+    pub mode: NodeMode,
+    pub replicas: usize,
+    pub bytes: u64,
+    pub leaders: usize,
+    /// The keys per second of its leaders.
+    pub load: u64,
+    /// Learners that have not caught up.
+    pub arriving: usize,
+}
+
+impl Seat {
+    /// True if it is live and neither draining nor decommissioning.
+    pub fn is_in_use(&self) -> bool {
+        self.is_live && self.mode == NodeMode::Active
+    }
+
+    pub fn takes_leaders(&self) -> bool {
+        self.is_in_use() && self.has_space
+    }
+
+    /// A node that has not reported yet has no known locality either.
+    pub fn takes_replicas(&self) -> bool {
+        self.takes_leaders() && self.has_reported
+    }
+}
+
+impl<'a> NodeModel<'a> {
+    pub fn new(situation: &'a Situation<'a>) -> NodeModel<'a> {
+        let seat = |node: &rpc::cluster::NodeInfo| {
+            let mode = situation.modes.get(&node.node).copied().unwrap_or(NodeMode::Active);
+            let is_gone = Duration::from_millis(node.silent_ms) >= situation.repair_after;
+            let seat = Seat {
+                is_live: node.live,
+                must_drain: is_gone || mode == NodeMode::Decommissioning,
+                has_reported: !situation.unheard.contains(&node.node),
+                has_space: !situation.low_disks.contains(&node.node),
+                mode,
+                replicas: 0,
+                bytes: 0,
+                leaders: 0,
+                load: 0,
+                arriving: 0,
+            };
+            (node.node, seat)
+        };
+        let mut node_model = NodeModel {
+            situation,
+            topology: Topology::new(situation),
+            seats: situation.nodes.iter().map(seat).collect(),
+            members_that_stay: 0,
+            leader_moves_left: situation.limits.leader_moves,
+            drain_moves_left: situation.limits.drain_moves,
+            replicas_mean: 0.0,
+            bytes_mean: 0.0,
+        };
+        node_model.members_that_stay =
+            node_model.seats.values().filter(|seat| seat.mode != NodeMode::Decommissioning).count();
+        node_model.count();
+        node_model
+    }
+
+    fn count(&mut self) {
+        for entry in self.situation.directory.entries() {
+            for replica in &entry.descriptor.replicas {
+                let Some(seat) = self.seats.get_mut(&replica.node) else { continue };
+                seat.replicas += 1;
+                seat.bytes += entry.size_bytes;
+                let arrives = replica.role == ReplicaRole::Learner && !entry.caught_up.contains(&replica.replica);
+                seat.arriving += usize::from(arrives);
+            }
+            let load = self.load(entry);
+            if let Some(seat) = entry.leader.and_then(|(_, node)| self.seats.get_mut(&node)) {
+                seat.leaders += 1;
+                seat.load += load;
+            }
+        }
+        let in_use: Vec<&Seat> = self.seats.values().filter(|seat| seat.is_in_use()).collect();
+        let mean = |sum: f64| sum / in_use.len().max(1) as f64;
+        self.replicas_mean = mean(in_use.iter().map(|seat| seat.replicas as f64).sum()).max(1.0);
+        self.bytes_mean = mean(in_use.iter().map(|seat| seat.bytes as f64).sum()).max(BYTES_MIN);
+    }
+
+    /// Updates the model as if the action had been executed.
+    pub fn note(&mut self, entry: &Entry, leader: NodeId, action: &Action) {
+        match action {
+            Action::AddLearner { node } => {
+                if let Some(seat) = self.seats.get_mut(node) {
+                    seat.replicas += 1;
+                    seat.bytes += entry.size_bytes;
+                    seat.arriving += 1;
+                }
+            }
+            Action::Change { remove, .. } => {
+                for replica in remove {
+                    if let Some(seat) = self.seats.get_mut(&replica.node) {
+                        seat.replicas -= 1;
+                        seat.bytes -= entry.size_bytes;
+                    }
+                }
+            }
+            Action::TransferLeader { to } => {
+                let left = match self.takes_leaders(leader) {
+                    true => &mut self.leader_moves_left,
+                    false => &mut self.drain_moves_left,
+                };
+                *left = left.saturating_sub(1);
+                let load = self.load(entry).cast_signed();
+                for (node, change) in [(leader, -1), (*to, 1)] {
+                    if let Some(seat) = self.seats.get_mut(&node) {
+                        seat.leaders = seat.leaders.saturating_add_signed(change);
+                        seat.load = seat.load.saturating_add_signed(change as i64 * load);
+                    }
+                }
+            }
+        }
+    }
+
+    // ---- of a node ----
+
+    pub fn mode(&self, node: NodeId) -> NodeMode {
+        self.seats.get(&node).map_or(NodeMode::Active, |seat| seat.mode)
+    }
+
+    pub fn is_live(&self, node: NodeId) -> bool {
+        self.seats.get(&node).is_some_and(|seat| seat.is_live)
+    }
+
+    pub fn is_in_use(&self, node: NodeId) -> bool {
+        self.seats.get(&node).is_some_and(Seat::is_in_use)
+    }
+
+    /// True if the node is in use and its disk is not low.
+    pub fn takes_leaders(&self, node: NodeId) -> bool {
+        self.seats.get(&node).is_some_and(Seat::takes_leaders)
+    }
+
+    /// A node that is no longer a member counts too.
+    pub fn must_drain(&self, node: NodeId) -> bool {
+        self.seats.get(&node).is_none_or(|seat| seat.must_drain)
+    }
+
+    pub fn drain_reason(&self, node: NodeId) -> String {
+        match self.mode(node) {
+            NodeMode::Decommissioning => format!("{node} is taken out of use"),
+            _ => format!("{node} is gone"),
+        }
+    }
+
+    /// True if another replica may be sent to the node now.
+    pub fn is_open(&self, node: NodeId) -> bool {
+        self.seats
+            .get(&node)
+            .is_some_and(|seat| seat.takes_replicas() && seat.arriving < self.situation.limits.arrivals)
+    }
+
+    /// How much the balance improves without one replica of that size on this node: the slope of the sum that
+    /// [`NodeModel::gain`] lowers. It is an integer, so that it can be sorted.
+    pub fn relief(&self, node: NodeId, bytes: u64) -> u64 {
+        let Some(seat) = self.seats.get(&node) else { return u64::MAX };
+        let by_number = seat.replicas as f64 / self.replicas_mean / self.replicas_mean;
+        let by_size = seat.bytes as f64 / self.bytes_mean * (bytes as f64 / self.bytes_mean);
+        ((by_number + by_size) * 1e9) as u64
+    }
+
+    /// How much a move of a replica of that size lowers the sum over all nodes of (replicas / mean)² + (bytes / mean)².
+    pub fn gain(&self, from: &Seat, to: &Seat, bytes: u64) -> f64 {
+        let fall = |from: f64, to: f64, moved: f64, mean: f64| 2.0 * moved * (from - to - moved) / mean / mean;
+        fall(from.replicas as f64, to.replicas as f64, 1.0, self.replicas_mean)
+            + fall(from.bytes as f64, to.bytes as f64, bytes as f64, self.bytes_mean)
+    }
+
+    pub fn means(&self) -> (f64, f64) {
+        (self.replicas_mean, self.bytes_mean)
+    }
+
+    // ---- of a range ----
+
+    /// Keys per second.
+    pub fn load(&self, entry: &Entry) -> u64 {
+        self.situation.loads.get(&entry.descriptor.id).copied().unwrap_or(0)
+    }
+
+    pub fn live_leader(&self, entry: &Entry) -> Option<NodeId> {
+        entry.leader.map(|(_, node)| node).filter(|node| self.is_live(*node))
+    }
+
+    /// The eligible nodes with free space that have no replica of the range.
+    pub fn free_nodes(&self, entry: &Entry) -> impl Iterator<Item = (NodeId, &Seat)> {
+        let with_room = self.seats.iter().filter(|(_, seat)| seat.takes_leaders()).map(|(node, seat)| (*node, seat));
+        with_room
+            .filter(move |(node, _)| !has_replica(entry, *node) && self.topology.may_hold(entry.descriptor.id, *node))
+    }
+
+    /// The node for one more replica: the emptiest of those that give the best placement. If it accepts none now, the
+    /// plan waits.
+    pub fn place_for(&self, entry: &Entry) -> Option<NodeId> {
+        let range = entry.descriptor.id;
+        let others = entry.descriptor.replicas.iter().map(|replica| replica.node);
+        let stay: Vec<NodeId> =
+            others.filter(|node| !self.must_drain(*node) && self.topology.may_hold(range, *node)).collect();
+        let with = |node: NodeId| (self.topology.misfit(range, stay.iter().copied().chain([node])), node);
+        let free = self.free_nodes(entry).filter(|(_, seat)| seat.takes_replicas());
+        let free: Vec<_> = free.map(|(node, _)| with(node)).collect();
+        let best = free.iter().map(|(misfit, _)| *misfit).min()?;
+        let open = free.iter().filter(|(misfit, node)| *misfit == best && self.is_open(*node));
+        open.map(|(_, node)| *node).min_by_key(|node| (self.relief(*node, entry.size_bytes), *node))
+    }
+
+    /// The next leader of a range: a voter that has caught up, on the preferred node with the fewest leaders. If
+    /// necessary it is on a draining node or one with a low disk, but never on an unresponsive one.
+    pub fn successor(&self, entry: &Entry, leader: NodeId) -> Option<NodeId> {
+        let others = entry.descriptor.replicas.iter().filter(|replica| replica.node != leader);
+        let willing = others.filter(|replica| self.can_lead(entry, replica)).map(|replica| replica.node);
+        let gives_up_too = self.mode(leader) != NodeMode::Active;
+        let willing = willing.filter(|node| self.is_in_use(*node) || !gives_up_too);
+        let is_preferred = |node: NodeId| self.topology.may_lead(entry.descriptor.id, node);
+        let is_last_resort = |node: NodeId| (!self.is_in_use(node), !self.takes_leaders(node));
+        willing.min_by_key(|node| (is_last_resort(*node), !is_preferred(*node), self.seats[node].leaders, *node))
+    }
+
+    pub fn can_lead(&self, entry: &Entry, replica: &ReplicaDescriptor) -> bool {
+        replica.role == ReplicaRole::Voter
+            && self.is_live(replica.node)
+            && entry.caught_up.contains(&replica.replica)
+            && !entry.damaged.contains(&replica.replica)
+    }
+}
+
+pub(super) fn has_replica(entry: &Entry, node: NodeId) -> bool {
+    entry.descriptor.replicas.iter().any(|replica| replica.node == node)
+}

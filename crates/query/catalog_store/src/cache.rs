@@ -1,0 +1,177 @@
+//! The catalog snapshots of a node.
+//!
+//! A timestamp from the oracle comes with the catalog version that holds at it. If the node has that version, no message is
+//! needed. Otherwise it applies the descriptors that changed to an earlier snapshot. A session passes in the snapshot that
+//! it holds, so the shared lock is taken only when the catalog has changed.
+//!
+//! A held snapshot may contain temporary objects and uncommitted changes. They are carried over to the version that holds.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use catalog::{Catalog, Converter, Descriptor};
+use env::BoxFuture;
+use keyspace::Timestamp;
+use parking_lot::RwLock;
+use tokio::sync::Mutex;
+use txn::{CatalogTimestamp, GuardedTxn, TxnClient, TxnError, TxnResult};
+
+use crate::reader::{Difference, Reader};
+
+/// The number of snapshots that are kept, for transactions that began before the last few changes.
+const SNAPSHOTS_MAX: usize = 8;
+
+/// How many timestamps [`CatalogCache::latest`] tries.
+const ATTEMPTS_MAX: u32 = 5;
+
+pub struct CatalogCache {
+    client: TxnClient,
+    converter: Option<&'static dyn Converter>,
+    /// Sorted by version.
+    snapshots: RwLock<VecDeque<Arc<Catalog>>>,
+    /// Held while a version is loaded, so that only one session loads it.
+    loading: Mutex<()>,
+    rows_read: AtomicUsize,
+}
+
+impl CatalogCache {
+    /// A cache for callers that evaluate no expressions and views: it leaves the text of earlier releases unbound.
+    pub fn new(client: TxnClient) -> Arc<CatalogCache> {
+        CatalogCache::create(client, None)
+    }
+
+    pub fn with_converter(client: TxnClient, converter: &'static dyn Converter) -> Arc<CatalogCache> {
+        CatalogCache::create(client, Some(converter))
+    }
+
+    fn create(client: TxnClient, converter: Option<&'static dyn Converter>) -> Arc<CatalogCache> {
+        let (snapshots, loading, rows_read) = Default::default();
+        Arc::new(CatalogCache { client, converter, snapshots, loading, rows_read })
+    }
+
+    /// The catalog at `timestamp`, with the temporary objects and uncommitted changes in `held`, which the caller used last.
+    pub async fn at(&self, timestamp: CatalogTimestamp, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
+        let reader = Reader { client: &self.client, at: timestamp.at, reads_for: None };
+        let version = if timestamp.unsettled { Box::pin(reader.version()).await? } else { timestamp.catalog };
+        if let Some(held) = held.filter(|held| held.base() == version) {
+            return Ok(held.clone());
+        }
+        let base = match self.cached(version) {
+            Some(snapshot) => snapshot,
+            None => self.load(reader, version).await?,
+        };
+        Ok(rebase(held, base))
+    }
+
+    /// Like [`CatalogCache::at`], at a fresh timestamp. No transaction protects that timestamp from garbage collection, so a
+    /// read that was delayed beyond it is repeated at a later one.
+    pub async fn latest(&self, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
+        let mut attempts = 1;
+        loop {
+            match self.at(self.client.timestamp().await?, held).await {
+                Err(TxnError::SnapshotTooOld { .. }) if attempts < ATTEMPTS_MAX => attempts += 1,
+                outcome => return outcome,
+            }
+        }
+    }
+
+    /// The catalog at `timestamp`, read on behalf of a transaction so that it does not wait for its own commit.
+    ///
+    /// The result may contain that transaction's uncommitted changes, and is then not cached (protocol rule 33). Nor may such
+    /// a read queue behind another load, which could be waiting for those changes.
+    pub(crate) async fn at_for(&self, timestamp: CatalogTimestamp, txn: GuardedTxn) -> TxnResult<Arc<Catalog>> {
+        let reader = Reader { client: &self.client, at: timestamp.at, reads_for: Some(txn.id) };
+        let version = if timestamp.unsettled { reader.version().await? } else { timestamp.catalog };
+        match self.cached(version) {
+            Some(snapshot) => Ok(snapshot),
+            None if txn.changes_catalog && !env::sabotage("cache_own_intents") => self.read(reader, version).await,
+            None => self.load(reader, version).await,
+        }
+    }
+
+    /// Like [`CatalogCache::at`], for a statement that changes the catalog. It always rebases, because `held` may show
+    /// relations as the transaction's queries see them ([`Catalog::shown_at`]).
+    pub async fn to_change(&self, timestamp: CatalogTimestamp, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
+        Ok(rebase(held, self.at(timestamp, None).await?))
+    }
+
+    /// A catalog of descriptors that are not stored in this cluster, such as those of a backup.
+    pub fn assemble(&self, written: Vec<(Timestamp, Descriptor)>) -> Catalog {
+        let mut catalog = Catalog::default();
+        self.apply(Difference { written, ..Difference::default() }, &mut catalog);
+        catalog
+    }
+
+    /// The newest snapshot that this node has loaded. No message is sent.
+    pub fn newest(&self) -> Option<Arc<Catalog>> {
+        self.snapshots.read().back().cloned()
+    }
+
+    pub fn client(&self) -> &TxnClient {
+        &self.client
+    }
+
+    /// The number of descriptor rows that this cache has read so far.
+    pub fn rows_read(&self) -> usize {
+        self.rows_read.load(Ordering::Relaxed)
+    }
+
+    fn cached(&self, version: Timestamp) -> Option<Arc<Catalog>> {
+        self.snapshots.read().iter().rev().find(|snapshot| snapshot.base() == version).cloned()
+    }
+
+    /// Reads a version and caches it.
+    fn load<'a>(&'a self, reader: Reader<'a>, version: Timestamp) -> BoxFuture<'a, TxnResult<Arc<Catalog>>> {
+        Box::pin(async move {
+            let _loading = self.loading.lock().await;
+            if let Some(snapshot) = self.cached(version) {
+                return Ok(snapshot);
+            }
+            let catalog = self.read(reader, version).await?;
+            let mut snapshots = self.snapshots.write();
+            let position = snapshots.partition_point(|snapshot| snapshot.base() < version);
+            snapshots.insert(position, catalog.clone());
+            if snapshots.len() > SNAPSHOTS_MAX {
+                snapshots.pop_front();
+            }
+            Ok(catalog)
+        })
+    }
+
+    async fn read(&self, reader: Reader<'_>, version: Timestamp) -> TxnResult<Arc<Catalog>> {
+        let mut catalog = self.nearest(version);
+        let difference = reader.difference(&catalog).await?;
+        self.apply(difference, &mut catalog);
+        catalog.set_base(version);
+        Ok(Arc::new(catalog))
+    }
+
+    /// The snapshot to start from: the newest one before `version`, or else the oldest.
+    fn nearest(&self, version: Timestamp) -> Catalog {
+        let snapshots = self.snapshots.read();
+        let earlier = snapshots.iter().rev().find(|snapshot| snapshot.base() < version);
+        earlier.or(snapshots.front()).map(|snapshot| Catalog::clone(snapshot)).unwrap_or_default()
+    }
+
+    fn apply(&self, difference: Difference, catalog: &mut Catalog) {
+        self.rows_read.fetch_add(difference.rows_read, Ordering::Relaxed);
+        difference.deleted.into_iter().for_each(|(kind, oid)| catalog.remove(kind, oid));
+        difference.written.iter().for_each(|(committed, descriptor)| catalog.put(*committed, descriptor.clone()));
+        let Some(converter) = self.converter else { return };
+        for (committed, descriptor) in difference.written {
+            if let Descriptor::Relation(table) = descriptor
+                && let Some(converted) = catalog.bind_stored_text(converter, &table)
+            {
+                catalog.put(committed, converted.into());
+            }
+        }
+    }
+}
+
+fn rebase(held: Option<&Arc<Catalog>>, base: Arc<Catalog>) -> Arc<Catalog> {
+    match held.filter(|held| held.version().is_none()) {
+        Some(held) => Arc::new(held.rebase(&base)),
+        None => base,
+    }
+}

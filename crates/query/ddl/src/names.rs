@@ -1,0 +1,148 @@
+//! Generated names, as PostgreSQL chooses them: `t_a_seq`, `t_pkey`, `t_a_b_key`, `t_a_fkey1`.
+
+use catalog::{Catalog, ColumnId, TableDescriptor};
+use functions::{Expr, ExprDefinitions};
+use types::Oid;
+
+/// The maximum length of an identifier in bytes.
+const NAME_MAX: usize = 63;
+
+/// `first_second_label`. If that is too long, the longer of the first two parts is shortened; the label never is.
+pub fn make(first: &str, second: Option<&str>, label: &str) -> String {
+    let label_len = if label.is_empty() { 0 } else { label.len() + 1 };
+    let available = NAME_MAX - label_len - usize::from(second.is_some());
+    let (mut a, mut b) = (first.len(), second.map_or(0, str::len));
+    while a + b > available {
+        if a > b { a -= 1 } else { b -= 1 }
+    }
+    let mut name = clip(first, a).to_owned();
+    if let Some(second) = second {
+        name.push('_');
+        name.push_str(clip(second, b));
+    }
+    if !label.is_empty() {
+        name.push('_');
+        name.push_str(label);
+    }
+    name
+}
+
+/// At most `bytes` of the text, without cutting a character.
+pub fn clip(text: &str, bytes: usize) -> &str {
+    let mut end = bytes.min(text.len());
+    while !text.is_char_boundary(end) {
+        end -= 1;
+    }
+    &text[..end]
+}
+
+/// Like [`make`], with the lowest suffix that makes the name unique (PostgreSQL's `ChooseRelationName`).
+pub fn choose(first: &str, second: Option<&str>, label: &str, taken: impl Fn(&str) -> bool) -> String {
+    let mut name = make(first, second, label);
+    let mut pass = 0;
+    while taken(&name) {
+        pass += 1;
+        name = make(first, second, &format!("{label}{pass}"));
+    }
+    name
+}
+
+/// Column names joined with underscores, for the name of an index or foreign key.
+pub fn join_columns<'a>(columns: impl IntoIterator<Item = &'a str>) -> String {
+    let mut joined = String::new();
+    for column in columns {
+        if !joined.is_empty() {
+            joined.push('_');
+        }
+        joined.push_str(column);
+        if joined.len() >= NAME_MAX {
+            break;
+        }
+    }
+    clip(&joined, NAME_MAX).to_owned()
+}
+
+/// [`join_columns`] for the key and INCLUDE columns of an index, where a repeated column gets a number.
+pub fn join_index_columns<'a>(columns: impl IntoIterator<Item = &'a str>) -> String {
+    let mut names: Vec<String> = Vec::new();
+    for column in columns {
+        let mut candidates =
+            std::iter::once(column.to_owned()).chain((1..=names.len()).map(|n| format!("{column}{n}")));
+        let name = candidates.find(|name| !names.contains(name));
+        names.extend(name);
+    }
+    join_columns(names.iter().map(String::as_str))
+}
+
+/// [`choose`] for a relation or index in a schema.
+pub fn choose_relation(
+    catalog: &Catalog,
+    schema: Oid,
+    first: &str,
+    second: Option<&str>,
+    label: &str,
+    also_taken: impl Fn(&str) -> bool,
+) -> String {
+    choose(first, second, label, |name| catalog.name_in(schema, name).is_some() || also_taken(name))
+}
+
+/// [`choose`] for a constraint. As in PostgreSQL, it avoids the names of all constraints in the schema.
+pub fn choose_constraint(catalog: &Catalog, table: &TableDescriptor, second: Option<&str>, label: &str) -> String {
+    choose(&table.name, second, label, |name| is_constraint_in_schema(catalog, table, name))
+}
+
+/// `table` need not be saved yet.
+pub fn is_constraint_in_schema(catalog: &Catalog, table: &TableDescriptor, name: &str) -> bool {
+    has_constraint(table, name) || catalog.has_constraint_named(table.schema, name)
+}
+
+pub fn has_constraint(table: &TableDescriptor, name: &str) -> bool {
+    table.constraints().any(|(_, known)| known == name)
+}
+
+/// The name that an index key expression contributes to the name of its index: that of its function or column.
+pub fn of_expression(key: &Expr, table: &TableDescriptor) -> String {
+    let name = match key {
+        Expr::Column { index, .. } => table.column(ColumnId(*index as u32)).map(|column| column.name.as_str()),
+        Expr::Cast { arg, ty, explicit, .. } => {
+            let inner = of_expression(arg, table);
+            return ty.entry().filter(|_| *explicit && inner == "expr").map_or(inner, |entry| entry.name.to_owned());
+        }
+        Expr::Collate { arg, .. } | Expr::Subscript { array: arg, .. } => return of_expression(arg, table),
+        Expr::Call { function, .. } if types::operators::by_function(*function).is_none() => {
+            return types::BuiltIn
+                .function(*function)
+                .map_or_else(|| "expr".to_owned(), |found| found.name().to_owned());
+        }
+        Expr::Routine { routine, .. } => Some(routine.name.as_str()),
+        Expr::Coalesce { .. } => Some("coalesce"),
+        Expr::NullIf { .. } => Some("nullif"),
+        Expr::Case { .. } => Some("case"),
+        Expr::Array { .. } => Some("array"),
+        Expr::Extreme { greatest, .. } => Some(if *greatest { "greatest" } else { "least" }),
+        _ => None,
+    };
+    name.unwrap_or("expr").to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_names_keep_their_label() {
+        assert_eq!(make("t", Some("a"), "seq"), "t_a_seq");
+        assert_eq!(make("t", None, "pkey"), "t_pkey");
+        let long = "x".repeat(60);
+        // As PostgreSQL 15 names the sequence of a serial column in such a table.
+        assert_eq!(make(&long, Some("id"), "seq"), format!("{}_id_seq", "x".repeat(56)));
+        assert_eq!(make(&long, Some(&long), "key"), format!("{}_{}_key", "x".repeat(29), "x".repeat(29)));
+        assert_eq!(make(&"é".repeat(40), None, "pkey").len(), 63, "29 letters of two bytes and the label");
+    }
+
+    #[test]
+    fn a_number_makes_a_name_free() {
+        let taken = ["t_a_key", "t_a_key1"];
+        assert_eq!(choose("t", Some("a"), "key", |name| taken.contains(&name)), "t_a_key2");
+    }
+}

@@ -1,0 +1,363 @@
+//! Relaying requests around a broken link.
+//!
+//! In a partial partition, two nodes cannot reach each other while a third reaches both. A range that one of them leads
+//! keeps its quorum, so no election helps the other node's clients. Their requests are relayed through the third node
+//! instead.
+//!
+//! ```text
+//!   n1 ─ ─ ─ ╳ ─ ─ ─► n2      silent: "hello?" is not answered either
+//!   n1 ──► n3 ──────► n2      PassOn { from: n1, to: n2, request }
+//! ```
+//!
+//! * **When**: a node with outstanding requests and no response between two checks is pinged. If it does not respond,
+//!   other nodes are asked to ping it. Requests are relayed through the first that succeeds, until the node responds
+//!   directly again. Waiting callers fail as if the connection had ended, and retry.
+//! * **What it costs** where all is well: some counting for each request to another node, and no message.
+//! * Raft messages are not passed on: a leader that is not heard by a majority has to be replaced.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use env::{Counter, Env, Mono, probe};
+use futures::future::join_all;
+use futures::stream::{FuturesUnordered, StreamExt};
+use keyspace::NodeId;
+use parking_lot::RwLock;
+use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse, NodeInfo};
+use rpc::{
+    AskError, BoxFuture, KvError, Network, NetworkError, RaftEnvelope, Request, Response, Service, Transport, codec,
+};
+use tokio::sync::{Notify, watch};
+
+/// The interval between two checks of which peers have responded.
+const LOOK: Duration = Duration::from_millis(250);
+/// A live node responds to a greeting within this time, even through a relay.
+const GREETING: Duration = Duration::from_millis(500);
+/// The pause after a failed search for a relay. The node is probably down.
+const REST: Duration = Duration::from_secs(1);
+/// The most nodes that are tried as relays at once.
+const ASKED_MAX: usize = 5;
+
+/// A node's network, with relaying. Calls to the node itself are cheap.
+pub struct RelayingTransport {
+    env: Env,
+    transport: Arc<dyn Transport>,
+    node: AtomicU64,
+    peers: RwLock<BTreeMap<NodeId, Arc<Peer>>>,
+    passed_on: Counter,
+}
+
+struct Peer {
+    node: NodeId,
+    /// As last reported by the system range's leader.
+    is_live: AtomicBool,
+    /// The counts of direct calls: started, answered and pending.
+    calls: AtomicU64,
+    answers: AtomicU64,
+    waiting: AtomicU64,
+    /// The relay node, or 0 for the direct link.
+    via: AtomicU64,
+    /// The message version that the peer last understood through another node. No connection negotiates it.
+    version: AtomicU8,
+    found_a_way: Notify,
+}
+
+/// A peer's state at the last check.
+struct Seen {
+    calls: u64,
+    answers: u64,
+    rests_until: Mono,
+}
+
+impl RelayingTransport {
+    pub fn new(env: Env, transport: Arc<dyn Transport>) -> Arc<RelayingTransport> {
+        let passed_on = env
+            .metrics()
+            .counter("requests_passed_on", "Requests that went over a third node, as the other was silent");
+        Arc::new(RelayingTransport { env, transport, node: AtomicU64::new(0), peers: RwLock::default(), passed_on })
+    }
+
+    pub async fn run(self: Arc<Self>, mut stopping: watch::Receiver<bool>) {
+        let mut seen: BTreeMap<NodeId, Seen> = BTreeMap::new();
+        loop {
+            tokio::select! {
+                biased;
+                _stopped = stopping.wait_for(|stopping| *stopping) => return,
+                () = self.env.sleep(LOOK) => {}
+            }
+            let now = self.env.now();
+            let mut suspects: Vec<Arc<Peer>> = self.peers.read().values().cloned().collect();
+            suspects.retain(|peer| peer.is_suspect(&mut seen, now));
+            let reached = join_all(suspects.iter().map(|peer| self.look_for_a_way(peer))).await;
+            for (peer, _) in suspects.iter().zip(reached).filter(|(_, reached)| !reached) {
+                if let Some(seen) = seen.get_mut(&peer.node) {
+                    seen.rests_until = self.env.now() + REST;
+                }
+            }
+        }
+    }
+
+    fn this_node(&self) -> NodeId {
+        NodeId(self.node.load(Ordering::Relaxed))
+    }
+
+    fn peer(&self, node: NodeId) -> Option<Arc<Peer>> {
+        self.peers.read().get(&node).cloned()
+    }
+
+    /// Returns false if no node reaches it.
+    async fn look_for_a_way(&self, peer: &Peer) -> bool {
+        let before = peer.via();
+        if let Some(Ok(_)) = self.env.timeout(GREETING, self.transport.call(peer.node, greeting())).await {
+            peer.set_via(None);
+            if let Some(via) = before {
+                tracing::info!(node = %peer.node, %via, "the direct link to a node works again");
+            }
+            return true;
+        }
+        if let Some(via) = before
+            && self.is_reached_over(via, peer).await
+        {
+            return true;
+        }
+        let asked = self.relay_candidates(peer.node);
+        let mut answers: FuturesUnordered<_> =
+            asked.iter().map(|via| async { self.is_reached_over(*via, peer).await.then_some(*via) }).collect();
+        while let Some(answer) = answers.next().await {
+            if let Some(via) = answer {
+                tracing::warn!(node = %peer.node, %via, "a node does not respond directly: relaying requests through another");
+                probe!("request_relayed");
+                peer.set_via(Some(via));
+                peer.found_a_way.notify_waiters();
+                return true;
+            }
+        }
+        peer.set_via(None);
+        false
+    }
+
+    /// Candidates for a relay to `silent`, different ones each time. Dead nodes come last, since an old cluster has
+    /// many.
+    fn relay_candidates(&self, silent: NodeId) -> Vec<NodeId> {
+        let peers = self.peers.read();
+        let mut others: Vec<&Arc<Peer>> = peers.values().filter(|other| other.node != silent).collect();
+        let first = self.env.random_below(others.len() as u64) as usize;
+        others.rotate_left(first);
+        others.sort_by_cached_key(|other| !other.is_live.load(Ordering::Relaxed));
+        others.iter().take(ASKED_MAX).map(|other| other.node).collect()
+    }
+
+    /// Also finds the newest message version that the peer speaks.
+    async fn is_reached_over(&self, via: NodeId, peer: &Peer) -> bool {
+        let greet = async {
+            for version in codec::versions_newest_first() {
+                if self.pass_on(via, peer.node, greeting(), version).await.is_ok() {
+                    peer.version.store(version, Ordering::Relaxed);
+                    return true;
+                }
+            }
+            false
+        };
+        self.env.timeout(GREETING, greet).await == Some(true)
+    }
+
+    async fn pass_on(&self, via: NodeId, to: NodeId, request: Request, version: u8) -> Result<Response, NetworkError> {
+        let request = codec::encode(&request, version);
+        let request = ClusterRequest::PassOn { from: self.this_node(), to, request };
+        match self.transport.call(via, Request::Cluster(request)).await {
+            Ok(Response::Cluster(Ok(ClusterReply::PassedOn { response }))) => codec::decode_response(response)
+                .map_err(|error| NetworkError::Refused { node: to, why: error.to_string() }),
+            _ => Err(NetworkError::Unreachable(to)),
+        }
+    }
+
+    async fn call_peer(&self, peer: &Peer, request: Request) -> Result<Response, NetworkError> {
+        // Subscribed before `via` is read, so that no relay is missed in between.
+        let found_a_way = peer.found_a_way.notified();
+        let answer = async {
+            match peer.via() {
+                Some(via) => {
+                    self.passed_on.inc();
+                    self.pass_on(via, peer.node, request, peer.version.load(Ordering::Relaxed)).await
+                }
+                None => self.call_directly(peer, request).await,
+            }
+        };
+        tokio::select! {
+            biased;
+            answer = answer => answer,
+            () = found_a_way => Err(NetworkError::Unreachable(peer.node)),
+        }
+    }
+
+    async fn call_directly(&self, peer: &Peer, request: Request) -> Result<Response, NetworkError> {
+        let _call = Call::begin(peer);
+        let answer = self.transport.call(peer.node, request).await;
+        if answer.is_ok() {
+            peer.answers.fetch_add(1, Ordering::Relaxed);
+        }
+        answer
+    }
+}
+
+/// Forwards a request for another node, and returns the response.
+pub async fn pass_on(service: &dyn Service, network: &dyn Network, node: NodeId, passed: Passed) -> ClusterResponse {
+    let Passed { from, to, request } = passed;
+    if to != node {
+        let request = ClusterRequest::PassOn { from, to, request };
+        return match network.call(to, Request::Cluster(request)).await {
+            Ok(Response::Cluster(answer)) => answer,
+            Ok(Response::Range(_)) => Err(KvError::NotSupported { what: "an answer of another kind".into() }),
+            Err(error) => Err(KvError::Unavailable { range: keyspace::SYSTEM_RANGE, why: error.to_string() }),
+        };
+    }
+    let unreadable = |error: codec::DecodeError| KvError::NotSupported { what: error.to_string() };
+    let version = codec::version_of(&request).map_err(unreadable)?;
+    match codec::decode_request(request).map_err(unreadable)? {
+        Request::Cluster(ClusterRequest::PassOn { .. }) => {
+            Err(KvError::NotSupported { what: "a request that is passed on twice".into() })
+        }
+        request => {
+            let response = service.call(from, request).await;
+            Ok(ClusterReply::PassedOn { response: codec::encode(&response, version) })
+        }
+    }
+}
+
+/// [`ClusterRequest::PassOn`]
+pub struct Passed {
+    pub from: NodeId,
+    pub to: NodeId,
+    pub request: Bytes,
+}
+
+fn greeting() -> Request {
+    Request::Cluster(ClusterRequest::Hello { cluster: None, protocol: 0, address: String::new() })
+}
+
+impl Peer {
+    fn new(node: NodeId) -> Peer {
+        let none = || AtomicU64::new(0);
+        Peer {
+            node,
+            is_live: AtomicBool::new(true),
+            calls: none(),
+            answers: none(),
+            waiting: none(),
+            via: none(),
+            version: AtomicU8::new(codec::VERSION_MIN),
+            found_a_way: Notify::new(),
+        }
+    }
+
+    fn via(&self) -> Option<NodeId> {
+        match self.via.load(Ordering::Relaxed) {
+            0 => None,
+            via => Some(NodeId(via)),
+        }
+    }
+
+    fn set_via(&self, via: Option<NodeId>) {
+        self.via.store(via.map_or(0, |via| via.0), Ordering::Relaxed);
+    }
+
+    /// True if the peer has had a call pending since the last check, and has not responded to any.
+    fn is_suspect(&self, seen: &mut BTreeMap<NodeId, Seen>, now: Mono) -> bool {
+        let (calls, answers) = (self.calls.load(Ordering::Relaxed), self.answers.load(Ordering::Relaxed));
+        let last = seen.entry(self.node).or_insert(Seen { calls, answers, rests_until: now });
+        let is_silent = answers == last.answers && (calls > last.calls || self.waiting.load(Ordering::Relaxed) > 0);
+        (last.calls, last.answers) = (calls, answers);
+        self.via().is_some() || is_silent && now >= last.rests_until
+    }
+}
+
+/// A pending direct call.
+struct Call<'a> {
+    peer: &'a Peer,
+}
+
+impl Call<'_> {
+    fn begin(peer: &Peer) -> Call<'_> {
+        peer.calls.fetch_add(1, Ordering::Relaxed);
+        peer.waiting.fetch_add(1, Ordering::Relaxed);
+        Call { peer }
+    }
+}
+
+impl Drop for Call<'_> {
+    fn drop(&mut self) {
+        self.peer.waiting.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Network for RelayingTransport {
+    fn call(&self, to: NodeId, request: Request) -> BoxFuture<'_, Result<Response, NetworkError>> {
+        if to == self.this_node() {
+            return self.transport.call(to, request);
+        }
+        match self.peer(to) {
+            Some(peer) => Box::pin(async move { self.call_peer(&peer, request).await }),
+            None => self.transport.call(to, request),
+        }
+    }
+
+    fn send_raft(&self, to: NodeId, envelopes: Vec<RaftEnvelope>) {
+        self.transport.send_raft(to, envelopes);
+    }
+}
+
+impl Transport for RelayingTransport {
+    fn serve(&self, service: Arc<dyn Service>) {
+        self.transport.serve(service);
+    }
+
+    fn identify(&self, cluster: u64, node: NodeId) {
+        self.node.store(node.0, Ordering::Relaxed);
+        self.peers.write().remove(&node);
+        self.transport.identify(cluster, node);
+    }
+
+    fn learn(&self, nodes: &[NodeInfo]) {
+        for info in nodes.iter().filter(|info| info.node != self.this_node()) {
+            let mut peers = self.peers.write();
+            let peer = peers.entry(info.node).or_insert_with(|| Arc::new(Peer::new(info.node)));
+            peer.is_live.store(info.live, Ordering::Relaxed);
+        }
+        self.transport.learn(nodes);
+    }
+
+    fn ask(&self, address: &str, request: ClusterRequest) -> BoxFuture<'_, Result<ClusterResponse, AskError>> {
+        self.transport.ask(address, request)
+    }
+
+    fn close(&self) {
+        self.transport.close();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn live_nodes_are_tried_as_relays_however_many_are_dead() {
+        let env = Env::os();
+        let relay =
+            RelayingTransport::new(env.clone(), rpc::InProcessNetwork::new(crate::scheduler(&env)).endpoint("here"));
+        for living in [100, 3] {
+            let info = |node| NodeInfo {
+                node: NodeId(node),
+                rpc_address: String::new(),
+                sql_address: String::new(),
+                http_address: String::new(),
+                silent_ms: 0,
+                live: node <= living,
+            };
+            relay.learn(&(2..=100).map(info).collect::<Vec<_>>());
+        }
+        assert!((0..10).all(|_| relay.relay_candidates(NodeId(2)).contains(&NodeId(3))));
+    }
+}

@@ -1,0 +1,24 @@
+//! Looks types up at run time, in the statement's catalog and search path.
+
+use std::sync::Arc;
+
+use catalog::CatalogDefinitions;
+use types::{Definitions, Oid, UserType};
+
+use super::Functions;
+
+impl Functions {
+    fn scoped(&self) -> CatalogDefinitions<'_> {
+        self.catalog.definitions(self.path())
+    }
+}
+
+impl Definitions for Functions {
+    fn user_type(&self, oid: Oid) -> Option<Arc<UserType>> {
+        self.scoped().user_type(oid)
+    }
+
+    fn type_name(&self, oid: Oid) -> Option<String> {
+        self.scoped().type_name(oid)
+    }
+}

@@ -1,0 +1,20 @@
+//! `tid`: a 32-bit block and a 16-bit offset, packed into one integer.
+
+use std::fmt::Write;
+
+use super::invalid_syntax;
+use sqlstate::SqlResult;
+
+pub(super) fn parse(text: &str) -> SqlResult<i64> {
+    let inner = text.trim().strip_prefix('(').and_then(|rest| rest.strip_suffix(')'));
+    let tid = inner.and_then(|inner| {
+        let (block, offset) = inner.split_once(',')?;
+        let (block, offset): (u32, u16) = (block.trim().parse().ok()?, offset.trim().parse().ok()?);
+        Some(i64::from(block) << 16 | i64::from(offset))
+    });
+    tid.ok_or_else(|| invalid_syntax("tid", text))
+}
+
+pub(super) fn write(out: &mut String, tid: i64) {
+    let _a_string_takes_everything = write!(out, "({},{})", tid >> 16, tid & 0xffff);
+}
