@@ -185,5 +185,7 @@ fn any_template_does_as_in_postgres() {
     let mut random = Random(seed);
     let mut cases = datetime_cases(count, &mut random, &ctx);
     cases.extend(number_cases(count, &mut random, &ctx));
-    assert_eq!(differences(&cases, |_, _| false), 0, "they are listed above");
+    // In PostgreSQL 15 the thousands of a year wrap around.
+    let overflows = |case: &Case, _: &str| case.ours == "!22008: value for \"Y,YYY\" in source string is out of range";
+    assert_eq!(differences(&cases, overflows), 0, "they are listed above");
 }

@@ -10,7 +10,7 @@ use types::casts::CastContext;
 use types::{BuiltIn, CastMethod, Datum, EvalContext, NoEnvironment, SqlType, operators};
 
 use crate::samples;
-use crate::server::{Case, Random, differences, failure, guarded, quote, settings, shown};
+use crate::server::{Case, EXTENSIONS, Random, differences, failure, guarded, quote, settings, shown};
 
 fn literal(value: Option<&str>, ty: SqlType) -> String {
     // `character` alone would mean character(1).
@@ -133,10 +133,8 @@ fn function_cases(
 /// Functions whose results depend on the clock, on randomness or on the session.
 const NOT_COMPARED: &[&str] = &[
     "pg_typeof",
-    // Extensions put theirs into another schema.
-    "pg_digest",
-    "pg_hmac",
-    "uuid_generate_v3",
+    // Values are stored in other formats.
+    "pg_column_size",
     "format_type",
     "makeaclitem",
     "pg_collation_actual_version",
@@ -186,6 +184,7 @@ fn all_functions(count: usize, only: Option<&str>, ctx: &EvalContext<'_>) -> Vec
             && !entry.args.is_empty()
             // PostgreSQL does not have Cairn's own functions.
             && entry.id.0 < 9900
+            && entry.extension.is_none_or(|extension| EXTENSIONS.contains(&extension))
             && only.is_none_or(|only| entry.name == only || entry.source == only);
         // An SQL function's plan may fold what its text would not.
         if compared && !entry.args.contains(&SqlType::INTERNAL.oid) {
@@ -266,6 +265,17 @@ fn all_signatures(only: Option<&str>) -> Vec<Case> {
 
 /// Intended differences.
 fn accepted(case: &Case, theirs: &str) -> bool {
+    let is = |name: &str| case.name.starts_with(name);
+    // PostgreSQL overflows here without an error.
+    let overflows = (is("int2_sum") || is("int4_sum")) && case.ours == "!22003: bigint out of range"
+        || is("right (") && case.sql.contains("-2147483648");
+    // It sends an arbitrary scale with an infinity, which every receiver ignores.
+    let sends_infinity = is("numeric_send") && case.sql.contains("Infinity");
+    // Minor releases add these.
+    let is_newer = is("signature binary_upgrade_") && theirs == "NULL";
+    if overflows || sends_infinity || is_newer {
+        return true;
+    }
     let number = |text: &str| text.strip_prefix('=').and_then(|text| text.parse::<f64>().ok());
     match (number(&case.ours), number(theirs)) {
         // Only the sign of a three-way comparison is significant.

@@ -17,6 +17,9 @@ pub struct Case {
     pub ours: String,
 }
 
+/// Those that come with PostgreSQL and have functions that Cairn implements. They are installed in `pg_catalog`.
+pub const EXTENSIONS: [&str; 6] = ["citext", "hstore", "pg_trgm", "pgcrypto", "unaccent", "uuid-ossp"];
+
 const ZONE: &str = "Europe/Berlin";
 
 pub fn settings() -> Settings {
@@ -68,6 +71,9 @@ fn ask(connection: &str, cases: &[Case]) -> Vec<String> {
     let mut script = format!(
         "set timezone = '{ZONE}'; set datestyle = 'ISO, MDY'; set extra_float_digits = 1; set client_min_messages = error;{TRY}\n"
     );
+    for extension in EXTENSIONS {
+        let _ = writeln!(script, "create extension if not exists \"{extension}\" schema pg_catalog;");
+    }
     for chunk in cases.chunks(500) {
         script.push_str(
             "select replace(replace(pg_temp.try(e), E'\\\\', E'\\\\\\\\'), E'\\n', E'\\\\n') from unnest(array[",
@@ -113,7 +119,7 @@ pub fn differences(cases: &[Case], accepted: impl Fn(&Case, &str) -> bool) -> us
     for (case, theirs) in cases.iter().zip(&theirs) {
         if escaped(&case.ours) != *theirs && !accepted(case, theirs) {
             differences.entry(&case.name).or_default().push(format!(
-                "  {}\n    theirs {theirs}\n    ours   {}",
+                "  {}\n    theirs {theirs:.300}\n    ours   {:.300}",
                 case.sql,
                 escaped(&case.ours)
             ));

@@ -176,7 +176,11 @@ fn set_date(civil: &mut Civil, found: &Found) -> SqlResult<Given> {
     }
     if found.week != 0 && is_iso {
         // Monday, if no day of the week is given.
-        let weekday = if found.day_of_week == 0 { 0 } else { (i64::from(found.day_of_week) + 5) % 7 };
+        let weekday = match i64::from(found.day_of_week) {
+            0 => 0,
+            day @ 2.. => day - 2,
+            _sunday => 6,
+        };
         civil.set_days(iso_year_start(civil.year) + (i64::from(found.week) - 1) * 7 + weekday);
         given = Given::WHOLE;
     } else if found.week != 0 {

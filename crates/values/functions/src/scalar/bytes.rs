@@ -47,6 +47,9 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("pg_convert_from", |bytes: &[u8], from: &str| utf8_text(&convert(bytes, from, "UTF8")?).map(str::to_owned)),
     scalar!("pg_convert", |bytes: &[u8], from: &str, to: &str| convert(bytes, from, to)),
     scalar!("length_in_encoding", |bytes: &[u8], name: &str| {
+        if Encoding::named(name).is_none() {
+            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid encoding name \"{name}\"")));
+        }
         char_count(utf8_text(&convert(bytes, name, "UTF8")?)?) as i32
     }),
 ]];

@@ -7,6 +7,9 @@ use types::{Datum, Oid, SqlType, TypeCategory};
 use super::FunctionEntry;
 use crate::native::{Call, ScalarFn};
 
+const ANY_VALUE: [SqlType; 5] =
+    [SqlType::ANY, SqlType::ANYELEMENT, SqlType::ANYNONARRAY, SqlType::ANYCOMPATIBLE, SqlType::ANYCOMPATIBLENONARRAY];
+
 /// The implementation of a function that a type names as one of the three.
 pub(super) fn implementation(function: &FunctionEntry) -> Option<ScalarFn> {
     let first = SqlType::from(*function.args.first()?);
@@ -22,6 +25,8 @@ pub(super) fn implementation(function: &FunctionEntry) -> Option<ScalarFn> {
         result if first == SqlType::CSTRING && function.args.len() == 1 => {
             is_named(result.oid, |entry| entry.input).then_some(input)
         }
+        // No value has one of these types, so their output functions are placeholders.
+        SqlType::CSTRING if ANY_VALUE.contains(&first) => None,
         SqlType::CSTRING => is_named(first.oid, |entry| entry.output).then_some(output),
         SqlType::BYTEA => is_named(first.oid, |entry| entry.send).then_some(send),
         _ => None,

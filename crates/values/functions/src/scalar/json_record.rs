@@ -10,10 +10,10 @@ use super::nest_arrays;
 use crate::native::{Call, Rows, SetTable, Table, column};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[
-    ("json_populate_record", |call, args| one(call, args[0], args[1])),
-    ("jsonb_populate_record", |call, args| one(call, args[0], args[1])),
-    ("json_to_record", |call, args| one(call, &Datum::Null, args[0])),
-    ("jsonb_to_record", |call, args| one(call, &Datum::Null, args[0])),
+    ("json_populate_record", |call, args| one(call, args[0], args[1], "json_populate_record")),
+    ("jsonb_populate_record", |call, args| one(call, args[0], args[1], "jsonb_populate_record")),
+    ("json_to_record", |call, args| one(call, &Datum::Null, args[0], "json_to_record")),
+    ("jsonb_to_record", |call, args| one(call, &Datum::Null, args[0], "jsonb_to_record")),
 ]];
 
 pub(crate) const SET_FUNCTIONS: SetTable = &[
@@ -27,11 +27,12 @@ fn invalid(message: impl Into<String>) -> SqlError {
     SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
 }
 
-fn one(call: &Call<'_>, base: &Datum, document: &Datum) -> SqlResult<Datum> {
+fn one(call: &Call<'_>, base: &Datum, document: &Datum, name: &str) -> SqlResult<Datum> {
+    let ty = row_type(call, name)?;
     if document.is_null() {
         return Ok(base.clone());
     }
-    row(&parse(&document.text_form(SqlType::JSON, call.ctx))?, base, row_type(call), call.ctx)
+    row(&parse(&document.text_form(SqlType::JSON, call.ctx))?, base, ty, call.ctx)
 }
 
 fn many(call: &Call<'_>, base: &Datum, document: &Datum, name: &str) -> SqlResult<Rows> {
@@ -43,24 +44,31 @@ fn many(call: &Call<'_>, base: &Datum, document: &Datum, name: &str) -> SqlResul
         _ => return Err(invalid(format!("cannot call {name} on a scalar"))),
     };
     let convert = |element: &Node<'_>| match element.kind {
-        NodeKind::Object(_) => row(element, base, row_type(call), call.ctx),
+        NodeKind::Object(_) => row(element, base, row_type(call, name)?, call.ctx),
         _ => Err(invalid(format!("argument of {name} must be an array of objects"))),
     };
     elements.iter().map(convert).collect::<SqlResult<_>>().map(column)
 }
 
 /// The result type, or the type of the base row if the result is an anonymous record.
-fn row_type(call: &Call<'_>) -> SqlType {
-    if call.result == SqlType::RECORD && call.arg_type(0).is_row() { call.arg_type(0) } else { call.result }
+fn row_type(call: &Call<'_>, name: &str) -> SqlResult<SqlType> {
+    let ty = if call.result == SqlType::RECORD && call.arg_type(0).is_row() { call.arg_type(0) } else { call.result };
+    match call.ctx.declared_columns(ty)? {
+        Some(_) => Ok(ty),
+        None if ty.is_row() => Err(unknown_row_type(name)),
+        None => Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, format!("first argument of {name} must be a row type"))),
+    }
+}
+
+fn unknown_row_type(name: &str) -> SqlError {
+    SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("could not determine row type for result of {name}")).with_hint(
+        "Provide a non-null record argument, or call the function in the FROM clause using a column definition list.",
+    )
 }
 
 /// Fields that the object does not have keep the value that they have in `base`.
 fn row(object: &Node<'_>, base: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
-    let columns = ctx.declared_columns(ty)?.ok_or_else(|| match ty.is_row() {
-        true => SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "could not determine row type for result")
-            .with_hint("Provide a non-null record argument, or call the function in the FROM clause using a column definition list."),
-        false => SqlError::new(sqlstate::DATATYPE_MISMATCH, "first argument must be a row type"),
-    })?;
+    let columns = ctx.declared_columns(ty)?.ok_or_else(|| unknown_row_type("populate_composite"))?;
     match object.kind {
         NodeKind::Object(_) => {}
         NodeKind::Array(_) => return Err(invalid("cannot call populate_composite on an array")),

@@ -55,7 +55,7 @@ impl FunctionEntry {
             return Some(format!("TABLE({})", columns.join(", ")));
         }
         let set = if self.returns_set { "SETOF " } else { "" };
-        Some(format!("{set}{}", format_type(self.result, None)))
+        Some(format!("{set}{}", type_name(self.result)))
     }
 
     /// The number of direct arguments of an ordered-set aggregate.
@@ -95,14 +95,18 @@ impl Argument {
             // Writing to a string cannot fail.
             let _ = write!(out, "{} ", quote_identifier(self.name));
         }
-        match format_type(self.ty, None) {
-            // `any` is a reserved word.
-            name if name == "any" => out.push_str("\"any\""),
-            name => out.push_str(&name),
-        }
+        out.push_str(&type_name(self.ty));
         if let Some(default) = self.default.filter(|_| with_default) {
             let _ = write!(out, " DEFAULT {default}");
         }
+    }
+}
+
+fn type_name(ty: Oid) -> String {
+    match format_type(ty, None) {
+        // `any` is a reserved word.
+        name if name == "any" => quote_identifier(&name).to_string(),
+        name => name,
     }
 }
 

@@ -29,8 +29,9 @@ impl Bits {
         Ok(Bits(parts.concat()))
     }
 
-    /// The low `length` bits of the two's complement.
+    /// The low `length` bits of the two's complement. As in PostgreSQL, a length that is no valid modifier means one bit.
     pub fn from_integer(value: i64, length: i32) -> Bits {
+        let length = if length > i32::MAX - 7 { 1 } else { length };
         Bits((0..length.clamp(1, BITS_MAX as i32)).rev().map(|shift| value >> shift.min(63) & 1 == 1).collect())
     }
 

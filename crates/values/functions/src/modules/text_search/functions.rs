@@ -238,6 +238,10 @@ fn json_to_vector(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let flags = match args.get(1).map(|filter| <&Jsonb>::from_datum(filter)).transpose()? {
         None => vec!["string".to_owned()],
         Some(Jsonb::Array(flags)) => flags.iter().map(json_flag).collect::<SqlResult<_>>()?,
+        Some(Jsonb::Object(_)) => {
+            let message = "wrong flag type, only arrays and scalars are allowed";
+            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        }
         Some(flag) => vec![json_flag(flag)?],
     };
     let source = args[0].text_form(SqlType::JSON, call.ctx);
@@ -247,11 +251,17 @@ fn json_to_vector(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
 }
 
 fn json_flag(flag: &Jsonb) -> SqlResult<String> {
-    let name = flag.as_text().unwrap_or_default().to_ascii_lowercase();
-    if ["string", "numeric", "boolean", "key", "all"].contains(&&name[..]) {
-        return Ok(name);
-    }
-    Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("wrong flag in flag array: \"{name}\""))
+    let message = match flag {
+        Jsonb::String(name) => {
+            let lower = name.to_ascii_lowercase();
+            if ["string", "numeric", "boolean", "key", "all"].contains(&lower.as_str()) {
+                return Ok(lower);
+            }
+            format!("wrong flag in flag array: \"{name}\"")
+        }
+        _ => "flag array element is not a string".to_owned(),
+    };
+    Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
         .with_hint("Possible values are: \"string\", \"numeric\", \"boolean\", \"key\", and \"all\"."))
 }
 
