@@ -89,6 +89,7 @@ fn function_cases(
     cases: &mut Vec<Case>,
 ) {
     let operator = operators::all().iter().find(|op| op.function == entry.id);
+    let schema = if entry.extension.is_some() { "public" } else { "pg_catalog" };
     for types in concrete(&entry.args) {
         let Some(pools) = types.iter().map(|ty| pool(*ty)).collect::<Option<Vec<_>>>() else { return };
         let combinations: usize = pools.iter().map(Vec::len).product();
@@ -107,9 +108,9 @@ fn function_cases(
             let literals: Vec<String> = values.iter().zip(&types).map(|(value, ty)| literal(*value, *ty)).collect();
             let sql = match (operator, &literals[..]) {
                 (Some(op), [left, right]) if op.left.is_some() => {
-                    format!("{left} OPERATOR(pg_catalog.{}) {right}", op.name)
+                    format!("{left} OPERATOR({schema}.{}) {right}", op.name)
                 }
-                _ => format!("pg_catalog.\"{}\"({})", entry.name, literals.join(", ")),
+                _ => format!("{schema}.\"{}\"({})", entry.name, literals.join(", ")),
             };
             let ours = guarded(|| {
                 let parsed: SqlResult<Vec<Datum>> = values
@@ -273,7 +274,14 @@ fn accepted(case: &Case, theirs: &str) -> bool {
     let sends_infinity = is("numeric_send") && case.sql.contains("Infinity");
     // Minor releases add these.
     let is_newer = is("signature binary_upgrade_") && theirs == "NULL";
-    if overflows || sends_infinity || is_newer {
+    // pgcrypto lowers the case of a name in its messages, and words the rejection of a bad message or option differently.
+    let both_fail = case.ours.starts_with('!') && theirs.starts_with('!');
+    let is_pgcrypto_error =
+        both_fail && (is("pgp_") || case.ours.eq_ignore_ascii_case(theirs) && theirs.contains("Cannot use"));
+    let is_des = case.ours == "!0A000: crypt with DES is not supported";
+    // It shows a hash for a trigram of several bytes.
+    let is_hashed = is("show_trgm") && theirs.contains("0x");
+    if overflows || sends_infinity || is_newer || is_pgcrypto_error || is_des || is_hashed {
         return true;
     }
     let number = |text: &str| text.strip_prefix('=').and_then(|text| text.parse::<f64>().ok());

@@ -17,7 +17,7 @@ pub struct Case {
     pub ours: String,
 }
 
-/// Those that come with PostgreSQL and have functions that Cairn implements. They are installed in `pg_catalog`.
+/// Those that come with PostgreSQL and have functions that Cairn implements. They are installed in `public`.
 pub const EXTENSIONS: [&str; 6] = ["citext", "hstore", "pg_trgm", "pgcrypto", "unaccent", "uuid-ossp"];
 
 const ZONE: &str = "Europe/Berlin";
@@ -72,7 +72,7 @@ fn ask(connection: &str, cases: &[Case]) -> Vec<String> {
         "set timezone = '{ZONE}'; set datestyle = 'ISO, MDY'; set extra_float_digits = 1; set client_min_messages = error;{TRY}\n"
     );
     for extension in EXTENSIONS {
-        let _ = writeln!(script, "create extension if not exists \"{extension}\" schema pg_catalog;");
+        let _ = writeln!(script, "create extension if not exists \"{extension}\" schema public;");
     }
     for chunk in cases.chunks(500) {
         script.push_str(
