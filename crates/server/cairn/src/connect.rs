@@ -21,7 +21,9 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 pub use self::http::HttpTarget;
 pub use self::password::Passwords;
-pub use self::target::{CONNECTION_HEADING, ConnectionOptions, Target};
+#[cfg(feature = "workloads")]
+pub use self::target::ConnectionOptions;
+pub use self::target::{CONNECTION_HEADING, Target};
 pub use self::tls::TlsSettings;
 use crate::verb::Failure;
 

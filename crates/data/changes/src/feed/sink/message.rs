@@ -13,6 +13,7 @@ pub(in crate::feed) struct Message {
     /// `None` if it concerns all rows.
     pub key: Option<String>,
     pub value: String,
+    #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "only Kafka has tombstones"))]
     pub is_delete: bool,
 }
 
