@@ -123,7 +123,7 @@ into_datum! {
     String, v => Datum::text(v);
     Vec<u8>, v => Datum::Bytea(v.into());
     Interval, v => Datum::Interval(Box::new(v));
-    Jsonb, v => Datum::Jsonb(v.into());
+    Jsonb, v => Datum::Jsonb(v.within_depth_limit(0)?.into());
     Datum, v => v;
     [u8; 16], v => Datum::Uuid(v);
     OidArg, v => Datum::Oid(v.0);

@@ -28,8 +28,12 @@ impl From<Malformed> for SqlError {
     }
 }
 
-/// The limit on the nesting of arrays, records and documents.
+/// The limit on the nesting of arrays and records.
 pub(crate) const DEPTH_MAX: u32 = 512;
+
+/// The limit on the nesting of a stored document. It is far above the limit on new documents, because earlier releases
+/// built and stored documents of any depth. Functions that recurse over a deeper one could overflow the stack.
+const DOCUMENT_DEPTH_MAX: usize = 10_000;
 
 pub(crate) mod tag {
     pub const NULL: u8 = 0;
@@ -263,7 +267,7 @@ fn take_nested(input: &mut &[u8], depth: u32) -> Result<Datum, Malformed> {
         tag::CUSTOM => modules::load(Oid(narrow(take_int(input)?)?).into(), take_body(input)?).ok_or(Malformed)?,
         tag::UUID => Datum::Uuid(take_array(input)?),
         tag::OID => Datum::Oid(u32::try_from(take_int(input)?).map_err(|_| Malformed)?),
-        tag::JSONB => Datum::Jsonb(Arc::new(whole(take_body(input)?, |body| take_jsonb(body, depth + 1))?)),
+        tag::JSONB => Datum::Jsonb(Arc::new(whole(take_body(input)?, take_jsonb)?)),
         tag::ARRAY => Datum::Array(Arc::new(whole(take_body(input)?, |body| take_array_value(body, depth + 1))?)),
         tag::RECORD => Datum::Record(whole(take_body(input)?, |body| take_list(body, depth + 1))?.into()),
         _ => return Err(Malformed),
@@ -467,27 +471,76 @@ fn put_jsonb(out: &mut Vec<u8>, document: &Jsonb) {
     }
 }
 
-fn take_jsonb(input: &mut &[u8], depth: u32) -> Result<Jsonb, Malformed> {
-    if depth > DEPTH_MAX {
+/// An array or an object whose members are being read.
+enum Container {
+    Array(Vec<Jsonb>),
+    /// The last pair has its key, and a placeholder for the value that is being read.
+    Object(Vec<(Arc<str>, Jsonb)>),
+}
+
+/// Reads a document without recursion, so its depth costs no stack.
+fn take_jsonb(input: &mut &[u8]) -> Result<Jsonb, Malformed> {
+    // A malformed count must not reserve much memory.
+    const RESERVED_MAX: usize = 64;
+    // The enclosing containers, each with the number of members that it still lacks.
+    let mut open: Vec<(Container, usize)> = Vec::new();
+    loop {
+        if open.len() > DOCUMENT_DEPTH_MAX {
+            return Err(Malformed);
+        }
+        if let Some((Container::Object(pairs), _)) = open.last_mut() {
+            pairs.push((take_text(input)?.into(), Jsonb::Null));
+        }
+        let mut value = match take_u8(input)? {
+            0 => Jsonb::Null,
+            1 => Jsonb::Bool(false),
+            2 => Jsonb::Bool(true),
+            3 => Jsonb::String(take_text(input)?.into()),
+            4 => Jsonb::Number(take_number(input)?),
+            5 => match take_count(input)? {
+                0 => Jsonb::Array(Vec::new()),
+                count => {
+                    open.push((Container::Array(Vec::with_capacity(count.min(RESERVED_MAX))), count));
+                    continue;
+                }
+            },
+            6 => match take_count(input)? {
+                0 => Jsonb::Object(Vec::new()),
+                count => {
+                    open.push((Container::Object(Vec::with_capacity(count.min(RESERVED_MAX))), count));
+                    continue;
+                }
+            },
+            _ => return Err(Malformed),
+        };
+        // The value may complete its container, which may in turn complete the next one.
+        loop {
+            let Some((container, missing)) = open.last_mut() else { return Ok(value) };
+            match container {
+                Container::Array(elements) => elements.push(value),
+                Container::Object(pairs) => pairs.last_mut().ok_or(Malformed)?.1 = value,
+            }
+            *missing -= 1;
+            if *missing > 0 {
+                break;
+            }
+            value = match open.pop().ok_or(Malformed)?.0 {
+                Container::Array(elements) => Jsonb::Array(elements),
+                Container::Object(pairs) => Jsonb::Object(pairs),
+            };
+        }
+    }
+}
+
+fn take_number(input: &mut &[u8]) -> Result<Numeric, Malformed> {
+    // Malformed bytes must not begin a recursion.
+    if matches!(input.first().copied(), Some(tag::JSONB | tag::ARRAY | tag::RECORD | tag::CUSTOM)) {
         return Err(Malformed);
     }
-    let text = |bytes: &[u8]| std::str::from_utf8(bytes).map(Arc::<str>::from).map_err(|_| Malformed);
-    Ok(match take_u8(input)? {
-        0 => Jsonb::Null,
-        1 => Jsonb::Bool(false),
-        2 => Jsonb::Bool(true),
-        3 => Jsonb::String(text(take_body(input)?)?),
-        4 => match take_nested(input, depth)? {
-            Datum::Numeric(number) => Jsonb::Number(number),
-            _ => return Err(Malformed),
-        },
-        5 => Jsonb::Array((0..take_count(input)?).map(|_| take_jsonb(input, depth + 1)).collect::<Result<_, _>>()?),
-        6 => {
-            let pairs = (0..take_count(input)?).map(|_| Ok((text(take_body(input)?)?, take_jsonb(input, depth + 1)?)));
-            Jsonb::Object(pairs.collect::<Result<_, Malformed>>()?)
-        }
-        _ => return Err(Malformed),
-    })
+    match take_nested(input, 0)? {
+        Datum::Numeric(number) => Ok(number),
+        _ => Err(Malformed),
+    }
 }
 
 impl Datum {
@@ -568,6 +621,27 @@ mod tests {
         for value in values {
             assert_eq!(round_trip(&value), format!("{value:?}"));
         }
+    }
+
+    #[test]
+    fn documents_of_earlier_releases_may_exceed_the_limit_on_new_ones() {
+        let mut document = Jsonb::Number(Numeric::ZERO);
+        for level in 0..2000 {
+            document = match level % 2 {
+                0 => Jsonb::Array(vec![Jsonb::Null, document]),
+                _ => Jsonb::Object(vec![("a".into(), document), ("b".into(), Jsonb::Bool(true))]),
+            };
+        }
+        let (value, mut bytes) = (Datum::Jsonb(Arc::new(document)), Vec::new());
+        put(&mut bytes, &value);
+        assert!(take(&mut &bytes[..]).unwrap().is_identical(&value));
+    }
+
+    #[test]
+    fn a_document_of_endless_depth_is_malformed() {
+        let mut bytes = Vec::new();
+        put_tagged_bytes(&mut bytes, tag::JSONB, &[5_u8, 1].repeat(100_000));
+        assert_eq!(take(&mut &bytes[..]).err(), Some(Malformed));
     }
 
     proptest! {

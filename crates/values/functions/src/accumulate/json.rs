@@ -62,12 +62,12 @@ impl Document {
             }
             Content::Array(elements) => {
                 self.bytes += size_of::<Datum>() + first.heap_bytes();
-                elements.push(jsonb_of(first, self.types[0], ctx)?);
+                elements.push(jsonb_of(first, self.types[0], ctx)?.within_depth_limit(1)?);
             }
             Content::Object(pairs) => {
                 let key = key(first, self.types[0], ctx)?;
                 self.bytes += 2 * size_of::<Datum>() + key.len() + second.heap_bytes();
-                pairs.push((key.into(), jsonb_of(second, self.types[1], ctx)?));
+                pairs.push((key.into(), jsonb_of(second, self.types[1], ctx)?.within_depth_limit(1)?));
             }
         }
         Ok(())

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use sqlstate::{SqlError, SqlResult};
+use types::convert::IntoDatum;
 use types::datetime::write_json_moment;
 use types::json::{Jsonb, escape_into, parse};
 use types::{ArrayValue, Datum, EvalContext, Numeric, SqlType};
@@ -20,9 +21,9 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("json_build_array_noargs", || "[]"),
     ("json_build_object", |call, args| build_object_text(call, args).map(Datum::text)),
     scalar!("json_build_object_noargs", || "{}"),
-    ("jsonb_build_array", |call, args| build_array(call, args).map(|json| Datum::Jsonb(json.into()))),
+    ("jsonb_build_array", |call, args| build_array(call, args).into_datum()),
     scalar!("jsonb_build_array_noargs", || Jsonb::Array(Vec::new())),
-    ("jsonb_build_object", |call, args| build_object(call, args).map(|json| Datum::Jsonb(json.into()))),
+    ("jsonb_build_object", |call, args| build_object(call, args).into_datum()),
     scalar!("jsonb_build_object_noargs", || Jsonb::Object(Vec::new())),
     scalar!("json_object", |list: &ArrayValue| object_text(&pairs_of_list(list)?)),
     scalar!("json_object_two_arg", |keys: &ArrayValue, values: &ArrayValue| object_text(&pairs_of_two(keys, values)?)),

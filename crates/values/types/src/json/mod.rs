@@ -1,6 +1,7 @@
 //! JSON values. Type `json` is validated text, which is kept unchanged. Type `jsonb` is a parsed tree, with
 //! PostgreSQL's order of keys and of documents.
 
+mod depth;
 mod order;
 mod parse;
 mod path;

@@ -2,8 +2,7 @@
 
 use sqlstate::{SqlError, SqlResult};
 
-/// The limit on nesting, because parsing, comparing and dropping a document are recursive.
-const DEPTH_MAX: usize = 1500;
+use super::depth::{DEPTH_MAX, too_deep};
 
 /// A part of the text, without the white space around it.
 #[derive(Debug)]
@@ -112,8 +111,7 @@ impl<'a> Parser<'a> {
 
     fn value(&mut self, depth: usize) -> SqlResult<Node<'a>> {
         if depth > DEPTH_MAX {
-            return Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
-                .with_detail(format!("A JSON document may be nested {DEPTH_MAX} levels deep.")));
+            return Err(too_deep());
         }
         let start = match self.peek() {
             Some(_) => self.at,

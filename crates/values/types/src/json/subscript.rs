@@ -48,7 +48,7 @@ pub(crate) fn assign(document: Datum, subscripts: &[Datum], value: Datum) -> Sql
         target = child(target, step, position + 1, missing)?;
     }
     *target = if let Datum::Jsonb(value) = value { Arc::unwrap_or_clone(value) } else { Jsonb::Null };
-    Ok(Datum::Jsonb(root.into()))
+    Ok(Datum::Jsonb(root.within_depth_limit(0)?.into()))
 }
 
 /// The member or element that `step` names, which becomes `missing` if it does not exist.
