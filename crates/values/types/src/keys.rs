@@ -269,15 +269,22 @@ fn take_value(input: &mut &[u8], ty: SqlType) -> Option<Datum> {
             let (bytes, rest) = input.split_first_chunk::<16>()?;
             *input = rest;
             let micros = (u128::from_be_bytes(*bytes) ^ 1 << 127) as i128;
-            let days = micros / 86_400_000_000;
-            let interval = crate::Interval {
-                months: 0,
-                days: i32::try_from(days).ok()?,
-                micros: (micros - days * 86_400_000_000) as i64,
-            };
-            Datum::Interval(Box::new(interval))
+            Datum::Interval(Box::new(interval_of_length(micros)?))
         }
     })
+}
+
+/// An interval that compares as `micros` microseconds. The months take what the days cannot hold, and the time the rest.
+fn interval_of_length(mut micros: i128) -> Option<crate::Interval> {
+    const DAY: i128 = 86_400_000_000;
+    let mut take_units = |unit: i128| {
+        let count = (micros / unit).clamp(i128::from(i32::MIN), i128::from(i32::MAX));
+        micros -= count * unit;
+        count as i32
+    };
+    let days = take_units(DAY);
+    let months = take_units(30 * DAY);
+    Some(crate::Interval { months, days, micros: i64::try_from(micros).ok()? })
 }
 
 fn int_of_type(value: i64, ty: SqlType) -> Option<Datum> {
@@ -444,6 +451,20 @@ mod tests {
         check_order(SqlType::UUID, &[Datum::Uuid([0; 16]), Datum::Uuid([255; 16])]);
         let intervals = [-5_i64, 0, 86_400_000_001]
             .map(|micros| Datum::Interval(Box::new(crate::Interval { months: 0, days: 0, micros })));
+        check_order(SqlType::INTERVAL, &intervals);
+    }
+
+    #[test]
+    fn the_longest_intervals_are_decoded() {
+        let parts = [
+            (i32::MIN, i32::MIN, i64::MIN),
+            (-100_000_000, 0, -1),
+            (0, i32::MAX, i64::MAX),
+            (100_000_000, 7, 1),
+            (i32::MAX, i32::MAX, i64::MAX),
+        ];
+        let intervals =
+            parts.map(|(months, days, micros)| Datum::Interval(Box::new(crate::Interval { months, days, micros })));
         check_order(SqlType::INTERVAL, &intervals);
     }
 
