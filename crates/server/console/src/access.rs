@@ -53,7 +53,7 @@ async fn authorize(
             (None, Some(name)) => (name.to_owned(), None),
             (None, None) => return Err(login_required()),
         };
-    console.source.log_in(Credentials { client, user, password, must_monitor: true }).await.map(Some)
+    console.source.log_in(Credentials::new(client, user, password, true)).await.map(Some)
 }
 
 /// True if the client may see the state of the cluster without naming a role. The holder of a node's certificate can

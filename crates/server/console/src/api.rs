@@ -1,7 +1,7 @@
 //! The routes that the console's scripts call. All are POST with JSON, so that [`origin`] guards each in the same way.
 
 use axum::Router;
-use axum::extract::{ConnectInfo, Path, Request, State};
+use axum::extract::{ConnectInfo, DefaultBodyLimit, Path, Request, State};
 use axum::http::{HeaderMap, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
@@ -13,10 +13,13 @@ use serde_json::{Value, json};
 use crate::access::{authorization, login_required, needs_no_login, require_tls};
 use crate::{Call, Client, Console, Credentials, Denial, origin};
 
+/// The limit on the body of a login, which any client may send.
+pub(crate) const LOGIN_BYTES_MAX: usize = 64 << 10;
+
 pub(crate) fn routes(console: &Console) -> Router<Console> {
     Router::new()
         .route("/api/hello", post(hello))
-        .route("/api/login", post(log_in))
+        .route("/api/login", post(log_in).layer(DefaultBodyLimit::max(LOGIN_BYTES_MAX)))
         .route("/api/logout", post(log_out))
         .route("/api/{name}", post(call))
         .route_layer(middleware::from_fn_with_state(console.clone(), guard))
@@ -52,7 +55,7 @@ async fn log_in(
         password: Option<String>,
     }
     let Form { user, password } = serde_json::from_slice(&body).map_err(invalid)?;
-    let user = console.source.log_in(Credentials { client, user, password, must_monitor: false }).await?;
+    let user = console.source.log_in(Credentials::new(client, user, password, false)).await?;
     Ok(respond(&json!({ "token": console.logins.open(user) })))
 }
 

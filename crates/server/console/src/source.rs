@@ -52,6 +52,15 @@ pub struct Credentials {
     pub must_monitor: bool,
 }
 
+impl Credentials {
+    /// Truncates the name as the SQL port does, which also bounds what a failed login writes to the logs.
+    pub(crate) fn new(client: Client, mut user: String, password: Option<String>, must_monitor: bool) -> Credentials {
+        const NAME_BYTES_MAX: usize = 63;
+        user.truncate(user.floor_char_boundary(NAME_BYTES_MAX));
+        Credentials { client, user, password, must_monitor }
+    }
+}
+
 /// A role that has logged in.
 #[derive(Clone)]
 pub struct User {

@@ -134,3 +134,13 @@ async fn a_token_names_its_user_until_the_logout() {
     server.post("logout", &headers, "{}").await;
     assert_eq!(server.post("user", &headers, "{}").await, "401 this page requires a login");
 }
+
+#[tokio::test]
+async fn a_login_is_limited_in_size() {
+    let server = Server::start(Arc::default()).await;
+    let response = server.post("login", &[HOST, JSON], &json!({ "user": "é".repeat(1000) }).to_string()).await;
+    let bearer = format!("Authorization: Bearer {}", response.split('"').nth(3).unwrap());
+    assert_eq!(server.post("user", &[HOST, JSON, &bearer], "{}").await, format!("200 \"{}\"", "é".repeat(31)));
+    let response = server.post("login", &[HOST, JSON], &" ".repeat(api::LOGIN_BYTES_MAX + 1)).await;
+    assert!(response.starts_with("413"), "{response}");
+}
