@@ -11,6 +11,7 @@
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use super::poison::io_failed;
@@ -74,6 +75,7 @@ impl StoreDirectory {
         if identity.is_none() && path.join("data").exists() {
             return Err(unusable(path, "holds data, but its STORE file is missing"));
         }
+        keep_private(path, identity.is_none()).map_err(failed)?;
         Ok(StoreDirectory { path: path.to_owned(), identity, format, _lock: lock })
     }
 
@@ -148,6 +150,20 @@ impl StoreDirectory {
         }
         Ok(())
     }
+}
+
+/// Closes a new store's directory to other accounts, because it will hold all rows and secrets. The mode of an existing
+/// store is the operator's choice, and causes at most a warning.
+fn keep_private(path: &Path, is_new: bool) -> io::Result<()> {
+    const GROUP: u32 = 0o070;
+    const OTHERS: u32 = 0o007;
+    let mode = fs::metadata(path)?.permissions().mode() & 0o7777;
+    // This fails on a volume that belongs to another account, which is usable nevertheless.
+    let is_closed = is_new && fs::set_permissions(path, fs::Permissions::from_mode(mode & !(GROUP | OTHERS))).is_ok();
+    if !is_closed && mode & OTHERS != 0 {
+        tracing::warn!("the data directory {} is open to other accounts: change its mode to 0700", path.display());
+    }
+    Ok(())
 }
 
 /// Makes a directory, and those above it that are missing. Their names are durable when it returns.
@@ -261,6 +277,16 @@ mod tests {
             Identity { member: Some(Member { cluster: 0xfeed, node: 4 }), ..NAMED },
         ] {
             assert!(matches!(store.set_identity(other), Err(Error::Unusable(_))), "{other:?}");
+        }
+    }
+
+    #[test]
+    fn a_new_store_is_private() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();
+        for path in [dir.path().to_owned(), dir.path().join("missing/store")] {
+            let _store = StoreDirectory::open(&path).unwrap();
+            assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o700);
         }
     }
 
