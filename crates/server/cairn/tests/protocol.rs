@@ -49,6 +49,22 @@ fn max_connections_is_shown_and_enforced() {
 }
 
 #[test]
+fn the_last_sessions_are_reserved_for_superusers() {
+    let (_folder, node) = node(&["--max-connections", "5"]);
+    let mut root = Wire::session(&node.sql);
+    assert_eq!(root.query("show superuser_reserved_connections").first.as_deref(), Some("3"));
+    assert!(root.query("create role ann login").errors.is_empty());
+    let [mut admitted, mut refused] = [(); 2].map(|()| Wire::connect(&node.sql));
+    let ann = startup(b"user\0ann\0database\0cairn\0\0");
+    admitted.send(&ann);
+    assert!(admitted.until_ready().errors.is_empty());
+    refused.send(&ann);
+    assert_eq!(refused.until_ready().state(), "53300");
+    let _reserved = [(); 3].map(|()| Wire::session(&node.sql));
+    assert_eq!(refusal(&node.sql), "53300");
+}
+
+#[test]
 fn a_node_that_waits_for_its_cluster_says_so() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let [sql, rpc, http, absent] = [(); 4].map(|()| free_address());

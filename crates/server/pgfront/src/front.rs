@@ -11,7 +11,7 @@ use sql::session::Server;
 /// Limits of the wire; the defaults are PostgreSQL's where it has one.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// `max_connections`: sessions at once; the next one gets 53300.
+    /// `max_connections`: sessions at once, including those reserved for superusers; the next one gets 53300.
     pub sessions: usize,
     /// Connections without a session yet; beyond that the oldest is closed.
     pub newcomers: usize,
@@ -94,11 +94,9 @@ impl Counted<'_> {
         Counted(count)
     }
 
-    /// `None` if the counter has reached `max`.
-    pub(crate) fn among_at_most(count: &AtomicUsize, max: usize) -> Option<Counted<'_>> {
-        let counted = Counted(count);
-        // At the limit, dropping `counted` undoes the increment.
-        (count.fetch_add(1, Ordering::Relaxed) < max).then_some(counted)
+    /// Also returns the number of units that were held before.
+    pub(crate) fn with_others(count: &AtomicUsize) -> (Counted<'_>, usize) {
+        (Counted(count), count.fetch_add(1, Ordering::Relaxed))
     }
 }
 

@@ -121,8 +121,8 @@ async fn open<'f, S: AsyncRead + AsyncWrite + Unpin + Send>(
     let client = Client { user: &user, database: &database, address, tls };
     let admit = async {
         let method = authenticate(front, &gateway, wire, out, &client).await?;
-        let slot = Counted::among_at_most(&front.sessions, front.limits.sessions)
-            .ok_or_else(|| SqlError::new(sqlstate::TOO_MANY_CONNECTIONS, "sorry, too many clients already"))?;
+        let (slot, others) = Counted::with_others(&front.sessions);
+        gateway.server.check_session_limit(&user, others, front.limits.sessions)?;
         let startup = Startup {
             user: user.clone(),
             database: database.clone(),

@@ -34,7 +34,26 @@ pub struct Startup {
 /// The largest value of `max_connections`, as in PostgreSQL.
 pub const MAX_CONNECTIONS_LIMIT: usize = 262_143;
 
+/// The number of sessions that only superusers may take. At least one session remains for other roles.
+fn reserved_sessions(max_connections: usize) -> usize {
+    max_connections.saturating_sub(1).min(3)
+}
+
 impl Server {
+    /// Fails with 53300 unless a listener that has `open` sessions may admit `user`, who has been authenticated.
+    pub fn check_session_limit(&self, user: &str, open: usize, max_connections: usize) -> SqlResult<()> {
+        let is_superuser =
+            || self.catalogs.newest().is_some_and(|catalog| catalog.role(user).is_some_and(|role| role.superuser));
+        let message = if open >= max_connections {
+            "sorry, too many clients already"
+        } else if open >= max_connections - reserved_sessions(max_connections) && !is_superuser() {
+            "remaining connection slots are reserved for non-replication superuser connections"
+        } else {
+            return Ok(());
+        };
+        Err(SqlError::new(sqlstate::TOO_MANY_CONNECTIONS, message))
+    }
+
     /// Opens a session. Fails for an unknown role or database, an invalid setting, or an exceeded connection limit.
     pub fn connect(self: &Arc<Server>, startup: Startup) -> BoxFuture<'_, SqlResult<Session>> {
         Box::pin(async move {
@@ -89,9 +108,10 @@ impl Server {
         let version = format!("15.0 (Cairn {})", self.config.version);
         let statement_kb = (self.config.env.knobs().statement_bytes >> 10).to_string();
         let max_connections = startup.max_connections.unwrap_or(MAX_CONNECTIONS_LIMIT).to_string();
+        let reserved = startup.max_connections.map_or(0, reserved_sessions).to_string();
         let fixed: [(&str, &str); _] = [
             ("max_connections", &max_connections),
-            ("superuser_reserved_connections", "0"),
+            ("superuser_reserved_connections", &reserved),
             ("server_version", &version),
             ("ssl", if startup.has_tls { "on" } else { "off" }),
             ("statement_memory", &statement_kb),

@@ -55,8 +55,8 @@ async fn execute(
         let message = "invalid byte sequence for encoding \"UTF8\": 0x00";
         return Err(SqlError::new(sqlstate::CHARACTER_NOT_IN_REPERTOIRE, message));
     }
-    if startup.max_connections.is_some_and(|limit| server.session_count() >= limit) {
-        return Err(SqlError::new(sqlstate::TOO_MANY_CONNECTIONS, "sorry, too many clients already"));
+    if let Some(limit) = startup.max_connections {
+        server.check_session_limit(&startup.user, server.session_count(), limit)?;
     }
     let mut session = server.connect(startup).await?;
     let (id, key) = (session.id(), session.cancel_key());
