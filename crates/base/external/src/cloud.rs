@@ -47,6 +47,19 @@ impl Provider {
     }
 }
 
+fn parse(url: &str) -> SqlResult<Url> {
+    // Keys contain plus signs, which would be read as spaces.
+    Url::parse(&url.replace('+', "%2B")).map_err(invalid_url)
+}
+
+/// True if the URL names a bucket and asks for the node's own credentials, in any spelling that `open` accepts.
+pub(crate) fn asks_for_node_credentials(url: &str) -> bool {
+    parse(url).is_ok_and(|url| {
+        matches!(url.scheme(), "s3" | "gs" | "az")
+            && url.query_pairs().any(|(name, value)| name == "auth" && value == "implicit")
+    })
+}
+
 /// Opens a URL that begins with `s3://`, `gs://` or `az://`.
 pub(crate) fn open(url: &str) -> SqlResult<Store> {
     let provider = match url.split_once("://") {
@@ -54,8 +67,7 @@ pub(crate) fn open(url: &str) -> SqlResult<Store> {
         Some(("gs", _)) => Provider::Gcs,
         _ => Provider::Azure,
     };
-    // Keys contain plus signs, which would be read as spaces.
-    let url = Url::parse(&url.replace('+', "%2B")).map_err(invalid_url)?;
+    let url = parse(url)?;
     let bucket = url.host_str().ok_or_else(|| invalid_url("it names no bucket"))?;
     let has_extras = !url.username().is_empty() || url.password().is_some() || url.port().is_some();
     if has_extras || url.fragment().is_some() || bucket.contains(['&', '=']) || url.path().contains(['&', '=']) {
@@ -79,6 +91,10 @@ fn check_parameters(provider: Provider, parameters: &mut BTreeMap<String, String
         Some(_) => return Err(invalid_url("the only value of auth is implicit")),
         None => false,
     };
+    if is_implicit && parameters.contains_key("endpoint") {
+        return Err(invalid_url("auth=implicit cannot be combined with endpoint")
+            .with_hint("Add the credentials as parameters, or set the endpoint in the environment of the nodes."));
+    }
     let (public, secret) = provider.parameters();
     let known = [public, secret].concat();
     if parameters.iter().any(|(name, value)| !known.contains(&name.as_str()) || value.is_empty()) {
@@ -177,6 +193,26 @@ mod tests {
         ] {
             let error = Store::of_url(url, None, false).err().unwrap_or_else(|| panic!("{url} was accepted"));
             assert!(!format!("{error:?}").contains("SECRET"), "{error:?}");
+        }
+    }
+
+    #[test]
+    fn the_credentials_of_the_node_go_to_no_endpoint_of_a_url() {
+        for provider in [Provider::S3, Provider::Azure] {
+            let mut parameters = BTreeMap::from([("auth".to_owned(), "implicit".to_owned())]);
+            assert!(check_parameters(provider, &mut parameters.clone()).unwrap());
+            parameters.insert("endpoint".to_owned(), "http://127.0.0.1:1".to_owned());
+            assert_eq!(check_parameters(provider, &mut parameters).unwrap_err().state(), "22023");
+        }
+    }
+
+    #[test]
+    fn every_spelling_of_implicit_credentials_is_recognised() {
+        for url in ["s3://b?auth=implicit", "gs://b/p?%61uth=%69mplicit", "az://b?auth=x&au\tth=implicit"] {
+            assert!(asks_for_node_credentials(url), "{url}");
+        }
+        for url in ["s3://b?secret_access_key=implicit", "http://127.0.0.1:1/?auth=implicit", "file:a"] {
+            assert!(!asks_for_node_credentials(url), "{url}");
         }
     }
 }

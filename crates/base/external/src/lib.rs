@@ -10,5 +10,5 @@ mod location;
 mod store;
 
 pub use directory::ExternalDir;
-pub use location::is_url;
+pub use location::{is_url, uses_node_credentials};
 pub use store::Store;

@@ -4,13 +4,18 @@ use object_store::path::Path;
 use sqlstate::{SqlError, SqlResult};
 
 #[cfg(feature = "cloud")]
-use crate::cloud::open as open_bucket;
+use crate::cloud::{asks_for_node_credentials, open as open_bucket};
 use crate::directory::{ExternalDir, resolve_below};
 use crate::store::{Store, invalid_url};
 
 /// False for a plain path.
 pub fn is_url(location: &str) -> bool {
     location.starts_with("file:") || location.contains("://")
+}
+
+/// True if a node would open the URL with its own cloud credentials, which only a superuser may ask for.
+pub fn uses_node_credentials(url: &str) -> bool {
+    asks_for_node_credentials(url)
 }
 
 impl Store {
@@ -41,6 +46,11 @@ impl Store {
 #[cfg(not(feature = "cloud"))]
 fn open_bucket(_url: &str) -> SqlResult<Store> {
     Err(SqlError::missing_feature("cloud"))
+}
+
+#[cfg(not(feature = "cloud"))]
+fn asks_for_node_credentials(_url: &str) -> bool {
+    false
 }
 
 #[cfg(test)]

@@ -36,6 +36,10 @@ pub async fn create(cx: &StatementContext, statement: &CreateChangefeed, source:
         let message = "must be superuser or have privileges of the pg_write_server_files role to create a change feed";
         return Err(SqlError::permission_denied(message));
     }
+    if external::uses_node_credentials(&statement.url) && !catalog.is_superuser(role.oid) {
+        return Err(SqlError::permission_denied("must be superuser to create a change feed with auth=implicit")
+            .with_hint("Add the credentials to the URL as parameters."));
+    }
     let service = cx.guard(cx.server().change_service()).await?;
     let start = match history::timestamp_of(cx, statement.system_time.as_ref()).await? {
         Some(at) => at,
