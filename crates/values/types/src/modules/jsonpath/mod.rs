@@ -19,11 +19,17 @@ pub(super) const TYPE: CustomType = CustomType {
         BINARY_VERSION => parse::parse(&input.text(ctx)?).map(Datum::custom),
         _ => Err(invalid("unsupported jsonpath version number")),
     },
-    load: None,
+    load: Some(load),
     ordered: false,
 };
 
 const BINARY_VERSION: u8 = 1;
+
+/// The stored form is the binary form, but the limit on input does not apply to it.
+fn load(body: &[u8], _: SqlType) -> Option<Datum> {
+    let text = std::str::from_utf8(body.strip_prefix(&[BINARY_VERSION])?).ok()?;
+    parse::parse_canonical(text).ok().map(Datum::custom)
+}
 
 impl CustomValue for JsonPath {
     fn ty(&self) -> SqlType {

@@ -11,19 +11,32 @@ use sqlstate::{SqlError, SqlResult};
 /// Evaluation recurses over operators and steps, so this limits their count.
 const OPERATIONS_MAX: usize = 500;
 
+/// The canonical text adds parentheses around operators and numbers, and they count as operations when it is read.
+const CANONICAL_OPERATIONS_MAX: usize = 4 * OPERATIONS_MAX;
+
 struct Parser<'a> {
     tokens: &'a [(Token, &'a str)],
     operations: usize,
+    operations_max: usize,
     in_filter: bool,
     in_subscript: bool,
 }
 
 pub(super) fn parse(text: &str) -> SqlResult<JsonPath> {
+    parse_within(text, OPERATIONS_MAX)
+}
+
+/// Reads the canonical text of a path that [`parse`] has accepted.
+pub(super) fn parse_canonical(text: &str) -> SqlResult<JsonPath> {
+    parse_within(text, CANONICAL_OPERATIONS_MAX)
+}
+
+fn parse_within(text: &str, operations_max: usize) -> SqlResult<JsonPath> {
     let tokens = tokenize(text)?;
     if tokens.is_empty() {
         return Err(crate::error::invalid_syntax("jsonpath", text));
     }
-    let mut parser = Parser { tokens: &tokens, operations: 0, in_filter: false, in_subscript: false };
+    let mut parser = Parser { tokens: &tokens, operations: 0, operations_max, in_filter: false, in_subscript: false };
     let strict = !parser.accept("lax") && parser.accept("strict");
     let root = parser.expression(0)?;
     if parser.tokens.is_empty() { Ok(JsonPath { strict, root, text_bytes: text.len() }) } else { Err(parser.error()) }
@@ -66,7 +79,7 @@ impl Parser<'_> {
 
     fn count_operation(&mut self) -> SqlResult<()> {
         self.operations += 1;
-        if self.operations > OPERATIONS_MAX {
+        if self.operations > self.operations_max {
             return Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "jsonpath expression is too complex"));
         }
         Ok(())
