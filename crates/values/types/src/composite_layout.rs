@@ -5,14 +5,12 @@
 
 use std::sync::Arc;
 
-use crate::stored::{self, Malformed};
+use crate::stored::{self, DEPTH_MAX, Malformed};
 use crate::{ArrayValue, Datum, Definitions, SqlType};
 
 /// The attribute ids of a composite type, and the layouts of the attributes that are composite themselves.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CompositeLayout(Vec<(u32, Option<CompositeLayout>)>);
-
-const DEPTH_MAX: u32 = 100;
 
 impl CompositeLayout {
     /// `None` unless `ty` is a composite type, or an array or a domain of one.
@@ -91,5 +89,20 @@ mod tests {
         let layout = |ids: &[u32]| CompositeLayout(ids.iter().map(|id| (*id, None)).collect());
         let stored = layout(&[1, 2]).to_stored(&Datum::Record([Datum::Int4(10), Datum::Int4(20)].into()));
         assert_eq!(format!("{:?}", layout(&[2, 3]).restore(&stored)), "Record([Int4(20), Null])");
+    }
+
+    #[test]
+    fn deeply_nested_rows_and_their_layouts_are_decoded() {
+        let (mut nested, mut value) = (CompositeLayout(vec![(1, None)]), Datum::Int4(1));
+        for _ in 0..520 {
+            nested = CompositeLayout(vec![(1, Some(nested))]);
+            value = Datum::Record([value].into());
+        }
+        let mut bytes = Vec::new();
+        nested.put(&mut bytes);
+        stored::put(&mut bytes, &value);
+        let mut rest = &bytes[..];
+        assert_eq!(CompositeLayout::take(&mut rest, 0), Ok(nested));
+        assert!(stored::take(&mut rest).unwrap().is_identical(&value));
     }
 }

@@ -28,8 +28,8 @@ impl From<Malformed> for SqlError {
     }
 }
 
-/// The limit on the nesting of arrays and records.
-pub(crate) const DEPTH_MAX: u32 = 512;
+/// The limit on the nesting of arrays and records. It is above the limit on nested expressions.
+pub(crate) const DEPTH_MAX: u32 = 1024;
 
 /// The limit on the nesting of a stored document. It is far above the limit on new documents, because earlier releases
 /// built and stored documents of any depth. Functions that recurse over a deeper one could overflow the stack.
