@@ -41,6 +41,8 @@ mod oid;
 mod quoted;
 pub mod regular;
 mod remap;
+#[cfg(test)]
+mod round_trips;
 pub mod rows;
 mod sql_type;
 pub mod stored;
