@@ -25,8 +25,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use axum::extract::State;
+use axum::extract::{ConnectInfo, Request, State};
 use axum::http::{StatusCode, header};
+use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::serve::Listener;
@@ -60,17 +61,32 @@ pub async fn serve(
     axum::serve(Connections::new(env, listener, security), service).with_graceful_shutdown(shutdown).await
 }
 
-/// The layer protects the routes above it. The API checks its own logins.
+/// Each layer protects the routes above it. The API makes its own checks.
 fn router(console: Console) -> Router {
     Router::new()
         .route(access::METRICS_PATH, get(metrics))
         .route("/status.json", get(status))
         .route_layer(middleware::from_fn_with_state(console.clone(), access::require_login))
+        .merge(assets::routes())
+        .route_layer(middleware::from_fn_with_state(console.clone(), check_host))
         .route("/health/live", get(|| async { "live\n" }))
         .route("/health/ready", get(ready))
-        .merge(assets::routes())
         .merge(api::routes(&console))
         .with_state(console)
+}
+
+/// A secure node needs no such check, because it serves no data without TLS.
+async fn check_host(
+    State(console): State<Console>,
+    ConnectInfo(client): ConnectInfo<Client>,
+    request: Request,
+    next: Next,
+) -> Result<Response, Denial> {
+    if client.tls.is_none() && !console.security.is_secure() {
+        let is_metrics = request.uri().path() == access::METRICS_PATH;
+        origin::check_page(request.headers(), is_metrics, console.source.address())?;
+    }
+    Ok(next.run(request).await)
 }
 
 async fn ready(State(console): State<Console>) -> Response {

@@ -1,4 +1,4 @@
-//! Keeps other web sites from calling the API through a visitor's browser.
+//! Keeps other web sites from calling the API or reading the pages through a visitor's browser.
 //!
 //! A node on loopback admits `root` without a password, and a browser presents its client certificate to any page that
 //! asks. So a login alone proves nothing about the page that sent the request.
@@ -19,10 +19,8 @@ use crate::access::header_text;
 /// `own_address` is the node's advertised `host:port`.
 pub(crate) fn check(headers: &HeaderMap, is_tls: bool, own_address: &str) -> Result<(), Denial> {
     let host = header_text(headers, header::HOST);
-    if !is_tls && !is_own_host(host, own_address) {
-        return Err(Denial::Forbidden(format!(
-            "without TLS the console responds only at an IP address, at localhost and at its advertised address, {own_address}"
-        )));
+    if !is_tls {
+        require_own_host(host, own_address)?;
     }
     let own_origin = |origin: &str| origin.split_once("://").is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(host));
     if headers.contains_key(header::ORIGIN) && !own_origin(header_text(headers, header::ORIGIN)) {
@@ -33,6 +31,26 @@ pub(crate) fn check(headers: &HeaderMap, is_tls: bool, own_address: &str) -> Res
         return Err(Denial::Forbidden("the request must have the content type application/json".into()));
     }
     Ok(())
+}
+
+/// Checks the `Host` of a request for a page, on a node without TLS. Clients that cannot be browsers are exempt, because
+/// a browser always sends `Host`, and never offers gzip as its only encoding. A script can change neither header.
+/// Prometheus offers exactly gzip, so it may scrape a node under any name.
+pub(crate) fn check_page(headers: &HeaderMap, is_metrics: bool, own_address: &str) -> Result<(), Denial> {
+    let is_scraper = is_metrics && header_text(headers, header::ACCEPT_ENCODING) == "gzip";
+    if is_scraper || !headers.contains_key(header::HOST) {
+        return Ok(());
+    }
+    require_own_host(header_text(headers, header::HOST), own_address)
+}
+
+fn require_own_host(host: &str, own_address: &str) -> Result<(), Denial> {
+    if is_own_host(host, own_address) {
+        return Ok(());
+    }
+    Err(Denial::Forbidden(format!(
+        "without TLS the console responds only at an IP address, at localhost and at its advertised address, {own_address}"
+    )))
 }
 
 /// The port is not compared, so that a tunnel or a container may map it.

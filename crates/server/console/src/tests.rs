@@ -144,3 +144,22 @@ async fn a_login_is_limited_in_size() {
     let response = server.post("login", &[HOST, JSON], &" ".repeat(api::LOGIN_BYTES_MAX + 1)).await;
     assert!(response.starts_with("413"), "{response}");
 }
+
+#[tokio::test]
+async fn other_sites_cannot_read_the_pages() {
+    let server = Server::start(Arc::default()).await;
+    for (path, host, encodings, status) in [
+        ("/status.json", "rebound.example", "gzip, deflate", "403"),
+        ("/status.json", "rebound.example", "gzip", "403"),
+        ("/metrics", "rebound.example", "gzip, deflate", "403"),
+        ("/metrics", "rebound.example", "identity", "403"),
+        ("/", "rebound.example", "identity", "403"),
+        ("/status.json", "db1.example:15434", "gzip, deflate", "200"),
+        ("/metrics", "127.0.0.1:15434", "identity", "200"),
+        ("/metrics", "alias.example", "gzip", "200"),
+        ("/health/live", "alias.example", "identity", "200"),
+    ] {
+        let request = format!("GET {path} HTTP/1.0\r\nHost: {host}\r\nAccept-Encoding: {encodings}\r\n\r\n");
+        assert!(server.send(request).await.starts_with(status), "{path} at {host} with {encodings}");
+    }
+}

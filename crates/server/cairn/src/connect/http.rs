@@ -149,7 +149,9 @@ async fn fetch(
         let (mut stream, is_private) = open(config, tls, address).await?;
         let authorization = login.filter(|_| is_private).map(security::basic_authorization);
         let authorization = authorization.map(|value| format!("Authorization: {value}\r\n")).unwrap_or_default();
-        stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n{authorization}\r\n").as_bytes()).await?;
+        // Without TLS a node refuses a Host that it does not know, and the user may have named it by an alias.
+        let host = if stream.peer_certificate().is_some() { format!("Host: {address}\r\n") } else { String::new() };
+        stream.write_all(format!("GET {path} HTTP/1.0\r\n{host}{authorization}\r\n").as_bytes()).await?;
         stream.flush().await?;
         let mut text = String::new();
         stream.read_to_string(&mut text).await?;
