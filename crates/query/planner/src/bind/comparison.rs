@@ -69,8 +69,24 @@ impl Binder<'_> {
             }
             _ => self.operand(&binary.right)?,
         };
-        let mut bound = self.compare(&binary.operator, left, right, at)?;
-        self.lift_operands(&mut bound, &binary.operator.symbol, &binary.left, &binary.right);
+        self.compare_and_lift(&binary.operator, (left, &binary.left), (right, &binary.right), at)
+    }
+
+    /// Applies an operator to two operands, each given with its syntax, and lifts a literal among them.
+    fn compare_and_lift<'n>(
+        &mut self,
+        name: impl Into<QualifiedName<'n>>,
+        left: (Operand, &ast::Expr),
+        right: (Operand, &ast::Expr),
+        at: ast::At,
+    ) -> SqlResult<Expr> {
+        let name: QualifiedName<'n> = name.into();
+        let inlined_before = self.inlined_calls;
+        let mut bound = self.compare(name, left.0, right.0, at)?;
+        // The body of an inlined operator may copy or reorder the operands, and has constants of its own.
+        if self.inlined_calls == inlined_before {
+            self.lift_operands(&mut bound, name.name, left.1, right.1);
+        }
         Ok(bound)
     }
 
@@ -210,16 +226,23 @@ impl Binder<'_> {
         let within = |binder: &mut Self, low: &(Operand, &ast::Expr), high: &(Operand, &ast::Expr)| {
             let mut both = Vec::with_capacity(2);
             for (symbol, (limit, written)) in symbols.into_iter().zip([low, high]) {
-                let mut test = binder.compare(symbol, arg.clone(), limit.clone(), at)?;
-                binder.lift_operands(&mut test, symbol, &between.arg, written);
-                both.push(test);
+                both.push(binder.compare_and_lift(
+                    symbol,
+                    (arg.clone(), &between.arg),
+                    (limit.clone(), *written),
+                    at,
+                )?);
             }
             Ok::<Expr, SqlError>(if between.negated { Expr::Or(both) } else { Expr::And(both) })
         };
+        self.count_copies(&between.arg, 1);
         let straight = within(self, &low, &high)?;
         if !between.symmetric {
             return Ok(straight);
         }
+        self.count_copies(&between.arg, 2);
+        self.count_copies(&between.low, 1);
+        self.count_copies(&between.high, 1);
         let turned = within(self, &high, &low)?;
         Ok(if between.negated { Expr::And(vec![straight, turned]) } else { Expr::Or(vec![straight, turned]) })
     }
@@ -253,10 +276,9 @@ impl Binder<'_> {
         }
         let symbol = if negated { "<>" } else { "=" };
         for (item, written) in others {
-            let mut test = self.compare(symbol, left.clone(), item, at)?;
-            self.lift_operands(&mut test, symbol, written_left, written);
-            terms.push(test);
+            terms.push(self.compare_and_lift(symbol, (left.clone(), written_left), (item, written), at)?);
         }
+        self.count_copies(written_left, terms.len().saturating_sub(1));
         Ok(match terms.len() {
             1 => terms.remove(0),
             _ if negated => Expr::And(terms),

@@ -16,6 +16,9 @@ impl Binder<'_> {
     pub(super) fn expr(&mut self, written: &ast::Expr) -> SqlResult<Expr> {
         // A tree is at most `syntax::DEPTH_MAX` high, and each level takes a few frames.
         let bound = stacker::maybe_grow(64 << 10, 2 << 20, || self.expr_here(written))?;
+        if matches!(written.kind, ExprKind::Number(_) | ExprKind::Text(_)) {
+            self.count_copies(written, 1);
+        }
         self.record_implicit_casts(written, &bound);
         self.derive_collation(bound, written.at)
     }

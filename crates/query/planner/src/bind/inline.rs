@@ -130,6 +130,7 @@ impl<'a> Binder<'a> {
             return None;
         }
         arguments.fill(&mut body);
+        self.inlined_calls += 1;
         Some(body)
     }
 

@@ -3,6 +3,8 @@
 //! A literal is lifted only where its value cannot affect types, column names, the matching of expressions between
 //! clauses, or the choice of an index. Its conversion to the target type stays outside the plan, in [`Lifted::value`].
 //! A value that fails to convert is therefore planned the ordinary way and raises the ordinary error.
+//!
+//! The binder counts the copies of each literal. A plan serves other values of a literal only if all its copies are lifted.
 
 use catalog::{ColumnId, StoredExpr, Table};
 use functions::Expr;
@@ -25,6 +27,8 @@ pub struct Lifted {
     pub slot: usize,
     /// The type of the slot.
     pub ty: SqlType,
+    /// The plan also has this literal as a constant, so it serves no other value of it.
+    pub has_constant_copy: bool,
     kind: Kind,
     /// The type of the literal before `conversion`.
     source: SqlType,
@@ -61,6 +65,22 @@ impl Lifted {
 }
 
 impl Binder<'_> {
+    /// Records that the plan has `added` more copies of `written`, if that is a literal.
+    pub(super) fn count_copies(&mut self, written: &ast::Expr, added: usize) {
+        if self.environment.lifts_literals
+            && let Some((at, _)) = literal_token(written, self.environment.source)
+        {
+            *self.constant_copies.entry(at).or_default() += added.cast_signed();
+        }
+    }
+
+    /// Marks the lifted literals of which some copy has stayed a constant.
+    pub(super) fn mark_constant_copies(&mut self) {
+        for lifted in &mut self.lifted {
+            lifted.has_constant_copy = self.constant_copies.get(&lifted.at).is_some_and(|copies| *copies > 0);
+        }
+    }
+
     /// Lifts a literal that is compared or combined with an expression over columns. `bound` is the operator's call.
     pub(super) fn lift_operands(&mut self, bound: &mut Expr, symbol: &str, left: &ast::Expr, right: &ast::Expr) {
         let is_liftable = match symbol {
@@ -98,7 +118,8 @@ impl Binder<'_> {
             return;
         }
         let (slot, ty) = (self.new_slot(), bound.ty());
-        self.lifted.push(Lifted { at, slot, ty, kind, source, conversion });
+        self.lifted.push(Lifted { at, slot, ty, has_constant_copy: false, kind, source, conversion });
+        *self.constant_copies.entry(at).or_default() -= 1;
         *bound = Expr::Param { index: slot, ty };
     }
 

@@ -205,6 +205,10 @@ struct Binder<'a> {
     /// The declared types of the variables that the statement reads, by slot.
     variables_read: BTreeMap<usize, SqlType>,
     lifted: Vec<Lifted>,
+    /// For each literal, by the position of its token, the number of its copies that are not parameters.
+    constant_copies: BTreeMap<ast::At, isize>,
+    /// The number of calls that were replaced by the function's body.
+    inlined_calls: usize,
     calls_volatile_routine: bool,
     cursor_keys: Vec<CursorKey>,
     current_of: Vec<CurrentOf>,
@@ -242,6 +246,8 @@ impl<'a> Binder<'a> {
             has_explicit_collation: false,
             variables_read: BTreeMap::new(),
             lifted: Vec::new(),
+            constant_copies: BTreeMap::new(),
+            inlined_calls: 0,
             calls_volatile_routine: false,
             cursor_keys: Vec::new(),
             current_of: Vec::new(),
@@ -260,8 +266,9 @@ impl<'a> Binder<'a> {
         }
     }
 
-    fn finish(self, plan: Plan) -> SqlResult<Bound> {
+    fn finish(mut self, plan: Plan) -> SqlResult<Bound> {
         plan.check_depth()?;
+        self.mark_constant_copies();
         Ok(Bound {
             plan,
             params: self.param_types()?,

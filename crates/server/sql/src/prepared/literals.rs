@@ -1,7 +1,8 @@
 //! Literal lifting: statements that differ only in their literals share one syntax tree and one plan.
 //!
 //! The shared statement is a *template*. The binder turns some of its literals into parameters. The others stay constants
-//! of the plan, which therefore serves only texts that have the same values there.
+//! of the plan, which therefore serves only texts that have the same values there. A literal that is a parameter in one
+//! place and a constant in another counts as a constant.
 
 use planner::bind::Lifted;
 use syntax::Fingerprint;
@@ -54,7 +55,7 @@ impl Lifting {
             let number =
                 literals.binary_search_by_key(&(lifted.at as usize), |literal| literal.at).unwrap_or(usize::MAX);
             if let Some(is_constant) = is_constant.get_mut(number) {
-                *is_constant = false;
+                *is_constant = lifted.has_constant_copy;
             }
             (number, lifted)
         };
