@@ -115,6 +115,7 @@ pub fn can_push_down(expr: &Expr) -> bool {
 fn is_self_contained(node: &Expr) -> bool {
     match node {
         Expr::Call { function, .. } if operators::by_function(*function).is_none() && !is_listed(*function) => false,
+        Expr::Call { function, args, ty } if !is_comparison(*function) && has_catalog_type(args, *ty) => false,
         Expr::Cast { method: CastMethod::Relabel, .. } => true,
         // Programs do not carry array_nulls.
         Expr::Cast { method: CastMethod::InOut, ty, .. } if ty.element().is_some() => false,
@@ -126,6 +127,16 @@ fn is_self_contained(node: &Expr) -> bool {
                 || node.children().iter().any(|arg| arg.ty().category() == TypeCategory::DateTime)
         }
     }
+}
+
+/// Comparisons read only the values. Any other function may look up the definition of a type that it takes or returns.
+fn is_comparison(function: FunctionId) -> bool {
+    operators::by_function(function)
+        .is_some_and(|operator| matches!(operator.name, "=" | "<>" | "<" | "<=" | ">" | ">=" | "@>" | "<@" | "&&"))
+}
+
+fn has_catalog_type(args: &[Expr], result: SqlType) -> bool {
+    args.iter().map(Expr::ty).chain([result]).any(|ty| ty.capabilities().needs_catalog)
 }
 
 /// The functions, other than operators, that a range evaluates. They are cheap, and read neither the catalog nor the

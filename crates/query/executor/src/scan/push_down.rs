@@ -4,7 +4,7 @@ use bytes::Bytes;
 use catalog::cluster_version::V5;
 use columnar::fragment::{Fragment, Reduction};
 use columnar::program::{Program, can_push_down};
-use functions::Expr;
+use functions::{Aggregate, Expr};
 use planner::plan::expression::columns;
 use types::Datum;
 use types::rows::Layout;
@@ -31,6 +31,11 @@ pub fn fragment_over(
     layout: &Layout,
     ctx: &Context,
 ) -> Option<Fragment> {
+    if let Reduction::Aggregate { calls, .. } = &reduction
+        && calls.iter().any(needs_catalog)
+    {
+        return None;
+    }
     for expr in reduction.exprs_mut() {
         *expr = self_contained(expr, layout, ctx)?;
     }
@@ -62,6 +67,13 @@ pub fn self_contained(expr: &Expr, layout: &Layout, ctx: &Context) -> Option<Exp
     let mut expr = is_readable.then(|| expr.clone())?;
     fold_constants(&mut expr, ctx);
     (can_push_down(&expr) && !expr.any(&mut is_long_list)).then_some(expr)
+}
+
+/// Whether an aggregate may look up the definition of an argument's type, as one that prints its values does.
+fn needs_catalog(call: &Aggregate) -> bool {
+    let reads_only_values = types::aggregates::by_kind(call.function)
+        .is_some_and(|entry| matches!(entry.function.name, "count" | "min" | "max" | "array_agg"));
+    !reads_only_values && call.args.iter().any(|arg| arg.ty().capabilities().needs_catalog)
 }
 
 fn is_long_list(expr: &Expr) -> bool {
