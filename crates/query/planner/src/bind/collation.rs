@@ -76,12 +76,18 @@ impl Binder<'_> {
             return Ok(());
         }
         for operand in operands {
-            // A constant without a collation defers to the other operands by itself.
-            if operand.ty().collation != Collation::DEFAULT || !is_row_free(operand) {
+            if operand.ty().collation != Collation::DEFAULT || !self.stays_constant(operand) {
                 **operand = under_collation(std::mem::replace(*operand, literal::null()), common);
             }
         }
         Ok(())
+    }
+
+    /// Whether no later step can put a column into `operand`. Such an operand without a collation defers to the others
+    /// by itself. Decorrelation and inlining fill the slots that follow the statement's parameters with columns.
+    fn stays_constant(&self, operand: &Expr) -> bool {
+        is_row_free(operand)
+            && !operand.any(&mut |node| matches!(node, Expr::Param { index, .. } if *index >= self.params.len()))
     }
 
     /// The collation that results from `operands`, unless that is the default by omission.
