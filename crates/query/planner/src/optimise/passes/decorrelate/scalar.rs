@@ -13,7 +13,7 @@ use crate::optimise::logical::{Column, Definitions, PassContext, column};
 use crate::optimise::passes::access::best_cost;
 use crate::plan::expression::{constant, is_row_free};
 use crate::plan::failure::{aggregate_can_fail, can_fail};
-use crate::plan::{Apply, Field, JoinKind, Node, Plan};
+use crate::plan::{Apply, Conversion, Field, JoinKey, JoinKind, Node, Plan};
 
 /// A plan that returns the outer columns, and the subquery's value as the column `result`.
 pub fn left_join(apply: &mut Apply, result: usize, may_stop_early: bool, cx: &mut PassContext<'_>) -> Option<Plan> {
@@ -47,6 +47,9 @@ fn grouped(apply: &Apply, slots: &[usize], may_stop_early: bool, cx: &mut PassCo
     let (mut keys, mut key_columns, mut conditions) = (Vec::new(), Vec::new(), Vec::new());
     for condition in pull_conditions(&mut input, slots).filter(|conditions| !conditions.is_empty())? {
         let (key, mut outer, function) = correlated_equality(&condition, slots)?;
+        if !matches_one_group(&key, &outer, function) {
+            return None;
+        }
         fill_slots(&mut outer, &apply.bindings);
         let id = cx.new_column();
         conditions.push(Expr::Call { function, args: vec![column(id, key.ty()), outer], ty: SqlType::BOOL });
@@ -59,6 +62,12 @@ fn grouped(apply: &Apply, slots: &[usize], may_stop_early: bool, cx: &mut PassCo
     let columns = key_columns.iter().map(|(id, field)| Column { id: *id, field }).chain(aggregation.own_columns());
     let node = Node::Aggregate { input, keys, grouping_sets: None, aggregates: aggregates.clone(), ordered: false };
     Some((Plan::defining(node, columns), conditions, value))
+}
+
+/// Whether all values of `key` that equal one outer value are in one group. Two local times can be the same instant.
+fn matches_one_group(key: &Expr, outer: &Expr, equals: FunctionId) -> bool {
+    JoinKey::hashes(equals)
+        || matches!(Conversion::between(key.ty(), outer.ty()), Some(Conversion::None | Conversion::Rounded))
 }
 
 /// Whether one pass over a large table in columns, filtered by the outer rows' keys, costs less than a search for each.
