@@ -136,7 +136,7 @@ impl Binder<'_> {
             inner,
             bindings,
             ApplyKind::Array,
-            if holds_records(ty) { ty } else { ty.base() },
+            if holds_records(ty) { ty } else { ty.base().with_collation(ty.collation) },
         ))
     }
 
