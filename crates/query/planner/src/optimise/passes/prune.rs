@@ -3,7 +3,7 @@
 //! Only the ancestors of a node can read its columns. So one walk from the root, which collects the columns that it has
 //! seen read, knows at each node which ones are needed.
 
-use functions::Expr;
+use functions::{Aggregate, Expr};
 use sqlstate::SqlResult;
 
 use crate::optimise::logical::{ColumnSet, InputUse, PassContext, forwards, retain_marked};
@@ -78,6 +78,9 @@ fn drop_own_columns(plan: &mut Plan, needed: &ColumnSet) {
         }
         Node::Aggregate { keys, aggregates, .. } => {
             keep[..keys.len()].fill(true);
+            for (keep, call) in keep[keys.len()..].iter_mut().zip(&*aggregates) {
+                *keep = *keep || has_volatile_input(call);
+            }
             retain_marked(aggregates, &keep[keys.len()..]);
         }
         Node::Append(append) => {
@@ -90,6 +93,10 @@ fn drop_own_columns(plan: &mut Plan, needed: &ColumnSet) {
         _ => return,
     }
     plan.retain_own(&keep);
+}
+
+fn has_volatile_input(call: &Aggregate) -> bool {
+    call.args.iter().chain(&call.filter).chain(call.order_by.iter().map(|key| &key.expr)).any(is_volatile)
 }
 
 /// Drops the columns of a table scan that are neither `needed` nor read by its filter.
