@@ -5,7 +5,7 @@
 use functions::Expr;
 use smallvec::{SmallVec, smallvec};
 
-use super::{ApplyKind, FrameBound, KeyBound, KeyMatch, KeyRanges, Node, Plan, SetExpr, WindowFunction};
+use super::{ApplyKind, FrameBound, KeyBound, KeyMatch, KeyRanges, Node, Plan, SetExpr, WindowCall, WindowFunction};
 
 macro_rules! inputs {
     ($node:expr, $inputs:ident $(, $m:tt)?) => {
@@ -193,6 +193,13 @@ impl Node {
         let mut found = false;
         self.exprs(&mut |expr| found = found || test(expr));
         found
+    }
+}
+
+impl WindowCall {
+    /// Visits the expressions of the call and of its window.
+    pub fn exprs<'p>(&'p self, visit: &mut dyn FnMut(&'p Expr)) {
+        window_exprs!(self, visit)
     }
 }
 

@@ -33,6 +33,17 @@ fn prune_node(plan: &mut Plan, consumer: Consumer, cx: &mut PassContext<'_>) -> 
         *plan = apply.outer.take();
     }
     drop_own_columns(plan, &cx.needed);
+    if let Node::Window { input, calls } = &mut plan.node
+        && calls.is_empty()
+    {
+        *plan = input.take();
+        return cx.step(|cx| prune_node(plan, consumer, cx));
+    }
+    if let Node::Apply(apply) = &mut plan.node
+        && matches!(apply.kind, ApplyKind::Exists)
+    {
+        drop_order(&mut apply.inner);
+    }
     if !matches!(plan.node, Node::Scan(_) | Node::VirtualScan { .. }) {
         plan.node.column_refs(&mut |id| _ = cx.needed.insert(id));
     }
@@ -51,6 +62,18 @@ fn prune_node(plan: &mut Plan, consumer: Consumer, cx: &mut PassContext<'_>) -> 
         remove_forwarding_projection(plan, consumer);
     }
     Ok(())
+}
+
+/// Removes the final sort of a plan of which only the number of rows matters.
+fn drop_order(plan: &mut Plan) {
+    if plan.node.is_volatile() {
+        return;
+    }
+    match &mut plan.node {
+        Node::Sort { input, limit: None, .. } => *plan = input.take(),
+        Node::Project { input, .. } | Node::Limit { input, with_ties: None, .. } => drop_order(input),
+        _ => {}
+    }
 }
 
 fn consumer_of(plan: &Plan, input: usize, of_plan: Consumer) -> Consumer {
@@ -82,6 +105,12 @@ fn drop_own_columns(plan: &mut Plan, needed: &ColumnSet) {
                 *keep = *keep || has_volatile_input(call);
             }
             retain_marked(aggregates, &keep[keys.len()..]);
+        }
+        Node::Window { calls, .. } => {
+            for (keep, call) in keep.iter_mut().zip(&*calls) {
+                call.exprs(&mut |expr| *keep = *keep || is_volatile(expr));
+            }
+            retain_marked(calls, &keep);
         }
         Node::Append(append) => {
             for input in &mut append.inputs {
