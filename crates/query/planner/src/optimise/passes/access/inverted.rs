@@ -29,7 +29,7 @@ fn search_for_one(indexes: &[Candidate<'_>], condition: &Expr) -> Option<Inverte
 }
 
 fn term(indexes: &[Candidate<'_>], function: FunctionId, indexed: &Expr, operand: &Expr) -> Option<InvertedTerm> {
-    if !is_scan_constant(operand) {
+    if !is_scan_constant(operand) || depends_on_collation(function, [indexed, operand]) {
         return None;
     }
     indexes.iter().find_map(|Candidate { index, keys, classes, .. }| {
@@ -42,4 +42,14 @@ fn term(indexes: &[Candidate<'_>], function: FunctionId, indexed: &Expr, operand
         let part = parts.position(|(part, class)| part.column == column && class.supports(function))?;
         Some(InvertedTerm { index: index.id, part, class: classes[part], function, operand: operand.clone() })
     })
+}
+
+/// Whether a text comparison follows rules of its collation that the entries of an index, which ignore it, do not share.
+fn depends_on_collation(function: FunctionId, operands: [&Expr; 2]) -> bool {
+    let collations = operands.map(|operand| operand.ty().collation);
+    match functions::by_id(function).map_or("", |entry| entry.source) {
+        "texticlike" => collations.iter().any(|collation| collation.is_linguistic()),
+        "texteq" => collations.iter().any(|collation| !collation.is_deterministic()),
+        _ => false,
+    }
 }
