@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock};
 use catalog::quote::split_name;
 use catalog::{Referent, StoredExpr};
 use functions::Expr;
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 use types::casts::CastContext;
 use types::{
@@ -113,10 +113,16 @@ impl Binder<'_> {
             // Text that is invalid under every setting is reported here, where its position is known.
             let is_valid = || others.iter().any(|settings| read(settings).is_ok());
             read(usual).map(|_| None).or_else(|error| if is_valid() { Ok(None) } else { Err(error) })
-        } else if self.is_definition && !ty.element().is_some_and(is_time) && !names_objects(ty) {
-            Ok(read(usual).ok())
-        } else {
+        } else if names_objects(ty) {
             Ok(None)
+        } else {
+            match read(usual) {
+                Ok(value) => Ok((self.is_definition && !ty.element().is_some_and(is_time)).then_some(value)),
+                Err(error) if is_malformed(&error, ty) && others.iter().all(|settings| read(settings).is_err()) => {
+                    Err(error)
+                }
+                Err(_) => Ok(None),
+            }
         }
     }
 
@@ -143,6 +149,21 @@ impl Binder<'_> {
             }
             _ => expr,
         }
+    }
+}
+
+/// Whether an input function has refused the text itself. Other errors may come from the lack of a session: a field may
+/// name a table, and the order of a range's bounds may depend on the time zone or on the current time.
+fn is_malformed(error: &SqlError, ty: SqlType) -> bool {
+    match error.state() {
+        sqlstate::INVALID_TEXT_REPRESENTATION
+        | sqlstate::INVALID_DATETIME_FORMAT
+        | sqlstate::DATETIME_FIELD_OVERFLOW
+        | sqlstate::NUMERIC_VALUE_OUT_OF_RANGE => true,
+        sqlstate::DATA_EXCEPTION => {
+            ty.entry().is_some_and(|entry| matches!(entry.name, "int4range" | "int8range" | "numrange"))
+        }
+        _ => false,
     }
 }
 
