@@ -2,11 +2,13 @@
 
 use functions::Expr;
 
+use super::collation::under_collation;
 use super::from::Item;
 use super::join_subquery::Condition;
 use super::scope::{Clause, Column, Relation, Scope};
 use super::{Binder, literal};
 use crate::plan::expression::conjunction;
+use crate::plan::failure::sort_alike;
 use crate::plan::{Apply, ApplyKind, Join, JoinKind, Node, Plan};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, JoinConstraint, JoinType, TableRef};
@@ -180,12 +182,16 @@ impl Binder<'_> {
     /// grouping by them also groups by it.
     fn merged_column(&mut self, left: &Column, right: &Column, kind: JoinKind, at: ast::At) -> SqlResult<Column> {
         let (mut values, ty) = self.unify(vec![(left.expr(), at), (right.expr(), at)], "JOIN/USING")?;
-        let takes_right = kind == JoinKind::Right || kind == JoinKind::Inner && left.ty != ty && right.ty == ty;
+        let is_converted = |column: &Column| (column.ty.oid, column.ty.typmod) != (ty.oid, ty.typmod);
+        let takes_right =
+            kind == JoinKind::Right || kind == JoinKind::Inner && is_converted(left) && !is_converted(right);
         let source = if takes_right { right } else { left };
         let value = match kind {
             JoinKind::Full => Expr::Coalesce { args: values, ty },
-            _ if source.ty.oid == ty.oid => return Ok(Column { ty, ..source.clone() }),
-            _ => values.swap_remove(usize::from(takes_right)),
+            _ if source.ty.oid == ty.oid && sort_alike(source.ty.collation, ty.collation) => {
+                return Ok(Column { ty, ..source.clone() });
+            }
+            _ => under_collation(values.swap_remove(usize::from(takes_right)), ty.collation),
         };
         Ok(Column { ty, origin: None, domain: None, computed: Some(value), ..source.clone() })
     }
