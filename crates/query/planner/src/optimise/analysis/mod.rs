@@ -1,6 +1,7 @@
 //! Facts that passes derive from logical plans and their expressions.
 
 pub mod cost;
+mod datetimes;
 mod distribution;
 pub mod estimate;
 pub mod fit;

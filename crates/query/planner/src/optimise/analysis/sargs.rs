@@ -4,6 +4,7 @@ use catalog::{ColumnId, IndexColumn, StoredExpr, TableDescriptor};
 use functions::{Expr, Quantifier};
 use types::{Collation, Datum, FunctionId, SqlType, operators};
 
+use super::datetimes::without_range_test;
 use super::simplify::simplify_expr;
 use crate::plan::expression::{boolean, is_row_free, is_volatile};
 use crate::plan::failure::{keeps_value, sort_alike};
@@ -183,7 +184,7 @@ impl<'t> Keys<'t> {
 
     /// The column that `operand` is, if the order of its keys serves a comparison with a value of type `value`.
     fn compared(&self, operand: &Expr, value: SqlType) -> Option<(ColumnId, Conversion)> {
-        let column = match operand {
+        let column = match without_range_test(operand) {
             // The cast is the conversion that the comparison of the two types makes itself.
             Expr::Cast { arg, ty, .. } if *ty == value.base() && is_later_datetime(arg.ty().base(), *ty) => {
                 self.key_part(arg)?

@@ -4,8 +4,9 @@
 //! and the text types. A date or timestamp is converted to the type of the other side.
 
 use functions::Expr;
-use types::{CastMethod, FunctionId, SqlType, operators};
+use types::{FunctionId, operators};
 
+use super::datetimes::{comparison_of, widened_key};
 use super::sargs::is_later_datetime;
 use crate::optimise::logical::ColumnSet;
 use crate::plan::JoinKey;
@@ -53,20 +54,10 @@ pub fn key_condition(key: JoinKey) -> Expr {
 fn of_one_type(left: Expr, right: Expr, equals: FunctionId) -> Option<JoinKey> {
     let (a, b) = (left.ty().base(), right.ty().base());
     if is_later_datetime(a, b) {
-        return Some(JoinKey { left: cast(left, b), right, equals: equality_of(b)?, is_sorted: false });
+        return Some(JoinKey { left: widened_key(left, b)?, right, equals: comparison_of("=", b)?, is_sorted: false });
     }
     if is_later_datetime(b, a) {
-        return Some(JoinKey { left, right: cast(right, a), equals: equality_of(a)?, is_sorted: false });
+        return Some(JoinKey { left, right: widened_key(right, a)?, equals: comparison_of("=", a)?, is_sorted: false });
     }
     JoinKey::hashes(equals).then_some(JoinKey { left, right, equals, is_sorted: false })
-}
-
-fn cast(expr: Expr, ty: SqlType) -> Expr {
-    Expr::Cast { arg: Box::new(expr), method: CastMethod::Function, ty, explicit: false }
-}
-
-fn equality_of(ty: SqlType) -> Option<FunctionId> {
-    let same =
-        operators::by_name("=").iter().find(|operator| operator.left == Some(ty.oid) && operator.right == ty.oid);
-    same.map(|operator| operator.function)
 }
