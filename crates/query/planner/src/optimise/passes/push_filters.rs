@@ -13,7 +13,7 @@ use crate::optimise::analysis::sargs::Keys;
 use crate::optimise::analysis::sides::{Side, side_of};
 use crate::optimise::logical::{ColumnSet, Definitions, PassContext, forwards, refers_to};
 use crate::plan::expression::{boolean, columns, conjunction, conjuncts, is_volatile, node_count};
-use crate::plan::failure::is_leakproof;
+use crate::plan::failure::{can_fail, is_leakproof};
 use crate::plan::{
     Append, Apply, ApplyKind, Join, JoinKind, KeyRanges, Node, Partitioning, Plan, Scan, SetExpr, SetKind,
 };
@@ -114,11 +114,12 @@ fn push_through(
 }
 
 fn push_into_set_operation(plan: &mut Plan, conditions: Vec<Expr>, cx: &mut PassContext<'_>) -> SqlResult<Vec<Expr>> {
-    let (pushed, remaining) = split(conditions, |_| true);
+    let is_except = matches!(plan.node, Node::SetOperation { kind: SetKind::Except, .. });
+    // Below EXCEPT a condition also sees the rows that the right side removes.
+    let (pushed, remaining) = split(conditions, |condition| !is_except || !can_fail(condition));
     if let Node::Append(Append { partitioning: Some(partitioning), .. }) = &mut plan.node {
         restrict_partitions(partitioning, &plan.ids, &pushed);
     }
-    let is_except = matches!(plan.node, Node::SetOperation { kind: SetKind::Except, .. });
     for (index, input) in plan.node.inputs_mut().into_iter().enumerate() {
         let mut conditions = if is_except && index == 1 { Vec::new() } else { pushed.clone() };
         if !conditions.is_empty() {
