@@ -11,7 +11,7 @@ use syntax::ast;
 
 use super::from::Item;
 use super::placeholder::Placeholder;
-use super::stage::{Applied, any_column, apply_subqueries, has_subquery, substitute_typed};
+use super::stage::{Applied, any_column, apply_filter_subqueries, apply_subqueries, has_subquery, substitute_typed};
 use super::subquery::PendingSubquery;
 use super::{Binder, placeholder};
 use crate::plan::expression::map_columns;
@@ -99,7 +99,7 @@ impl Binder<'_> {
         let (left_width, right_width) = (left.width(), right.plan.width());
         if kind == JoinKind::Inner {
             let plan = self.join_plans(left, right, kind, None)?;
-            let plan = apply_subqueries(plan, [&mut on.expr], &on.subqueries, &mut Applied::default());
+            let plan = apply_filter_subqueries(plan, &mut on.expr, &on.subqueries, &mut Applied::default());
             return Ok(plan.filter(on.expr).keep(left_width + right_width));
         }
         if kind != JoinKind::Right {
@@ -138,7 +138,7 @@ impl Binder<'_> {
             });
         }
         let nullable_width = nullable.width();
-        let inner = apply_subqueries(nullable, [&mut on.expr], &on.subqueries, &mut Applied::default());
+        let inner = apply_filter_subqueries(nullable, &mut on.expr, &on.subqueries, &mut Applied::default());
         let inner = Box::new(inner.filter(on.expr).keep(nullable_width));
         let fields = [&preserved.fields[..], &inner.fields].concat();
         let lateral = ApplyKind::Lateral { left_join: true, condition: None };

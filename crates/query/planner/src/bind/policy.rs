@@ -13,7 +13,7 @@ use types::Oid;
 
 use super::from::stored_fields;
 use super::scope::{Clause, Scope};
-use super::stage::{Applied, apply_subqueries};
+use super::stage::{Applied, apply_filter_subqueries};
 use super::subquery::PendingSubquery;
 use super::view::Recorder;
 use super::{Binder, Environment, bind_until_stable, literal};
@@ -155,7 +155,9 @@ impl<'a> Binder<'a> {
             _ => Expr::Or(conditions),
         };
         let width = rows.width();
-        Ok(apply_subqueries(rows, [&mut condition], &subqueries, &mut Applied::default()).filter(condition).keep(width))
+        Ok(apply_filter_subqueries(rows, &mut condition, &subqueries, &mut Applied::default())
+            .filter(condition)
+            .keep(width))
     }
 
     /// Binds a condition over `rows`. Its subqueries are added to `subqueries`.

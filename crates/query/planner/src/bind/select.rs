@@ -13,7 +13,7 @@ use super::pending::{Pending, aggregate_exprs, same_value, window_exprs};
 use super::placeholder::Placeholder;
 use super::scope::{Clause, Level};
 use super::sets::{needs_sets, project_sets};
-use super::stage::{Applied, apply_subqueries, substitute};
+use super::stage::{Applied, apply_filter_subqueries, apply_subqueries, substitute};
 use super::subquery::PendingSubquery;
 use super::target::BoundTarget;
 use super::upfront::Upfront;
@@ -129,7 +129,7 @@ impl Binder<'_> {
         }
         let mut applied = Applied::default();
         if let Some(mut having) = upper.having.take() {
-            plan = apply_subqueries(plan, [&mut having], &pending.subqueries, &mut applied);
+            plan = apply_filter_subqueries(plan, &mut having, &pending.subqueries, &mut applied);
             plan = plan.filter(having);
         }
         plan = self.windows(plan, &mut upper, &mut pending, &mut applied);
@@ -144,7 +144,7 @@ impl Binder<'_> {
         let bound = self.in_clause(clause, |binder| binder.expr(written))?;
         let mut condition = self.condition(bound, clause.name(), written.at)?;
         let subqueries = std::mem::take(&mut self.level().pending.subqueries);
-        let plan = apply_subqueries(plan, [&mut condition], &subqueries, &mut Applied::default());
+        let plan = apply_filter_subqueries(plan, &mut condition, &subqueries, &mut Applied::default());
         Ok(plan.filter(condition))
     }
 

@@ -5,7 +5,7 @@ mod apply;
 use functions::Expr;
 use types::SqlType;
 
-pub(super) use self::apply::{Applied, apply_subqueries, has_subquery};
+pub(super) use self::apply::{Applied, apply_filter_subqueries, apply_subqueries, has_subquery};
 use crate::plan::Field;
 
 /// The direct operands of an expression.

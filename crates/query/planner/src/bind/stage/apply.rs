@@ -35,9 +35,23 @@ pub(in crate::bind) fn apply_subqueries<'e>(
     }
     let mut planner = Planner { subqueries, applied, guard: Vec::new() };
     for expr in exprs {
-        plan = planner.conjuncts(plan, expr);
+        plan = planner.visit(plan, expr);
     }
     plan
+}
+
+/// Like [`apply_subqueries`], for a condition that filters rows, such as WHERE.
+pub(in crate::bind) fn apply_filter_subqueries(
+    plan: Plan,
+    condition: &mut Expr,
+    subqueries: &[PendingSubquery],
+    applied: &mut Applied,
+) -> Plan {
+    if subqueries.is_empty() {
+        return plan;
+    }
+    let mut planner = Planner { subqueries, applied, guard: Vec::new() };
+    planner.conjuncts(plan, condition)
 }
 
 struct Planner<'a> {
@@ -48,7 +62,7 @@ struct Planner<'a> {
 }
 
 impl Planner<'_> {
-    /// The terms of a top-level AND have no order of evaluation. Without guards their subqueries can become joins.
+    /// The terms of a filter's AND have no order of evaluation. Without guards their subqueries can become joins.
     fn conjuncts(&mut self, plan: Plan, expr: &mut Expr) -> Plan {
         match expr {
             Expr::And(terms) => terms.iter_mut().fold(plan, |plan, term| self.conjuncts(plan, term)),
