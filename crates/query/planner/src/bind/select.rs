@@ -160,7 +160,11 @@ impl Binder<'_> {
         let mut order_by = Vec::with_capacity(around.order_by.len());
         for item in around.order_by {
             let (expr, position) = self.clause_item(&item.expr, &mut targets, Clause::OrderBy)?;
-            order_by.push((self.sort_key(item, expr)?, position));
+            let ty = expr.ty();
+            let key = self.sort_key(item, expr)?;
+            // A key that USING has given another collation is no longer the output column.
+            let position = position.filter(|_| key.expr.ty() == ty);
+            order_by.push((key, position));
         }
         let mut distinct_on = Vec::new();
         match &select.distinct {

@@ -1,9 +1,10 @@
 //! Select lists and RETURNING: their expressions and column names, and the references to them in ORDER BY and GROUP BY.
 
 use functions::{Expr, SortKey};
-use types::Oid;
+use types::{Collation, Oid};
 
 use super::Binder;
+use super::collation::under_collation;
 use super::pending::same_value;
 use super::placeholder::Placeholder;
 use super::scope::Clause;
@@ -152,13 +153,22 @@ impl Binder<'_> {
             .collect()
     }
 
-    pub(super) fn sort_key(&self, item: &OrderItem, expr: Expr) -> SqlResult<SortKey> {
+    pub(super) fn sort_key(&self, item: &OrderItem, mut expr: Expr) -> SqlResult<SortKey> {
         let descending = match &item.direction {
             Direction::Default | Direction::Ascending => false,
             Direction::Descending => true,
             Direction::Using(operator) => match operator.symbol.as_str() {
                 "<" => false,
                 ">" => true,
+                // The pattern operators compare bytes, whatever the collation.
+                symbol @ ("~<~" | "~>~") => {
+                    let ty = expr.ty();
+                    self.find_operator(symbol.into(), Some(ty), ty, item.expr.at)?;
+                    if ty.collation.is_linguistic() {
+                        expr = under_collation(expr, Collation::C);
+                    }
+                    symbol == "~>~"
+                }
                 symbol => {
                     let message = format!("operator {symbol} is not a valid ordering operator");
                     let hint = "Ordering operators must be \"<\" or \">\" members of btree operator families.";
