@@ -10,13 +10,15 @@ use functions::{Expr, Function};
 use sqlstate::SqlResult;
 use syntax::ast::{self, Distinctness, QueryBody, Statement};
 use types::casts::CastContext;
-use types::{SqlType, Volatility};
+use types::{CastMethod, SqlType, Volatility};
 
 use super::call::FunctionCall;
+use super::row::holds_records;
 use super::scope::{Clause, Scope};
 use super::sets::needs_sets;
 use super::variables::{Variable, VariableConflict, Variables};
 use super::{Binder, Environment};
+use crate::plan::failure::sort_alike;
 
 /// How deeply inlined bodies may be nested. This also stops recursion.
 const DEPTH_MAX: usize = 4;
@@ -33,7 +35,12 @@ pub(super) struct Arguments<'a> {
 
 impl Arguments<'_> {
     fn variable(&self, position: usize) -> Option<Variable> {
-        self.values.get(position).map(|value| Variable { slot: self.first_slot + position, ty: value.ty() })
+        let erased = self.values.get(position)?.ty();
+        // The type of a value has no domain, but the body chooses overloads by the parameter's.
+        let declared = self.routine.inputs().nth(position).map(|parameter| SqlType::from(parameter.ty));
+        let domain = declared.filter(|ty| ty.element().unwrap_or(*ty).is_domain());
+        let ty = domain.map_or(erased, |domain| domain.with_collation(erased.collation));
+        Some(Variable { slot: self.first_slot + position, ty })
     }
 
     /// Replaces the slots of the arguments by their values.
@@ -129,8 +136,20 @@ impl<'a> Binder<'a> {
         if routine.strict && body.any(&mut |node| !is_strict(node)) {
             return None;
         }
+        // The result has the collation of the arguments, whatever the body states.
+        if !sort_alike(body.ty().collation, call.ty.collation) {
+            return None;
+        }
         arguments.fill(&mut body);
         self.inlined_calls += 1;
+        // Neither the modifier nor the domain of an argument is part of the declared result.
+        let ty = body.ty();
+        if call.found.result == ty.oid
+            && (ty.typmod >= 0 && !holds_records(ty) || self.declared_type(&body).oid != ty.oid)
+        {
+            let ty = ty.with_typmod(-1);
+            body = Expr::Cast { arg: Box::new(body), method: CastMethod::Relabel, ty, explicit: false };
+        }
         Some(body)
     }
 

@@ -5,7 +5,7 @@
 use functions::Expr;
 use sqlstate::SqlResult;
 use syntax::ast;
-use types::SqlType;
+use types::{Collation, SqlType};
 
 use super::Binder;
 use super::lookup::dotted;
@@ -132,6 +132,10 @@ impl Binder<'_> {
 
     fn read_variable(&mut self, variable: Variable) -> Expr {
         self.variables_read.insert(variable.slot, variable.ty);
-        Expr::Param { index: variable.slot, ty: self.erase_domain(variable.ty) }
+        let mut ty = self.erase_domain(variable.ty);
+        if variable.ty.collation != Collation::DEFAULT {
+            ty = ty.with_collation(variable.ty.collation);
+        }
+        Expr::Param { index: variable.slot, ty }
     }
 }
