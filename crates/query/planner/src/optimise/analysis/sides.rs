@@ -4,7 +4,7 @@
 //! and the text types. A date or timestamp is converted to the type of the other side.
 
 use functions::Expr;
-use types::{FunctionId, operators};
+use types::{FunctionId, SqlType, operators};
 
 use super::datetimes::{comparison_of, widened_key};
 use super::sargs::is_later_datetime;
