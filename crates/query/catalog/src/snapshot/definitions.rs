@@ -36,6 +36,15 @@ impl Catalog {
         self.searched(path, schema).into_iter().find_map(|schema| self.any_type_in(path.database, schema, name))
     }
 
+    /// The type that the name in a function call means, for a cast or a range constructor. As for functions, the temporary
+    /// schema is searched only if it is named.
+    pub fn resolve_called_type(&self, path: &SearchPath, schema: Option<&str>, name: &str) -> Option<Oid> {
+        match schema {
+            Some(_) => self.resolve_type(path, schema, name),
+            None => path.permanent().find_map(|schema| self.any_type_in(path.database, schema, name)),
+        }
+    }
+
     /// A built-in or user type by its name in one schema.
     pub fn any_type_in(&self, database: Oid, schema: Oid, name: &str) -> Option<Oid> {
         let built_in =

@@ -166,7 +166,7 @@ impl Binder<'_> {
         if matches!(self.referent(at), Some(Referent::Routine(_))) {
             return None;
         }
-        let to = self.find_type(name, at)?;
+        let to = self.find_called_type(name, at)?;
         let arg = args.pop_if(|arg| Resolver::new(&self.definitions()).is_function_style_cast(arg.ty().oid, to))?;
         self.record(at, ObjectId::of_type(to), || Referent::Type(to));
         Some(self.coerce(arg, to.into(), CastContext::Explicit, at))

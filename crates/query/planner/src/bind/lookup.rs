@@ -190,6 +190,14 @@ impl<'a> Binder<'a> {
         }
     }
 
+    /// Like [`Binder::find_type`], for the name in a function call. A temporary type must not stand in for a function.
+    pub(super) fn find_called_type(&self, name: QualifiedName<'_>, at: ast::At) -> Option<Oid> {
+        if self.stored.is_some() || matches!(self.referent(at), Some(Referent::Type(_))) {
+            return self.find_type(name, at);
+        }
+        self.catalog().resolve_called_type(self.environment.path, name.schema, name.name)
+    }
+
     pub(super) fn type_name(&mut self, written: &ast::TypeName) -> SqlResult<SqlType> {
         let at = written.at;
         let mut ty = if written.of_column { self.type_of_column(written)? } else { self.named_type(written)? };

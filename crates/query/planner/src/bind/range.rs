@@ -24,7 +24,7 @@ impl Binder<'_> {
         args: &[Expr],
         at: ast::At,
     ) -> SqlResult<Option<Expr>> {
-        let Some(ty) = self.find_type(name, at).map(SqlType::from) else { return Ok(None) };
+        let Some(ty) = self.find_called_type(name, at).map(SqlType::from) else { return Ok(None) };
         let subtype = self.definitions().range_subtype(ty);
         let (function, wanted) = match (ty.user_id().filter(|id| !id.is_array), subtype, args.len()) {
             (Some(_), Some(subtype), 2) => (RANGE, vec![subtype; 2]),
