@@ -57,6 +57,11 @@ pub trait Host: Send + Sync {
     fn call_trigger<'a>(&'a self, ctx: &'a Context, call: &'a TriggerCall<'a>)
     -> BoxFuture<'a, SqlResult<Option<Row>>>;
 
+    /// Makes `role` the current role until the result is dropped. `None` if nothing has to be restored.
+    fn run_as(&self, _role: Oid) -> Option<Box<dyn Send>> {
+        None
+    }
+
     /// The rows of a built-in set-returning function that needs the session.
     fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<Row>>;
 

@@ -145,6 +145,13 @@ impl Host for SessionHost {
         })
     }
 
+    fn run_as(&self, role: Oid) -> Option<Box<dyn Send>> {
+        if role == self.cx.state().role().oid {
+            return None;
+        }
+        Some(Box::new(self.cx.act_as(role)))
+    }
+
     fn expect_evaluations(&self, exprs: &mut dyn Iterator<Item = &Expr>, times: usize, ctx: &EvalContext<'_>) {
         self.functions.expect_evaluations(exprs, times, ctx);
     }

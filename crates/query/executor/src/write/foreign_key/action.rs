@@ -73,6 +73,8 @@ impl<'a> Cascade<'a> {
     }
 
     async fn run(&self, ctx: &Context, queue: &mut AfterQueue) -> SqlResult<Vec<Oid>> {
+        // The table's defaults, checks and BEFORE triggers run as its owner. AFTER triggers are only queued here.
+        let _as_owner = ctx.shared.host.run_as(self.plan.table.owner);
         let mut writer = Writer::new(self.plan.clone(), ctx.snapshot(), &self.columns);
         if !self.plan.triggers.is_empty() {
             let event = if self.columns.is_empty() { TriggerEvent::Delete } else { TriggerEvent::Update };
