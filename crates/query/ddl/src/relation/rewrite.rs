@@ -99,8 +99,15 @@ pub async fn load_query(editor: &mut Editor<'_>, table: &Table, mut query: Bound
     load(editor, table, &plan).await
 }
 
+/// Runs the table's stored expressions as its owner until the result is dropped, so that they cannot use the privileges of
+/// a superuser's statement. The switch never adds privileges: a statement can reach a partition of another owner.
+fn run_as_owner(editor: &Editor<'_>, table: &Table) -> Option<Box<dyn Send>> {
+    editor.principal().has_privileges_of(table.owner).then(|| editor.cx.host.restrict_to(table.owner))
+}
+
 async fn load(editor: &mut Editor<'_>, table: &Table, plan: &Plan) -> SqlResult<u64> {
     editor.flush().await?;
+    let _as_owner = run_as_owner(editor, table);
     let result = editor.cx.host.run(&editor.snapshot(), plan, &mut |_| Ok(())).await;
     result.map_err(|error| match (error.state(), &error.0.constraint, &error.0.column) {
         _ if error.0.table.as_ref().is_some_and(|name| *name != table.name) => error,
@@ -126,6 +133,7 @@ pub fn as_build_error(mut error: SqlError, table: &TableDescriptor) -> SqlError 
 /// Fails with 23514 if a row violates the constraint.
 pub async fn validate_check(editor: &Editor<'_>, table: &Table, check: &CheckDescriptor) -> SqlResult<()> {
     let violated = Expr::Not(Box::new(check.condition.over_row(table)?));
+    let _as_owner = run_as_owner(editor, table);
     if any_row(editor, table, violated).await? { Err(check_violation(editor, table, &check.name)) } else { Ok(()) }
 }
 
