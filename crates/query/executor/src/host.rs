@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use catalog::{Catalog, ColumnId, TableDescriptor};
 use env::BoxFuture;
-use functions::Expr;
+use functions::{Expr, Routine};
 use sqlstate::SqlResult;
 use types::{Datum, Environment, EvalContext, FunctionId, Oid, Row, SqlType};
 
@@ -34,11 +34,11 @@ pub trait Host: Send + Sync {
         args: &'a [Datum],
     ) -> Option<BoxFuture<'a, SqlResult<Datum>>>;
 
-    /// Calls a user-defined function whose result has type `ty`.
+    /// Calls a user-defined function whose result has type `ty`. Fails with 42501 without EXECUTE on it.
     fn call_routine<'a>(
         &'a self,
         ctx: &'a Context,
-        routine: Oid,
+        routine: &'a Routine,
         args: Vec<Datum>,
         arg_types: &'a [SqlType],
         ty: SqlType,
@@ -48,7 +48,7 @@ pub trait Host: Send + Sync {
     fn call_routine_set<'a>(
         &'a self,
         ctx: &'a Context,
-        routine: Oid,
+        routine: &'a Routine,
         args: Vec<Datum>,
         arg_types: &'a [SqlType],
         ty: SqlType,

@@ -53,7 +53,7 @@ fn boxed<'a>(ctx: &'a Context, expr: &'a Expr, row: &'a [Datum]) -> BoxFuture<'a
                     return Ok(Datum::Null);
                 }
                 let types: Vec<SqlType> = args.iter().map(Expr::ty).collect();
-                ctx.shared.host.call_routine(ctx, routine.oid, values, &types, *ty).await
+                ctx.shared.host.call_routine(ctx, routine, values, &types, *ty).await
             }
             Expr::Call { function, args, ty } => {
                 let values = operands(ctx, args, row).await?;

@@ -69,7 +69,7 @@ async fn rows_of(ctx: &Context, call: &SetCall, args: Row) -> SqlResult<set_retu
     let rows = match &call.function {
         Callee::Routine(routine) if routine.strict && args.iter().any(Datum::is_null) => Vec::new(),
         Callee::Routine(routine) => {
-            let values = host.call_routine_set(ctx, routine.oid, args, &types, result).await?;
+            let values = host.call_routine_set(ctx, routine, args, &types, result).await?;
             values.into_iter().map(|value| vec![value]).collect()
         }
         Callee::Builtin(function) if !functions::by_id(*function).is_some_and(|entry| entry.returns_set) => {

@@ -118,10 +118,7 @@ impl Binder<'_> {
 
     /// An aggregate without DISTINCT, ORDER BY and FILTER.
     pub(super) fn plain_aggregate(&mut self, call: FunctionCall, at: ast::At) -> SqlResult<Aggregate> {
-        // The caller needs EXECUTE on the aggregate, not on its support functions.
-        let called = std::mem::take(&mut self.needs.routines);
         let user = self.user_aggregate(&call, at)?.map(Arc::new);
-        self.needs.routines = called;
         let function = AggregateKind(call.found.function.id().0);
         Ok(Aggregate {
             function,
@@ -138,6 +135,7 @@ impl Binder<'_> {
     fn user_aggregate(&mut self, call: &FunctionCall, at: ast::At) -> SqlResult<Option<UserAggregate>> {
         let Function::User(function) = &call.found.function else { return Ok(None) };
         let Some(definition) = &function.aggregate else { return Ok(None) };
+        let owner = self.catalog().routine(function.oid).map_or(catalog::builtin::ROOT, |routine| routine.owner);
         let types: Vec<SqlType> = call.args.iter().map(Expr::ty).collect();
         let oids: Vec<Oid> = types.iter().map(|ty| ty.oid).collect();
         let definitions = self.definitions();
@@ -150,7 +148,7 @@ impl Binder<'_> {
             // With FINALFUNC_EXTRA it takes a NULL for each argument of the aggregate.
             let extra = types.iter().map(|ty| Expr::Const { value: Datum::Null, ty: *ty });
             let args = [row[0].clone()].into_iter().chain(extra).take(finish.args().len()).collect();
-            self.call_function(finish, args, at)
+            self.call_support_function(finish, args, owner, at)
         });
         let (settings, environment) = (Settings::default(), WithDefinitions(&definitions));
         let read = |text| Datum::parse(text, state, &EvalContext::new(&settings, &environment));
@@ -159,9 +157,32 @@ impl Binder<'_> {
             name: function.name.clone(),
             initial: definition.initial.as_deref().map_or(Ok(Datum::Null), read)?,
             strict: transition.strict(),
-            transition: self.call_function(transition, row, at)?,
+            transition: self.call_support_function(transition, row, owner, at)?,
             finish: finish.transpose()?,
         }))
+    }
+
+    /// The aggregate's owner needs EXECUTE on a support function. The current role needs it on what that function calls.
+    fn call_support_function(
+        &mut self,
+        function: Function,
+        args: Vec<Expr>,
+        owner: Oid,
+        at: ast::At,
+    ) -> SqlResult<Expr> {
+        let oid = Oid(function.id().0);
+        let is_called_directly = self.needs.routines.contains(&oid);
+        let mut call = self.call_function(function, args, at)?;
+        if !is_called_directly {
+            self.needs.routines.remove(&oid);
+        }
+        self.needs.support_functions.insert((oid, owner));
+        if let Expr::Routine { routine, .. } = &mut call
+            && routine.oid == oid
+        {
+            Arc::make_mut(routine).aggregate_owner = Some(owner);
+        }
+        Ok(call)
     }
 
     /// `clause` is the current clause of the query that the aggregate belongs to.

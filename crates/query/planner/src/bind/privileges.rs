@@ -16,6 +16,8 @@ pub(super) struct Needs {
     relations: Vec<RelationNeeds>,
     /// The functions, aggregates and procedures that are called.
     pub routines: BTreeSet<Oid>,
+    /// The support functions of the aggregates that are called, each with the aggregate's owner.
+    pub support_functions: BTreeSet<(Oid, Oid)>,
 }
 
 /// Identifies one mention of a relation.
@@ -41,6 +43,7 @@ impl Needs {
     pub fn append(&mut self, mut other: Needs) {
         self.relations.append(&mut other.relations);
         self.routines.append(&mut other.routines);
+        self.support_functions.append(&mut other.support_functions);
     }
 
     pub fn role(&self, mention: Mention) -> Option<Oid> {
@@ -70,7 +73,10 @@ impl Needs {
         let of_relations = self.relations.iter().flat_map(RelationNeeds::requirements);
         let mut seen = BTreeSet::new();
         let distinct = of_relations.filter(|requirement| seen.insert(requirement.clone()));
-        distinct.chain(self.routines.iter().copied().map(Requirement::execute)).collect()
+        let of_owner =
+            |&(function, owner): &(Oid, Oid)| Requirement { role: Some(owner), ..Requirement::execute(function) };
+        let of_routines = self.routines.iter().copied().map(Requirement::execute);
+        distinct.chain(of_routines).chain(self.support_functions.iter().map(of_owner)).collect()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use catalog::{Catalog, CatalogReads, Table, TableUse};
+use catalog::{Catalog, CatalogReads, Securable, Table, TableUse};
 use executor::{Formats, PointRead, PointUpdate};
 use functions::Expr;
 use planner::bind::{Bound, CurrentOf, CursorKey};
@@ -38,6 +38,8 @@ pub struct Planned {
     pub current_of: Vec<CurrentOf>,
     /// Why the role of the plan's settings may not run it. PREPARE succeeds all the same.
     pub denial: Option<SqlError>,
+    /// The routines on which that role needs EXECUTE to run it.
+    pub routines: Vec<Oid>,
     /// Filled by the first execution.
     pub formats: Arc<Formats>,
     pub write_plans: Arc<executor::write::WritePlans>,
@@ -73,6 +75,11 @@ impl Planned {
         statistics: PlanStatistics,
         denial: Option<SqlError>,
     ) -> Planned {
+        let routines = bound.privileges.iter().filter_map(|required| match (&required.object, required.role) {
+            (Securable::Routine(oid), None) => Some(*oid),
+            _ => None,
+        });
+        let routines: Vec<Oid> = routines.collect();
         let Bound { plan, params, slots, tables, lifted, calls_volatile_routine, cursor_keys, current_of, .. } = bound;
         let writes = plan.nodes().any(Node::is_write);
         let locks = writes || plan.nodes().any(locks);
@@ -90,6 +97,7 @@ impl Planned {
             cursor_keys,
             current_of,
             denial,
+            routines,
             formats: Arc::default(),
             write_plans: Arc::default(),
             identity: OnceLock::new(),

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, IndexDescriptor, IndexState, TableDescriptor};
+use catalog::{Catalog, ColumnId, IndexDescriptor, IndexState, Privileges, Securable, TableDescriptor};
 use env::BoxFuture;
 use executor::shuffle::Shuffling;
 use executor::write::TriggerCall;
 use executor::{Context, Host, SpillSpace};
-use functions::Expr;
+use functions::{Expr, Routine};
 use sqlstate::SqlResult;
 use system_views::VirtualContext;
 use types::{Datum, Environment, EvalContext, FunctionId, Oid, Row, SqlType};
@@ -65,6 +65,23 @@ pub fn executor_context(
 }
 
 impl SessionHost {
+    /// Requires EXECUTE. Every call of a user-defined function passes here, also one from a stored expression, which the
+    /// binder does not see.
+    fn authorize_call(&self, routine: &Routine) -> SqlResult<()> {
+        // The calls in a plan were authorised when it started. Another role may fetch from its cursor.
+        if self.functions.planned.as_ref().is_some_and(|planned| planned.routines.contains(&routine.oid)) {
+            return Ok(());
+        }
+        let catalog = self.cx.catalog();
+        // By default PUBLIC may execute a function.
+        if catalog.routine(routine.oid).is_none_or(|descriptor| descriptor.acl.items.is_none()) {
+            return Ok(());
+        }
+        let state = self.cx.state();
+        let role = routine.aggregate_owner.unwrap_or_else(|| state.role().oid);
+        catalog.principal(state.database.oid, role).require(&Securable::Routine(routine.oid), Privileges::EXECUTE)
+    }
+
     /// The context that a routine gets as its caller's.
     fn caller(&self, ctx: &Context, trigger_table: Option<Oid>) -> StatementContext {
         let mut cx = self.cx.clone();
@@ -109,28 +126,30 @@ impl Host for SessionHost {
     fn call_routine<'a>(
         &'a self,
         ctx: &'a Context,
-        routine: Oid,
+        routine: &'a Routine,
         args: Vec<Datum>,
         arg_types: &'a [SqlType],
         ty: SqlType,
     ) -> BoxFuture<'a, SqlResult<Datum>> {
         Box::pin(async move {
+            self.authorize_call(routine)?;
             let cx = self.caller(ctx, None);
-            cx.session.dispatch.call(&cx, RoutineCall { routine, args, arg_types, ty }).await
+            cx.session.dispatch.call(&cx, RoutineCall { routine: routine.oid, args, arg_types, ty }).await
         })
     }
 
     fn call_routine_set<'a>(
         &'a self,
         ctx: &'a Context,
-        routine: Oid,
+        routine: &'a Routine,
         args: Vec<Datum>,
         arg_types: &'a [SqlType],
         ty: SqlType,
     ) -> BoxFuture<'a, SqlResult<Vec<Datum>>> {
         Box::pin(async move {
+            self.authorize_call(routine)?;
             let cx = self.caller(ctx, None);
-            cx.session.dispatch.call_set(&cx, RoutineCall { routine, args, arg_types, ty }).await
+            cx.session.dispatch.call_set(&cx, RoutineCall { routine: routine.oid, args, arg_types, ty }).await
         })
     }
 

@@ -51,7 +51,13 @@ pub struct AggregateDefinition {
 
 impl UserFunction {
     pub fn routine(&self) -> Arc<Routine> {
-        Arc::new(Routine { oid: self.oid, name: self.name.clone(), volatility: self.volatility, strict: self.strict })
+        Arc::new(Routine {
+            oid: self.oid,
+            name: self.name.clone(),
+            volatility: self.volatility,
+            strict: self.strict,
+            aggregate_owner: None,
+        })
     }
 }
 

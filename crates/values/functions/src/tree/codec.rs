@@ -326,7 +326,7 @@ impl Reader<'_, '_> {
 
     fn routine(&mut self) -> Result<Arc<Routine>, Malformed> {
         let (oid, name, (volatility, strict)) = (Oid(self.number()?), self.text()?, self.choice(&VOLATILITIES)?);
-        Ok(Arc::new(Routine { oid, name, volatility, strict }))
+        Ok(Arc::new(Routine { oid, name, volatility, strict, aggregate_owner: None }))
     }
 
     fn domain(&mut self) -> Result<Arc<Domain>, Malformed> {
@@ -368,7 +368,13 @@ mod tests {
     /// One node of each kind that has attributes, with distinct operands.
     fn sample() -> Expr {
         let (ty, equals) = (SqlType::TEXT.with_collation(Collation::C), FunctionId(65));
-        let routine = Routine { oid: Oid(20_000), name: "f".into(), volatility: Volatility::Stable, strict: true };
+        let routine = Routine {
+            oid: Oid(20_000),
+            name: "f".into(),
+            volatility: Volatility::Stable,
+            strict: true,
+            aggregate_owner: None,
+        };
         let domain = Domain { oid: Oid(7), name: "d".into(), base: ty, not_null: false, checks: Vec::new() };
         let bounds = vec![(None, Some(*column(1))), (Some(*column(2)), None)];
         let record = SqlType::record_of([("a".into(), SqlType::record_of([("b".into(), ty)]))]);

@@ -187,6 +187,9 @@ pub struct Routine {
     pub volatility: Volatility,
     /// The result is NULL, without a call, if any argument is NULL.
     pub strict: bool,
+    /// In a call of an aggregate's support function, the aggregate's owner. That role needs EXECUTE instead of the current
+    /// one. It is never stored.
+    pub aggregate_owner: Option<Oid>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use catalog::{Catalog, ColumnId};
 use env::BoxFuture;
-use functions::Expr;
+use functions::{Expr, Routine};
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Environment, EvalContext, FunctionId, NoEnvironment, Oid, Row, Settings, SqlType};
 
@@ -50,7 +50,7 @@ impl Host for TaskHost {
     fn call_routine<'a>(
         &'a self,
         _: &'a Context,
-        _: Oid,
+        _: &'a Routine,
         _: Vec<Datum>,
         _: &'a [SqlType],
         _: SqlType,
@@ -61,7 +61,7 @@ impl Host for TaskHost {
     fn call_routine_set<'a>(
         &'a self,
         _: &'a Context,
-        _: Oid,
+        _: &'a Routine,
         _: Vec<Datum>,
         _: &'a [SqlType],
         _: SqlType,
