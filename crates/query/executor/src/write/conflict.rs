@@ -7,8 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use keyspace::Key;
-use planner::plan::expression::is_volatile;
-use planner::plan::failure::is_leakproof;
 use planner::plan::write::{CheckedRow, ConflictAction, OnConflict};
 use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
@@ -140,9 +138,7 @@ impl Upsert<'_> {
             }
         }
         if let Some(policies) = &self.writer.policies {
-            policies
-                .check(ctx, CheckedRow::Conflicting, self.rows_to_update(ctx, &proposed, keys, &existing).await?)
-                .await?;
+            policies.check(ctx, CheckedRow::Conflicting, self.conflicting_rows(&proposed, keys, &existing)).await?;
         }
         let mut queried = self.run_update_query(ctx, &proposed, keys, &existing).await?;
         for (ordinal, proposed) in proposed.into_iter().enumerate() {
@@ -183,32 +179,14 @@ impl Upsert<'_> {
         Ok(())
     }
 
-    /// The existing rows that DO UPDATE may change. Policies may hide them, so only a leakproof WHERE clause is consulted.
-    async fn rows_to_update(
-        &self,
-        ctx: &Context,
-        proposed: &[Proposed],
-        keys: &Keys,
-        existing: &BTreeMap<Key, Row>,
-    ) -> SqlResult<Vec<Row>> {
-        let condition = match &self.clause.action {
-            ConflictAction::Update { condition, .. } => condition.as_ref(),
-            ConflictAction::DoNothing | ConflictAction::UpdateByQuery { .. } => None,
+    /// The existing rows that DO UPDATE may change, in the layout of the table that the statement names. They may be hidden,
+    /// so they are checked before the WHERE clause sees them: its outcome would reveal their values.
+    fn conflicting_rows(&self, proposed: &[Proposed], keys: &Keys, existing: &BTreeMap<Key, Row>) -> Vec<Row> {
+        let conflicting = |proposed: &Proposed| {
+            let old = existing.get(keys.holder(&proposed.keys)?)?;
+            Some(proposed.change.plan.to_ancestor(&self.writer.root, old.clone()))
         };
-        let condition = condition.filter(|condition| is_leakproof(condition) && !is_volatile(condition));
-        let mut rows = Vec::new();
-        for proposed in proposed {
-            let Some(old) = keys.holder(&proposed.keys).and_then(|holder| existing.get(holder)) else { continue };
-            let mut row = self.side_by_side(&proposed.change.plan, old, proposed.row());
-            if let Some(condition) = condition
-                && !ctx.holds(condition, &row).await?
-            {
-                continue;
-            }
-            row.truncate(self.writer.root.width);
-            rows.push(row);
-        }
-        Ok(rows)
+        proposed.iter().filter_map(conflicting).collect()
     }
 
     async fn update(&self, ctx: &Context, update: Change, keys: &mut Keys, changes: &mut Vec<Change>) -> SqlResult<()> {
