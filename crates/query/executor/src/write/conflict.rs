@@ -138,7 +138,9 @@ impl Upsert<'_> {
             }
         }
         if let Some(policies) = &self.writer.policies {
-            policies.check(ctx, CheckedRow::Conflicting, self.conflicting_rows(&proposed, keys, &existing)).await?;
+            let rows = self.conflicting_rows(&proposed, keys, &existing);
+            policies.check(ctx, CheckedRow::Conflicting, rows.clone()).await?;
+            policies.check(ctx, CheckedRow::ConflictingInView, rows).await?;
         }
         let mut queried = self.run_update_query(ctx, &proposed, keys, &existing).await?;
         for (ordinal, proposed) in proposed.into_iter().enumerate() {

@@ -1,4 +1,4 @@
-//! Checks written rows against row-security policies.
+//! Checks written rows against row-security policies, and the rows that ON CONFLICT finds also against views.
 //!
 //! A batch is checked with one run of each policy, before its keys are checked for uniqueness. Referential actions are
 //! exempt, as in PostgreSQL.
@@ -22,7 +22,7 @@ impl Policies {
         (!node.policy_checks.is_empty()).then(|| Policies { node: node.clone(), subplans: subplans.clone() })
     }
 
-    /// 42501 unless all rows pass. They have the layout of the table that the statement names.
+    /// 42501, or 55000 for a view, unless all rows pass. They have the layout of the table that the statement names.
     pub async fn check(&self, ctx: &Context, kind: CheckedRow, rows: Vec<Row>) -> SqlResult<()> {
         for (number, check) in self.node.policy_checks.iter().enumerate() {
             if check.row != kind || rows.is_empty() {
@@ -42,6 +42,10 @@ fn violation(check: &PolicyCheck, table: &str) -> SqlError {
     let (row, condition) = match check.row {
         CheckedRow::Inserted | CheckedRow::Updated => ("new", ""),
         CheckedRow::Conflicting => ("new", " (USING expression)"),
+        CheckedRow::ConflictingInView => {
+            let message = format!("ON CONFLICT DO UPDATE cannot affect a row that is not visible in view{policy}");
+            return SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
+        }
         CheckedRow::MergeUpdates | CheckedRow::MergeDeletes => ("target", " (USING expression)"),
     };
     SqlError::permission_denied(format!(

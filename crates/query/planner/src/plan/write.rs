@@ -97,7 +97,8 @@ pub struct ViewCheck {
 #[derive(Clone, Debug)]
 pub struct PolicyCheck {
     pub row: CheckedRow,
-    /// The name of a restrictive policy; `None` for the permissive ones together.
+    /// The name of a restrictive policy; `None` for the permissive ones together. For [`CheckedRow::ConflictingInView`] it is
+    /// the name of the view.
     pub policy: Option<String>,
     /// Reads table rows and returns those that satisfy the policy.
     pub passing: RowQuery,
@@ -111,6 +112,8 @@ pub enum CheckedRow {
     Updated,
     /// The existing row that ON CONFLICT DO UPDATE is about to change.
     Conflicting,
+    /// The same row, checked against the condition of a view through which the statement writes.
+    ConflictingInView,
     /// The existing row that MERGE is about to update.
     MergeUpdates,
     /// The existing row that MERGE is about to delete.

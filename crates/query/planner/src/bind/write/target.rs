@@ -159,8 +159,10 @@ impl Binder<'_> {
     /// The node that writes to `target`, without RETURNING.
     pub(super) fn modify(&mut self, target: &Target, input: Plan, operation: Operation) -> SqlResult<Modify> {
         let view_checks = if target.event == TriggerEvent::Delete { Vec::new() } else { self.view_checks(target)? };
+        let conflict_checks = self.conflict_checks(target, &operation)?;
         self.require_write_privileges(target, &operation)?;
-        let policy_checks = self.write_policy_checks(target, &operation)?;
+        let mut policy_checks = self.write_policy_checks(target, &operation)?;
+        policy_checks.extend(conflict_checks);
         let node = Modify { view_checks, policy_checks, ..Modify::new(target.table.clone(), input, operation) };
         self.use_affected_tables(&node);
         Ok(node)

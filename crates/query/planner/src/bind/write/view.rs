@@ -12,7 +12,7 @@ use crate::bind::scope::{Clause, Column, Scope};
 use crate::bind::stage::{Applied, apply_subqueries};
 use crate::bind::{Binder, Environment};
 use crate::plan::Plan;
-use crate::plan::write::{RowQuery, ViewCheck};
+use crate::plan::write::{CheckedRow, ConflictAction, Operation, PolicyCheck, RowQuery, ViewCheck};
 
 pub(super) struct UpdatableView {
     pub view: Table,
@@ -181,14 +181,38 @@ impl Binder<'_> {
         for (depth, UpdatableView { view, .. }) in target.views.iter().enumerate() {
             is_cascaded |= view.check_option() == Some(CheckOption::Cascaded);
             if is_cascaded || view.check_option().is_some() {
-                let id = self.new_cte();
-                let rows = target.working_table(id);
-                let (plan, _) = self.through_views(target, depth, rows, &|other| other.oid == view.oid)?;
-                checks.push(ViewCheck { view: view.name.clone(), visible: RowQuery { id, plan: Box::new(plan) } });
+                checks.push(ViewCheck { view: view.name.clone(), visible: self.rows_in_view(target, depth)? });
             }
         }
         checks.reverse();
         Ok(checks)
+    }
+
+    /// The conditions of all views, innermost first, for the existing rows that ON CONFLICT DO UPDATE finds.
+    pub(super) fn conflict_checks(&mut self, target: &Target, operation: &Operation) -> SqlResult<Vec<PolicyCheck>> {
+        let mut checks = Vec::new();
+        if !matches!(operation, Operation::Insert(Some(clause)) if !matches!(clause.action, ConflictAction::DoNothing))
+        {
+            return Ok(checks);
+        }
+        for (depth, UpdatableView { view, .. }) in target.views.iter().enumerate().rev() {
+            if self.in_view(view, |_, query| Ok(updatable_select(query).filter.is_some()))? {
+                let passing = self.rows_in_view(target, depth)?;
+                checks.push(PolicyCheck {
+                    row: CheckedRow::ConflictingInView,
+                    policy: Some(view.name.clone()),
+                    passing,
+                });
+            }
+        }
+        Ok(checks)
+    }
+
+    /// Reads table rows, and returns those that satisfy the WHERE clause of the target's view at `depth`.
+    fn rows_in_view(&mut self, target: &Target, depth: usize) -> SqlResult<RowQuery> {
+        let (id, view) = (self.new_cte(), target.views[depth].view.oid);
+        let (plan, _) = self.through_views(target, depth, target.working_table(id), &|other| other.oid == view)?;
+        Ok(RowQuery { id, plan: Box::new(plan) })
     }
 }
 
