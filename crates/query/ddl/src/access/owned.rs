@@ -38,6 +38,8 @@ pub fn reassign(editor: &mut Editor<'_>, roles: &[RoleName], to: &RoleName) -> S
 }
 
 /// Drops the roles' objects in the current database, and revokes their privileges there and on shared objects.
+///
+/// Privileges and policies change only as far as REVOKE and ALTER POLICY would let the current role change them.
 pub fn drop(editor: &mut Editor<'_>, roles: &[RoleName], behavior: DropBehavior) -> SqlResult<()> {
     let roles = resolve(editor, roles, "drop", "drop")?;
     let mut objects = Vec::new();
@@ -50,13 +52,25 @@ pub fn drop(editor: &mut Editor<'_>, roles: &[RoleName], behavior: DropBehavior)
             }
             RoleUse::Privileges(object) => {
                 let Some(protection) = editor.catalog.protection(editor.database(), &object) else { continue };
-                let items = Some(without(editor, protection.owner, &protection.items(), role)?);
-                let changed = Acl { items, is_legacy: protection.is_legacy() };
+                let items = without(editor, protection.owner, &protection.items(), role)?;
+                if items.iter().any(|item| item.grantee == role) {
+                    warn_of_remainder(editor, &editor.catalog.securable_name(editor.database(), &object).1);
+                }
+                if items[..] == protection.items()[..] {
+                    continue;
+                }
+                let changed = Acl { items: Some(items), is_legacy: protection.is_legacy() };
                 acl::save(editor, &object, changed);
             }
             RoleUse::ColumnPrivileges { table, column } => {
                 let mut table = editor.edit_table(table);
                 let items = without(editor, table.owner, table.column_acl(column), role)?;
+                if items.iter().any(|item| item.grantee == role) {
+                    warn_of_remainder(editor, &table.name);
+                }
+                if items[..] == *table.column_acl(column) {
+                    continue;
+                }
                 table.set_column_acl(column, items);
                 editor.save(table);
             }
@@ -107,15 +121,29 @@ fn is_part_of_table(editor: &Editor<'_>, object: ObjectId) -> bool {
 
 fn without(editor: &Editor<'_>, owner: Oid, items: &[AclItem], role: Oid) -> SqlResult<Vec<AclItem>> {
     let mut edit = AclEdit { catalog: &editor.catalog, database: editor.database(), owner, items: items.to_vec() };
-    edit.revoke_all(role)?;
+    let principal = editor.principal();
+    let may_revoke = |item: &AclItem| principal.has_privileges_of(owner) || principal.has_privileges_of(item.grantor);
+    while let Some(item) = edit.items.iter().copied().find(|item| item.grantee == role && may_revoke(item)) {
+        edit.revoke(item, DropBehavior::Cascade)?;
+    }
     // The role may have granted a column's privilege by a grant option on the table.
     edit.items.retain(|item| item.grantor != role);
     Ok(edit.items)
 }
 
+fn warn_of_remainder(editor: &Editor<'_>, object: &str) {
+    editor.warning(sqlstate::PRIVILEGE_NOT_REVOKED, format!("not all privileges could be revoked for \"{object}\""));
+}
+
 /// Removes a role from a policy. Returns the policy if it has no role left, and must be dropped.
 fn leave_policy(editor: &mut Editor<'_>, table: Oid, oid: Oid, role: Oid) -> Option<ObjectId> {
     let mut table = editor.edit_table(table);
+    if !editor.principal().has_privileges_of(table.owner) {
+        let message =
+            format!("role \"{}\" could not be removed from a policy on \"{}\"", editor.role_name(role), table.name);
+        editor.warning(sqlstate::PRIVILEGE_NOT_REVOKED, message);
+        return None;
+    }
     let roles = &mut table.policies.iter_mut().find(|policy| policy.oid == oid)?.roles;
     roles.retain(|known| *known != role);
     let unused = roles.is_empty().then_some(ObjectId::Policy { table: table.oid, policy: oid });
