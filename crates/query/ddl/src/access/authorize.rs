@@ -56,7 +56,11 @@ impl Check<'_, '_> {
             Ddl::CreateExtension { name, .. } => self.create_extension(name.as_str()),
             Ddl::CreateRoutine(create) => self.routine_options(&create.options),
             Ddl::CreateCast(create) => self.own_cast(&create.source, &create.target),
-            Ddl::CreateTrigger(create) => self.on_relation(&create.table, Privileges::TRIGGER).map(drop),
+            Ddl::CreateTrigger(create) => {
+                let referenced = create.constraint.as_ref().and_then(|constraint| constraint.referenced.as_ref());
+                let mut tables = std::iter::once(&create.table).chain(referenced);
+                tables.try_for_each(|table| self.on_relation(table, Privileges::TRIGGER).map(drop))
+            }
             Ddl::AlterTable(alter) => self.alter_table(alter),
             Ddl::AlterSequence { name, options, .. } => {
                 self.own_relation(name).and_then(|_| self.sequence_options(options))

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use catalog::cluster_version::V5;
-use catalog::{Acl, CastConversion, Descriptor, Privileges, RelationKind, Securable, TypeDefinition, builtin};
+use catalog::{Acl, CastConversion, Descriptor, Privileges, RelationKind, Securable, Table, TypeDefinition, builtin};
 use sqlstate::SqlResult;
 use syntax::ast::Ddl;
 use types::Oid;
@@ -44,9 +44,29 @@ fn check_definition(
         }
         _ => {}
     }
+    if let (Some(Descriptor::Relation(before)), Descriptor::Relation(after)) = (before, after) {
+        check_partition(editor, statement, before, after)?;
+    }
     let known = before.map(uses).unwrap_or_default();
     let principal = editor.principal();
     uses(after).difference(&known).try_for_each(|used| principal.require(used, Privileges::USAGE | Privileges::EXECUTE))
+}
+
+/// A statement on a partitioned table also changes the partitions, which may have other owners. As in PostgreSQL, indexes
+/// and foreign keys need no privilege on them.
+fn check_partition(editor: &Editor<'_>, statement: &Ddl, before: &Table, after: &Table) -> SqlResult<()> {
+    if before.partition_of.is_none() || before.partition_of != after.partition_of {
+        return Ok(());
+    }
+    match statement {
+        Ddl::CreateTrigger(_) if before.triggers != after.triggers => {
+            editor.principal().require(&Securable::Relation(before.oid), Privileges::TRIGGER)
+        }
+        Ddl::AlterTable(_) | Ddl::Rename(_) if before.columns != after.columns || before.checks != after.checks => {
+            editor.require_owner(before.owner, || format!("table {}", before.name))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The types and the language on which a definition needs USAGE, and the functions on which it needs EXECUTE.
@@ -59,7 +79,7 @@ fn uses(descriptor: &Descriptor) -> BTreeSet<Securable> {
         Descriptor::Type(ty) => match &ty.kind {
             TypeDefinition::Enum(_) => Default::default(),
             TypeDefinition::Domain(domain) => (vec![domain.base.oid], Vec::new()),
-            TypeDefinition::Range(range) => (Vec::new(), range.difference.into_iter().collect()),
+            TypeDefinition::Range(range) => (vec![range.subtype], range.difference.into_iter().collect()),
         },
         Descriptor::Routine(routine) => {
             let (aggregate, parameters) =
