@@ -51,6 +51,22 @@ fn a_referenced_row_stays_and_the_job_reports_it() {
 }
 
 #[test]
+fn the_job_ignores_the_search_path_of_its_database() {
+    support::block_on(async {
+        let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+        let schema = "
+            CREATE FUNCTION never(timestamptz, timestamptz) RETURNS boolean LANGUAGE sql AS 'SELECT false';
+            CREATE OPERATOR < (LEFTARG = timestamptz, RIGHTARG = timestamptz, FUNCTION = never);
+            ALTER DATABASE cairn SET search_path = public, pg_catalog;
+            CREATE TABLE tokens (expires timestamptz) WITH (ttl_column = 'expires');
+            INSERT INTO tokens VALUES ('2001-01-01')";
+        cluster.run(schema).await;
+        cluster.sleep(30).await;
+        assert_eq!(cluster.run("SELECT count(*) FROM tokens").await, "0");
+    });
+}
+
+#[test]
 fn the_column_must_exist_and_hold_times() {
     support::block_on(async {
         let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
