@@ -219,8 +219,22 @@ pub async fn connect_and_hear(config: &Config, hear: impl Fn(&str) + Send + 'sta
     Ok(client)
 }
 
-/// Runs the whole work of a verb on one connection, and prints the server's notices.
+/// Empties the session's search path. A verb does that before its own queries, which could otherwise call a function or an
+/// operator that another role has created.
+pub async fn clear_search_path(client: &Client) -> Result<(), tokio_postgres::Error> {
+    client.batch_execute("SET search_path = ''").await
+}
+
+/// Runs the whole work of a verb on one connection with an empty search path, and prints the server's notices.
 pub fn with_client(target: &Target, work: impl AsyncFnOnce(&Client) -> Result<(), Failure>) -> Result<(), Failure> {
+    with_user_path(target, async |client| {
+        clear_search_path(client).await.map_err(|error| describe(&error))?;
+        work(client).await
+    })
+}
+
+/// Like [`with_client`], for a verb that sends the user's names or queries. It keeps the user's search path.
+pub fn with_user_path(target: &Target, work: impl AsyncFnOnce(&Client) -> Result<(), Failure>) -> Result<(), Failure> {
     let config = target.config()?;
     crate::verb::block_on(async { work(&connect_and_hear(&config, |notice| println!("{notice}")).await?).await })
 }

@@ -261,6 +261,23 @@ impl Shell {
         self.exchange(sql, &mut Input::empty(), &mut output, None).then(|| output.into_rows())
     }
 
+    /// Runs `work` with an empty search path, so that the shell's own queries call no function or operator of another role.
+    /// A rollback restores the user's path. `None` if the path could not be set, which has been reported.
+    fn with_empty_path<T>(&mut self, work: impl FnOnce(&mut Shell) -> T) -> Option<T> {
+        let (begin, end) = if self.mark.is_empty() {
+            ("BEGIN", "ROLLBACK")
+        } else {
+            ("SAVEPOINT cairn_shell", "ROLLBACK TO cairn_shell; RELEASE cairn_shell")
+        };
+        self.query(begin)?;
+        let result = self.query("SET LOCAL search_path = ''").map(|_| work(self));
+        // A lost connection has ended the transaction already.
+        if !self.mark.is_empty() {
+            self.query(end);
+        }
+        result
+    }
+
     /// Returns true on success.
     fn exchange(&mut self, sql: &str, input: &mut Input, output: &mut Output, copy_to: Option<&mut dyn Write>) -> bool {
         let succeeded = match self.runtime.block_on(converse(&mut self.session, sql, input, output, copy_to)) {

@@ -210,6 +210,22 @@ fn objects_are_listed_described_and_completed() {
 }
 
 #[test]
+fn a_description_calls_no_function_on_the_search_path_and_keeps_the_path() {
+    let (_folder, node) = node();
+    let script = r"create table t (id int);
+        create function unnest(text[]) returns setof text language plpgsql as $$ begin raise 'called'; end $$;
+        \d+ t
+        begin;
+        insert into t values (4242);
+        \d+ t
+        commit;
+        table t;";
+    let (printed, errors) = shell(&node.url, &[], script);
+    assert_eq!(errors, "");
+    assert!(printed.contains("Table \"public.t\"") && printed.contains("4242"), "{printed}");
+}
+
+#[test]
 fn a_node_in_memory_needs_no_directory() {
     let addresses = ["--sql-addr", "127.0.0.1:0", "--rpc-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0"];
     let start = process::command().args(["start", "--in-memory"]).args(addresses).stdout(Stdio::piped()).spawn();

@@ -97,6 +97,7 @@ async fn look_up_addresses(mut config: Config) -> Vec<String> {
         config.options.connect_timeout(LOOKUP_TIMEOUT);
         let given: Vec<String> = config.endpoints.iter().map(Endpoint::to_string).collect();
         if let Ok(client) = connect(&config).await
+            && let Ok(Ok(())) = tokio::time::timeout(LOOKUP_TIMEOUT, super::clear_search_path(&client)).await
             && let Ok(Ok(rows)) = tokio::time::timeout(LOOKUP_TIMEOUT, client.query(QUERY, &[&given])).await
             && !rows.is_empty()
         {

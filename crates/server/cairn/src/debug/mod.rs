@@ -93,13 +93,13 @@ impl Bundle {
     }
 
     async fn add_sql(&mut self, config: &Config) -> Result<(), Failure> {
-        let client = connect::connect(config).await?;
+        let client = open(config).await?;
         let databases = rows(&client, "SELECT oid::int8, datname FROM pg_database WHERE datallowconn").await?;
         self.add_queries(&client, "cluster", queries::OF_CLUSTER).await;
         for database in databases {
             // A name may contain any character, so the folder is named by the OID.
             let folder = format!("databases/{}", database["oid"]);
-            match connect::connect(&config.switch_to(database["datname"].as_str(), None)).await {
+            match open(&config.switch_to(database["datname"].as_str(), None)).await {
                 Ok(client) => self.add_queries(&client, &folder, queries::OF_DATABASE).await,
                 Err(failure) => self.add(folder, Err(failure)),
             }
@@ -131,10 +131,21 @@ impl Bundle {
     }
 }
 
+/// A session with an empty search path: the bundle visits the databases of all roles.
+async fn open(config: &Config) -> Result<Client, Failure> {
+    let client = connect::connect(config).await?;
+    let cleared = tokio::time::timeout(SQL_TIMEOUT, connect::clear_search_path(&client)).await.map_err(timed_out)?;
+    cleared.map_err(|error| connect::describe(&error))?;
+    Ok(client)
+}
+
+fn timed_out(_: tokio::time::error::Elapsed) -> Failure {
+    Failure::new(format!("no result within {} s", SQL_TIMEOUT.as_secs()))
+}
+
 /// The result of a query as JSON objects.
 async fn rows(client: &Client, sql: &str) -> Result<Vec<Value>, Failure> {
     let sql = format!("SELECT to_json(result)::text FROM ({sql}) result");
-    let timed_out = |_| Failure::new(format!("no result within {} s", SQL_TIMEOUT.as_secs()));
     let rows = tokio::time::timeout(SQL_TIMEOUT, client.query(&sql, &[])).await.map_err(timed_out)?;
     let rows = rows.map_err(|error| connect::describe(&error))?;
     rows.iter().map(|row| Ok(serde_json::from_str(row.try_get(0)?)?)).collect()

@@ -49,7 +49,8 @@ impl Shell {
         let extension = self.extension.as_ref().map(|extension| {
             (extension.name, extension.help.iter().filter_map(|(form, _)| form.split(' ').next()).collect())
         });
-        Names::new(self.query(NAMES).unwrap_or_default(), commands, extension)
+        let rows = self.with_empty_path(|shell| shell.query(NAMES)).flatten();
+        Names::new(rows.unwrap_or_default(), commands, extension)
     }
 
     /// Runs a command, which is given without its backslash. `buffer` holds the statement that has been begun.

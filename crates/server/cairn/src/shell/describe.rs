@@ -15,8 +15,17 @@ pub struct Listing {
     condition: &'static str,
     /// The column that a pattern is matched against.
     name: &'static str,
-    /// True for an object that the search path finds. `None` if the objects have no schema.
-    is_visible: Option<&'static str>,
+    /// `None` if the objects have no schema.
+    is_visible: Option<Visibility>,
+}
+
+/// How to ask whether the search path finds an object.
+#[derive(Clone, Copy)]
+struct Visibility {
+    catalog: &'static str,
+    /// What the listing's query calls that catalog.
+    alias: &'static str,
+    function: &'static str,
 }
 
 const RELATIONS: &str = r#"SELECT n.nspname AS "Schema", c.relname AS "Name",
@@ -24,7 +33,7 @@ const RELATIONS: &str = r#"SELECT n.nspname AS "Schema", c.relname AS "Name",
         WHEN 'm' THEN 'materialized view' WHEN 'S' THEN 'sequence' WHEN 'c' THEN 'composite type' ELSE 'index' END AS "Type",
     pg_catalog.pg_get_userbyid(c.relowner) AS "Owner"
     FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace"#;
-const RELATION_IS_VISIBLE: &str = "pg_catalog.pg_table_is_visible(c.oid)";
+const RELATION_IS_VISIBLE: Visibility = Visibility { catalog: "pg_class", alias: "c", function: "pg_table_is_visible" };
 
 const fn relations(command: &'static str, subject: &'static str, condition: &'static str) -> Listing {
     let details = r#"pg_catalog.pg_size_pretty(pg_catalog.pg_table_size(c.oid)) AS "Size",
@@ -72,7 +81,7 @@ pub const LISTINGS: [Listing; 13] = [
         details: r#"p.prosrc AS "Source", pg_catalog.obj_description(p.oid, 'pg_proc') AS "Description""#,
         condition: "true",
         name: "p.proname",
-        is_visible: Some("pg_catalog.pg_function_is_visible(p.oid)"),
+        is_visible: Some(Visibility { catalog: "pg_proc", alias: "p", function: "pg_function_is_visible" }),
     },
     Listing {
         command: "dT",
@@ -84,7 +93,7 @@ pub const LISTINGS: [Listing; 13] = [
             WHERE enumtypid = t.oid) AS "Elements", pg_catalog.obj_description(t.oid, 'pg_type') AS "Description""#,
         condition: "(t.typcategory <> 'A' OR t.typtype = 'd') AND (c.oid IS NULL OR c.relkind = 'c')",
         name: "t.typname",
-        is_visible: Some("pg_catalog.pg_type_is_visible(t.oid)"),
+        is_visible: Some(Visibility { catalog: "pg_type", alias: "t", function: "pg_type_is_visible" }),
     },
     Listing {
         condition: "nspname !~ '^pg_' AND nspname <> 'information_schema'",
@@ -181,14 +190,14 @@ const DETAILS: [(&str, &str); 2] = [
 ];
 
 impl Listing {
-    /// Without a pattern it lists the objects of all schemas but the system's.
-    fn query(&self, pattern: Option<Pattern>, is_detailed: bool) -> String {
-        let filter = match (pattern, self.is_visible) {
+    /// Without the condition of a pattern it lists the objects of all schemas but the system's.
+    fn query(&self, matching: Option<String>, is_detailed: bool) -> String {
+        let filter = match (matching, self.is_visible) {
             (None, None) => "true".to_owned(),
             (None, Some(_)) => {
                 "n.nspname !~ '^pg_(catalog|toast)' AND n.nspname NOT IN ('information_schema', 'cairn')".into()
             }
-            (Some(pattern), is_visible) => matching(&pattern, self.name, is_visible),
+            (Some(matching), _) => matching,
         };
         let details = if is_detailed { format!(", {}", self.details) } else { String::new() };
         let select = self.select.replacen("FROM", &format!("{details} FROM"), 1);
@@ -196,29 +205,42 @@ impl Listing {
     }
 }
 
-fn matching(pattern: &Pattern, name: &str, is_visible: Option<&str>) -> String {
-    let scope = match (&pattern.schema, is_visible) {
-        (Some(schema), Some(_)) => format!("n.nspname ~ {schema}"),
-        (None, Some(is_visible)) => is_visible.to_owned(),
-        (schema, None) => schema.is_none().to_string(),
-    };
-    format!("{name} ~ {} AND {scope}", pattern.name)
-}
-
 impl Shell {
     pub(super) fn list(&mut self, listing: &Listing, pattern: &str, is_detailed: bool) -> Result<(), String> {
-        match Pattern::parse(pattern) {
-            Some(parsed) if listing.command == "d" => self.describe(&parsed, pattern, is_detailed),
-            parsed => {
-                self.execute(&listing.query(parsed, is_detailed), &mut Input::empty());
+        let matching = match Pattern::parse(pattern).map(|parsed| self.matching(&parsed, listing)) {
+            Some(None) => return Ok(()),
+            matching => matching.flatten(),
+        };
+        let listed = self.with_empty_path(|shell| match matching {
+            Some(filter) if listing.command == "d" => shell.describe(&filter, pattern, is_detailed),
+            matching => {
+                shell.execute(&listing.query(matching, is_detailed), &mut Input::empty());
                 Ok(())
             }
-        }
+        });
+        listed.unwrap_or(Ok(()))
     }
 
-    fn describe(&mut self, pattern: &Pattern, as_typed: &str, is_detailed: bool) -> Result<(), String> {
+    /// The condition for the objects that a pattern means. `None` if a query has failed.
+    fn matching(&mut self, pattern: &Pattern, listing: &Listing) -> Option<String> {
+        let name = format!("{} OPERATOR(pg_catalog.~) {}", listing.name, pattern.name);
+        let scope = match (&pattern.schema, listing.is_visible) {
+            (Some(schema), Some(_)) => format!("n.nspname ~ {schema}"),
+            (None, Some(Visibility { catalog, alias, function })) => {
+                // This query needs the user's search path, so all of its names are qualified.
+                let visible = self.query(&format!(
+                    "SELECT {alias}.oid FROM pg_catalog.{catalog} {alias} WHERE {name} AND pg_catalog.{function}({alias}.oid)"
+                ))?;
+                let oids: Vec<&str> = visible.iter().filter_map(|row| row[0].as_deref()).collect();
+                format!("{alias}.oid = ANY ('{{{}}}'::oid[])", oids.join(","))
+            }
+            (schema, None) => schema.is_none().to_string(),
+        };
+        Some(format!("{name} AND {scope}"))
+    }
+
+    fn describe(&mut self, filter: &str, as_typed: &str, is_detailed: bool) -> Result<(), String> {
         let select = RELATIONS.replacen("SELECT", "SELECT c.oid,", 1);
-        let filter = matching(pattern, "c.relname", Some(RELATION_IS_VISIBLE));
         let Some(found) = self.query(&format!("{select} WHERE {filter} ORDER BY 2, 3")) else { return Ok(()) };
         if found.is_empty() {
             return Err(format!("Did not find any relation named {as_typed}."));

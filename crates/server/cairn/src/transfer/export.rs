@@ -58,7 +58,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
         Some(table) => format!("SELECT * FROM {}", quoted_name(table)),
         None => arguments.query.as_deref().unwrap_or_default().trim_end_matches([';', ' ', '\n']).to_owned(),
     };
-    connect::with_client(&arguments.target, async |client| {
+    connect::with_user_path(&arguments.target, async |client| {
         // A pipe or a device cannot be replaced by renaming.
         if is_stdout || path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
             let stream: Box<dyn Write + Send> =

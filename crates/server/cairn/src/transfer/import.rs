@@ -134,7 +134,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let source = Source::new(copy.as_ref().map_or(arguments.file.as_path(), NamedTempFile::path).to_owned());
     let contents = arguments.contents(&source).map_err(|error| arguments.unreadable(error))?;
     arguments.check_flags(contents)?;
-    connect::with_client(&arguments.target, async |client| match contents {
+    connect::with_user_path(&arguments.target, async |client| match contents {
         #[cfg(not(feature = "dumps"))]
         Contents::Dump(_) => Err(arguments.unreadable(import::Error::MissingFeature("dumps"))),
         #[cfg(feature = "dumps")]

@@ -4,16 +4,19 @@ use import::{Column, Kind, TableColumn};
 use postgres_protocol::escape::escape_identifier;
 use tokio_postgres::{Client, Error};
 
+/// Resolves the user's name under the user's search path, which it also returns.
+const FIND: &str = "SELECT pg_catalog.to_regclass($1)::pg_catalog.oid, pg_catalog.current_setting('search_path')";
+
 /// A domain is read like its base type, which may be another domain.
 const COLUMNS: &str = "
     WITH RECURSIVE base(attnum, ty) AS (
-        SELECT attnum, atttypid FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped
+        SELECT attnum, atttypid FROM pg_attribute WHERE attrelid = $1::oid AND attnum > 0 AND NOT attisdropped
         UNION ALL
         SELECT base.attnum, t.typbasetype FROM base JOIN pg_type t ON t.oid = base.ty WHERE t.typtype = 'd')
     SELECT a.attname::text, t.typname::text, t.typcategory = 'A',
            a.atthasdef OR a.attidentity <> '', a.attgenerated <> ''
     FROM base JOIN pg_type t ON t.oid = base.ty AND t.typtype <> 'd'
-    JOIN pg_attribute a ON a.attrelid = to_regclass($1) AND a.attnum = base.attnum
+    JOIN pg_attribute a ON a.attrelid = $1::oid AND a.attnum = base.attnum
     ORDER BY a.attnum";
 
 /// `None` if the table does not exist. `table` is SQL.
@@ -24,7 +27,12 @@ pub async fn columns(client: &Client, table: &str) -> Result<Option<Vec<TableCol
         has_default: row.get(3),
         is_generated: row.get(4),
     };
-    let columns: Vec<TableColumn> = client.query(COLUMNS, &[&table]).await?.iter().map(column).collect();
+    let found = client.query_one(FIND, &[&table]).await?;
+    let (oid, path): (Option<u32>, String) = (found.get(0), found.get(1));
+    let Some(oid) = oid else { return Ok(None) };
+    crate::connect::clear_search_path(client).await?;
+    let columns: Vec<TableColumn> = client.query(COLUMNS, &[&oid]).await?.iter().map(column).collect();
+    client.query_one("SELECT pg_catalog.set_config('search_path', $1, false)", &[&path]).await?;
     Ok(Some(columns).filter(|columns| !columns.is_empty()))
 }
 
