@@ -70,6 +70,46 @@ fn the_past_is_read_under_todays_privileges_and_policies() {
 }
 
 #[test]
+fn a_new_grant_does_not_open_the_past() {
+    block_on(async {
+        const START_MS: u64 = 1_795_233_600_000;
+        let (server, cluster) = cluster(Vec::new()).await;
+        let mut root = connect(&server).await;
+        cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
+        execute(&mut root, SETUP).await;
+        execute(&mut root, "CREATE TABLE u (id int, secret int); INSERT INTO u VALUES (1, 7)").await;
+        cluster.oracle().advance_to(Timestamp::new(START_MS + 10_000, 0));
+        execute(&mut root, "ALTER TABLE u DROP secret; GRANT SELECT ON u TO ann").await;
+        execute(&mut root, "REVOKE ALL ON t FROM ann; DROP TABLE t").await;
+        let mut ann = log_in(&server, "ann").await;
+        assert_eq!(outcome(&mut ann, "SELECT * FROM u").await, "1");
+        assert_eq!(outcome(&mut ann, "SELECT * FROM u AS OF SYSTEM TIME '-5s'").await, "42501");
+        assert_eq!(outcome(&mut ann, "SELECT * FROM t AS OF SYSTEM TIME '-5s'").await, "42501");
+    });
+}
+
+#[test]
+fn an_open_transaction_uses_todays_views_and_functions() {
+    block_on(async {
+        let server = server(Vec::new()).await;
+        let mut root = connect(&server).await;
+        execute(&mut root, SETUP).await;
+        let objects = "CREATE VIEW v AS SELECT 1 AS n; GRANT SELECT ON v TO ann;
+            CREATE FUNCTION f() RETURNS int LANGUAGE sql SECURITY DEFINER AS 'SELECT 1'";
+        execute(&mut root, objects).await;
+        let mut ann = log_in(&server, "ann").await;
+        execute(&mut ann, "BEGIN ISOLATION LEVEL REPEATABLE READ").await;
+        assert_eq!(outcome(&mut ann, "SELECT n, f() FROM v").await, "1 1");
+        execute(&mut root, "CREATE OR REPLACE VIEW v AS SELECT 2 AS n").await;
+        execute(&mut root, "CREATE OR REPLACE FUNCTION f() RETURNS int LANGUAGE sql SECURITY DEFINER AS 'SELECT 2'")
+            .await;
+        assert_eq!(outcome(&mut ann, "SELECT n, f() FROM v").await, "2 2");
+        execute(&mut root, "DROP FUNCTION f").await;
+        assert_eq!(outcome(&mut ann, "SELECT f()").await, "42883");
+    });
+}
+
+#[test]
 fn operating_the_cluster_needs_privileges() {
     block_on(async {
         let server = server(Vec::new()).await;

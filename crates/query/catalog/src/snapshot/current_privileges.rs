@@ -2,16 +2,22 @@
 //!
 //! A transaction with a fixed snapshot, or a query AS OF SYSTEM TIME, reads the schema as it was. Access to it is decided by
 //! the privileges that hold now, so that a revocation cannot be outlasted or bypassed by reading the past.
+//!
+//! Today's owner and grants must not apply to a definition that they were not meant for. Views and routines therefore have
+//! today's definitions, and a grant does not open rows or columns that were removed before it.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
-use super::Catalog;
+use types::Oid;
+
+use super::{Catalog, Protection};
 use crate::descriptor::*;
 
 impl Catalog {
     /// This catalog with the roles, owners, ACLs and policies of the committed catalog `now`; `None` if it has them already.
-    /// The transaction's own changes stay, and so does an object that has been dropped since.
-    pub fn with_privileges_of(&self, now: &Catalog) -> Option<Catalog> {
+    /// The transaction's own changes stay. `is_historic` is true for a read AS OF SYSTEM TIME.
+    pub fn with_privileges_of(&self, now: &Catalog, is_historic: bool) -> Option<Catalog> {
         if self.privileges_version.unwrap_or(self.version) == now.version {
             return None;
         }
@@ -20,20 +26,105 @@ impl Catalog {
         for (id, entry) in now.differences_from(self).filter(|(id, _)| is_committed(id)) {
             match self.objects.descriptors.get(id) {
                 _ if id.0 == DescriptorKind::Role => catalog.put(entry.committed, entry.descriptor.clone()),
-                Some(old) => catalog.put(old.committed, with_privileges(&old.descriptor, &entry.descriptor)),
+                Some(old) => {
+                    let mut descriptor = with_privileges(&old.descriptor, &entry.descriptor);
+                    if let (Descriptor::Relation(shown), Descriptor::Relation(then), Descriptor::Relation(present)) =
+                        (&mut descriptor, &old.descriptor, &entry.descriptor)
+                        && (is_historic || has_lost_column(then, present))
+                    {
+                        now.keep_common_grants(Arc::make_mut(shown), then);
+                    }
+                    catalog.put(old.committed, descriptor);
+                }
                 None => {}
             }
         }
-        for role in self.find_all::<RoleDescriptor>() {
-            let id = (DescriptorKind::Role, role.oid);
-            if is_committed(&id) && !now.objects.descriptors.contains_key(&id) {
-                catalog.remove(id.0, id.1);
+        for (id, entry) in self.differences_from(now) {
+            if now.objects.descriptors.contains_key(id) || !is_committed(id) || self.temporary.contains_key(id) {
+                continue;
+            }
+            match &entry.descriptor {
+                dropped if self.lends_privileges(dropped) => catalog.remove(id.0, id.1),
+                // Any of its grants may have been revoked before it was dropped.
+                Descriptor::Relation(table) if is_historic => {
+                    let table = TableDescriptor {
+                        acl: Acl::default(),
+                        column_acls: Vec::new(),
+                        ..TableDescriptor::clone(table)
+                    };
+                    catalog.put(entry.committed, Descriptor::Relation(Arc::new(table)));
+                }
+                _ => {}
             }
         }
         Some(catalog)
     }
+
+    /// True for an object whose use gives a role the privileges of another. A trigger function does not count: the old
+    /// definition of its table still needs it.
+    fn lends_privileges(&self, descriptor: &Descriptor) -> bool {
+        match descriptor {
+            Descriptor::Role(_) => true,
+            Descriptor::Relation(table) => matches!(table.kind, RelationKind::View { .. }),
+            Descriptor::Routine(routine) if routine.security_definer => {
+                let mut triggers = self.find_all::<TableDescriptor>().flat_map(|table| &table.triggers);
+                triggers.all(|trigger| trigger.function != routine.oid)
+            }
+            Descriptor::Routine(routine) => routine.aggregate().is_some(),
+            _ => false,
+        }
+    }
+
+    /// Reduces the grants on `table` and its columns to those that held for `then` too.
+    fn keep_common_grants(&self, table: &mut TableDescriptor, then: &TableDescriptor) {
+        let items_of = |table: &TableDescriptor| {
+            let protection =
+                Protection { class: table.acl_class(), owner: table.owner, acl: Cow::Borrowed(&table.acl) };
+            protection.items().into_owned()
+        };
+        let (database, old, new) = (table.database, items_of(then), items_of(table));
+        let columns: Vec<ColumnId> = then.column_acls.iter().chain(&table.column_acls).map(|(id, _)| *id).collect();
+        let mut column_acls = Vec::new();
+        for column in columns {
+            let (old_of_column, new_of_column) = (then.column_acl(column), table.column_acl(column));
+            let mut items = self.common_grants(database, old_of_column, &[&new[..], new_of_column].concat());
+            items.extend(self.common_grants(database, &old, new_of_column));
+            AclItem::merge(&mut items);
+            column_acls.push((column, items));
+        }
+        for (column, items) in column_acls {
+            table.set_column_acl(column, items);
+        }
+        table.acl = Acl::of(self.common_grants(database, &old, &new));
+    }
+
+    /// The privileges that both lists give to a grantee of either one.
+    fn common_grants(&self, database: Oid, old: &[AclItem], new: &[AclItem]) -> Vec<AclItem> {
+        let includes = |group: Oid, member: Oid| {
+            group == PUBLIC_ROLE || self.principal(database, member).inherited().contains(&group)
+        };
+        let mut items = Vec::new();
+        for (old, new) in old.iter().flat_map(|old| new.iter().map(move |new| (old, new))) {
+            let (privileges, grantable) = (old.privileges & new.privileges, old.grantable & new.grantable);
+            if privileges.is_empty() {
+                continue;
+            }
+            if includes(old.grantee, new.grantee) {
+                items.push(AclItem { privileges, grantable, ..*new });
+            } else if includes(new.grantee, old.grantee) {
+                items.push(AclItem { privileges, grantable, ..*old });
+            }
+        }
+        AclItem::merge(&mut items);
+        items
+    }
 }
 
+fn has_lost_column(then: &TableDescriptor, now: &TableDescriptor) -> bool {
+    then.visible_columns().any(|column| now.column(column.id).is_none_or(|column| column.dropped))
+}
+
+/// Names stay as they were, because another object may have had today's name then.
 fn with_privileges(then: &Descriptor, now: &Descriptor) -> Descriptor {
     let mut descriptor = then.clone();
     match (&mut descriptor, now) {
@@ -43,8 +134,12 @@ fn with_privileges(then: &Descriptor, now: &Descriptor) -> Descriptor {
             (then.owner, then.acl) = (now.owner, now.acl.clone());
         }
         (Descriptor::Routine(then), Descriptor::Routine(now)) => {
-            let then = Arc::make_mut(then);
-            (then.owner, then.acl) = (now.owner, now.acl.clone());
+            let (schema, name) = (then.schema, then.name.clone());
+            *then = Arc::new(RoutineDescriptor { schema, name, ..RoutineDescriptor::clone(now) });
+        }
+        (Descriptor::Relation(then), Descriptor::Relation(now)) if matches!(now.kind, RelationKind::View { .. }) => {
+            let (schema, name) = (then.schema, then.name.clone());
+            *then = Arc::new(TableDescriptor { schema, name, ..TableDescriptor::clone(now) });
         }
         (Descriptor::Type(then), Descriptor::Type(now)) => {
             let then = Arc::make_mut(then);

@@ -61,7 +61,9 @@ pub(super) async fn make_current(cx: &StatementContext, open: &Open, catalog: Ar
         return Ok(catalog);
     }
     let now = Box::pin(cx.guard(server.catalogs.latest(None))).await?;
-    let Some(current) = catalog.with_privileges_of(&now).map(Arc::new) else { return Ok(catalog) };
+    let Some(current) = catalog.with_privileges_of(&now, open.txn.is_historic()).map(Arc::new) else {
+        return Ok(catalog);
+    };
     cx.session.set_catalog(Some(current.clone()));
     Ok(current)
 }
