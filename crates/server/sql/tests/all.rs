@@ -4,6 +4,7 @@
 mod backup;
 mod builtins_page;
 mod check_table;
+mod concurrent_writes;
 mod copy;
 mod ddl;
 mod explain;

@@ -4,6 +4,7 @@
 //! one of them is waited for, and the check then sees its outcome at every isolation level (protocol rule 21). A large
 //! transaction checks the keys of new rows without locks, and leaves concurrent writers to its commit (rule 50).
 
+use catalog::IndexState;
 use keyspace::{Key, PackedWrite};
 use smallvec::SmallVec;
 use sqlstate::SqlResult;
@@ -47,6 +48,15 @@ impl Write {
     }
 }
 
+/// The change of a row's entry in a unique index that is still being built. The old key may have another row's entry.
+struct Unverified {
+    change: usize,
+    index: usize,
+    /// Exactly one entry.
+    old: Entries,
+    new: Entries,
+}
+
 struct Writes {
     bytes: Encoded,
     /// Buffered first, because another row may claim a freed key.
@@ -54,6 +64,7 @@ struct Writes {
     written: SmallVec<[Write; 2]>,
     /// Rows whose lock may be too weak for the change of a key that their statement did not assign.
     upgrades: Vec<Key>,
+    unverified: Vec<Unverified>,
 }
 
 /// Stores the changes as writes of the command that has `snapshot`.
@@ -71,6 +82,9 @@ pub(super) async fn store(
             }
             _ => writes.add_change(ctx, number, change).await?,
         }
+    }
+    if !writes.unverified.is_empty() {
+        Box::pin(writes.add_unverified(ctx, changes)).await?;
     }
     let claims = writes.unique_by_key(&writes.written);
     let is_checked_at_commit = options.is_last_write && writes.can_check_at_commit(changes)
@@ -91,7 +105,13 @@ pub(super) async fn store(
 impl Writes {
     fn for_changes(count: usize) -> Writes {
         let written = SmallVec::with_capacity(count);
-        Writes { bytes: Encoded::for_rows(count), removed: SmallVec::new(), written, upgrades: Vec::new() }
+        Writes {
+            bytes: Encoded::for_rows(count),
+            removed: SmallVec::new(),
+            written,
+            upgrades: Vec::new(),
+            unverified: Vec::new(),
+        }
     }
 
     #[inline]
@@ -124,6 +144,10 @@ impl Writes {
                 }
             }
             let [old, new] = entries;
+            if index.descriptor().state == IndexState::WriteOnly && old.first().is_some_and(|entry| entry.is_unique) {
+                self.unverified.push(Unverified { change: number, index: position, old, new });
+                continue;
+            }
             let is_referenceable = index.format().unique && index.is_plain();
             moves_key |= self.add_entries(number, position, old, new) && is_referenceable;
         }
@@ -135,6 +159,30 @@ impl Writes {
                 self.upgrades.push(self.key(&self.written[first_written]).into());
             }
         }
+        Ok(())
+    }
+
+    /// Locks and reads the old keys, so that a row neither deletes nor overwrites the entry of a duplicate (protocol rule 36).
+    async fn add_unverified(&mut self, ctx: &Context, changes: &[Change]) -> SqlResult<()> {
+        let unverified = std::mem::take(&mut self.unverified);
+        let keys: Vec<Key> = unverified.iter().map(|it| it.old[0].key.clone()).collect();
+        let found = latest::get(ctx, &keys, Some(CLAIM)).await?;
+        for (Unverified { change, index, mut old, new }, stored) in unverified.into_iter().zip(found) {
+            let (plan, entry) = (&changes[change].plan.indexes[index], &old[0]);
+            let counts_as_own = match stored {
+                Some(stored) => {
+                    let locator = plan.table().locator(plan.format())?;
+                    locator.row_key(&entry.key, &stored)? == locator.row_key(&entry.key, &entry.value)?
+                }
+                // A row that keeps the key must claim it. One that gives it up writes a tombstone.
+                None => new.iter().all(|new| new.key != entry.key),
+            };
+            if !counts_as_own {
+                old.clear();
+            }
+            self.add_entries(change, index, old, new);
+        }
+        self.written.sort_by_key(|write| write.change);
         Ok(())
     }
 

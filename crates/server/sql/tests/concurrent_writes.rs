@@ -1,0 +1,51 @@
+//! Writes beside other writes and beside schema changes: which of them wait, and which constraints hold afterwards.
+
+use sql::session::Session;
+
+use crate::support::{block_on, connect, run, server};
+
+/// Two READ COMMITTED sessions of a new cluster in which `setup` has run.
+async fn sessions(setup: &str) -> (Session, Session) {
+    let server = server(Vec::new()).await;
+    let (mut one, mut two) = (connect(&server).await, connect(&server).await);
+    for session in [&mut one, &mut two] {
+        run(session, "SET default_transaction_isolation = 'read committed'; SET lock_timeout = '20s'").await.unwrap();
+    }
+    run(&mut one, setup).await.unwrap();
+    (one, two)
+}
+
+/// The first value of the last row, "ok" if there is none, or the SQLSTATE of the error.
+async fn outcome(session: &mut Session, text: &str) -> String {
+    match run(session, text).await {
+        Ok(answer) => answer.rows.last().and_then(|row| row[0].clone()).unwrap_or_else(|| "ok".to_owned()),
+        Err(error) => error.state().to_owned(),
+    }
+}
+
+/// Runs the statements one by one, once the other session has finished or waits. The clock is virtual.
+async fn later(session: &mut Session, statements: &[&str]) {
+    run(session, "SELECT pg_sleep(1)").await.unwrap();
+    for text in statements {
+        run(session, text).await.unwrap_or_else(|error| panic!("{text}: {error}"));
+    }
+}
+
+#[test]
+fn removing_a_duplicate_during_an_index_build_keeps_the_entry_of_the_other_row() {
+    let setup = "CREATE TABLE seat (id int PRIMARY KEY, code int);
+        INSERT INTO seat SELECT g, g % 4200 FROM generate_series(1, 4201) g;
+        CREATE FUNCTION gate(id int) RETURNS bool IMMUTABLE LANGUAGE plpgsql
+        AS 'BEGIN IF id = 4150 THEN PERFORM pg_advisory_xact_lock_shared(7); END IF; RETURN true; END'";
+    for removal in ["DELETE FROM seat WHERE id = 4201", "UPDATE seat SET code = -1 WHERE id = 4201"] {
+        block_on(async {
+            let (mut one, mut two) = sessions(setup).await;
+            run(&mut two, "SELECT pg_advisory_lock(7)").await.unwrap();
+            let build = outcome(&mut one, "CREATE UNIQUE INDEX CONCURRENTLY ON seat (code) WHERE gate(id)");
+            let steps = [removal, "SELECT pg_advisory_unlock(7)"];
+            let (built, ()) = tokio::join!(build, later(&mut two, &steps));
+            assert_eq!(built, "ok", "{removal}");
+            assert_eq!(outcome(&mut two, "INSERT INTO seat VALUES (5000, 1)").await, "23505", "{removal}");
+        });
+    }
+}
