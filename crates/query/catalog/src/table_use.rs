@@ -4,7 +4,7 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TableUse {
     Read,
-    /// Rows are locked.
+    /// Rows are locked, or a foreign key check reads their latest versions.
     Lock,
     Write,
     /// Its descriptor row was changed by this transaction under a lock, which the commit validates.

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catalog::{IndexDescriptor, RelationKind, Table, TableDescriptor, TableUse};
+use catalog::{IndexDescriptor, IndexState, RelationKind, Table, TableDescriptor, TableUse};
 use env::BoxFuture;
 use parking_lot::Mutex;
 use smallvec::SmallVec;
@@ -144,14 +144,14 @@ fn is_unchanged(then: &Table, now: &Table, how: TableUse) -> bool {
     Arc::ptr_eq(then, now) || (has_same_rows(then, now) && (how <= TableUse::Lock || has_same_rules(then, now)))
 }
 
-/// A reader relies on the storage, the columns, and the indexes that it may have used.
+/// A reader relies on the storage, the columns, and the indexes that it may have used. It has not used an unfinished one.
 fn has_same_rows(then: &TableDescriptor, now: &TableDescriptor) -> bool {
     then.kind == now.kind
         && then.columns.len() == now.columns.len()
         && then.columns.iter().zip(&now.columns).all(|(then, now)| {
             then.id == now.id && then.ty == now.ty && then.missing == now.missing && then.dropped == now.dropped
         })
-        && then.indexes.iter().all(|index| {
+        && then.indexes.iter().filter(|index| index.state != IndexState::WriteOnly).all(|index| {
             let is_same = |now: &IndexDescriptor| {
                 now.columns == index.columns && now.include == index.include && now.shards == index.shards
             };
@@ -163,7 +163,7 @@ fn has_same_rows(then: &TableDescriptor, now: &TableDescriptor) -> bool {
 /// dropped foreign key is ignored: checking it did no harm, and dropping its other table does not wait for these writers.
 fn has_same_rules(then: &TableDescriptor, now: &TableDescriptor) -> bool {
     then.indexes.len() == now.indexes.len()
-        && then.indexes.iter().zip(&now.indexes).all(|(then, now)| then.unique == now.unique)
+        && then.indexes.iter().zip(&now.indexes).all(|(then, now)| then.id == now.id && then.unique == now.unique)
         && then
             .columns
             .iter()

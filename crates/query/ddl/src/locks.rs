@@ -159,7 +159,8 @@ fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
         }
         Ddl::Drop(drop) if is_of_table(drop.kind) => drop.names.iter().for_each(|name| found(name, ACCESS_EXCLUSIVE)),
         Ddl::Reindex(reindex) if matches!(reindex.kind, ReindexKind::Index | ReindexKind::Table) => {
-            found(&reindex.name, LockMode::TableShare);
+            // The index gets other keys, and foreign key checks hold locks on the present ones.
+            found(&reindex.name, ACCESS_EXCLUSIVE);
         }
         Ddl::Truncate(truncate) => truncate.tables.iter().for_each(|name| found(name, ACCESS_EXCLUSIVE)),
         _ => {}

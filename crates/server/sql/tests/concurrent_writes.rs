@@ -49,3 +49,54 @@ fn removing_a_duplicate_during_an_index_build_keeps_the_entry_of_the_other_row()
         });
     }
 }
+
+const SHELVES: &str =
+    "CREATE TABLE shelf (id int PRIMARY KEY, code int UNIQUE); INSERT INTO shelf VALUES (1, 10), (2, 20);
+    CREATE TABLE book (shelf int REFERENCES shelf (code), spare int); CREATE INDEX by_shelf ON book (shelf);
+    CREATE TABLE unrelated (n int)";
+
+#[test]
+fn reindex_waits_for_a_transaction_that_references_a_row() {
+    block_on(async {
+        let (mut one, mut two) = sessions(SHELVES).await;
+        run(&mut one, "BEGIN; INSERT INTO book VALUES (10)").await.unwrap();
+        let delete = async {
+            run(&mut two, "REINDEX INDEX shelf_code_key").await.unwrap();
+            outcome(&mut two, "DELETE FROM shelf").await
+        };
+        let (deleted, ()) = tokio::join!(delete, later(&mut one, &["COMMIT"]));
+        assert_eq!(deleted, "23503");
+    });
+}
+
+#[test]
+fn an_old_snapshot_does_not_miss_children_in_new_storage() {
+    for change in ["DROP INDEX by_shelf", "TRUNCATE book"] {
+        block_on(async {
+            let (mut one, mut two) = sessions(SHELVES).await;
+            run(&mut one, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT * FROM unrelated").await.unwrap();
+            run(&mut two, change).await.unwrap();
+            run(&mut two, "INSERT INTO book VALUES (10)").await.unwrap();
+            assert_ne!(outcome(&mut one, "DELETE FROM shelf; COMMIT").await, "ok", "{change}");
+        });
+    }
+}
+
+#[test]
+fn changes_at_the_other_end_of_a_foreign_key_do_not_fail_a_writer() {
+    let changes = [
+        "TRUNCATE book",
+        "DROP INDEX by_shelf",
+        "REINDEX TABLE book",
+        "ALTER TABLE book ADD title text",
+        "CREATE INDEX CONCURRENTLY ON book (spare)",
+    ];
+    for change in changes {
+        block_on(async {
+            let (mut one, mut two) = sessions(SHELVES).await;
+            run(&mut one, "BEGIN; DELETE FROM shelf WHERE id = 2").await.unwrap();
+            let (changed, ()) = tokio::join!(outcome(&mut two, change), later(&mut one, &["SELECT 1", "COMMIT"]));
+            assert_eq!(changed, "ok", "{change}");
+        });
+    }
+}

@@ -4,12 +4,14 @@
 use std::collections::BTreeSet;
 
 use catalog::{ColumnId, PartitionBound, ReferentialAction, Table, TableUse};
+use types::Oid;
 
 use crate::bind::Binder;
 use crate::plan::Modify;
 
 /// A way in which rows of a table change.
 enum Effect {
+    Insert,
     Delete,
     Update(Vec<ColumnId>),
     /// Rows may leave for another partition. That deletes them for a foreign key that references only this one.
@@ -22,10 +24,14 @@ impl Binder<'_> {
         let assigned = node.operation.assigned_columns();
         let assigned = assigned.iter().filter_map(|position| node.table.visible_columns().nth(*position));
         let assigned: Vec<_> = assigned.map(|column| &column.name).collect();
+        let inserts = node.operation.events().contains(&catalog::TriggerEvent::Insert);
         let deletes = node.operation.events().contains(&catalog::TriggerEvent::Delete);
         let mut effects = Vec::new();
         for table in self.catalog().partition_tree(&node.table) {
             self.uses(table, TableUse::Write);
+            if inserts {
+                effects.push((table.clone(), Effect::Insert));
+            }
             if deletes {
                 effects.push((table.clone(), Effect::Delete));
             }
@@ -35,7 +41,7 @@ impl Binder<'_> {
                 effects.extend((table.oid != node.table.oid).then(|| (table.clone(), Effect::Move)));
             }
         }
-        self.use_cascade_targets(effects);
+        self.use_foreign_keys(effects);
     }
 
     /// The bounds of a default partition change when a sibling is attached.
@@ -49,10 +55,28 @@ impl Binder<'_> {
         }
     }
 
-    /// Follows the referential actions that write.
-    fn use_cascade_targets(&mut self, mut effects: Vec<(Table, Effect)>) {
-        let mut followed = BTreeSet::new();
+    /// The tables in which the effect makes foreign key checks look for parent rows, and lock them.
+    fn use_referenced_tables(&mut self, table: &Table, effect: &Effect, visited: &mut BTreeSet<Oid>) {
+        let catalog = self.catalog();
+        for key in table.foreign_keys.iter().filter(|key| !table.is_derived_key(key)) {
+            let is_checked = match effect {
+                Effect::Insert | Effect::Move => true,
+                Effect::Update(columns) => may_change(table, columns, &key.columns),
+                Effect::Delete => false,
+            };
+            if let Some(target) = catalog.table(key.target).filter(|_| is_checked && visited.insert(key.target)) {
+                for member in catalog.partition_tree(target) {
+                    self.uses(member, TableUse::Lock);
+                }
+            }
+        }
+    }
+
+    /// Records the other ends of the foreign keys that are checked, and follows the referential actions that write.
+    fn use_foreign_keys(&mut self, mut effects: Vec<(Table, Effect)>) {
+        let (mut followed, mut referenced) = (BTreeSet::new(), BTreeSet::new());
         while let Some((parent, effect)) = effects.pop() {
+            self.use_referenced_tables(&parent, &effect, &mut referenced);
             let catalog = self.catalog();
             for child in parent.referenced_by.iter().filter_map(|child| catalog.table(*child)) {
                 for key in child.foreign_keys.iter().filter(|key| key.target == parent.oid) {
@@ -62,10 +86,15 @@ impl Binder<'_> {
                             (key.on_update, false)
                         }
                         Effect::Move if !child.is_derived_key(key) => (key.on_delete, true),
-                        Effect::Update(_) | Effect::Move => continue,
+                        Effect::Insert | Effect::Update(_) | Effect::Move => continue,
                     };
                     let effect = match action {
-                        ReferentialAction::NoAction | ReferentialAction::Restrict => continue,
+                        ReferentialAction::NoAction | ReferentialAction::Restrict => {
+                            if child.stores_rows() {
+                                self.uses(child, TableUse::Lock);
+                            }
+                            continue;
+                        }
                         ReferentialAction::Cascade if is_delete => Effect::Delete,
                         _ => Effect::Update(key.columns.clone()),
                     };
