@@ -3,12 +3,13 @@
 //! A transaction must commit at a timestamp at which the schema that it used still holds. When its commit timestamp moves to
 //! another catalog version, each table that it used is compared with the table at that version. A change that does not
 //! affect the use is no conflict: a new name or owner, or a new index for a reader. Below SERIALIZABLE a table that was only
-//! read is not compared at all, because such a read is valid at its snapshot.
+//! read is not compared at all, because such a read is valid at its snapshot. For a table that was written, the foreign keys
+//! that reference it and the composite types of its columns are compared too.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catalog::{IndexDescriptor, IndexState, RelationKind, Table, TableDescriptor, TableUse};
+use catalog::{Catalog, RelationKind, Table, TableUse};
 use env::BoxFuture;
 use parking_lot::Mutex;
 use smallvec::SmallVec;
@@ -16,19 +17,29 @@ use txn::{CatalogTimestamp, GuardedTxn, Isolation, LockMode, SchemaGuard, TxnRes
 use types::Oid;
 
 use crate::cache::CatalogCache;
+use crate::schema_diff::{changed_composite_type, child_with_new_key, is_unchanged};
 
 /// There is one for each transaction, which gets it through `Transaction::set_schema_guard`.
 pub struct UsedTables {
     cache: Arc<CatalogCache>,
     /// The weakest use that is checked when the commit timestamp moves.
     from: TableUse,
-    used: Mutex<BTreeMap<Oid, (Table, TableUse)>>,
+    /// Statements may run under a catalog that was outdated before they began.
+    keeps_snapshot: bool,
+    used: Mutex<BTreeMap<Oid, Used>>,
     locks: Mutex<TableModes>,
+}
+
+struct Used {
+    table: Table,
+    how: TableUse,
+    /// For a write, the catalog in which it found the table's types and the foreign keys that reference it.
+    catalog: Option<Arc<Catalog>>,
 }
 
 /// The uses that one statement added or strengthened, with the previous ones.
 #[must_use]
-pub struct Recorded(SmallVec<[(Oid, Option<(Table, TableUse)>); 2]>);
+pub struct Recorded(SmallVec<[(Oid, Option<Used>); 2]>);
 
 /// The table locks of a transaction.
 #[derive(Clone, Debug, Default)]
@@ -42,12 +53,20 @@ pub struct TableModes {
 impl UsedTables {
     pub fn new(cache: Arc<CatalogCache>, isolation: Isolation) -> Arc<UsedTables> {
         let from = if isolation == Isolation::Serializable { TableUse::Read } else { TableUse::Lock };
-        Arc::new(UsedTables { cache, from, used: Mutex::default(), locks: Mutex::default() })
+        let keeps_snapshot = isolation != Isolation::ReadCommitted;
+        Arc::new(UsedTables { cache, from, keeps_snapshot, used: Mutex::default(), locks: Mutex::default() })
     }
 
     /// Records the tables of a plan before it runs. The result allows an undo if the statement has to be planned again.
-    pub fn record_all<'t>(&self, tables: impl IntoIterator<Item = &'t (Table, TableUse)>) -> Recorded {
-        let record = |(table, how): &(Table, TableUse)| self.record(table, *how).map(|before| (table.oid, before));
+    pub fn record_all<'t>(
+        &self,
+        catalog: &Arc<Catalog>,
+        tables: impl IntoIterator<Item = &'t (Table, TableUse)>,
+    ) -> Recorded {
+        let record = |(table, how): &(Table, TableUse)| {
+            let catalog = (*how == TableUse::Write).then_some(catalog);
+            self.add(table, *how, catalog).map(|before| (table.oid, before))
+        };
         Recorded(tables.into_iter().filter_map(record).collect())
     }
 
@@ -62,18 +81,24 @@ impl UsedTables {
         }
     }
 
+    /// Records a use outside a plan.
+    pub fn record(&self, table: &Table, how: TableUse) {
+        self.add(table, how, None);
+    }
+
     /// Returns the previous use of the table if this call changed it.
-    pub fn record(&self, table: &Table, how: TableUse) -> Option<Option<(Table, TableUse)>> {
+    fn add(&self, table: &Table, how: TableUse, catalog: Option<&Arc<Catalog>>) -> Option<Option<Used>> {
         if matches!(table.kind, RelationKind::Virtual) || table.is_temporary() {
             return None;
         }
+        let new = || Used { table: table.clone(), how, catalog: catalog.cloned() };
         let mut used = self.used.lock();
         match used.get_mut(&table.oid) {
             // A stronger use relies on the current descriptor. The changes since the weaker use did not affect that one.
-            Some(known) if known.1 < how => Some(Some(std::mem::replace(known, (table.clone(), how)))),
+            Some(known) if known.how < how => Some(Some(std::mem::replace(known, new()))),
             Some(_) => None,
             None => {
-                used.insert(table.oid, (table.clone(), how));
+                used.insert(table.oid, new());
                 Some(None)
             }
         }
@@ -85,7 +110,7 @@ impl UsedTables {
 
     /// The tables used so far.
     pub fn uses(&self) -> Vec<(Table, TableUse)> {
-        self.used.lock().values().cloned().collect()
+        self.used.lock().values().map(|used| (used.table.clone(), used.how)).collect()
     }
 
     // ---- table locks ----
@@ -130,82 +155,24 @@ impl SchemaGuard for UsedTables {
             // The catalog is read just below the commit timestamp. A read at it would push this transaction's own change.
             let catalog = self.cache.at_for(CatalogTimestamp { at: timestamp.at.before(), ..timestamp }, txn).await?;
             let used = self.used.lock();
-            let changed = used.values().filter(|(_, how)| *how >= self.from).find(|(table, how)| match how {
-                TableUse::Define => false,
-                how => catalog.table(table.oid).is_none_or(|now| !is_unchanged(table, now, *how)),
-            });
-            Ok(changed.map(|(table, _)| format!("Table \"{}\" was changed by a concurrent transaction.", table.name)))
-        })
-    }
-}
-
-/// True if the change from `then` to `now` does not affect this use.
-fn is_unchanged(then: &Table, now: &Table, how: TableUse) -> bool {
-    Arc::ptr_eq(then, now) || (has_same_rows(then, now) && (how <= TableUse::Lock || has_same_rules(then, now)))
-}
-
-/// A reader relies on the storage, the columns, and the indexes that it may have used. It has not used an unfinished one.
-fn has_same_rows(then: &TableDescriptor, now: &TableDescriptor) -> bool {
-    then.kind == now.kind
-        && then.columns.len() == now.columns.len()
-        && then.columns.iter().zip(&now.columns).all(|(then, now)| {
-            then.id == now.id && then.ty == now.ty && then.missing == now.missing && then.dropped == now.dropped
-        })
-        && then.indexes.iter().filter(|index| index.state != IndexState::WriteOnly).all(|index| {
-            let is_same = |now: &IndexDescriptor| {
-                now.columns == index.columns && now.include == index.include && now.shards == index.shards
+            // The catalog may show the transaction's own changes.
+            let is_own = |oid: Oid| used.get(&oid).is_some_and(|it| it.how == TableUse::Define);
+            let changed = |it: &Used| {
+                if catalog.table(it.table.oid).is_none_or(|now| !is_unchanged(&it.table, now, it.how)) {
+                    return Some(format!("Table \"{}\"", it.table.name));
+                }
+                let then = it.catalog.as_deref()?;
+                if let Some(name) = child_with_new_key(&it.table, then, &catalog, &is_own) {
+                    return Some(format!("Table \"{name}\""));
+                }
+                // ALTER TYPE does not wait for writers. One with a current catalog has locked its rows before the change.
+                if !self.keeps_snapshot {
+                    return None;
+                }
+                changed_composite_type(&it.table, then, &catalog, &is_own).map(|name| format!("Type \"{name}\""))
             };
-            now.index(index.id).is_some_and(is_same)
+            let what = used.values().filter(|it| it.how >= self.from && it.how != TableUse::Define).find_map(changed);
+            Ok(what.map(|what| format!("{what} was changed by a concurrent transaction.")))
         })
-}
-
-/// A writer also relies on the indexes that it maintains, the constraints that it checks and the triggers that it fires. A
-/// dropped foreign key is ignored: checking it did no harm, and dropping its other table does not wait for these writers.
-fn has_same_rules(then: &TableDescriptor, now: &TableDescriptor) -> bool {
-    then.indexes.len() == now.indexes.len()
-        && then.indexes.iter().zip(&now.indexes).all(|(then, now)| then.id == now.id && then.unique == now.unique)
-        && then
-            .columns
-            .iter()
-            .zip(&now.columns)
-            .all(|(then, now)| then.not_null == now.not_null && then.generated == now.generated)
-        && (&then.triggers, then.foreign_keys_disabled) == (&now.triggers, now.foreign_keys_disabled)
-        && (then.partition_of, then.constraint_epoch) == (now.partition_of, now.constraint_epoch)
-        && then.checks.len() == now.checks.len()
-        && then.checks.iter().zip(&now.checks).all(|(then, now)| then.oid == now.oid && then.condition == now.condition)
-        && now.foreign_keys.iter().all(|now| then.foreign_keys.iter().any(|then| then.oid == now.oid))
-        && now.referenced_by.iter().all(|child| then.referenced_by.contains(child))
-}
-
-#[cfg(test)]
-mod tests {
-    use catalog::{ColumnId, IndexColumn, testing};
-    use keyspace::{IndexId, TableId};
-    use types::SqlType;
-
-    use super::*;
-
-    fn table() -> TableDescriptor {
-        testing::table(Oid(16_400), Oid(2200), "t", &[("a", SqlType::INT4), ("b", SqlType::TEXT)])
-    }
-
-    fn verdicts(change: impl FnOnce(&mut TableDescriptor)) -> (bool, bool) {
-        let mut changed = table();
-        change(&mut changed);
-        let (then, now) = (Arc::new(table()), Arc::new(changed));
-        (is_unchanged(&then, &now, TableUse::Read), is_unchanged(&then, &now, TableUse::Write))
-    }
-
-    #[test]
-    fn what_matters_to_readers_and_to_writers() {
-        assert_eq!(verdicts(|_| ()), (true, true));
-        assert_eq!(verdicts(|t| t.name = "u".into()), (true, true), "a rename is harmless");
-        assert_eq!(verdicts(|t| t.columns[0].not_null = true), (true, false), "the writer did not check it");
-        assert_eq!(verdicts(|t| t.kind = RelationKind::Table { storage: TableId(9) }), (false, false), "truncated");
-        assert_eq!(verdicts(|t| t.columns[1].dropped = true), (false, false));
-        assert_eq!(verdicts(|t| t.indexes[0].shards = Some(8)), (false, false), "the keys differ");
-        let index = IndexDescriptor::new(IndexId(2), Oid(16_401), "t_a_idx", vec![IndexColumn::new(ColumnId(1))]);
-        assert_eq!(verdicts(|t| t.indexes.push(index)), (true, false), "the writer did not maintain the index");
-        assert_eq!(verdicts(|t| t.referenced_by.push(Oid(5))), (true, false), "the writer did not look for children");
     }
 }

@@ -17,6 +17,7 @@ mod change_log;
 mod guard;
 mod reader;
 pub mod rows;
+mod schema_diff;
 pub mod sequence;
 pub mod temporary;
 

@@ -100,3 +100,29 @@ fn changes_at_the_other_end_of_a_foreign_key_do_not_fail_a_writer() {
         });
     }
 }
+
+#[test]
+fn an_old_snapshot_does_not_write_under_outdated_rules() {
+    let setup =
+        "CREATE TABLE unrelated (n int); CREATE DOMAIN digit AS int CHECK (VALUE < 10); CREATE TABLE dial (n int);
+        CREATE TYPE size AS (width int); CREATE TABLE room (id int PRIMARY KEY); INSERT INTO room VALUES (1), (2);
+        CREATE TABLE door (inside int REFERENCES room ON UPDATE CASCADE, outside int, sizes size[]);
+        INSERT INTO door VALUES (1, 2, NULL)";
+    let cases = [
+        ("ALTER TABLE dial ALTER n TYPE digit", "INSERT INTO dial VALUES (10)"),
+        ("ALTER TABLE door ADD FOREIGN KEY (outside) REFERENCES room", "DELETE FROM room WHERE id = 2"),
+        ("ALTER TYPE size ADD ATTRIBUTE height int", "UPDATE room SET id = 3 WHERE id = 1"),
+    ];
+    for level in ["REPEATABLE READ", "SERIALIZABLE"] {
+        for (change, write) in cases {
+            block_on(async {
+                let (mut one, mut two) = sessions(setup).await;
+                run(&mut one, &format!("BEGIN ISOLATION LEVEL {level}; SELECT * FROM unrelated")).await.unwrap();
+                run(&mut two, change).await.unwrap();
+                // This read rules out a commit before the change.
+                run(&mut two, "SELECT * FROM dial").await.unwrap();
+                assert_eq!(outcome(&mut one, &format!("{write}; COMMIT")).await, "40001", "{level}: {change}");
+            });
+        }
+    }
+}

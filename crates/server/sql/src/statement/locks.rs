@@ -24,7 +24,7 @@ pub async fn lock_for_plan(
     snapshot: &mut StatementSnapshot,
 ) -> SqlResult<bool> {
     let (open, table_locks) = (&snapshot.open, &cx.server().table_locks);
-    let recorded = open.used.record_all(&planned.tables);
+    let recorded = open.used.record_all(&snapshot.catalog, &planned.tables);
     if !open.txn.is_historic() {
         let mut is_behind = false;
         if table_locks.are_announced() {
