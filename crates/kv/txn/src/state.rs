@@ -37,6 +37,8 @@ pub(crate) struct State {
     pub timestamp: CatalogTimestamp,
     /// The highest timestamp that a nested statement has fetched under READ COMMITTED.
     pub nested_timestamp: Timestamp,
+    /// The timestamps of nested statements since `timestamp` at which the catalog version may have changed, in order.
+    pub nested_catalogs: Vec<CatalogTimestamp>,
     /// The lowest permitted commit timestamp: the highest one at which a constraint was checked or a nested statement read.
     pub commit_floor: Timestamp,
     /// The command that new writes and locks are tagged with.
@@ -104,6 +106,7 @@ impl State {
         State {
             timestamp,
             nested_timestamp: Timestamp::ZERO,
+            nested_catalogs: Vec::new(),
             commit_floor: Timestamp::ZERO,
             command: CommandId::FIRST,
             boundaries: Boundaries::new(),
@@ -154,6 +157,18 @@ impl State {
     /// Advances the read timestamp to `timestamp`, which was just fetched.
     pub fn move_to(&mut self, timestamp: CatalogTimestamp) {
         (self.timestamp, self.fetched_for) = (timestamp, self.statements_begun);
+        self.nested_catalogs.clear();
+    }
+
+    /// Records the timestamp of a nested statement.
+    pub fn note_nested(&mut self, fresh: CatalogTimestamp) {
+        // `timestamp` stays, so the commit still checks the schema from the outer statement's timestamp on.
+        self.raise_commit_floor(fresh.at);
+        self.nested_timestamp = self.nested_timestamp.max(fresh.at);
+        let last = self.nested_catalogs.last().copied().unwrap_or(self.timestamp);
+        if fresh.at > last.at && (fresh.catalog != last.catalog || fresh.unsettled || last.unsettled) {
+            self.nested_catalogs.push(fresh);
+        }
     }
 
     pub fn raise_commit_floor(&mut self, to: Timestamp) {

@@ -176,20 +176,29 @@ impl Transaction {
     pub async fn nested_snapshot(&self) -> TxnResult<RegisteredSnapshot> {
         let core = &self.core;
         let fresh = match core.isolation {
-            Isolation::ReadCommitted if !core.historic => Some(core.client.fresh().await?.at),
+            Isolation::ReadCommitted if !core.historic => Some(core.client.fresh().await?),
             _ => None,
         };
         let snapshot = {
             let mut state = core.state.lock();
             let command = state.next_command();
             if let Some(fresh) = fresh {
-                // `state.timestamp` stays, so the commit still checks the schema from the outer statement's timestamp on.
-                state.raise_commit_floor(fresh);
-                state.nested_timestamp = state.nested_timestamp.max(fresh);
+                state.note_nested(fresh);
             }
-            Snapshot { timestamp: fresh.unwrap_or(state.timestamp.at), command }
+            Snapshot { timestamp: fresh.unwrap_or(state.timestamp).at, command }
         };
         Ok(self.register(snapshot))
+    }
+
+    /// A timestamp that has the same catalog version as `snapshot`. It is `None` if all snapshots of the running statement
+    /// have the version of [`Transaction::timestamp`].
+    pub fn catalog_timestamp_of(&self, snapshot: Snapshot) -> Option<CatalogTimestamp> {
+        let state = self.core.state.lock();
+        if state.nested_catalogs.is_empty() {
+            return None;
+        }
+        let nested = state.nested_catalogs.iter().rev().find(|nested| nested.at <= snapshot.timestamp).copied();
+        Some(nested.unwrap_or(state.timestamp))
     }
 
     /// True if the snapshot's timestamp was fetched while the current top-level statement was running.

@@ -126,3 +126,20 @@ fn an_old_snapshot_does_not_write_under_outdated_rules() {
         }
     }
 }
+
+#[test]
+fn a_statement_in_a_routine_uses_the_schema_of_its_own_snapshot() {
+    let setup = "CREATE TABLE note (id int PRIMARY KEY, topic int); CREATE INDEX by_topic ON note (topic);
+        CREATE FUNCTION stable_count() RETURNS bigint STABLE LANGUAGE plpgsql
+        AS 'BEGIN RETURN (SELECT count(*) FROM note WHERE topic = 5); END';
+        CREATE FUNCTION count_later() RETURNS bigint LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(2);
+        RETURN (SELECT count(*) + stable_count() FROM note WHERE topic = 5); END'";
+    for change in ["DROP INDEX by_topic", "TRUNCATE note"] {
+        block_on(async {
+            let (mut one, mut two) = sessions(setup).await;
+            let steps = [change, "INSERT INTO note VALUES (1, 5)"];
+            let (count, ()) = tokio::join!(outcome(&mut one, "SELECT count_later()"), later(&mut two, &steps));
+            assert_eq!(count, "2", "{change}");
+        });
+    }
+}

@@ -6,7 +6,7 @@ use txn::Isolation;
 
 use super::execution::{Consumer, Execution};
 use super::planning::Invocation;
-use super::snapshot::StatementSnapshot;
+use super::snapshot::{StatementSnapshot, catalog_at};
 use super::{
     Command, Request, ResultWriter, StatementContext, cursor, history, host, locks, newer_relations, restricted,
     single_row, transaction,
@@ -41,6 +41,12 @@ pub async fn admit(
     snapshot: &mut StatementSnapshot,
 ) -> SqlResult<Invocation> {
     loop {
+        // Under READ COMMITTED a nested statement reads at a timestamp of its own, and needs the schema of those rows.
+        if cx.is_nested()
+            && let Some(timestamp) = snapshot.open.txn.catalog_timestamp_of(snapshot.reads)
+        {
+            snapshot.catalog = Box::pin(catalog_at(cx, timestamp)).await?;
+        }
         let mut invocation = newer_relations::plan(cx, request, snapshot).await?;
         let planned = &invocation.planned;
         if planned.locks {
