@@ -11,11 +11,13 @@ use sqlstate::{SqlError, SqlResult};
 use types::keys::{self, KeyColumn};
 use types::{Datum, Oid, Row};
 
+use super::change::differ;
 use super::constraints::shown;
 use super::named_key::part_name;
 use super::plan::{ParentLink, Partitioning, WritePlan, missing, position_of};
 use super::planning::evaluable;
 use crate::Context;
+use crate::row_format::decode_row;
 
 pub(crate) use self::hash::partition_hash;
 pub use self::hash::supports_hash_partitioning;
@@ -147,9 +149,48 @@ impl WritePlan {
         Ok((plan, row))
     }
 
+    /// The leaf partition that stores an existing row of this table, and the row in its layout.
+    pub(super) async fn locate(self: &Arc<Self>, ctx: &Context, row: Row) -> SqlResult<(Arc<WritePlan>, Row)> {
+        if self.routes_by_routine { Box::pin(self.search(ctx, row)).await } else { self.route(ctx, row).await }
+    }
+
+    /// A user function in a partition key may have given another result when the row was stored, so the route is verified.
+    async fn search(self: &Arc<Self>, ctx: &Context, row: Row) -> SqlResult<(Arc<WritePlan>, Row)> {
+        let routed = match self.route(ctx, row.clone()).await {
+            Err(error) if error.state() != sqlstate::CHECK_VIOLATION => return Err(error),
+            routed => routed,
+        };
+        if let Ok((partition, converted)) = &routed
+            && partition.has_row(ctx, converted).await?
+        {
+            return routed;
+        }
+        for table in ctx.shared.catalog.partition_tree(&self.table) {
+            if table.stores_rows() {
+                let partition = WritePlan::of(ctx, table)?;
+                let converted = partition.convert_from(self, row.clone());
+                if partition.has_row(ctx, &converted).await? {
+                    return Ok((partition, converted));
+                }
+            }
+        }
+        routed
+    }
+
+    /// Whether the statement's snapshot shows exactly this row in the table.
+    async fn has_row(&self, ctx: &Context, row: &Row) -> SqlResult<bool> {
+        let Ok(key) = self.row_key(row) else { return Ok(false) };
+        let found = ctx.txn().get(ctx.snapshot(), std::slice::from_ref(&key), None).await?;
+        let Some(value) = found.into_iter().next().flatten() else { return Ok(false) };
+        let stored = decode_row(self.format().row_layout()?, &key, &value)?;
+        // A hidden row id is unique in the whole tree, but two partitions may each have a primary key of their own.
+        let columns: Vec<usize> = (0..self.visible).collect();
+        Ok(self.width > self.visible || !differ(&stored, row, &columns))
+    }
+
     /// The primary key that a row of this partitioned table has in its partition.
     pub async fn key_in_partition(self: &Arc<Self>, ctx: &Context, row: Row) -> SqlResult<Key> {
-        let (partition, row) = self.route(ctx, row).await?;
+        let (partition, row) = self.locate(ctx, row).await?;
         partition.row_key(&row)
     }
 

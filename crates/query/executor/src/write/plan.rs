@@ -32,6 +32,8 @@ pub(crate) struct WritePlan {
     pub indexes: Vec<IndexPlan>,
     pub(super) triggers: Triggers,
     pub(super) partitioning: Option<Partitioning>,
+    /// The partition key of the table, or of one below it, calls a user function.
+    pub(super) routes_by_routine: bool,
     pub(super) parent: Option<ParentLink>,
     /// A trigger or function may run statements before a row is stored, and they must see the rows stored before it.
     pub(super) is_row_at_a_time: bool,

@@ -52,6 +52,7 @@ impl WritePlan {
             indexes: indexes.unwrap_or_default(),
             triggers: Triggers::of(ctx, table)?,
             partitioning: table.partition_scheme().map(|scheme| Partitioning::of(ctx, table, scheme)).transpose()?,
+            routes_by_routine: ctx.shared.catalog.partition_tree(table).into_iter().any(has_routine_in_partition_key),
             parent: table.partition_of.map(|parent| ParentLink::of(ctx, table, parent)).transpose()?,
             is_row_at_a_time,
             replica_identity: [PublishedAction::Update, PublishedAction::Delete]
@@ -80,6 +81,12 @@ impl WritePlan {
             keys.into_iter().map(|(child, key)| ForeignKey::new(ctx, child, key)).collect()
         })
     }
+}
+
+fn has_routine_in_partition_key(table: &Table) -> bool {
+    let mut expressions = table.partition_scheme().into_iter().flat_map(|scheme| &scheme.expressions);
+    expressions
+        .any(|stored| stored.to_expr().is_ok_and(|expr| expr.any(&mut |part| matches!(part, Expr::Routine { .. }))))
 }
 
 fn resolve_once(

@@ -105,7 +105,7 @@ impl Writer {
     async fn route(&self, ctx: &Context, change: &mut Change) -> SqlResult<()> {
         let root = &self.root;
         if let Some(old) = change.old.take() {
-            let (partition, old) = root.route(ctx, old).await?;
+            let (partition, old) = root.locate(ctx, old).await?;
             change.new = change.new.take().map(|new| partition.convert_from(root, new));
             (change.plan, change.old) = (partition, Some(old));
         } else if let Some(new) = change.new.take() {
