@@ -22,7 +22,7 @@ pub(super) struct Change {
     pub rest: Row,
     /// It is one half of an update that moves a row to another partition.
     pub is_move: bool,
-    /// For the deleting half of a move, the row that the update made, in the layout of `plan`.
+    /// For the deleting half of a move, the row that the other half inserts, in the layout of `plan`.
     pub moved_to: Option<Row>,
 }
 

@@ -128,13 +128,18 @@ impl Writer {
         Box::pin(async move {
             let Change { plan, old, new, old_key, rest, .. } = update;
             let count = prepared.len();
-            let deletion = Change { old_key, is_move: true, moved_to: new.clone(), ..Change::new(&plan, old, None) };
+            let deletion = Change { old_key, is_move: true, ..Change::new(&plan, old, None) };
             self.prepare(ctx, deletion, prepared).await?;
             if prepared.len() == count {
                 return Ok(());
             }
             let new = new.map(|row| plan.to_ancestor(&self.root, row));
-            self.prepare(ctx, Change { rest, is_move: true, ..Change::new(&self.root, None, new) }, prepared).await
+            self.prepare(ctx, Change { rest, is_move: true, ..Change::new(&self.root, None, new) }, prepared).await?;
+            // The triggers of the new partition may have changed the row, or skipped it.
+            let inserted =
+                prepared.get(count + 1).and_then(|it| Some(it.plan.to_ancestor(&self.root, it.new.clone()?)));
+            prepared[count].moved_to = inserted.map(|row| plan.convert_from(&self.root, row));
+            Ok(())
         })
     }
 
