@@ -30,7 +30,7 @@ pub(super) async fn rows(
     lock: Option<LockSpec>,
 ) -> SqlResult<Vec<(Key, Row)>> {
     ctx.yield_if_due().await?;
-    // A key written before a TRUNCATE has another prefix, and its row no longer exists.
+    // A key written before a TRUNCATE or a rewrite has another prefix, and names no row any more.
     let keys: Vec<Key> = keys.iter().filter(|key| key.starts_with(format.primary().prefix())).cloned().collect();
     let values = get(ctx, &keys, lock).await?;
     let layout = format.row_layout()?;

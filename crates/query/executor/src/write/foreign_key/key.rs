@@ -13,6 +13,7 @@ use types::casts::CastContext;
 use types::{BuiltIn, CastMethod, Datum, Oid, Row, SqlType};
 
 use super::parents::ParentRead;
+use crate::row_format::decode_row;
 use crate::write::deferred::Constraint;
 use crate::write::latest;
 use crate::write::plan::{ChildColumns, ForeignKey, Parents, missing, position_of};
@@ -116,11 +117,31 @@ impl ForeignKey {
 
     /// 23503 unless those of these child rows that still exist have their parents.
     pub async fn check_children(&self, ctx: &Context, row_keys: &[Key]) -> SqlResult<()> {
+        // A rewrite of the table has given its rows other keys, so any of them may be meant.
+        if row_keys.iter().any(|key| !key.starts_with(self.child.format.primary().prefix())) {
+            return Box::pin(self.check_all_children(ctx)).await;
+        }
         for row_keys in row_keys.chunks(BATCH_ROWS) {
             let rows = latest::rows(ctx, &self.child.format, row_keys, None).await?;
             self.check_rows(ctx, rows.iter().map(|(_, row)| row).collect(), ParentRead::Locked).await?;
         }
         Ok(())
+    }
+
+    async fn check_all_children(&self, ctx: &Context) -> SqlResult<()> {
+        let format = &self.child.format;
+        let layout = format.row_layout()?;
+        let mut scan = ctx.txn().scan(latest::scan_spec(ctx, format.primary().span()));
+        loop {
+            ctx.yield_if_due().await?;
+            let page = scan.next_page().await?;
+            if page.is_empty() {
+                return Ok(());
+            }
+            let rows = page.iter().map(|entry| decode_row(layout, &entry.key, &entry.value));
+            let rows = rows.collect::<SqlResult<Vec<Row>>>()?;
+            self.check_rows(ctx, rows.iter().collect(), ParentRead::Locked).await?;
+        }
     }
 
     /// The references that have no parent row, in their order.
