@@ -143,3 +143,28 @@ fn a_statement_in_a_routine_uses_the_schema_of_its_own_snapshot() {
         });
     }
 }
+
+#[test]
+fn only_an_update_that_changes_a_key_blocks_key_share() {
+    let setup = "CREATE TABLE team (id int PRIMARY KEY, code int UNIQUE, n int); INSERT INTO team VALUES (1, 10, 0);
+        CREATE TABLE club (id int PRIMARY KEY, n int) PARTITION BY LIST (id);
+        CREATE TABLE club_1 PARTITION OF club FOR VALUES IN (1); CREATE TABLE club_2 PARTITION OF club DEFAULT;
+        INSERT INTO club VALUES (1, 0)";
+    let cases = [
+        ("team", "UPDATE team SET id = 1, code = 10, n = 1", "1"),
+        ("team", "INSERT INTO team VALUES (1, 10, 1) ON CONFLICT (id) DO UPDATE SET n = 1", "1"),
+        ("club", "UPDATE club SET n = 1", "1"),
+        ("team", "UPDATE team SET id = 2", "55P03"),
+        ("team", "UPDATE team SET code = 11", "55P03"),
+        ("team", "INSERT INTO team VALUES (1, 10, 1) ON CONFLICT (id) DO UPDATE SET code = 11", "55P03"),
+        ("club", "UPDATE club SET id = 2", "55P03"),
+    ];
+    for (table, write, expected) in cases {
+        block_on(async {
+            let (mut one, mut two) = sessions(setup).await;
+            run(&mut one, &format!("BEGIN; {write}")).await.unwrap();
+            let lock = format!("SELECT id FROM {table} FOR KEY SHARE NOWAIT");
+            assert_eq!(outcome(&mut two, &lock).await, expected, "{write}");
+        });
+    }
+}

@@ -16,7 +16,7 @@ use types::{Datum, Row};
 use super::after::SharedQueue;
 use super::change::{Change, assign, differ};
 use super::exclusion::{ExclusionRead, find_conflict};
-use super::latest::{CLAIM, row_lock};
+use super::latest::{WEAK_CLAIM, row_lock};
 use super::plan::IndexPlan;
 use super::plan::WritePlan;
 use super::store::StoreOptions;
@@ -299,7 +299,7 @@ async fn look_up(ctx: &Context, proposed: &[Proposed]) -> SqlResult<Keys> {
         indexes.extend(keys.iter().map(|(key, index)| (key, &change.plan.indexes[*index])));
     }
     let wanted: Vec<Key> = indexes.keys().copied().cloned().collect();
-    let found = ctx.txn().get(ctx.snapshot().with_own_writes(), &wanted, Some(CLAIM)).await?;
+    let found = ctx.txn().get(ctx.snapshot().with_own_writes(), &wanted, Some(WEAK_CLAIM)).await?;
     let mut keys = Keys::default();
     for ((key, index), value) in indexes.into_iter().zip(found) {
         match value {
@@ -319,7 +319,7 @@ async fn lock_holders(ctx: &Context, proposed: &[Proposed], keys: &Keys) -> SqlR
         plans.extend(own.iter().filter_map(|(key, _)| keys.holders.get(key)).map(|holder| (holder, &change.plan)));
     }
     let wanted: Vec<Key> = plans.keys().copied().cloned().collect();
-    let found = ctx.txn().get(ctx.snapshot().with_own_writes(), &wanted, Some(row_lock(LockMode::Update))).await?;
+    let found = ctx.txn().get(ctx.snapshot().with_own_writes(), &wanted, Some(row_lock(LockMode::NoKeyUpdate))).await?;
     let decode = |((key, plan), value): ((&Key, &Arc<WritePlan>), Option<bytes::Bytes>)| {
         let value = value.ok_or_else(|| malformed(key))?;
         Ok((key.clone(), decode_row(plan.format().row_layout()?, key, &value)?))

@@ -13,6 +13,9 @@ use crate::row_format::{TableFormat, decode_row};
 /// Locks a key whether it exists or not, so that concurrent writers of one unique key wait for each other.
 pub(super) const CLAIM: LockSpec = LockSpec { absent_too: true, ..row_lock(LockMode::Update) };
 
+/// Like [`CLAIM`], but it lets foreign key checks lock a key that exists.
+pub(super) const WEAK_CLAIM: LockSpec = LockSpec { absent_too: true, ..row_lock(LockMode::NoKeyUpdate) };
+
 /// Locks a row if it exists, and waits for it if necessary.
 pub(super) const fn row_lock(mode: LockMode) -> LockSpec {
     LockSpec { mode, wait: LockWait::Block { timeout: None }, absent_too: false }

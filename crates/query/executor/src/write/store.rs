@@ -62,7 +62,7 @@ struct Writes {
     /// Buffered first, because another row may claim a freed key.
     removed: SmallVec<[Write; 2]>,
     written: SmallVec<[Write; 2]>,
-    /// Rows whose lock may be too weak for the change of a key that their statement did not assign.
+    /// Updated rows that change a key or leave their partition. Their lock must now exclude KEY SHARE.
     upgrades: Vec<Key>,
     unverified: Vec<Unverified>,
 }
@@ -155,9 +155,7 @@ impl Writes {
             for write in &mut self.written[first_written..] {
                 write.changes_key = change.plan.indexes[write.index].format().unique;
             }
-            if change.plan.is_row_at_a_time || !change.plan.generated.is_empty() {
-                self.upgrades.push(self.key(&self.written[first_written]).into());
-            }
+            self.upgrades.push(self.key(&self.written[first_written]).into());
         }
         Ok(())
     }
@@ -203,6 +201,9 @@ impl Writes {
         let is_unique = moves && plan.width == plan.visible;
         let write = |key, value| Write { key, value, changes_key: false, is_unique, change: number, index: 0 };
         if let Some(key) = old_key.filter(|_| moves) {
+            if change.is_move {
+                self.upgrades.push(self.bytes.get(&key).into());
+            }
             self.removed.push(Write { changes_key: true, ..write(key, None) });
         }
         if let Some((key, new)) = new_key.zip(change.new.as_ref()) {

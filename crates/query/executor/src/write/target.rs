@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use keyspace::Key;
-use planner::plan::write::{Assignment, MergeAction, Operation};
+use planner::plan::write::{MergeAction, Operation};
 use planner::plan::{self, ApplyKind, JoinKind, Node, Plan};
 use sqlstate::SqlResult;
 use txn::LockMode;
@@ -116,28 +116,17 @@ fn has_existing_row(operation: &Operation, input: &Row) -> bool {
     }
 }
 
-/// `None` if the operation changes no stored rows. An update blocks foreign key checks only if it may change a key.
+/// `None` if the operation changes no stored rows. The lock of an update is upgraded when it stores a changed key.
 fn lock_mode(node: &plan::Modify) -> Option<LockMode> {
     let table = &node.table;
-    let assigns_key = |assignments: &[Assignment]| {
-        let keys =
-            table.indexes.iter().filter(|index| index.unique && index.is_plain()).flat_map(|index| &index.columns);
-        let mut assigned = assignments.iter().filter_map(|it| table.visible_columns().nth(it.column));
-        // An update of a partitioned table may delete the row from its partition.
-        table.partition_scheme().is_some() || assigned.any(|column| keys.clone().any(|key| key.column == column.id))
-    };
-    let may_change_key = match &node.operation {
+    let may_delete = match &node.operation {
         _ if !table.stores_rows() && table.partition_scheme().is_none() => return None,
         Operation::Insert(_) | Operation::Load | Operation::BuildIndex(_) => return None,
-        Operation::Update(assignments) => assigns_key(assignments),
+        Operation::Update(_) => false,
         Operation::Delete => true,
-        Operation::Merge(actions) => actions.iter().any(|action| match action {
-            MergeAction::Insert(_) => false,
-            MergeAction::Update(assignments) => assigns_key(assignments),
-            MergeAction::Delete => true,
-        }),
+        Operation::Merge(actions) => actions.iter().any(|action| matches!(action, MergeAction::Delete)),
     };
-    Some(if may_change_key { LockMode::Update } else { LockMode::NoKeyUpdate })
+    Some(if may_delete { LockMode::Update } else { LockMode::NoKeyUpdate })
 }
 
 /// False only if the plan is known to produce each row of the target table at most once.
