@@ -382,6 +382,30 @@ impl Transaction {
         })
     }
 
+    /// Those of `keys` that the transaction has not locked.
+    pub fn unlocked_among(&self, keys: &[Key]) -> Vec<Key> {
+        let state = self.core.state.lock();
+        keys.iter().filter(|key| !state.locks.holds(key)).cloned().collect()
+    }
+
+    /// Releases locks that were taken only to wait for their holders. `keys` are in key order, and come from a call of
+    /// [`Transaction::unlocked_among`] just before they were requested. Nothing may have been written under those locks.
+    pub fn release_awaited(&self, mut keys: Vec<Key>) -> BoxFuture<'_, TxnResult<()>> {
+        Box::pin(async move {
+            {
+                let state = &mut *self.core.state.lock();
+                keys.retain(|key| state.locks.holds(key));
+                if keys.is_empty() {
+                    return Ok(());
+                }
+                keys.iter().for_each(|key| state.locks.forget(key));
+                state.reread = None;
+                state.charge_locks();
+            }
+            release::keys(&self.core.client, self.core.id, keys).await
+        })
+    }
+
     /// Marks the transaction as a catalog change. Its commit notifies the oracle first (rule 31) and sets `version_key` to
     /// the commit timestamp, as 8 bytes in big-endian order.
     pub fn mark_catalog_change(&self, version_key: Key) {
