@@ -168,3 +168,16 @@ fn only_an_update_that_changes_a_key_blocks_key_share() {
         });
     }
 }
+
+#[test]
+fn do_nothing_waits_for_a_deletion_and_leaves_an_existing_row_unlocked() {
+    block_on(async {
+        let (mut one, mut two) = sessions("CREATE TABLE word (id int PRIMARY KEY); INSERT INTO word VALUES (1)").await;
+        let insert = "INSERT INTO word VALUES (1) ON CONFLICT DO NOTHING RETURNING id";
+        assert_eq!(outcome(&mut one, &format!("BEGIN; {insert}")).await, "ok");
+        assert_eq!(outcome(&mut two, "BEGIN; DELETE FROM word").await, "ok");
+        let (inserted, ()) = tokio::join!(outcome(&mut one, insert), later(&mut two, &["COMMIT"]));
+        assert_eq!(inserted, "1");
+        assert_eq!(outcome(&mut one, "COMMIT").await, "ok");
+    });
+}

@@ -105,7 +105,7 @@ impl Upsert<'_> {
             let keys = self.arbiter_keys(ctx, &change.plan, change.new.as_ref()).await?;
             proposed.push(Proposed { change, keys });
         }
-        let mut keys = look_up(ctx, &proposed).await?;
+        let mut keys = look_up(ctx, &proposed, !matches!(self.clause.action, ConflictAction::DoNothing)).await?;
         let mut changes = Vec::with_capacity(proposed.len());
         let decided = self.decide(ctx, proposed, &mut keys, &mut changes).await;
         // A unique violation in an earlier row takes precedence over a row that is affected twice.
@@ -292,14 +292,18 @@ impl Upsert<'_> {
     }
 }
 
-/// Locks the arbiter keys of a batch and finds the rows that have them.
-async fn look_up(ctx: &Context, proposed: &[Proposed]) -> SqlResult<Keys> {
+/// Locks the arbiter keys of a batch and finds the rows that have them. Keys that are taken stay locked only if `updates`.
+async fn look_up(ctx: &Context, proposed: &[Proposed], updates: bool) -> SqlResult<Keys> {
     let mut indexes = BTreeMap::new();
     for Proposed { change, keys } in proposed {
         indexes.extend(keys.iter().map(|(key, index)| (key, &change.plan.indexes[*index])));
     }
     let wanted: Vec<Key> = indexes.keys().copied().cloned().collect();
-    let found = ctx.txn().get(ctx.snapshot().with_own_writes(), &wanted, Some(WEAK_CLAIM)).await?;
+    let found = if updates {
+        ctx.txn().get(ctx.snapshot().with_own_writes(), &wanted, Some(WEAK_CLAIM)).await?
+    } else {
+        claim_absent(ctx, &wanted).await?
+    };
     let mut keys = Keys::default();
     for ((key, index), value) in indexes.into_iter().zip(found) {
         match value {
@@ -310,6 +314,20 @@ async fn look_up(ctx: &Context, proposed: &[Proposed]) -> SqlResult<Keys> {
         }
     }
     Ok(keys)
+}
+
+/// Reads sorted keys and locks those that are absent. For the others it only waits for a transaction that may free them.
+async fn claim_absent(ctx: &Context, keys: &[Key]) -> SqlResult<Vec<Option<bytes::Bytes>>> {
+    let (txn, snapshot) = (ctx.txn(), ctx.snapshot().with_own_writes());
+    let unlocked = txn.unlocked_among(keys);
+    let found = txn.get(snapshot, keys, Some(row_lock(LockMode::KeyShare))).await;
+    let released = txn.release_awaited(unlocked).await;
+    let found = found?;
+    released?;
+    let absent: Vec<Key> =
+        keys.iter().zip(&found).filter(|(_, value)| value.is_none()).map(|(key, _)| key.clone()).collect();
+    let mut claimed = txn.get(snapshot, &absent, Some(WEAK_CLAIM)).await?.into_iter();
+    Ok(found.into_iter().map(|value| value.or_else(|| claimed.next().flatten())).collect())
 }
 
 /// Locks and reads the conflicting rows, by primary key.
