@@ -181,3 +181,25 @@ fn do_nothing_waits_for_a_deletion_and_leaves_an_existing_row_unlocked() {
         assert_eq!(outcome(&mut one, "COMMIT").await, "ok");
     });
 }
+
+#[test]
+fn an_exclusion_check_waits_for_the_writer_of_the_conflicting_row() {
+    let setup =
+        "CREATE TABLE stay (nights int4range, is_live bool, EXCLUDE USING gist (nights WITH &&) WHERE (is_live));
+        INSERT INTO stay VALUES ('[1,9)', true)";
+    let cases = [
+        ("DELETE FROM stay", "COMMIT", "ok"),
+        ("UPDATE stay SET is_live = false", "COMMIT", "ok"),
+        ("DELETE FROM stay", "ROLLBACK", "23P01"),
+        ("DELETE FROM stay", "INSERT INTO stay VALUES ('[20,21)', true); COMMIT", "ok"),
+    ];
+    for (write, end, expected) in cases {
+        block_on(async {
+            let (mut one, mut two) = sessions(setup).await;
+            run(&mut two, &format!("BEGIN; {write}")).await.unwrap();
+            let (insert, steps) = ("INSERT INTO stay VALUES ('[3,4)', true)", [end]);
+            let (inserted, ()) = tokio::join!(outcome(&mut one, insert), later(&mut two, &steps));
+            assert_eq!(inserted, expected, "{write}; {end}");
+        });
+    }
+}

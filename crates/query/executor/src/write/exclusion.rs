@@ -8,10 +8,10 @@ use catalog::IndexDescriptor;
 use functions::Expr;
 use keyspace::{Key, Span};
 use sqlstate::{SqlError, SqlResult};
-use txn::ScanSpec;
+use txn::{LockMode, ScanSpec};
 use types::{Datum, Row};
 
-use super::latest::{self, CLAIM};
+use super::latest::{self, CLAIM, row_lock};
 use super::plan::{Exclusion, IndexPlan, missing};
 use crate::row_format::{IndexFormat, decode_row};
 use crate::{BATCH_ROWS, Context};
@@ -110,13 +110,55 @@ pub(super) async fn find_conflict(
     let values: Vec<Datum> = format.key[..equal].iter().map(|(_, position)| index_row[*position].clone()).collect();
     let prefix = Key::from(format.prefixes_of(&values)?.swap_remove(0));
     let entry = format.key_of(&index_row)?;
-    // If the prefix includes the whole primary key it is the entry itself, and the primary index rules out a second row.
-    if read != ExclusionRead::Snapshot && prefix != entry {
-        let guard = Key::from([&prefix[..], &[GUARD]].concat());
-        latest::get(ctx, std::slice::from_ref(&guard), Some(CLAIM)).await?;
-        ctx.txn().put(guard, None, false)?;
+    if read == ExclusionRead::Snapshot {
+        return Ok(first_conflict(ctx, index, exclusion, &index_row, &prefix, &entry, read)
+            .await?
+            .map(|(_, other)| other));
     }
-    let candidates = exclusion.candidates(ctx, index, &prefix, &entry, read).await?;
+    // If the prefix includes the whole primary key it is the entry itself, and the primary index rules out a second row.
+    let guard = (prefix != entry).then(|| Key::from([&prefix[..], &[GUARD]].concat()));
+    let (txn, mut awaited) = (ctx.txn(), None::<Key>);
+    loop {
+        let new_guard = txn.unlocked_among(guard.as_slice());
+        latest::get(ctx, guard.as_slice(), Some(CLAIM)).await?;
+        let conflict = first_conflict(ctx, index, exclusion, &index_row, &prefix, &entry, read).await?;
+        match conflict {
+            // A transaction that deletes the row takes no guard key. It may need one next, so ours is released first.
+            Some((row_key, _)) if awaited.as_ref() != Some(&row_key) => {
+                txn.release_awaited(new_guard).await?;
+                wait_for_writer(ctx, &row_key).await?;
+                awaited = Some(row_key);
+            }
+            conflict => {
+                if let Some(guard) = guard {
+                    txn.put(guard, None, false)?;
+                }
+                return Ok(conflict.map(|(_, other)| other));
+            }
+        }
+    }
+}
+
+/// Returns when no other transaction is changing the row.
+async fn wait_for_writer(ctx: &Context, row_key: &Key) -> SqlResult<()> {
+    let keys = std::slice::from_ref(row_key);
+    let unlocked = ctx.txn().unlocked_among(keys);
+    latest::get(ctx, keys, Some(row_lock(LockMode::Share))).await?;
+    Ok(ctx.txn().release_awaited(unlocked).await?)
+}
+
+/// A row with an entry under `prefix` that conflicts with `index_row`, and its key.
+async fn first_conflict(
+    ctx: &Context,
+    index: &IndexPlan,
+    exclusion: &Exclusion,
+    index_row: &Row,
+    prefix: &Key,
+    entry: &Key,
+    read: ExclusionRead,
+) -> SqlResult<Option<(Key, Row)>> {
+    let format = index.format();
+    let candidates = exclusion.candidates(ctx, index, prefix, entry, read).await?;
     for row_keys in candidates.chunks(BATCH_ROWS) {
         let values = match read {
             ExclusionRead::Locked | ExclusionRead::BeforeInsert => latest::get(ctx, row_keys, None).await?,
@@ -128,10 +170,10 @@ pub(super) async fn find_conflict(
             // The row may have changed since its entry was read.
             if let Some(other_index_row) = index.index_row(ctx, &other).await?
                 && !format.has_distinct_null(&other_index_row)
-                && format.key_of(&other_index_row)?.starts_with(&prefix)
-                && exclusion.conflict(ctx, &index_row, &other_index_row).await?
+                && format.key_of(&other_index_row)?.starts_with(prefix)
+                && exclusion.conflict(ctx, index_row, &other_index_row).await?
             {
-                return Ok(Some(other));
+                return Ok(Some((key.clone(), other)));
             }
         }
     }
