@@ -33,6 +33,26 @@ impl DeferredChecks {
     pub(super) fn add(&self, ctx: &Context, constraint: Constraint, work: Work) -> SqlResult<()> {
         self.push(&ctx.shared.catalog, ctx.reservation(), constraint, work)
     }
+
+    /// Runs the pending checks of unique and exclusion constraints, and removes those that pass. Their guard keys stay
+    /// locked, and a later write of this transaction queues its own check.
+    pub fn remove_passing_exclusions<'a>(&'a self, ctx: &'a Context) -> env::BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let mut passed = Vec::new();
+            for event in self.exclusions() {
+                let Work::Exclusion(row_keys) = &event.work else { continue };
+                let Some(plan) = plan_of(ctx, &event.constraint)? else { continue };
+                let index = plan.indexes.iter().find(|it| it.descriptor().constraint == Some(event.constraint.oid));
+                if let Some(index) = index
+                    && !exclusion::is_violated(ctx, index, row_keys).await?
+                {
+                    passed.push(event.clone());
+                }
+            }
+            self.remove(&passed);
+            Ok(())
+        })
+    }
 }
 
 impl Due {

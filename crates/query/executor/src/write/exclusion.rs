@@ -195,6 +195,18 @@ pub(crate) async fn check_exclusion(ctx: &Context, index: &IndexPlan, row: &Row,
         .on_constraint(&descriptor.name))
 }
 
+/// Whether [`recheck`] would fail now.
+pub(super) async fn is_violated(ctx: &Context, index: &IndexPlan, row_keys: &[Key]) -> SqlResult<bool> {
+    for row_keys in row_keys.chunks(BATCH_ROWS) {
+        for (_, row) in latest::rows(ctx, index.table(), row_keys, None).await? {
+            if find_conflict(ctx, index, &row, ExclusionRead::Locked).await?.is_some() {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
+}
+
 /// Checks a deferrable constraint for those of these rows that still exist.
 pub(super) async fn recheck(ctx: &Context, index: &IndexPlan, row_keys: &[Key]) -> SqlResult<()> {
     for row_keys in row_keys.chunks(BATCH_ROWS) {

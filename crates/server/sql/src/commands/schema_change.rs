@@ -64,6 +64,12 @@ pub async fn run(
         transaction::require_read_write(cx, &ddl::command_tag(statement))?;
     }
     transaction::materialize_portals(cx).await?;
+    // Only a possible duplicate counts as a pending event, as in PostgreSQL.
+    let deferred = cx.session().block(|block| block.deferred.clone());
+    if let Some(deferred) = deferred.filter(|deferred| statement.is_some() && deferred.has_exclusions()) {
+        let ctx = snapshot.executor(cx);
+        cx.guard(deferred.remove_passing_exclusions(&ctx)).await?;
+    }
     let has_queried = cx.session().block_is(|block| block.has_queried);
     let open = snapshot.open.clone();
     // As in PostgreSQL, DDL acts on the latest state even if the transaction keeps its snapshot for queries.

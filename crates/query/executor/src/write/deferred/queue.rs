@@ -1,6 +1,6 @@
 //! The deferred events of a transaction, and the modes that SET CONSTRAINTS has chosen.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use catalog::{Catalog, ForeignKeyDescriptor, IndexDescriptor, Table, TriggerDescriptor, TriggerEvent};
@@ -171,6 +171,21 @@ impl DeferredChecks {
     /// Whether a check of this constraint is pending, so that rows may violate it for now.
     pub fn has_pending(&self, constraint: Oid) -> bool {
         self.0.lock().current.events.iter().any(|event| event.constraint.oid == constraint)
+    }
+
+    /// Whether a check of a unique or exclusion constraint is pending.
+    pub fn has_exclusions(&self) -> bool {
+        self.0.lock().current.events.iter().any(|event| matches!(event.work, Work::Exclusion(_)))
+    }
+
+    pub(super) fn exclusions(&self) -> Vec<Arc<Event>> {
+        self.0.lock().current.events.iter().filter(|event| matches!(event.work, Work::Exclusion(_))).cloned().collect()
+    }
+
+    pub(super) fn remove(&self, done: &[Arc<Event>]) {
+        let done: BTreeSet<*const Event> = done.iter().map(Arc::as_ptr).collect();
+        let events = &mut self.0.lock().current.events;
+        *events = std::mem::take(events).into_iter().filter(|event| !done.contains(&Arc::as_ptr(event))).collect();
     }
 
     /// Removes the events that are no longer deferred. At the end of the transaction, that is all of them.
