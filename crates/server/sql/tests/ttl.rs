@@ -83,3 +83,23 @@ fn the_column_must_exist_and_hold_times() {
         }
     });
 }
+
+#[test]
+fn a_table_that_takes_over_the_name_keeps_its_rows() {
+    support::block_on(async {
+        let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+        let schema = "
+            CREATE TABLE logs (at date) WITH (ttl_column = at, ttl_job_interval = '1 min');
+            CREATE TABLE history (at date);
+            INSERT INTO history VALUES ('2000-01-01')";
+        cluster.run(schema).await;
+        cluster.sleep(30).await;
+        cluster.run("INSERT INTO logs VALUES ('2001-01-01')").await;
+        cluster.run("BEGIN; ALTER TABLE logs RENAME TO old_logs; ALTER TABLE history RENAME TO logs").await;
+        cluster.sleep(60).await;
+        cluster.run("COMMIT").await;
+        cluster.sleep(120).await;
+        assert_eq!(cluster.run("SELECT count(*) FROM logs").await, "1");
+        assert_eq!(cluster.run("SELECT count(*) FROM old_logs").await, "0");
+    });
+}

@@ -85,8 +85,13 @@ impl TtlJobs {
         while self.is_unchanged(table).await? {
             let batch = format!("SELECT {column} FROM {name} WHERE {remaining} ORDER BY 1 LIMIT {limit}");
             let Some(last) = session.run(&batch).await?.value.as_deref().map(literal) else { break };
-            match session.run(&format!("DELETE FROM {name} WHERE {remaining} AND {column} <= {last}")).await {
-                Ok(outcome) => deleted += outcome.row_count,
+            let delete = format!("DELETE FROM {name} WHERE {remaining} AND {column} <= {last}");
+            let outcome = self.delete_batch(&mut session, table, &delete).await;
+            if outcome.is_err() {
+                session.run("ROLLBACK").await?;
+            }
+            match outcome {
+                Ok(count) => deleted += count,
                 Err(error) if is_transient(&error) => return Err(error),
                 Err(error) => failure = failure.or(Some(error)),
             }
@@ -94,6 +99,16 @@ impl TtlJobs {
             limit = if is_indexed { limit } else { limit.saturating_mul(2) };
         }
         failure.map_or(Ok(deleted), Err)
+    }
+
+    /// Runs `delete` in a transaction, which commits only if the table is unchanged afterwards. A DELETE that waits for a
+    /// schema change resolves its name again, and may then find another table.
+    async fn delete_batch(&self, session: &mut JobSession, table: &TableDescriptor, delete: &str) -> SqlResult<u64> {
+        session.run("BEGIN").await?;
+        let count = session.run(delete).await?.row_count;
+        let (end, deleted) = if self.is_unchanged(table).await? { ("COMMIT", count) } else { ("ROLLBACK", 0) };
+        session.run(end).await?;
+        Ok(deleted)
     }
 
     /// The statements name the table, so they must stop when it is renamed or loses its TTL.
