@@ -103,3 +103,22 @@ fn a_table_that_takes_over_the_name_keeps_its_rows() {
         assert_eq!(cluster.run("SELECT count(*) FROM old_logs").await, "0");
     });
 }
+
+#[test]
+fn the_job_reports_policies_that_hide_rows_from_it() {
+    support::block_on(async {
+        let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+        let schema = "
+            CREATE ROLE app NOLOGIN;
+            CREATE TABLE tokens (expires date) WITH (ttl_column = expires, ttl_job_interval = '1 min');
+            INSERT INTO tokens VALUES ('2001-01-01');
+            ALTER TABLE tokens OWNER TO app;
+            ALTER TABLE tokens ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY";
+        cluster.run(schema).await;
+        cluster.sleep(30).await;
+        assert!(cluster.run(JOB).await.contains("row-level security"));
+        cluster.run("ALTER ROLE app BYPASSRLS").await;
+        cluster.sleep(120).await;
+        assert_eq!(cluster.run("SELECT count(*) FROM tokens").await, "0");
+    });
+}

@@ -98,6 +98,11 @@ impl TtlJobs {
             remaining = format!("{expired} AND {column} > {last}");
             limit = if is_indexed { limit } else { limit.saturating_mul(2) };
         }
+        if failure.is_none() && table.force_row_security && self.is_unchanged(table).await? {
+            // This fails if policies restrict the owner, because they may have hidden expired rows.
+            session.run("SET row_security = off").await?;
+            session.run(&format!("SELECT {column} FROM {name} LIMIT 0")).await?;
+        }
         failure.map_or(Ok(deleted), Err)
     }
 
