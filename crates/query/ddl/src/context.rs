@@ -64,6 +64,12 @@ pub trait DdlHost: Send + Sync {
     /// The binder's environment with the statement's parameters and variables, for a query that runs once.
     fn query_environment<'a>(&'a self, catalog: &'a Catalog, path: &'a SearchPath, source: &'a str) -> Environment<'a>;
 
+    /// The catalog that the statements of functions and triggers see and change.
+    fn session_catalog(&self) -> Arc<Catalog>;
+
+    /// Replaces [`DdlHost::session_catalog`]. A restart of the statement undoes this.
+    fn set_session_catalog(&self, catalog: Arc<Catalog>);
+
     /// Fails once the statement is cancelled.
     fn check_cancellation(&self) -> SqlResult<()>;
 

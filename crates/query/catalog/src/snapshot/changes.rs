@@ -41,6 +41,23 @@ impl Catalog {
         !self.own.is_empty()
     }
 
+    /// The descriptors, temporary ones included, that the transaction has created, changed or dropped since it held `earlier`.
+    pub fn changed_since(&self, earlier: &Catalog) -> Vec<DescriptorId> {
+        let mut changed = Vec::new();
+        for (id, descriptor) in &self.own {
+            if earlier.own.get(id) != Some(descriptor) {
+                changed.push(*id);
+            }
+        }
+        for (id, descriptor) in &self.temporary {
+            if earlier.temporary.get(id) != Some(descriptor) {
+                changed.push(*id);
+            }
+        }
+        changed.extend(earlier.temporary.keys().copied().filter(|id| !self.temporary.contains_key(id)));
+        changed
+    }
+
     /// The permanent relations that the transaction has created or changed.
     pub fn changed_relations(&self) -> impl Iterator<Item = &Table> {
         self.own.values().flatten().filter_map(TableDescriptor::of)

@@ -5,6 +5,7 @@ mod collations;
 pub mod comments;
 pub mod kinds;
 pub mod lookup;
+mod nested;
 mod presplit;
 pub mod roles;
 
@@ -53,6 +54,12 @@ pub struct Editor<'a> {
     after_commit: Vec<AfterCommit>,
     /// The descriptors in `writes`.
     changed: BTreeSet<DescriptorId>,
+    /// All descriptors that the statement has saved or deleted, including temporary ones.
+    edited: BTreeSet<DescriptorId>,
+    /// See [`Editor::reserve`].
+    reserved: BTreeSet<DescriptorId>,
+    /// The session's catalog when the statement last looked at it.
+    session_catalog: Arc<Catalog>,
 }
 
 impl<'a> Editor<'a> {
@@ -60,6 +67,7 @@ impl<'a> Editor<'a> {
         Editor {
             catalog: Catalog::clone(cx.catalog),
             path: cx.path.clone(),
+            session_catalog: cx.host.session_catalog(),
             cx,
             unfinished: None,
             truncated: Vec::new(),
@@ -73,6 +81,8 @@ impl<'a> Editor<'a> {
             temporary_storage: BTreeMap::new(),
             after_commit: Vec::new(),
             changed: BTreeSet::new(),
+            edited: BTreeSet::new(),
+            reserved: BTreeSet::new(),
         }
     }
 
@@ -156,6 +166,7 @@ impl<'a> Editor<'a> {
         self.lock(id);
         self.catalog.put_own(descriptor.clone());
         self.saved.insert(id);
+        self.edited.insert(id);
         if self.catalog.is_temporary(&descriptor) {
             return self.move_temporary_storage(old.as_ref(), Some(&descriptor));
         }
@@ -201,6 +212,7 @@ impl<'a> Editor<'a> {
     /// Removes a descriptor and its names, if it exists.
     pub fn delete(&mut self, id: DescriptorId) {
         let Some(old) = self.descriptor(id) else { return };
+        self.edited.insert(id);
         if self.catalog.is_temporary(&old) {
             self.move_temporary_storage(Some(&old), None);
         } else {
@@ -375,6 +387,7 @@ impl<'a> Editor<'a> {
     }
 
     pub async fn finish(mut self, tag: String) -> SqlResult<DdlOutcome> {
+        self.adopt_nested_changes()?;
         self.flush().await?;
         let Editor { catalog, after_commit, unfinished, truncated, .. } = self;
         Ok(DdlOutcome { tag, catalog: Arc::new(catalog), after_commit, unfinished, truncated })

@@ -1,6 +1,6 @@
 //! CREATE TABLE … AS, and the parts of it that a materialized view shares.
 
-use catalog::RelationKind;
+use catalog::{RelationKind, TableUse};
 use planner::bind::Bound;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateTableAs, Name};
@@ -40,6 +40,11 @@ pub async fn create_from(
     }
     let table = table::create::finish(editor, table);
     if create.with_data {
+        for (source, _) in query.tables.iter().filter(|(_, how)| *how > TableUse::Lock) {
+            editor.reserve(source.oid);
+        }
+        // The query's functions must find the new relation, and the temporary schema if that is new too.
+        editor.publish()?;
         editor.selected = Some(rewrite::load_query(editor, &table, query).await?);
     }
     Ok(())

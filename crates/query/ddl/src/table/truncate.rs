@@ -13,9 +13,13 @@ use crate::{Editor, sequence};
 
 pub async fn truncate(editor: &mut Editor<'_>, truncate: &Truncate) -> SqlResult<()> {
     let tables = targets(editor, truncate)?;
+    for table in &tables {
+        editor.reserve(table.oid);
+    }
     for table in tables.iter().filter(|table| has_trigger(table, TriggerTiming::Before)) {
         let context = editor.cx.host.executor_context(&editor.snapshot())?;
         executor::write::fire_truncate_triggers(&context, table, TriggerTiming::Before).await?;
+        editor.adopt_nested_changes()?;
     }
     for table in &tables {
         empty(editor, table.oid).await?;

@@ -304,6 +304,15 @@ impl DdlHost for Host<'_> {
         self.cx.server().config.node
     }
 
+    fn session_catalog(&self) -> Arc<Catalog> {
+        self.cx.catalog()
+    }
+
+    fn set_session_catalog(&self, catalog: Arc<Catalog>) {
+        snapshot::keep_restart_point(self.cx);
+        self.cx.session().set_catalog(Some(catalog));
+    }
+
     fn check_cancellation(&self) -> SqlResult<()> {
         self.cx.state().cancel.check()
     }

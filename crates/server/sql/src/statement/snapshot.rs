@@ -125,7 +125,7 @@ pub async fn reload(cx: &StatementContext, snapshot: &mut StatementSnapshot) -> 
 }
 
 /// Called before a routine runs, so that [`restart_statement`] can undo what its statements change in the session.
-pub(super) fn keep_restart_point(cx: &StatementContext) {
+pub fn keep_restart_point(cx: &StatementContext) {
     let state = &mut *cx.session.transaction();
     if state.retries.restart_point.is_none() {
         state.retries.restart_point = Some(RestartPoint {

@@ -1,0 +1,75 @@
+//! Reconciles a statement with the DDL that its functions and triggers run.
+//!
+//! Nested statements change the session's catalog, while the statement edits its own copy. Both sets of changes are
+//! committed, so the catalog that the statement leaves must have both.
+
+use std::sync::Arc;
+
+use catalog::{Catalog, Descriptor, DescriptorId, DescriptorKind};
+use sqlstate::{SqlError, SqlResult};
+use types::Oid;
+
+use super::Editor;
+
+impl Editor<'_> {
+    /// Forbids nested statements to change a table on which the statement works.
+    pub fn reserve(&mut self, table: Oid) {
+        self.reserved.insert((DescriptorKind::Relation, table));
+    }
+
+    /// Lets nested statements see the changes so far.
+    pub fn publish(&mut self) -> SqlResult<()> {
+        self.adopt_nested_changes()?;
+        self.session_catalog = self.snapshot();
+        self.cx.host.set_session_catalog(self.session_catalog.clone());
+        Ok(())
+    }
+
+    /// Takes over the changes of nested statements. Fails with 55006 if they collide with the statement's own.
+    pub fn adopt_nested_changes(&mut self) -> SqlResult<()> {
+        let session = self.cx.host.session_catalog();
+        if Arc::ptr_eq(&session, &self.session_catalog) {
+            return Ok(());
+        }
+        let nested = session.changed_since(&self.session_catalog);
+        if nested.is_empty() {
+            return Ok(());
+        }
+        if nested.iter().any(|id| self.collides(&session, *id)) {
+            return Err(SqlError::new(
+                sqlstate::OBJECT_IN_USE,
+                "cannot change an object that is being used by an active schema change in this session",
+            )
+            .with_detail("A function or trigger that the statement called has changed an object that it uses."));
+        }
+        let mut merged = Catalog::clone(&session);
+        for &(kind, oid) in &self.edited {
+            match self.descriptor((kind, oid)) {
+                Some(descriptor) => merged.put_own(descriptor),
+                None if merged.get(kind, oid).is_some() => merged.remove_own(kind, oid),
+                None => {}
+            }
+        }
+        self.catalog = merged;
+        self.session_catalog = session;
+        Ok(())
+    }
+
+    /// True if the statement works on the descriptor that a nested one has changed, uses its name, or needs it although
+    /// it is dropped.
+    fn collides(&self, session: &Catalog, id: DescriptorId) -> bool {
+        if self.edited.contains(&id) || self.reserved.contains(&id) {
+            return true;
+        }
+        let mut own = self.edited.iter().filter_map(|edited| self.descriptor(*edited));
+        match session.get(id.0, id.1) {
+            Some((_, theirs)) => own.any(|own| share_a_name(&own, &theirs)),
+            None => own.any(|own| self.referenced_by(&own).contains(&id)),
+        }
+    }
+}
+
+fn share_a_name(a: &Descriptor, b: &Descriptor) -> bool {
+    let names = b.names();
+    a.names().iter().any(|a| names.iter().any(|b| a.class == b.class && a.parent == b.parent && a.name == b.name))
+}
