@@ -70,6 +70,12 @@ pub trait DdlHost: Send + Sync {
     /// Replaces [`DdlHost::session_catalog`]. A restart of the statement undoes this.
     fn set_session_catalog(&self, catalog: Arc<Catalog>);
 
+    /// True if an enclosing statement is reading or writing the table.
+    fn is_in_use(&self, table: Oid) -> bool;
+
+    /// True if an enclosing statement is writing the table.
+    fn is_being_written(&self, table: Oid) -> bool;
+
     /// Fails once the statement is cancelled.
     fn check_cancellation(&self) -> SqlResult<()>;
 

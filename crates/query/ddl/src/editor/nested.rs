@@ -1,4 +1,4 @@
-//! Reconciles a statement with the DDL that its functions and triggers run.
+//! Reconciles a statement with the statements that enclose it, and with the DDL that its functions and triggers run.
 //!
 //! Nested statements change the session's catalog, while the statement edits its own copy. Both sets of changes are
 //! committed, so the catalog that the statement leaves must have both.
@@ -12,6 +12,28 @@ use types::Oid;
 use super::Editor;
 
 impl Editor<'_> {
+    /// Fails with 55006 if the statement has changed the storage or the indexes on which the plan of an enclosing statement
+    /// relies. A plan that writes a table also relies on the other ends of its foreign keys.
+    pub fn check_enclosing_statements(&self, tag: &str) -> SqlResult<()> {
+        let host = self.cx.host;
+        let relations = self.edited.iter().filter(|id| id.0 == DescriptorKind::Relation);
+        for old in relations.filter_map(|id| self.cx.catalog.table(id.1)).filter(|old| old.stores_rows()) {
+            let new = self.catalog.table(old.oid);
+            // An index that is only dropped does no harm: its entries stay until they are below the GC threshold.
+            let built = || new.into_iter().flat_map(|new| &new.indexes).filter(|index| old.index(index.id).is_none());
+            let is_replaced = new.is_some_and(|new| new.storage() != old.storage())
+                || built().any(|index| old.indexes.iter().any(|before| before.oid == index.oid));
+            let is_changed = is_replaced || new.is_none() || built().next().is_some();
+            let mut ends = old.foreign_keys.iter().map(|key| key.target).chain(old.referenced_by.iter().copied());
+            if (is_changed && host.is_in_use(old.oid)) || (is_replaced && ends.any(|end| host.is_being_written(end))) {
+                let message =
+                    format!("cannot {tag} \"{}\" because it is being used by active queries in this session", old.name);
+                return Err(SqlError::new(sqlstate::OBJECT_IN_USE, message));
+            }
+        }
+        Ok(())
+    }
+
     /// Forbids nested statements to change a table on which the statement works.
     pub fn reserve(&mut self, table: Oid) {
         self.reserved.insert((DescriptorKind::Relation, table));

@@ -313,6 +313,14 @@ impl DdlHost for Host<'_> {
         self.cx.session().set_catalog(Some(catalog));
     }
 
+    fn is_in_use(&self, table: Oid) -> bool {
+        self.cx.is_in_use(table)
+    }
+
+    fn is_being_written(&self, table: Oid) -> bool {
+        self.cx.is_being_written(table)
+    }
+
     fn check_cancellation(&self) -> SqlResult<()> {
         self.cx.state().cancel.check()
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, SearchPath, Table};
+use catalog::{Catalog, SearchPath, Table, TableUse};
 use env::{Budget, Env, Mono};
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::ObjectName;
@@ -121,6 +121,14 @@ impl StatementContext {
         std::iter::successors(self.caller.as_deref(), |caller| caller.outer.as_deref()).any(|caller| {
             let mut used = caller.planned.iter().flat_map(|planned| &planned.tables);
             caller.trigger_table == Some(table) || used.any(|(used, _)| used.oid == table)
+        })
+    }
+
+    /// True if a statement that encloses this one is writing the table.
+    pub fn is_being_written(&self, table: Oid) -> bool {
+        std::iter::successors(self.caller.as_deref(), |caller| caller.outer.as_deref()).any(|caller| {
+            let mut used = caller.planned.iter().flat_map(|planned| &planned.tables);
+            caller.trigger_table == Some(table) || used.any(|(used, how)| used.oid == table && *how > TableUse::Lock)
         })
     }
 
