@@ -67,7 +67,11 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterEnum) -> SqlResult<()> 
 
 fn insert(labels: &mut Vec<EnumLabel>, position: usize, oid: Oid, name: &str) {
     let (previous, next) = (labels[..position].last(), labels.get(position));
-    let key = enum_keys::between(previous.map(|label| &label.key[..]), next.map(|label| &label.key[..]));
+    let mut key = enum_keys::between(previous.map(|label| &label.key[..]), next.map(|label| &label.key[..]));
+    // A variable can keep the value of a label that is rolled back. OIDs are never reused, so with this suffix no later
+    // label gets the same key. The order is decided before the suffix, and a key has no trailing zeros.
+    key.extend(oid.0.to_be_bytes());
+    while key.pop_if(|byte| *byte == 0).is_some() {}
     let sort_order = match (previous, next) {
         (Some(previous), Some(next)) => previous.sort_order.midpoint(next.sort_order),
         (Some(previous), None) => previous.sort_order + 1.0,
