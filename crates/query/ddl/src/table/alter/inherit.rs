@@ -120,8 +120,10 @@ impl Alteration {
         parent: &TableDescriptor,
         table: &mut TableDescriptor,
     ) -> SqlResult<()> {
-        // An index that was created ON ONLY the partitioned table is invalid, and waits for ALTER INDEX … ATTACH.
-        for index in parent.named_indexes().filter(|index| index.state != IndexState::WriteOnly) {
+        // An index that was created ON ONLY the partitioned table is invalid, and waits for ALTER INDEX … ATTACH from
+        // the partitions that it had then. A table that becomes a partition later gets its part at once.
+        let is_new = editor.cx.catalog.table(table.oid).is_none_or(|old| old.partition_of != table.partition_of);
+        for index in parent.named_indexes().filter(|index| is_new || index.state != IndexState::WriteOnly) {
             if table.indexes.iter().any(|own| own.parent == Some(index.oid)) {
                 continue;
             }
