@@ -114,8 +114,24 @@ impl Alteration {
         (index.name, index.constraint) = (to.to_owned(), Some(editor.oid().await?));
         // The entries of a primary or deferrable index have another format.
         self.must_rewrite |= primary || deferrable;
-        define::place(table, IndexDescriptor { primary, deferrable, initially_deferred, ..index }).map(|_| ())
+        define::place(table, IndexDescriptor { primary, deferrable, initially_deferred, ..index })?;
+        if deferrable { check_references_keep_index(editor, table) } else { Ok(()) }
     }
+}
+
+/// Fails if a foreign key to the table has no unique index left that is checked immediately.
+fn check_references_keep_index(editor: &Editor<'_>, table: &TableDescriptor) -> SqlResult<()> {
+    for child in table.referenced_by.iter().chain([&table.oid]).map(|oid| editor.table(*oid)) {
+        for key in &child.foreign_keys {
+            if key.target == table.oid && table.unique_index_on(&key.target_columns).is_none() {
+                let message =
+                    format!("cannot use a deferrable unique constraint for referenced table \"{}\"", table.name);
+                let detail = format!("Constraint \"{}\" on table \"{}\" uses the index.", key.name, child.name);
+                return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message).with_detail(detail));
+            }
+        }
+    }
+    Ok(())
 }
 
 fn check_usable(table: &TableDescriptor, index: &IndexDescriptor) -> SqlResult<()> {
