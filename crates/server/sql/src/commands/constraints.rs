@@ -1,5 +1,7 @@
 //! SET CONSTRAINTS, and the rule that a table with deferred events pending cannot be altered.
 
+use std::collections::BTreeSet;
+
 use catalog::{Catalog, Table, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Ddl, ObjectName};
@@ -41,24 +43,70 @@ fn deferrable_named(
     };
     let name = name.name.as_str();
     for schema in schemas {
-        let all = catalog.relations_in(schema).into_iter().flat_map(|table| constraints_of(table));
-        let named: Vec<_> = all.filter(|(_, known, _)| *known == name).collect();
-        if deferred && named.iter().any(|(_, _, deferrable)| !deferrable) {
-            return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("constraint \"{name}\" is not deferrable")));
+        let mut found: Option<Vec<Oid>> = None;
+        for table in catalog.relations_in(schema) {
+            for constraint in constraints_of(table).into_iter().filter(|constraint| constraint.name == name) {
+                let oids = found.get_or_insert_default();
+                if constraint.is_deferrable {
+                    oids.extend(with_copies(catalog, table, &constraint));
+                } else if deferred {
+                    let message = format!("constraint \"{name}\" is not deferrable");
+                    return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
+                }
+            }
         }
-        if !named.is_empty() {
-            return Ok(named.into_iter().filter(|(_, _, deferrable)| *deferrable).map(|(oid, _, _)| oid).collect());
+        if let Some(oids) = found {
+            return Ok(oids);
         }
     }
     Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("constraint \"{name}\" does not exist")))
 }
 
-/// OID, name, and whether the constraint is deferrable.
-fn constraints_of(table: &TableDescriptor) -> impl Iterator<Item = (Oid, &str, bool)> {
-    let indexes = table.indexes.iter().filter_map(|index| Some((index.constraint?, &*index.name, index.deferrable)));
-    let triggers = table.triggers.iter().filter_map(|it| Some((it.constraint?, &*it.name, it.deferrable)));
-    let foreign_keys = table.foreign_keys.iter().map(|key| (key.oid, &*key.name, key.deferrable));
-    indexes.chain(triggers).chain(foreign_keys).chain(table.checks.iter().map(|check| (check.oid, &*check.name, false)))
+/// A constraint of any kind.
+struct Constraint<'a> {
+    oid: Oid,
+    name: &'a str,
+    is_deferrable: bool,
+    /// The OID by which its copies refer to it: that of its index or trigger, or its own.
+    part: Oid,
+    /// The `part` of the constraint of which it is a copy.
+    parent: Option<Oid>,
+}
+
+fn constraints_of(table: &TableDescriptor) -> Vec<Constraint<'_>> {
+    let mut all = Vec::new();
+    for it in &table.indexes {
+        if let Some(oid) = it.constraint {
+            all.push(Constraint { oid, name: &it.name, is_deferrable: it.deferrable, part: it.oid, parent: it.parent });
+        }
+    }
+    for it in &table.triggers {
+        if let Some(oid) = it.constraint {
+            all.push(Constraint { oid, name: &it.name, is_deferrable: it.deferrable, part: it.oid, parent: it.parent });
+        }
+    }
+    for it in &table.foreign_keys {
+        let oid = it.oid;
+        all.push(Constraint { oid, name: &it.name, is_deferrable: it.deferrable, part: oid, parent: it.parent });
+    }
+    for it in &table.checks {
+        all.push(Constraint { oid: it.oid, name: &it.name, is_deferrable: false, part: it.oid, parent: None });
+    }
+    all
+}
+
+/// A constraint of `table` and its copies for partitions, which may have other names and schemas.
+fn with_copies(catalog: &Catalog, table: &Table, root: &Constraint<'_>) -> Vec<Oid> {
+    let (mut oids, mut parts) = (vec![root.oid], BTreeSet::from([root.part]));
+    for member in catalog.partition_tree(table) {
+        for constraint in constraints_of(member) {
+            if constraint.parent.is_some_and(|parent| parts.contains(&parent)) {
+                parts.insert(constraint.part);
+                oids.push(constraint.oid);
+            }
+        }
+    }
+    oids
 }
 
 /// A schema change must not affect a table that an enclosing statement uses, or whose rows have yet to be checked.

@@ -201,19 +201,12 @@ pub(super) fn validate(editor: &mut Editor<'_>, table: &Table, name: &Name) -> S
     Ok(())
 }
 
-/// `is_named` is false if the change is passed on from a partitioned table.
-pub(super) fn set_deferral(
-    editor: &mut Editor<'_>,
-    table: &Table,
-    name: &Name,
-    deferral: Deferral,
-    is_named: bool,
-) -> SqlResult<()> {
+pub(super) fn set_deferral(editor: &mut Editor<'_>, table: &Table, name: &Name, deferral: Deferral) -> SqlResult<()> {
     let mut changed = TableDescriptor::clone(table);
     let Some(key) = changed.foreign_keys.iter_mut().find(|key| key.name == name.text) else {
         return Err(wrong_constraint(table, name, "a foreign key constraint"));
     };
-    if key.parent.is_some() && is_named {
+    if key.parent.is_some() {
         let message = format!("cannot alter constraint \"{name}\" on relation \"{}\"", table.name);
         return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
             .with_hint("You may alter the constraint it derives from, instead."));

@@ -82,9 +82,7 @@ impl Alteration {
             AlterTableAction::DropColumn { name, .. } | AlterTableAction::AlterColumn { name, .. } => {
                 table.column_named(name.as_str()).is_some()
             }
-            AlterTableAction::ValidateConstraint { name } | AlterTableAction::AlterConstraint { name, .. } => {
-                is_inherited(&table, name.as_str())
-            }
+            AlterTableAction::ValidateConstraint { name } => is_inherited(&table, name.as_str()),
             AlterTableAction::SetTriggerState { triggers: TriggerSelection::Named(name), .. } => {
                 table.trigger_named(name.as_str()).is_some_and(|trigger| trigger.parent.is_some())
             }
@@ -165,7 +163,9 @@ async fn inherit_foreign_keys(
 ) -> SqlResult<()> {
     let map = columns::by_name(parent, table);
     for key in parent.foreign_keys.iter().filter(|key| !parent.is_derived_key(key)) {
-        if table.foreign_keys.iter().any(|own| own.parent == Some(key.oid)) {
+        if let Some(own) = table.foreign_keys.iter_mut().find(|own| own.parent == Some(key.oid)) {
+            // ALTER CONSTRAINT reaches the copy here, because the copy may have another name.
+            (own.deferrable, own.initially_deferred) = (key.deferrable, key.initially_deferred);
             continue;
         }
         let [columns, delete_set_columns] =

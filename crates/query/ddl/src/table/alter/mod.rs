@@ -194,7 +194,7 @@ impl Alteration {
             }
             AlterTableAction::ValidateConstraint { name } => constraint::validate(editor, &table, name),
             AlterTableAction::AlterConstraint { name, deferral } => {
-                constraint::set_deferral(editor, &table, name, *deferral, self.scope != Scope::Partition)
+                constraint::set_deferral(editor, &table, name, *deferral)
             }
             AlterTableAction::OwnerTo(role) => ownership::of_relation(editor, &table, roles::find(editor, role)?.oid),
             AlterTableAction::SetTriggerState { triggers, state } => {
