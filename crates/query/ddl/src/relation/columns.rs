@@ -351,7 +351,7 @@ pub fn check_unused(editor: &Editor<'_>, table: &TableDescriptor, column: &Colum
             ObjectId::Relation(_) if edge.kind == DependencyKind::Normal => {
                 ("by a view or rule", depends("rule _RETURN on "))
             }
-            ObjectId::Trigger { trigger, .. } if names_column(table, trigger, column.id) => {
+            ObjectId::Trigger { trigger, .. } if names_column(editor, table, trigger, column.id) => {
                 ("in a trigger definition", depends(""))
             }
             ObjectId::Policy { .. } => ("in a policy definition", depends("")),
@@ -376,8 +376,9 @@ pub fn check_unused(editor: &Editor<'_>, table: &TableDescriptor, column: &Colum
 }
 
 /// False if the trigger uses the column only as a part of the whole row.
-fn names_column(table: &TableDescriptor, trigger: Oid, column: ColumnId) -> bool {
+fn names_column(editor: &Editor<'_>, table: &TableDescriptor, trigger: Oid, column: ColumnId) -> bool {
     table.triggers.iter().filter(|it| it.oid == trigger).any(|it| {
-        it.columns.contains(&column) || it.condition.iter().any(|when| whole_row::names_column(table, when, column))
+        it.columns.contains(&column)
+            || it.condition.iter().any(|when| whole_row::names_column(&editor.catalog, table, when, column))
     })
 }

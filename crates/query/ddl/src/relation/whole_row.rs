@@ -5,27 +5,28 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{ColumnId, StoredExpr, TableDescriptor};
+use catalog::{Catalog, ColumnId, StoredExpr, TableDescriptor};
 use functions::Expr;
+use types::Oid;
 
 /// Appends a column, which the descriptor already has as its last, to each whole row.
-pub fn add_column(table: &mut TableDescriptor, id: ColumnId) {
+pub fn add_column(catalog: &Catalog, table: &mut TableDescriptor, id: ColumnId) {
     let Some(ty) = table.column(id).map(|column| column.ty) else { return };
     let earlier = table.visible_columns().map(|column| column.id).take_while(|other| *other != id).collect();
-    edit(table, &earlier, |fields, offset| fields.push(Expr::Column { index: offset + id.0 as usize, ty }));
+    edit(catalog, table, &earlier, |fields, offset| fields.push(Expr::Column { index: offset + id.0 as usize, ty }));
 }
 
 /// Removes a column that is about to be dropped from each whole row.
-pub fn remove_column(table: &mut TableDescriptor, id: ColumnId) {
-    edit(table, &visible_ids(table), |fields, offset| {
+pub fn remove_column(catalog: &Catalog, table: &mut TableDescriptor, id: ColumnId) {
+    edit(catalog, table, &visible_ids(table), |fields, offset| {
         fields.retain(|field| index_of(field) != Some(offset + id.0 as usize))
     });
 }
 
 /// Records a column's new type in each whole row.
-pub fn retype_column(table: &mut TableDescriptor, id: ColumnId) {
+pub fn retype_column(catalog: &Catalog, table: &mut TableDescriptor, id: ColumnId) {
     let Some(ty) = table.column(id).map(|column| column.ty) else { return };
-    edit(table, &visible_ids(table), |fields, offset| {
+    edit(catalog, table, &visible_ids(table), |fields, offset| {
         let index = offset + id.0 as usize;
         fields
             .iter_mut()
@@ -35,18 +36,29 @@ pub fn retype_column(table: &mut TableDescriptor, id: ColumnId) {
 }
 
 /// True if the expression reads the column other than as a part of a whole row.
-pub fn names_column(table: &TableDescriptor, stored: &StoredExpr, id: ColumnId) -> bool {
+pub fn names_column(catalog: &Catalog, table: &TableDescriptor, stored: &StoredExpr, id: ColumnId) -> bool {
     let Ok(mut expr) = stored.to_expr() else { return true };
-    for_each_row(&mut expr, &visible_ids(table), |fields, _| fields.clear());
+    for_each_row(&mut expr, &row_types(catalog, table), &visible_ids(table), |fields, _| fields.clear());
     StoredExpr::new(expr).columns().contains(&id)
 }
 
 /// True if a check or an index reads the whole row.
-pub fn is_checked_or_indexed(table: &TableDescriptor) -> bool {
+pub fn is_checked_or_indexed(catalog: &Catalog, table: &TableDescriptor) -> bool {
     let of_indexes = table.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate));
     let mut expressions = table.checks.iter().map(|check| &check.condition).chain(of_indexes);
-    let columns = visible_ids(table);
-    expressions.any(|stored| stored.to_expr().is_ok_and(|mut expr| for_each_row(&mut expr, &columns, |_, _| {})))
+    let (types, columns) = (row_types(catalog, table), visible_ids(table));
+    expressions
+        .any(|stored| stored.to_expr().is_ok_and(|mut expr| for_each_row(&mut expr, &types, &columns, |_, _| {})))
+}
+
+/// The types that a whole row can have: the table's own, and those of the partitioned tables from which it inherits.
+pub fn row_types(catalog: &Catalog, table: &TableDescriptor) -> Vec<Oid> {
+    let (mut types, mut above) = (Vec::from_iter(table.row_type()), table.partition_of);
+    while let Some(parent) = above.and_then(|oid| catalog.table(oid)) {
+        types.extend(parent.row_type());
+        above = parent.partition_of;
+    }
+    types
 }
 
 fn visible_ids(table: &TableDescriptor) -> BTreeSet<ColumnId> {
@@ -58,14 +70,20 @@ fn index_of(field: &Expr) -> Option<usize> {
 }
 
 /// Applies [`for_each_row`] to the stored expressions of a table.
-fn edit(table: &mut TableDescriptor, columns: &BTreeSet<ColumnId>, change: impl Fn(&mut Vec<Expr>, usize)) {
+fn edit(
+    catalog: &Catalog,
+    table: &mut TableDescriptor,
+    columns: &BTreeSet<ColumnId>,
+    change: impl Fn(&mut Vec<Expr>, usize),
+) {
+    let types = row_types(catalog, table);
     let conditions = table.triggers.iter_mut().filter_map(|trigger| trigger.condition.as_mut());
     let checks = table.checks.iter_mut().map(|check| &mut check.condition);
     let of_indexes =
         table.indexes.iter_mut().flat_map(|index| index.expressions.iter_mut().chain(&mut index.predicate));
     for stored in conditions.chain(checks).chain(of_indexes) {
         let Ok(mut expr) = stored.to_expr() else { continue };
-        if for_each_row(&mut expr, columns, &change) {
+        if for_each_row(&mut expr, &types, columns, &change) {
             *stored = StoredExpr::new(expr);
         }
     }
@@ -74,13 +92,18 @@ fn edit(table: &mut TableDescriptor, columns: &BTreeSet<ColumnId>, change: impl 
     }
 }
 
-/// Calls `change` with the fields of each row that consists of exactly `columns`, and with the offset of their stored
-/// indexes from the column ids, which distinguishes NEW from OLD. Returns true if there was such a row.
-fn for_each_row(expr: &mut Expr, columns: &BTreeSet<ColumnId>, change: impl Fn(&mut Vec<Expr>, usize)) -> bool {
+/// Calls `change` with the fields of each row of one of `types` that consists of exactly `columns`, and with the offset of
+/// their stored indexes from the column ids, which distinguishes NEW from OLD. Returns true if there was such a row.
+fn for_each_row(
+    expr: &mut Expr,
+    types: &[Oid],
+    columns: &BTreeSet<ColumnId>,
+    change: impl Fn(&mut Vec<Expr>, usize),
+) -> bool {
     let mut is_found = false;
     expr.walk_mut(&mut |node| {
         if let Expr::Row { fields, ty } = node
-            && let Some(offset) = offset_of(fields, columns).filter(|_| ty.is_composite())
+            && let Some(offset) = offset_of(fields, columns).filter(|_| types.contains(&ty.oid))
         {
             change(fields, offset);
             is_found = true;

@@ -38,7 +38,7 @@ impl Alteration {
         composite::check_extensible(editor, &self.original)?;
         self.fill_new_column(editor, column)?;
         let default = column.default.clone();
-        whole_row::add_column(&mut table, id);
+        whole_row::add_column(&editor.catalog, &mut table, id);
         editor.save_table(table);
         editor.resave_views_on(self.original.oid);
         Ok(default)
@@ -158,7 +158,7 @@ pub(super) fn drop(
     partitions::check_not_in_key(table, column, "drop")?;
     composite::check_reducible(editor, table)?;
     let mut narrowed = TableDescriptor::clone(table);
-    whole_row::remove_column(&mut narrowed, column.id);
+    whole_row::remove_column(&editor.catalog, &mut narrowed, column.id);
     editor.save_table(narrowed);
     cascade::drop_all(editor, &[ObjectId::Column { table: table.oid, column: column.id }], behavior)
 }

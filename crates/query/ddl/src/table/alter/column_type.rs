@@ -56,7 +56,7 @@ impl Alteration {
         check_unused(editor, &before, column)?;
         composite::check_not_stored(editor, &before)?;
         // The functions that they call would still see the old row type while the rows are rewritten.
-        if whole_row::is_checked_or_indexed(&before) {
+        if whole_row::is_checked_or_indexed(&editor.catalog, &before) {
             return Err(SqlError::not_supported("changing a column's type while a check or index uses the whole row"));
         }
         convert_expressions(editor, changed)?;
@@ -66,7 +66,7 @@ impl Alteration {
             changed.missing = None;
             self.rewrite_column(id, value);
         }
-        whole_row::retype_column(table, id);
+        whole_row::retype_column(&editor.catalog, table, id);
         self.rebind(editor, &before, table, id)
     }
 

@@ -101,7 +101,7 @@ impl Alteration {
             column.default = added.get(&column.name).unwrap_or(&current).clone();
             self.fill_new_column(editor, column)?;
             column.default = current;
-            whole_row::add_column(&mut table, id);
+            whole_row::add_column(&editor.catalog, &mut table, id);
         }
         inherit_checks(editor, &parent, &mut table).await?;
         self.inherit_indexes(editor, &parent, &mut table).await?;
