@@ -7,6 +7,7 @@ pub mod foreign_keys;
 pub mod index;
 pub mod partitions;
 pub mod rewrite;
+pub mod row_type;
 pub mod sequences;
 pub mod triggers;
 pub mod whole_row;

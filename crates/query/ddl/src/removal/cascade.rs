@@ -7,7 +7,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::DropBehavior;
 
 use crate::Editor;
-use crate::relation::partitions;
+use crate::relation::{partitions, row_type};
 use crate::removal::remove;
 
 /// The number of objects that a DETAIL lists.
@@ -17,6 +17,7 @@ const REPORTED_MAX: usize = 100;
 pub fn drop_all(editor: &mut Editor<'_>, roots: &[ObjectId], behavior: DropBehavior) -> SqlResult<()> {
     let closure = Closure::of(editor, roots)?;
     report(editor, &closure, roots, behavior)?;
+    row_type::follow_dropped_fields(editor, &closure.order)?;
     remove::all(editor, &closure.order);
     Ok(())
 }
@@ -24,6 +25,7 @@ pub fn drop_all(editor: &mut Editor<'_>, roots: &[ObjectId], behavior: DropBehav
 /// Drops objects with their dependents, without a notice.
 pub fn drop_silently(editor: &mut Editor<'_>, roots: &[ObjectId]) -> SqlResult<()> {
     let closure = Closure::of(editor, roots)?;
+    row_type::follow_dropped_fields(editor, &closure.order)?;
     remove::all(editor, &closure.order);
     Ok(())
 }

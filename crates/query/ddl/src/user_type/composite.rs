@@ -7,8 +7,8 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, AttributeAction, AttributeChange, ColumnDefinition, ObjectName};
 
 use crate::Editor;
-use crate::relation::columns;
 use crate::relation::columns::ColumnType;
+use crate::relation::{columns, row_type};
 use crate::removal::cascade;
 
 pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, attributes: &[ColumnDefinition]) -> SqlResult<()> {
@@ -33,14 +33,15 @@ pub fn alter(editor: &mut Editor<'_>, name: &ObjectName, changes: &[AttributeCha
         let mut relation = editor.edit_table(old.oid);
         match &change.action {
             AttributeAction::Add(attribute) => {
-                check_extensible(editor, &relation)?;
+                check_not_key(editor, &relation)?;
                 columns::check_not_taken(&relation, attribute.name.as_str())?;
                 columns::define(editor, &mut relation, attribute.name.as_str(), type_of(editor, attribute)?)?;
                 editor.save_table(relation);
+                row_type::follow_added_fields(editor, old.oid)?;
             }
             AttributeAction::Drop { name, if_exists } => match columns::named(&relation, name.as_str()) {
                 Ok(column) => {
-                    check_reducible(editor, &relation)?;
+                    check_not_key(editor, &relation)?;
                     cascade::drop_all(
                         editor,
                         &[ObjectId::Column { table: old.oid, column: column.id }],
@@ -55,7 +56,7 @@ pub fn alter(editor: &mut Editor<'_>, name: &ObjectName, changes: &[AttributeCha
                 columns::check_not_recursive(editor, &relation, ty.declared)?;
                 columns::check_unused(editor, &relation, &column)?;
                 check_not_stored(editor, &relation)?;
-                check_reducible(editor, &relation)?;
+                check_retypable(editor, &relation)?;
                 ty.assign_to(editor, columns::column_mut(&mut relation, column.id));
                 editor.save_table(relation);
             }
@@ -76,17 +77,16 @@ pub fn check_not_stored(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlR
     uses.first().map_or(Ok(()), |first| Err(first.prevents(&kind_and_name(relation))))
 }
 
-/// Fails if a field cannot be appended to the relation's row type, because an index key or a default holds a whole value.
-pub fn check_extensible(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlResult<()> {
+/// Fails if a field cannot be added to or dropped from the relation's row type, because an index key holds a whole value.
+pub fn check_not_key(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlResult<()> {
     check_uses(editor, relation, |table, column| {
         let is_key = |index: &IndexDescriptor| index.columns.iter().any(|part| part.column == column.id);
-        column.default.is_some() || table.indexes.iter().any(is_key)
+        table.indexes.iter().any(is_key)
     })
 }
 
-/// Fails if a field of the relation's row type cannot be dropped or retyped. Stored expressions refer to fields by their
-/// position, and are not bound again.
-pub fn check_reducible(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlResult<()> {
+/// Fails if a field of the relation's row type cannot be retyped, because stored expressions are not bound again.
+fn check_retypable(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlResult<()> {
     check_uses(editor, relation, |table, column| {
         let readers = editor.catalog.dependents(ObjectId::Column { table: table.oid, column: column.id });
         readers.iter().any(|edge| !matches!(edge.dependent, ObjectId::Relation(_)))

@@ -9,7 +9,7 @@ use types::Oid;
 
 use crate::editor::lookup;
 use crate::relation::columns::ColumnType;
-use crate::relation::{columns, partitions, whole_row};
+use crate::relation::{columns, partitions, row_type, whole_row};
 use crate::removal::cascade;
 use crate::table::alter::alteration::Alteration;
 use crate::user_type::composite;
@@ -35,11 +35,12 @@ impl Alteration {
         if column.default.is_some() || column.generated.is_some() {
             composite::check_not_stored(editor, &self.original)?;
         }
-        composite::check_extensible(editor, &self.original)?;
+        composite::check_not_key(editor, &self.original)?;
         self.fill_new_column(editor, column)?;
         let default = column.default.clone();
         whole_row::add_column(&editor.catalog, &mut table, id);
         editor.save_table(table);
+        row_type::follow_added_fields(editor, self.original.oid)?;
         editor.resave_views_on(self.original.oid);
         Ok(default)
     }
@@ -156,7 +157,7 @@ pub(super) fn drop(
         Err(error) => return editor.skip_or_fail(if_exists && lookup::is_missing(&error), error),
     };
     partitions::check_not_in_key(table, column, "drop")?;
-    composite::check_reducible(editor, table)?;
+    composite::check_not_key(editor, table)?;
     let mut narrowed = TableDescriptor::clone(table);
     whole_row::remove_column(&editor.catalog, &mut narrowed, column.id);
     editor.save_table(narrowed);

@@ -5,7 +5,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{AlterTableAction, ColumnChange, TableConstraint, TableConstraintKind, TriggerSelection};
 
 use crate::relation::index::define;
-use crate::relation::{checks, columns, foreign_keys, partitions, triggers, whole_row};
+use crate::relation::{checks, columns, foreign_keys, partitions, row_type, triggers, whole_row};
 use crate::table::alter::alteration::{AddedColumns, Alteration};
 use crate::{Editor, names};
 
@@ -95,7 +95,8 @@ impl Alteration {
     pub(super) async fn inherit(&mut self, editor: &mut Editor<'_>, added: &AddedColumns) -> SqlResult<()> {
         let mut table = self.table(editor);
         let parent = editor.table(table.partition_of.expect("only a partition inherits"));
-        for id in partitions::add_missing_columns(editor, &mut table, &parent)? {
+        let missing = partitions::add_missing_columns(editor, &mut table, &parent)?;
+        for &id in &missing {
             let column = columns::column_mut(&mut table, id);
             let current = column.default.clone();
             column.default = added.get(&column.name).unwrap_or(&current).clone();
@@ -108,7 +109,7 @@ impl Alteration {
         inherit_foreign_keys(editor, &parent, &mut table).await?;
         triggers::inherit(editor, &parent, &mut table).await?;
         editor.save_table(table);
-        Ok(())
+        if missing.is_empty() { Ok(()) } else { row_type::follow_added_fields(editor, self.original.oid) }
     }
 
     /// An equivalent index that the partition has already is attached instead of building another.

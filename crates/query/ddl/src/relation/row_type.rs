@@ -1,0 +1,250 @@
+//! Keeps stored expressions in step with the composite types that they use, including the row types of tables.
+//!
+//! An expression selects a field by its position, and its constructors and constants list all fields. When a type gains
+//! or loses a field, every expression that can see a value of the type is therefore adjusted.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use catalog::{Catalog, Descriptor, DescriptorId, ObjectId, RelationKind, StoredExpr, TableDescriptor, TypeDefinition};
+use functions::Expr;
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, Oid, SqlType};
+
+use crate::Editor;
+use crate::relation::whole_row;
+
+/// Gives constructors and constants a NULL for each field that the saved relation has gained.
+pub fn follow_added_fields(editor: &mut Editor<'_>, relation: Oid) -> SqlResult<()> {
+    let fields: Vec<SqlType> = editor.table(relation).visible_columns().map(|column| column.ty).collect();
+    follow(editor, relation, &fields, None, &BTreeSet::new())
+}
+
+/// Removes the columns among `objects`, which are about to be dropped, from the expressions that remain.
+pub fn follow_dropped_fields(editor: &mut Editor<'_>, objects: &[ObjectId]) -> SqlResult<()> {
+    let dropped: BTreeSet<ObjectId> = objects.iter().copied().collect();
+    let mut relations = BTreeSet::new();
+    for object in objects {
+        if let ObjectId::Column { table, .. } = *object
+            && !dropped.contains(&ObjectId::Relation(table))
+        {
+            relations.insert(table);
+        }
+    }
+    for table in relations {
+        let old = editor.table(table);
+        let columns: Vec<_> = old.visible_columns().collect();
+        let mut fields: Vec<SqlType> = columns.iter().map(|column| column.ty).collect();
+        for (position, column) in columns.iter().enumerate().rev() {
+            if dropped.contains(&ObjectId::Column { table, column: column.id }) {
+                follow(editor, table, &fields, Some(position), &dropped)?;
+                fields.remove(position);
+            }
+        }
+    }
+    Ok(())
+}
+
+fn follow(
+    editor: &mut Editor<'_>,
+    relation: Oid,
+    fields: &[SqlType],
+    removed: Option<usize>,
+    dropped: &BTreeSet<ObjectId>,
+) -> SqlResult<()> {
+    let relation = editor.table(relation);
+    let Some(ty) = relation.row_type() else { return Ok(()) };
+    let (containers, users) = users_of(&editor.catalog, relation.oid);
+    for id in users {
+        let Some(mut descriptor) = editor.descriptor(id) else { continue };
+        let is_own_row = match &descriptor {
+            Descriptor::Relation(table) => whole_row::row_types(&editor.catalog, table).contains(&ty),
+            _ => false,
+        };
+        let change = Change { catalog: &editor.catalog, ty, fields, removed, is_own_row };
+        let mut is_changed = false;
+        for (user, is_key, stored) in expressions_of(&mut descriptor) {
+            if dropped.contains(&user) || dropped.contains(&ObjectId::Relation(id.1)) {
+                continue;
+            }
+            let Ok(mut expr) = stored.to_expr() else { continue };
+            // The encoding of a key depends on the number of its fields.
+            let is_whole_key = is_key && ObjectId::of_type(expr.ty().oid).is_some_and(|it| containers.contains(&it));
+            if is_whole_key && !is_own_row {
+                let message = format!("cannot alter \"{}\" because {} uses it", relation.name, editor.describe(user));
+                return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+            }
+            let mut reads_removed = false;
+            expr.walk_mut(&mut |node| reads_removed |= change.adjust(node));
+            if reads_removed {
+                let message =
+                    format!("cannot drop a column of \"{}\" because {} reads it", relation.name, editor.describe(user));
+                return Err(SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
+                    .with_hint("Drop that object first."));
+            }
+            let adjusted = StoredExpr::new(expr);
+            if adjusted != *stored {
+                *stored = adjusted;
+                is_changed = true;
+            }
+        }
+        if !is_changed {
+            continue;
+        }
+        if let Descriptor::Relation(table) = &mut descriptor {
+            for check in Arc::make_mut(table).checks.iter_mut().filter(|check| check.condition.to_expr().is_ok()) {
+                check.columns = check.condition.columns();
+            }
+        }
+        editor.save(descriptor);
+    }
+    Ok(())
+}
+
+/// The types whose values can contain the relation's row type, and the descriptors that use any of them.
+fn users_of(catalog: &Catalog, relation: Oid) -> (BTreeSet<ObjectId>, BTreeSet<DescriptorId>) {
+    let (mut containers, mut users) = (BTreeSet::new(), BTreeSet::new());
+    let mut pending = vec![ObjectId::Relation(relation)];
+    while let Some(ty) = pending.pop() {
+        if !containers.insert(ty) {
+            continue;
+        }
+        for edge in catalog.dependents(ty).into_iter().filter(|edge| edge.referenced == ty) {
+            users.insert(edge.dependent.descriptor());
+            match edge.dependent {
+                ObjectId::Type(_) => pending.push(edge.dependent),
+                ObjectId::Column { table, column } => {
+                    let column = catalog.table(table).and_then(|table| table.column(column));
+                    if column.is_some_and(|column| ObjectId::of_type(column.declared_type().oid) == Some(ty)) {
+                        pending.push(ObjectId::Relation(table));
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+    (containers, users)
+}
+
+/// An expression, the object that it belongs to, and whether it is a key of an index or of partitions.
+type Use<'a> = (ObjectId, bool, &'a mut StoredExpr);
+
+fn expressions_of(descriptor: &mut Descriptor) -> Vec<Use<'_>> {
+    let (mut uses, oid) = (Vec::new(), descriptor.oid());
+    match descriptor {
+        Descriptor::Relation(table) => return expressions_of_table(Arc::make_mut(table)),
+        Descriptor::Type(ty) => {
+            if let TypeDefinition::Domain(domain) = &mut Arc::make_mut(ty).kind {
+                uses.extend(domain.default.as_mut().map(|default| (ObjectId::Type(oid), false, default)));
+                for check in &mut domain.checks {
+                    let user = ObjectId::DomainConstraint { domain: oid, constraint: check.oid };
+                    uses.push((user, false, &mut check.condition));
+                }
+            }
+        }
+        Descriptor::Routine(routine) => {
+            for parameter in &mut Arc::make_mut(routine).parameters {
+                uses.extend(parameter.default.as_mut().map(|default| (ObjectId::Routine(oid), false, default)));
+            }
+        }
+        // The row filter of a publication cannot use user-defined types.
+        _ => {}
+    }
+    uses
+}
+
+fn expressions_of_table(relation: &mut TableDescriptor) -> Vec<Use<'_>> {
+    let (mut uses, table) = (Vec::new(), relation.oid);
+    for column in &mut relation.columns {
+        let user = ObjectId::Default { table, column: column.id };
+        uses.extend(column.default.iter_mut().chain(&mut column.generated).map(|expr| (user, false, expr)));
+    }
+    for check in &mut relation.checks {
+        uses.push((ObjectId::Constraint { table, constraint: check.oid }, false, &mut check.condition));
+    }
+    for index in &mut relation.indexes {
+        let user = ObjectId::Index { table, index: index.oid };
+        uses.extend(index.expressions.iter_mut().map(|key| (user, true, key)));
+        uses.extend(index.predicate.as_mut().map(|predicate| (user, false, predicate)));
+    }
+    for trigger in &mut relation.triggers {
+        let user = ObjectId::Trigger { table, trigger: trigger.oid };
+        uses.extend(trigger.condition.as_mut().map(|condition| (user, false, condition)));
+    }
+    if let RelationKind::Partitioned(scheme) = &mut relation.kind {
+        uses.extend(scheme.expressions.iter_mut().map(|key| (ObjectId::Relation(table), true, key)));
+    }
+    uses
+}
+
+/// A change of the fields of the type `ty`.
+struct Change<'a> {
+    catalog: &'a Catalog,
+    ty: Oid,
+    /// The types of the fields, including the one that is added or removed.
+    fields: &'a [SqlType],
+    /// The position of the field that is removed. `None` if fields were appended.
+    removed: Option<usize>,
+    /// The expression belongs to the relation itself or to one of its partitions.
+    is_own_row: bool,
+}
+
+impl Change<'_> {
+    /// Adjusts one node. Returns true if it reads the removed field.
+    fn adjust(&self, node: &mut Expr) -> bool {
+        match node {
+            Expr::Field { arg, index, .. } if arg.ty().oid == self.ty => {
+                if self.removed == Some(*index) {
+                    return true;
+                }
+                *index -= usize::from(self.removed.is_some_and(|removed| removed < *index));
+            }
+            Expr::Row { fields, ty } if ty.oid == self.ty => {
+                // A whole row gets the new column itself, from `whole_row`.
+                let is_whole = self.is_own_row && fields.iter().all(|field| matches!(field, Expr::Column { .. }));
+                if !is_whole || self.removed.is_some() {
+                    self.resize(fields, |ty| Expr::Const { value: Datum::Null, ty });
+                }
+            }
+            Expr::Const { value, ty } => self.adjust_value(value, *ty),
+            _ => {}
+        }
+        false
+    }
+
+    fn adjust_value(&self, value: &mut Datum, ty: SqlType) {
+        let ty = self.catalog.base_type(ty);
+        match value {
+            Datum::Record(old) => {
+                let mut values = old.to_vec();
+                if ty.oid == self.ty {
+                    self.resize(&mut values, |_| Datum::Null);
+                } else if let Some(relation) = self.catalog.relation_of_type(ty.oid) {
+                    for (value, column) in values.iter_mut().zip(relation.visible_columns()) {
+                        self.adjust_value(value, column.ty);
+                    }
+                }
+                *old = values.into();
+            }
+            Datum::Array(array) => {
+                let Some(element) = ty.element() else { return };
+                for value in &mut Arc::make_mut(array).elements {
+                    self.adjust_value(value, element);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn resize<T>(&self, values: &mut Vec<T>, null: impl Fn(SqlType) -> T) {
+        let width = values.len();
+        match self.removed {
+            None => values.extend(self.fields.iter().skip(width).copied().map(null)),
+            Some(position) if width == self.fields.len() => {
+                values.remove(position);
+            }
+            // A whole row has lost the column already.
+            Some(_) => {}
+        }
+    }
+}
