@@ -7,7 +7,7 @@ use planner::bind::Definition;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::SourceExpr;
 use types::casts::CastContext;
-use types::{Definitions, SqlType};
+use types::{Definitions, SqlType, numeric_precision_and_scale};
 
 use crate::relation::columns::{ColumnType, check_unused};
 use crate::relation::index::define;
@@ -142,5 +142,13 @@ fn keeps_values(old: &ColumnDescriptor, new: &ColumnDescriptor) -> bool {
     let (from, to) = (old.ty, new.ty);
     let is_text = |ty: SqlType| matches!(ty.base(), SqlType::TEXT | SqlType::VARCHAR);
     let is_wider = is_text(from) && is_text(to) && (to.typmod < 0 || (from.typmod >= 0 && to.typmod >= from.typmod));
-    new.domain.is_none() && from.collation == to.collation && (from == to || is_wider)
+    new.domain.is_none() && from.collation == to.collation && (from == to || is_wider || is_wider_numeric(from, to))
+}
+
+fn is_wider_numeric(from: SqlType, to: SqlType) -> bool {
+    let is_wider = match (numeric_precision_and_scale(from.typmod), numeric_precision_and_scale(to.typmod)) {
+        (Some(from), Some(to)) => from.0 <= to.0 && from.1 == to.1,
+        (_, to) => to.is_none(),
+    };
+    from.base() == SqlType::NUMERIC && to.base() == SqlType::NUMERIC && is_wider
 }
