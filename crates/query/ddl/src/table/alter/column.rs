@@ -3,9 +3,10 @@
 use catalog::{ColumnDescriptor, ColumnId, ObjectId, StoredExpr, SystemColumn, Table, TableDescriptor, Volatility};
 use functions::Expr;
 use planner::bind;
+use planner::plan::{Node, Plan};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ColumnChange, ColumnDefinition, DropBehavior, Name, SequenceOption};
-use types::Oid;
+use types::{Datum, Oid, Row};
 
 use crate::editor::lookup;
 use crate::relation::columns::ColumnType;
@@ -36,7 +37,7 @@ impl Alteration {
             composite::check_not_stored(editor, &self.original)?;
         }
         composite::check_not_key(editor, &self.original)?;
-        self.fill_new_column(editor, column)?;
+        self.fill_new_column(editor, column).await?;
         let default = column.default.clone();
         whole_row::add_column(&editor.catalog, &mut table, id);
         editor.save_table(table);
@@ -45,18 +46,30 @@ impl Alteration {
         Ok(default)
     }
 
-    /// Gives existing rows the default. A constant is recorded in the descriptor; anything else needs a rewrite.
-    pub(super) fn fill_new_column(&mut self, editor: &Editor<'_>, column: &mut ColumnDescriptor) -> SqlResult<()> {
+    /// Gives existing rows the default. A value that is the same for all rows is recorded in the descriptor.
+    pub(super) async fn fill_new_column(
+        &mut self,
+        editor: &Editor<'_>,
+        column: &mut ColumnDescriptor,
+    ) -> SqlResult<()> {
         if column.generated.is_some() {
             self.must_rewrite = true;
             return Ok(());
         }
         let default = bind::column_default(&editor.catalog, &editor.path, column)?;
-        if default.volatility() == Volatility::Volatile || default.calls_routine() || column.domain.is_some() {
+        let is_constrained = column.domain.is_some_and(|domain| {
+            editor.catalog.domain_chain(domain).any(|(_, it)| it.not_null || !it.checks.is_empty())
+        });
+        if default.volatility() == Volatility::Volatile || is_constrained || (self.is_empty && default.calls_routine())
+        {
             self.rewrite_column(column.id, default);
             return Ok(());
         }
-        let value = editor.cx.host.evaluate(&default)?;
+        let value = if default.calls_routine() {
+            evaluate_as(editor, self.original.owner, default).await?
+        } else {
+            editor.cx.host.evaluate(&default)?
+        };
         if !self.is_empty && !value.is_null() {
             if column.ty.capabilities().needs_catalog {
                 self.must_rewrite = true;
@@ -143,6 +156,19 @@ impl Alteration {
         editor.save_table(table);
         Ok(())
     }
+}
+
+/// Evaluates an expression that has no column references, and runs its user functions as `owner`.
+async fn evaluate_as(editor: &Editor<'_>, owner: Oid, expr: Expr) -> SqlResult<Datum> {
+    let _as_owner = editor.cx.host.restrict_to(owner);
+    let plan = Plan::new(Node::Values { rows: vec![Vec::new()] }, Vec::new()).project(vec![expr]);
+    let (catalog, mut rows) = (editor.snapshot(), Vec::new());
+    let mut keep = |batch: Vec<Row>| -> SqlResult<()> {
+        rows.extend(batch);
+        Ok(())
+    };
+    editor.cx.host.run(&catalog, &plan, &mut keep).await?;
+    Ok(rows.first().and_then(|row| row.first()).cloned().unwrap_or_default())
 }
 
 pub(super) fn drop(

@@ -100,7 +100,7 @@ impl Alteration {
             let column = columns::column_mut(&mut table, id);
             let current = column.default.clone();
             column.default = added.get(&column.name).unwrap_or(&current).clone();
-            self.fill_new_column(editor, column)?;
+            self.fill_new_column(editor, column).await?;
             column.default = current;
             whole_row::add_column(&editor.catalog, &mut table, id);
         }
