@@ -6,6 +6,7 @@ pub mod columns;
 pub mod foreign_keys;
 pub mod index;
 pub mod partitions;
+pub mod proof;
 pub mod rewrite;
 pub mod row_type;
 pub mod sequences;

@@ -8,7 +8,7 @@ use sqlstate::SqlResult;
 use types::Oid;
 
 use crate::Editor;
-use crate::relation::{foreign_keys, rewrite};
+use crate::relation::{foreign_keys, proof, rewrite};
 use crate::table::alter::alteration::Alteration;
 use crate::table::derived_keys;
 
@@ -61,7 +61,10 @@ impl Alteration {
             rewrite::build_index(editor, table, index.id).await?;
         }
         for column in table.visible_columns().filter(|column| column.not_null) {
-            if !original.column(column.id).map_or(column.missing.is_some(), |old| old.not_null) {
+            if !original
+                .column(column.id)
+                .map_or(column.missing.is_some(), |old| proof::is_never_null(original, old.id))
+            {
                 rewrite::validate_not_null(editor, table, column.id).await?;
             }
         }
