@@ -1,7 +1,57 @@
 //! Proves facts about a table's rows from its validated constraints, so that a schema change need not scan them.
 
-use catalog::{ColumnId, TableDescriptor};
+use catalog::{ColumnId, IndexColumn, TableDescriptor, Volatility};
 use functions::Expr;
+use planner::bind::Definition;
+use planner::optimise::implies;
+use types::Datum;
+
+use crate::Editor;
+
+/// True if the constraints of a partition keep all its rows within its bounds, at all levels.
+pub fn is_within_bounds(editor: &Editor<'_>, table: &TableDescriptor) -> bool {
+    let is_plain = |part: &IndexColumn| {
+        part.column.expression_position().is_none() && part.collation.is_none() && part.operator_class.is_none()
+    };
+    let mut above = table.partition_of;
+    while let Some(parent) = above.map(|oid| editor.table(oid)) {
+        if !parent.partition_scheme().is_some_and(|scheme| scheme.columns.iter().all(is_plain)) {
+            return false;
+        }
+        above = parent.partition_of;
+    }
+    if table.checks.is_empty() {
+        return false;
+    }
+    let written = editor.deparser().partition_constraint(table).and_then(|text| syntax::parse_expression(&text).ok());
+    let bounds = written.and_then(|written| editor.bind_expr(&written, Definition::Check(table)).ok());
+    bounds.is_some_and(|bounds| !bounds.calls_routine() && implies(&facts(table), &bounds))
+}
+
+/// Conditions that are true for every row. A check also accepts NULL, so it counts only if it has no NULL operand.
+fn facts(table: &TableDescriptor) -> Vec<Expr> {
+    let (mut facts, mut not_null) = (Vec::new(), Vec::new());
+    for (index, column) in table.row_columns().enumerate() {
+        if !column.ty.is_row() && is_never_null(table, column.id) {
+            not_null.push(index);
+            facts.push(Expr::IsNull { arg: Box::new(Expr::Column { index, ty: column.ty }), negated: true });
+        }
+    }
+    let mut may_be_null = |node: &Expr| match node {
+        Expr::Column { index, .. } => !not_null.contains(index),
+        Expr::Const { value: Datum::Array(array), .. } => array.elements.iter().any(Datum::is_null),
+        Expr::Const { value, .. } => value.is_null(),
+        Expr::Call { .. } | Expr::Cast { .. } | Expr::InList { .. } | Expr::And(_) | Expr::Or(_) => false,
+        Expr::AnyAll { .. } | Expr::Array { .. } => false,
+        _ => true,
+    };
+    for condition in conditions(table) {
+        if condition.volatility() == Volatility::Immutable && !condition.any(&mut may_be_null) {
+            facts.push(condition);
+        }
+    }
+    facts
+}
 
 /// True if the constraints rule out NULL in the column.
 pub fn is_never_null(table: &TableDescriptor, column: ColumnId) -> bool {

@@ -9,7 +9,7 @@ use types::Oid;
 
 use crate::editor::kinds;
 use crate::relation::partitions::add_missing_columns;
-use crate::relation::{columns, partitions, rewrite};
+use crate::relation::{columns, partitions, proof, rewrite};
 use crate::removal::cascade;
 use crate::table::derived_keys;
 use crate::table::partition::bound;
@@ -119,7 +119,12 @@ async fn validate(editor: &mut Editor<'_>, partition: Oid) -> SqlResult<()> {
     }
     editor.flush().await?;
     let context = editor.cx.host.executor_context(&editor.snapshot())?;
-    executor::verify::validate_partition(&context, &editor.table(partition.oid)).await
+    for member in partitions::tree(editor, &editor.table(partition.oid)) {
+        if member.stores_rows() && !proof::is_within_bounds(editor, &member) {
+            executor::verify::validate_partition(&context, &member).await?;
+        }
+    }
+    Ok(())
 }
 
 /// The table keeps its indexes and constraints as its own, and loses the triggers that it inherited.
