@@ -1,13 +1,16 @@
 //! Prefetching: a scan requests pages from the next ranges while it waits for the current one.
+//!
+//! A prefetch that has to wait continues in a task of its own. A request to a range on this node is evaluated inside its
+//! future, and may hold what other requests wait for, such as an intent that it resolves. It must therefore make progress
+//! while the scan is not polled.
 
 use std::collections::VecDeque;
-use std::future::poll_fn;
-use std::pin::pin;
-use std::task::{Context, Poll};
 
-use env::BoxFuture;
+use env::{BoxFuture, Env};
+use futures::FutureExt;
 use keyspace::{Span, Timestamp};
 use rpc::range::ReadReply;
+use tokio::sync::oneshot;
 
 use crate::TxnResult;
 
@@ -26,22 +29,8 @@ pub(crate) struct ReadAhead {
 struct Piece {
     span: Span,
     at: Timestamp,
-    state: State,
-}
-
-enum State {
-    Open(BoxFuture<'static, Reply>),
-    There(Reply),
-}
-
-impl Piece {
-    fn poll(&mut self, context: &mut Context<'_>) {
-        if let State::Open(request) = &mut self.state
-            && let Poll::Ready(response) = request.as_mut().poll(context)
-        {
-            self.state = State::There(response);
-        }
-    }
+    /// Dropping it cancels the request.
+    response: oneshot::Receiver<Reply>,
 }
 
 impl ReadAhead {
@@ -54,31 +43,67 @@ impl ReadAhead {
         self.open.back().map(|piece| &piece.span)
     }
 
-    pub fn push(&mut self, span: Span, at: Timestamp, request: BoxFuture<'static, Reply>) {
-        self.open.push_back(Piece { span, at, state: State::Open(request) });
+    /// Starts a request.
+    pub fn push(&mut self, env: &Env, span: Span, at: Timestamp, mut request: BoxFuture<'static, Reply>) {
+        let (mut sender, response) = oneshot::channel();
+        self.open.push_back(Piece { span, at, response });
+        if let Some(reply) = request.as_mut().now_or_never() {
+            let _cannot_fail = sender.send(reply);
+            return;
+        }
+        env.spawn("read ahead", async move {
+            let reply = tokio::select! {
+                biased;
+                () = sender.closed() => return,
+                reply = request => reply,
+            };
+            let _receiver_is_gone = sender.send(reply);
+        });
     }
 
     /// The response for exactly `span` at `at`, if it was prefetched. Earlier prefetches are discarded.
     pub async fn take(&mut self, span: &Span, at: Timestamp) -> Option<Reply> {
         let position = self.open.iter().position(|piece| piece.span == *span && piece.at == at)?;
         self.open.drain(..position);
-        let Piece { state, .. } = self.open.pop_front()?;
-        Some(match state {
-            State::There(response) => response,
-            State::Open(request) => self.alongside(request).await,
+        let Piece { response, .. } = self.open.pop_front()?;
+        response.await.ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    /// A request that holds `resource` for a minute.
+    fn holding(env: &Env, resource: Arc<()>) -> BoxFuture<'static, Reply> {
+        let env = env.clone();
+        Box::pin(async move {
+            env.sleep(60 * SECOND).await;
+            drop(resource);
+            Ok(None)
         })
     }
 
-    /// Waits for `request` while also polling the prefetches.
-    pub async fn alongside(&mut self, request: impl Future<Output = Reply>) -> Reply {
-        if self.open.is_empty() {
-            return request.await;
-        }
-        let mut request = pin!(request);
-        poll_fn(|context| {
-            self.open.iter_mut().for_each(|piece| piece.poll(context));
-            request.as_mut().poll(context)
-        })
-        .await
+    #[tokio::test(start_paused = true)]
+    async fn a_prefetch_finishes_while_its_scan_is_not_polled() {
+        let (env, resource, mut ahead) = (crate::fake::env(), Arc::new(()), ReadAhead::default());
+        ahead.push(&env, Span::all(), Timestamp(1), holding(&env, resource.clone()));
+        env.sleep(61 * SECOND).await;
+        assert_eq!(Arc::strong_count(&resource), 1);
+        assert!(matches!(ahead.take(&Span::all(), Timestamp(1)).await, Some(Ok(None))));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_prefetch_ends_with_its_scan() {
+        let (env, resource, mut ahead) = (crate::fake::env(), Arc::new(()), ReadAhead::default());
+        ahead.push(&env, Span::all(), Timestamp(1), holding(&env, resource.clone()));
+        drop(ahead);
+        env.sleep(SECOND).await;
+        assert_eq!(Arc::strong_count(&resource), 1);
     }
 }

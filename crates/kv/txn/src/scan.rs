@@ -175,7 +175,7 @@ impl Scan {
             return response;
         }
         let page_request = self.page_request(route, piece.clone(), at, lock, self.rows_left.min(self.page_rows));
-        self.ahead.alongside(page_request.ask(&self.core, backoff)).await
+        page_request.ask(&self.core, backoff).await
     }
 
     /// Prefetches from the ranges after `piece` if the scan will probably need them: it has no limit, and it is past
@@ -200,7 +200,8 @@ impl Scan {
             }
             let rows_max = self.core.client.env.knobs().scan_page_rows as u64;
             let (page_request, core) = (self.page_request(route, next.clone(), at, None, rows_max), self.core.clone());
-            self.ahead.push(next, at, Box::pin(async move { page_request.ask(&core, &mut Backoff::new()).await }));
+            let request = Box::pin(async move { page_request.ask(&core, &mut Backoff::new()).await });
+            self.ahead.push(&self.core.client.env, next, at, request);
         }
     }
 
