@@ -6,8 +6,19 @@ target=${CARGO_TARGET_DIR:-${CAIRN_BUILD_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/
 # shellcheck disable=SC2034 # it is for the caller
 cairn=${CAIRN:-$target/release/cairn}
 
-# exec_testbed ARGUMENT...: replaces this shell with the release build of testbed, which is built first if it is missing.
+# Builds the release binary of testbed. scripts/cargo may first remove the builds of another clone, and so $cairn too.
+build_testbed() (
+    cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
+    export CARGO_TARGET_DIR=$target
+    scripts/cargo build --release --bin testbed >&2 || exit
+    [ -x "$cairn" ] || [ "$cairn" != "$target/release/cairn" ] || scripts/cargo build --release --bin cairn >&2
+)
+
+# exec_testbed ARGUMENT...: replaces this shell with the release build of testbed, which is built first if it is missing or older than
+# its sources.
 exec_testbed() {
-    [ -x "$target/release/testbed" ] || CARGO_TARGET_DIR=$target "$(dirname "${BASH_SOURCE[0]}")/cargo" build --release --bin testbed >&2
-    exec "$target/release/testbed" "$@"
+    local testbed=$target/release/testbed sources
+    sources=$(dirname "${BASH_SOURCE[0]}")/../crates/testing/testbed/src
+    if [ ! -x "$testbed" ] || [ -n "$(find "$sources" -type f -newer "$testbed" -print -quit)" ]; then build_testbed; fi
+    exec "$testbed" "$@"
 }
