@@ -29,6 +29,18 @@ fn the_crate_graph_is_the_golden_one() {
     );
 }
 
+/// The other tests know a dependency only by its key in `[dependencies]`.
+#[test]
+fn dependencies_are_declared_plainly() {
+    for member in members() {
+        assert!(!member.manifest.contains_key("target"), "{} has dependencies for one target", member.name);
+        for name in member.dependencies() {
+            let is_renamed = member.manifest["dependencies"][name].get("package").is_some();
+            assert!(!is_renamed, "{} renames a package to {name}", member.name);
+        }
+    }
+}
+
 #[test]
 fn crates_depend_only_on_earlier_members() {
     let members = members();
