@@ -1,4 +1,5 @@
-//! Every native function, operator and cast against a PostgreSQL 15 server, over the same values.
+//! The native functions, operators and casts against a PostgreSQL 15 server, over the same values. A function is called only if
+//! `samples` has values for the types of all its arguments.
 //!
 //! `EXPR_CASES=n` sets how many combinations of values each function is tried with, and `EXPR_ONLY=name` compares only
 //! the functions of one name.
