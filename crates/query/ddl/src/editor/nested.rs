@@ -13,7 +13,7 @@ use super::Editor;
 
 impl Editor<'_> {
     /// Fails with 55006 if the statement has changed the storage or the indexes on which the plan of an enclosing statement
-    /// relies. A plan that writes a table also relies on the other ends of its foreign keys.
+    /// relies. That includes the tables in which the plan checks foreign keys.
     pub fn check_enclosing_statements(&self, tag: &str) -> SqlResult<()> {
         let host = self.cx.host;
         let relations = self.edited.iter().filter(|id| id.0 == DescriptorKind::Relation);
@@ -24,8 +24,7 @@ impl Editor<'_> {
             let is_replaced = new.is_some_and(|new| new.storage() != old.storage())
                 || built().any(|index| old.indexes.iter().any(|before| before.oid == index.oid));
             let is_changed = is_replaced || new.is_none() || built().next().is_some();
-            let mut ends = old.foreign_keys.iter().map(|key| key.target).chain(old.referenced_by.iter().copied());
-            if (is_changed && host.is_in_use(old.oid)) || (is_replaced && ends.any(|end| host.is_being_written(end))) {
+            if (is_changed && host.is_in_use(old.oid)) || (is_replaced && host.is_being_checked(old.oid)) {
                 let message =
                     format!("cannot {tag} \"{}\" because it is being used by active queries in this session", old.name);
                 return Err(SqlError::new(sqlstate::OBJECT_IN_USE, message));

@@ -104,6 +104,8 @@ pub struct Bound {
     pub slots: usize,
     /// The relations that it uses, for locks and the check against concurrent DDL.
     pub tables: Vec<(Table, TableUse)>,
+    /// The tables among `tables` that only foreign key checks use.
+    pub only_checked: Vec<Oid>,
     /// The caller must check these before it runs the plan.
     pub privileges: Vec<Requirement>,
     /// The slots of the variables that it reads, in ascending order.
@@ -181,6 +183,7 @@ struct Binder<'a> {
     /// The positions of the targets with row security of which the statement reads no column.
     unread_targets: BTreeSet<ast::At>,
     tables: Vec<(Table, TableUse)>,
+    only_checked: Vec<Oid>,
     /// The statement's AS OF SYSTEM TIME clause. Subqueries may only repeat it.
     system_time: Option<String>,
     /// The system columns that every scan produces.
@@ -233,6 +236,7 @@ impl<'a> Binder<'a> {
             needs: Needs::default(),
             unread_targets: BTreeSet::new(),
             tables: Vec::new(),
+            only_checked: Vec::new(),
             system_time: None,
             system_columns: Vec::new(),
             missed: Vec::new(),
@@ -274,6 +278,7 @@ impl<'a> Binder<'a> {
             params: self.param_types()?,
             slots: self.slots.count(),
             tables: self.tables,
+            only_checked: self.only_checked,
             privileges: self.needs.requirements(),
             variables: self.variables_read.into_keys().collect(),
             lifted: self.lifted,
@@ -309,6 +314,7 @@ impl<'a> Binder<'a> {
     }
 
     fn uses(&mut self, table: &Table, how: TableUse) {
+        self.only_checked.retain(|oid| *oid != table.oid);
         match self.tables.iter_mut().find(|(known, _)| known.oid == table.oid) {
             Some((_, known)) => *known = how.max(*known),
             None => self.tables.push((table.clone(), how)),

@@ -19,6 +19,8 @@ pub struct Planned {
     pub params: Vec<SqlType>,
     pub slots: usize,
     pub tables: Vec<(Table, TableUse)>,
+    /// The tables among `tables` that only foreign key checks use.
+    pub only_checked: Vec<Oid>,
     /// The command tag without its row count.
     pub tag: &'static str,
     /// The statement itself is an INSERT, UPDATE, DELETE or MERGE.
@@ -80,7 +82,18 @@ impl Planned {
             _ => None,
         });
         let routines: Vec<Oid> = routines.collect();
-        let Bound { plan, params, slots, tables, lifted, calls_volatile_routine, cursor_keys, current_of, .. } = bound;
+        let Bound {
+            plan,
+            params,
+            slots,
+            tables,
+            only_checked,
+            lifted,
+            calls_volatile_routine,
+            cursor_keys,
+            current_of,
+            ..
+        } = bound;
         let writes = plan.nodes().any(Node::is_write);
         let locks = writes || plan.nodes().any(locks);
         let shows_session = plan.nodes().any(shows_session);
@@ -109,6 +122,7 @@ impl Planned {
             params,
             slots,
             tables,
+            only_checked,
         }
     }
 

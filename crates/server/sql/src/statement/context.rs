@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, SearchPath, Table, TableUse};
+use catalog::{Catalog, SearchPath, Table};
 use env::{Budget, Env, Mono};
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::ObjectName;
@@ -116,20 +116,19 @@ impl StatementContext {
         self.depth > 0
     }
 
-    /// True if a statement that encloses this one is reading or writing the table.
+    /// True if a statement that encloses this one is reading or writing the table, other than to check a foreign key.
     pub fn is_in_use(&self, table: Oid) -> bool {
         std::iter::successors(self.caller.as_deref(), |caller| caller.outer.as_deref()).any(|caller| {
-            let mut used = caller.planned.iter().flat_map(|planned| &planned.tables);
+            let plan = caller.planned.iter().filter(|planned| !planned.only_checked.contains(&table));
+            let mut used = plan.flat_map(|planned| &planned.tables);
             caller.trigger_table == Some(table) || used.any(|(used, _)| used.oid == table)
         })
     }
 
-    /// True if a statement that encloses this one is writing the table.
-    pub fn is_being_written(&self, table: Oid) -> bool {
-        std::iter::successors(self.caller.as_deref(), |caller| caller.outer.as_deref()).any(|caller| {
-            let mut used = caller.planned.iter().flat_map(|planned| &planned.tables);
-            caller.trigger_table == Some(table) || used.any(|(used, how)| used.oid == table && *how > TableUse::Lock)
-        })
+    /// True if a statement that encloses this one uses the table only to check a foreign key.
+    pub fn is_being_checked(&self, table: Oid) -> bool {
+        std::iter::successors(self.caller.as_deref(), |caller| caller.outer.as_deref())
+            .any(|caller| caller.planned.iter().any(|planned| planned.only_checked.contains(&table)))
     }
 
     pub fn notice(&self, notice: Notice) {

@@ -55,6 +55,16 @@ impl Binder<'_> {
         }
     }
 
+    /// Records a table that a foreign key check reads.
+    fn use_for_check(&mut self, table: &Table) {
+        let is_only_checked =
+            self.only_checked.contains(&table.oid) || self.tables.iter().all(|(known, _)| known.oid != table.oid);
+        self.uses(table, TableUse::Lock);
+        if is_only_checked {
+            self.only_checked.push(table.oid);
+        }
+    }
+
     /// The tables in which the effect makes foreign key checks look for parent rows, and lock them.
     fn use_referenced_tables(&mut self, table: &Table, effect: &Effect, visited: &mut BTreeSet<Oid>) {
         let catalog = self.catalog();
@@ -66,7 +76,7 @@ impl Binder<'_> {
             };
             if let Some(target) = catalog.table(key.target).filter(|_| is_checked && visited.insert(key.target)) {
                 for member in catalog.partition_tree(target) {
-                    self.uses(member, TableUse::Lock);
+                    self.use_for_check(member);
                 }
             }
         }
@@ -91,7 +101,7 @@ impl Binder<'_> {
                     let effect = match action {
                         ReferentialAction::NoAction | ReferentialAction::Restrict => {
                             if child.stores_rows() {
-                                self.uses(child, TableUse::Lock);
+                                self.use_for_check(child);
                             }
                             continue;
                         }
