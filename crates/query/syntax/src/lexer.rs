@@ -143,15 +143,30 @@ fn truncated(mut name: String) -> String {
 }
 
 /// The insides of `'a'`, or of `'a' newline 'b'`, quotes still doubled.
-fn pieces(text: &str, backslash: bool) -> impl Iterator<Item = &str> {
+pub(crate) fn pieces(text: &str, backslash: bool) -> impl Iterator<Item = &str> {
     let mut rest = text;
     std::iter::from_fn(move || {
         let start = rest.find('\'')? + 1;
         let end = quoted_end(rest.as_bytes(), start, b'\'', backslash)?;
         let piece = &rest[start..end - 1];
-        rest = &rest[end..];
+        rest = continuation(&rest.as_bytes()[end..]).map_or("", |gap| &rest[end + gap..]);
         Some(piece)
     })
+}
+
+/// The offset of the quote that continues a literal, given the bytes after its closing quote. Only white space and `--`
+/// comments may come between the two, and they must include a line break.
+fn continuation(rest: &[u8]) -> Option<usize> {
+    let is_line_break = |byte: &u8| matches!(byte, b'\n' | b'\r');
+    let mut at = 0;
+    loop {
+        match *rest.get(at)? {
+            b'\'' => return rest[..at].iter().any(is_line_break).then_some(at),
+            b'-' if rest.get(at + 1) == Some(&b'-') => at += rest[at..].iter().position(is_line_break)?,
+            byte if is_space(byte) => at += 1,
+            _ => return None,
+        }
+    }
 }
 
 /// The offset after the closing `quote`, doubled ones skipped (and escaped ones, where `backslash`).
@@ -332,12 +347,8 @@ impl<'a> Lexer<'a> {
                 };
                 self.unterminated(what, start)
             })?;
-            let rest = &self.bytes[self.at..];
-            let space = rest.iter().position(|&byte| !is_space(byte)).unwrap_or(rest.len());
-            if rest.get(space) != Some(&b'\'') || !rest[..space].contains(&b'\n') {
-                return Ok(kind);
-            }
-            open = self.at + space;
+            let Some(gap) = continuation(&self.bytes[self.at..]) else { return Ok(kind) };
+            open = self.at + gap;
         }
     }
 

@@ -19,7 +19,8 @@ impl Parser<'_> {
             TokenKind::Bits | TokenKind::Hex => {
                 self.advance();
                 let text = token.text(self.source);
-                ExprKind::Bits(format!("{}{}", text[..1].to_ascii_lowercase(), &text[2..text.len() - 1]))
+                let digits: String = crate::lexer::pieces(text, false).collect();
+                ExprKind::Bits(format!("{}{digits}", text[..1].to_ascii_lowercase()))
             }
             TokenKind::Param => {
                 self.advance();

@@ -1,6 +1,6 @@
 //! Decodes the escape sequences of `E'…'`, `U&'…'` and `U&"…"`.
 
-use super::{quoted_end, syntax_error};
+use super::{continuation, quoted_end, syntax_error};
 use crate::{SyntaxError, SyntaxResult};
 
 /// Backslash escapes of `E'…'`.
@@ -109,13 +109,19 @@ fn finish(out: Vec<u8>, high: Option<u32>, at: u32, source: &str) -> SyntaxResul
 /// The inside of `U&'…' UESCAPE 'c'` and its escape character.
 pub(super) fn unicode_parts(text: &str, quote: char) -> (String, char) {
     let body = &text[2..];
-    let end = quoted_end(body.as_bytes(), 1, quote as u8, false).unwrap_or(body.len());
+    let (mut inside, mut start) = (String::new(), 1);
+    let end = loop {
+        let end = quoted_end(body.as_bytes(), start, quote as u8, false).unwrap_or(body.len());
+        inside.push_str(&body[start..end - 1]);
+        let Some(gap) = continuation(&body.as_bytes()[end..]) else { break end };
+        start = end + gap + 1;
+    };
     let tail = body[end..].trim_end();
     let escape = match tail.strip_suffix('\'').and_then(|rest| rest.chars().last()) {
         Some(escape) if tail.to_ascii_lowercase().contains("uescape") => escape,
         _ => '\\',
     };
-    (body[1..end - 1].to_owned(), escape)
+    (inside, escape)
 }
 
 pub(super) fn unicode_unescape(text: &str, escape: char, at: u32, source: &str) -> SyntaxResult<String> {
