@@ -235,7 +235,7 @@ impl BodyParser<'_> {
     }
 
     fn return_statement(&mut self) -> SyntaxResult<StatementKind> {
-        if self.is_one_of(&["next", "query"]) && !self.is_variable_expression() {
+        if self.is_one_of(&["next", "query"]) && self.sql.peek_at(1) != TokenKind::Dot {
             return self.return_rows();
         }
         let at = self.sql.at();
@@ -259,7 +259,7 @@ impl BodyParser<'_> {
         }
     }
 
-    /// Whether the current word is a variable, which takes precedence over an unreserved keyword.
+    /// Whether the current word is a variable.
     pub(super) fn is_variable_expression(&self) -> bool {
         self.namespace.variable(self.scope, &[&self.sql.text().to_ascii_lowercase()], |_| true).is_some()
     }

@@ -137,7 +137,10 @@ impl BodyParser<'_> {
     fn fetch_direction(&mut self) -> SyntaxResult<(Direction, bool)> {
         use FetchDirection::{Absolute, Backward, Forward, Relative};
         const FROM: &[&str] = &["from", "in"];
-        if self.is_variable_expression() || self.sql.peek() == TokenKind::Quoted {
+        // A direction takes precedence over a variable of the same name.
+        let is_direction =
+            self.is_one_of(&["next", "prior", "first", "last", "absolute", "relative", "forward", "backward"]);
+        if (self.is_variable_expression() && !is_direction) || self.sql.peek() == TokenKind::Quoted {
             return Ok((Direction::Fixed(Forward(1)), true));
         }
         let fixed = [("next", Forward(1)), ("prior", Backward(1)), ("first", Absolute(1)), ("last", Absolute(-1))];
