@@ -168,7 +168,7 @@ const REPORTED: [&str; 13] = [
     "TimeZone",
 ];
 
-const HIDDEN: [&str; 4] = ["is_superuser", "role", "seed", "session_authorization"];
+const HIDDEN: [&str; 5] = ["default_with_oids", "is_superuser", "role", "seed", "session_authorization"];
 
 const LISTS: [&str; 9] = [
     "DateStyle",

@@ -14,6 +14,7 @@ pub(crate) fn check(definition: &Definition, value: &Value) -> SqlResult<()> {
     let is_supported = match definition.name {
         "allow_in_place_tablespaces"
         | "allow_system_table_mods"
+        | "default_with_oids"
         | "exit_on_error"
         | "extension_destdir"
         | "ignore_checksum_failure"
