@@ -68,18 +68,21 @@ impl ViewHost for ServerViews<'_> {
         cx: &'a VirtualContext<'a>,
         equal: &'a Equal<'a>,
     ) -> BoxFuture<'a, SqlResult<Option<Vec<Row>>>> {
-        Box::pin(async move { rows(&ViewContext { base: *cx, views: self.views, session: self.session }, equal).await })
+        let started_at = self.server.map(|server| server.started_at);
+        Box::pin(async move {
+            rows(&ViewContext { base: *cx, views: self.views, session: self.session }, equal, started_at).await
+        })
     }
 }
 
-async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Option<Vec<Row>>> {
+async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>, started_at: Option<i64>) -> SqlResult<Option<Vec<Row>>> {
     let table = &equal.relation.table;
     if table.schema == CAIRN {
         return cairn::rows(cx, equal).await;
     }
     Ok(Some(match table.name.as_str() {
         "pg_stat_database" | "pg_stat_database_conflicts" => monitoring::databases(cx, equal).await,
-        "pg_stat_archiver" | "pg_stat_bgwriter" | "pg_stat_wal" => monitoring::server(equal),
+        "pg_stat_archiver" | "pg_stat_bgwriter" | "pg_stat_wal" => monitoring::server(equal, started_at),
         "pg_stat_gssapi" => sessions::gssapi(cx, equal).await,
         "pg_stat_activity" => sessions::activity(cx, equal).await?,
         "pg_stat_statements" => pg_stat_statements(cx.views, &cx.catalog.principal(cx.database(), cx.user), true).await,

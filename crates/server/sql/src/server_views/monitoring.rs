@@ -1,5 +1,5 @@
-//! `pg_stat_database`, and the statistics views whose events Cairn does not have. Their counters are 0 and their times
-//! are NULL.
+//! `pg_stat_database`, and the statistics views whose events Cairn does not have. Their counters are 0, and the times
+//! of their events are NULL.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +13,13 @@ use crate::monitor::proto::request::Kind;
 use crate::monitor::proto::{Database, Nothing, Usage};
 use crate::services::monitoring::gather;
 
-/// A view with one row for the whole server.
-pub(super) fn server(equal: &Equal<'_>) -> Vec<Row> {
-    vec![equal.relation.table.columns.iter().map(zero).collect()]
+/// A view with one row for the whole server. It counts from the start of the node.
+pub(super) fn server(equal: &Equal<'_>, started_at: Option<i64>) -> Vec<Row> {
+    let value = |column: &ColumnDescriptor| match column.name.as_str() {
+        "stats_reset" => started_at.map_or(Datum::Null, Datum::TimestampTz),
+        _ => zero(column),
+    };
+    vec![equal.relation.table.columns.iter().map(value).collect()]
 }
 
 /// A view with one row for each database.
