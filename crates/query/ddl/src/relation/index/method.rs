@@ -154,7 +154,10 @@ pub fn exclusion_operators(
                 .with_detail("Only commutative operators can be used in exclusion constraints."));
         }
         let is_member = symbol == "=" || matches!(index.method, IndexMethod::Gist | IndexMethod::SpGist);
-        if !is_member || ObjectId::of_operator(found.oid).is_some() {
+        // The equality of an extension's type is that of its keys. A user's operator can mean anything.
+        let is_key_equality = matches!(index.method, IndexMethod::BTree | IndexMethod::Hash)
+            && types::operators::by_oid(found.oid).is_some();
+        if !is_member || (ObjectId::of_operator(found.oid).is_some() && !is_key_equality) {
             return Err(SqlError::new(
                 sqlstate::WRONG_OBJECT_TYPE,
                 format!("operator {shown} is not a member of the index's operator family"),
