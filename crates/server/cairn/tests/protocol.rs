@@ -49,6 +49,23 @@ fn max_connections_is_shown_and_enforced() {
 }
 
 #[test]
+fn errors_of_stale_statements_name_the_routines_that_drivers_look_for() {
+    let (_folder, node) = node(&[]);
+    let mut session = Wire::session(&node.sql);
+    for text in ["create table jar (id int)", "prepare jars as select * from jar", "alter table jar add lid int"] {
+        assert!(session.query(text).errors.is_empty(), "{text}");
+    }
+    for (text, routine) in [("execute jars", "RevalidateCachedQuery"), ("execute pots", "FetchPreparedStatement")] {
+        session.send(&query(text));
+        let (_, body) = std::iter::from_fn(|| session.next())
+            .find(|(kind, _)| matches!(*kind, b'E' | b'Z'))
+            .expect("the node answers");
+        assert!(String::from_utf8_lossy(&body).contains(&format!("\0R{routine}\0")), "{text}");
+        session.until_ready();
+    }
+}
+
+#[test]
 fn the_last_sessions_are_reserved_for_superusers() {
     let (_folder, node) = node(&["--max-connections", "5"]);
     let mut root = Wire::session(&node.sql);

@@ -114,9 +114,22 @@ fn failure_fields(severity: &str, failure: &SqlFailure) -> Vec<(u8, String)> {
         (b'c', failure.column.as_deref()),
         (b'd', failure.data_type.as_deref()),
         (b'n', failure.constraint.as_deref()),
+        (b'R', routine(failure)),
     ];
     // A NUL would end its field early.
     fields.into_iter().filter_map(|(code, text)| Some((code, text?.replace('\0', "")))).collect()
+}
+
+/// The function of PostgreSQL that reports the error, for the errors after which drivers prepare a statement again. They
+/// recognise those by this name.
+fn routine(failure: &SqlFailure) -> Option<&'static str> {
+    match (failure.state.as_str(), failure.message.as_str()) {
+        (sqlstate::FEATURE_NOT_SUPPORTED, "cached plan must not change result type") => Some("RevalidateCachedQuery"),
+        (sqlstate::INVALID_SQL_STATEMENT_NAME, message) if message.starts_with("prepared statement") => {
+            Some("FetchPreparedStatement")
+        }
+        _ => None,
+    }
 }
 
 /// Result formats as Bind gives them: none is all text, one is for all, else one per column.
