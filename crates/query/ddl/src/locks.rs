@@ -7,13 +7,14 @@ use std::collections::BTreeSet;
 
 use catalog::{Catalog, SearchPath, Table};
 use syntax::ast::{
-    AlterTableAction, ColumnChange, ColumnConstraintKind, ColumnDefinition, Ddl, DropBehavior, ObjectKind, ObjectName,
-    ReindexKind, TableConstraint, TableConstraintKind, TableElement,
+    AlterTableAction, ColumnChange, ColumnConstraintKind, ColumnDefinition, Ddl, DomainChange, DropBehavior,
+    ObjectKind, ObjectName, ReindexKind, TableConstraint, TableConstraintKind, TableElement,
 };
 use txn::LockMode;
 use types::Oid;
 
 use crate::relation::foreign_keys;
+use crate::user_type::domain;
 
 /// Readers are never blocked, so EXCLUSIVE is the strongest mode that DDL needs.
 const ACCESS_EXCLUSIVE: LockMode = LockMode::Exclusive;
@@ -23,10 +24,13 @@ pub fn locks_needed(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Ve
     let mut named = Vec::new();
     tables_of(statement, &mut |name, mode| named.extend(table_behind(catalog, path, name).map(|table| (table, mode))));
     let reached = reached_by_cascade(statement, catalog, path).into_iter().map(|table| (table, ACCESS_EXCLUSIVE));
+    let constrained =
+        constrained_by_domain(statement, catalog, path).into_iter().map(|table| (table, LockMode::TableShare));
     let mut locks = Vec::new();
     let linked =
         named.first().filter(|_| changes_partitions(statement)).map(|(table, _)| linked_tables(catalog, table));
-    for (table, mode) in named.into_iter().chain(reached).filter(|(table, _)| !table.is_temporary()) {
+    for (table, mode) in named.into_iter().chain(reached).chain(constrained).filter(|(table, _)| !table.is_temporary())
+    {
         // A change of the list of partitions affects the default partition, but not the others.
         let members = match table.partition_scheme().filter(|_| changes_partitions(statement)) {
             Some(scheme) => {
@@ -47,6 +51,17 @@ fn linked_tables(catalog: &Catalog, table: &Table) -> Vec<Table> {
     let ends: BTreeSet<Oid> = ends.collect();
     let members = ends.into_iter().filter_map(|oid| catalog.table(oid)).flat_map(|end| catalog.partition_tree(end));
     members.filter(|member| !member.is_temporary()).cloned().collect()
+}
+
+/// The tables whose writers must know of a domain's new constraint, or whose rows are checked against it.
+fn constrained_by_domain(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Vec<Table> {
+    match statement {
+        Ddl::AlterDomain {
+            name,
+            change: DomainChange::SetNotNull | DomainChange::AddConstraint(_) | DomainChange::ValidateConstraint(_),
+        } => domain::tables_with_values(catalog, path, name),
+        _ => Vec::new(),
+    }
 }
 
 fn changes_partitions(statement: &Ddl) -> bool {

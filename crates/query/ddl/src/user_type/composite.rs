@@ -73,7 +73,7 @@ fn type_of(editor: &Editor<'_>, attribute: &ColumnDefinition) -> SqlResult<Colum
 
 /// Fails if any table stores values of the relation's row type.
 pub fn check_not_stored(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlResult<()> {
-    let uses = super::stored_uses(editor, ObjectId::Relation(relation.oid));
+    let uses = super::stored_uses(&editor.catalog, ObjectId::Relation(relation.oid));
     uses.first().map_or(Ok(()), |first| Err(first.prevents(&kind_and_name(relation))))
 }
 
@@ -116,7 +116,7 @@ fn check_uses(
     relation: &TableDescriptor,
     prevents: impl Fn(&TableDescriptor, &ColumnDescriptor) -> bool,
 ) -> SqlResult<()> {
-    let uses = super::stored_uses(editor, ObjectId::Relation(relation.oid));
+    let uses = super::stored_uses(&editor.catalog, ObjectId::Relation(relation.oid));
     match uses.iter().find(|it| it.table.column(it.column).is_some_and(|column| prevents(&it.table, column))) {
         Some(first) => Err(first
             .prevents(&kind_and_name(relation))

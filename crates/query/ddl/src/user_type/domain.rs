@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use catalog::{CheckDescriptor, DomainDefinition, ObjectId, StoredExpr, TypeDefinition, TypeDescriptor};
+use catalog::{
+    Catalog, CheckDescriptor, DomainDefinition, ObjectId, SearchPath, StoredExpr, Table, TypeDefinition, TypeDescriptor,
+};
 use functions::Expr;
 use planner::bind::Definition;
 use sqlstate::{SqlError, SqlResult};
@@ -69,6 +71,19 @@ pub fn named(editor: &Editor<'_>, name: &ObjectName) -> SqlResult<Arc<TypeDescri
     let found = kinds::created_type(editor, oid).filter(|ty| ty.domain().is_some());
     found
         .ok_or_else(|| SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("{} is not a domain", editor.type_name(oid))))
+}
+
+/// The tables that store values of a domain, at any depth. The statement itself reports an unknown name.
+pub fn tables_with_values(catalog: &Catalog, path: &SearchPath, name: &ObjectName) -> Vec<Table> {
+    let oid = catalog.resolve_type(path, name.schema.as_ref().map(|schema| schema.as_str()), name.name.as_str());
+    let Some(ty) = oid.and_then(|oid| catalog.user_type(oid)).filter(|ty| ty.domain().is_some()) else {
+        return Vec::new();
+    };
+    let uses = super::stored_uses(catalog, ObjectId::Type(ty.oid));
+    let mut tables: Vec<Table> = uses.into_iter().map(|stored| stored.table).collect();
+    tables.sort_by_key(|table| table.oid);
+    tables.dedup_by_key(|table| table.oid);
+    tables
 }
 
 pub async fn alter(editor: &mut Editor<'_>, name: &ObjectName, change: &DomainChange) -> SqlResult<()> {
@@ -163,10 +178,10 @@ enum Rule<'a> {
     NewValuesOnly,
 }
 
-/// Checks the stored values against a new constraint, and aborts concurrent writers that do not know it.
+/// Checks the stored values against a new constraint, and aborts writers whose snapshot does not show it.
 async fn enforce(editor: &mut Editor<'_>, ty: &TypeDescriptor, rule: Rule<'_>) -> SqlResult<()> {
     editor.lock_with_dependents(ObjectId::Type(ty.oid));
-    for stored in super::stored_uses(editor, ObjectId::Type(ty.oid)) {
+    for stored in super::stored_uses(&editor.catalog, ObjectId::Type(ty.oid)) {
         let table = &stored.table;
         rewrite::abort_stale_writers(editor, table.oid);
         let (index, column) =

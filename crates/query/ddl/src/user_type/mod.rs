@@ -7,7 +7,7 @@ pub mod range;
 
 use std::collections::BTreeSet;
 
-use catalog::{ColumnId, ObjectId, Table, TypeDefinition, TypeDescriptor};
+use catalog::{Catalog, ColumnId, ObjectId, Table, TypeDefinition, TypeDescriptor};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::ObjectName;
 use types::{Collation, Oid, SqlType, UserTypeKind};
@@ -48,26 +48,20 @@ struct StoredUse {
 }
 
 /// The stored columns that use a type, at any depth.
-fn stored_uses(editor: &Editor<'_>, ty: ObjectId) -> Vec<StoredUse> {
+fn stored_uses(catalog: &Catalog, ty: ObjectId) -> Vec<StoredUse> {
     let (mut uses, mut pending, mut seen) = (Vec::new(), vec![(ty, false)], BTreeSet::new());
     while let Some((ty, is_nested)) = pending.pop() {
-        for edge in editor
-            .catalog
-            .dependents(ty)
-            .into_iter()
-            .filter(|edge| edge.referenced == ty && seen.insert(edge.dependent))
+        for edge in
+            catalog.dependents(ty).into_iter().filter(|edge| edge.referenced == ty && seen.insert(edge.dependent))
         {
             match edge.dependent {
                 ObjectId::Type(oid) => {
-                    let is_plain_domain = editor
-                        .catalog
-                        .user_type(oid)
-                        .and_then(|it| it.domain())
-                        .is_some_and(|it| it.base.element().is_none());
+                    let is_plain_domain =
+                        catalog.user_type(oid).and_then(|it| it.domain()).is_some_and(|it| it.base.element().is_none());
                     pending.push((edge.dependent, is_nested || !is_plain_domain));
                 }
                 ObjectId::Column { table, .. } | ObjectId::Relation(table) => {
-                    let table = editor.table(table);
+                    let Some(table) = catalog.table(table) else { continue };
                     let columns = table
                         .visible_columns()
                         .filter(|column| ObjectId::of_type(column.declared_type().oid) == Some(ty));
