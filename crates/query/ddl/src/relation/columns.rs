@@ -1,11 +1,13 @@
 //! Column definitions: types, defaults, generation expressions, serial and identity columns.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use catalog::{
     ColumnDescriptor, ColumnId, DependencyKind, Descriptor, Identity, ObjectId, OnCommit, Persistence, RelationKind,
     StoredExpr, SystemColumn, TableDescriptor, TypeDefinition, Volatility,
 };
+use keyspace::TableId;
 use planner::bind::Definition;
 use planner::plan::Plan;
 use sqlstate::{SqlError, SqlResult};
@@ -224,7 +226,15 @@ pub async fn apply_constraints(
     for constraint in constraints {
         match &constraint.kind {
             ColumnConstraintKind::NotNull => column_mut(table, id).not_null = true,
-            ColumnConstraintKind::Default(default) => set_default(editor, column_mut(table, id), default)?,
+            ColumnConstraintKind::Default(default) => {
+                let catalog = editor.catalog.clone();
+                if catalog.table(table.oid).is_none() {
+                    editor.catalog.put_own(stand_in(table));
+                }
+                let result = set_default(editor, column_mut(table, id), default);
+                editor.catalog = catalog;
+                result?;
+            }
             ColumnConstraintKind::Identity { always, options } => {
                 own_sequence(editor, table, id, options, Some(identity(*always))).await?;
             }
@@ -232,6 +242,13 @@ pub async fn apply_constraints(
         }
     }
     Ok(())
+}
+
+/// A relation with the name and OID of a table that is not saved yet, so that a `regclass` literal can name the table. It is
+/// a sequence because a sequence has no row type, and the table's row type is still incomplete.
+fn stand_in(table: &TableDescriptor) -> Descriptor {
+    let kind = RelationKind::Sequence(SequenceSpec::new(SqlType::INT8).into_descriptor(TableId(0)));
+    Descriptor::Relation(Arc::new(TableDescriptor::empty(table.oid, table.database, table.schema, &table.name, kind)))
 }
 
 pub fn identity(always: bool) -> Identity {
