@@ -78,3 +78,48 @@ fn a_procedure_that_has_committed_is_not_retried() {
         assert_eq!(value(&mut caller, "SELECT n, (SELECT count(*) FROM log) FROM counter").await, "10 1");
     });
 }
+
+#[test]
+fn a_restart_restores_cursors_prepared_statements_and_currval() {
+    let function = "
+        CREATE FUNCTION advance(a refcursor, b refcursor, c refcursor) RETURNS text LANGUAGE plpgsql AS $$
+        DECLARE
+            x int;
+            y int;
+            earlier bigint := currval('attempts');
+        BEGIN
+            PERFORM nextval('attempts');
+            FETCH a INTO x;
+            FETCH b INTO y;
+            CLOSE c;
+            EXECUTE 'PREPARE added AS SELECT 1';
+            EXECUTE 'DEALLOCATE removed';
+            UPDATE counter SET n = n + 1;
+            RETURN concat_ws(' ', x, y, earlier);
+        END $$";
+    let begin = [
+        "SELECT nextval('attempts'), set_config('app.calls', '', false)",
+        "PREPARE removed AS SELECT 1",
+        "BEGIN ISOLATION LEVEL READ COMMITTED",
+        "DECLARE a SCROLL CURSOR FOR SELECT generate_series(1, 3)",
+        "DECLARE b NO SCROLL CURSOR FOR SELECT generate_series(4, 6)",
+        "DECLARE c CURSOR FOR SELECT 1",
+    ];
+    block_on(async {
+        let server = server(Vec::new()).await;
+        let (mut caller, mut other) = (connect(&server).await, connect(&server).await);
+        for text in [BUMP, function].into_iter().chain(begin) {
+            value(&mut caller, text).await;
+        }
+        value(&mut other, "BEGIN; UPDATE counter SET n = 10").await;
+        let call = "SELECT set_config('app.calls', current_setting('app.calls') || 'x', false), advance('a', 'b', 'c')";
+        let commit = async {
+            value(&mut other, "SELECT pg_sleep(1)").await;
+            value(&mut other, "COMMIT").await
+        };
+        let (called, _) = tokio::join!(value(&mut caller, call), commit);
+        assert_eq!(called, "x 1 4 1");
+        assert_eq!(value(&mut caller, "FETCH ALL a").await, "2 3");
+        assert_eq!(value(&mut caller, "FETCH ALL b").await, "5 6");
+    });
+}

@@ -41,7 +41,7 @@ pub async fn fetch(cx: &StatementContext, fetch: &Fetch) -> SqlResult<Execution>
 
 pub fn close(cx: &StatementContext, name: Option<&Name>) -> SqlResult<Execution> {
     let Some(name) = name else {
-        cx.session().portals.close_cursors();
+        cursor::close_all(cx)?;
         return Ok(Execution::done("CLOSE CURSOR ALL"));
     };
     cursor::close(cx, name.as_str()).map(|()| Execution::done("CLOSE CURSOR"))

@@ -11,7 +11,7 @@ use crate::statement::describe;
 use crate::statement::execution::Consumer;
 use crate::statement::named::NamedStatement;
 use crate::statement::runner;
-use crate::statement::snapshot::StatementSnapshot;
+use crate::statement::snapshot::{StatementSnapshot, keep_prepared_statements};
 use crate::statement::{Command, Execution, Prepared, Request, StatementContext, history};
 
 pub async fn prepare(
@@ -33,6 +33,7 @@ pub async fn prepare(
     let mut prepared = Prepared::new(within.source.clone(), statement.clone(), declared);
     prepared.range.clone_from(&within.range);
     let statement = NamedStatement { from_sql: true, ..NamedStatement::new(cx, Arc::new(prepared), false).await? };
+    keep_prepared_statements(cx);
     cx.session().statements.insert(name, statement);
     Ok(Execution::done("PREPARE"))
 }
@@ -80,6 +81,7 @@ pub async fn evaluate(
 }
 
 pub fn deallocate(cx: &StatementContext, name: Option<&Name>) -> SqlResult<Execution> {
+    keep_prepared_statements(cx);
     let statements = &cx.session().statements;
     let Some(name) = name else {
         statements.clear();

@@ -17,7 +17,7 @@ use super::shared_snapshot::SharedSnapshot;
 use crate::monitor::Totals;
 use crate::monitor::proto::Progress;
 use crate::services::providers::{CursorRow, PreparedRow};
-use crate::settings::{Active, Identity, Settings, Tracking};
+use crate::settings::{Active, Identity, Layers, Settings, Tracking};
 use catalog_store::UsedTables;
 use executor::CancelToken;
 use sqlstate::Notice;
@@ -48,6 +48,8 @@ pub(crate) struct OpenTransaction {
 
 struct Inner {
     settings: Settings,
+    /// The settings before the running attempt of a statement, if it may have changed them.
+    settings_before: Option<Layers>,
     /// The modes of the transaction in which the last statement began.
     modes: Option<Modes>,
     notices: Vec<Notice>,
@@ -90,6 +92,7 @@ impl SessionState {
         totals.sessions = 1;
         let inner = Inner {
             settings,
+            settings_before: None,
             modes: None,
             notices: Vec::new(),
             notifies: Vec::new(),
@@ -163,6 +166,30 @@ impl SessionState {
     /// False once the running statement has had an irreversible effect, which a retry would repeat.
     pub fn may_retry_statement(&self) -> bool {
         !self.inner.lock().is_irreversible
+    }
+
+    /// Makes the present settings and `currval`s those to which [`SessionState::undo_attempt`] returns.
+    pub fn begin_attempt(&self) {
+        let mut inner = self.inner.lock();
+        inner.settings_before = None;
+        inner.sequences.begin_attempt();
+    }
+
+    /// Called before a function may change the settings.
+    pub fn keep_settings(&self) {
+        let inner = &mut *self.inner.lock();
+        if inner.settings_before.is_none() {
+            inner.settings_before = Some(inner.settings.mark());
+        }
+    }
+
+    /// Restores `currval` and `lastval`, and the settings if `with_settings`, for the next attempt of a statement.
+    pub fn undo_attempt(&self, with_settings: bool) {
+        let inner = &mut *self.inner.lock();
+        inner.sequences.undo_attempt();
+        if let Some(before) = inner.settings_before.take().filter(|_| with_settings) {
+            inner.settings.restore(before);
+        }
     }
 
     pub fn set_modes(&self, modes: Modes) {

@@ -125,6 +125,7 @@ impl Functions {
     }
 
     fn set_config(&self, name: &str, value: Option<&str>, local: bool) -> SqlResult<Datum> {
+        self.state.keep_settings();
         let set = match self.state.transaction_setting(name) {
             Some(now) if value.is_some_and(|value| now.eq_ignore_ascii_case(value)) => Ok(now.to_owned()),
             // The modes are the block's, and this statement has begun under them.

@@ -76,6 +76,7 @@ pub async fn check_deferred(cx: &StatementContext, at_commit: bool) -> SqlResult
     while let Some(due) = cx.session.block(|block| block.deferred.take_due(at_commit)).filter(|due| !due.is_empty()) {
         if !cx.is_nested() {
             cx.session.transaction().retries.restart_point = None;
+            cx.state().begin_attempt();
         }
         // Boxed, because every statement's future contains a commit.
         Box::pin(retry(cx, Unit::Step, &mut DeferredChecks(due))).await?;

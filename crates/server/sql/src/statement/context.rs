@@ -70,6 +70,7 @@ impl StatementContext {
             Some(deadline) => state.cancel.set_deadline(deadline, env),
             None => state.cancel.clear_deadline(),
         }
+        state.begin_attempt();
         let mut transaction = session.transaction();
         transaction.retries = Default::default();
         let in_block = transaction.block.as_ref().is_some_and(|block| block.explicit);

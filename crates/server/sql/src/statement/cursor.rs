@@ -12,9 +12,10 @@ use types::Row;
 pub use self::current_of::fill_current_of;
 use self::state::{Cursor, CursorOptions, no_such_cursor};
 use super::execution::Consumer;
-use super::portal::Progress;
+use super::portal::{CursorMark, Portal, PortalChanges, Progress};
 use super::runner;
 use super::{Execution, Request, StatementContext, history, transaction};
+use crate::services::Effect;
 
 /// Rows read at a time when a cursor moves.
 const STEP: usize = 1024;
@@ -56,18 +57,56 @@ pub async fn fetch(cx: &StatementContext, name: &str, direction: FetchDirection)
     transaction::resume_statement(&cx.session);
     let mut borrowed = cx.session.portals.borrow(name).ok_or_else(|| no_such_cursor(name))?;
     let portal = &mut *borrowed;
+    let (serial, must_record) = (portal.serial, prepare_change(cx, portal));
     let (Some(cursor), Progress::Running(execution)) = (&mut portal.cursor, &mut portal.progress) else {
         let message = format!("portal \"{name}\" cannot be fetched from by SQL");
         return Err(SqlError::new(sqlstate::INVALID_CURSOR_STATE, message));
     };
     execution.check_not_failed()?;
-    let mut rows = Position { cursor, execution, cx }.fetch(direction).await?;
+    let mut passed = Vec::new();
+    let mark = must_record.then(|| (cursor.position, cursor.current.clone()));
+    let keeps_rows = must_record && !cursor.is_scrollable();
+    let fetched = Position { cursor, execution, cx, passed: keeps_rows.then_some(&mut passed) }.fetch(direction).await;
+    if let Some((position, current)) = mark {
+        record_change(cx, |changes| {
+            let first = CursorMark { position, current, passed: Vec::new() };
+            changes.moved.entry(serial).or_insert(first).passed.extend(passed);
+        });
+    }
+    let mut rows = fetched?;
     rows.iter_mut().for_each(|row| row.truncate(cursor.fields.len()));
     Ok((cursor.fields.clone(), rows))
 }
 
 pub fn close(cx: &StatementContext, name: &str) -> SqlResult<()> {
-    if cx.session.portals.close(name) { Ok(()) } else { Err(no_such_cursor(name)) }
+    let portal = cx.session.portals.remove(name).ok_or_else(|| no_such_cursor(name))?;
+    if prepare_change(cx, &portal) {
+        record_change(cx, |changes| changes.closed.push((name.to_owned(), portal)));
+    }
+    Ok(())
+}
+
+pub fn close_all(cx: &StatementContext) -> SqlResult<()> {
+    cx.session.portals.cursor_names().iter().try_for_each(|name| close(cx, name))
+}
+
+/// Returns true if a change to the portal must be recorded for a restart of the outermost statement. A portal that still
+/// reads from the transaction cannot be restored, so changing it rules out the restart.
+fn prepare_change(cx: &StatementContext, portal: &Portal) -> bool {
+    let mark = cx.session.transaction().retries.restart_point.as_ref().map(|point| point.portals);
+    if !cx.is_nested() || mark.is_none_or(|mark| portal.serial >= mark) {
+        return false;
+    }
+    if portal.is_running() {
+        cx.state().note_effect(Effect::Irreversible);
+    }
+    cx.state().may_retry_statement()
+}
+
+fn record_change(cx: &StatementContext, record: impl FnOnce(&mut PortalChanges)) {
+    if let Some(point) = &mut cx.session.transaction().retries.restart_point {
+        record(&mut point.portal_changes);
+    }
 }
 
 /// Moves a cursor, which is before the first row (position 0), on a row, or after the last row.
@@ -75,6 +114,8 @@ struct Position<'a> {
     cursor: &'a mut Cursor,
     execution: &'a mut Execution,
     cx: &'a StatementContext,
+    /// Receives a copy of the rows that are taken from `execution`.
+    passed: Option<&'a mut Vec<Row>>,
 }
 
 impl Position<'_> {
@@ -154,6 +195,9 @@ impl Position<'_> {
             };
             if let Some(seen) = &mut self.cursor.seen {
                 seen.extend(rows.clone())?;
+            }
+            if let Some(passed) = &mut self.passed {
+                passed.extend_from_slice(&rows);
             }
             out.extend(rows);
         }

@@ -181,6 +181,14 @@ impl Execution {
         self.next_with_keys(rows_max).await.map_err(without_restart)
     }
 
+    /// Puts back the rows that were consumed last, so that they are returned again.
+    pub(super) fn put_back(&mut self, rows: Vec<Row>) {
+        if !self.changes_rows() {
+            self.count = self.count.saturating_sub(rows.len() as u64);
+        }
+        rows.into_iter().rev().for_each(|row| self.ready.push_front(row));
+    }
+
     /// Runs the statement to its end and keeps its remaining rows in memory. It then no longer needs its transaction.
     pub async fn materialize(&mut self) -> SqlResult<()> {
         if self.has_failed {

@@ -65,6 +65,14 @@ impl NamedStatements {
         self.0.lock().clear();
     }
 
+    pub(super) fn mark(&self) -> BTreeMap<String, NamedStatement> {
+        self.0.lock().clone()
+    }
+
+    pub(super) fn restore(&self, mark: BTreeMap<String, NamedStatement>) {
+        *self.0.lock() = mark;
+    }
+
     pub fn forget_plans(&self) {
         self.0.lock().values().for_each(|statement| statement.prepared.forget_plans());
     }

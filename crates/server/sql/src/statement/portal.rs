@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
-use types::Datum;
+use types::{Datum, Row};
 
 use super::cursor::state::Cursor;
 use super::results::StoredResult;
@@ -25,7 +25,7 @@ pub struct Portal {
     /// The number of savepoints that enclose it. `None` for a cursor that has outlived its transaction.
     depth: Option<usize>,
     /// Portals are numbered in the order of their creation.
-    serial: u64,
+    pub(super) serial: u64,
 }
 
 pub enum Progress {
@@ -46,9 +46,25 @@ impl Portal {
         self.depth.is_none()
     }
 
-    fn is_running(&self) -> bool {
+    pub(super) fn is_running(&self) -> bool {
         matches!(&self.progress, Progress::Running(execution) if execution.is_running())
     }
+}
+
+/// What the nested statements of one attempt have done to older portals, so that a restart can undo it.
+#[derive(Default)]
+pub(super) struct PortalChanges {
+    /// By the portal's serial number.
+    pub moved: BTreeMap<u64, CursorMark>,
+    pub closed: Vec<(String, Portal)>,
+}
+
+/// The position of a cursor before it was moved.
+pub(super) struct CursorMark {
+    pub position: u64,
+    pub current: Option<Row>,
+    /// The rows that it has passed since, if it cannot scroll back to them.
+    pub passed: Vec<Row>,
 }
 
 #[derive(Default)]
@@ -112,8 +128,28 @@ impl Portals {
         self.retain(|_| false);
     }
 
-    pub fn close_cursors(&self) {
-        self.retain(|portal| portal.cursor.is_none());
+    pub(super) fn remove(&self, name: &str) -> Option<Portal> {
+        self.0.lock().by_name.remove(name)
+    }
+
+    pub(super) fn cursor_names(&self) -> Vec<String> {
+        self.0.lock().by_name.iter().filter(|(_, it)| it.cursor.is_some()).map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Reopens the portals that were closed, and moves cursors back to where they were.
+    pub(super) fn undo(&self, changes: PortalChanges) {
+        let PortalChanges { mut moved, closed } = changes;
+        let table = &mut *self.0.lock();
+        table.by_name.extend(closed);
+        for portal in table.by_name.values_mut() {
+            if let (Some(mark), Some(cursor), Progress::Running(execution)) =
+                (moved.remove(&portal.serial), &mut portal.cursor, &mut portal.progress)
+            {
+                cursor.position = mark.position;
+                cursor.current = mark.current;
+                execution.put_back(mark.passed);
+            }
+        }
     }
 
     /// Closes all but the cursors of earlier transactions.

@@ -1,6 +1,7 @@
 //! The state that the statements of one session share.
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -10,13 +11,12 @@ use txn::{CatalogTimestamp, Waits};
 
 use super::Dispatch;
 use super::block::{Block, BlockMark, Open};
-use super::named::NamedStatements;
-use super::portal::Portals;
+use super::named::{NamedStatement, NamedStatements};
+use super::portal::{PortalChanges, Portals};
 use crate::prepared::PlanSettings;
 use crate::services::notify::Listener;
 use crate::services::{Server, SessionState};
 use crate::session_functions::{EvalScope, Functions};
-use crate::settings::Layers;
 
 /// Only the session's own task takes these locks, and never across an await. They exist because statements nest.
 pub struct SessionContext {
@@ -150,7 +150,10 @@ impl SessionContext {
 /// The session state that nested statements may change, as it was before the first of them.
 pub struct RestartPoint {
     pub(super) catalog: Option<Arc<Catalog>>,
-    pub(super) settings: Layers,
     pub(super) block: Option<BlockMark>,
     pub(super) portals: u64,
+    /// What has happened to the portals that are older than `portals`.
+    pub(super) portal_changes: PortalChanges,
+    /// The prepared statements, if a nested statement has changed them.
+    pub(super) statements: Option<BTreeMap<String, NamedStatement>>,
 }

@@ -8,6 +8,7 @@ use sqlstate::{SqlError, SqlResult, TRY_AGAIN};
 use txn::{Isolation, Snapshot, TxnOptions};
 
 use super::block::Open;
+use super::portal::PortalChanges;
 use super::session_context::RestartPoint;
 use super::{StatementContext, privileges, transaction};
 use crate::services::table_locks::Announcer;
@@ -128,12 +129,24 @@ pub async fn reload(cx: &StatementContext, snapshot: &mut StatementSnapshot) -> 
 pub fn keep_restart_point(cx: &StatementContext) {
     let state = &mut *cx.session.transaction();
     if state.retries.restart_point.is_none() {
+        cx.state().keep_settings();
         state.retries.restart_point = Some(RestartPoint {
             catalog: state.catalog.clone(),
-            settings: cx.state().settings(|settings| settings.mark()),
             block: state.block.as_ref().map(|block| block.mark()),
             portals: cx.session.portals.mark(),
+            portal_changes: PortalChanges::default(),
+            statements: None,
         });
+    }
+}
+
+/// Called before PREPARE and DEALLOCATE, so that [`restart_statement`] can undo those of a routine.
+pub fn keep_prepared_statements(cx: &StatementContext) {
+    if cx.is_nested()
+        && let Some(point) = &mut cx.session.transaction().retries.restart_point
+        && point.statements.is_none()
+    {
+        point.statements = Some(cx.session.statements.mark());
     }
 }
 
@@ -159,10 +172,15 @@ pub(super) async fn restart_statement(cx: &StatementContext, open: &Open) -> Sql
 }
 
 pub(super) fn undo_nested_statements(cx: &StatementContext) {
+    // A failed commit has closed the block, and has restored the settings from before it.
+    cx.state().undo_attempt(cx.session.has_block());
     let Some(point) = cx.session.transaction().retries.restart_point.take() else { return };
     cx.state().take_notices();
-    cx.state().settings(|settings| settings.restore(point.settings));
     cx.session.portals.close_since(point.portals);
+    cx.session.portals.undo(point.portal_changes);
+    if let Some(statements) = point.statements {
+        cx.session.statements.restore(statements);
+    }
     cx.session.set_catalog(point.catalog);
     if let Some(mark) = point.block {
         cx.session.block(|block| block.rewind(mark));

@@ -14,6 +14,10 @@ pub(crate) struct SessionSequences {
     current: BTreeMap<Oid, i64>,
     /// The sequence of the last `nextval`.
     last: Option<Oid>,
+    /// The earlier `currval` of each sequence that the running attempt of a statement has advanced.
+    current_before: Vec<(Oid, Option<i64>)>,
+    /// `last` before the first of those.
+    last_before: Option<Oid>,
 }
 
 impl SessionSequences {
@@ -28,8 +32,29 @@ impl SessionSequences {
     }
 
     pub(crate) fn note_nextval(&mut self, sequence: Oid, value: i64) {
-        self.current.insert(sequence, value);
+        if self.current_before.is_empty() {
+            self.last_before = self.last;
+        }
+        let before = self.current.insert(sequence, value);
+        if self.current_before.iter().all(|(advanced, _)| *advanced != sequence) {
+            self.current_before.push((sequence, before));
+        }
         self.last = Some(sequence);
+    }
+
+    pub(crate) fn begin_attempt(&mut self) {
+        self.current_before.clear();
+    }
+
+    /// Restores `currval` and `lastval`. The values that the attempt has used are not used again.
+    pub(crate) fn undo_attempt(&mut self) {
+        for (sequence, before) in self.current_before.drain(..) {
+            self.last = self.last_before;
+            match before {
+                Some(value) => self.current.insert(sequence, value),
+                None => self.current.remove(&sequence),
+            };
+        }
     }
 
     pub(crate) fn note_setval(&mut self, sequence: Oid, state: SequenceState) {

@@ -20,9 +20,9 @@ pub struct Cursor {
     /// All rows read so far, if the cursor can scroll. Here they have the keys for WHERE CURRENT OF after `fields`.
     pub(super) seen: Option<HeldRows>,
     /// The row that the cursor is on, if it cannot scroll.
-    pub(super) current: Option<Row>,
+    pub(in crate::statement) current: Option<Row>,
     /// 0 is before the first row, n is on the nth.
-    pub(super) position: u64,
+    pub(in crate::statement) position: u64,
 }
 
 impl Cursor {
