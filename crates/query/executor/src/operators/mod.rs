@@ -62,7 +62,7 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOpe
     let streamed = || open_for(&plan.input(0), scope, demand);
     let whole = || open(&plan.input(0), scope);
     Ok(match &plan.node {
-        Node::Values { .. } => Box::new(values::Values::new(plan)),
+        Node::Values { .. } => Box::new(values::Values::new(plan, demand)),
         Node::Scan(_) => open_scan(node_part!(plan, Node::Scan(scan) => scan), demand),
         Node::VirtualScan { .. } => virtual_scan::open(plan, None, demand),
         Node::FunctionScan { ordinality, .. } => Box::new(function_scan::FunctionScan::new(plan, *ordinality)),

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use catalog::TriggerEvent;
+use planner::plan::expression::is_volatile;
 use planner::plan::write::{Assignment, CheckedRow, MergeAction, Operation, ViewCheck};
 use planner::plan::{self, Node};
 use sqlstate::{SqlError, SqlResult};
@@ -14,7 +16,7 @@ use super::change::Change;
 use super::conflict::Upsert;
 use super::constraints::is_constraint_violation;
 use super::direct;
-use super::plan::{WritePlan, may_run_statements};
+use super::plan::{WritePlan, has_before_row_trigger, may_run_statements};
 use super::policy::Policies;
 use super::store::StoreOptions;
 use super::subplans::Subplans;
@@ -28,15 +30,28 @@ pub fn open_modify(plan: &PlanRef, subplans: Subplans) -> SqlResult<BoxOperator>
     let node = node_part!(plan, Node::Modify(node) => &**node);
     // A volatile function in the input must see the rows that were written before it is called.
     let input_runs_statements = node.input.any_expr(may_run_statements);
-    let demand = if input_runs_statements { Demand::at_most(1) } else { Demand::default() };
+    let may_fire_triggers = !node.table.triggers.is_empty() || node.table.partition_scheme().is_some();
+    let demand = if input_runs_statements {
+        Demand::at_most(1)
+    } else if may_fire_triggers && has_volatile_insert_input(&node) {
+        // The triggers of partitions are known only when the statement runs.
+        Demand::adjustable()
+    } else {
+        Demand::default()
+    };
     let input = Input::open(&node, &subplans, &demand)?;
-    Ok(Box::new(Modify { node, subplans, input, input_runs_statements, state: State::NotStarted }))
+    Ok(Box::new(Modify { node, subplans, input, demand, input_runs_statements, state: State::NotStarted }))
+}
+
+fn has_volatile_insert_input(node: &plan::Modify) -> bool {
+    matches!(node.operation, Operation::Insert(_)) && node.input.any_expr(is_volatile)
 }
 
 struct Modify {
     node: PlanRef<plan::Modify>,
     subplans: Subplans,
     input: Input,
+    demand: Demand,
     input_runs_statements: bool,
     state: State,
 }
@@ -54,6 +69,9 @@ impl Operator for Modify {
                 let mut modification = Modification::begin(ctx, self.node.clone(), self.subplans.clone()).await?;
                 modification.may_repeat_rows = self.input.may_repeat_rows();
                 modification.is_last_write = !self.input_runs_statements && modification.is_whole_transaction(ctx);
+                if modification.triggers_observe_input(ctx) {
+                    self.demand.set(1);
+                }
                 self.state = State::Running(modification);
             }
             let State::Running(modification) = &mut self.state else { return Ok(None) };
@@ -112,6 +130,18 @@ impl Modification {
         is_row_at_a_time &= !is_load;
         let (may_repeat_rows, is_last_write) = (false, false);
         Ok(Modification { node, subplans, writer, queue, is_row_at_a_time, may_repeat_rows, is_last_write, count: 0 })
+    }
+
+    /// Whether each input row must be written before the next one is computed.
+    pub fn needs_single_rows(&self, ctx: &Context) -> bool {
+        self.node.input.any_expr(may_run_statements) || self.triggers_observe_input(ctx)
+    }
+
+    /// Whether a trigger could see the side effects of computing later rows, for example through `currval`.
+    fn triggers_observe_input(&self, ctx: &Context) -> bool {
+        self.is_row_at_a_time
+            && has_volatile_insert_input(&self.node)
+            && has_before_row_trigger(&ctx.shared.catalog, &self.writer.root.table, TriggerEvent::Insert)
     }
 
     /// Inserts rows that have the layout of the node's input.

@@ -6,7 +6,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 
-use catalog::{Catalog, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, PartitionStrategy, Table, TriggerEvent};
+use catalog::{
+    Catalog, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, PartitionStrategy, Table, TriggerEvent, TriggerTiming,
+};
 use functions::Expr;
 use functions::inverted::OperatorClass;
 use keyspace::Key;
@@ -118,6 +120,12 @@ impl WritePlan {
 /// Whether the expression calls a user function that may write, or see the writes of the running statement.
 pub(super) fn may_run_statements(expr: &Expr) -> bool {
     expr.any(&mut |part| matches!(part, Expr::Routine { routine, .. } if routine.volatility == Volatility::Volatile))
+}
+
+/// Whether the table, or a partition of it, has a BEFORE or INSTEAD OF row trigger for the event.
+pub(super) fn has_before_row_trigger(catalog: &Catalog, table: &Table, event: TriggerEvent) -> bool {
+    let mut triggers = catalog.partition_tree(table).into_iter().flat_map(|table| &table.triggers);
+    triggers.any(|it| it.for_each_row && it.timing != TriggerTiming::After && it.events.contains(&event))
 }
 
 /// The position of a column in a table row.

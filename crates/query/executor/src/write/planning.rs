@@ -38,7 +38,9 @@ impl WritePlan {
         let has_before_triggers = |table: &&Table| {
             table.triggers.iter().any(|trigger| trigger.for_each_row && trigger.timing != TriggerTiming::After)
         };
+        let triggers = Triggers::of(ctx, table)?;
         let is_row_at_a_time = ctx.shared.catalog.partition_tree(table).iter().any(has_before_triggers)
+            || triggers.0.iter().flatten().any(may_run_statements)
             || checks.iter().any(|check| may_run_statements(&check.condition));
         let not_null = table.visible_columns().enumerate().filter(|(_, column)| column.not_null);
         Ok(WritePlan {
@@ -50,7 +52,7 @@ impl WritePlan {
             generated,
             format,
             indexes: indexes.unwrap_or_default(),
-            triggers: Triggers::of(ctx, table)?,
+            triggers,
             partitioning: table.partition_scheme().map(|scheme| Partitioning::of(ctx, table, scheme)).transpose()?,
             routes_by_routine: ctx.shared.catalog.partition_tree(table).into_iter().any(has_routine_in_partition_key),
             parent: table.partition_of.map(|parent| ParentLink::of(ctx, table, parent)).transpose()?,

@@ -72,20 +72,35 @@ pub async fn run(
         let node = node.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "COPY was not planned as an INSERT"))?;
         let mut modification =
             Modification::begin(&ctx, node, Subplans::new(&Scope::default(), executor::open_for)).await?;
+        let needs_single_rows = modification.needs_single_rows(&ctx);
         loop {
             cx.state().progress(|shown| *shown = Some(progress.clone()));
             ctx.yield_if_due().await?;
             let Some(ParsedLines { rows: lines, numbers }) = batches.next().await? else { break };
-            let count = lines.len() as u64;
-            let rows = input.rows_of(lines).await?;
             progress.bytes = batches.bytes_received;
-            progress.rows += rows.len() as u64;
-            progress.rows_excluded += count - rows.len() as u64;
-            modification.write(&ctx, rows).await.map_err(|error| in_lines(error, &table, numbers))?;
+            let parts = if needs_single_rows { single_lines(lines) } else { vec![lines] };
+            for lines in parts {
+                let count = lines.len() as u64;
+                let rows = input.rows_of(lines).await?;
+                progress.rows += rows.len() as u64;
+                progress.rows_excluded += count - rows.len() as u64;
+                modification.write(&ctx, rows).await.map_err(|error| in_lines(error, &table, numbers.clone()))?;
+            }
         }
         modification.finish(&ctx).await
     };
     cx.guard(work).await
+}
+
+/// One batch for each line.
+fn single_lines(lines: Batch) -> Vec<Batch> {
+    let mut batches = Vec::with_capacity(lines.len());
+    for line in lines.into_rows() {
+        let mut batch = Batch::default();
+        batch.push(line);
+        batches.push(batch);
+    }
+    batches
 }
 
 /// Rows are written in batches, so an error can be in any of their lines.
