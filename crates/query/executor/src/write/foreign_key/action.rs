@@ -1,6 +1,7 @@
 //! Referential actions: what happens to child rows when their parent's key is deleted or changed.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 use catalog::{ReferentialAction, SearchPath, TriggerEvent};
@@ -16,7 +17,7 @@ use crate::hash_key::KeySet;
 use crate::write::after::AfterQueue;
 use crate::write::change::{Change, assign};
 use crate::write::deferred::Work;
-use crate::write::plan::{ForeignKey, WritePlan, missing, position_of};
+use crate::write::plan::{ForeignKey, WritePlan, has_before_row_trigger, missing, position_of};
 use crate::write::planning::evaluable;
 use crate::write::queued_rows::QueuedRows;
 use crate::write::store::StoreOptions;
@@ -77,11 +78,49 @@ impl<'a> Cascade<'a> {
         let _as_owner = ctx.shared.host.run_as(self.plan.table.owner);
         let mut writer = Writer::new(self.plan.clone(), ctx.snapshot(), &self.columns);
         if !self.plan.triggers.is_empty() {
-            let event = if self.columns.is_empty() { TriggerEvent::Delete } else { TriggerEvent::Update };
-            queue.begin(ctx, &writer.root, &writer.assigned, &[event]).await?;
+            queue.begin(ctx, &writer.root, &writer.assigned, &[self.event()]).await?;
         }
+        let count = self.changes.old.len();
+        if !self.runs_for_each_parent(ctx)? {
+            return self.run_command(ctx, &mut writer, 0..count, queue).await;
+        }
+        let mut changed = BTreeSet::new();
+        for parent in 0..count {
+            changed.extend(Box::pin(self.run_command(ctx, &mut writer, parent..parent + 1, queue)).await?);
+        }
+        Ok(changed.into_iter().collect())
+    }
+
+    fn event(&self) -> TriggerEvent {
+        if self.columns.is_empty() { TriggerEvent::Delete } else { TriggerEvent::Update }
+    }
+
+    /// A BEFORE trigger may change the children of the next parent, so each parent gets its own command, as in PostgreSQL.
+    /// That would find rows twice if a parent has taken the key of another.
+    fn runs_for_each_parent(&self, ctx: &Context) -> SqlResult<bool> {
+        Ok(self.plan.is_row_at_a_time
+            && has_before_row_trigger(&ctx.shared.catalog, &self.plan.table, self.event())
+            && !self.reuses_keys(ctx)?)
+    }
+
+    /// Whether a parent has taken the old key of another.
+    fn reuses_keys(&self, ctx: &Context) -> SqlResult<bool> {
+        let Some(new) = &self.changes.new else { return Ok(false) };
+        let mut old = KeySet::new(ctx, self.changes.key.parent.types.iter().copied());
+        self.changes.old.iter().try_for_each(|key| old.insert(key).map(drop))?;
+        Ok(new.iter().any(|key| old.contains(key)))
+    }
+
+    /// Changes the children of the parents at these positions.
+    async fn run_command(
+        &self,
+        ctx: &Context,
+        writer: &mut Writer,
+        parents: Range<usize>,
+        queue: &mut AfterQueue,
+    ) -> SqlResult<Vec<Oid>> {
         let mut rows = QueuedRows::default();
-        let found = self.find(ctx, &mut rows).await?;
+        let found = self.find(ctx, parents, &mut rows).await?;
         let changed: Vec<Oid> = found.iter().map(|it| it.plan.table.oid).collect();
         if changed.is_empty() {
             return Ok(changed);
@@ -125,25 +164,23 @@ impl<'a> Cascade<'a> {
             return Ok(1);
         }
         let is_large = found.iter().map(|it| it.count).sum::<usize>() > BATCH_ROWS;
-        let Some(new) = self.changes.new.as_ref().filter(|_| is_large) else { return Ok(BATCH_ROWS) };
-        let mut old = KeySet::new(ctx, self.changes.key.parent.types.iter().copied());
-        self.changes.old.iter().try_for_each(|key| old.insert(key).map(drop))?;
-        Ok(if new.iter().any(|key| old.contains(key)) { usize::MAX } else { BATCH_ROWS })
+        Ok(if is_large && self.reuses_keys(ctx)? { usize::MAX } else { BATCH_ROWS })
     }
 
     /// Finds and locks all child rows before any is changed, so that a row that moves is not found again. Each is added to
     /// `rows`, followed by the position of its parent.
-    async fn find(&self, ctx: &Context, rows: &mut QueuedRows) -> SqlResult<Vec<Found>> {
+    async fn find(&self, ctx: &Context, parents: Range<usize>, rows: &mut QueuedRows) -> SqlResult<Vec<Found>> {
+        let (first, parent_keys) = (parents.start, &self.changes.old[parents]);
         let mut found = Vec::new();
         for table in ctx.shared.catalog.partition_tree(&self.plan.table).into_iter().filter(|it| it.stores_rows()) {
             let plan = WritePlan::of(ctx, table)?;
             let key = plan.foreign_keys(ctx)?.iter().find(|key| key.original == self.changes.key.original);
             let key = key.ok_or_else(|| missing("foreign key"))?.clone();
-            let (mut children, mut count) = (Children::find(ctx, &key, &self.changes.old).await?, 0);
+            let (mut children, mut count) = (Children::find(ctx, &key, parent_keys).await?, 0);
             while let Some(batch) = children.next_batch(ctx, Some(LockMode::Update)).await? {
                 count += batch.len();
                 for Child { mut row, parent } in batch {
-                    row.push(Datum::Int8(parent as i64));
+                    row.push(Datum::Int8((first + parent) as i64));
                     rows.push(ctx, &row)?;
                 }
             }
