@@ -67,6 +67,23 @@ fn the_job_ignores_the_search_path_of_its_database() {
 }
 
 #[test]
+fn a_trigger_of_the_job_finds_unqualified_names() {
+    support::block_on(async {
+        let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+        let schema = "
+            CREATE TABLE tokens (expires timestamptz) WITH (ttl_column = 'expires');
+            CREATE TABLE expired (at timestamptz);
+            CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql
+                AS 'BEGIN INSERT INTO expired VALUES (OLD.expires); RETURN NULL; END';
+            CREATE TRIGGER keep AFTER DELETE ON tokens FOR EACH ROW EXECUTE FUNCTION keep();
+            INSERT INTO tokens VALUES ('2001-01-01')";
+        cluster.run(schema).await;
+        cluster.sleep(30).await;
+        assert_eq!(cluster.run("SELECT count(*) FROM expired").await, "1");
+    });
+}
+
+#[test]
 fn the_column_must_exist_and_hold_times() {
     support::block_on(async {
         let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;

@@ -15,10 +15,8 @@ use types::{EvalContext, Oid, Row};
 
 use crate::session::{CopyFormat, Mark, Notice, Output, Server, Session, Startup};
 
-/// They override the defaults of the role and the database, so that names and values mean the same everywhere. The empty
-/// search path keeps a job from calling a function or an operator that another role has created.
-const SETTINGS: [(&str, &str); 5] = [
-    ("search_path", ""),
+/// They override the defaults of the role and the database, so that names and values mean the same everywhere.
+const SETTINGS: [(&str, &str); 4] = [
     ("application_name", "cairn job"),
     ("datestyle", "ISO"),
     ("intervalstyle", "postgres"),

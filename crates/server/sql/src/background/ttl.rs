@@ -75,17 +75,20 @@ impl TtlJobs {
     async fn delete_expired(&self, catalog: &Catalog, table: &TableDescriptor, ttl: &RowTtl<'_>) -> SqlResult<u64> {
         let (user, database) = login(catalog, table)?;
         let mut session = JobSession::open(&self.server, &user, &database).await?;
+        if !has_trusted_search_path(catalog, table) {
+            session.run("SET search_path = ''").await?;
+        }
         let name = format!("{}.{}", quote_identifier(catalog.schema_name(table.schema)), quote_identifier(&table.name));
         let column = quote_identifier(&ttl.column.name);
         let cutoff = session.run(&format!("SELECT pg_catalog.now() - interval {}", literal(ttl.lifetime))).await?.value;
-        let expired = format!("{column} < timestamptz {}", literal(&cutoff.unwrap_or_default()));
+        let expired = format!("{column} OPERATOR(pg_catalog.<) pg_catalog.timestamptz {}", literal(&cutoff.unwrap_or_default()));
         // Without an index each batch scans the table, so the batches grow.
         let is_indexed = table.indexes.iter().any(|it| it.is_plain() && it.columns[0].column == ttl.column.id);
         let (mut remaining, mut limit, mut deleted, mut failure) = (expired.clone(), BATCH_ROWS, 0, None);
         while self.is_unchanged(table).await? {
             let batch = format!("SELECT {column} FROM {name} WHERE {remaining} ORDER BY 1 LIMIT {limit}");
             let Some(last) = session.run(&batch).await?.value.as_deref().map(literal) else { break };
-            let delete = format!("DELETE FROM {name} WHERE {remaining} AND {column} <= {last}");
+            let delete = format!("DELETE FROM {name} WHERE {remaining} AND {column} OPERATOR(pg_catalog.<=) {last}");
             let outcome = self.delete_batch(&mut session, table, &delete).await;
             if outcome.is_err() {
                 session.run("ROLLBACK").await?;
@@ -95,7 +98,7 @@ impl TtlJobs {
                 Err(error) if is_transient(&error) => return Err(error),
                 Err(error) => failure = failure.or(Some(error)),
             }
-            remaining = format!("{expired} AND {column} > {last}");
+            remaining = format!("{expired} AND {column} OPERATOR(pg_catalog.>) {last}");
             limit = if is_indexed { limit } else { limit.saturating_mul(2) };
         }
         if failure.is_none() && table.force_row_security && self.is_unchanged(table).await? {
@@ -166,6 +169,13 @@ fn login(catalog: &Catalog, table: &TableDescriptor) -> SqlResult<(String, Strin
     let found = catalog.role_by_oid(table.owner).zip(catalog.database_by_oid(table.database));
     let names = found.map(|(owner, database)| (owner.name.clone(), database.name.clone()));
     names.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a table has no owner or no database"))
+}
+
+/// The table's triggers may rely on the default search path, but the owner of the database can set that. It must not make
+/// the job run its functions with the privileges of another role.
+fn has_trusted_search_path(catalog: &Catalog, table: &TableDescriptor) -> bool {
+    let database = catalog.database_by_oid(table.database);
+    database.is_some_and(|database| catalog.principal(table.database, database.owner).has_privileges_of(table.owner))
 }
 
 fn literal(text: &str) -> String {
