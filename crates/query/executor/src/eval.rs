@@ -52,7 +52,7 @@ impl Context {
 /// Builds an array. Elements that are arrays give it one more dimension.
 pub fn array_of(element: types::SqlType, elements: Vec<Datum>) -> SqlResult<Datum> {
     if let Some(inner) = element.element() {
-        return Ok(functions::nest_arrays(inner.base(), elements)?);
+        return functions::nest_arrays(inner.base(), elements);
     }
     let dimensions = if elements.is_empty() { Vec::new() } else { vec![(elements.len() as i32, 1)] };
     // The modifier of a record names its columns.

@@ -120,7 +120,7 @@ async fn check_domain(ctx: &Context, domain: &Domain, values: &[Datum]) -> SqlRe
         domain.check_not_null(value)?;
         for check in &domain.checks {
             if let Datum::Bool(false) = operand(ctx, &check.condition, std::slice::from_ref(value)).await? {
-                return Err(domain.violation(check).into());
+                return Err(domain.violation(check));
             }
         }
     }
@@ -138,5 +138,5 @@ async fn with_all_operands(ctx: &Context, expr: &Expr, row: &[Datum]) -> SqlResu
         *child = Expr::Column { index, ty: child.ty() };
         index += 1;
     });
-    Ok(over_values.eval(&values, &ctx.eval())?)
+    over_values.eval(&values, &ctx.eval())
 }

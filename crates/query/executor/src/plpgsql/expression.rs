@@ -89,7 +89,7 @@ impl<R: Runtime> Interpreter<'_, R> {
         self.params.extend(self.frame.values(&self.program.function().fragments[id].variables));
         let datum = simple.expr.eval(&[], &ctx.with_params(&self.params));
         self.params.clear();
-        Ok(datum?)
+        datum
     }
 
     async fn evaluate_query(&mut self, id: FragmentId) -> SqlResult<Value> {

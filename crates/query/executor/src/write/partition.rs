@@ -105,7 +105,7 @@ fn constant(stored: &StoredExpr) -> SqlResult<&Datum> {
 
 fn put_value(out: &mut Vec<u8>, part: &Expr, value: &Datum) -> SqlResult<()> {
     out.push(VALUE);
-    Ok(keys::put(out, value, &KeyColumn { ty: part.ty(), descending: false, nulls_first: false })?)
+    keys::put(out, value, &KeyColumn { ty: part.ty(), descending: false, nulls_first: false })
 }
 
 impl ParentLink {

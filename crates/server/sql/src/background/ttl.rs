@@ -81,7 +81,8 @@ impl TtlJobs {
         let name = format!("{}.{}", quote_identifier(catalog.schema_name(table.schema)), quote_identifier(&table.name));
         let column = quote_identifier(&ttl.column.name);
         let cutoff = session.run(&format!("SELECT pg_catalog.now() - interval {}", literal(ttl.lifetime))).await?.value;
-        let expired = format!("{column} OPERATOR(pg_catalog.<) pg_catalog.timestamptz {}", literal(&cutoff.unwrap_or_default()));
+        let expired =
+            format!("{column} OPERATOR(pg_catalog.<) pg_catalog.timestamptz {}", literal(&cutoff.unwrap_or_default()));
         // Without an index each batch scans the table, so the batches grow.
         let is_indexed = table.indexes.iter().any(|it| it.is_plain() && it.columns[0].column == ttl.column.id);
         let (mut remaining, mut limit, mut deleted, mut failure) = (expired.clone(), BATCH_ROWS, 0, None);

@@ -225,7 +225,7 @@ impl Host<'_> {
 
 impl DdlHost for Host<'_> {
     fn evaluate(&self, expr: &Expr) -> SqlResult<Datum> {
-        Ok(expr.eval(&[], &self.ctx.eval())?)
+        expr.eval(&[], &self.ctx.eval())
     }
 
     fn run<'a>(

@@ -47,7 +47,7 @@ async fn rewrite(cx: StatementContext, args: &[Datum]) -> SqlResult<Datum> {
         }
     }
     rewriter.normalize();
-    Ok(rewriter.finish()?)
+    rewriter.finish()
 }
 
 /// Starts a read-only query that must have these columns.

@@ -139,7 +139,7 @@ fn apply_operator(ctx: &Context, name: &str, key: &Datum, offset: &Datum) -> Sql
     let mut overloads = operators::by_name(name).iter();
     let operator = overloads.find(|operator| operator.left == Some(ty.oid) && operator.right == offset_type.oid);
     let function = operator.ok_or_else(|| SqlError::not_supported("RANGE with an offset of this type"))?.function;
-    Ok(Expr::Call { function, args: vec![constant(key), constant(offset)], ty }.eval(&[], &ctx.eval())?)
+    Expr::Call { function, args: vec![constant(key), constant(offset)], ty }.eval(&[], &ctx.eval())
 }
 
 fn constant(value: &Datum) -> Expr {

@@ -52,7 +52,7 @@ impl<'a> Sliding<'a> {
         self.end = frame.end;
         let mut state = self.front[self.middle - frame.start].clone();
         state.merge(self.back.clone())?;
-        Ok(state.finish()?)
+        state.finish()
     }
 
     /// Puts the middle at the end of `frame`.

@@ -84,11 +84,7 @@ impl ForeignKey {
     /// A parent key as the referencing columns store it. Fails like an assignment if they cannot hold it.
     pub(super) fn assign_to_child(&self, ctx: &Context, parent_key: &[Datum]) -> SqlResult<Row> {
         let types = self.parent.types.iter().zip(&self.child.types);
-        Ok(parent_key
-            .iter()
-            .zip(types)
-            .map(|(value, (from, to))| cast(ctx, value, *from, *to))
-            .collect::<SqlResult<Row>>()?)
+        parent_key.iter().zip(types).map(|(value, (from, to))| cast(ctx, value, *from, *to)).collect::<SqlResult<Row>>()
     }
 
     /// 23503 unless each of these child rows has its parent at the statement's snapshot.
