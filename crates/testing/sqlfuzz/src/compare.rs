@@ -77,6 +77,10 @@ impl Outcome {
     /// The verdict for an error that the other server need not raise.
     pub fn excuse(&self, statement: &Statement) -> Option<Verdict> {
         let Outcome::Error { code, message } = self else { return None };
+        // PostgreSQL 15.18 and earlier update the hidden row.
+        if message.starts_with("ON CONFLICT DO UPDATE cannot affect a row that is not visible in view") {
+            return Some(Verdict::Inconclusive);
+        }
         if code == FEATURE_NOT_SUPPORTED {
             return Some(Verdict::Unsupported(message.clone()));
         }
