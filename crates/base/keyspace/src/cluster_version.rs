@@ -7,3 +7,4 @@ pub const V4: u32 = 4;
 pub const V5: u32 = 5;
 pub const V6: u32 = 6;
 pub const V7: u32 = 7;
+pub const V8: u32 = 8;

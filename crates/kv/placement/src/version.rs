@@ -4,7 +4,7 @@
 //! raises the cluster version to the highest one that all members support. It never decreases, so a build that does not
 //! support it cannot join from then on (docs/internals/decisions/0009).
 
-use keyspace::cluster_version::{V5, V7};
+use keyspace::cluster_version::{V5, V8};
 use rpc::cluster::Versions;
 
 /// The cluster versions that this build supports. A format change adds a version, and is used only once that is active:
@@ -22,7 +22,7 @@ use rpc::cluster::Versions;
 /// | 6 | range requests for bulk loads, change feeds and plan fragments; reads and commits that take their timestamp at the leader |
 /// | 7 | fragments that read one hash partition, and the tasks of shuffles (`proto/shuffle.proto`) |
 /// | 7 | compressed runs in the Raft log |
-pub const VERSIONS: Versions = Versions { min: 1, max: V7 };
+pub const VERSIONS: Versions = Versions { min: 1, max: V8 };
 
 /// The version from which on protected timestamps are honoured by every possible leader of the system range.
 pub(crate) const PROTECTED_TIMESTAMPS: u32 = V5;
