@@ -10,9 +10,9 @@ use sqlstate::SqlResult;
 use txn::{RegisteredSnapshot, Snapshot, Transaction};
 use types::{Datum, Row};
 
+use super::ctid::Ctids;
 use super::pace::Pace;
 use super::row_format::Formats;
-use super::row_places::RowPlaces;
 use super::write::DeferredChecks;
 use crate::batch::row_bytes;
 use crate::spill::{SpillResources, SpillSpace};
@@ -48,7 +48,7 @@ pub struct Shared {
     pub deferred: Option<Arc<DeferredChecks>>,
     pub formats: Arc<Formats>,
     pub write_plans: Arc<crate::write::WritePlans>,
-    pub places: RowPlaces,
+    pub ctids: Arc<Ctids>,
     pub pace: Arc<Pace>,
 }
 
@@ -85,7 +85,7 @@ impl Context {
             deferred: None,
             formats: Arc::default(),
             write_plans: Arc::default(),
-            places: RowPlaces::default(),
+            ctids: shared.ctids.clone(),
             pace: shared.pace.clone(),
         };
         Context { shared: Arc::new(shared), params: self.params.clone() }
@@ -111,9 +111,13 @@ impl Context {
         if self.shared.pace.count_step() { self.yield_if_due().await } else { Ok(()) }
     }
 
-    /// The `ctid` of the row with this key in the primary index.
-    pub fn ctid_of(&self, key: &Key) -> SqlResult<Datum> {
-        self.shared.places.ctid_of(key, &self.shared.env, &self.shared.memory)
+    /// The `ctid`s of the rows with these keys in the table's primary index.
+    pub(crate) fn ctids_of<'k>(
+        &self,
+        table: &TableDescriptor,
+        keys: impl Iterator<Item = &'k Key> + Clone,
+    ) -> SqlResult<Vec<Datum>> {
+        self.shared.ctids.assign(table.oid, keys, &self.shared.env, &self.shared.memory)
     }
 
     /// Fills a parameter slot.

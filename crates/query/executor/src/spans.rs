@@ -53,6 +53,7 @@ pub async fn scan_targets(ctx: &Context, scan: &Scan, index: &IndexFormat, outer
         KeyRanges::Some(ranges) => range_targets(ctx, index, ranges, outer).await,
         KeyRanges::Union(scans) => Box::pin(combine::union(ctx, &*table()?, scans)).await,
         KeyRanges::Intersection(scans) => Box::pin(combine::intersection(ctx, &*table()?, scans)).await,
+        KeyRanges::Ctids(values) => Box::pin(ctid_targets(ctx, index, values, outer)).await,
         KeyRanges::Inverted(search) => {
             let keys = Box::pin(inverted::candidates(ctx, &*table()?, search)).await?;
             Ok(keys.map_or_else(|| Targets::of_index(index), |keys| Targets::of(index, keys, Vec::new())))
@@ -65,10 +66,22 @@ pub async fn scan_targets(ctx: &Context, scan: &Scan, index: &IndexFormat, outer
 pub async fn targets(ctx: &Context, index: &IndexFormat, ranges: &KeyRanges, outer: &[Datum]) -> SqlResult<Targets> {
     match ranges {
         KeyRanges::Some(ranges) => range_targets(ctx, index, ranges, outer).await,
-        KeyRanges::All | KeyRanges::Union(_) | KeyRanges::Intersection(_) | KeyRanges::Inverted(_) => {
-            Ok(Targets::of_index(index))
-        }
+        KeyRanges::All
+        | KeyRanges::Union(_)
+        | KeyRanges::Intersection(_)
+        | KeyRanges::Inverted(_)
+        | KeyRanges::Ctids(_) => Ok(Targets::of_index(index)),
     }
+}
+
+async fn ctid_targets(ctx: &Context, primary: &IndexFormat, values: &[Expr], outer: &[Datum]) -> SqlResult<Targets> {
+    let (span, mut keys) = (primary.span(), Vec::new());
+    for value in ctx.compute(values, outer).await? {
+        keys.extend(ctx.shared.ctids.resolve(&value, &ctx.shared.catalog)?);
+    }
+    // The others are rows of other tables or partitions.
+    keys.retain(|key| span.contains(key));
+    Ok(Targets::of(primary, keys, Vec::new()))
 }
 
 async fn range_targets(ctx: &Context, index: &IndexFormat, list: &[KeyRange], outer: &[Datum]) -> SqlResult<Targets> {

@@ -152,12 +152,16 @@ impl Reader {
             let keys: Vec<Key> = rows.iter().map(|keyed| keyed.key.clone()).collect();
             writers = ctx.txn().row_writers(ctx.snapshot(), &keys).await?;
         }
+        let mut ctids = Vec::new();
+        if self.system_columns.contains(&SystemColumn::Ctid) {
+            ctids = ctx.ctids_of(&self.format.table, rows.iter().map(|keyed| &keyed.key))?;
+        }
         for column in &self.system_columns {
             for (index, KeyedRow { key, row }) in rows.iter_mut().enumerate() {
                 row.push(match column {
                     SystemColumn::TableOid => Datum::Oid(self.format.table.oid.0),
                     SystemColumn::Xmin => Datum::xid(writers[index].ok_or_else(|| malformed(key))?.0),
-                    SystemColumn::Ctid => ctx.ctid_of(key)?,
+                    SystemColumn::Ctid => ctids[index].clone(),
                     SystemColumn::Xmax | SystemColumn::Cmin | SystemColumn::Cmax => Datum::Oid(0),
                 });
             }

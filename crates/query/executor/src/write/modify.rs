@@ -216,11 +216,19 @@ impl Modification {
         }
         if !self.node.returning.is_empty() {
             for Change { plan, old, new, rest, .. } in changes.into_iter().filter(Change::is_reported) {
-                let mut row = plan.to_ancestor(&self.writer.root, new.or(old).unwrap_or_default());
+                let (stored, location) = (new.or(old).unwrap_or_default(), self.node.location);
+                let ctid = match location.ctid {
+                    Some(_) if plan.format.is_some() => {
+                        ctx.ctids_of(&plan.table, [plan.row_key(&stored)?].iter())?.pop()
+                    }
+                    _ => Some(Datum::Null),
+                };
+                let mut row = plan.to_ancestor(&self.writer.root, stored);
                 row.extend(rest);
-                if let Some(position) = self.node.table_oid_column {
+                let table_oid = location.table_oid.map(|position| (position, Datum::Oid(plan.table.oid.0)));
+                for (position, value) in table_oid.into_iter().chain(location.ctid.zip(ctid)) {
                     row.resize(row.len().max(position + 1), Datum::Null);
-                    row[position] = Datum::Oid(plan.table.oid.0);
+                    row[position] = value;
                 }
                 returned.push(ctx.compute(&self.node.returning, &row).await?);
             }

@@ -8,6 +8,7 @@ use functions::resolve::Resolver;
 use types::SqlType;
 use types::casts::CastContext;
 
+use super::ctid::unchecked;
 use super::lookup::QualifiedName;
 use super::row::{anonymous_row, field_of};
 use super::{Binder, lift};
@@ -149,6 +150,7 @@ impl Binder<'_> {
     /// `a < b OR a = b AND rest`, with the operator `strict`.
     fn ordered_by_field(&mut self, strict: &str, a: Expr, b: Expr, rest: Expr, at: ast::At) -> SqlResult<Expr> {
         let (left, right, equals) = self.equality(a, b, "a row comparison", at)?;
+        let (left, right) = (unchecked(left), unchecked(right));
         let build = |binder: &mut Self, a: Expr, b: Expr| -> SqlResult<Expr> {
             let decides = binder.binary(strict, a.clone(), b.clone(), at)?;
             let equal = Expr::Call { function: equals, args: vec![a, b], ty: SqlType::BOOL };
@@ -324,7 +326,7 @@ impl Binder<'_> {
             if is_short {
                 self.lift_beside(&mut item, written, &left);
             }
-            list.push(item);
+            list.push(self.checked_ctid(item, "="));
         }
         self.align_collations(&mut Vec::from_iter([&mut left].into_iter().chain(&mut list)), "=", at)?;
         Ok(Expr::InList { left: Box::new(left), list, equals: found.operator.function, negated })

@@ -24,6 +24,7 @@ mod coerce;
 mod collation;
 mod comparison;
 mod cte;
+mod ctid;
 mod cursor;
 mod definition;
 mod domain;

@@ -58,7 +58,7 @@ impl Binder<'_> {
         if found.result == SqlType::BOOL.oid {
             self.align_collations(&mut [&mut left, &mut right], name.name, at)?;
         }
-        Ok((left, right, found))
+        Ok((self.checked_ctid(left, name.name), self.checked_ctid(right, name.name), found))
     }
 
     fn apply_operator(&mut self, found: OperatorMatch, args: Vec<Expr>, at: ast::At) -> SqlResult<Expr> {
@@ -128,8 +128,8 @@ impl Binder<'_> {
             return self.compare_elements(name, left, array, all, at);
         }
         Ok(Expr::AnyAll {
-            left: Box::new(left),
-            array: Box::new(array),
+            left: Box::new(self.checked_ctid(left, name.name)),
+            array: Box::new(self.checked_ctid(array, name.name)),
             operator: self.builtin_operator(&found, "ANY or ALL", at)?,
             quantifier: if all { Quantifier::All } else { Quantifier::Any },
         })

@@ -317,7 +317,7 @@ impl Binder<'_> {
         let table = relation.table.and_then(|oid| self.catalog().table(oid));
         let Some(table) = table.filter(|table| table.has_system_columns()) else { return Ok(None) };
         let found = relation.columns.iter().find(|other| other.origin == Some((table.oid, column.attnum())));
-        let is_known = column != SystemColumn::Ctid || table.storage().is_some();
+        let is_known = column != SystemColumn::Ctid || table.storage().is_some() || table.partition_scheme().is_some();
         if found.is_none() || !is_known {
             let message = format!("system column \"{}\" of \"{}\" is not supported here", column.name(), relation.name);
             return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));

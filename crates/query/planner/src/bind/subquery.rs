@@ -209,8 +209,8 @@ impl Binder<'_> {
             let mut operand = self.implicit(operand, wanted, at)?;
             let mut column = self.implicit(column, found.right.into(), at)?;
             self.align_collations(&mut [&mut operand, &mut column], name.name, at)?;
-            operands.push(operand);
-            columns.push(column);
+            operands.push(self.checked_ctid(operand, name.name));
+            columns.push(self.checked_ctid_from(inner.fields[columns.len()].origin, column, name.name));
         }
         let is_converted = columns.iter().any(|column| !matches!(column, Expr::Column { .. }));
         let inner = if is_converted { inner.project(columns) } else { inner };

@@ -45,7 +45,11 @@ impl Scan {
             KeyRanges::All if self.ordered => shards_with(index, 0),
             KeyRanges::Some(ranges) => ranges.iter().map(|range| shards_with(index, range.equal.len())).max()?,
             // Where the order does not matter, the whole index is one span.
-            KeyRanges::All | KeyRanges::Union(_) | KeyRanges::Intersection(_) | KeyRanges::Inverted(_) => 1,
+            KeyRanges::All
+            | KeyRanges::Union(_)
+            | KeyRanges::Intersection(_)
+            | KeyRanges::Inverted(_)
+            | KeyRanges::Ctids(_) => 1,
         };
         Some(shards).filter(|shards| *shards > 1)
     }

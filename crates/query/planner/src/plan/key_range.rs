@@ -22,6 +22,8 @@ pub enum KeyRanges {
     Intersection(Vec<Scan>),
     /// Of the primary index: the rows that a search of inverted indexes finds. The filter must hold all conditions.
     Inverted(Box<InvertedSearch>),
+    /// Of the primary index: the rows with these `ctid`s, or arrays of them. The filter must hold all conditions.
+    Ctids(Vec<Expr>),
 }
 
 /// Describes a superset of the wanted rows.

@@ -27,8 +27,14 @@ pub struct Modify {
     /// Over the new table row (for DELETE, the old one) and the rest of the input row. With ON CONFLICT the rest is one
     /// boolean, true if the row was updated.
     pub returning: Vec<Expr>,
-    /// The position in that row of `tableoid`, which is known only once the row has been routed to its partition.
-    pub table_oid_column: Option<usize>,
+    pub location: LocationColumns,
+}
+
+/// The positions, in the row that RETURNING reads, of the system columns that are known only once the row is stored.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LocationColumns {
+    pub table_oid: Option<usize>,
+    pub ctid: Option<usize>,
 }
 
 #[derive(Clone, Debug)]
@@ -188,7 +194,7 @@ impl Modify {
             view_checks: Vec::new(),
             policy_checks: Vec::new(),
             returning: Vec::new(),
-            table_oid_column: None,
+            location: LocationColumns::default(),
         }
     }
 

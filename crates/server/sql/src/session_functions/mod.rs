@@ -12,6 +12,7 @@ mod signal;
 use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, Principal, SearchPath};
+use executor::Ctids;
 use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Definitions, Environment, EvalContext, FunctionId, Oid, SqlType};
@@ -32,6 +33,7 @@ pub(crate) struct Functions {
     trigger_depth: u16,
     /// The running plan.
     pub planned: Option<Arc<Planned>>,
+    ctids: Option<Arc<Ctids>>,
     path: OnceLock<SearchPath>,
     sequences: Mutex<StatementSequences>,
 }
@@ -73,13 +75,20 @@ impl Functions {
             block,
             trigger_depth: 0,
             planned: None,
+            ctids: None,
             path: OnceLock::new(),
             sequences: Mutex::default(),
         }
     }
 
-    pub fn within(self, block: BlockStatus, trigger_depth: u16, planned: Option<Arc<Planned>>) -> Functions {
-        Functions { block, trigger_depth, planned, ..self }
+    pub fn within(
+        self,
+        block: BlockStatus,
+        trigger_depth: u16,
+        planned: Option<Arc<Planned>>,
+        ctids: Option<Arc<Ctids>>,
+    ) -> Functions {
+        Functions { block, trigger_depth, planned, ctids, ..self }
     }
 
     pub fn with_catalog(&self, catalog: Arc<Catalog>) -> Functions {
@@ -87,6 +96,7 @@ impl Functions {
             self.block,
             self.trigger_depth,
             self.planned.clone(),
+            self.ctids.clone(),
         )
     }
 
@@ -242,6 +252,10 @@ impl Environment for Functions {
                     self.state.random.set_seed(*seed)?;
                 }
                 Datum::text("")
+            }
+            "checked_ctid" => {
+                self.ctids.clone().unwrap_or_default().resolve(args[0], &self.catalog)?;
+                args[0].clone()
             }
             "pg_trigger_depth" => Datum::Int4(self.trigger_depth.into()),
             "pg_is_in_recovery" => Datum::Bool(false),

@@ -55,6 +55,7 @@ pub struct Open {
     pub used: Arc<UsedTables>,
     /// Counts hidden row ids.
     pub row_ids: Arc<AtomicU64>,
+    pub ctids: Arc<executor::Ctids>,
     pub announcer: Arc<Announcer>,
 }
 

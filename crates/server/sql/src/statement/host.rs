@@ -48,7 +48,7 @@ pub fn executor_context(
         cancel: cx.state().cancel.clone(),
         host: Arc::new(SessionHost {
             cx: cx.clone(),
-            functions: functions.within(status, cx.trigger_depth, planned.cloned()),
+            functions: functions.within(status, cx.trigger_depth, planned.cloned(), Some(open.ctids.clone())),
         }),
         statement_time: cx.started_at,
         transaction_time,
@@ -58,7 +58,7 @@ pub fn executor_context(
         deferred: Some(deferred).filter(|_| !cx.session.is_restricted()),
         formats: planned.map(|planned| planned.formats.clone()).unwrap_or_default(),
         write_plans: planned.map(|planned| planned.write_plans.clone()).unwrap_or_default(),
-        places: Default::default(),
+        ctids: open.ctids.clone(),
         pace: cx.pace.clone().unwrap_or_default(),
     };
     Context { shared: Arc::new(shared), params: Vec::new() }

@@ -95,7 +95,7 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
     cx.state().set_txn(&txn, &used);
     txn.set_schema_guard(used.clone());
     let announcer = Announcer::new(server.clone(), txn.id());
-    let open = Open { txn: Arc::new(txn), used, row_ids: Arc::default(), announcer };
+    let open = Open { txn: Arc::new(txn), used, row_ids: Arc::default(), ctids: Arc::default(), announcer };
     cx.session.block(|block| block.set_open(open.clone()));
     Ok(open)
 }

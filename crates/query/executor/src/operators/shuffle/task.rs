@@ -104,7 +104,7 @@ async fn context(
         deferred: None,
         formats: Arc::default(),
         write_plans: Arc::default(),
-        places: Default::default(),
+        ctids: Arc::default(),
         pace: Arc::default(),
     };
     Ok(Context { shared: Arc::new(shared), params: Vec::new() })

@@ -20,6 +20,7 @@ use crate::bind::from::system_field;
 use crate::bind::scope::{Clause, Column, Scope};
 use crate::bind::stage::{Applied, apply_subqueries, substitute};
 use crate::bind::{Binder, cte};
+use crate::plan::write::LocationColumns;
 use crate::plan::{Cte, Field, Modify, Node, Plan};
 
 #[derive(Default)]
@@ -27,7 +28,7 @@ pub(super) struct Returning {
     /// The output of the `Modify` node.
     exprs: Vec<Expr>,
     fields: Vec<Field>,
-    table_oid_column: Option<usize>,
+    location: LocationColumns,
     above: Option<QueryAbove>,
 }
 
@@ -46,12 +47,12 @@ fn own_xid() -> Expr {
     Expr::Cast { arg: Box::new(id), method: CastMethod::Function, ty: SqlType::XID, explicit: true }
 }
 
-/// A system column of a row that INSERT writes; `None` for `ctid`. The table row has `width` columns. With `may_update`
-/// ON CONFLICT's flag follows it, and then `tableoid`.
-fn inserted_value(column: SystemColumn, width: usize, may_update: bool) -> Option<Expr> {
+/// A system column of a row that INSERT writes. The table row has `width` columns. With `may_update`
+/// ON CONFLICT's flag follows it, and then `tableoid` and `ctid`.
+fn inserted_value(column: SystemColumn, width: usize, may_update: bool) -> Expr {
     let number = |value| Expr::Const { value: Datum::Oid(value), ty: column.ty() };
-    Some(match (column, may_update) {
-        (SystemColumn::Ctid, _) => return None,
+    match (column, may_update) {
+        (SystemColumn::Ctid, _) => Expr::Column { index: width + 2, ty: column.ty() },
         (SystemColumn::TableOid, _) => Expr::Column { index: width + 1, ty: column.ty() },
         (SystemColumn::Xmin, _) => own_xid(),
         // PostgreSQL locks a conflicting row before updating it. Applications test `xmax = 0` to recognise new rows.
@@ -61,7 +62,7 @@ fn inserted_value(column: SystemColumn, width: usize, may_update: bool) -> Optio
             ty: SqlType::XID,
         },
         (SystemColumn::Xmax | SystemColumn::Cmin | SystemColumn::Cmax, _) => number(0),
-    })
+    }
 }
 
 impl Binder<'_> {
@@ -84,7 +85,8 @@ impl Binder<'_> {
             let at = self.system_columns.iter().position(|it| *it == column)?;
             (is_update && target.table.has_system_columns()).then(|| target.table.row_columns().count() + at)
         };
-        returning.table_oid_column = outdated(SystemColumn::TableOid);
+        returning.location =
+            LocationColumns { table_oid: outdated(SystemColumn::TableOid), ctid: outdated(SystemColumn::Ctid) };
         if let Some(xmin) = outdated(SystemColumn::Xmin) {
             for expr in &mut returning.exprs {
                 substitute(expr, &mut |index| (index == xmin).then(own_xid));
@@ -109,19 +111,22 @@ impl Binder<'_> {
         scope.width = width;
         let mut system_values = Vec::new();
         for column in &self.system_columns {
-            let Some(value) = inserted_value(*column, width, may_update) else { continue };
             let field = system_field(&target.table, *column);
             let mention = Some(target.mentions[0]);
             scope.relations[0].columns.push(Column { hidden: true, mention, ..Column::of_field(scope.width, &field) });
             scope.width += 1;
             row.push(field);
-            system_values.push(value);
+            system_values.push(inserted_value(*column, width, may_update));
         }
         let mut returning = self.returning(&insert.returning, target, scope, &row)?;
         for expr in &mut returning.exprs {
             substitute(expr, &mut |index: usize| system_values.get(index.checked_sub(width)?).cloned());
         }
-        returning.table_oid_column = self.system_columns.contains(&SystemColumn::TableOid).then_some(width + 1);
+        let is_read = |column: SystemColumn| self.system_columns.contains(&column);
+        returning.location = LocationColumns {
+            table_oid: is_read(SystemColumn::TableOid).then_some(width + 1),
+            ctid: is_read(SystemColumn::Ctid).then_some(width + 2),
+        };
         Ok(returning)
     }
 
@@ -157,12 +162,12 @@ impl Binder<'_> {
         }
         let whole = row.iter().enumerate().map(|(index, field)| Expr::Column { index, ty: field.ty }).collect();
         let above = Some(QueryAbove { id, plan: Plan::new(Node::Project { input: Box::new(rows), exprs }, fields) });
-        Ok(Returning { exprs: whole, fields: row.to_vec(), table_oid_column: None, above })
+        Ok(Returning { exprs: whole, fields: row.to_vec(), location: LocationColumns::default(), above })
     }
 
     /// The plan of a whole statement.
     pub(super) fn with_returning(&mut self, node: Modify, returning: Returning) -> Plan {
-        let node = Modify { returning: returning.exprs, table_oid_column: returning.table_oid_column, ..node };
+        let node = Modify { returning: returning.exprs, location: returning.location, ..node };
         let changed = Plan::new(Node::Modify(Box::new(node)), returning.fields);
         let Some(QueryAbove { id, plan }) = returning.above else { return changed };
         cte::with_ctes(vec![Cte { id, name: "changed".to_owned(), plan: changed, materialized: true }], plan)

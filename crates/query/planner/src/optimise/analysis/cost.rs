@@ -105,6 +105,7 @@ impl Estimator<'_> {
 
     fn scan_cost(self, scan: &Scan) -> f64 {
         match &scan.ranges {
+            KeyRanges::Ctids(values) => values.len() as f64 * (1.0 + LOOKUP_COST),
             KeyRanges::Inverted(_) => LOOKUP_COST + INVERTED_ROWS * (1.0 + LOOKUP_COST),
             KeyRanges::All => {
                 let limit = scan.limit_hint.or(scan.rows_expected);

@@ -86,6 +86,7 @@ impl Estimator<'_> {
     fn scan_rows(self, table: TableScan<'_>) -> f64 {
         let scan = table.scan;
         let rows = match &scan.ranges {
+            KeyRanges::Ctids(values) => values.len() as f64,
             KeyRanges::Inverted(_) => INVERTED_ROWS,
             KeyRanges::Some(_) => self.size_of_scan(scan).rows * self.optional(scan.filter.as_ref()),
             KeyRanges::All | KeyRanges::Union(_) | KeyRanges::Intersection(_) => self.filtered_rows(table),

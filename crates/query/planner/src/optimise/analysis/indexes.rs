@@ -1,6 +1,6 @@
 //! The indexes that a scan may read.
 
-use catalog::{ColumnId, IndexDescriptor, IndexState, StoredExpr, TableDescriptor};
+use catalog::{ColumnId, IndexDescriptor, IndexState, StoredExpr, SystemColumn, TableDescriptor};
 use functions::Expr;
 use functions::inverted::OperatorClass;
 
@@ -96,10 +96,11 @@ pub fn is_indexed(plan: &Plan, id: usize) -> bool {
     match &plan.node {
         Node::Scan(scan) => own.is_some_and(|position| {
             let column = scan.columns[position];
-            scan.table.indexes.iter().filter(|index| index.state == IndexState::Public).any(|index| {
-                index.columns.iter().any(|part| part.column == column)
-                    || index.expressions.iter().flat_map(StoredExpr::columns).any(|read| read == column)
-            })
+            column == SystemColumn::Ctid.id()
+                || scan.table.indexes.iter().filter(|index| index.state == IndexState::Public).any(|index| {
+                    index.columns.iter().any(|part| part.column == column)
+                        || index.expressions.iter().flat_map(StoredExpr::columns).any(|read| read == column)
+                })
         }),
         Node::Filter { input, .. }
         | Node::Barrier { input }

@@ -1,6 +1,6 @@
 //! Search arguments: conditions that compare a key part with a value that is constant during a scan.
 
-use catalog::{ColumnId, IndexColumn, StoredExpr, TableDescriptor};
+use catalog::{ColumnId, IndexColumn, StoredExpr, SystemColumn, TableDescriptor};
 use functions::{Expr, Quantifier};
 use types::{Collation, Datum, FunctionId, SqlType, operators};
 
@@ -78,6 +78,7 @@ impl<'t> Keys<'t> {
 
     pub fn type_of(&self, part: ColumnId) -> Option<SqlType> {
         match part.expression_position() {
+            _ if part == SystemColumn::Ctid.id() => Some(SqlType::TID),
             Some(position) => self.expressions[position].as_ref().map(Expr::ty),
             None => self.table.column(part).map(|column| column.ty),
         }

@@ -288,7 +288,7 @@ impl Viewer {
     fn scan(&self, scan: &Scan, outer: &[String], details: &mut Vec<Detail>) -> Title {
         let names = self.table_columns(&scan.table, &scan.columns);
         let index = scan.table.index(scan.index);
-        if index.is_some() && !matches!(scan.ranges, KeyRanges::All) {
+        if index.is_some() && !matches!(scan.ranges, KeyRanges::All | KeyRanges::Ctids(_)) {
             details.push(("Index Cond", one(key_ranges::condition(scan, outer))));
         }
         details.extend(scan.filter.iter().map(|filter| ("Filter", one(expression(filter, &names)))));
@@ -303,6 +303,7 @@ impl Viewer {
             Some(_) if matches!(scan.ranges, KeyRanges::Union(_)) => ("Index Union Scan", None),
             Some(_) if matches!(scan.ranges, KeyRanges::Intersection(_)) => ("Index Intersection Scan", None),
             Some(_) if matches!(scan.ranges, KeyRanges::Inverted(_)) => ("Inverted Index Scan", None),
+            Some(_) if matches!(scan.ranges, KeyRanges::Ctids(_)) => ("Tid Scan", None),
             Some(index) if is_primary && is_whole && (!scan.reverse || index.name.is_empty()) => ("Seq Scan", None),
             Some(index) if index.name.is_empty() => ("Row Id Scan", None),
             Some(index) if is_primary || !scan.is_covered() => ("Index Scan", Some(&*index.name)),

@@ -5,7 +5,7 @@
 //! indexes. An index that provides the required order saves a sort. If its entries lack a column, each row is also fetched by
 //! its primary key.
 
-use catalog::{ColumnId, IndexDescriptor};
+use catalog::{ColumnId, IndexDescriptor, SystemColumn};
 use functions::Expr;
 use keyspace::IndexId;
 
@@ -78,6 +78,10 @@ struct OrderedIndex<'s> {
 
 impl Search<'_> {
     fn best(&self) -> Option<Path> {
+        // Any other path would number rows that are not wanted, and keep their keys for the rest of the transaction.
+        if let Some(path) = self.by_ctids() {
+            return Some(path);
+        }
         let (inverted, ordered): (Vec<_>, Vec<_>) = self.table.candidates().partition(|it| !it.classes.is_empty());
         let with_sargs = |candidate| OrderedIndex::new(candidate, self.conditions);
         let indexes: Vec<OrderedIndex<'_>> = ordered.into_iter().map(with_sargs).collect();
@@ -136,6 +140,19 @@ impl Search<'_> {
         }
         let ranges = if fit.is_whole() { KeyRanges::All } else { KeyRanges::Some(fit.ranges) };
         Some(Path { index: index.id, ranges, consumed: fit.consumed, reverse, cost })
+    }
+
+    /// Looks up the rows whose `ctid`s a condition lists.
+    fn by_ctids(&self) -> Option<Path> {
+        let ctid = Some(SystemColumn::Ctid.id()).filter(|ctid| self.table.scan.columns.contains(ctid))?;
+        let sargs = self.table.keys().sargs(self.conditions, 0);
+        let values = sargs.into_iter().filter(|sarg| sarg.column == ctid).find_map(|sarg| match sarg.kind {
+            SargKind::Match(KeyMatch::Value(value) | KeyMatch::AnyOf(value)) => Some(vec![value]),
+            SargKind::Match(KeyMatch::OneOf(values)) => Some(values),
+            SargKind::Match(KeyMatch::Null) | SargKind::Bound(_) => None,
+        })?;
+        let rows = values.len() as f64;
+        self.by_primary_keys(KeyRanges::Ctids(values), 0.0, rows)
     }
 
     fn size(&self, index: &IndexDescriptor, ranges: &[KeyRange]) -> RangeSize {
