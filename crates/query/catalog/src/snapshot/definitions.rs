@@ -122,6 +122,7 @@ impl CatalogDefinitions<'_> {
         if check.condition.objects().iter().all(is_older) {
             condition.refresh(self);
         }
+        self.catalog.guard_builtin_calls(self.path.database, &mut condition);
         Some(DomainCheck { name: check.name.clone(), condition })
     }
 

@@ -4,6 +4,7 @@
 //! objects of one session, and the uncommitted changes of one transaction. All are persistent structures, so a copy is
 //! cheap and shares what it does not change.
 
+mod builtin_calls;
 mod changes;
 mod current_privileges;
 mod definitions;

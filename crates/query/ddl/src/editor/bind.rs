@@ -60,7 +60,13 @@ impl Editor<'_> {
     // ---- expressions ----
 
     pub fn bind_expr(&self, written: &ast::Expr, usage: Definition<'_>) -> SqlResult<Expr> {
-        self.bind_stored(self.cx.source, |environment| bind::bind_definition(written, usage, environment))
+        let mut expr =
+            self.bind_stored(self.cx.source, |environment| bind::bind_definition(written, usage, environment))?;
+        // These are evaluated as they are, and not stored.
+        if matches!(usage, Definition::Transform(_) | Definition::PartitionBound) {
+            self.catalog.guard_builtin_calls(self.database(), &mut expr);
+        }
+        Ok(expr)
     }
 
     /// `None` if the context allows no conversion.

@@ -122,5 +122,6 @@ fn generated_columns(ctx: &Context, table: &Table) -> SqlResult<Vec<(usize, Expr
 pub(super) fn evaluable(ctx: &Context, table: &Table, stored: &StoredExpr) -> SqlResult<Expr> {
     let mut expr = stored.over_row(table)?;
     expr.refresh(&ctx.shared.catalog.definitions(&SearchPath::empty(table.database)));
+    ctx.shared.catalog.guard_builtin_calls(table.database, &mut expr);
     Ok(expr)
 }

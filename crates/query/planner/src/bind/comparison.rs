@@ -315,6 +315,7 @@ impl Binder<'_> {
             [SqlType::INT2, SqlType::INT4, SqlType::INT8, SqlType::NUMERIC].map(|ty| ty.oid).contains(&left.ty().oid);
         let compared = if is_exact && common == SqlType::FLOAT4 { SqlType::FLOAT8 } else { common };
         let found = self.find_operator("=".into(), Some(compared), compared, at)?;
+        self.calls_operator(found.operator.function);
         let mut left = self.implicit(left, found.left.map_or(common, SqlType::from), at)?;
         let mut list = Vec::with_capacity(items.len());
         let is_short = items.len() <= lift::IN_LIST_MAX;

@@ -160,6 +160,9 @@ impl Binder<'_> {
     /// Prepares an expression from the catalog for use in this statement.
     pub(super) fn refresh(&mut self, stored: &mut Expr) {
         stored.refresh(&self.definitions());
+        if !self.is_definition {
+            self.catalog().guard_builtin_calls(self.environment.path.database, stored);
+        }
         stored.walk_mut(&mut |node| match node {
             Expr::Routine { routine, .. } => {
                 self.needs.routines.insert(routine.oid);

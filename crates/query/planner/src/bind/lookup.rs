@@ -320,6 +320,7 @@ impl<'a> Binder<'a> {
     ) -> SqlResult<OperatorMatch> {
         let found = self.find_operator(name, left, right, at)?;
         let oid = found.operator.oid;
+        self.calls_operator(found.operator.function);
         if types::operators::by_oid(oid).is_none_or(|entry| entry.extension.is_some()) {
             self.record(at, ObjectId::of_operator(oid), || Referent::Operator(oid));
             self.depend_on(ObjectId::of_function(Oid(found.operator.function.0)));

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use catalog::{ColumnId, Privileges, RequiredColumns, Requirement, SystemColumn, Table, TableDescriptor};
-use types::Oid;
+use types::{FunctionId, Oid};
 
 use super::Binder;
 use super::scope::{Column, Scope};
@@ -115,6 +115,13 @@ impl Scope {
 }
 
 impl Binder<'_> {
+    /// Notes that an operator calls this function. A user-defined one is noted when its call is bound.
+    pub(super) fn calls_operator(&mut self, function: FunctionId) {
+        if self.catalog().is_restricted_builtin(self.environment.path.database, function) {
+            self.needs.routines.insert(Oid(function.0));
+        }
+    }
+
     /// Notes that the statement refers to the column.
     pub(super) fn reads_column(&mut self, column: &Column) {
         if let Some((mention, (_, attnum))) = column.mention.zip(column.origin) {

@@ -11,7 +11,7 @@ mod signal;
 
 use std::sync::{Arc, OnceLock};
 
-use catalog::{Catalog, Principal, SearchPath};
+use catalog::{Catalog, Principal, Privileges, SearchPath, Securable};
 use executor::Ctids;
 use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
@@ -256,6 +256,10 @@ impl Environment for Functions {
             "checked_ctid" => {
                 self.ctids.clone().unwrap_or_default().resolve(args[0], &self.catalog)?;
                 args[0].clone()
+            }
+            "require_execute" => {
+                self.principal().require(&Securable::Routine(Oid(oid(args[0]))), Privileges::EXECUTE)?;
+                Datum::Bool(true)
             }
             "pg_trigger_depth" => Datum::Int4(self.trigger_depth.into()),
             "pg_is_in_recovery" => Datum::Bool(false),
