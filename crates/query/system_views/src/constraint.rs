@@ -80,7 +80,7 @@ fn of_table<'a>(catalog: &Catalog, table: &'a TableDescriptor) -> Vec<Constraint
 
 /// A key expression has the attribute number 0.
 pub(super) fn attnums(table: &TableDescriptor, columns: impl IntoIterator<Item = ColumnId>) -> Vec<i16> {
-    columns.into_iter().map(|id| table.column(id).map_or(0, |column| column.attnum)).collect()
+    columns.into_iter().map(|id| table.attnum_of(id)).collect()
 }
 
 fn check<'a>(table: Option<&TableDescriptor>, check: &'a CheckDescriptor) -> Constraint<'a> {

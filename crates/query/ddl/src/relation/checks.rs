@@ -1,6 +1,7 @@
 //! CHECK constraints.
 
-use catalog::{CheckDescriptor, StoredExpr, TableDescriptor};
+use catalog::cluster_version::V8;
+use catalog::{CheckDescriptor, StoredExpr, SystemColumn, TableDescriptor};
 use planner::bind::Definition;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ColumnConstraint, ColumnConstraintKind, Name, SourceExpr};
@@ -18,6 +19,9 @@ pub async fn add<'t>(
 ) -> SqlResult<&'t mut CheckDescriptor> {
     check_inheritable(table, no_inherit)?;
     let condition = StoredExpr::of_row(table, editor.bind_expr(&condition.expr, Definition::Check(table))?);
+    if condition.columns().contains(&SystemColumn::TableOid.id()) && !editor.cx.host.is_version_active(V8).await {
+        return Err(SqlError::not_supported("tableoid in a check constraint").with_hint("Upgrade all nodes first."));
+    }
     let name = match name {
         Some(name) => {
             if editor.catalog.table(table.oid).is_none() && names::has_constraint(table, name.as_str()) {
@@ -29,7 +33,7 @@ pub async fn add<'t>(
         }
         None => {
             let only = match condition.columns()[..] {
-                [column] => table.column(column).map(|column| column.name.as_str()),
+                [column] => Some(table.column_name(column)),
                 _ => None,
             };
             names::choose_constraint(&editor.catalog, table, only, "check")

@@ -1,14 +1,15 @@
 //! Expressions in definitions: defaults, checks, generated columns, index keys, trigger conditions and partition bounds.
 
-use catalog::{Catalog, ColumnDescriptor, SearchPath, StoredQuery, Table, TableDescriptor};
+use catalog::{Catalog, ColumnDescriptor, SearchPath, StoredExpr, StoredQuery, SystemColumn, Table, TableDescriptor};
 use functions::Expr;
 use sqlstate::SqlResult;
 use syntax::ast;
 use types::casts::CastContext;
 use types::{Datum, Definitions, SqlType, Volatility};
 
+use super::from::system_field;
 use super::scope::{Clause, Column, Relation, Scope};
-use super::stage::new_field;
+use super::stage::{new_field, substitute};
 use super::{Binder, Environment, bind_view};
 
 /// What an expression defines, and which columns it can refer to.
@@ -65,13 +66,19 @@ impl Definition<'_> {
 pub fn bind_definition(written: &ast::Expr, kind: Definition<'_>, environment: Environment<'_>) -> SqlResult<Expr> {
     let mut binder = Binder { is_definition: true, ..Binder::new(environment) };
     let scope = binder.definition_scope(kind);
-    let (expr, _) = binder.in_level(scope, kind.clause(), |binder| {
+    let (mut expr, _) = binder.in_level(scope, kind.clause(), |binder| {
         let expr = binder.expr(written)?;
         match kind.condition() {
             Some(keyword) => binder.condition(expr, keyword, written.at),
             None => Ok(expr),
         }
     })?;
+    if let Definition::Check(table) = kind {
+        let (width, table_oid) = (table.row_columns().count(), StoredExpr::TABLE_OID_INDEX);
+        substitute(&mut expr, &mut |index| {
+            (index == width).then_some(Expr::Column { index: table_oid, ty: SqlType::OID })
+        });
+    }
     if !binder.params.is_empty() {
         let message = format!("there is no parameter ${}", binder.params.len());
         return Err(binder.error_at(written.start(), sqlstate::UNDEFINED_PARAMETER, message));
@@ -130,8 +137,14 @@ impl Binder<'_> {
             Definition::TriggerWhen(table) => {
                 Binder::table_scope(table, Some("old")).joined(Binder::table_scope(table, Some("new")))
             }
-            Definition::Check(table)
-            | Definition::Generated(table)
+            Definition::Check(table) => {
+                let mut scope = self.insert_scope(table, None);
+                let table_oid = Column::of_field(scope.width, &system_field(table, SystemColumn::TableOid));
+                scope.relations[0].columns.push(Column { hidden: true, ..table_oid });
+                scope.width += 1;
+                scope
+            }
+            Definition::Generated(table)
             | Definition::IndexKey(table)
             | Definition::IndexPredicate(table)
             | Definition::Transform(table)

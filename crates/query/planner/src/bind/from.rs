@@ -386,7 +386,7 @@ fn stored_field(table: &TableDescriptor, column: &ColumnDescriptor) -> Field {
     Field { name: column.name.clone(), ty: column.ty, origin: Some((table.oid, column.attnum)) }
 }
 
-pub(super) fn system_field(table: &Table, column: SystemColumn) -> Field {
+pub(super) fn system_field(table: &TableDescriptor, column: SystemColumn) -> Field {
     Field { name: column.name().to_owned(), ty: column.ty(), origin: Some((table.oid, column.attnum())) }
 }
 

@@ -315,8 +315,13 @@ impl Binder<'_> {
         at: ast::At,
     ) -> SqlResult<Option<&'r Column>> {
         let table = relation.table.and_then(|oid| self.catalog().table(oid));
-        let Some(table) = table.filter(|table| table.has_system_columns()) else { return Ok(None) };
-        let found = relation.columns.iter().find(|other| other.origin == Some((table.oid, column.attnum())));
+        let origin = relation.table.map(|oid| (oid, column.attnum()));
+        let found = relation.columns.iter().find(|other| origin.is_some() && other.origin == origin);
+        // A table that is being created is not in the catalog yet.
+        let Some(table) = table else { return Ok(found) };
+        if !table.has_system_columns() {
+            return Ok(None);
+        }
         let is_known = column != SystemColumn::Ctid || table.storage().is_some() || table.partition_scheme().is_some();
         if found.is_none() || !is_known {
             let message = format!("system column \"{}\" of \"{}\" is not supported here", column.name(), relation.name);
