@@ -52,7 +52,7 @@ fn boxed<'a>(ctx: &'a Context, expr: &'a Expr, row: &'a [Datum]) -> BoxFuture<'a
                 if routine.strict && values.iter().any(Datum::is_null) {
                     return Ok(Datum::Null);
                 }
-                let types: Vec<SqlType> = args.iter().map(Expr::ty).collect();
+                let types: Vec<SqlType> = args.iter().map(Expr::argument_type).collect();
                 ctx.shared.host.call_routine(ctx, routine, values, &types, *ty).await
             }
             Expr::Call { function, args, ty } => {

@@ -69,6 +69,7 @@ async fn rows_of(ctx: &Context, call: &SetCall, args: Row) -> SqlResult<set_retu
     let rows = match &call.function {
         Callee::Routine(routine) if routine.strict && args.iter().any(Datum::is_null) => Vec::new(),
         Callee::Routine(routine) => {
+            let types: Vec<SqlType> = call.args.iter().map(Expr::argument_type).collect();
             let values = host.call_routine_set(ctx, routine, args, &types, result).await?;
             values.into_iter().map(|value| vec![value]).collect()
         }

@@ -58,7 +58,14 @@ fn domain_of(catalog: &Catalog, expr: &Expr, input: &mut dyn FnMut(&Expr) -> Opt
         Expr::Column { .. } | Expr::Param { .. } => input(expr)?,
         Expr::CheckDomain { domain, each_element: true, .. } => SqlType::from(domain.oid).array()?,
         Expr::CheckDomain { domain, .. } => domain.oid.into(),
-        Expr::Routine { routine, .. } => catalog.routine(routine.oid)?.result.into(),
+        Expr::Routine { routine, args, .. } => {
+            let routine = catalog.routine(routine.oid)?;
+            let alike = routine.inputs().zip(args).filter(|(parameter, _)| parameter.ty == routine.result);
+            match functions::resolve::is_polymorphic(routine.result) {
+                true => shared(alike.map(|(_, arg)| Some(arg.argument_type())))?,
+                false => routine.result.into(),
+            }
+        }
         Expr::Collate { arg, .. } => domain_of(catalog, arg, input)?,
         Expr::Subscript { array, .. } => domain_of(catalog, array, input)?.element()?,
         Expr::Field { arg, index, .. } => {

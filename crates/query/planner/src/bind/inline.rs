@@ -38,6 +38,9 @@ impl Arguments<'_> {
         let erased = self.values.get(position)?.ty();
         // The type of a value has no domain, but the body chooses overloads by the parameter's.
         let declared = self.routine.inputs().nth(position).map(|parameter| SqlType::from(parameter.ty));
+        let declared = declared.map(|ty| {
+            if functions::resolve::is_polymorphic(ty.oid) { self.values[position].argument_type() } else { ty }
+        });
         let domain = declared.filter(|ty| ty.element().unwrap_or(*ty).is_domain());
         let ty = domain.map_or(erased, |domain| domain.with_collation(erased.collation));
         Some(Variable { slot: self.first_slot + position, ty })

@@ -36,7 +36,7 @@ pub async fn call(cx: &StatementContext, statement: &Call, command: Command<'_>)
         // The procedure may commit, so nothing here keeps the transaction.
         (bound, args)
     };
-    let types: Vec<SqlType> = bound.args.iter().map(Expr::ty).collect();
+    let types: Vec<SqlType> = bound.args.iter().map(Expr::argument_type).collect();
     let outputs = routines::run_call(cx, bound.oid, args, &types).await?;
     Ok(match fields(&bound) {
         Some(fields) => Execution::with_rows("CALL", fields, outputs.into_iter().collect()),

@@ -25,7 +25,7 @@ impl Signature {
         expected: Option<SqlType>,
         definitions: &dyn ExprDefinitions,
     ) -> SqlResult<Signature> {
-        let mut arguments = arg_types.iter().copied();
+        let mut arguments = arg_types.iter().map(|ty| definitions.erase_domain(*ty));
         let instantiate = |ty: Oid| -> SqlResult<SqlType> {
             if !is_polymorphic(ty) {
                 return Ok(ty.into());

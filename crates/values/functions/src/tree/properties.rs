@@ -39,6 +39,14 @@ impl Expr {
         }
     }
 
+    /// The type that a routine sees for this argument. It is a domain if the binder has converted the value to one.
+    pub fn argument_type(&self) -> SqlType {
+        let Expr::CheckDomain { domain, each_element, .. } = self else { return self.ty() };
+        let domain = SqlType::from(domain.oid);
+        let declared = if *each_element { domain.array() } else { Some(domain) };
+        declared.map_or(self.ty(), |declared| declared.with_collation(self.ty().collation))
+    }
+
     /// The highest volatility of any node, by PostgreSQL's rules. Index and generation expressions must be immutable.
     pub fn volatility(&self) -> Volatility {
         let mut highest = Volatility::Immutable;
