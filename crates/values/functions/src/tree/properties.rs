@@ -4,6 +4,10 @@ use types::{CastMethod, FunctionId, SqlType, Volatility, casts, procs};
 
 use super::Expr;
 
+/// `text || anynonarray` and `anynonarray || text`.
+const TEXT_ANY_CONCAT: FunctionId = FunctionId(2003);
+const ANY_TEXT_CONCAT: FunctionId = FunctionId(2004);
+
 impl Expr {
     pub fn ty(&self) -> SqlType {
         match self {
@@ -80,6 +84,11 @@ impl Expr {
         match self {
             Expr::Routine { routine, .. } => routine.volatility,
             Expr::Cast { arg, method, ty, .. } => cast_volatility(arg.ty(), *ty, *method),
+            // PostgreSQL inlines these as casts to text, which are immutable for most types.
+            Expr::Call { function: TEXT_ANY_CONCAT | ANY_TEXT_CONCAT, args, .. } => {
+                let to_text = |arg: &Expr| cast_volatility(arg.ty(), SqlType::TEXT, CastMethod::InOut);
+                args.iter().map(to_text).fold(Volatility::Immutable, Volatility::max)
+            }
             _ => self.builtin_function().map_or(Volatility::Immutable, function_volatility),
         }
     }

@@ -219,6 +219,13 @@ fn is_foldable(expr: &Expr) -> bool {
         }
         // A user-defined function runs only in the executor, and a domain may call one.
         Expr::Routine { .. } | Expr::CheckDomain { .. } | Expr::Row { .. } | Expr::Field { .. } => false,
+        // A concatenation counts as immutable where a cast to text does, and may depend on settings like one.
+        Expr::Call { function, args, .. }
+            if functions::by_id(*function).is_some_and(|it| it.volatility == Volatility::Stable) =>
+        {
+            expr.own_volatility() == Volatility::Immutable
+                && args.iter().all(|arg| is_plain(arg.ty()) && !is_float(arg.ty()))
+        }
         _ => expr.own_volatility() == Volatility::Immutable,
     }
 }
