@@ -45,6 +45,10 @@ impl ColumnReference {
 }
 
 impl StoredExpr {
+    /// `nextval` for an identity column, which needs no privilege on the sequence. It is never stored, and SQL cannot call it,
+    /// because its parameter is declared as `internal`.
+    pub const IDENTITY_NEXTVAL: FunctionId = FunctionId(9932);
+
     /// Stores an expression without column references, such as a default.
     pub fn new(expr: Expr) -> StoredExpr {
         StoredExpr { tree: Some(Arc::new(expr)), text: None }
@@ -81,6 +85,19 @@ impl StoredExpr {
             SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, format!("stored expression cannot be bound: {text}"))
                 .with_hint("Drop the default or constraint and create it again.")
         })
+    }
+
+    /// Like [`StoredExpr::to_expr`], for the default of an identity column.
+    pub fn to_identity_expr(&self) -> SqlResult<Expr> {
+        let mut expr = self.to_expr()?;
+        expr.walk_mut(&mut |node| {
+            if let Expr::Call { function, .. } = node
+                && *function == NEXTVAL
+            {
+                *function = StoredExpr::IDENTITY_NEXTVAL;
+            }
+        });
+        Ok(expr)
     }
 
     /// The expression over any row layout. `position` gives the index of a column in it.

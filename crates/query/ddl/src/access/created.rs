@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use catalog::cluster_version::V5;
 use catalog::{Acl, CastConversion, Descriptor, Privileges, RelationKind, Securable, Table, TypeDefinition, builtin};
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Ddl;
 use types::Oid;
 
@@ -34,6 +34,13 @@ fn check_definition(
     before: Option<&Descriptor>,
     after: &Descriptor,
 ) -> SqlResult<()> {
+    // The session of a dropped role keeps the privileges of PUBLIC, but nothing may belong to that role.
+    if before.is_none() && editor.catalog.role_by_oid(editor.cx.user).is_none() {
+        return Err(SqlError::new(
+            sqlstate::UNDEFINED_OBJECT,
+            format!("role {} was concurrently dropped", editor.cx.user),
+        ));
+    }
     // OR REPLACE has found an object that exists.
     match (statement, before) {
         (Ddl::CreateView(_), Some(Descriptor::Relation(view))) => {

@@ -310,12 +310,21 @@ pub async fn own_sequence(
         return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "conflicting or redundant options"));
     }
     let written = options.iter().find_map(|option| match option {
-        SequenceOption::SequenceName(name) => Some(name.name.text.clone()),
+        SequenceOption::SequenceName(name) => Some(name),
         _ => None,
     });
+    if let Some(name) = written
+        && let Some(schema) = editor.qualifier(name)?
+        && editor.schema_named(schema)? != table.schema
+    {
+        // PostgreSQL looks for the table in the sequence's schema.
+        let message = format!("relation \"{schema}.{}\" does not exist", table.name);
+        return Err(SqlError::new(sqlstate::UNDEFINED_TABLE, message)
+            .with_hint("The sequence of an identity column must be in the schema of its table."));
+    }
     let chosen =
         || names::choose_relation(&editor.catalog, table.schema, &table.name, Some(&column.name), "seq", |_| false);
-    let name = written.unwrap_or_else(chosen);
+    let name = written.map_or_else(chosen, |name| name.name.text.clone());
     let mut descriptor = SequenceSpec::new(ty).with(editor, options)?.into_descriptor(editor.storage().await?);
     descriptor.owned_by = Some((table.oid, id));
     let persistence = match table.is_temporary() {

@@ -30,6 +30,12 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[a
     super::check_bytewise(editor, subtype.into(), collation, "a range type")?;
     let range = RangeDefinition { subtype, collation, multirange_name: multirange_name.clone(), difference };
     let ty = super::new_type(editor, name, UserTypeKind::Range, TypeDefinition::Range(range)).await?;
+    if let Some(written) = list.name("multirange_type_name")?
+        && let Some(schema) = editor.qualifier(&written)?
+        && editor.schema_named(schema)? != ty.schema
+    {
+        return Err(SqlError::not_supported("a multirange type in another schema than its range type"));
+    }
     if multirange_name == ty.name {
         let message = format!("type \"{multirange_name}\" already exists");
         return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));

@@ -159,6 +159,7 @@ impl Binder<'_> {
             chain.find_map(|(_, domain)| domain.default.as_ref())
         };
         let mut value = match column.default.as_ref().or_else(of_domain) {
+            Some(stored) if column.identity.is_some() => stored.to_identity_expr()?,
             Some(stored) => stored.to_expr()?,
             None => Expr::Const { value: Datum::Null, ty: column.ty.base() },
         };

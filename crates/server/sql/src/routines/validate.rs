@@ -25,6 +25,9 @@ pub fn check_body(
     routine: &RoutineDescriptor,
     statement: &str,
 ) -> SqlResult<()> {
+    // The creator must be allowed to take the role that a SET clause names.
+    let names_role = |(name, _): &&(String, String)| matches!(name.as_str(), "role" | "session_authorization");
+    drop(cx.override_settings(&routine.settings.iter().filter(names_role).cloned().collect::<Vec<_>>())?);
     let locate = |error| in_statement(statement, &routine.source, error);
     match routine.language {
         Language::PlPgSql => {

@@ -112,7 +112,9 @@ pub(super) async fn locks(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<
             Locked::Row(key) => {
                 let name = names.name(key);
                 let text = NamedKey::of(name.table, key, &eval).and_then(|named| named.text());
-                (name.table.map(|table| table.oid), Some(text.unwrap_or_else(|| key.to_string())), Some(name))
+                let table = name.table.map(|table| table.oid);
+                let is_shown = may_see_keys(cx, table);
+                (table, is_shown.then(|| text.unwrap_or_else(|| key.to_string())), is_shown.then_some(name))
             }
         };
         row! { equal.relation;
@@ -133,6 +135,13 @@ pub(super) async fn locks(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<
         rows.extend(held_by(transaction).chain(awaited_by(&graph, transaction)).map(|lock| make(transaction, lock)));
     }
     Ok(rows)
+}
+
+/// A key may hold any column of its table. If the table is unknown, only superusers see the key.
+fn may_see_keys(cx: &ViewContext<'_>, table: Option<Oid>) -> bool {
+    let Some(table) = table.and_then(|oid| cx.catalog.table(oid)) else { return cx.catalog.is_superuser(cx.user) };
+    let columns: Vec<_> = table.visible_columns().map(|column| column.id).collect();
+    cx.catalog.principal(table.database, cx.user).may_see_values(table, &columns)
 }
 
 /// As in PostgreSQL, a transaction's row locks appear as one lock on its own id, for which the waiters for its rows wait.

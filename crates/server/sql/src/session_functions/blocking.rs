@@ -20,7 +20,7 @@ type Call<'a> = BoxFuture<'a, SqlResult<Datum>>;
 pub fn call<'a>(session: &'a Functions, ctx: &'a Context, function: FunctionId, args: &'a [Datum]) -> Option<Call<'a>> {
     let source = functions::by_id(function).filter(|_| !args.iter().any(Datum::is_null))?.source;
     Some(match source {
-        "nextval_oid" => Box::pin(nextval(session, ctx, args)),
+        "nextval_oid" => Box::pin(nextval(session, ctx, function, args)),
         "setval_oid" | "setval3_oid" => Box::pin(setval(session, ctx, args)),
         "pg_sequence_last_value" => Box::pin(last_value(session, args)),
         "pg_sleep" | SLEEP_FOR | SLEEP_UNTIL => Box::pin(sleep(session, &args[0])),
@@ -39,8 +39,11 @@ pub fn call<'a>(session: &'a Functions, ctx: &'a Context, function: FunctionId, 
 const SLEEP_FOR: &str = "sql3935";
 const SLEEP_UNTIL: &str = "sql3936";
 
-async fn nextval(session: &Functions, ctx: &Context, args: &[Datum]) -> SqlResult<Datum> {
+async fn nextval(session: &Functions, ctx: &Context, function: FunctionId, args: &[Datum]) -> SqlResult<Datum> {
     session.require_read_write("nextval()")?;
+    if function != catalog::StoredExpr::IDENTITY_NEXTVAL {
+        session.authorize_nextval(Oid(oid(&args[0])))?;
+    }
     // It has no `Effect`: a retry that repeats it only leaves a gap.
     session.nextval(ctx, Oid(oid(&args[0]))).await.map(Datum::Int8)
 }

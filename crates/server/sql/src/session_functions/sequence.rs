@@ -4,7 +4,7 @@ mod expected;
 
 use std::sync::Arc;
 
-use catalog::{Catalog, Privileges, RelationKind, Securable, SequenceDescriptor, TableUse};
+use catalog::{Catalog, Privileges, RelationKind, Securable, SequenceDescriptor};
 use executor::Context;
 use sqlstate::{SqlError, SqlResult};
 use txn::SequenceState;
@@ -28,7 +28,6 @@ pub(crate) struct StatementSequences {
 impl Functions {
     pub(crate) async fn nextval(&self, ctx: &Context, oid: Oid) -> SqlResult<i64> {
         let (_, known) = find(&self.catalog, oid)?;
-        self.authorize_nextval(oid, known)?;
         let wanted = self.sequences.lock().expected.take(oid);
         let value = match self.with_blocks(known, |blocks| blocks.pop(oid, known)) {
             Some(value) => value,
@@ -92,20 +91,12 @@ impl Functions {
         self.principal().require(&Securable::Relation(oid), one_of)
     }
 
-    /// A statement that writes to a table needs no privilege on the sequences of its identity columns.
-    fn authorize_nextval(&self, oid: Oid, sequence: &SequenceDescriptor) -> SqlResult<()> {
+    pub(super) fn authorize_nextval(&self, oid: Oid) -> SqlResult<()> {
         if self.sequences.lock().authorized.contains(&oid) {
             return Ok(());
         }
-        let is_identity_of_target = sequence.owned_by.is_some_and(|(table, column)| {
-            let mut targets =
-                self.planned.iter().flat_map(|planned| &planned.tables).filter(|(_, how)| *how == TableUse::Write);
-            targets
-                .any(|(target, _)| target.oid == table && target.column(column).is_some_and(|it| it.identity.is_some()))
-        });
-        if !is_identity_of_target {
-            self.require_on_sequence(oid, Privileges::USAGE | Privileges::UPDATE)?;
-        }
+        find(&self.catalog, oid)?;
+        self.require_on_sequence(oid, Privileges::USAGE | Privileges::UPDATE)?;
         self.sequences.lock().authorized.push(oid);
         Ok(())
     }
