@@ -1,5 +1,7 @@
 //! The constraints of a domain.
 
+use std::cell::Cell;
+
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, DomainConstraints, EvalContext, Oid, SqlType};
 
@@ -34,7 +36,7 @@ impl DomainConstraints for Domain {
         for value in Domain::checked_values(value, each_element) {
             self.check_not_null(value)?;
             for check in &self.checks {
-                if check.condition.eval_bool(std::slice::from_ref(value), ctx)? == Some(false) {
+                if nested(|| check.condition.eval_bool(std::slice::from_ref(value), ctx))? == Some(false) {
                     return Err(self.violation(check));
                 }
             }
@@ -65,5 +67,33 @@ impl Domain {
     pub fn violation(&self, check: &DomainCheck) -> SqlError {
         let message = format!("value for domain {} violates check constraint \"{}\"", self.name, check.name);
         SqlError::new(sqlstate::CHECK_VIOLATION, message)
+    }
+}
+
+/// How many domain checks may enclose each other.
+const NESTING_MAX: u32 = 64;
+
+thread_local! {
+    /// The number of checks that this thread is evaluating. They never wait, so they cannot move to another one.
+    static NESTING: Cell<u32> = const { Cell::new(0) };
+}
+
+/// Restores [`NESTING`], also after a panic.
+struct OuterNesting(u32);
+
+impl Drop for OuterNesting {
+    fn drop(&mut self) {
+        NESTING.set(self.0);
+    }
+}
+
+/// Evaluates one check. It may parse a value that contains its own domain, so the depth of its expression is no bound.
+fn nested<T>(evaluate: impl FnOnce() -> SqlResult<T>) -> SqlResult<T> {
+    let outer = OuterNesting(NESTING.replace(NESTING.get() + 1));
+    match outer.0 {
+        0 => evaluate(),
+        1..NESTING_MAX => stacker::maybe_grow(1 << 20, 16 << 20, evaluate),
+        _ => Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
+            .with_detail(format!("More than {NESTING_MAX} checks of domains are nested."))),
     }
 }
