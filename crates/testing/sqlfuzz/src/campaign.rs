@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::{Duration, Instant};
 
 use crate::compare::Verdict;
 use crate::generate::Round;
 use crate::pair::{Pair, Reference};
-use crate::session::Error;
+use crate::session::{Error, database_setup};
 use crate::shrink::{Case, shrink};
 use crate::statement::{Kind, Statement};
 
-const STATEMENTS_PER_ROUND: usize = 150;
+const STATEMENTS_PER_ROUND: usize = 200;
 
 pub struct Options {
     /// URL of the server under test.
@@ -21,7 +22,11 @@ pub struct Options {
     /// Seed of the first round.
     pub seed: u64,
     pub statements: usize,
+    /// No round starts after this time.
+    pub time_limit: Option<Duration>,
     pub max_findings: usize,
+    /// The number of statements that may run to shrink one finding.
+    pub shrink_budget: usize,
 }
 
 /// Counts of the generated statements by verdict. The queries that compare tables after a write are not counted.
@@ -48,11 +53,13 @@ pub async fn run(options: &Options, mut observe: impl FnMut(&Report, Option<&Fin
     let mut pair = Pair::create(&options.cairn, &options.settings, &options.reference).await?;
     let mut report = Report::default();
     let mut seed = options.seed;
-    while report.statements < options.statements && report.findings < options.max_findings {
+    let start = Instant::now();
+    let has_time = || options.time_limit.is_none_or(|limit| start.elapsed() < limit);
+    while report.statements < options.statements && report.findings < options.max_findings && has_time() {
         pair.reset().await?;
         let length = STATEMENTS_PER_ROUND.min(options.statements - report.statements);
         if let Some(mut case) = run_round(&mut pair, seed, length, &mut report).await {
-            let shrunk = shrink(&mut pair, &mut case).await;
+            let shrunk = shrink(&mut pair, &mut case, options.shrink_budget).await;
             report.findings += 1;
             observe(&report, Some(&Finding { seed, case }));
             shrunk?;
@@ -132,6 +139,7 @@ impl fmt::Display for Finding {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Case { script, comparison } = &self.case;
         writeln!(out, "-- seed {}: {:?}", self.seed, comparison.verdict)?;
+        writeln!(out, "{}", database_setup())?;
         if script.iter().any(|statement| statement.kind == Kind::Begin) {
             writeln!(out, "\\set ON_ERROR_ROLLBACK on")?;
         }

@@ -4,14 +4,15 @@ use std::fmt;
 
 use tokio_postgres::types::Type;
 
-use crate::statement::{Kind, Statement};
+use crate::statement::{CASELESS_LETTERS, Kind, Statement};
 
-const INTERNAL_ERROR: &str = "XX000";
+/// The class of internal errors and of corruption.
+const INTERNAL_ERRORS: &str = "XX";
 const FEATURE_NOT_SUPPORTED: &str = "0A000";
 const OUT_OF_MEMORY: &str = "53200";
 const ROWS_SHOWN: usize = 12;
 
-type Row = Vec<Option<String>>;
+pub type Row = Vec<Option<String>>;
 
 #[derive(Clone, Debug, Default)]
 pub struct ResultSet {
@@ -70,7 +71,7 @@ impl Outcome {
         match self {
             Outcome::Disconnected(_) => Some(Symptom::Disconnected),
             Outcome::Hang => Some(Symptom::Hang),
-            _ => (self.code() == Some(INTERNAL_ERROR)).then_some(Symptom::InternalError),
+            _ => self.code().is_some_and(|code| code.starts_with(INTERNAL_ERRORS)).then_some(Symptom::InternalError),
         }
     }
 
@@ -95,12 +96,15 @@ pub fn compare(statement: &Statement, subject: &Outcome, reference: &Outcome) ->
         return compare_rows(statement, subject, reference).map_or(Verdict::Succeeded, Verdict::Differs);
     }
     let codes = [subject.code(), reference.code()];
-    let both_in = |classes: &[&str]| codes.iter().all(|code| code.is_some_and(|code| classes.contains(&&code[..2])));
+    let both_in = |classes: &[&str]| {
+        codes.iter().all(|code| code.is_some_and(|code| classes.iter().any(|class| code.starts_with(class))))
+    };
     // SQL does not say which of two invalid values or names is reported.
     let both_violations = match statement.kind {
         // One action of ALTER TABLE may be invalid while another is violated by the rows.
         Kind::Utility => both_in(&["21", "22", "23", "42"]),
-        _ => both_in(&["21", "22", "23", "44"]) || both_in(&["42"]),
+        // A row that violates a policy raises 42501.
+        _ => both_in(&["21", "22", "23", "44", "42501"]) || both_in(&["42"]),
     };
     let equivalent = codes[0] == codes[1] || (statement.latitude.any_violation && both_violations);
     if equivalent {
@@ -133,11 +137,18 @@ impl ResultSet {
             for (value, (_, column_type)) in row.iter_mut().zip(&self.columns) {
                 if let Some(text) = value {
                     *text = canonical(text, column_type, statement.latitude.any_representative).to_owned();
+                    if statement.latitude.any_representative {
+                        *text = text.chars().map(fold_case).collect();
+                    }
                 }
             }
         }
         rows
     }
+}
+
+fn fold_case(letter: char) -> char {
+    if CASELESS_LETTERS.contains(&letter) { letter.to_ascii_lowercase() } else { letter }
 }
 
 /// Maps values that compare equal to one spelling.
@@ -197,6 +208,25 @@ mod tests {
         query.latitude.any_representative = true;
         assert_eq!(compare(&query, &numerics(&["10.0"]), &numerics(&["10"])), Verdict::Succeeded);
         assert_eq!(compare(&query, &numerics(&["10.0"]), &numerics(&["1"])), Verdict::Differs(Symptom::Rows));
+    }
+
+    #[test]
+    fn case_matters_unless_the_query_chooses_among_caseless_values() {
+        let text = |value: &str| {
+            let rows = vec![vec![Some(value.to_owned())]];
+            Outcome::Rows(ResultSet { columns: vec![("s".into(), Type::TEXT)], rows, count: 1 })
+        };
+        let mut query = Statement::new(Kind::Query, "");
+        assert_eq!(compare(&query, &text("xY"), &text("Xy")), Verdict::Differs(Symptom::Rows));
+        query.latitude.any_representative = true;
+        assert_eq!(compare(&query, &text("xY"), &text("Xy")), Verdict::Succeeded);
+        assert_eq!(compare(&query, &text("a"), &text("A")), Verdict::Differs(Symptom::Rows));
+    }
+
+    #[test]
+    fn corruption_is_a_finding_whatever_the_reference_does() {
+        let outcome = Outcome::Error { code: "XX001".into(), message: String::new() };
+        assert_eq!(outcome.fault(), Some(Symptom::InternalError));
     }
 
     #[test]

@@ -1,10 +1,11 @@
 //! A differential SQL fuzzer (docs/internals/fuzzing.md).
 //!
 //! Random statements run on a Cairn server, the *subject*, and on a *reference*: PostgreSQL, or Cairn with its
-//! optimiser off. A difference is shrunk to a short script. The fuzzer is an ordinary client and shares no code with
-//! the server.
+//! optimiser or its fast paths off. A difference is shrunk to a short script. The fuzzer is an ordinary client and
+//! shares no code with the server.
 #![expect(clippy::disallowed_methods, reason = "a client of real servers uses the real clock and runtime")]
 
+mod binary;
 mod campaign;
 mod compare;
 mod generate;

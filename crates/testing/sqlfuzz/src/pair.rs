@@ -13,6 +13,8 @@ pub enum Reference {
     Postgres(String),
     /// A second database of the same server, with `cairn.optimizer = off`.
     Unoptimised,
+    /// A second database of the same server, with `cairn.fast_paths = off`.
+    WithoutFastPaths,
 }
 
 pub struct Pair {
@@ -47,20 +49,29 @@ impl Pair {
         let (url, settings) = match reference {
             Reference::Postgres(url) => (url.as_str(), "SET jit = off; SET synchronous_commit = off"),
             Reference::Unoptimised => (cairn, "SET cairn.optimizer = off"),
+            Reference::WithoutFastPaths => (cairn, "SET cairn.fast_paths = off"),
         };
         let mut pair = Pair {
             subject: Session::create(cairn, format!("sqlfuzz_{unique}_subject"), subject_settings.into()).await?,
             reference: Session::create(url, format!("sqlfuzz_{unique}_reference"), settings.into()).await?,
-            reference_is_cairn: matches!(reference, Reference::Unoptimised),
+            reference_is_cairn: !matches!(reference, Reference::Postgres(_)),
         };
-        if pair.reference_is_cairn && !pair.plans_differ().await? {
-            pair.drop_databases().await?;
-            return Err(Error::OptimiserStaysOn);
+        // A server accepts any setting with a dot in its name, and would then be compared with itself unchanged.
+        let error = match reference {
+            Reference::Postgres(_) => None,
+            Reference::Unoptimised => (!pair.plans_differ().await?).then_some(Error::OptimiserStaysOn),
+            Reference::WithoutFastPaths => (!pair.validates_fast_paths().await).then_some(Error::FastPathsStayOn),
+        };
+        match error {
+            Some(error) => pair.drop_databases().await.and(Err(error)),
+            None => Ok(pair),
         }
-        Ok(pair)
     }
 
-    /// A server accepts any setting with a dot in its name, and would then be compared with itself unchanged.
+    async fn validates_fast_paths(&mut self) -> bool {
+        self.execute(&Statement::new(Kind::Utility, "SET cairn.fast_paths = invalid")).await.verdict == Verdict::Failed
+    }
+
     async fn plans_differ(&mut self) -> Result<bool, Error> {
         self.reset().await?;
         self.execute(&Statement::new(Kind::Utility, "CREATE TABLE t (k int PRIMARY KEY)")).await;

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
 
+use crate::binary;
 use crate::compare::{Outcome, ResultSet};
-use crate::statement::{Kind, Statement};
+use crate::statement::{Kind, ROLE, Statement};
 
 /// A statement that takes longer counts as a hang. Generated statements need milliseconds.
 const HANG: Duration = Duration::from_secs(60);
@@ -19,6 +21,17 @@ pub enum Error {
     Timeout(String),
     #[error("SET cairn.optimizer = off does not change the plan of a primary key lookup")]
     OptimiserStaysOn,
+    #[error("the server does not have the setting cairn.fast_paths")]
+    FastPathsStayOn,
+}
+
+/// The commands that prepare a new database. The grant keeps another run from dropping the role.
+pub fn database_setup() -> String {
+    format!(
+        "CREATE EXTENSION citext SCHEMA public; CREATE EXTENSION pg_trgm SCHEMA public; \
+         DO 'BEGIN CREATE ROLE {ROLE}; EXCEPTION WHEN duplicate_object THEN NULL; END'; \
+         GRANT USAGE ON SCHEMA public TO {ROLE};"
+    )
 }
 
 fn describe(error: &tokio_postgres::Error) -> String {
@@ -43,18 +56,26 @@ impl Session {
         command(&client, &format!("CREATE DATABASE {database}")).await?;
         let mut session = Session { server, database, settings, client, in_transaction: false };
         session.reconnect().await?;
+        command(&session.client, &database_setup()).await?;
         Ok(session)
     }
 
+    /// Drops the database, and the role unless another database still uses it.
     pub async fn drop_database(mut self) -> Result<(), Error> {
         self.client = connect(&self.server).await?;
-        command(&self.client, &format!("DROP DATABASE {} WITH (FORCE)", self.database)).await
+        command(&self.client, &format!("DROP DATABASE {} WITH (FORCE)", self.database)).await?;
+        match command(&self.client, &format!("DROP ROLE IF EXISTS {ROLE}")).await {
+            Err(Error::Command { cause, .. }) if cause.code() == Some(&SqlState::DEPENDENT_OBJECTS_STILL_EXIST) => {
+                Ok(())
+            }
+            outcome => outcome,
+        }
     }
 
     async fn reconnect(&mut self) -> Result<(), Error> {
         self.client = connect(self.server.clone().dbname(&self.database)).await?;
         self.in_transaction = false;
-        command(&self.client, &format!("SET search_path = fuzz; {}", self.settings)).await
+        command(&self.client, &format!("SET search_path = fuzz, public; {}", self.settings)).await
     }
 
     /// Drops all objects and restores the settings.
@@ -62,7 +83,9 @@ impl Session {
         if self.client.is_closed() || self.in_transaction {
             self.reconnect().await?;
         }
-        command(&self.client, "SET TimeZone = 'UTC'; DROP SCHEMA IF EXISTS fuzz CASCADE; CREATE SCHEMA fuzz").await
+        command(&self.client, "RESET ROLE; SET TimeZone = 'UTC'; DISCARD TEMP; DISCARD SEQUENCES").await?;
+        let schema = "DROP SCHEMA IF EXISTS fuzz CASCADE; CREATE SCHEMA fuzz; GRANT USAGE ON SCHEMA fuzz TO PUBLIC";
+        command(&self.client, schema).await
     }
 
     pub async fn execute(&mut self, statement: &Statement) -> Outcome {
@@ -87,14 +110,17 @@ impl Session {
 
     /// Like psql with `ON_ERROR_ROLLBACK`, a failed statement leaves its transaction usable.
     async fn execute_and_clean_up(&self, statement: &Statement) -> Result<ResultSet, tokio_postgres::Error> {
+        if statement.unprivileged {
+            self.client.batch_execute(&format!("SET ROLE {ROLE}")).await?;
+        }
         let savepoint = self.in_transaction && statement.kind != Kind::End;
         if savepoint {
             self.client.batch_execute("SAVEPOINT statement").await?;
         }
         let (result, is_prepared) = match statement.prepared() {
-            None => (self.fetch(statement.kind, &statement.sql.to_string()).await, false),
+            None => (self.fetch(statement, &statement.sql.to_string()).await, false),
             Some([prepare, execute]) => match self.client.batch_execute(&prepare).await {
-                Ok(()) => (self.fetch(statement.kind, &execute).await, true),
+                Ok(()) => (self.fetch(statement, &execute).await, true),
                 Err(error) => (Err(error), false),
             },
         };
@@ -106,16 +132,23 @@ impl Session {
         if is_prepared {
             self.client.batch_execute("DEALLOCATE p").await?;
         }
+        if statement.unprivileged {
+            self.client.batch_execute("RESET ROLE").await?;
+        }
         result
     }
 
-    async fn fetch(&self, kind: Kind, text: &str) -> Result<ResultSet, tokio_postgres::Error> {
+    async fn fetch(&self, statement: &Statement, text: &str) -> Result<ResultSet, tokio_postgres::Error> {
         let mut result = ResultSet::default();
         // The client library gives column types only in the extended protocol, and text values only in the simple one.
-        if matches!(kind, Kind::Query | Kind::Write) {
+        if matches!(statement.kind, Kind::Query | Kind::Write) {
             let description = self.client.prepare(text).await?;
             result.columns =
                 description.columns().iter().map(|column| (column.name().to_owned(), column.type_().clone())).collect();
+            if statement.binary {
+                let rows = binary::fetch(&self.client, &description).await?;
+                return Ok(ResultSet { count: rows.len() as u64, rows, ..result });
+            }
         }
         for message in self.client.simple_query(text).await? {
             match message {

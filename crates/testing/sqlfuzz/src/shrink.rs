@@ -7,9 +7,6 @@ use crate::pair::{Comparison, Pair};
 use crate::session::Error;
 use crate::statement::{Kind, Statement};
 
-/// Bounds the statements executed for one finding.
-const BUDGET: usize = 2500;
-
 pub struct Case {
     /// The last statement shows the difference.
     pub script: Vec<Statement>,
@@ -23,16 +20,18 @@ struct Shrinker<'a> {
     /// The databases are in the state that the last statement of the case starts from.
     loaded: bool,
     executed: usize,
+    /// The limit of `executed`.
+    budget: usize,
 }
 
 /// Shrinks `case` in place, so that it stays valid if a server goes away meanwhile.
-pub async fn shrink(pair: &mut Pair, case: &mut Case) -> Result<(), Error> {
+pub async fn shrink(pair: &mut Pair, case: &mut Case, budget: usize) -> Result<(), Error> {
     let symptom = match &case.comparison.verdict {
         // Every attempt to reproduce a hang would wait for the timeout.
         Verdict::Differs(symptom) if *symptom != Symptom::Hang => symptom.clone(),
         _ => return Ok(()),
     };
-    let mut shrinker = Shrinker { pair, case, symptom, loaded: false, executed: 0 };
+    let mut shrinker = Shrinker { pair, case, symptom, loaded: false, executed: 0, budget };
     shrinker.remove_queries().await?;
     // A query is simplified without replaying the setup. Other statements replay it, so it should be short by then.
     if shrinker.case.script[shrinker.last()].kind != Kind::Query {
@@ -89,7 +88,7 @@ impl Shrinker<'_> {
 
     /// Adopts `script` if it shows the symptom. `same_setup` means that only its last statement is new.
     async fn attempt(&mut self, script: Vec<Statement>, same_setup: bool) -> Result<bool, Error> {
-        let Some((last, setup)) = script.split_last().filter(|_| self.executed < BUDGET) else { return Ok(false) };
+        let Some((last, setup)) = script.split_last().filter(|_| self.executed < self.budget) else { return Ok(false) };
         if !(same_setup && self.loaded) {
             self.loaded = false;
             self.pair.reset().await?;

@@ -6,6 +6,9 @@
 use std::fmt;
 use std::rc::Rc;
 
+/// The number of variants of a statement, which differ only in their literals.
+pub const VARIANTS: usize = 4;
+
 /// Identifies a simplifiable part. Parts with the same tag are simplified together, such as a column of an INSERT
 /// and its value in every row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,6 +21,8 @@ pub struct Sql(Rc<Node>);
 #[derive(Debug)]
 enum Node {
     Text(String),
+    /// The text of a literal in each variant. The first is printed.
+    Varying([&'static str; VARIANTS]),
     /// The non-empty items, with a separator between them.
     List(&'static str, Vec<Sql>),
     Simplifiable {
@@ -61,6 +66,21 @@ impl Sql {
         Sql::join(", ", items)
     }
 
+    pub fn varying(texts: [&'static str; VARIANTS]) -> Sql {
+        Sql(Rc::new(Node::Varying(texts)))
+    }
+
+    /// The same fragment with the literals of another variant. All copies of a literal change together.
+    pub fn variant(&self, variant: usize) -> Sql {
+        let all = |items: &[Sql]| items.iter().map(|item| item.variant(variant)).collect::<Vec<_>>();
+        match &*self.0 {
+            Node::Text(_) => self.clone(),
+            Node::Varying(texts) => texts[variant].into(),
+            Node::List(separator, items) => Sql::join(separator, all(items)),
+            Node::Simplifiable { tag, current, simpler } => current.variant(variant).or_simpler(*tag, all(simpler)),
+        }
+    }
+
     /// Allows the shrinker to replace this fragment by one of `simpler`, tried in order.
     pub fn or_simpler(self, tag: Tag, simpler: Vec<Sql>) -> Sql {
         Sql(Rc::new(Node::Simplifiable { tag, current: self, simpler }))
@@ -74,7 +94,7 @@ impl Sql {
     /// All steps that apply to this tree, outermost first.
     pub fn simplifications(&self) -> Vec<Simplification> {
         match &*self.0 {
-            Node::Text(_) => Vec::new(),
+            Node::Text(_) | Node::Varying(_) => Vec::new(),
             Node::List(_, items) => items.iter().flat_map(Sql::simplifications).collect(),
             Node::Simplifiable { tag, current, simpler } => (0..simpler.len())
                 .map(|alternative| Simplification { tag: *tag, alternative })
@@ -85,7 +105,7 @@ impl Sql {
 
     pub fn simplified(&self, step: Simplification) -> Sql {
         match &*self.0 {
-            Node::Text(_) => self.clone(),
+            Node::Text(_) | Node::Varying(_) => self.clone(),
             Node::List(separator, items) => Sql::join(separator, items.iter().map(|item| item.simplified(step))),
             Node::Simplifiable { tag, simpler, .. } if *tag == step.tag => simpler[step.alternative].clone(),
             Node::Simplifiable { tag, current, simpler } => current.simplified(step).or_simpler(*tag, simpler.clone()),
@@ -95,6 +115,7 @@ impl Sql {
     fn is_empty(&self) -> bool {
         match &*self.0 {
             Node::Text(text) => text.is_empty(),
+            Node::Varying(texts) => texts[0].is_empty(),
             Node::List(_, items) => items.iter().all(Sql::is_empty),
             Node::Simplifiable { current, .. } => current.is_empty(),
         }
@@ -105,6 +126,7 @@ impl fmt::Display for Sql {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &*self.0 {
             Node::Text(text) => out.write_str(text),
+            Node::Varying(texts) => out.write_str(texts[0]),
             Node::List(separator, items) => {
                 for (position, item) in items.iter().filter(|item| !item.is_empty()).enumerate() {
                     write!(out, "{}{item}", if position == 0 { "" } else { separator })?;
@@ -149,6 +171,15 @@ impl From<&Sql> for Sql {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_variant_changes_all_copies_of_a_literal() {
+        let literal = Sql::varying(["1", "2", "1", "3"]);
+        let sum = sql!("{} + {}", &literal, &literal).or_simpler(Tag(1), vec![literal]);
+        assert_eq!(sum.to_string(), "1 + 1");
+        assert_eq!(sum.variant(1).to_string(), "2 + 2");
+        assert_eq!(sum.variant(3).simplified(sum.simplifications()[0]).to_string(), "3");
+    }
 
     #[test]
     fn parts_with_one_tag_are_removed_together() {

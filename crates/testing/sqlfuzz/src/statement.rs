@@ -5,10 +5,16 @@ use std::fmt;
 
 use crate::sql::Sql;
 
+/// The role to which privileges and policies apply. It cannot log in.
+pub const ROLE: &str = "sqlfuzz_user";
+
+/// The letters of values that compare without regard to case. No other generated value has them.
+pub const CASELESS_LETTERS: [char; 3] = ['X', 'Y', 'Z'];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Query,
-    /// INSERT, UPDATE or DELETE, or a query that contains one.
+    /// INSERT, UPDATE or DELETE, or a query with side effects.
     Write,
     /// DDL or SET.
     Utility,
@@ -26,7 +32,7 @@ pub struct Latitude {
     pub plan_dependent_errors: BTreeSet<&'static str>,
     /// The statement may violate several rules, and either violation may be reported.
     pub any_violation: bool,
-    /// The statement chooses among equal values that print differently, such as 1.0 and 1.00.
+    /// The statement chooses among equal values that print differently, such as 1.0 and 1.00, or `x` and `X`.
     pub any_representative: bool,
 }
 
@@ -44,11 +50,23 @@ pub struct Statement {
     /// The result has a total order.
     pub ordered: bool,
     pub latitude: Latitude,
+    /// The statement runs as [`ROLE`].
+    pub unprivileged: bool,
+    /// The result is requested in the binary format.
+    pub binary: bool,
 }
 
 impl Statement {
     pub fn new(kind: Kind, sql: impl Into<Sql>) -> Statement {
-        Statement { sql: sql.into(), kind, parameters: Vec::new(), ordered: false, latitude: Latitude::default() }
+        Statement {
+            sql: sql.into(),
+            kind,
+            parameters: Vec::new(),
+            ordered: false,
+            latitude: Latitude::default(),
+            unprivileged: false,
+            binary: false,
+        }
     }
 
     /// The PREPARE and EXECUTE commands, if the statement has parameters.
@@ -63,9 +81,11 @@ impl Statement {
 /// Prints the statement as input for psql.
 impl fmt::Display for Statement {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.prepared() {
-            Some([prepare, execute]) => write!(out, "{prepare};\n{execute};\nDEALLOCATE p;"),
-            None => write!(out, "{};", self.sql),
-        }
+        let text = match self.prepared() {
+            Some([prepare, execute]) => format!("{prepare};\n{execute};\nDEALLOCATE p;"),
+            None if self.binary => format!("{}; -- in the binary format", self.sql),
+            None => format!("{};", self.sql),
+        };
+        if self.unprivileged { write!(out, "SET ROLE {ROLE};\n{text}\nRESET ROLE;") } else { out.write_str(&text) }
     }
 }

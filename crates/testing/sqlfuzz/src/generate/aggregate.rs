@@ -64,6 +64,12 @@ impl Generator<'_> {
                 let argument = sql!("({} % 9)::int4", self.expression(&scope, Family::Integer, 1));
                 sql!("array_agg({}{} ORDER BY {})", distinct, &argument, self.sort_key(argument.clone()))
             }
+            Family::Integer if self.random.percent(10) => sql!("count(DISTINCT {})", self.row_value(&scope.local)),
+            Family::Json if self.random.percent(70) => {
+                let operand = self.random.pick(&[Family::Enum, Family::Json, Family::Integer]);
+                let argument = self.expression(&scope, operand, 1);
+                sql!("jsonb_agg({}{} ORDER BY {})", distinct, &argument, self.sort_key(argument.clone()))
+            }
             _ => self.unordered_aggregate(&scope, family, distinct),
         };
         sql!("{}{}", call, self.aggregate_filter(&scope))
@@ -82,6 +88,7 @@ impl Generator<'_> {
             (Family::Boolean, _) => ("bool_or({}{})", family),
             (Family::Range, _) => ("range_intersect_agg({}{})", family),
             (Family::Json, _) => return sql!("jsonb_agg({}1)", distinct),
+            _ if !family.has_min_and_max() => ("smallest({}{})", family),
             _ => (self.random.pick(&["min({}{})", "max({}{})"]), family),
         };
         sql!(template, distinct, self.expression(scope, operand, 1))

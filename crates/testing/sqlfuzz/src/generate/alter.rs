@@ -36,7 +36,14 @@ impl Generator<'_> {
         let column = &mut table.columns[position];
         let new = column.family.column_name(2 * unique);
         let old = std::mem::replace(&mut column.name, new.clone());
-        for name in table.indexes.iter_mut().flat_map(|index| &mut index.columns).filter(|name| **name == old) {
+        let referencing = table.foreign_keys.iter_mut().flat_map(|key| &mut key.columns);
+        for name in table
+            .indexes
+            .iter_mut()
+            .flat_map(|index| &mut index.columns)
+            .chain(referencing)
+            .filter(|name| **name == old)
+        {
             name.clone_from(&new);
         }
         table.derived.retain(|index| index.column.name != old && index.restricted.name != old);

@@ -8,7 +8,7 @@ use super::schema::{Column, ForeignKey, Index, Relation, Schema, Table};
 use super::scope::Scope;
 use super::types::Family;
 use crate::sql::{Sql, sql};
-use crate::statement::{Kind, Statement};
+use crate::statement::{Kind, ROLE, Statement};
 
 const ACTIONS: &[&str] = &["CASCADE", "CASCADE", "SET NULL", "SET DEFAULT", "RESTRICT", "NO ACTION"];
 
@@ -25,13 +25,24 @@ const PARTITIONINGS: &[(&str, [&str; 3])] = &[
     ),
 ];
 
+fn table_kind(table: &Table) -> &'static str {
+    if table.temporary { "TEMP TABLE" } else { "TABLE" }
+}
+
 impl Generator<'_> {
     pub(super) fn create_table(mut self, unique: usize) -> (Statement, Schema) {
         let mut table = Table { name: format!("t{unique}"), ..Table::default() };
+        table.large = self.schema.tables.is_empty() && self.random.percent(6);
+        // A foreign key cannot connect a temporary table with a permanent one, so a round tends to have one kind.
+        table.temporary =
+            self.random.percent(if self.schema.tables.iter().any(|table| table.temporary) { 80 } else { 8 });
         let mut elements = Vec::new();
         for position in 0..self.random.between(3, 6) {
-            let family =
-                if position == 0 && self.random.percent(70) { Family::Integer } else { Family::random(self.random) };
+            let family = if position == 0 && (table.large || self.random.percent(70)) {
+                Family::Integer
+            } else {
+                self.column_family()
+            };
             elements.push(self.add_column(&mut table, family, position));
         }
         table.partitioned = table.columns[0].family == Family::Integer && self.random.percent(30);
@@ -41,23 +52,33 @@ impl Generator<'_> {
         if self.random.percent(30) {
             elements.push(self.add_key(&mut table, "UNIQUE", format!("key{unique}")));
         }
-        if self.random.percent(25) {
+        if !table.large && self.random.percent(25) {
             elements.push(self.check(&table));
         }
-        if self.random.percent(65) {
-            elements.extend(self.add_foreign_key(&mut table));
+        for chance in [65, 40, 20] {
+            if self.random.percent(chance) {
+                elements.extend(self.add_foreign_key(&mut table));
+            }
         }
         let elements = Sql::commas(elements.into_iter().map(|element| self.removable(element)));
         let partitions = self.maybe(if table.partitioned { 100 } else { 0 }, |this| this.partitions(&table));
-        let create = sql!("CREATE TABLE {} ({}){}", &table.name, elements, partitions);
+        let create = sql!("CREATE {} {} ({}){}", table_kind(&table), &table.name, elements, partitions);
         self.finish_ddl(create, table)
+    }
+
+    /// Often the family of a column of another table, so that the rare families are joined and referenced too.
+    fn column_family(&mut self) -> Family {
+        match self.random.choose(&self.schema.tables) {
+            Some(other) if self.random.percent(40) => self.random.pick(&other.columns).family,
+            _ => Family::random(self.random),
+        }
     }
 
     /// PARTITION BY, and the statements that create the partitions.
     fn partitions(&mut self, table: &Table) -> Sql {
         let (strategy, bounds) = self.random.pick(PARTITIONINGS);
         let create = |(number, bound): (usize, &str)| {
-            sql!("; CREATE TABLE {}_{} PARTITION OF {} {}", &table.name, number, &table.name, bound)
+            sql!("; CREATE {} {}_{} PARTITION OF {} {}", table_kind(table), &table.name, number, &table.name, bound)
         };
         let partitions = Sql::join("", bounds.into_iter().enumerate().map(create));
         sql!(" PARTITION BY {} ({}){}", strategy, &table.columns[0].name, partitions)
@@ -85,14 +106,16 @@ impl Generator<'_> {
         if column.family.is_number() {
             return Sql::from(value);
         }
-        sql!("'{}'", value)
+        // A comparison would take an untyped literal for an anonymous record.
+        sql!("'{}'{}", value, if column.family == Family::Record { "::item" } else { "" })
     }
 
-    /// Up to `most` columns, with a bias towards the first. A unique key must include the partition key.
+    /// Up to `most` columns, with a bias towards the first. A unique key must include the partition key, or
+    /// the row number of a large table.
     fn key_columns(&mut self, table: &Table, most: usize) -> Vec<String> {
         let names: Vec<String> = table.columns.iter().map(|column| column.name.clone()).collect();
         let mut chosen = if self.random.percent(30) { vec![names[0].clone()] } else { self.random.some(&names, most) };
-        if table.partitioned && !chosen.contains(&names[0]) {
+        if (table.partitioned || table.large) && !chosen.contains(&names[0]) {
             chosen.push(names[0].clone());
         }
         chosen
@@ -123,22 +146,28 @@ impl Generator<'_> {
 
     /// A foreign key to a unique key of some table, if this table has columns that can match one.
     pub(super) fn add_foreign_key(&mut self, table: &mut Table) -> Option<Sql> {
-        let parent = self.random.choose(&self.schema.tables).filter(|_| table.foreign_key.is_none())?;
+        let parent = self.random.choose_where(&self.schema.tables, |parent| parent.temporary == table.temporary)?;
+        if table.large || (table.audited && !table.foreign_keys.is_empty()) {
+            return None;
+        }
+        let is_free = |name: &String| table.foreign_keys.iter().all(|key| !key.columns.contains(name));
         let key = self.random.choose_where(&parent.indexes, |index| index.unique)?;
         let mut names: Vec<String> = Vec::new();
         for referenced in parent.columns_of(&key) {
-            let matches = |column: &Column| column.family == referenced.family && !names.contains(&column.name);
+            let matches = |column: &Column| {
+                column.family == referenced.family && !names.contains(&column.name) && is_free(&column.name)
+            };
             let column = self.random.choose_where(&table.columns, matches)?;
             names.push(column.name);
         }
-        let options = [
-            self.maybe(15, |_| sql!(" MATCH FULL")),
-            self.maybe(80, |this| sql!(" ON DELETE {}", this.random.pick(ACTIONS))),
-            self.maybe(80, |this| sql!(" ON UPDATE {}", this.random.pick(ACTIONS))),
-        ];
-        let (columns, referenced, options) = (Sql::commas(&names), Sql::commas(&key.columns), Sql::join("", options));
+        let actions = match table.foreign_keys.first() {
+            Some(first) => first.actions.clone(),
+            None => format!(" ON DELETE {} ON UPDATE {}", self.random.pick(ACTIONS), self.random.pick(ACTIONS)),
+        };
+        let options = sql!("{}{}", self.maybe(15, |_| sql!(" MATCH FULL")), &actions);
+        let (columns, referenced) = (Sql::commas(&names), Sql::commas(&key.columns));
         let definition = sql!("FOREIGN KEY ({}) REFERENCES {} ({}){}", columns, &parent.name, referenced, options);
-        table.foreign_key = Some(ForeignKey { columns: names, parent: parent.name, referenced: key.columns });
+        table.foreign_keys.push(ForeignKey { columns: names, parent: parent.name, referenced: key.columns, actions });
         Some(definition)
     }
 
@@ -155,13 +184,23 @@ impl Generator<'_> {
         self.finish_ddl(create, table)
     }
 
+    pub(super) fn view_options(&mut self) -> Sql {
+        self.maybe(40, |this| sql!(" WITH ({})", this.random.pick(&["security_barrier", "security_invoker"])))
+    }
+
     pub(super) fn create_view(mut self, unique: usize) -> (Statement, Schema) {
         const SCANS: usize = 2;
         self.scans = SCANS;
         let outputs = self.random_outputs();
         let query = self.query(&Scope::default(), &outputs, 1, Ordering::Any);
         let view = Relation { name: format!("view{unique}"), columns: Output::columns(&outputs), scans: SCANS };
-        let create = sql!("CREATE {}VIEW {} AS {}", self.maybe(25, |_| sql!("MATERIALIZED ")), &view.name, query);
+        let head = if self.schema.tables.iter().all(|table| !table.temporary) && self.random.percent(25) {
+            sql!("{}VIEW {}", self.removable(sql!("MATERIALIZED ")), &view.name)
+        } else {
+            sql!("VIEW {}{}", &view.name, self.view_options())
+        };
+        let grant = self.maybe(90, |_| sql!("; GRANT SELECT ON {} TO {}", &view.name, ROLE));
+        let create = sql!("CREATE {} AS {}{}", head, query, grant);
         let mut schema = self.schema.clone();
         schema.views.push(view);
         (self.finish(Kind::Utility, create), schema)

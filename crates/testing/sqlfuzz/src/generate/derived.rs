@@ -3,15 +3,22 @@
 use super::Generator;
 use super::schema::{Column, DerivedIndex, Schema};
 use super::scope::{Field, Scope};
-use super::types::Family::{self, Array, Boolean, Enum, Float, Integer, Json, Numeric, Range, Text, Time};
+use super::types::Family::{
+    self, Array, Boolean, Caseless, Citext, Enum, Float, Integer, Interval, Json, Numeric, Range, Record, Text, Time,
+    Words,
+};
 use crate::sql::{Sql, sql};
-use crate::statement::{Kind, Statement};
+use crate::statement::{Kind, ROLE, Statement};
 
 /// The table to which AFTER triggers write.
 pub const AUDIT: &str = "audit";
 
 /// What each round creates first. The bodies avoid `$`, which marks a statement with parameters.
-pub const PRELUDE: [&str; 6] = [
+pub const PRELUDE: [&str; 9] = [
+    "CREATE COLLATION caseless (provider = icu, locale = 'und-u-ks-level2', deterministic = false)",
+    "CREATE TYPE item AS (amount int4, word citext, label text COLLATE caseless)",
+    "CREATE FUNCTION lesser(a anyelement, b anyelement) RETURNS anyelement LANGUAGE sql IMMUTABLE AS \
+     'SELECT least(a, b)'; CREATE AGGREGATE smallest(anyelement) (sfunc = lesser, stype = anyelement)",
     "CREATE TYPE mood AS ENUM ('sad', 'ok', 'happy')",
     "CREATE DOMAIN not_six AS int4 CHECK (VALUE <> 6)",
     "CREATE TABLE audit (operation text, old text, new text)",
@@ -26,11 +33,20 @@ fn keys(family: Family) -> &'static [(&'static str, Family)] {
     match family {
         Integer => &[("({} % 3)", Integer), ("clamp({})", Integer), ("same({})", Integer), ("nullif({}, 1)", Integer)],
         Numeric => &[("floor({})", Numeric), ("round({}, 1)", Numeric)],
-        Text => &[("lower({})", Text), ("length({})", Integer), ("coalesce({}, 'a')", Text)],
+        Text => &[
+            ("lower({})", Text),
+            ("length({})", Integer),
+            ("coalesce({}, 'a')", Text),
+            ("to_tsvector('simple', {})", Words),
+        ],
         Array => &[("cardinality({})", Integer), ("(({})[1])", Integer)],
         Range => &[("lower({})", Integer), ("isempty({})", Boolean)],
         Json => &[("({} ->> 'a')", Text), ("({} -> 'b')", Json)],
-        Boolean | Float | Time | Enum => &[("({} IS NULL)", Boolean)],
+        Citext => &[("lower({})", Text), ("same({})", Citext)],
+        Caseless => &[("left({}, 1)", Caseless), ("length({})", Integer)],
+        Record => &[("(({}).amount)", Integer), ("(({}).word)", Citext), ("(({}).label)", Caseless)],
+        Words => &[("strip({})", Words), ("length({})", Integer)],
+        Boolean | Float | Time | Enum | Interval => &[("({} IS NULL)", Boolean)],
     }
 }
 
@@ -51,7 +67,9 @@ fn conditions(family: Family) -> &'static [&'static str] {
         Text => &["{} = 'a'", "{} > 'a'", "{} IN ('a', 'b')", "{} <> ''", "{} LIKE 'a%'", "{} IS NOT NULL"],
         Boolean => &["{}", "NOT {}", "{} = true", "{} IS NOT TRUE", "{} IS NULL"],
         Enum => &["{} = 'ok'", "{} > 'sad'", "{} <> 'happy'"],
-        Time | Array | Range | Json => &["{} IS NULL", "{} IS NOT NULL"],
+        Citext | Caseless => &["{} = 'x'", "{} = 'X'", "{} <> 'X'", "{} > 'x'", "{} >= 'Y'", "{} IN ('x', 'Y')"],
+        Record => &["{} IS NULL", "{} IS NOT NULL", "({}).word = 'X'", "{} > '(1,x,y)'::item"],
+        Time | Array | Range | Json | Interval | Words => &["{} IS NULL", "{} IS NOT NULL"],
     }
 }
 
@@ -66,9 +84,20 @@ impl Generator<'_> {
                 let (ty, value) = (family.wide_types()[0], sql!(template, &column.name));
                 sql!("ALTER TABLE {} ADD g{} {} GENERATED ALWAYS AS ({}) STORED", &table.name, unique, ty, value)
             }
-            1 => self.audit_trigger(&table.name, unique),
+            1 if table.foreign_keys.len() < 2 => {
+                table.audited = true;
+                self.audit_trigger(&table.name, unique)
+            }
             2 if column.family == Integer => before_trigger(&table.name, &column, unique),
-            _ if matches!(column.family, Array | Json | Range) && self.random.percent(60) => {
+            _ if column.family == Text && self.random.percent(40) => {
+                let (template, family, class) =
+                    if family == Words { (template, family, "") } else { ("{}", Text, " gin_trgm_ops") };
+                let create =
+                    sql!("CREATE INDEX ON {} USING gin ({}{})", &table.name, sql!(template, &column.name), class);
+                table.derived.push(DerivedIndex { column, template, family, restricted: other });
+                create
+            }
+            _ if matches!(column.family, Array | Json | Range | Words) && self.random.percent(60) => {
                 let method = if column.family == Range { "gist" } else { "gin" };
                 let create = sql!("CREATE INDEX ON {} USING {} ({})", &table.name, method, &column.name);
                 table.derived.push(DerivedIndex { family: column.family, column, template: "{}", restricted: other });
@@ -92,7 +121,9 @@ impl Generator<'_> {
         let mut table = self.random.pick(&self.schema.tables);
         let (name, column) = (format!("writable{unique}"), self.random.pick(&table.columns));
         let (condition, check) = (self.condition(&column), self.maybe(50, |_| sql!(" WITH CHECK OPTION")));
-        let create = sql!("CREATE VIEW {} AS SELECT * FROM {} WHERE {}{}", &name, &table.name, condition, check);
+        let query = sql!("SELECT * FROM {} WHERE {}{}", &table.name, condition, check);
+        let grant = self.maybe(90, |_| sql!("; GRANT ALL ON {} TO {}", &name, ROLE));
+        let create = sql!("CREATE VIEW {}{} AS {}{}", &name, self.view_options(), query, grant);
         table.writable_view = Some(name);
         self.finish_ddl(create, table)
     }
@@ -103,7 +134,8 @@ impl Generator<'_> {
 
     fn audit_trigger(&mut self, table: &str, unique: usize) -> Sql {
         let events = self.random.pick(&["INSERT", "UPDATE", "DELETE", "INSERT OR UPDATE OR DELETE"]);
-        let level = self.random.pick(&["ROW", "ROW", "STATEMENT"]);
+        let changed_row = if events == "UPDATE" { "ROW WHEN (OLD IS DISTINCT FROM NEW)" } else { "ROW" };
+        let level = self.random.pick(&["ROW", changed_row, "STATEMENT"]);
         sql!("CREATE TRIGGER audit{} AFTER {} ON {} FOR EACH {} EXECUTE FUNCTION audit()", unique, events, table, level)
     }
 
@@ -112,6 +144,7 @@ impl Generator<'_> {
         let Some(table) = self.random.choose_where(&self.schema.tables, |table| !table.derived.is_empty()) else {
             return self.index_probe();
         };
+        self.scans -= table.relation().scans;
         let index = self.random.pick(&table.derived);
         let key = Field::computed(sql!(index.template, &index.column.name), index.family);
         let test = self.test(&Scope::default(), &key, 0);

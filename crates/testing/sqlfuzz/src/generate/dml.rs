@@ -9,9 +9,9 @@ use crate::sql::{Sql, sql};
 use crate::statement::{Kind, Statement};
 
 /// The range variable of the table that is written.
-const TARGET: &str = "x";
+pub const TARGET: &str = "x";
 
-fn target_scope(table: &Table, scope: &Scope) -> Scope {
+pub fn target_scope(table: &Table, scope: &Scope) -> Scope {
     scope.with_local(Field::all_of(TARGET, &table.relation().columns))
 }
 
@@ -22,9 +22,25 @@ impl Generator<'_> {
         sql!("INSERT INTO {} {}{}", &table.name, rows, self.removable(sql!(" ON CONFLICT DO NOTHING")))
     }
 
+    /// Fills a large table. The first column is unique, and the others repeat the common values in runs.
+    pub(super) fn bulk_load(&mut self, table: &Table) -> Sql {
+        let values = table.columns[1..].iter().map(|column| {
+            // The integer domain rejects 6.
+            let accepted = column.family.common_values().iter().filter(|value| **value != "6");
+            let values: Vec<Sql> = accepted.map(|value| sql!("'{}'", *value)).collect();
+            // A subscript beyond the end gives NULL.
+            let period = values.len() + usize::from(!column.not_null);
+            let (run, ty) = (self.random.pick(&[1_usize, 1, 3, 17, 150]), column.family.wide_types()[0]);
+            sql!("(ARRAY[{}])[1 + n / {} % {}]::{}", Sql::commas(values), run, period, ty)
+        });
+        let values = Sql::commas(values);
+        let last = Sql::from(self.random.between(1100, 2200)).or_simpler(self.tag(), vec![sql!("12"), sql!("40")]);
+        sql!("INSERT INTO {} SELECT n, {} FROM generate_series(11, {}) n", &table.name, values, last)
+    }
+
     pub(super) fn write_statement(mut self) -> Statement {
-        self.scans -= 1;
         let (mut table, is_in_cte) = (self.random.pick(&self.schema.tables), self.random.percent(15));
+        self.scans -= table.relation().scans;
         if let Some(view) = table.writable_view.take().filter(|_| !is_in_cte && self.random.percent(50)) {
             table.name = view;
             // A view has no constraints that ON CONFLICT could name.
@@ -35,7 +51,8 @@ impl Generator<'_> {
         let outputs = self.random_outputs();
         let statement = if is_in_cte {
             let definition = sql!("{}{}", &write, self.returning(&table, &outputs));
-            let written = Relation { name: "written".into(), columns: Output::columns(&outputs), scans: 1 };
+            let written =
+                Relation { name: "written".into(), columns: Output::columns(&outputs), scans: table.relation().scans };
             let main = self.main_statement(&table, written);
             sql!("WITH written AS ({}) {}", definition, main).or_simpler(self.tag(), vec![write])
         } else {
@@ -50,6 +67,7 @@ impl Generator<'_> {
         let table = self.random.pick(&self.schema.tables);
         let outputs = self.outputs(&table.columns.iter().map(|column| column.family).collect::<Vec<_>>());
         let query = self.query(&Scope::default(), &outputs, 1, Ordering::First(3));
+        self.scans = self.scans.min(1);
         let source = Field::all_of("source", &Output::columns(&outputs));
         let mut both = target_scope(&table, &Scope::default());
         let join = self.equality(&both.local, &source).unwrap_or_else(|| sql!("false"));
@@ -76,7 +94,10 @@ impl Generator<'_> {
         self.scans = 2;
         let scope = Scope { ctes: vec![written], ..Scope::default() };
         let independent = |other: &Table| {
-            other.name != modified.name && other.foreign_key.is_none() && modified.foreign_key.is_none()
+            other.name != modified.name
+                && !other.large
+                && other.foreign_keys.is_empty()
+                && modified.foreign_keys.is_empty()
         };
         match self.random.choose_where(&self.schema.tables, independent) {
             Some(other) if self.random.percent(40) => {
@@ -149,10 +170,12 @@ impl Generator<'_> {
 
     /// If `column` is part of a foreign key, a subquery for the matching column of the parent's row at `offset`.
     fn parent_value(&mut self, table: &Table, column: &Column, offset: usize) -> Option<Sql> {
-        let key = table.foreign_key.as_ref().filter(|key| self.schema.resolves(key))?;
+        let key =
+            table.foreign_keys.iter().find(|key| key.columns.contains(&column.name) && self.schema.resolves(key))?;
         let referenced = &key.referenced[key.columns.iter().position(|name| *name == column.name)?];
         self.latitude.any_violation = true;
-        let order = Sql::commas(&key.referenced);
+        // Keys with NULLs may be equal and yet print differently.
+        let order = sql!("{}, {}::text COLLATE \"C\"", Sql::commas(&key.referenced), referenced);
         let value = sql!("(SELECT {} FROM {} ORDER BY {} LIMIT 1 OFFSET {})", referenced, &key.parent, order, offset);
         Some(value.or_simpler(self.tag(), vec![sql!("'{}'", column.family.common_values()[1])]))
     }
@@ -171,7 +194,8 @@ impl Generator<'_> {
                 let value = column.family.value(self.random);
                 let fits = holds(column.type_name, value)
                     && (column.family == Family::Time || !column.type_name.contains('('));
-                sql!("'{}'", if fits { value } else { self.random.pick(column.family.common_values()) })
+                let common = column.family.common_values();
+                sql!("'{}'", if fits { self.varying(value, common) } else { self.one_of(common) })
             }
         }
     }
@@ -196,18 +220,25 @@ impl Generator<'_> {
             "numeric" => return sql!("round({}::numeric, 2)", value),
             "varchar(3)" | "char(3)" => self.may_raise(STRING_TOO_LONG),
             INTEGER_DOMAIN => self.latitude.plan_dependent_errors.extend([OUT_OF_RANGE, CHECK_VIOLATION]),
+            _ if column.family.ignores_case() && self.latitude.any_representative => {
+                return sql!("lower({}::text)::{}", value, column.family.wide_types()[0]);
+            }
             _ if column.family.is_number() => self.may_raise(OUT_OF_RANGE),
             _ => {}
         }
         value
     }
 
-    fn assignments(&mut self, table: &Table, scope: &Scope) -> Sql {
+    pub(super) fn assignments(&mut self, table: &Table, scope: &Scope) -> Sql {
         let columns = self.random.some(&table.columns, 2);
         let assignment = |column: &Column| {
             // Uniqueness is checked row by row, so a transient duplicate depends on the order of the rows.
-            if table.is_unique(column) || table.foreign_key.is_some() {
+            if table.is_unique(column) || !table.foreign_keys.is_empty() {
                 self.may_raise(UNIQUE_VIOLATION);
+            }
+            if column.family == Family::Record && self.random.percent(30) {
+                let (field, family) = self.random.pick(&[("word", Family::Citext), ("label", Family::Caseless)]);
+                return self.maybe(100, |this| sql!("{}.{} = {}", &column.name, field, this.constant(family)));
             }
             let family = column.family.neighbour(self.random);
             let value = match self.random.below(10) {

@@ -115,7 +115,11 @@ impl Generator<'_> {
                 .choose_where(&scope.ctes, affordable)
                 .filter(|_| choice < 16)
                 .or_else(|| self.random.choose_where(&self.schema.views, affordable).filter(|_| choice > 16))
-                .or_else(|| self.random.choose(&self.schema.tables).map(|table| table.relation())),
+                .or_else(|| {
+                    self.random
+                        .choose_where(&self.schema.tables, |table| affordable(&table.relation()))
+                        .map(|table| table.relation())
+                }),
         };
         match relation {
             Some(relation) => self.scan(&relation),

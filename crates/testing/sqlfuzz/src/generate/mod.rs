@@ -5,24 +5,29 @@
 
 mod aggregate;
 mod alter;
+mod constant;
 mod ddl;
 mod derived;
 mod dml;
 mod expression;
 mod from;
+mod operations;
+mod point;
+mod policy;
 mod predicate;
 mod query;
 mod random;
 mod round;
 mod schema;
 mod scope;
+mod sequence;
 mod types;
 mod window;
 mod with;
 
 use random::Random;
 pub use round::Round;
-use schema::Schema;
+use schema::{LARGE_SCAN, Schema};
 
 use crate::sql::{Sql, Tag};
 use crate::statement::{Kind, Latitude, Parameter, Statement};
@@ -31,6 +36,9 @@ const CARDINALITY_VIOLATION: &str = "21000";
 const OUT_OF_RANGE: &str = "22003";
 const DIVISION_BY_ZERO: &str = "22012";
 const STRING_TOO_LONG: &str = "22001";
+const INVALID_PARAMETER: &str = "22023";
+const INVALID_TEXT: &str = "22P02";
+const DATA_EXCEPTION: &str = "22000";
 const ARRAY_SUBSCRIPT_ERROR: &str = "2202E";
 const CHECK_VIOLATION: &str = "23514";
 const UNIQUE_VIOLATION: &str = "23505";
@@ -53,7 +61,8 @@ struct Generator<'a> {
 impl<'a> Generator<'a> {
     fn new(random: &'a mut Random, schema: &'a Schema) -> Generator<'a> {
         Generator {
-            scans: random.between(2, 4),
+            // A large table may be combined with a small one, but not with itself.
+            scans: if schema.is_large() { LARGE_SCAN + 1 } else { random.between(2, 4) },
             random,
             schema,
             fallible: false,
@@ -66,11 +75,9 @@ impl<'a> Generator<'a> {
 
     fn finish(self, kind: Kind, sql: Sql) -> Statement {
         Statement {
-            sql,
-            kind,
             parameters: self.parameters.unwrap_or_default(),
-            ordered: false,
             latitude: self.latitude,
+            ..Statement::new(kind, sql)
         }
     }
 

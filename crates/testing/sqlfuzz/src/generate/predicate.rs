@@ -8,7 +8,21 @@ use crate::sql::{Sql, sql};
 
 const COMPARISONS: &[&str] = &["=", "=", "=", "<", "<=", ">", ">=", "<>"];
 const PATTERNS: &[&str] =
-    &["a%", "ab%", "a", "a_", "%b%", "%", "", "a\\%", "a\\%%", "a %", "é%", "a\u{10FFFF}%", "_b%"];
+    &["a%", "ab%", "a", "a_", "%b%", "%", "", "a\\%", "a\\%%", "a %", "é%", "a\u{10FFFF}%", "_b%", "%abc%"];
+const CASELESS_PATTERNS: &[&str] = &["x%", "X%", "xY", "%y", "X_"];
+const SEARCHES: &[&str] = &[
+    "cat",
+    "fat & cat",
+    "cat | rat",
+    "!cat",
+    "fat & !rat",
+    "fat <-> cat",
+    "!fat <-> cat",
+    "cat:*",
+    "cat:A",
+    "!rat:B",
+    "a:*",
+];
 
 /// The operators that a GIN or GiST index can serve.
 fn containment_operators(family: Family) -> &'static [&'static str] {
@@ -66,6 +80,7 @@ impl Generator<'_> {
     fn comparand(&mut self, scope: &Scope, family: Family, depth: usize) -> Sql {
         let family = family.neighbour(self.random);
         match self.random.below(10) {
+            0..3 if !family.is_number() && family != Family::Record => self.untyped_literal(family),
             0..6 => self.constant(family),
             6 if depth > 0 && self.scans > 0 => self.scalar_subquery(scope, family, depth - 1),
             _ => self.expression(scope, family, depth),
@@ -102,10 +117,18 @@ impl Generator<'_> {
                 sql!("({} {} ({}))", left, self.quantifier(), self.array_of(scope, family))
             }
             10..15 if family == Family::Text => {
-                let pattern = format!("'{}'", self.random.pick(PATTERNS));
+                let pattern = sql!("'{}'", self.one_of(PATTERNS));
                 let operator = self.random.pick(&["LIKE", "LIKE", "LIKE", "NOT LIKE", "ILIKE"]);
-                sql!("({} {} {})", left, operator, self.or_parameter(Sql::from(&pattern), "text", pattern))
+                sql!("({} {} {})", left, operator, self.or_parameter(pattern.clone(), "text", pattern.to_string()))
             }
+            10 | 11 if family == Family::Citext => {
+                sql!("({} {}LIKE '{}')", left, self.negation(), self.one_of(CASELESS_PATTERNS))
+            }
+            10..17 if family == Family::Words => {
+                let search = sql!("'{}'", self.one_of(SEARCHES));
+                sql!("({} @@ {})", left, self.or_parameter(search.clone(), "tsquery", search.to_string()))
+            }
+            17 => self.reversed_test(scope, operand),
             10..15 if let Some(operator) = self.random.choose(containment_operators(family)) => {
                 sql!("({} {} {})", left, operator, self.comparand(scope, family, 0))
             }
@@ -113,6 +136,14 @@ impl Generator<'_> {
             15 => sql!("({} {} {})", self.comparand(scope, family, depth), self.comparison(), left),
             _ => sql!("({} {} {})", left, self.comparison(), self.comparand(scope, family, depth)),
         }
+    }
+
+    /// IN or BETWEEN with a constant on the left, which the server compares with several operands.
+    pub(super) fn reversed_test(&mut self, scope: &Scope, operand: &Field) -> Sql {
+        let (left, other) = (self.constant(operand.family), self.comparand(scope, operand.family, 0));
+        let right = self.random.shuffled(&[operand.sql.clone(), other]);
+        let template = self.random.pick(&["({} {}IN ({}, {}))", "({} {}BETWEEN {} AND {})"]);
+        sql!(template, left, self.negation(), &right[0], &right[1])
     }
 
     /// An array, possibly empty or null, whose elements can be compared with `family`.
@@ -123,6 +154,12 @@ impl Generator<'_> {
         let family = family.neighbour(self.random);
         let elements = self.list(0, 3, |this| this.constant(family));
         sql!("ARRAY[{}]::{}[]", elements, self.random.pick(family.wide_types()))
+    }
+
+    /// A row of some of the fields, to be sorted or counted as one value.
+    pub(super) fn row_value(&mut self, fields: &[Field]) -> Sql {
+        let fields = self.random.some(fields, 3);
+        sql!("ROW({})", Sql::commas(fields.into_iter().map(|field| self.removable(field.sql))))
     }
 
     fn row_predicate(&mut self, scope: &Scope) -> Sql {
@@ -159,6 +196,9 @@ impl Generator<'_> {
         }
         let operands: Vec<Sql> = families.iter().map(|family| self.expression(scope, *family, 1)).collect();
         let left = Sql::commas(operands.into_iter().zip(&outputs).map(|(sql, output)| sql.removable(output.tag)));
+        if width == 1 && families[0] != Family::Array && self.random.percent(15) {
+            return sql!("({} {} (ARRAY({})))", left, self.quantifier(), query);
+        }
         let operator = match self.random.below(3) {
             0 => sql!("IN"),
             1 => sql!("NOT IN"),

@@ -74,9 +74,7 @@ impl Generator<'_> {
         });
         let from = sql!(" FROM {}{}", &source.sql, condition);
         if self.random.percent(20)
-            && let Some(key) = self
-                .random
-                .choose_where(&keys, |key| !matches!(key.family, Family::Boolean | Family::Range | Family::Json))
+            && let Some(key) = self.random.choose_where(&keys, |key| key.family.has_min_and_max())
         {
             self.latitude.any_representative = true;
             let list = self.list(1, 2, |this| sql!("{}({})", this.random.pick(&["min", "max"]), &key.sql));
@@ -186,6 +184,10 @@ impl Generator<'_> {
             }
             _ => {
                 let hidden_key = match self.random.choose_where(&scope.local, |field| field.column.is_some()) {
+                    Some(_) if self.random.percent(10) => self.maybe(100, |this| {
+                        let row = this.row_value(&scope.local);
+                        this.sort_key(row)
+                    }),
                     Some(field) => self.maybe(30, |this| this.sort_key(field.sql)),
                     None => Sql::empty(),
                 };
@@ -219,7 +221,7 @@ impl Generator<'_> {
     }
 
     fn row_count(&mut self) -> Sql {
-        let count = self.random.pick(&["0", "1", "1", "1", "2", "2", "3", "5", "NULL"]);
-        self.or_parameter(Sql::from(count), "int4", count.to_owned())
+        let count = self.one_of(&["0", "1", "1", "1", "2", "2", "3", "5", "NULL"]);
+        self.or_parameter(count.clone(), "int4", count.to_string())
     }
 }

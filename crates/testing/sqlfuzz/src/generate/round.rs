@@ -4,7 +4,7 @@ use super::Generator;
 use super::derived::{AUDIT, PRELUDE};
 use super::random::Random;
 use super::schema::Schema;
-use crate::sql::sql;
+use crate::sql::{VARIANTS, sql};
 use crate::statement::{Kind, Statement};
 
 const TABLES: usize = 3;
@@ -16,7 +16,12 @@ pub struct Round {
     schema: Schema,
     prelude: std::array::IntoIter<&'static str, { PRELUDE.len() }>,
     steps: usize,
-    in_transaction: bool,
+    /// In a transaction block, the schema to which ROLLBACK returns.
+    committed: Option<Schema>,
+    /// The variants of the last statement that are still to run.
+    repetitions: Vec<Statement>,
+    /// Earlier queries, whose cached plans later schema changes must invalidate.
+    history: Vec<Statement>,
 }
 
 pub struct Step {
@@ -30,7 +35,8 @@ pub enum Change {
     Rows,
     Schema(Schema),
     Begin,
-    End,
+    Commit,
+    Rollback,
 }
 
 impl Round {
@@ -40,12 +46,14 @@ impl Round {
             schema: Schema::default(),
             prelude: PRELUDE.into_iter(),
             steps: 0,
-            in_transaction: false,
+            committed: None,
+            repetitions: Vec::new(),
+            history: Vec::new(),
         }
     }
 
     pub fn in_transaction(&self) -> bool {
-        self.in_transaction
+        self.committed.is_some()
     }
 
     pub fn next_step(&mut self) -> Step {
@@ -53,41 +61,88 @@ impl Round {
             return Step { statement: Statement::new(Kind::Utility, text), change: Change::None };
         }
         self.steps += 1;
-        let choice = self.random.below(100);
+        let (statement, change) = self.setup_step().unwrap_or_else(|| self.random_step());
+        Step { statement, change }
+    }
+
+    /// The next statement that creates or loads the tables, until all are loaded.
+    fn setup_step(&mut self) -> Option<(Statement, Change)> {
+        if self.steps == 1 && self.random.percent(25) {
+            return Some((Statement::new(Kind::Utility, "SET TimeZone = 'America/New_York'"), Change::None));
+        }
         let mut generator = Generator::new(&mut self.random, &self.schema);
-        let unique = self.steps;
-        let (statement, change) = match choice {
-            0..25 if self.steps == 1 => {
-                (Statement::new(Kind::Utility, "SET TimeZone = 'America/New_York'"), Change::None)
-            }
-            _ if self.schema.tables.len() < TABLES => ddl(generator.create_table(unique)),
-            _ if self.steps <= 2 * TABLES => ddl(generator.create_index(unique)),
-            _ if self.steps <= 2 * TABLES + TABLES * INSERTS_PER_TABLE => {
-                // Parents are created, and loaded, before their children.
-                let insert = generator.load(&self.schema.tables[(self.steps - 2 * TABLES - 1) / INSERTS_PER_TABLE]);
-                (generator.finish(Kind::Write, insert), Change::None)
-            }
-            0..12 if self.in_transaction => {
-                (Statement::new(Kind::End, if choice < 8 { "COMMIT" } else { "ROLLBACK" }), Change::End)
-            }
+        if self.schema.tables.len() < TABLES {
+            return Some(ddl(generator.create_table(self.steps)));
+        }
+        let Some(inserts) = self.steps.checked_sub(2 * TABLES + 1) else {
+            return Some(ddl(generator.create_index(self.steps)));
+        };
+        // Parents are created, and loaded, before their children.
+        let table = self.schema.tables.get(inserts / INSERTS_PER_TABLE)?;
+        let insert = if table.large && inserts == 0 { generator.bulk_load(table) } else { generator.load(table) };
+        Some((generator.finish(Kind::Write, insert), Change::None))
+    }
+
+    fn random_step(&mut self) -> (Statement, Change) {
+        if self.repetitions.is_empty() && self.random.percent(28) {
+            return self.administrative_step();
+        }
+        let mut statement = self.repetitions.pop().unwrap_or_else(|| self.data_statement());
+        statement.unprivileged = self.schema.has_policies() && self.random.percent(40);
+        let change = if statement.kind == Kind::Write { Change::Rows } else { Change::None };
+        (statement, change)
+    }
+
+    /// Transaction control, a schema change, or a statement about sequences.
+    fn administrative_step(&mut self) -> (Statement, Change) {
+        let (choice, unique, in_transaction) = (self.random.below(28), self.steps, self.in_transaction());
+        let generator = Generator::new(&mut self.random, &self.schema);
+        match choice {
+            0..8 if in_transaction => (Statement::new(Kind::End, "COMMIT"), Change::Commit),
+            8..12 if in_transaction => (Statement::new(Kind::End, "ROLLBACK"), Change::Rollback),
             0..2 => (Statement::new(Kind::Begin, "BEGIN"), Change::Begin),
             2..4 => ddl(generator.create_view(unique)),
             4..6 => ddl(generator.create_index(unique)),
             6..12 => ddl(generator.alter(unique)),
-            12..30 => (generator.with_features().write_statement(), Change::Rows),
-            30..34 => (generator.scalar_statement(), Change::None),
-            34..50 => (generator.with_features().index_probe(), Change::None),
-            50..56 => ddl(generator.create_derived(unique)),
-            56..63 => (generator.with_features().derived_probe(), Change::None),
-            63..66 => (generator.with_features().merge_statement(), Change::Rows),
-            66 => ddl(generator.create_writable_view(unique)),
-            67..70 => (
-                Statement::new(Kind::Utility, sql!("ANALYZE {}", generator.random.pick(&self.schema.tables).name)),
-                Change::None,
-            ),
-            _ => (generator.with_features().query_statement(), Change::None),
+            12..17 => ddl(generator.create_derived(unique)),
+            17 => ddl(generator.create_writable_view(unique)),
+            18..20 => ddl(generator.create_policy(unique)),
+            20..22 => {
+                let table = generator.random.pick(&self.schema.tables);
+                (Statement::new(Kind::Utility, sql!("ANALYZE {}", table.name)), Change::None)
+            }
+            _ if self.schema.has_sequences => (generator.sequence_statement(), Change::None),
+            _ => ddl(generator.create_sequences()),
+        }
+    }
+
+    /// A query or a write. Some are followed by their variants.
+    fn data_statement(&mut self) -> Statement {
+        if self.random.percent(6)
+            && let Some(earlier) = self.random.choose(&self.history)
+        {
+            return variant(&earlier, self.random.below(VARIANTS));
+        }
+        let choice = self.random.below(100);
+        let generator = Generator::new(&mut self.random, &self.schema);
+        let (statement, chance_of_repetition) = match choice {
+            0..19 => (generator.with_features().write_statement(), 5),
+            19..22 => (generator.with_features().merge_statement(), 5),
+            22..27 => (generator.with_features().point_write(), 50),
+            27..34 => (generator.with_features().point_query(), 90),
+            34..39 => (generator.scalar_statement(), 20),
+            39..55 => (generator.with_features().index_probe(), 15),
+            55..62 => (generator.with_features().derived_probe(), 20),
+            _ => (generator.with_features().query_statement(), 5),
         };
-        Step { statement, change }
+        if statement.parameters.is_empty() && self.random.percent(chance_of_repetition) {
+            self.repetitions.extend((1..VARIANTS).map(|number| variant(&statement, number)));
+        }
+        // What is left open in a write depends on the constraints, which may change.
+        if statement.kind == Kind::Query {
+            self.history.push(statement.clone());
+        }
+        statement
     }
 
     /// Records that a statement succeeded, and returns queries that compare the contents of the tables.
@@ -95,13 +150,23 @@ impl Round {
         match change {
             Change::None => return Vec::new(),
             Change::Rows => {}
-            Change::Schema(schema) => self.schema = schema,
-            Change::Begin => self.in_transaction = true,
-            Change::End => self.in_transaction = false,
+            Change::Schema(schema) => {
+                if !schema.extends(&self.schema) {
+                    self.history.clear();
+                }
+                self.schema = schema;
+            }
+            Change::Begin => self.committed = Some(self.schema.clone()),
+            Change::Commit => self.committed = None,
+            Change::Rollback => self.schema = self.committed.take().expect("ROLLBACK follows BEGIN"),
         }
         let tables = self.schema.tables.iter().map(|table| table.name.as_str()).chain([AUDIT]);
         tables.map(|table| Statement::new(Kind::Query, sql!("TABLE {}", table))).collect()
     }
+}
+
+fn variant(statement: &Statement, number: usize) -> Statement {
+    Statement { sql: statement.sql.variant(number), ..statement.clone() }
 }
 
 fn ddl((statement, schema): (Statement, Schema)) -> (Statement, Change) {

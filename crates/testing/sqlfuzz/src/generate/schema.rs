@@ -2,6 +2,9 @@
 
 use super::types::Family;
 
+/// A scan of a large table counts as this many scans.
+pub const LARGE_SCAN: usize = 2;
+
 #[derive(Clone, Debug)]
 pub struct Column {
     pub name: String,
@@ -35,6 +38,8 @@ pub struct ForeignKey {
     pub columns: Vec<String>,
     pub parent: String,
     pub referenced: Vec<String>,
+    /// The ON DELETE and ON UPDATE clauses.
+    pub actions: String,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -42,12 +47,18 @@ pub struct Table {
     pub name: String,
     pub columns: Vec<Column>,
     pub indexes: Vec<Index>,
-    /// At most one, because the order of the actions of two would matter.
-    pub foreign_key: Option<ForeignKey>,
+    /// They have different columns and the same actions, so that the order of the actions does not matter.
+    pub foreign_keys: Vec<ForeignKey>,
     pub derived: Vec<DerivedIndex>,
     /// The first column is the partition key.
     pub partitioned: bool,
     pub writable_view: Option<String>,
+    pub temporary: bool,
+    /// The table has more rows than a batch of the executor. Its first column numbers them.
+    pub large: bool,
+    pub has_policies: bool,
+    /// A trigger records each update, and would show the order of the actions of several foreign keys.
+    pub audited: bool,
 }
 
 impl Table {
@@ -66,7 +77,7 @@ impl Table {
 
     pub fn relation(&self) -> Relation {
         let columns = self.columns.iter().map(|column| (column.name.clone(), column.family)).collect();
-        Relation { name: self.name.clone(), columns, scans: 1 }
+        Relation { name: self.name.clone(), columns, scans: if self.large { LARGE_SCAN } else { 1 } }
     }
 }
 
@@ -83,9 +94,24 @@ pub struct Relation {
 pub struct Schema {
     pub tables: Vec<Table>,
     pub views: Vec<Relation>,
+    pub has_sequences: bool,
 }
 
 impl Schema {
+    pub fn is_large(&self) -> bool {
+        self.tables.iter().any(|table| table.large)
+    }
+
+    pub fn has_policies(&self) -> bool {
+        self.tables.iter().any(|table| table.has_policies)
+    }
+
+    /// Whether all columns of `earlier` still exist with their families.
+    pub fn extends(&self, earlier: &Schema) -> bool {
+        let mut tables = self.tables.iter().zip(&earlier.tables);
+        tables.all(|(table, earlier)| table.relation().columns.starts_with(&earlier.relation().columns))
+    }
+
     /// A copy in which `table` is added, or replaces the table of the same name.
     pub fn with_table(&self, table: Table) -> Schema {
         let mut schema = self.clone();

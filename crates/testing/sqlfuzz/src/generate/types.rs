@@ -17,6 +17,14 @@ pub enum Family {
     Enum,
     Range,
     Json,
+    Interval,
+    Citext,
+    /// Text under a nondeterministic collation.
+    Caseless,
+    /// The composite type `item`, whose fields are an integer, a `citext` and caseless text.
+    Record,
+    /// `tsvector`.
+    Words,
 }
 
 /// A domain over `int4` that rejects one value.
@@ -24,7 +32,7 @@ pub const INTEGER_DOMAIN: &str = "not_six";
 
 impl Family {
     pub fn random(random: &mut Random) -> Family {
-        match random.below(24) {
+        match random.below(33) {
             0..=8 => Family::Integer,
             9..=11 => Family::Text,
             12..=14 => Family::Numeric,
@@ -35,12 +43,27 @@ impl Family {
             20 => Family::Text,
             21 => Family::Enum,
             22 => Family::Range,
-            _ => Family::Json,
+            23 => Family::Json,
+            24 => Family::Interval,
+            25 | 26 => Family::Citext,
+            27 | 28 => Family::Caseless,
+            29 | 30 => Family::Record,
+            31 => Family::Words,
+            _ => Family::Integer,
         }
     }
 
     pub fn is_number(self) -> bool {
         matches!(self, Family::Integer | Family::Numeric | Family::Float)
+    }
+
+    /// Whether values that differ in case are equal.
+    pub fn ignores_case(self) -> bool {
+        matches!(self, Family::Citext | Family::Caseless | Family::Record)
+    }
+
+    pub fn has_min_and_max(self) -> bool {
+        !matches!(self, Family::Boolean | Family::Range | Family::Json | Family::Record | Family::Words)
     }
 
     /// This family, or sometimes another that can be compared with it.
@@ -65,6 +88,11 @@ impl Family {
             Family::Enum => &["mood"],
             Family::Range => &["int4range"],
             Family::Json => &["jsonb"],
+            Family::Interval => &["interval"],
+            Family::Citext => &["citext"],
+            Family::Caseless => &["text"],
+            Family::Record => &["item"],
+            Family::Words => &["tsvector"],
         }
     }
 
@@ -78,11 +106,12 @@ impl Family {
         }
     }
 
-    /// The type of a new column. There is one linguistic collation, so that no two can conflict.
+    /// The type of a new column. A family has one linguistic collation, so that no two can conflict.
     pub fn column_type(self, random: &mut Random) -> &'static str {
         match self {
             Family::Integer if random.percent(10) => INTEGER_DOMAIN,
             Family::Text if random.percent(25) => "text COLLATE \"und-x-icu\"",
+            Family::Caseless => random.pick(&["text COLLATE caseless", "varchar COLLATE caseless"]),
             _ => random.pick(self.types()),
         }
     }
@@ -100,6 +129,11 @@ impl Family {
             Family::Enum => 'e',
             Family::Range => 'r',
             Family::Json => 'j',
+            Family::Interval => 'p',
+            Family::Citext => 'c',
+            Family::Caseless => 'k',
+            Family::Record => 'o',
+            Family::Words => 'w',
         };
         format!("{prefix}{position}")
     }
@@ -141,6 +175,17 @@ impl Family {
                 "[1]",
                 "1",
             ],
+            // No two are equal, since equal intervals may print differently.
+            Family::Interval => {
+                &["0 seconds", "1 day", "1 day", "23 hours", "25 hours", "1 month", "31 days", "-1 day"]
+            }
+            Family::Citext | Family::Caseless => &["x", "X", "y", "Y", "xy", "Xy", "xY", "Z", "xz"],
+            Family::Record => {
+                &["(1,x,y)", "(1,X,y)", "(1,x,Y)", "(1,Y,x)", "(1,x,Z)", "(2,x,x)", "(2,X,)", "(,z,y)", "(,,)"]
+            }
+            Family::Words => {
+                &["", "cat:1", "fat:1 cat:2", "cat:1A fat:2", "fat:1,3 rat:4B", "cat rat", "catalog:2", "a:1"]
+            }
         }
     }
 
@@ -166,6 +211,10 @@ impl Family {
             Family::Array => &["{2147483647}", "{{1,2},{3,4}}", "{-1,NULL,-1}"],
             Family::Range => &["(,)", "[-2147483648,2147483647)", "[3,3)"],
             Family::Json => &["[]", "{}", "null", r#""a""#, "[[1], {}]"],
+            Family::Interval => &["1 month -1 second", "0.000001 seconds", "-100 years", "100000000 years"],
+            Family::Citext | Family::Caseless => &["", "x ", "X ", "x_", "xé", "Xé", "10"],
+            Family::Record => &[r#"(0,"","")"#, r#"(-2147483648,"x,y","(Z)")"#, "(1,,)"],
+            Family::Words => &["cat:16383", "é:1", "cat:1A,2B,3C,4"],
             Family::Boolean | Family::Enum => self.common_values(),
         }
     }

@@ -15,7 +15,7 @@ impl Generator<'_> {
     pub(super) fn window(&mut self, scope: &Scope, family: Family) -> Sql {
         self.latitude.any_representative = true;
         let partition = self.maybe(50, |this| sql!("PARTITION BY {}", this.random.pick(&scope.local).sql));
-        let (call, order) = if self.random.percent(50) {
+        let (call, order) = if self.schema.is_large() || self.random.percent(50) {
             self.window_over_rows(scope, family)
         } else {
             self.window_over_peers(scope, family)
@@ -32,13 +32,18 @@ impl Generator<'_> {
             0..6 => {
                 let templates = ["lag({})", "lead({}, 2)", "first_value({})", "last_value({})", "nth_value({}, 2)"];
                 // The cast gives a string literal a type, which polymorphic functions need.
-                let value = if family == Family::Text { sql!("{}::text", value) } else { value };
+                let value =
+                    if matches!(family, Family::Text | Family::Caseless) { sql!("{}::text", value) } else { value };
                 sql!(self.random.pick(&templates), value)
             }
             _ => self.unordered_aggregate(scope, family, Sql::empty()),
         };
         let keys = self.random.shuffled(&scope.local).into_iter().map(|field| self.sort_key(field.sql));
-        (call, sql!("ORDER BY {}{}", Sql::commas(keys), self.maybe(60, |this| this.frame("ROWS"))))
+        let keys = Sql::commas(keys);
+        // An unbounded frame can take quadratic time.
+        let frame =
+            if self.schema.is_large() { sql!(" ROWS 2 PRECEDING") } else { self.maybe(60, |this| this.frame("ROWS")) };
+        (call, sql!("ORDER BY {}{}", keys, frame))
     }
 
     fn window_over_peers(&mut self, scope: &Scope, family: Family) -> (Sql, Sql) {
