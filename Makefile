@@ -45,7 +45,7 @@ lint: lint-scripts ## formatting, clippy and lint-scripts
 lint-scripts: ## shellcheck, eslint and tsc
 	@scripts/lint
 
-fuzz-sql: ## random SQL compared with PostgreSQL 15 and with the optimiser off: STATEMENTS=100000 SEED=1
+fuzz-sql: ## random SQL compared with PostgreSQL 15 and with the optimiser or fast paths off: STATEMENTS=100000 SEED=1
 	@$(RELEASE) --bin cairn --bin sqlfuzz --bin testbed && scripts/fuzz-sql
 
 bench: ## Cairn and PostgreSQL 15 in one run, a table of ratios: BENCH="--nodes 3 orm queue"
