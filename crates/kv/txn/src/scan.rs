@@ -55,6 +55,8 @@ pub struct Scan {
     left: Option<Span>,
     rows_left: u64,
     page_rows: u64,
+    /// The own deletions that the scan has passed.
+    deletions: u64,
     /// Rows that were fetched but not yet returned. `covered` is their span.
     fetched: VecDeque<KeyValue>,
     covered: Option<Span>,
@@ -81,6 +83,7 @@ impl Scan {
             left: (!spec.span.is_empty()).then(|| spec.span.clone()),
             rows_left: if spec.rows_max == 0 { u64::MAX } else { spec.rows_max },
             page_rows: if reads_candidates { FIRST_PAGE_CANDIDATES } else { FIRST_PAGE_ROWS },
+            deletions: 0,
             fetched: VecDeque::new(),
             covered: None,
             check_timestamp: None,
@@ -174,8 +177,14 @@ impl Scan {
         if let Some(response) = self.ahead.take(piece, at).await {
             return response;
         }
-        let page_request = self.page_request(route, piece.clone(), at, lock, self.rows_left.min(self.page_rows));
+        let page_request = self.page_request(route, piece.clone(), at, lock, self.rows_wanted().min(self.page_rows));
         page_request.ask(&self.core, backoff).await
+    }
+
+    /// The rows to look at next. That grows with the own deletions, so that a scan for one row does not pass them with a
+    /// request each. A locking scan must not read rows that it does not return.
+    fn rows_wanted(&self) -> u64 {
+        self.rows_left.saturating_add(if self.spec.lock.is_none() { self.deletions / 2 } else { 0 })
     }
 
     /// Prefetches from the ranges after `piece` if the scan will probably need them: it has no limit, and it is past
@@ -301,7 +310,7 @@ impl Scan {
         let covered = self.covered.take().expect("there is something to merge");
         let own = {
             let mut state = self.core.state.lock();
-            let rows_max = OWN_ROWS_MAX.min(usize::try_from(self.rows_left).unwrap_or(OWN_ROWS_MAX)).max(1);
+            let rows_max = OWN_ROWS_MAX.min(usize::try_from(self.rows_wanted()).unwrap_or(OWN_ROWS_MAX)).max(1);
             state.buffer.page(&covered, self.spec.reverse, self.snapshot.get().command, rows_max)?
         };
         if own.entries.is_empty() && own.rest.is_none() {
@@ -316,8 +325,9 @@ impl Scan {
                 page.push(row);
             }
             self.fetched.pop_front_if(|row| row.key == key);
-            if let Some(value) = value {
-                page.push(KeyValue { key, value, at: start });
+            match value {
+                Some(value) => page.push(KeyValue { key, value, at: start }),
+                None => self.deletions += 1,
             }
         }
         match own.rest {
