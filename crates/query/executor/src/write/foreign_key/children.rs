@@ -4,7 +4,9 @@
 use std::collections::BTreeSet;
 
 use catalog::IndexState;
+use functions::Expr;
 use keyspace::{Key, Span};
+use planner::optimise::implies;
 use sqlstate::SqlResult;
 use txn::LockMode;
 use types::keys::KeyColumn;
@@ -127,10 +129,7 @@ fn usable_index(key: &ForeignKey) -> Option<(&IndexFormat, Vec<usize>)> {
         return None;
     }
     let (format, columns) = (&key.child.format, &key.child.columns);
-    let has_all_rows = |index: &&IndexFormat| {
-        format.table.index(index.id).is_some_and(|index| index.state == IndexState::Public && index.predicate.is_none())
-    };
-    format.indexes.iter().filter(has_all_rows).find_map(|index| {
+    format.indexes.iter().find_map(|index| {
         let leading = index.key.get(..columns.len())?;
         let position = |(part, column): &(KeyColumn, usize)| {
             let at = columns.iter().position(|own| own == column)?;
@@ -138,9 +137,22 @@ fn usable_index(key: &ForeignKey) -> Option<(&IndexFormat, Vec<usize>)> {
             let collation = key.parent.types[at].collation;
             (collation.is_deterministic() || collation == part.ty.collation).then_some(at)
         };
-        let order = leading.iter().map(position);
-        Some((index, order.collect::<Option<Vec<_>>>()?))
+        let order = leading.iter().map(position).collect::<Option<Vec<_>>>()?;
+        has_all_children(key, index).then_some((index, order))
     })
+}
+
+/// Whether the index has an entry for each row that references a parent. Such a row has no NULL in the referencing columns.
+fn has_all_children(key: &ForeignKey, index: &IndexFormat) -> bool {
+    let table = &key.child.format.table;
+    let Some(index) = table.index(index.id).filter(|index| index.state == IndexState::Public) else { return false };
+    let Some(predicate) = &index.predicate else { return true };
+    // For a composite value, IS NOT NULL tests the fields.
+    let scalars = key.child.columns.iter().zip(&key.child.types).filter(|(_, ty)| !ty.is_row());
+    let known: Vec<Expr> = scalars
+        .map(|(&index, &ty)| Expr::IsNull { arg: Box::new(Expr::Column { index, ty }), negated: true })
+        .collect();
+    predicate.over_row(table).is_ok_and(|predicate| implies(&known, &predicate))
 }
 
 /// True if different child values can equal one parent value, so that a single index lookup could miss rows.
