@@ -99,6 +99,8 @@ pub struct Knobs {
     pub scan_tasks: usize,
     /// The memory for the decoded columns of spans that large scans have read.
     pub column_cache_bytes: usize,
+    /// False turns off the span cache, the row cache and the cache of empty spans.
+    pub caches_rows: bool,
     /// The spans that one range's timestamp cache holds before it evicts.
     pub timestamp_cache_spans: usize,
     /// The age of a transaction's last heartbeat after which others may abort it.
@@ -193,6 +195,7 @@ impl Default for Knobs {
             scan_page_rows: 10_000,
             scan_tasks: 4,
             column_cache_bytes: 64 << 20,
+            caches_rows: true,
             timestamp_cache_spans: 4096,
             txn_expiry: Duration::from_secs(5),
             txn_heartbeat: Duration::from_secs(1),

@@ -7,10 +7,11 @@
 //! This crate also has the utilities that every crate needs: [`Knobs`] (tuning constants), [`probe!`] (coverage marks),
 //! [`buggify!`] and [`moment!`] (fault injection points), [`sabotage`] (mutation testing of the protocol), [`Budget`]
 //! (memory accounting), [`Places`] (slots for unauthenticated connections) and [`Metrics`] (the registry behind
-//! `/metrics`).
+//! `/metrics`). [`FastPaths`] is the switch that every shortcut consults.
 
 mod budget;
 mod buggify;
+mod fast_paths;
 mod knobs;
 mod metrics;
 mod os;
@@ -21,6 +22,7 @@ mod sabotage;
 
 pub use budget::{Budget, BudgetExceeded, Reservation};
 pub use buggify::{BUGGIFIED, BuggifyPlace, MOMENTS, MomentPlace, buggified, moments_struck};
+pub use fast_paths::{FastPath, FastPathMode, FastPaths};
 pub use knobs::{Knobs, Reloadable};
 pub use metrics::{Counter, Gauge, Histogram, Metrics};
 pub use os::Os;

@@ -1,6 +1,6 @@
 //! Writing rows in batches, and inserting many keys without locking them (protocol.md, rule 50).
 
-use env::PinnedCharge;
+use env::{FastPath, PinnedCharge};
 use keyspace::{Key, PackedWrite, Span, Timestamp, index_prefix};
 use rpc::leader::Backoff;
 use rpc::range::{RangeBody, RangeReply, ReadOp, ReadResult, ScanOp};
@@ -10,10 +10,8 @@ use crate::route::Sent;
 use crate::state::Core;
 use crate::{CommandId, Snapshot, Transaction, TxnError, TxnResult};
 
-/// A transaction locks the keys that it inserts until it holds this many locks.
-const LOCKS_MAX: usize = 1000;
-
-/// The limit while a savepoint exists. A duplicate that only the commit finds cannot be undone by a rollback to it.
+/// Replaces the threshold while a savepoint exists. A duplicate that only the commit finds cannot be undone by a
+/// rollback to it.
 const LOCKS_MAX_IN_SAVEPOINT: usize = 250_000;
 
 /// From this many keys on, the write buffer is first asked about their whole span.
@@ -52,10 +50,12 @@ impl Transaction {
     /// lock and read them.
     pub async fn may_insert_unlocked(&self, keys: &[&[u8]]) -> TxnResult<bool> {
         let core = self.core();
+        let Some(threshold) = core.fast_paths.threshold(FastPath::UnlockedInsert) else { return Ok(false) };
         let mut unknown = Vec::new();
         let at = {
             let state = core.state.lock();
-            let limit = if state.boundaries.savepoints.is_empty() { LOCKS_MAX } else { LOCKS_MAX_IN_SAVEPOINT };
+            let is_cautious = !state.boundaries.savepoints.is_empty() && !core.fast_paths.are_eager();
+            let limit = if is_cautious { LOCKS_MAX_IN_SAVEPOINT } else { threshold - 1 };
             let is_large = state.locks.len() + keys.len() > limit;
             // In a sorted load, all keys are above the buffered ones.
             let span = || Span::new(keys[0].into(), Key::from(keys[keys.len() - 1]).successor());
@@ -71,11 +71,12 @@ impl Transaction {
             }
             state.timestamp.at
         };
-        if unknown.is_empty() {
-            return Ok(true);
-        }
         // Boxed, to keep the futures of ordinary writes small.
-        Box::pin(core.are_absent(&unknown, at)).await
+        let are_free = unknown.is_empty() || Box::pin(core.are_absent(&unknown, at)).await?;
+        if are_free && !keys.is_empty() {
+            core.fast_paths.count(FastPath::UnlockedInsert);
+        }
+        Ok(are_free)
     }
 }
 

@@ -134,9 +134,10 @@ impl TxnClient {
             state: Mutex::new(State::new(
                 timestamp,
                 options.lock_timeout,
-                self.shared.buffer(),
+                self.shared.buffer().with_fast_paths(&options.fast_paths),
                 self.shared.pinned_memory.charge(),
             )),
+            fast_paths: options.fast_paths,
         };
         Ok(Transaction::new(Arc::new(core)))
     }

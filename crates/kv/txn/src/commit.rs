@@ -25,7 +25,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use env::{BoxFuture, buggify};
+use env::{BoxFuture, FastPath, buggify};
 use keyspace::{Key, Span, Timestamp};
 use parking_lot::Mutex;
 use rpc::KvError;
@@ -77,6 +77,7 @@ pub(crate) fn commit(core: &Arc<Core>) -> BoxFuture<'_, TxnResult<Timestamp>> {
                 } else {
                     REQUEST_BYTES_MAX
                 },
+                is_eager: core.fast_paths.are_eager(),
                 was_pushed: false,
                 version_key: state.catalog_change.clone(),
                 undecided: Mutex::new(None),
@@ -117,6 +118,8 @@ struct Commit<'a> {
     refusals: u32,
     /// The size limit of one request.
     request_bytes: usize,
+    /// True if the first request has only one key, so that the others can go into sorted runs.
+    is_eager: bool,
     /// True if a range has pushed our commit timestamp. It then briefly blocks new readers so that our retry can
     /// succeed.
     was_pushed: bool,
@@ -144,18 +147,19 @@ impl Commit<'_> {
         let (mutations, rest) = self.batch(&Key::MIN)?;
         assert!(!mutations.is_empty(), "the buffer is not empty");
         let anchor = mutations[0].key.clone();
-        if rest.is_none()
-            && let Some(at) = self.in_one_range(mutations).await?
-        {
+        let may_skip_intents = rest.is_none() && self.core.fast_paths.are_enabled();
+        if may_skip_intents && let Some(at) = self.in_one_range(mutations).await? {
             metrics.commits_one_range.inc();
+            self.core.fast_paths.count(FastPath::OneRangeCommit);
             return Ok(at);
         }
-        if rest.is_none()
+        if may_skip_intents
             && self.attempt == 0
             && self.may_be_colocated(&anchor)
             && let Some(at) = self.colocated(&anchor).await?
         {
             metrics.commits_colocated.inc();
+            self.core.fast_paths.count(FastPath::ColocatedCommit);
             return Ok(at);
         }
         self.over_several_ranges(anchor).await
@@ -297,7 +301,7 @@ impl Commit<'_> {
                 seen,
             }
         };
-        let mut batch = Batch::new(self.request_bytes);
+        let mut batch = Batch::new(if self.is_eager && *from == Key::MIN { 0 } else { self.request_bytes });
         let mut from = from;
         for done in self.skipped_spans.iter().filter(|done| done.end > *from) {
             let gap = Span::new(from.clone(), done.start.clone());

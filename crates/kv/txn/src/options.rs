@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use env::FastPaths;
 use keyspace::{Timestamp, TxnId};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,6 +22,7 @@ pub struct TxnOptions {
     /// writes nor push it, and they see its intents.
     pub reads_for: Option<TxnId>,
     pub lock_timeout: Option<Duration>,
+    pub fast_paths: FastPaths,
 }
 
 impl Default for TxnOptions {
@@ -31,6 +33,7 @@ impl Default for TxnOptions {
             as_of: None,
             reads_for: None,
             lock_timeout: None,
+            fast_paths: FastPaths::ALWAYS_ON,
         }
     }
 }

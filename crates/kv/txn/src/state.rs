@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use env::PinnedCharge;
+use env::{FastPaths, PinnedCharge};
 use keyspace::{Key, Span, Timestamp, TxnId};
 use parking_lot::Mutex;
 use rpc::range::{LockMode, ReadReply, Waits};
@@ -29,6 +29,7 @@ pub(crate) struct Core {
     pub settled: Option<Timestamp>,
     /// The transaction on whose behalf these reads are made, if it is another one.
     pub reads_for: Option<TxnId>,
+    pub fast_paths: FastPaths,
     pub state: Mutex<State>,
 }
 

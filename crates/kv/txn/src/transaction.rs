@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use env::BoxFuture;
+use env::{BoxFuture, FastPaths};
 use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::range::{LockMode, LockSpec, Waits};
 
@@ -89,6 +89,11 @@ impl Transaction {
 
     pub fn isolation(&self) -> Isolation {
         self.core.isolation
+    }
+
+    #[inline]
+    pub fn fast_paths(&self) -> &FastPaths {
+        &self.core.fast_paths
     }
 
     pub fn set_schema_guard(&self, guard: Arc<dyn SchemaGuard>) {

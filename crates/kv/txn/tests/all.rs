@@ -2,6 +2,7 @@
 //! The architecture test checks that no file is missing here.
 
 mod basics;
+mod fast_paths;
 mod faults;
 mod hot_path;
 mod large;

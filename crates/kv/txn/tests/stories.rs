@@ -306,6 +306,7 @@ impl Runner {
             reads_for: None,
             as_of: words.option("as-of").map(|at| at.parse().map(Timestamp)).transpose()?,
             lock_timeout: None,
+            fast_paths: env::FastPaths::ALWAYS_ON,
         };
         let node = words.option("node").map_or(Ok(1), |node| node.parse())?;
         words.end()?;

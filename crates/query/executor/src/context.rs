@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use catalog::{Catalog, TableDescriptor};
-use env::{Budget, Env, Reservation};
+use env::{Budget, Env, FastPath, FastPaths, Reservation};
 use keyspace::Key;
 use sqlstate::SqlResult;
 use txn::{RegisteredSnapshot, Snapshot, Transaction};
@@ -55,6 +55,16 @@ pub struct Shared {
 impl Context {
     pub fn txn(&self) -> &Transaction {
         &self.shared.txn
+    }
+
+    #[inline]
+    pub fn fast_paths(&self) -> &FastPaths {
+        self.shared.txn.fast_paths()
+    }
+
+    /// Whether the scan is large enough to run as a fragment.
+    pub fn is_large(&self, scan: &planner::plan::Scan) -> bool {
+        self.fast_paths().allow(FastPath::Fragment, scan.bulk_rows())
     }
 
     pub fn snapshot(&self) -> Snapshot {

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::{Catalog, ColumnId, Table, TableDescriptor};
+use catalog::{Catalog, ColumnId, Table};
+use env::FastPath;
 use functions::Expr;
 use keyspace::Key;
 use planner::plan::write::{Assignment, Operation};
@@ -16,6 +17,7 @@ use types::{Datum, EvalContext, Row};
 
 use crate::may_wait;
 use crate::row_format::{Formats, TableFormat, decode_row};
+use crate::write::Stages;
 
 pub struct PointRead {
     format: Arc<TableFormat>,
@@ -85,22 +87,20 @@ pub struct PointUpdate {
 }
 
 impl PointUpdate {
-    /// `None` if the plan is not such an update.
-    pub fn of(plan: &Plan, formats: &Formats) -> Option<PointUpdate> {
+    /// `None` if the plan is not such an update. The result depends on the lookups that this makes in `catalog`.
+    pub fn of(plan: &Plan, catalog: &Catalog, formats: &Formats) -> Option<PointUpdate> {
         let Node::Modify(node) = &plan.node else { return None };
         let (Operation::Update(assignments), Node::Scan(scan)) = (&node.operation, &node.input.node) else {
             return None;
         };
         let table = &node.table;
-        let is_plain = node.returning.is_empty()
-            && node.view_checks.is_empty()
-            && node.policy_checks.is_empty()
-            && scan.table.oid == table.oid
-            && has_plain_rows(table);
-        let read = is_plain.then(|| PointRead::of_scan(scan, None, formats))??;
+        let read = (scan.table.oid == table.oid).then(|| PointRead::of_scan(scan, None, formats))??;
         let columns = &read.format.columns;
-        let is_simple = |it: &Assignment| !may_wait(&it.value) && !is_part_of_a_key(table, columns[it.column]);
-        if scan.columns != *columns || !assignments.iter().all(is_simple) {
+        let is_assigned = |id: &ColumnId| assignments.iter().any(|it| columns[it.column] == *id);
+        if scan.columns != *columns
+            || assignments.iter().any(|it| may_wait(&it.value))
+            || !Stages::of_table(catalog, table, is_assigned).for_statement(node).permit(FastPath::PointUpdate)
+        {
             return None;
         }
         let not_null = table.visible_columns().enumerate().filter(|(_, column)| column.not_null);
@@ -131,20 +131,6 @@ impl PointUpdate {
     pub fn table(&self) -> &Table {
         &self.read.format.table
     }
-}
-
-/// True if a new row needs no computation and no check besides NOT NULL, indexes and foreign keys.
-fn has_plain_rows(table: &TableDescriptor) -> bool {
-    table.stores_rows()
-        && table.partition_of.is_none()
-        && table.triggers.is_empty()
-        && table.checks.is_empty()
-        && table.visible_columns().all(|column| column.generated.is_none())
-}
-
-fn is_part_of_a_key(table: &TableDescriptor, column: ColumnId) -> bool {
-    table.indexes.iter().any(|index| index.used_columns().contains(&column))
-        || table.foreign_keys.iter().any(|key| key.columns.contains(&column))
 }
 
 fn column(expr: &Expr) -> Option<usize> {

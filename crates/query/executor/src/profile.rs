@@ -31,6 +31,15 @@ impl Profile {
         Some(Actual { memory_bytes, disk_bytes, ..actual })
     }
 
+    /// Records a point read or update, which runs all nodes of its plan in one step.
+    pub fn record_point(&self, plan: &Plan, is_found: bool, time: Duration) {
+        let rows = u64::from(is_found && !plan.node.is_write());
+        self.update(address(plan), |actual, _| (actual.loops, actual.rows, actual.time) = (1, rows, time));
+        for input in plan.node.input_list() {
+            self.record_point(input, is_found, time);
+        }
+    }
+
     /// Discards the figures of a failed attempt before the statement is retried.
     pub fn clear(&self) {
         self.0.lock().clear();

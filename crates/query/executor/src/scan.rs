@@ -123,7 +123,7 @@ impl Scan {
     }
 
     async fn start(&mut self, ctx: &Context) -> SqlResult<State> {
-        if self.node.is_large()
+        if ctx.is_large(&self.node)
             && self.lock.is_none()
             && self.demand.rows() == usize::MAX
             && let Some(scan) = Box::pin(self.open_fragment(ctx)).await?

@@ -209,7 +209,8 @@ async fn open_store(disk: Disk, cache_bytes: usize, env: &Env) -> Result<(Arc<dy
             // Written before any data, because data without an identity is refused, and a crash may come at any time.
             directory.set_identity(Identity { token, member: None })?;
         }
-        RocksEngine::open(directory, &RocksOptions::with_cache(cache_bytes))
+        // RocksDB needs a block cache even if the data cache is off.
+        RocksEngine::open(directory, &RocksOptions::with_cache(cache_bytes.max(4 << 20)))
     });
     let engine = opening.await?;
     Ok((Arc::new(engine.clone()), Arc::new(RocksHome(engine))))

@@ -53,6 +53,7 @@ const SERIALIZABLE: TxnOptions = TxnOptions {
     as_of: None,
     reads_for: None,
     lock_timeout: None,
+    fast_paths: env::FastPaths::ALWAYS_ON,
 };
 
 async fn write(cluster: &Cluster, index: usize, name: &str, value: &str) {

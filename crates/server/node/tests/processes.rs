@@ -54,6 +54,7 @@ const OPTIONS: TxnOptions = TxnOptions {
     as_of: None,
     reads_for: None,
     lock_timeout: None,
+    fast_paths: env::FastPaths::ALWAYS_ON,
 };
 
 async fn write(process: &Process, value: &'static str) {

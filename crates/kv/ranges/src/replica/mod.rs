@@ -109,7 +109,7 @@ impl Replica {
             intents: IntentIndex::default(),
             locks: Locks::new(env.clone(), range, deadlocks, lock_memory),
             records: Arc::default(),
-            empty_spans: Arc::default(),
+            empty_spans: Arc::new(EmptySpans::new(env.knobs().caches_rows)),
             recent_writes: RecentWrites::default(),
             sequences: Sequences::default(),
             load: Load::default(),

@@ -7,6 +7,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::hash::BuildHasher;
 
+use env::FastPath;
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use keyspace::{Key, PackedWrite, Span, compare_keys, index_prefix};
@@ -15,9 +16,6 @@ use super::run::{PackedVersion, Run};
 use super::{Buffer, VERSION_BYTES, Version, Write};
 use crate::scratch::Scratch;
 use crate::{CommandId, TxnResult};
-
-/// A command begins a backlog after so many writes to the map.
-pub(super) const WRITES_MIN: usize = 1024;
 
 /// A backlog that would take more than this fraction of the buffer as a part of the map is spilled instead.
 const SPILLED_DIVISOR: usize = 4;
@@ -159,6 +157,7 @@ impl Buffer {
         self.unordered = (command, if self.unordered.0 == command { self.unordered.1 + 1 } else { 1 });
         let is_due = self.unordered.1 > self.backlog_writes_min && self.is_large() && self.scratch.is_some();
         let Some(index) = (is_due || self.backlog.is_some()).then(|| index_prefix(key)).flatten() else { return false };
+        self.count_use(FastPath::BufferBacklog);
         self.backlog.get_or_insert_with(|| Box::new(Backlog::new(command, author))).push(index, key, write);
         true
     }

@@ -19,7 +19,7 @@ use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use env::{Budget, Reservation};
+use env::{Budget, FastPath, FastPaths, Reservation};
 use keyspace::{Key, PackedWrite, Span};
 use smallvec::SmallVec;
 
@@ -112,6 +112,8 @@ pub(crate) struct Buffer {
     /// The last command with writes that no tail took, their count, and the count from which a backlog begins.
     unordered: (CommandId, usize),
     backlog_writes_min: usize,
+    /// `None` if the buffer has neither tails nor a backlog.
+    fast_paths: Option<FastPaths>,
     /// The commands in `runs` and `tails` that were rolled back, as ordered, disjoint, inclusive intervals.
     undone: Vec<(CommandId, CommandId)>,
 }
@@ -137,11 +139,27 @@ impl Buffer {
             runs: Vec::new(),
             tails: Vec::new(),
             tail_bytes: 0,
-            tail_keys_min: tail::KEYS_MIN,
+            tail_keys_min: FastPath::BufferTail.threshold(),
             backlog: None,
             unordered: Default::default(),
-            backlog_writes_min: backlog::WRITES_MIN,
+            backlog_writes_min: FastPath::BufferBacklog.threshold(),
+            fast_paths: Some(FastPaths::ALWAYS_ON),
             undone: Vec::new(),
+        }
+    }
+
+    /// The buffer keeps the present mode, because a backlog relies on a constant threshold for tails.
+    pub fn with_fast_paths(mut self, fast_paths: &FastPaths) -> Buffer {
+        let threshold = |path| fast_paths.threshold(path).unwrap_or(usize::MAX);
+        self.tail_keys_min = threshold(FastPath::BufferTail);
+        self.backlog_writes_min = threshold(FastPath::BufferBacklog);
+        self.fast_paths = fast_paths.are_enabled().then(|| fast_paths.clone());
+        self
+    }
+
+    fn count_use(&self, path: FastPath) {
+        if let Some(fast_paths) = &self.fast_paths {
+            fast_paths.count(path);
         }
     }
 

@@ -2,14 +2,12 @@
 //!
 //! Loads and scanning updates write nearly all their rows that way. Appending needs no search and no allocation.
 
+use env::FastPath;
 use keyspace::{Key, PackedWrite, compare_keys, index_prefix};
 
 use super::Buffer;
 use super::run::{PackedVersion, Run};
 use crate::CommandId;
-
-/// A transaction with fewer keys has no tails.
-pub(super) const KEYS_MIN: usize = 256;
 
 const TAILS_MAX: usize = 32;
 
@@ -44,7 +42,7 @@ impl Buffer {
     }
 
     pub(super) fn is_large(&self) -> bool {
-        self.keys.len() >= self.tail_keys_min || !self.runs.is_empty()
+        self.fast_paths.is_some() && (self.keys.len() >= self.tail_keys_min || !self.runs.is_empty())
     }
 
     fn begin_tail(&mut self, key: &[u8]) -> bool {
@@ -54,6 +52,7 @@ impl Buffer {
         if self.keys.range(Key::from(key)..).next().is_some_and(|(above, _)| above.starts_with(prefix)) {
             return false;
         }
+        self.count_use(FastPath::BufferTail);
         let run = Run::new();
         self.tail_bytes += run.bytes();
         self.tails.push(Tail { prefix: prefix.to_vec(), run });

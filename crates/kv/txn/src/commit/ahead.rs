@@ -13,7 +13,7 @@
 //! After a failure, a note without a claim identifies the unreachable rows for cleanup.
 
 use bytes::Bytes;
-use env::BoxFuture;
+use env::{BoxFuture, FastPath};
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::cluster_version::V6;
 use keyspace::{Block, Key, Span, Timestamp};
@@ -86,6 +86,7 @@ impl Commit<'_> {
 
     async fn write_spans_ahead(&mut self, spans: Vec<(Span, AheadRows)>) -> TxnResult<()> {
         self.core.client.metrics.commits_ahead.inc();
+        self.core.fast_paths.count(FastPath::WriteAhead);
         let note = |rows: &AheadRows| (rows.note.0.clone(), put(Some(rows.note.1.clone())));
         self.commit_separately(spans.iter().map(|(_, rows)| note(rows)).collect()).await?;
         {
@@ -106,15 +107,16 @@ impl Commit<'_> {
     /// The spans to write ahead. Spans that the transaction has dropped again are not written at all.
     fn choose(&mut self) -> TxnResult<Vec<(Span, AheadRows)>> {
         let core = self.core;
+        let Some(bytes_min) = core.fast_paths.threshold(FastPath::WriteAhead) else { return Ok(Vec::new()) };
         let state = core.state.lock();
-        if state.buffer.bytes() < REQUEST_BYTES_MAX && state.buffer.runs() == 0 {
+        if state.buffer.bytes() < bytes_min && state.buffer.runs() == 0 {
             return Ok(Vec::new());
         }
         let mut chosen = Vec::new();
         for (span, rows) in state.owned.ahead() {
             if state.buffer.writes(&rows.dropped)? {
                 self.skipped_spans.push(span);
-            } else if state.buffer.fill_batch(&span, &mut Batch::new(REQUEST_BYTES_MAX), |_, _| ())?.is_some() {
+            } else if state.buffer.fill_batch(&span, &mut Batch::new(bytes_min), |_, _| ())?.is_some() {
                 chosen.push((span, rows.clone()));
             }
         }

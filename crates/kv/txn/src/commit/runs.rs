@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use env::FastPath;
 use keyspace::cluster_version::V6;
 use keyspace::{Block, BlockBuilder, Key, PackedWrite, Span, Timestamp, index_prefix, system_span};
 use rpc::KvResult;
@@ -20,9 +21,6 @@ const KEYS_MAX: usize = 16_384;
 
 /// Each of those intents repeats the anchor. This bounds the sum.
 const ANCHOR_BYTES_MAX: usize = 4 << 20;
-
-/// Fewer keys are prewritten one by one.
-const KEYS_MIN: usize = 16;
 
 /// The size of an entry besides its key and its write.
 const ENTRY_OVERHEAD: usize = 8;
@@ -83,6 +81,7 @@ impl Client {
 impl Commit<'_> {
     /// The writes from `from` on as a run within one index, and the key to resume at. `None` if that does not pay.
     pub(super) fn next_run(&self, from: &Key, anchor: &Key) -> TxnResult<Option<(RunShare, Option<Key>)>> {
+        let Some(threshold) = self.core.fast_paths.threshold(FastPath::SortedRun) else { return Ok(None) };
         let has_runs = self.core.client.router.cluster_version() >= V6;
         // The transaction reads the catalog while it commits, and does not see its own runs.
         let Some(prefix) = index_prefix(from).filter(|_| has_runs && !system_span().contains(from)) else {
@@ -91,7 +90,7 @@ impl Commit<'_> {
         let span = Span::new(from.clone(), Key::from(prefix).prefix_end());
         let (keys_min, keys_max) = match self.request_bytes {
             0 => (1, 4),
-            _ => (KEYS_MIN, KEYS_MAX.min(ANCHOR_BYTES_MAX / anchor.len())),
+            _ => (threshold, KEYS_MAX.min(ANCHOR_BYTES_MAX / anchor.len())),
         };
         let state = self.core.state.lock();
         let (mut keys, mut unchanged_since, mut lock_table) = (0, self.snapshot, LockTableId::NONE);
@@ -113,6 +112,7 @@ impl Commit<'_> {
             Some(rest) => Some(rest),
             None => self.first_write_from(&state.buffer, span.end)?,
         };
+        self.core.fast_paths.count(FastPath::SortedRun);
         Ok(Some((RunShare { rows, unchanged_since, lock_table }, rest)))
     }
 

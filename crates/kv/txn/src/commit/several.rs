@@ -25,7 +25,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use env::{BoxFuture, Mono, buggify, hesitate, moment, probe};
+use env::{BoxFuture, FastPath, Mono, buggify, hesitate, moment, probe};
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Key, Timestamp};
 use rpc::leader::Backoff;
@@ -238,7 +238,8 @@ impl Commit<'_> {
         let written = || work.shares.iter().flat_map(|(_, share, _)| &share.mutations);
         let is_few =
             (work.rest.is_none() || env::sabotage("stage_a_large_commit")) && written().count() <= STAGED_KEYS_MAX;
-        if is_few && work.locks_rest.is_none() && !self.is_behind {
+        if is_few && work.locks_rest.is_none() && !self.is_behind && self.core.fast_paths.take(FastPath::ParallelCommit)
+        {
             let record = StageRecord { keys: written().map(|mutation| mutation.key.clone()).collect() };
             work.is_staged = stage(&mut work.shares, anchor, record);
             self.undecided.lock().as_mut().expect(IN_DOUBT).may_be_committed |= work.is_staged;

@@ -19,7 +19,7 @@ const PRIVATE: [&str; 11] = [
 ];
 
 /// The relations of `cairn` that every role may read. The others show keys and statements of all roles.
-const PUBLIC_IN_CAIRN: [&str; 2] = ["nodes", "settings"];
+const PUBLIC_IN_CAIRN: [&str; 3] = ["fast_paths", "nodes", "settings"];
 
 pub fn initial(object: &Securable) -> Acl {
     let with =

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use env::FastPath;
 use functions::{Expr, Quantifier};
 use types::{ArrayValue, Datum, FunctionId, SqlType, compare, operators};
 
@@ -10,19 +11,16 @@ use crate::eval::may_wait;
 use planner::plan::JoinKey;
 use planner::plan::expression::{boolean, is_row_free};
 
-/// Shorter lists are searched linearly.
-const LINEAR_SEARCH_MAX: usize = 8;
-
 /// A copy of `exprs` that uses binary search for long lists; `None` if they have no such list.
 pub fn with_sorted_lists(exprs: &[Expr], ctx: &Context) -> Option<Vec<Expr>> {
-    let mut exprs = exprs.iter().any(|expr| expr.any(&mut may_be_long)).then(|| exprs.to_vec())?;
+    let mut exprs = exprs.iter().any(|expr| expr.any(&mut |part| may_be_long(part, ctx))).then(|| exprs.to_vec())?;
     exprs.iter_mut().for_each(|expr| sort_lists(expr, ctx));
     Some(exprs)
 }
 
-fn may_be_long(expr: &Expr) -> bool {
+fn may_be_long(expr: &Expr, ctx: &Context) -> bool {
     match expr {
-        Expr::InList { list, .. } => list.len() > LINEAR_SEARCH_MAX,
+        Expr::InList { list, .. } => ctx.fast_paths().allow(FastPath::SortedList, list.len()),
         Expr::AnyAll { quantifier, .. } => *quantifier != Quantifier::AnyOfSorted,
         _ => false,
     }
@@ -34,7 +32,7 @@ fn sort_lists(expr: &mut Expr, ctx: &Context) {
         return sort_lists(value, ctx);
     }
     expr.for_each_child_mut(&mut |part| sort_lists(part, ctx));
-    if !may_be_long(expr) {
+    if !may_be_long(expr, ctx) {
         return;
     }
     let is_linguistic = expr.any(&mut |part| part.ty().collation.is_linguistic());
@@ -49,10 +47,11 @@ fn sort_lists(expr: &mut Expr, ctx: &Context) {
     let (Some((element, values)), Some(equals)) = (values, equals.filter(|equals| JoinKey::hashes(*equals))) else {
         return;
     };
-    if values.len() > LINEAR_SEARCH_MAX
+    if ctx.fast_paths().allow(FastPath::SortedList, values.len())
         && !is_linguistic
         && let Some(search) = search(left, element, values, equals)
     {
+        ctx.fast_paths().count(FastPath::SortedList);
         *expr = if negated { Expr::Not(Box::new(search)) } else { search };
     }
 }

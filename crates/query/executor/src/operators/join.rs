@@ -133,7 +133,8 @@ impl Join {
             };
         }
         let mut table = JoinTable::new(spec.key_types(), spec.returns_unmatched());
-        let mut collector = if is_whole_input { KeyCollector::for_left(&spec.node) } else { KeyCollector::default() };
+        let mut collector =
+            if is_whole_input { KeyCollector::for_left(ctx, &spec.node) } else { KeyCollector::default() };
         while let Some(batch) = self.right.next(ctx).await? {
             // One batch is always accepted, so that a partition of that size needs no further division.
             let is_first = table.rows().is_empty();

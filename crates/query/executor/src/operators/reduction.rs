@@ -36,8 +36,11 @@ pub async fn partial_groups(
             && call.order_by.is_empty()
             && Accumulator::new(call).is_ok_and(|state| state.has_partial_form())
     };
-    let shrinks = keys.is_empty() || plan.rows <= input.rows / 2.0 && (*ordered || plan.rows <= GROUPS_MAX);
-    let Some(source) = Source::of(plan.input(0)).filter(|_| shrinks && aggregates.iter().all(has_partial_form)) else {
+    let shrinks = keys.is_empty()
+        || ctx.fast_paths().are_eager()
+        || plan.rows <= input.rows / 2.0 && (*ordered || plan.rows <= GROUPS_MAX);
+    let Some(source) = Source::of(ctx, plan.input(0)).filter(|_| shrinks && aggregates.iter().all(has_partial_form))
+    else {
         return Ok(None);
     };
     if *ordered && source.stage.is_some() {
@@ -55,8 +58,8 @@ pub async fn first_rows(
     limit: usize,
     scope: &Scope,
 ) -> SqlResult<Option<BoxOperator>> {
-    let shrinks = limit <= FEW_TUPLES.min(input.rows as usize / 10);
-    let Some(source) = Source::of(input.clone()).filter(|_| shrinks) else { return Ok(None) };
+    let shrinks = limit <= FEW_TUPLES && (limit <= input.rows as usize / 10 || ctx.fast_paths().are_eager());
+    let Some(source) = Source::of(ctx, input.clone()).filter(|_| shrinks) else { return Ok(None) };
     let reduction = Reduction::TopN { keys: keys.to_vec(), limit };
     let scan = source.open(ctx, reduction, &KeyFilters::new(), true, scope).await?;
     Ok(match input.node {
@@ -74,7 +77,7 @@ struct Source {
 
 impl Source {
     /// The projection is skipped for most rows, so it must have no effect.
-    fn of(plan: PlanRef) -> Option<Source> {
+    fn of(ctx: &Context, plan: PlanRef) -> Option<Source> {
         let is_harmless = |expr: &Expr| !is_volatile(expr) && !expr.calls_routine();
         let projection = plan.try_map(|plan| match &plan.node {
             Node::Project { exprs, .. } if exprs.iter().all(is_harmless) => Some(exprs),
@@ -82,7 +85,7 @@ impl Source {
         });
         let plan = if projection.is_some() { plan.input(0) } else { plan };
         let stage = Stage::of(&plan);
-        let is_large_scan = matches!(&plan.node, Node::Scan(scan) if scan.is_large());
+        let is_large_scan = matches!(&plan.node, Node::Scan(scan) if ctx.is_large(scan));
         (is_large_scan || stage.is_some()).then_some(Source { plan, stage, projection })
     }
 

@@ -3,6 +3,7 @@
 //! The host generates all rows at the first call. It may use the plan's equalities to generate fewer.
 
 use catalog::{ColumnId, SystemColumn, Table};
+use env::FastPath;
 use planner::plan::Node;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Row};
@@ -49,7 +50,7 @@ impl VirtualScan {
             }
             _ => None,
         });
-        let rows = match hinted {
+        let rows = match hinted.filter(|_| ctx.fast_paths().take(FastPath::CatalogKeyHint)) {
             Some((position, oids)) => rows_with_oids(ctx, table, values, position, oids).await?,
             None => ctx.shared.host.virtual_rows(table.oid, &values).await?,
         };

@@ -10,6 +10,7 @@ mod prefetch;
 use std::collections::VecDeque;
 
 use columnar::fragment::{Fragment, Reduction};
+use env::FastPath;
 use functions::Expr;
 use keyspace::Span;
 use keyspace::cluster_version::{V5, V6};
@@ -69,7 +70,7 @@ pub async fn plan_fragment(
     node: &PlanRef<Scan>,
     wanted: Wanted<'_>,
 ) -> SqlResult<Option<(Fragment, Vec<Vec<Span>>)>> {
-    let is_plain = node.is_large()
+    let is_plain = ctx.is_large(node)
         && matches!(node.ranges, KeyRanges::All | KeyRanges::Some(_))
         && !(node.ordered && node.shards_read().is_some());
     if !is_plain {
@@ -88,7 +89,8 @@ pub async fn plan_fragment(
         return Ok(None);
     }
     let parts_max = if wanted.is_small { ctx.shared.env.knobs().scan_tasks.max(1) } else { usize::MAX };
-    Ok(Some((fragment, division::parts(node, reader.index(), spans, parts_max))))
+    ctx.fast_paths().count(FastPath::Fragment);
+    Ok(Some((fragment, division::parts(ctx.fast_paths(), node, reader.index(), spans, parts_max))))
 }
 
 impl FragmentScan {

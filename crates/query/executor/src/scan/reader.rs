@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catalog::SystemColumn;
+use env::FastPath;
 use functions::Expr;
 use keyspace::{Key, Span};
 use planner::plan::Scan;
@@ -67,14 +68,15 @@ impl Reader {
     /// Prepares the program with which ranges evaluate `filter`, if they can.
     pub async fn push_down(&mut self, ctx: &Context, filter: &Expr, is_locking: bool) {
         let has_needed_keys = self.index().is_primary() || !is_locking && !self.needs_primary_key();
-        if self.is_covering() && has_needed_keys {
+        if self.is_covering() && has_needed_keys && ctx.fast_paths().are_enabled() {
             self.program = push_down::program(filter, &self.access.layout, ctx).await;
         }
     }
 
     /// The program for `span`. Ranges cannot see buffered writes.
     pub fn program(&self, ctx: &Context, span: &Span) -> Option<Bytes> {
-        self.program.clone().filter(|_| !ctx.txn().has_own_writes(ctx.snapshot(), span))
+        let program = self.program.clone().filter(|_| !ctx.txn().has_own_writes(ctx.snapshot(), span));
+        program.inspect(|_| ctx.fast_paths().count(FastPath::FilterPushDown))
     }
 
     /// The rows of index entries, at least one, or of what the program has made of them, without their keys.

@@ -17,11 +17,17 @@ impl WritePlan {
         Ok(())
     }
 
+    /// The position of the first NULL that a NOT NULL constraint forbids.
+    #[inline]
+    pub(super) fn forbidden_null(&self, row: &[Datum]) -> Option<usize> {
+        self.not_null.iter().copied().find(|position| row[*position].is_null())
+    }
+
     /// 23502 or 23514. A table rewrite passes `only_validated`, because existing rows may violate a NOT VALID constraint.
     pub(super) async fn check_row(&self, ctx: &Context, row: &Row, only_validated: bool) -> SqlResult<()> {
         let table = &self.table.name;
-        if let Some(position) = self.not_null.iter().find(|position| row[**position].is_null()) {
-            let column = &self.column(*position).name;
+        if let Some(position) = self.forbidden_null(row) {
+            let column = &self.column(position).name;
             let message =
                 format!("null value in column \"{column}\" of relation \"{table}\" violates not-null constraint");
             return Err(self.row_error(ctx, sqlstate::NOT_NULL_VIOLATION, message, row).on_column(column));

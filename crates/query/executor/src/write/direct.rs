@@ -2,57 +2,69 @@
 
 use std::sync::atomic::Ordering;
 
+use env::FastPath;
 use keyspace::{PackedWrite, compare_keys};
-use planner::plan::Modify;
 use planner::plan::write::Operation;
+use planner::plan::{Modify, Node};
 use sqlstate::SqlResult;
 
 use super::encoded::Encoded;
-use super::plan::IndexPlan;
-use super::plan::WritePlan;
+use super::plan::{IndexPlan, WritePlan, missing};
+use super::stages::Stages;
 use super::writer::{Writer, row_id};
 use crate::{Batch, Context};
 
-/// Fewer new rows gain nothing, and their keys mostly need locks.
-const INSERTED_ROWS_MIN: usize = 64;
+/// The direct path for a batch of this many rows of a statement that needs `stages`.
+pub(super) fn path(ctx: &Context, node: &Modify, stages: Stages, rows: usize) -> Option<FastPath> {
+    let path = match node.operation {
+        Operation::Insert(_) | Operation::Load => FastPath::DirectInsert,
+        Operation::Delete => FastPath::DirectDelete,
+        Operation::BuildIndex(_) => FastPath::DirectIndexBuild,
+        Operation::Update(_) | Operation::Merge(_) => return None,
+    };
+    (ctx.fast_paths().allow(path, rows) && stages.permit(path)).then_some(path)
+}
 
-/// Writes a batch of locked, distinct input rows. Returns false, without an effect, if they need the whole pipeline.
-pub(super) fn try_write(ctx: &Context, node: &Modify, writer: &Writer, rows: &Batch) -> SqlResult<bool> {
+/// Whether the transaction consists of the insertion of one row, with no check but uniqueness after it.
+pub(super) fn may_check_at_commit(ctx: &Context, node: &Modify, stages: Stages) -> bool {
+    ctx.shared.autocommit
+        && matches!((&node.operation, &node.input.node), (Operation::Insert(_), Node::Values { rows }) if rows.len() == 1)
+        && stages.permit(FastPath::CheckAtCommit)
+        && ctx.fast_paths().are_enabled()
+}
+
+/// The path that the node's stages and its estimated rows permit, for EXPLAIN.
+pub fn expected_path(ctx: &Context, node: &Modify) -> SqlResult<Option<FastPath>> {
+    let stages = WritePlan::of(ctx, &node.table)?.stages.for_statement(node);
+    let at_commit = may_check_at_commit(ctx, node, stages).then_some(FastPath::CheckAtCommit);
+    Ok(at_commit.or_else(|| path(ctx, node, stages, node.input.rows.ceil() as usize)))
+}
+
+/// Writes a batch of locked, distinct input rows. Returns them, without an effect, if they need the whole pipeline.
+pub(super) async fn try_write(ctx: &Context, node: &Modify, writer: &Writer, rows: Batch) -> SqlResult<Option<Batch>> {
     let plan = &*writer.root;
     match node.operation {
-        Operation::Delete if node.returning.is_empty() && deletes_freely(plan) && !writer.has_nested_commands(ctx) => {
-            plan.indexes.iter().try_for_each(|index| delete_entries(ctx, index, rows))?;
+        Operation::Insert(_) | Operation::Load => return try_insert(ctx, writer, rows).await,
+        Operation::Delete if !writer.has_nested_commands(ctx) => {
+            plan.indexes.iter().try_for_each(|index| delete_entries(ctx, index, &rows))?;
             ctx.shared.host.count_writes(ctx, &plan.table, 0, 0, rows.len() as u64);
         }
         Operation::BuildIndex(id) => {
-            let index = plan.indexes.iter().find(|index| index.format().id == id);
-            let Some(index) = index.filter(|index| is_unconstrained(index)) else { return Ok(false) };
-            add_entries(ctx, index, rows)?;
+            let index = plan.indexes.iter().find(|index| index.format().id == id).ok_or_else(|| missing("index"))?;
+            add_entries(ctx, index, &rows)?;
             ctx.shared.host.count_indexed(&plan.table, index.descriptor(), rows.len() as u64);
         }
-        _ => return Ok(false),
+        Operation::Delete | Operation::Update(_) | Operation::Merge(_) => return Ok(Some(rows)),
     }
-    Ok(true)
+    Ok(None)
 }
 
-/// True if the rows are new, and uniqueness is all that remains to be checked.
-pub(super) fn may_insert(node: &Modify, writer: &Writer, rows: &Batch) -> bool {
-    let plan = &*writer.root;
-    rows.len() >= INSERTED_ROWS_MIN
-        && rows.width() == plan.visible
-        && matches!(node.operation, Operation::Insert(None) | Operation::Load)
-        && node.returning.is_empty()
-        && node.view_checks.is_empty()
-        && writer.policies.is_none()
-        && plan.stores_rows_as_given()
-        && (writer.is_load || plan.triggers.is_empty() && plan.table.foreign_keys.is_empty())
-        && plan.indexes.iter().all(|index| index.is_plain() && !index.has_exclusion())
-        && plan.not_null.iter().all(|position| rows.iter().all(|row| !row[*position].is_null()))
-}
-
-/// Writes rows that [`may_insert`] has accepted. Returns them if their unique keys are taken or need locks.
-pub(super) async fn try_insert(ctx: &Context, writer: &Writer, mut rows: Batch) -> SqlResult<Option<Batch>> {
+/// Returns the rows if one is invalid, or if their unique keys are taken or need locks.
+async fn try_insert(ctx: &Context, writer: &Writer, mut rows: Batch) -> SqlResult<Option<Batch>> {
     let (plan, txn, count) = (&*writer.root, ctx.txn(), rows.len());
+    if rows.width() != plan.visible || rows.iter().any(|row| plan.forbidden_null(row).is_some()) {
+        return Ok(Some(rows));
+    }
     let has_row_id = plan.width > plan.visible;
     if has_row_id {
         let (id, first) = (txn.id(), ctx.shared.row_ids.fetch_add(count as u64, Ordering::Relaxed));
@@ -74,18 +86,6 @@ pub(super) async fn try_insert(ctx: &Context, writer: &Writer, mut rows: Batch) 
     txn.put_batch(writer.snapshot, writes)?;
     ctx.shared.host.count_writes(ctx, &plan.table, count as u64, 0, 0);
     Ok(None)
-}
-
-fn deletes_freely(plan: &WritePlan) -> bool {
-    plan.stores_rows()
-        && plan.triggers.is_empty()
-        && plan.table.referenced_by.is_empty()
-        && plan.indexes[1..].iter().all(is_unconstrained)
-}
-
-/// True if each row has one entry, which consists of its columns and needs no lock.
-fn is_unconstrained(index: &IndexPlan) -> bool {
-    index.is_plain() && !index.format().unique && !index.has_exclusion()
 }
 
 fn delete_entries(ctx: &Context, index: &IndexPlan, rows: &Batch) -> SqlResult<()> {

@@ -12,12 +12,13 @@ use keyspace::Key;
 use planner::plan::write::inverted_classes;
 use smallvec::{SmallVec, smallvec};
 use sqlstate::{SqlError, SqlResult};
-use types::{Datum, Row, SqlType};
+use types::{Datum, Row, SqlType, keys};
 
 use super::named_key::{key_names, unique_violation};
 use super::plan::Exclusion;
 use super::plan::{IndexPlan, position_of};
 use super::planning::evaluable;
+use super::stages::{Stage, Stages};
 use crate::Context;
 use crate::row_format::{IndexFormat, TableFormat};
 
@@ -40,6 +41,10 @@ impl IndexPlan {
         let (table, descriptor) = (&format.table, &format.table.indexes[number]);
         let used = descriptor.used_columns().into_iter().map(|column| position_of(table, column));
         let primary_key = format.primary().key.iter().map(|(_, position)| Ok(*position));
+        let stages = Stages::of_index(table, descriptor);
+        let exclusion = Exclusion::of(descriptor, &format.indexes[number])?;
+        debug_assert_eq!(stages.has_any(Stage::Exclusion), exclusion.is_some());
+        debug_assert_eq!(stages.has_any(Stage::PrimaryKey | Stage::UniqueEntries), format.indexes[number].unique);
         Ok(IndexPlan {
             table: format.clone(),
             number,
@@ -47,7 +52,8 @@ impl IndexPlan {
             predicate: descriptor.predicate.as_ref().map(|stored| evaluable(ctx, table, stored)).transpose()?,
             expressions: descriptor.expressions.iter().map(|it| evaluable(ctx, table, it)).collect::<SqlResult<_>>()?,
             inverted: inverted_classes(table, descriptor),
-            exclusion: Exclusion::of(descriptor, &format.indexes[number])?,
+            exclusion,
+            stages,
         })
     }
 
@@ -69,7 +75,12 @@ impl IndexPlan {
 
     /// Whether an entry can be encoded from the table row itself.
     pub(super) fn is_plain(&self) -> bool {
-        self.predicate.is_none() && self.expressions.is_empty() && self.inverted.is_empty()
+        !self.stages.has_any(Stage::ComputedEntries)
+    }
+
+    /// Whether the values that an error shows can be decoded from a key.
+    pub(super) fn has_decodable_keys(&self) -> bool {
+        self.is_plain() && self.format().key.iter().all(|(column, _)| keys::restores(column.ty) && !column.ty.is_enum())
     }
 
     /// The entries of a table row.

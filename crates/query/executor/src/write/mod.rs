@@ -4,6 +4,7 @@
 //! triggers, computes generated columns and checks constraints, all as the table's [`plan`] says. [`store`] checks
 //! uniqueness for a whole batch and buffers its index entries in the transaction. Foreign keys and AFTER triggers wait in
 //! the [`after`] queue until the statement ends, or in [`deferred`] until the transaction does.
+//! A fast path may skip a part of this if the write needs none of those [`stages`].
 
 mod after;
 mod backfill;
@@ -24,6 +25,7 @@ mod plan;
 mod planning;
 mod policy;
 mod queued_rows;
+mod stages;
 mod store;
 mod subplans;
 mod target;
@@ -36,6 +38,7 @@ pub use crate::scope::Opener;
 pub use after::{StatementWrites, fire_truncate_triggers};
 pub use backfill::{BackfillBatch, backfill};
 pub(crate) use constraints::is_constraint_violation;
+pub use direct::expected_path;
 pub(crate) use exclusion::{ExclusionRead, check_exclusion};
 pub(crate) use foreign_key::cast;
 pub use modify::{Modification, open_modify};
@@ -45,6 +48,7 @@ pub use partition::supports_hash_partitioning;
 pub(crate) use plan::ForeignKey;
 pub(crate) use plan::WritePlan;
 pub use plan::WritePlans;
+pub(crate) use stages::Stages;
 pub use subplans::Subplans;
 pub use trigger::{TransitionTable, TriggerCall};
 pub use writer::row_id;

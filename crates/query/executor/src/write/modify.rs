@@ -16,8 +16,9 @@ use super::change::Change;
 use super::conflict::Upsert;
 use super::constraints::is_constraint_violation;
 use super::direct;
-use super::plan::{WritePlan, has_before_row_trigger, may_run_statements};
+use super::plan::{WritePlan, has_before_row_trigger};
 use super::policy::Policies;
+use super::stages::{Stage, Stages, may_run_statements};
 use super::store::StoreOptions;
 use super::subplans::Subplans;
 use super::target::{Input, InputRow, chosen};
@@ -68,19 +69,20 @@ impl Operator for Modify {
             if matches!(self.state, State::NotStarted) {
                 let mut modification = Modification::begin(ctx, self.node.clone(), self.subplans.clone()).await?;
                 modification.may_repeat_rows = self.input.may_repeat_rows();
-                modification.is_last_write = !self.input_runs_statements && modification.is_whole_transaction(ctx);
+                modification.is_last_write = !self.input_runs_statements
+                    && !self.subplans.scope.writes.is_shared()
+                    && direct::may_check_at_commit(ctx, &self.node, modification.stages);
                 if modification.triggers_observe_input(ctx) {
                     self.demand.set(1);
                 }
                 self.state = State::Running(modification);
             }
             let State::Running(modification) = &mut self.state else { return Ok(None) };
-            while let Some(batch) = self.input.next(ctx).await? {
-                if self.input.is_final() && direct::try_write(ctx, &self.node, &modification.writer, &batch)? {
-                    modification.count += batch.len() as u64;
-                    continue;
+            while let Some(mut batch) = self.input.next(ctx).await? {
+                if self.input.is_final() && !modification.is_last_write {
+                    let Some(declined) = modification.write_directly(ctx, batch).await? else { continue };
+                    batch = declined;
                 }
-                let Some(batch) = modification.insert_directly(ctx, batch).await? else { continue };
                 let rows = self.input.lock(ctx, &modification.writer.root, batch).await?;
                 if let Some(returned) = modification.process(ctx, rows).await?.non_empty() {
                     return Ok(Some(returned));
@@ -106,7 +108,7 @@ pub struct Modification {
     subplans: Subplans,
     writer: Writer,
     queue: SharedQueue,
-    is_row_at_a_time: bool,
+    stages: Stages,
     may_repeat_rows: bool,
     is_last_write: bool,
     count: u64,
@@ -117,8 +119,7 @@ impl Modification {
     pub async fn begin(ctx: &Context, node: PlanRef<plan::Modify>, subplans: Subplans) -> SqlResult<Modification> {
         let root = WritePlan::of(ctx, &node.table)?;
         node.operation.events().into_iter().try_for_each(|event| root.check_replica_identity(event))?;
-        let mut is_row_at_a_time = root.is_row_at_a_time;
-        node.exprs(&mut |expr| is_row_at_a_time |= may_run_statements(expr));
+        let stages = root.stages.for_statement(&node);
         let is_load = matches!(node.operation, Operation::Load | Operation::BuildIndex(_));
         let policies = Policies::of(&node, &subplans);
         let writer =
@@ -127,9 +128,8 @@ impl Modification {
         if !writer.root.triggers.is_empty() {
             Box::pin(queue.lock().await.begin(ctx, &writer.root, &writer.assigned, &node.operation.events())).await?;
         }
-        is_row_at_a_time &= !is_load;
         let (may_repeat_rows, is_last_write) = (false, false);
-        Ok(Modification { node, subplans, writer, queue, is_row_at_a_time, may_repeat_rows, is_last_write, count: 0 })
+        Ok(Modification { node, subplans, writer, queue, stages, may_repeat_rows, is_last_write, count: 0 })
     }
 
     /// Whether each input row must be written before the next one is computed.
@@ -139,25 +139,24 @@ impl Modification {
 
     /// Whether a trigger could see the side effects of computing later rows, for example through `currval`.
     fn triggers_observe_input(&self, ctx: &Context) -> bool {
-        self.is_row_at_a_time
+        self.is_row_at_a_time()
             && has_volatile_insert_input(&self.node)
             && has_before_row_trigger(&ctx.shared.catalog, &self.writer.root.table, TriggerEvent::Insert)
     }
 
     /// Inserts rows that have the layout of the node's input.
     pub async fn write(&mut self, ctx: &Context, rows: Batch) -> SqlResult<()> {
-        let Some(rows) = self.insert_directly(ctx, rows).await? else { return Ok(()) };
+        let Some(rows) = self.write_directly(ctx, rows).await? else { return Ok(()) };
         self.process(ctx, rows.into_iter().map(InputRow::from).collect()).await.map(drop)
     }
 
     /// Returns the rows if they need the whole pipeline.
-    async fn insert_directly(&mut self, ctx: &Context, rows: Batch) -> SqlResult<Option<Batch>> {
-        if !direct::may_insert(&self.node, &self.writer, &rows) {
-            return Ok(Some(rows));
-        }
+    async fn write_directly(&mut self, ctx: &Context, rows: Batch) -> SqlResult<Option<Batch>> {
+        let Some(path) = direct::path(ctx, &self.node, self.stages, rows.len()) else { return Ok(Some(rows)) };
         let count = rows.len() as u64;
-        let declined = Box::pin(direct::try_insert(ctx, &self.writer, rows)).await?;
+        let declined = Box::pin(direct::try_write(ctx, &self.node, &self.writer, rows)).await?;
         if declined.is_none() {
+            ctx.fast_paths().count(path);
             self.count += count;
         }
         Ok(declined)
@@ -172,25 +171,14 @@ impl Modification {
         Ok(self.count)
     }
 
-    /// Whether the transaction consists of the insertion of one row, with no check but uniqueness after it.
-    fn is_whole_transaction(&self, ctx: &Context) -> bool {
-        let (node, root) = (&self.node, &self.writer.root);
-        ctx.shared.autocommit
-            && matches!(node.operation, Operation::Insert(None))
-            && matches!(&node.input.node, Node::Values { rows } if rows.len() == 1)
-            && node.view_checks.is_empty()
-            && !self.subplans.scope.writes.is_shared()
-            && !self.is_row_at_a_time
-            && root.stores_rows()
-            && root.triggers.is_empty()
-            && root.table.foreign_keys.is_empty()
-            && root.indexes.iter().all(|index| index.exclusion.is_none())
+    fn is_row_at_a_time(&self) -> bool {
+        self.stages.has_any(Stage::NestedStatements)
     }
 
     /// Writes a batch of input rows and returns their RETURNING rows.
     async fn process(&mut self, ctx: &Context, rows: Vec<InputRow>) -> SqlResult<Batch> {
         let mut returned = Batch::default();
-        if !self.is_row_at_a_time {
+        if !self.is_row_at_a_time() {
             self.process_together(ctx, rows, &mut returned).await?;
             return Ok(returned);
         }
@@ -262,7 +250,7 @@ impl Modification {
             subplans: &self.subplans,
             writer: &self.writer,
             queue: &self.queue,
-            is_row_at_a_time: self.is_row_at_a_time,
+            is_row_at_a_time: self.is_row_at_a_time(),
         }
         .run(ctx, proposed)
         .await

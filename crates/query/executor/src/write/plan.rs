@@ -14,8 +14,9 @@ use functions::inverted::OperatorClass;
 use keyspace::Key;
 use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
-use types::{Datum, Oid, SqlType, Volatility};
+use types::{Datum, Oid, SqlType};
 
+use super::stages::{Stage, Stages};
 use crate::row_format::TableFormat;
 
 /// Positions in a write plan, and its expressions, refer to a table row.
@@ -37,8 +38,7 @@ pub(crate) struct WritePlan {
     /// The partition key of the table, or of one below it, calls a user function.
     pub(super) routes_by_routine: bool,
     pub(super) parent: Option<ParentLink>,
-    /// A trigger or function may run statements before a row is stored, and they must see the rows stored before it.
-    pub(super) is_row_at_a_time: bool,
+    pub(super) stages: Stages,
     /// Whether publications allow updates, and deletes.
     pub(super) replica_identity: [SqlResult<()>; 2],
     /// Resolved on first use, because that needs the formats of other tables.
@@ -93,14 +93,9 @@ impl WritePlan {
         self.format.is_some()
     }
 
-    /// True if nothing is evaluated for a new row before it is stored.
-    #[inline]
-    pub(super) fn stores_rows_as_given(&self) -> bool {
-        self.stores_rows()
-            && !self.is_row_at_a_time
-            && self.parent.is_none()
-            && self.generated.is_empty()
-            && self.checks.is_empty()
+    /// A trigger or function may run statements before a row is stored, and they must see the rows stored before it.
+    pub(super) fn is_row_at_a_time(&self) -> bool {
+        self.stages.has_any(Stage::NestedStatements)
     }
 
     /// Panics for a view or a partitioned table.
@@ -115,11 +110,6 @@ impl WritePlan {
     pub fn column(&self, position: usize) -> &ColumnDescriptor {
         self.table.row_columns().nth(position).expect("the position is within a table row")
     }
-}
-
-/// Whether the expression calls a user function that may write, or see the writes of the running statement.
-pub(super) fn may_run_statements(expr: &Expr) -> bool {
-    expr.any(&mut |part| matches!(part, Expr::Routine { routine, .. } if routine.volatility == Volatility::Volatile))
 }
 
 /// Whether the table, or a partition of it, has a BEFORE or INSTEAD OF row trigger for the event.
@@ -141,6 +131,7 @@ pub(crate) struct IndexPlan {
     pub(super) table: Arc<TableFormat>,
     /// The index's position in the table's descriptor and format.
     pub(super) number: usize,
+    pub(super) stages: Stages,
     /// The columns that its entries depend on, including the primary key.
     pub(super) columns: Vec<usize>,
     pub(super) predicate: Option<Expr>,
@@ -154,8 +145,8 @@ pub(crate) struct IndexPlan {
 pub(super) struct Exclusion {
     /// The operators other than `=`, over two index rows side by side. Two rows conflict if all of them hold.
     pub(super) conditions: Vec<Expr>,
-    /// The only other operator is `&&` of ranges. Entries are ordered by lower bound and do not overlap, so a new range
-    /// can overlap one of them only if it overlaps an adjacent one.
+    /// The only other operator is `&&` of ranges. Entries are ordered by lower bound, so if any two overlap, then two
+    /// adjacent ones do.
     pub(super) compares_adjacent: bool,
 }
 

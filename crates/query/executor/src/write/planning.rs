@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use catalog::{PublishedAction, SearchPath, StoredExpr, Table, TriggerTiming};
+use catalog::{PublishedAction, SearchPath, StoredExpr, Table};
 use functions::Expr;
 use sqlstate::SqlResult;
 use types::Oid;
@@ -10,8 +10,9 @@ use types::Oid;
 use super::plan::ForeignKey;
 use super::plan::IndexPlan;
 use super::plan::Triggers;
-use super::plan::{Check, WritePlan, may_run_statements, missing};
+use super::plan::{Check, WritePlan, missing};
 use super::plan::{ParentLink, Partitioning};
+use super::stages::{Stage, Stages, may_run_statements};
 use crate::Context;
 
 impl WritePlan {
@@ -36,7 +37,7 @@ impl WritePlan {
         let indexes = format.as_ref().map(|format| IndexPlan::all(ctx, format)).transpose()?;
         let (checks, generated) = (checks_of(ctx, table)?, generated_columns(ctx, table)?);
         let has_before_triggers = |table: &&Table| {
-            table.triggers.iter().any(|trigger| trigger.for_each_row && trigger.timing != TriggerTiming::After)
+            table.triggers.iter().any(|trigger| Stages::of_trigger(trigger).has_any(Stage::NestedStatements))
         };
         let triggers = Triggers::of(ctx, table)?;
         let is_row_at_a_time = ctx.shared.catalog.partition_tree(table).iter().any(has_before_triggers)
@@ -56,7 +57,8 @@ impl WritePlan {
             partitioning: table.partition_scheme().map(|scheme| Partitioning::of(ctx, table, scheme)).transpose()?,
             routes_by_routine: ctx.shared.catalog.partition_tree(table).into_iter().any(has_routine_in_partition_key),
             parent: table.partition_of.map(|parent| ParentLink::of(ctx, table, parent)).transpose()?,
-            is_row_at_a_time,
+            stages: Stages::of_table(&ctx.shared.catalog, table, |_| true)
+                | Stage::NestedStatements.when(is_row_at_a_time),
             replica_identity: [PublishedAction::Update, PublishedAction::Delete]
                 .map(|action| ctx.shared.catalog.check_replica_identity(table, action)),
             foreign_keys: OnceLock::new(),

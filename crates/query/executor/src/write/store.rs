@@ -5,17 +5,18 @@
 //! transaction checks the keys of new rows without locks, and leaves concurrent writers to its commit (rule 50).
 
 use catalog::IndexState;
+use env::FastPath;
 use keyspace::{Key, PackedWrite};
 use smallvec::SmallVec;
 use sqlstate::SqlResult;
 use txn::Snapshot;
-use types::{Row, keys};
+use types::Row;
 
 use super::change::{Change, differ};
 use super::encoded::{Encoded, EncodedEntry, Extent};
 use super::index::Entries;
 use super::latest::{self, CLAIM};
-use super::plan::IndexPlan;
+use super::stages::Stage;
 use crate::Context;
 
 #[derive(Clone, Copy, Default)]
@@ -77,7 +78,9 @@ pub(super) async fn store(
     let mut writes = Writes::for_changes(changes.len());
     for (number, change) in changes.iter().enumerate().filter(|(_, change)| change.plan.stores_rows()) {
         match (&change.old, &change.new) {
-            (None, Some(row)) if change.plan.indexes.iter().all(IndexPlan::is_plain) => {
+            (None, Some(row))
+                if !change.plan.stages.has_any(Stage::ComputedEntries) && ctx.fast_paths().are_enabled() =>
+            {
                 writes.add_insertion(number, change, row)?;
             }
             _ => writes.add_change(ctx, number, change).await?,
@@ -87,7 +90,10 @@ pub(super) async fn store(
         Box::pin(writes.add_unverified(ctx, changes)).await?;
     }
     let claims = writes.unique_by_key(&writes.written);
-    let is_checked_at_commit = options.is_last_write && writes.can_check_at_commit(changes)
+    // The commit must report a duplicate exactly as the statement would, although it knows only the key.
+    let is_checked_at_commit = options.is_last_write
+        && matches!(claims[..], [only] if changes[only.change].plan.indexes[only.index].has_decodable_keys())
+        && ctx.fast_paths().take(FastPath::CheckAtCommit)
         || writes.may_claim_unlocked(ctx, &claims, options).await?;
     if !is_checked_at_commit && let Some(write) = writes.first_duplicate(ctx, &claims, options).await? {
         let change = &changes[write.change];
@@ -228,17 +234,6 @@ impl Writes {
             }
         }
         self.removed.len() > removed_before
-    }
-
-    /// Whether the commit can report a duplicate exactly as the statement would: there is one unique key, and the error's
-    /// values can be decoded from it.
-    fn can_check_at_commit(&self, changes: &[Change]) -> bool {
-        let mut claims = self.written.iter().filter(|write| write.is_unique);
-        let (Some(claim), None) = (claims.next(), claims.next()) else { return false };
-        let index = &changes[claim.change].plan.indexes[claim.index];
-        let is_decodable =
-            index.format().key.iter().all(|(column, _)| keys::restores(column.ty) && !column.ty.is_enum());
-        index.is_plain() && is_decodable && index.descriptor().is_plain()
     }
 
     /// True if the batch only claims keys, which are free and need no locks.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use catalog::{TriggerEvent, TriggerTiming};
+use env::FastPath;
 use functions::Expr;
 use keyspace::TxnId;
 use planner::plan::write::CheckedRow;
@@ -16,6 +17,7 @@ use super::change::{Change, differ};
 use super::exclusion::{ExclusionRead, check_exclusion};
 use super::plan::WritePlan;
 use super::policy::Policies;
+use super::stages::Stage;
 use super::store::{StoreOptions, store};
 use super::trigger::Firing;
 use crate::Context;
@@ -93,8 +95,9 @@ impl Writer {
     #[inline]
     pub fn prepare_plain(&self, ctx: &Context, change: &mut Change) -> bool {
         let plan = &*change.plan;
-        let is_plain = plan.stores_rows_as_given()
-            && change.new.as_ref().is_none_or(|row| plan.not_null.iter().all(|position| !row[*position].is_null()));
+        let is_plain = plan.stages.permit(FastPath::PlainRow)
+            && change.new.as_ref().is_none_or(|row| plan.forbidden_null(row).is_none())
+            && ctx.fast_paths().take(FastPath::PlainRow);
         if is_plain {
             assign_row_id(ctx, change);
         }
@@ -221,7 +224,7 @@ impl Writer {
         store(ctx, self.snapshot, changes, options).await?;
         for changes in changes.chunk_by(|a, b| Arc::ptr_eq(&a.plan, &b.plan)) {
             let plan = &changes[0].plan;
-            if plan.indexes.iter().any(|index| index.exclusion.is_some()) {
+            if plan.stages.has_any(Stage::Exclusion) {
                 Box::pin(self.check_exclusions(ctx, changes, queue)).await?;
             }
             let table = &plan.table;
@@ -231,8 +234,8 @@ impl Writer {
                     [TriggerEvent::Insert, TriggerEvent::Update, TriggerEvent::Delete].map(count);
                 ctx.shared.host.count_writes(ctx, table, inserted, updated, deleted);
             }
-            let has_keys = !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
-            let has_triggers = !plan.triggers.is_empty() || !self.root.triggers.is_empty();
+            let has_keys = plan.stages.has_any(Stage::References | Stage::Referenced);
+            let has_triggers = (plan.stages | self.root.stages).has_any(Stage::Triggers);
             if !self.is_load && (has_keys || has_triggers) {
                 Box::pin(queue.record(ctx, &self.root, &self.assigned, changes)).await?;
             }

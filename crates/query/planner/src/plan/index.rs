@@ -29,13 +29,10 @@ pub fn shards_with(index: &IndexDescriptor, fixed: usize) -> u32 {
     index.shards.filter(|_| fixed < index.columns.len()).unwrap_or(1)
 }
 
-/// Fewer rows are cheaper to send one by one than a fragment is to prepare.
-const LARGE_ROWS_MIN: f64 = 500.0;
-
 impl Scan {
-    /// Whether the scan reads many rows, to its end and without locks. The ranges then process them in columns.
-    pub fn is_large(&self) -> bool {
-        self.rows_read >= LARGE_ROWS_MIN && self.lock.is_none() && self.limit_hint.is_none()
+    /// The estimated rows that the ranges could process in columns. It is 0 unless the scan reads to its end without locks.
+    pub fn bulk_rows(&self) -> usize {
+        if self.lock.is_none() && self.limit_hint.is_none() { self.rows_read.ceil() as usize } else { 0 }
     }
 
     /// The number of shards in which each range is searched, if there are several.

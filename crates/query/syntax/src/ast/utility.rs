@@ -229,6 +229,8 @@ pub struct Explain {
     pub wal: bool,
     /// Shows the nodes that run each scan.
     pub distributed: bool,
+    /// Names the fast paths of the statement.
+    pub fast_paths: bool,
     pub format: ExplainFormat,
     /// An unrecognised option, which fails when the statement runs.
     pub unknown: Option<Setting>,

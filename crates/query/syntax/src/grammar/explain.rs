@@ -20,6 +20,7 @@ impl Parser<'_> {
             settings: false,
             wal: false,
             distributed: false,
+            fast_paths: false,
             format: ExplainFormat::Text,
             unknown: None,
             statement: Statement::NotSupported { what: String::new() },
@@ -69,6 +70,7 @@ impl Explain {
             "settings" => self.settings = on,
             "wal" => self.wal = on,
             "distributed" => self.distributed = on,
+            "fast_paths" => self.fast_paths = on,
             "format" => {
                 let format = option.value.as_ref().map(|value| value.to_text().to_ascii_lowercase());
                 match format.as_deref() {

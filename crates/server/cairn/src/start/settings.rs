@@ -91,9 +91,9 @@ pub struct Arguments {
     /// SQL sessions that this node accepts at once [default: 5000]
     #[arg(long, env = "CAIRN_MAX_CONNECTIONS", value_name = "SESSIONS")]
     max_connections: Option<usize>,
-    /// Size of the data cache, as in 4GiB. Set it where several nodes share a machine [default: a quarter of the
-    /// memory, or of the container's limit]
-    #[arg(long, env = "CAIRN_CACHE", value_name = "SIZE", value_parser = parse_size)]
+    /// Size of the data cache, as in 4GiB; 0 turns it off. Set it where several nodes share a machine [default: a
+    /// quarter of the memory, or of the container's limit]
+    #[arg(long, env = "CAIRN_CACHE", value_name = "SIZE", value_parser = parse_size_or_zero)]
     cache: Option<u64>,
     /// Memory for all statements and uncommitted writes together, beyond which they use temporary files [default: 1536MiB]
     #[arg(long, env = "CAIRN_SQL_MEMORY", value_name = "SIZE", value_parser = parse_size)]
@@ -104,7 +104,7 @@ pub struct Arguments {
     lock_memory: Option<u64>,
     /// Below this much free disk space (at most a sixteenth of the disk) the node sheds leadership, and new rows are
     /// accepted only where most replicas have free space. 0 disables the check [default: 256MiB]
-    #[arg(long, env = "CAIRN_DISK_RESERVE", value_name = "SIZE", value_parser = parse_reserve)]
+    #[arg(long, env = "CAIRN_DISK_RESERVE", value_name = "SIZE", value_parser = parse_size_or_zero)]
     disk_reserve: Option<u64>,
     /// Split ranges that are larger, as in 64MiB [default: 512MiB]
     #[arg(long, env = "CAIRN_RANGE_BYTES_MAX", value_name = "SIZE", value_parser = parse_size)]
@@ -230,7 +230,7 @@ impl Settings {
         let in_file: Option<Locality> =
             file.locality.as_deref().map(str::parse::<Locality>).transpose().map_err(Failure::new)?;
         let locality = arguments.locality.or(in_file).unwrap_or_default();
-        let in_file = file.cache.as_deref().map(parse_size).transpose().map_err(Failure::new)?;
+        let in_file = file.cache.as_deref().map(parse_size_or_zero).transpose().map_err(Failure::new)?;
         let cache = arguments.cache.or(in_file);
         let in_file = file.sql_memory.as_deref().map(parse_size).transpose().map_err(Failure::new)?;
         let sql_memory = arguments.sql_memory.or(in_file).unwrap_or(defaults.sql_memory_bytes as u64);
@@ -253,10 +253,11 @@ impl Settings {
         };
         let mut knobs = Knobs {
             column_cache_bytes: config.cache_bytes / 4,
+            caches_rows: config.cache_bytes > 0,
             scan_tasks: std::thread::available_parallelism().map_or(1, usize::from).clamp(4, 32),
             ..Knobs::default()
         };
-        let in_file = file.disk_reserve.as_deref().map(parse_reserve).transpose().map_err(Failure::new)?;
+        let in_file = file.disk_reserve.as_deref().map(parse_size_or_zero).transpose().map_err(Failure::new)?;
         knobs.disk_reserve.set(arguments.disk_reserve.or(in_file).unwrap_or(knobs.disk_reserve.get()));
         let in_file = file.range_bytes_max.as_deref().map(parse_size).transpose().map_err(Failure::new)?;
         knobs.range_bytes_max.set(arguments.range_bytes_max.or(in_file).unwrap_or(knobs.range_bytes_max.get()));
@@ -302,7 +303,7 @@ fn parse_size(text: &str) -> Result<u64, String> {
     number.checked_mul(1 << (10 * power)).filter(|size| *size > 0).ok_or_else(|| format!("{text:?} is out of range"))
 }
 
-fn parse_reserve(text: &str) -> Result<u64, String> {
+fn parse_size_or_zero(text: &str) -> Result<u64, String> {
     if text.trim() == "0" { Ok(0) } else { parse_size(text) }
 }
 

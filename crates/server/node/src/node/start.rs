@@ -62,8 +62,10 @@ impl Node {
         home: Arc<dyn Home>,
         transport: Arc<dyn Transport>,
     ) -> Result<Node, NodeError> {
-        let engine: Arc<dyn Engine> =
-            Arc::new(CachedEngine::new(engine, config.cache_bytes / 2, config.cache_bytes / 16));
+        let engine: Arc<dyn Engine> = match env.knobs().caches_rows {
+            true => Arc::new(CachedEngine::new(engine, config.cache_bytes / 2, config.cache_bytes / 16)),
+            false => engine,
+        };
         let version = load_version(&*engine)?;
         if version > 0 {
             version::check(config.versions, version).map_err(NodeError::Config)?;

@@ -1,10 +1,13 @@
 //! EXPLAIN, and EXPLAIN ANALYZE, which runs the statement and discards its rows.
 
+mod fast_paths;
 mod fragments;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use env::FastPath;
 use executor::{PlanRef, Profile};
 use planner::plan::explain::explain_json;
 use planner::plan::explain::json::{Object, Value, document};
@@ -13,6 +16,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Explain, ExplainFormat, Statement, Utility};
 use types::{Datum, SqlType};
 
+use self::fast_paths::Uses;
 use self::fragments::Fragment;
 use super::fields::text_field;
 use super::prepare;
@@ -41,6 +45,9 @@ pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_
     let elapsed = |since| statement.summary.unwrap_or(statement.analyze).then(|| ms(cx.env().now().since(since)));
     let mut summary = Summary { planning: elapsed(began), ..Summary::default() };
     let (mut plan, mut profile) = (PlanRef::within(planned, |planned| &planned.plan), Profile::default());
+    if statement.fast_paths && !statement.analyze {
+        summary.fast_paths = Some(fast_paths::expected(&snapshot.executor(cx), &invocation.planned)?);
+    }
     if statement.distributed {
         let params = invocation.planned.params.len();
         let ctx = runner::executor_context(cx, &snapshot, invocation);
@@ -48,6 +55,7 @@ pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_
     }
     if statement.analyze {
         let (began, reads_before) = (cx.env().now(), snapshot.open.txn.reads_sent());
+        let uses = statement.fast_paths.then(|| Uses::of(cx.fast_paths()));
         if let Statement::Ddl(create) = &statement.statement {
             let analysis = Analysis::default();
             schema_change::run(cx, Change::Statement(create), Some(command), Some(&analysis)).await?;
@@ -62,6 +70,7 @@ pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_
             while cx.guard(execution.next(usize::MAX)).await?.is_some() {}
         }
         summary.execution = elapsed(began);
+        summary.fast_paths = uses.map(|uses| uses.taken_since(cx.fast_paths()));
         let (requests, bytes) = snapshot.open.txn.reads_sent();
         let reads = (requests.saturating_sub(reads_before.0), bytes.saturating_sub(reads_before.1));
         summary.reads = Some(reads).filter(|(requests, _)| statement.timing && *requests > 0);
@@ -94,6 +103,7 @@ async fn explained(
 #[derive(Default)]
 struct Summary {
     fragments: Vec<Fragment>,
+    fast_paths: Option<BTreeSet<FastPath>>,
     /// The requests that ranges have answered, and the bytes of their rows.
     reads: Option<(u64, u64)>,
     /// For locks, and for in-flight writes.
@@ -143,8 +153,15 @@ impl Summary {
         self.restarts = restarts + retries.aborted.1 - restarts_before;
     }
 
+    fn fast_path_names(&self) -> Option<Vec<String>> {
+        self.fast_paths.as_ref().map(|paths| paths.iter().map(|path| path.name().to_owned()).collect())
+    }
+
     fn write(&self, lines: &mut Vec<String>) {
         self.fragments.iter().for_each(|fragment| fragment.write(lines));
+        if let Some(names) = self.fast_path_names() {
+            lines.push(format!("Fast Paths: {}", if names.is_empty() { "none".to_owned() } else { names.join(", ") }));
+        }
         lines.extend(
             self.reads.iter().map(|(requests, bytes)| format!("Range Reads: requests={requests} bytes={bytes}")),
         );
@@ -162,6 +179,7 @@ impl Summary {
         if !self.fragments.is_empty() {
             object.push(("Fragments", Value::Objects(self.fragments.iter().map(Fragment::to_json).collect())));
         }
+        object.extend(self.fast_path_names().map(|names| ("Fast Paths", Value::Texts(names))));
         if let Some((requests, bytes)) = self.reads {
             object.extend([("Range Requests", Value::Count(requests)), ("Range Bytes", Value::Count(bytes))]);
         }

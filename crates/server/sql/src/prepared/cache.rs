@@ -8,6 +8,7 @@ use std::hash::BuildHasher;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use env::{FastPath, FastPaths};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use parking_lot::Mutex;
@@ -71,15 +72,15 @@ impl Default for StatementCache {
 
 impl StatementCache {
     /// Finds or parses the text of a Query message.
-    pub fn lookup<'a>(&self, text: &'a str) -> SqlResult<Lookup<'a>> {
+    pub fn lookup<'a>(&self, text: &'a str, paths: &FastPaths) -> SqlResult<Lookup<'a>> {
         let key = Key { text, declared: &[], is_template: false };
-        if let Some(prepared) = self.find(key) {
+        if let Some(prepared) = self.find(key, paths) {
             return Ok(Lookup::Statement(prepared));
         }
         let fingerprint = if text.len() <= TEXT_BYTES_MAX { syntax::fingerprint(text) } else { None };
         if let Some(fingerprint) = fingerprint.filter(|it| !it.literals.is_empty() && !it.has_parameters) {
             let literals = Literals { text, fingerprint };
-            if let Some(template) = self.template(&literals.fingerprint.key, &literals) {
+            if let Some(template) = self.template(&literals.fingerprint.key, &literals, paths) {
                 return Ok(Lookup::Template(template, literals));
             }
         }
@@ -87,15 +88,15 @@ impl StatementCache {
         let prepare = |parsed| Arc::new(Prepared::parsed(source.clone(), parsed, Vec::new()));
         let statements: Vec<Arc<Prepared>> = syntax::parse(text)?.into_iter().map(prepare).collect();
         let [prepared] = &statements[..] else { return Ok(Lookup::Script(statements)) };
-        self.offer(key, prepared);
+        self.offer(key, prepared, paths);
         Ok(Lookup::Statement(prepared.clone()))
     }
 
     /// Finds or parses a text that holds at most one statement.
-    pub fn prepare(&self, text: &str, declared: &[Oid]) -> SqlResult<Arc<Prepared>> {
+    pub fn prepare(&self, text: &str, declared: &[Oid], paths: &FastPaths) -> SqlResult<Arc<Prepared>> {
         let declared = if declared.iter().all(|oid| oid.0 == 0) { &[] } else { declared };
         let key = Key { text, declared, is_template: false };
-        if let Some(prepared) = self.find(key) {
+        if let Some(prepared) = self.find(key, paths) {
             return Ok(prepared);
         }
         let mut statements = syntax::parse(text)?;
@@ -107,19 +108,19 @@ impl StatementCache {
             Some(parsed) => Prepared::parsed(text.into(), parsed, declared.to_vec()),
             None => Prepared::empty(text.into()),
         });
-        self.offer(key, &prepared);
+        self.offer(key, &prepared, paths);
         Ok(prepared)
     }
 
     /// A template for a text whose constants, such as its LIMIT, differ from those of the first template of its kind.
-    pub fn variant(&self, lifting: &Lifting, literals: &Literals<'_>) -> Option<Arc<Prepared>> {
-        self.template(&lifting.variant_key(literals)?, literals)
+    pub fn variant(&self, lifting: &Lifting, literals: &Literals<'_>, paths: &FastPaths) -> Option<Arc<Prepared>> {
+        self.template(&lifting.variant_key(literals)?, literals, paths)
     }
 
-    fn template(&self, text: &str, literals: &Literals<'_>) -> Option<Arc<Prepared>> {
+    fn template(&self, text: &str, literals: &Literals<'_>, paths: &FastPaths) -> Option<Arc<Prepared>> {
         let key = Key { text, declared: &[], is_template: true };
-        self.find(key).or_else(|| {
-            let hash = self.admit(key)?;
+        self.find(key, paths).or_else(|| {
+            let hash = self.admit(key, paths)?;
             let parsed = syntax::parse(literals.text).ok()?.pop()?;
             let prepared = Prepared::parsed(literals.text.into(), parsed, Vec::new());
             // The runner evaluates AS OF SYSTEM TIME from the syntax tree, so that literal cannot vary.
@@ -132,26 +133,30 @@ impl StatementCache {
         })
     }
 
-    fn find(&self, key: Key<'_>) -> Option<Arc<Prepared>> {
-        let hash = self.hash(key)?;
+    fn find(&self, key: Key<'_>, paths: &FastPaths) -> Option<Arc<Prepared>> {
+        let hash = self.hash(key).filter(|_| paths.are_enabled())?;
         let mut shard = self.shard(hash).lock();
         let entry = shard.entries.get_mut(&hash).filter(|entry| entry.has(key))?;
+        paths.count(FastPath::StatementCache);
         entry.was_used = true;
         Some(entry.prepared.clone())
     }
 
     /// DDL is not cached, because it is seldom repeated.
-    fn offer(&self, key: Key<'_>, prepared: &Arc<Prepared>) {
+    fn offer(&self, key: Key<'_>, prepared: &Arc<Prepared>, paths: &FastPaths) {
         if (prepared.is_planned() || prepared.utility().is_some())
-            && let Some(hash) = self.admit(key)
+            && let Some(hash) = self.admit(key, paths)
         {
             self.shard(hash).lock().insert(hash, key, prepared);
         }
     }
 
-    /// Returns the key's hash if the key has been seen before.
-    fn admit(&self, key: Key<'_>) -> Option<u64> {
-        self.hash(key).filter(|hash| self.seen[(hash >> 20) as usize % SEEN].swap(*hash, Ordering::Relaxed) == *hash)
+    /// Returns the key's hash if the key has been seen often enough.
+    fn admit(&self, key: Key<'_>, paths: &FastPaths) -> Option<u64> {
+        let hash = self.hash(key)?;
+        let was_seen = self.seen[(hash >> 20) as usize % SEEN].swap(hash, Ordering::Relaxed) == hash;
+        let path = if key.is_template { FastPath::LiteralLifting } else { FastPath::StatementCache };
+        paths.allow(path, 1 + usize::from(was_seen)).then_some(hash)
     }
 
     fn hash(&self, key: Key<'_>) -> Option<u64> {
@@ -194,15 +199,15 @@ mod tests {
     use super::*;
 
     fn is_cached(cache: &StatementCache, text: &str, declared: &[Oid]) -> bool {
-        cache.find(Key { text, declared, is_template: false }).is_some()
+        cache.find(Key { text, declared, is_template: false }, &FastPaths::ALWAYS_ON).is_some()
     }
 
     #[test]
     fn a_text_is_cached_from_its_second_use_under_its_declared_types() {
         let cache = StatementCache::default();
-        cache.prepare("select $1", &[Oid(20)]).unwrap();
+        cache.prepare("select $1", &[Oid(20)], &FastPaths::ALWAYS_ON).unwrap();
         assert!(!is_cached(&cache, "select $1", &[Oid(20)]));
-        cache.prepare("select $1", &[Oid(20)]).unwrap();
+        cache.prepare("select $1", &[Oid(20)], &FastPaths::ALWAYS_ON).unwrap();
         assert!(is_cached(&cache, "select $1", &[Oid(20)]));
         assert!(!is_cached(&cache, "select $1", &[Oid(25)]));
         assert!(!is_cached(&cache, "select $1", &[]));
@@ -211,7 +216,7 @@ mod tests {
     #[test]
     fn texts_that_differ_in_literals_share_a_template() {
         let cache = StatementCache::default();
-        let template = |text| match cache.lookup(text).unwrap() {
+        let template = |text| match cache.lookup(text, &FastPaths::ALWAYS_ON).unwrap() {
             Lookup::Template(template, _) => Some(template),
             _ => None,
         };
@@ -224,7 +229,7 @@ mod tests {
     #[test]
     fn used_entries_outlive_unused_ones() {
         let cache = StatementCache::default();
-        let use_twice = |text: &str| (0..2).for_each(|_| drop(cache.prepare(text, &[])));
+        let use_twice = |text: &str| (0..2).for_each(|_| drop(cache.prepare(text, &[], &FastPaths::ALWAYS_ON)));
         use_twice("begin");
         for number in 0..SHARDS * ENTRIES_PER_SHARD * 4 {
             use_twice(&format!("select {number}"));

@@ -48,7 +48,7 @@ pub struct Planned {
     /// The query id and the plan id of `pg_stat_statements`, once they have been needed.
     pub identity: OnceLock<(i64, u64)>,
     point: OnceLock<Option<PointRead>>,
-    point_update: OnceLock<Option<PointUpdate>>,
+    point_update: Option<PointUpdate>,
     /// The descriptors and name lookups from which the plan was made.
     reads: CatalogReads,
     settings: Arc<PlanSettings>,
@@ -69,10 +69,11 @@ pub struct PlanSettings {
 }
 
 impl Planned {
+    /// `catalog` has recorded the lookups of the binder and the optimiser.
     pub fn new(
         prepared: &Prepared,
         bound: Bound,
-        reads: CatalogReads,
+        catalog: &Catalog,
         settings: Arc<PlanSettings>,
         statistics: PlanStatistics,
         denial: Option<SqlError>,
@@ -98,6 +99,8 @@ impl Planned {
         let locks = writes || plan.nodes().any(locks);
         let shows_session = plan.nodes().any(shows_session);
         let is_historic = prepared.statement.as_ref().is_some_and(|statement| statement.system_time().is_some());
+        let formats = Arc::<Formats>::default();
+        let point_update = PointUpdate::of(&plan, catalog, &formats);
         Planned {
             tag: tag(prepared.statement.as_ref()),
             changes_rows: !matches!(prepared.statement, Some(Statement::Query(_))),
@@ -111,12 +114,12 @@ impl Planned {
             current_of,
             denial,
             routines,
-            formats: Arc::default(),
+            formats,
             write_plans: Arc::default(),
             identity: OnceLock::new(),
             point: if is_historic { OnceLock::from(None) } else { OnceLock::new() },
-            point_update: OnceLock::new(),
-            reads,
+            point_update,
+            reads: catalog.reads(),
             settings,
             plan,
             params,
@@ -150,7 +153,7 @@ impl Planned {
 
     /// The fast path of a plan that only updates one row by its primary key.
     pub fn point_update(&self) -> Option<&PointUpdate> {
-        self.point_update.get_or_init(|| PointUpdate::of(&self.plan, &self.formats)).as_ref()
+        self.point_update.as_ref()
     }
 
     /// The result columns; `None` for a statement that returns no rows.

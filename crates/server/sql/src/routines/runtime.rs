@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use catalog::Catalog;
-use env::BoxFuture;
+use env::{BoxFuture, FastPath};
 use executor::plpgsql::{CallStack, Parameters, Rows, Runtime};
 use executor::{Context, PlanRef};
 use functions::Expr;
@@ -173,12 +173,17 @@ impl Runtime for StatementRuntime {
 
 /// The expression of `SELECT expression`, if the synchronous evaluator can compute it.
 pub(super) fn simple_expression(cx: &StatementContext, statement: &Prepared) -> SqlResult<Option<PlanRef<Expr>>> {
+    if !cx.fast_paths().are_enabled() {
+        return Ok(None);
+    }
     let planned = PlanRef::within(cx.plan(statement)?, |planned| planned);
     // `set_config` would leave the evaluator with stale settings.
     const SET_CONFIG: FunctionId = FunctionId(2078);
     let is_simple =
         |expr: &Expr| !executor::may_wait(expr) && !expr.any(&mut |part| part.builtin_function() == Some(SET_CONFIG));
-    Ok(planned.try_map(|planned| planned.simple_expression()).filter(|expr| is_simple(expr)))
+    Ok(planned
+        .try_map(|planned| planned.simple_expression())
+        .filter(|expr| is_simple(expr) && cx.fast_paths().take(FastPath::SimpleExpression)))
 }
 
 /// The slot of the variable that an argument is, apart from implicit casts.

@@ -19,6 +19,7 @@ pub(super) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<O
         "sessions" => sessions::sessions(cx, equal).await?,
         "statements" => statements::statements(cx, equal).await,
         "statement_plans" => statements::plans(cx, equal).await,
+        "fast_paths" => stat::fast_paths(cx, equal),
         "settings" => settings(cx, equal),
         _ => return Ok(None),
     }))

@@ -1,7 +1,8 @@
-//! The current session's own state: `pg_settings`, `pg_prepared_statements` and `pg_cursors`.
+//! The current session's own state: `pg_settings`, `pg_prepared_statements`, `pg_cursors` and `cairn.fast_paths`.
 
 use catalog::builtin::PG_CATALOG;
 use catalog::virtual_relations::by_name;
+use env::FastPath;
 use system_views::row::{Equal, ToDatum, array, row};
 use types::{Datum, Oid, Row, SqlType};
 
@@ -78,4 +79,18 @@ pub(super) fn cursors(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             }
         })
         .collect()
+}
+
+pub(super) fn fast_paths(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let Some(paths) = cx.views.sessions.as_ref().and_then(|sessions| sessions.fast_paths(cx.session)) else {
+        return Vec::new();
+    };
+    let make = |&path: &FastPath| {
+        row! { equal.relation;
+            name: path.name(),
+            threshold: paths.threshold(path).map(|threshold| threshold as i64),
+            uses: paths.uses(path) as i64,
+        }
+    };
+    FastPath::ALL.iter().map(make).collect()
 }

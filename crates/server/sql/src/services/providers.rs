@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use env::BoxFuture;
+use env::{BoxFuture, FastPaths};
 use keyspace::{Key, NodeId, Timestamp, TxnId};
 use types::Oid;
 
@@ -211,6 +211,8 @@ pub(crate) trait SessionView: Send + Sync {
     fn prepared_statements(&self, session: u32) -> Vec<PreparedRow>;
 
     fn cursors(&self, session: u32) -> Vec<CursorRow>;
+
+    fn fast_paths(&self, session: u32) -> Option<FastPaths>;
 }
 
 /// An open transaction and what it has locked.

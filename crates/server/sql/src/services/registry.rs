@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use env::Mono;
+use env::{FastPaths, Mono};
 use keyspace::{NodeId, Timestamp, TxnId};
 use parking_lot::Mutex;
 use txn::{Isolation, LockHandle, LockMode};
@@ -314,6 +314,10 @@ impl SessionView for Registry {
 
     fn cursors(&self, session: u32) -> Vec<CursorRow> {
         self.find(session).map_or_else(Vec::new, |session| session.lists(|lists| lists.cursors.clone()))
+    }
+
+    fn fast_paths(&self, session: u32) -> Option<FastPaths> {
+        self.find(session).map(|session| session.fast_paths.clone())
     }
 }
 

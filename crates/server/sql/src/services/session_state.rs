@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
+use env::FastPaths;
 use keyspace::TxnId;
 use parking_lot::Mutex;
 use txn::{LockHandle, Transaction};
@@ -33,6 +34,7 @@ pub(crate) struct SessionState {
     pub advisory: Arc<AdvisoryLocks>,
     pub cancel: Arc<CancelToken>,
     pub random: SeededRandom,
+    pub fast_paths: FastPaths,
     inner: Mutex<Inner>,
     open: Mutex<Option<OpenTransaction>>,
 }
@@ -113,6 +115,7 @@ impl SessionState {
             advisory: Arc::default(),
             cancel: CancelToken::new(),
             random: SeededRandom::default(),
+            fast_paths: inner.settings.fast_paths().clone(),
             inner: Mutex::new(inner),
             open: Mutex::new(None),
         }

@@ -36,7 +36,7 @@ impl Session {
 
     async fn prepare(&mut self, name: &str, text: &str, param_types: &[Oid]) -> SqlResult<()> {
         self.context.state.cancel.start_statement();
-        let prepared = self.context.server.statements.prepare(text, param_types)?;
+        let prepared = self.context.server.statements.prepare(text, param_types, &self.context.state.fast_paths)?;
         self.check_block(&prepared)?;
         self.context.statements.check_unused(name)?;
         let cx = self.statement_context(Placement::default());

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catalog::Catalog;
+use env::FastPath;
 use keyspace::Key;
 use keyspace::cluster_version::V6;
 use sqlstate::{Retry, SqlResult};
@@ -19,6 +20,7 @@ use crate::statement::{Execution, Request, StatementContext, snapshot};
 pub async fn read_without_transaction(cx: &StatementContext, request: Request<'_>) -> SqlResult<Option<Execution>> {
     // A transaction that locks a table orders a point read in progress before itself.
     let applies = cx.placement().is_alone
+        && cx.fast_paths().are_enabled()
         && request.prepared.is_point_read()
         && !cx.session().has_block()
         && !cx.server().table_locks.are_announced();
@@ -43,7 +45,7 @@ async fn read(cx: &StatementContext, request: Request<'_>) -> SqlResult<Option<E
     };
     let Some(lookup) = Lookup::plan(cx, request, &snapshot::catalog_at(cx, timestamp).await?)? else { return Ok(None) };
     let value = client.read_one(timestamp.at, &lookup.key).await?;
-    lookup.finish(value).map(Some)
+    lookup.finish(cx, value).map(Some)
 }
 
 enum Optimistic {
@@ -60,7 +62,7 @@ async fn read_ahead_of_the_timestamp(cx: &StatementContext, request: Request<'_>
     let Some((assumed, lookup)) = assumed.zip(lookup) else { return Ok(Optimistic::ReadAt(client.timestamp().await?)) };
     let (timestamp, value) = client.read_fresh(&lookup.key).await?;
     match Arc::ptr_eq(&snapshot::catalog_at(cx, timestamp).await?, &assumed) {
-        true => lookup.finish(value).map(Optimistic::Done),
+        true => lookup.finish(cx, value).map(Optimistic::Done),
         false => Ok(Optimistic::ReadAt(timestamp)),
     }
 }
@@ -80,7 +82,8 @@ impl Lookup {
         Ok(point.key(&invocation.slots)?.map(|key| Lookup { planned: invocation.planned, key }))
     }
 
-    fn finish(self, value: Option<Bytes>) -> SqlResult<Execution> {
+    fn finish(self, cx: &StatementContext, value: Option<Bytes>) -> SqlResult<Execution> {
+        cx.fast_paths().count(FastPath::PointRead);
         let point = self.planned.point().expect("the key was made by it");
         let row = value.map(|value| point.row(&self.key, &value)).transpose()?;
         Ok(Execution::of_point_read(self.planned, row))

@@ -35,7 +35,7 @@ impl Session {
     }
 
     async fn run_text(&mut self, text: &str, out: &mut dyn Output) -> SqlResult<()> {
-        let (prepared, literals) = match self.context.server.statements.lookup(text)? {
+        let (prepared, literals) = match self.context.server.statements.lookup(text, &self.context.state.fast_paths)? {
             Lookup::Statement(prepared) => (prepared, None),
             Lookup::Template(template, literals) => (template, Some(literals)),
             Lookup::Script(statements) => return Box::pin(self.run_script(&statements, out)).await,

@@ -28,6 +28,7 @@ pub(crate) use privileges::{check_may_change, needs_catalog};
 pub(crate) use value::{Identity, Value};
 
 use catalog::Catalog;
+use env::{FastPathMode, FastPaths};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::SettingValue;
 
@@ -46,6 +47,8 @@ pub(crate) struct Settings {
     cluster: Arc<ClusterValues>,
     layers: Layers,
     active: Arc<Active>,
+    /// Follows `cairn.fast_paths`. The session's transactions share it.
+    fast_paths: FastPaths,
     /// The role that authenticated, and its database. `None` if the settings only serve to validate a value.
     login: Option<(types::Oid, types::Oid)>,
     /// The owner of the running SECURITY DEFINER routine.
@@ -101,6 +104,7 @@ impl Settings {
             cluster: Arc::default(),
             layers: Layers::default(),
             active: Arc::new(Active::defaults()),
+            fast_paths: FastPaths::new(FastPathMode::On),
             login: None,
             definer: None,
             generation: 0,
@@ -281,6 +285,10 @@ impl Settings {
         &self.active
     }
 
+    pub fn fast_paths(&self) -> &FastPaths {
+        &self.fast_paths
+    }
+
     pub fn generation(&self) -> u64 {
         self.generation
     }
@@ -325,6 +333,11 @@ impl Settings {
         self.start.insert(IDS.is_superuser, (Value::Bool(superuser == Some(true)), Source::Server));
         self.generation += 1;
         self.active = Arc::new(Active::of(self));
+        self.fast_paths.set_mode(match self.get(IDS.fast_paths) {
+            Value::Text(mode) if &**mode == "off" => FastPathMode::Off,
+            Value::Text(mode) if &**mode == "eager" => FastPathMode::Eager,
+            _ => FastPathMode::On,
+        });
     }
 }
 

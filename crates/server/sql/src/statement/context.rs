@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use catalog::{Catalog, SearchPath, Table};
-use env::{Budget, Env, Mono};
+use env::{Budget, Env, FastPaths, Mono};
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::ObjectName;
 use types::Oid;
@@ -99,6 +99,10 @@ impl StatementContext {
 
     pub fn state(&self) -> &SessionState {
         &self.session.state
+    }
+
+    pub fn fast_paths(&self) -> &FastPaths {
+        &self.session.state.fast_paths
     }
 
     pub fn env(&self) -> &Env {

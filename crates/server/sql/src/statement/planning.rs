@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use catalog::Catalog;
+use env::FastPath;
 use planner::bind;
 use planner::optimise::Hints;
 use sqlstate::{SqlError, SqlResult};
@@ -73,7 +74,7 @@ fn plan_with_literals(
     let lifted = || {
         let (mut prepared, mut planned) = (template.clone(), plan(cx, template, catalog).ok()?);
         if !planned.lifting.has_constants_of(template, literals) {
-            prepared = cache.variant(&planned.lifting, literals)?;
+            prepared = cache.variant(&planned.lifting, literals, cx.fast_paths())?;
             planned =
                 plan(cx, &prepared, catalog).ok().filter(|it| it.lifting.has_constants_of(&prepared, literals))?;
         }
@@ -81,9 +82,9 @@ fn plan_with_literals(
         invocation.planned.lifting.fill(literals, &cx.eval_scope().eval(), &mut invocation.slots)?;
         specialise(cx, &prepared, catalog, invocation).ok()
     };
-    match lifted() {
+    match lifted().inspect(|_| cx.fast_paths().count(FastPath::LiteralLifting)) {
         Some(invocation) => Ok(invocation),
-        None => Ok(Invocation::new(plan(cx, &*cache.prepare(literals.text(), &[])?, catalog)?, &[])),
+        None => Ok(Invocation::new(plan(cx, &*cache.prepare(literals.text(), &[], cx.fast_paths())?, catalog)?, &[])),
     }
 }
 
@@ -108,10 +109,9 @@ fn specialise(
 pub fn plan(cx: &StatementContext, prepared: &Prepared, catalog: &Arc<Catalog>) -> SqlResult<Arc<Planned>> {
     let settings = plan_settings(cx);
     let planned = match prepared.plan_for(catalog, &settings) {
-        Some(planned) => planned,
-        None => {
-            make_plan(cx, prepared, catalog, settings, &[]).inspect(|planned| prepared.keep_plan(planned.clone()))?
-        }
+        Some(planned) if cx.fast_paths().take(FastPath::PlanCache) => planned,
+        _ if !cx.fast_paths().are_enabled() => make_plan(cx, prepared, catalog, settings, &[])?,
+        _ => make_plan(cx, prepared, catalog, settings, &[]).inspect(|planned| prepared.keep_plan(planned.clone()))?,
     };
     if planned.statistics.note_use() {
         cx.server().schedule_statistics_refresh();
@@ -144,7 +144,7 @@ fn make_plan(
         let hints = Hints { eval: scope.eval().with_params(params), avoids_seq_scans: settings.avoids_seq_scans };
         statistics = PlanStatistics::optimise(&mut bound, &cx.server().statistics, hints, cancellation)?;
     }
-    Ok(Arc::new(Planned::new(prepared, bound, catalog.reads(), settings, statistics, denial)))
+    Ok(Arc::new(Planned::new(prepared, bound, catalog, settings, statistics, denial)))
 }
 
 /// The settings that plans depend on. Equal ones are interned, so comparing them is nearly always comparing pointers.

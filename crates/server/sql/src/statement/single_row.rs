@@ -1,6 +1,6 @@
 //! Runs a query or an UPDATE of one row by its primary key without opening operators.
 
-use catalog::PublishedAction;
+use env::FastPath;
 use executor::{PointRead, PointUpdate};
 use sqlstate::SqlResult;
 
@@ -20,12 +20,21 @@ pub(super) async fn run(
     consumer: Consumer<'_>,
 ) -> SqlResult<Option<Execution>> {
     let may_restart = || !cx.is_nested() && cx.session.transaction().retries.restarts < RESTARTS_MAX;
-    match (consumer, invocation.planned.point(), invocation.planned.point_update()) {
-        (Consumer::Profiling(_), ..) => Ok(None),
-        (_, Some(point), _) => read(cx, snapshot, invocation, point).await,
-        (Consumer::Draining, _, Some(point)) if may_restart() => update(cx, snapshot, invocation, point).await,
-        _ => Ok(None),
+    let planned = &invocation.planned;
+    let profile = if let Consumer::Profiling(profile) = consumer { Some((profile, cx.env().now())) } else { None };
+    let execution = match (consumer, planned.point(), planned.point_update()) {
+        _ if !cx.fast_paths().are_enabled() => None,
+        (_, Some(point), _) => read(cx, snapshot, invocation, point).await?,
+        (Consumer::Draining | Consumer::Profiling(_), _, Some(point)) if may_restart() => {
+            update(cx, snapshot, invocation, point).await?
+        }
+        _ => None,
+    };
+    if let (Some(execution), Some((profile, began))) = (&execution, profile) {
+        let is_found = execution.has_ready_rows() || execution.row_count() > 0;
+        profile.record_point(&planned.plan, is_found, cx.env().now().since(began));
     }
+    Ok(execution)
 }
 
 async fn read(
@@ -39,6 +48,7 @@ async fn read(
         cx.guard(snapshot.open.txn.get(snapshot.reads, std::slice::from_ref(&key), None)).await?.pop().flatten();
     cx.server().usage.count_point_read(cx.state().id, &planned.plan, value.is_some());
     let row = value.map(|value| point.row(&key, &value)).transpose()?;
+    cx.fast_paths().count(FastPath::PointRead);
     Ok(Some(Execution::of_point_read(planned.clone(), row)))
 }
 
@@ -48,10 +58,6 @@ async fn update(
     Invocation { planned, slots }: &Invocation,
     point: &PointUpdate,
 ) -> SqlResult<Option<Execution>> {
-    let mut tables = planned.tables.iter().map(|(table, _)| table);
-    if tables.any(|table| snapshot.catalog.check_replica_identity(table, PublishedAction::Update).is_err()) {
-        return Ok(None);
-    }
     let (txn, scope) = (&snapshot.open.txn, cx.eval_scope());
     let eval = scope.eval().with_params(slots);
     let Some(is_found) = cx.guard(point.run(txn, snapshot.reads, &eval)).await? else { return Ok(None) };
@@ -60,5 +66,6 @@ async fn update(
     if is_found {
         server.count_writes(session, point.table(), [0, 1, 0], txn.id());
     }
+    cx.fast_paths().count(FastPath::PointUpdate);
     Ok(Some(Execution::of_point_update(planned.clone(), is_found)))
 }

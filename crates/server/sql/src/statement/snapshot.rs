@@ -81,6 +81,7 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
             read_only: block.never_writes(),
             as_of: block.modes.system_time,
             lock_timeout,
+            fast_paths: cx.fast_paths().clone(),
             ..TxnOptions::default()
         };
         (options, block.explicit, state.prefetched.take())

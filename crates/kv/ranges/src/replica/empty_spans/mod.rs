@@ -27,6 +27,7 @@ const AGE_RATIO_MAX: u64 = 8;
 #[derive(Debug, Default)]
 pub struct EmptySpans {
     state: Mutex<State>,
+    is_disabled: bool,
 }
 
 #[derive(Debug, Default)]
@@ -86,6 +87,10 @@ struct Registration<'c> {
 }
 
 impl EmptySpans {
+    pub fn new(is_enabled: bool) -> EmptySpans {
+        EmptySpans { state: Mutex::default(), is_disabled: !is_enabled }
+    }
+
     /// Rows are about to be written at `keys`.
     pub fn begin_write(self: &Arc<Self>, keys: Vec<Key>) -> PendingWrite {
         self.begin(Keys::Listed(keys.into()))
@@ -114,7 +119,7 @@ impl EmptySpans {
 
     fn view_for(&self, valid_for: (u64, u64)) -> View<'_> {
         let state = &mut *self.state.lock();
-        if valid_for < state.valid_for {
+        if self.is_disabled || valid_for < state.valid_for {
             return View::default();
         }
         if valid_for > state.valid_for {

@@ -1,12 +1,10 @@
 //! The results of a correlated subquery for the values that it has been run with.
 
+use env::{FastPath, FastPaths};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use planner::plan::{Apply, ApplyKind};
 use types::{Datum, rows};
-
-/// With fewer outer rows than this, no values are expected to repeat.
-const OUTER_ROWS_MIN: f64 = 20.0;
 
 /// A memo that has grown to this size starts again.
 const BYTES_MAX: usize = 1 << 20;
@@ -23,9 +21,9 @@ pub struct Memo {
 
 impl Memo {
     /// `None` unless the subquery's value depends on nothing but its bindings.
-    pub fn of(apply: &Apply) -> Option<Memo> {
+    pub fn of(apply: &Apply, fast_paths: &FastPaths) -> Option<Memo> {
         let is_function = !apply.bindings.is_empty()
-            && apply.outer.rows >= OUTER_ROWS_MIN
+            && fast_paths.allow(FastPath::SubqueryMemo, apply.outer.rows as usize)
             && matches!(apply.kind, ApplyKind::Scalar | ApplyKind::Exists | ApplyKind::Array)
             && apply.inner.is_repeatable()
             && !apply.inner.calls_routine();

@@ -1,5 +1,6 @@
 //! Appends the value of a scalar, EXISTS, ARRAY, ANY or ALL subquery to each outer row.
 
+use env::FastPath;
 use functions::Expr;
 use planner::plan::{ApplyKind, Field};
 use sqlstate::{SqlError, SqlResult};
@@ -20,6 +21,7 @@ pub struct SubqueryValue {
     /// The value of an uncorrelated scalar, EXISTS or ARRAY subquery.
     cached: Option<Datum>,
     memo: Option<Memo>,
+    is_started: bool,
     /// The rows of an uncorrelated IN or NOT IN subquery.
     members: Option<Box<Membership>>,
     error: DeferredError,
@@ -27,12 +29,15 @@ pub struct SubqueryValue {
 
 impl SubqueryValue {
     pub fn new(outer: BoxOperator, subquery: Subquery, demand: &Demand) -> SubqueryValue {
-        let (outer, demand, memo) = (BufferedInput::new(outer), demand.clone(), Memo::of(&subquery.node));
-        SubqueryValue { outer, subquery, demand, cached: None, memo, members: None, error: DeferredError::default() }
+        let (outer, demand, error) = (BufferedInput::new(outer), demand.clone(), DeferredError::default());
+        SubqueryValue { outer, subquery, demand, cached: None, memo: None, is_started: false, members: None, error }
     }
 
     /// Produces no more rows than are demanded, since each may cost a query.
     async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
+        if !std::mem::replace(&mut self.is_started, true) {
+            self.memo = Memo::of(&self.subquery.node, ctx.fast_paths());
+        }
         for mut row in self.outer.next(ctx, self.demand.rows()).await?.unwrap_or_default() {
             ctx.step().await?;
             let value = self.value(ctx, &row).await?;
@@ -62,6 +67,7 @@ impl SubqueryValue {
         }
         self.subquery.bind(ctx, outer).await?;
         if let Some(value) = self.memo.as_mut().and_then(|memo| memo.get(self.subquery.bound_values())) {
+            ctx.fast_paths().count(FastPath::SubqueryMemo);
             return Ok(value);
         }
         let value = self.run().await?;

@@ -33,35 +33,35 @@ struct Collected {
 
 impl KeyCollector {
     /// For the right input's keys. It collects nothing if the join needs all left rows.
-    pub fn for_left(join: &Join) -> KeyCollector {
+    pub fn for_left(ctx: &Context, join: &Join) -> KeyCollector {
         match join.kind {
             JoinKind::Inner | JoinKind::Semi | JoinKind::Right => {
-                KeyCollector::new(&join.left, join.equal.iter().map(|key| (&key.right, &key.left)))
+                KeyCollector::new(ctx, &join.left, join.equal.iter().map(|key| (&key.right, &key.left)))
             }
             JoinKind::Left | JoinKind::Anti | JoinKind::Full => KeyCollector::default(),
         }
     }
 
-    fn for_right(join: &Join) -> KeyCollector {
+    fn for_right(ctx: &Context, join: &Join) -> KeyCollector {
         let is_promising = matches!(join.kind, JoinKind::Left | JoinKind::Semi | JoinKind::Anti)
-            && join.left.rows * READ_AHEAD_RATIO < join.right.rows
+            && (join.left.rows * READ_AHEAD_RATIO < join.right.rows || ctx.fast_paths().are_eager())
             && join.left.rows <= KEYS_MAX as f64
             && join.left.is_repeatable();
         match is_promising {
-            true => KeyCollector::new(&join.right, join.equal.iter().map(|key| (&key.left, &key.right))),
+            true => KeyCollector::new(ctx, &join.right, join.equal.iter().map(|key| (&key.left, &key.right))),
             false => KeyCollector::default(),
         }
     }
 
     /// `keys` are pairs of the collected expression and the one over `target`.
-    fn new<'e>(target: &Plan, keys: impl Iterator<Item = (&'e Expr, &'e Expr)>) -> KeyCollector {
+    fn new<'e>(ctx: &Context, target: &Plan, keys: impl Iterator<Item = (&'e Expr, &'e Expr)>) -> KeyCollector {
         let collected = keys.enumerate().filter_map(|(key, (source, other))| match other {
             Expr::Column { index, ty } if KeyFilter::serves(*ty) && KeyFilter::serves(source.ty()) => {
                 Some(Collected { key, column: *index, words: Vec::new() })
             }
             _ => None,
         });
-        let has_large_scan = || target.nodes().any(|node| matches!(node, Node::Scan(scan) if scan.is_large()));
+        let has_large_scan = || target.nodes().any(|node| matches!(node, Node::Scan(scan) if ctx.is_large(scan)));
         // Dropping a row early must lose neither an effect nor an error.
         let may_drop = has_large_scan() && target.is_repeatable() && !target.any_expr(can_fail);
         KeyCollector(if may_drop { collected.collect() } else { Vec::new() })
@@ -86,7 +86,7 @@ pub async fn read_left_ahead(
     left: &mut BufferedInput,
     memory: &mut WorkMemory,
 ) -> SqlResult<KeyFilters> {
-    let (mut collector, mut bytes) = (KeyCollector::for_right(&spec.node), 0);
+    let (mut collector, mut bytes) = (KeyCollector::for_right(ctx, &spec.node), 0);
     while !collector.0.is_empty()
         && let Some(batch) = left.read_ahead(ctx).await?
     {

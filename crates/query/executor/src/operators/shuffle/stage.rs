@@ -1,6 +1,7 @@
 //! Recognises the parts of a plan that can be shuffled, and describes their tasks.
 
 use columnar::fragment::{Partition, Reduction};
+use env::FastPath;
 use functions::{Aggregate, Expr};
 use keyspace::cluster_version::V7;
 use planner::plan::{Join, JoinKind, Node, Plan, Scan};
@@ -25,7 +26,8 @@ pub struct Stage {
 impl Stage {
     pub fn of(top: &PlanRef) -> Option<Stage> {
         let step = if let Node::Filter { input, .. } = &top.node { input } else { &**top };
-        let is_large_scan = |plan: &Plan| matches!(&plan.node, Node::Scan(scan) if scan.is_large());
+        let is_large_scan =
+            |plan: &Plan| matches!(&plan.node, Node::Scan(scan) if scan.bulk_rows() >= FastPath::Fragment.threshold());
         let is_plain = |call: &Aggregate| call.user.is_none() && !call.distinct && call.order_by.is_empty();
         let qualifies = match &step.node {
             Node::Join(join) => !join.equal.is_empty() && is_large_scan(&join.left) && is_large_scan(&join.right),

@@ -3,36 +3,46 @@
 //! The split keys depend only on the statistics. All scans of an index therefore cut it at the same keys, and find the blocks
 //! that the others have left in the column cache.
 
+use env::{FastPath, FastPaths};
 use keyspace::{Key, Span};
 use planner::plan::Scan;
 
 use crate::row_format::IndexFormat;
 
-/// The rows between two split keys: a quarter of the table, within these bounds.
-const PIECE_ROWS_MIN: f64 = 16_000.0;
+/// The rows between two split keys: a quarter of the table, at least half of the threshold, and at most this many.
 const PIECE_ROWS_MAX: f64 = 64_000.0;
 const PIECES_MIN: f64 = 4.0;
 
 /// The spans of at most `parts_max` parts, in the order of the scan. `spans` are in the order of keys.
-pub fn parts(node: &Scan, index: &IndexFormat, mut spans: Vec<Span>, parts_max: usize) -> Vec<Vec<Span>> {
+pub fn parts(
+    fast_paths: &FastPaths,
+    node: &Scan,
+    index: &IndexFormat,
+    mut spans: Vec<Span>,
+    parts_max: usize,
+) -> Vec<Vec<Span>> {
     if node.reverse {
         spans.reverse();
         return vec![spans];
     }
-    let pieces = cut(spans, &split_keys(node, index).unwrap_or_default());
+    let pieces = cut(spans, &split_keys(fast_paths, node, index).unwrap_or_default());
+    if pieces.len() > 1 {
+        fast_paths.count(FastPath::ParallelScan);
+    }
     pieces.chunks(pieces.len().div_ceil(parts_max).max(1)).map(<[Vec<Span>]>::concat).collect()
 }
 
 /// In ascending order. `None` for a scan that is not worth dividing.
-fn split_keys(node: &Scan, index: &IndexFormat) -> Option<Vec<Key>> {
-    let statistics = node.statistics.as_ref().filter(|_| node.rows_read >= 2.0 * PIECE_ROWS_MIN)?;
+fn split_keys(fast_paths: &FastPaths, node: &Scan, index: &IndexFormat) -> Option<Vec<Key>> {
+    let rows_min = fast_paths.threshold(FastPath::ParallelScan)? as f64;
+    let statistics = node.statistics.as_ref().filter(|_| node.rows_read >= rows_min)?;
     let column = node.table.column(node.table.index(node.index)?.columns.first()?.column)?;
     let of_column = statistics.column(column)?;
     let values = of_column.histogram.iter().chain(of_column.common.iter().map(|(value, _)| value));
     let mut keys: Vec<Key> =
         values.flat_map(|value| index.split_keys(std::slice::from_ref(value)).unwrap_or_default()).collect();
     keys.sort_unstable();
-    let piece_rows = (statistics.rows / PIECES_MIN).clamp(PIECE_ROWS_MIN, PIECE_ROWS_MAX);
+    let piece_rows = (statistics.rows / PIECES_MIN).clamp(rows_min / 2.0, PIECE_ROWS_MAX);
     let step = ((keys.len() as f64 * piece_rows / statistics.rows) as usize).max(1);
     keys.pop();
     Some(keys.into_iter().step_by(step).skip(1).collect())

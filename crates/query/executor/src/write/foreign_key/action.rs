@@ -98,7 +98,7 @@ impl<'a> Cascade<'a> {
     /// A BEFORE trigger may change the children of the next parent, so each parent gets its own command, as in PostgreSQL.
     /// That would find rows twice if a parent has taken the key of another.
     fn runs_for_each_parent(&self, ctx: &Context) -> SqlResult<bool> {
-        Ok(self.plan.is_row_at_a_time
+        Ok(self.plan.is_row_at_a_time()
             && has_before_row_trigger(&ctx.shared.catalog, &self.plan.table, self.event())
             && !self.reuses_keys(ctx)?)
     }
@@ -160,7 +160,7 @@ impl<'a> Cascade<'a> {
 
     /// All rows form one batch if a parent has taken the key of another, because that may be unique in the child table too.
     fn batch_rows(&self, ctx: &Context, found: &[Found]) -> SqlResult<usize> {
-        if self.plan.is_row_at_a_time {
+        if self.plan.is_row_at_a_time() {
             return Ok(1);
         }
         let is_large = found.iter().map(|it| it.count).sum::<usize>() > BATCH_ROWS;

@@ -1,0 +1,184 @@
+//! The list of fast paths, and the switch of `cairn.fast_paths`. See `docs/internals/fast-paths.md`.
+//!
+//! A fast path is a second way to do a job, which must give the result of the general path. Each one asks the session's
+//! [`FastPaths`] before it runs, so that tests can turn it off, or force it on small data, and compare the results.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU8, AtomicU64};
+
+macro_rules! fast_paths {
+    ($($path:ident: $name:literal, $threshold:expr;)*) => {
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum FastPath {
+            $($path,)*
+        }
+
+        impl FastPath {
+            pub const ALL: &[FastPath] = &[$(FastPath::$path,)*];
+
+            /// The name in EXPLAIN and in the view `cairn.fast_paths`.
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(FastPath::$path => $name,)*
+                }
+            }
+
+            /// The size from which the path is taken by default.
+            pub const fn threshold(self) -> usize {
+                match self {
+                    $(FastPath::$path => $threshold,)*
+                }
+            }
+        }
+    };
+}
+
+fast_paths! {
+    // Uses of the text. Statements that run once must not evict others.
+    StatementCache: "statement cache", 2;
+    LiteralLifting: "literal lifting", 2;
+    PlanCache: "plan cache", 1;
+    SimpleExpression: "simple expression", 1;
+    PointRead: "point read", 1;
+    FilterPushDown: "filter push-down", 1;
+    // Estimated rows. Fewer are cheaper to send one by one than a fragment is to prepare.
+    Fragment: "fragment", 500;
+    // Estimated rows.
+    ParallelScan: "parallel scan", 32_000;
+    // Values in the list.
+    SortedList: "sorted list", 9;
+    // Estimated outer rows. With fewer, no values are expected to repeat.
+    SubqueryMemo: "subquery memo", 20;
+    CatalogKeyHint: "catalog key hint", 1;
+    PointUpdate: "point update", 1;
+    PlainRow: "plain row", 1;
+    // Rows in the batch. Fewer gain nothing, and their keys mostly need locks.
+    DirectInsert: "direct insert", 64;
+    DirectDelete: "direct delete", 1;
+    DirectIndexBuild: "direct index build", 1;
+    CheckAtCommit: "check at commit", 1;
+    // The locks that would be held otherwise.
+    UnlockedInsert: "unlocked insert", 1001;
+    AdjacentRanges: "adjacent ranges", 1;
+    // Keys in the write buffer.
+    BufferTail: "buffer tail", 256;
+    // Writes of one statement that are out of key order.
+    BufferBacklog: "buffer backlog", 1024;
+    OneRangeCommit: "one-range commit", 1;
+    ColocatedCommit: "colocated commit", 1;
+    ParallelCommit: "parallel commit", 1;
+    // Keys of one index, beyond the first request of the commit.
+    SortedRun: "sorted run", 16;
+    // Bytes of a new table or index, which then exceeds one request.
+    WriteAhead: "write ahead", 512 << 10;
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FastPathMode {
+    On,
+    Off,
+    /// On, with every threshold lowered to 1.
+    Eager,
+}
+
+/// The mode of one session, and how often it has taken each path. Clones share both.
+#[derive(Clone, Debug)]
+pub struct FastPaths(Option<Arc<Switch>>);
+
+#[derive(Debug)]
+struct Switch {
+    mode: AtomicU8,
+    uses: [AtomicU64; FastPath::ALL.len()],
+}
+
+impl FastPaths {
+    /// For work outside sessions. The mode cannot change, and nothing is counted.
+    pub const ALWAYS_ON: FastPaths = FastPaths(None);
+
+    pub fn new(mode: FastPathMode) -> FastPaths {
+        let uses = std::array::from_fn(|_| AtomicU64::new(0));
+        FastPaths(Some(Arc::new(Switch { mode: AtomicU8::new(mode as u8), uses })))
+    }
+
+    /// A function may call this in the middle of a statement, so a path must not rely on two equal responses.
+    pub fn set_mode(&self, mode: FastPathMode) {
+        self.0.as_ref().expect("the switch belongs to a session").mode.store(mode as u8, Relaxed);
+    }
+
+    #[inline]
+    pub fn mode(&self) -> FastPathMode {
+        match self.0.as_ref().map(|switch| switch.mode.load(Relaxed)) {
+            Some(mode) if mode == FastPathMode::Off as u8 => FastPathMode::Off,
+            Some(mode) if mode == FastPathMode::Eager as u8 => FastPathMode::Eager,
+            _ => FastPathMode::On,
+        }
+    }
+
+    #[inline]
+    pub fn are_enabled(&self) -> bool {
+        self.mode() != FastPathMode::Off
+    }
+
+    #[inline]
+    pub fn are_eager(&self) -> bool {
+        self.mode() == FastPathMode::Eager
+    }
+
+    /// The size from which the path is taken; `None` if it is off.
+    #[inline]
+    pub fn threshold(&self, path: FastPath) -> Option<usize> {
+        match self.mode() {
+            FastPathMode::On => Some(path.threshold()),
+            FastPathMode::Off => None,
+            FastPathMode::Eager => Some(1),
+        }
+    }
+
+    /// Whether the path may be taken for work of this size.
+    #[inline]
+    pub fn allow(&self, path: FastPath, size: usize) -> bool {
+        self.threshold(path).is_some_and(|threshold| size >= threshold)
+    }
+
+    /// Counts a use of the path. A session runs on one task at a time, so this needs no atomic addition.
+    #[inline]
+    pub fn count(&self, path: FastPath) {
+        if let Some(switch) = &self.0 {
+            let uses = &switch.uses[path as usize];
+            uses.store(uses.load(Relaxed) + 1, Relaxed);
+        }
+    }
+
+    /// For a path without a threshold whose other conditions hold: returns whether to take it, and counts that use.
+    #[inline]
+    pub fn take(&self, path: FastPath) -> bool {
+        debug_assert_eq!(path.threshold(), 1, "{path:?} depends on a size");
+        let is_taken = self.are_enabled();
+        if is_taken {
+            self.count(path);
+        }
+        is_taken
+    }
+
+    pub fn uses(&self, path: FastPath) -> u64 {
+        self.0.as_ref().map_or(0, |switch| switch.uses[path as usize].load(Relaxed))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_manual_lists_every_path_with_its_threshold() {
+        let page = include_str!("../../../../docs/internals/fast-paths.md").replace(',', "");
+        for path in FastPath::ALL {
+            let start = match path.threshold() {
+                1 => format!("| {} | |", path.name()),
+                threshold => format!("| {} | {threshold} ", path.name()),
+            };
+            assert!(page.lines().any(|line| line.starts_with(&start)), "no row begins with {start:?}");
+        }
+    }
+}

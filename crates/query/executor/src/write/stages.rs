@@ -1,0 +1,285 @@
+//! The stages of the write pipeline that a table or a statement needs, and those that each fast path copes with.
+//!
+//! The descriptors are destructured without `..`, so a new field does not compile until it is classified here. A fast path
+//! lists the stages that it accepts, so a new stage sends its writes through the whole pipeline.
+
+use std::ops::{BitOr, Sub};
+
+use catalog::{
+    Catalog, ColumnDescriptor, ColumnId, IndexDescriptor, PublishedAction, RelationKind, Table, TableDescriptor,
+    TriggerDescriptor, TriggerTiming,
+};
+use env::FastPath;
+use functions::Expr;
+use planner::plan::Modify;
+use planner::plan::write::{Operation, inverted_classes};
+use types::Volatility;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Stage {
+    /// The relation stores no rows. They go to a partition, or to an INSTEAD OF trigger.
+    Routing,
+    /// The table is a partition, whose bounds new rows must satisfy.
+    Bounds,
+    /// User code may run statements between two rows, so they are stored one at a time.
+    NestedStatements,
+    Triggers,
+    Generated,
+    NotNull,
+    Checks,
+    PrimaryKey,
+    /// Entries of secondary indexes.
+    Entries,
+    /// Entries that depend on an expression or a predicate, or that are the terms of an inverted index.
+    ComputedEntries,
+    /// Entries of secondary indexes whose keys are locked when they are claimed or freed.
+    UniqueEntries,
+    /// An exclusion constraint, or a deferrable unique constraint.
+    Exclusion,
+    /// The table's own foreign keys.
+    References,
+    /// The foreign keys that reference the table.
+    Referenced,
+    /// A publication forbids updates, for want of a replica identity.
+    RefusedUpdates,
+    Policies,
+    ViewChecks,
+    OnConflict,
+    Returning,
+}
+
+/// A set of stages.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Stages(u32);
+
+impl Stages {
+    /// Whether a write that needs these stages may take the path.
+    #[inline]
+    pub fn permit(self, path: FastPath) -> bool {
+        use Stage::{
+            Bounds, Checks, ComputedEntries, Entries, Exclusion, Generated, NotNull, Policies, PrimaryKey, Referenced,
+            References, RefusedUpdates, Returning, Triggers, UniqueEntries,
+        };
+        let storage = NotNull | PrimaryKey | Entries | RefusedUpdates;
+        // A path accepts the stages that it runs or leaves in place, and those that its kind of write never reaches.
+        let accepted = match path {
+            // A referenced column is part of a unique index, so an update of one needs further stages.
+            FastPath::PointUpdate => NotNull | Referenced,
+            FastPath::PlainRow => {
+                storage | UniqueEntries | ComputedEntries | Exclusion | Triggers | References | Referenced
+            }
+            FastPath::DirectInsert => storage | UniqueEntries | Referenced,
+            FastPath::DirectDelete => storage | Bounds | Generated | Checks | References,
+            FastPath::DirectIndexBuild => Entries.into(),
+            FastPath::CheckAtCommit => {
+                storage
+                    | UniqueEntries
+                    | ComputedEntries
+                    | Referenced
+                    | Bounds
+                    | Generated
+                    | Checks
+                    | Policies
+                    | Returning
+            }
+            _ => unreachable!("{path:?} skips no stage"),
+        };
+        (self - accepted).0 == 0
+    }
+
+    #[inline]
+    pub fn has_any(self, stages: impl Into<Stages>) -> bool {
+        self.0 & stages.into().0 != 0
+    }
+
+    /// The stages of writes to a table that may change the columns for which `is_written` holds.
+    pub fn of_table(catalog: &Catalog, table: &Table, is_written: impl Fn(&ColumnId) -> bool) -> Stages {
+        let TableDescriptor {
+            kind,
+            columns,
+            indexes,
+            checks,
+            foreign_keys,
+            referenced_by,
+            triggers,
+            partition_of,
+            // These matter together with the catalog's publications.
+            replica_identity: _,
+            replica_index: _,
+            // The foreign key stages look at this themselves.
+            foreign_keys_disabled: _,
+            // The binder enforces these, or makes checks of the `Modify` node from them.
+            min_version: _,
+            options: _,
+            owner: _,
+            acl: _,
+            column_acls: _,
+            row_security: _,
+            force_row_security: _,
+            policies: _,
+            // These do not affect how a row is written.
+            oid: _,
+            database: _,
+            schema: _,
+            name: _,
+            persistence: _,
+            next_column: _,
+            next_index: _,
+            constraint_epoch: _,
+            truncations: _,
+            row_type_acl: _,
+        } = &**table;
+        let of_kind = match kind {
+            RelationKind::Table { storage: _ }
+            | RelationKind::MaterializedView { storage: _, query: _, populated: _ } => Stages::default(),
+            RelationKind::Partitioned(_)
+            | RelationKind::View { query: _ }
+            | RelationKind::Sequence(_)
+            | RelationKind::Composite
+            | RelationKind::Virtual => Stage::Routing.into(),
+        };
+        let own = of_kind
+            | Stage::Bounds.when(partition_of.is_some())
+            | Stage::Checks.when(!checks.is_empty())
+            | Stage::References.when(foreign_keys.iter().any(|key| key.columns.iter().any(&is_written)))
+            | Stage::Referenced.when(!referenced_by.is_empty())
+            | Stage::RefusedUpdates.when(catalog.check_replica_identity(table, PublishedAction::Update).is_err());
+        // Every entry includes the primary key, also in an index on a constant.
+        let uses_written = |index: &IndexDescriptor| index.used_columns().iter().any(&is_written);
+        let moves_row = table.primary().is_some_and(uses_written);
+        let affected = indexes.iter().filter(|index| moves_row || uses_written(index));
+        let parts = affected.map(|index| Stages::of_index(table, index));
+        parts
+            .chain(columns.iter().map(Stages::of_column))
+            .chain(triggers.iter().map(Stages::of_trigger))
+            .fold(own, Stages::bitor)
+    }
+
+    fn of_column(column: &ColumnDescriptor) -> Stages {
+        let ColumnDescriptor {
+            not_null,
+            generated,
+            hidden,
+            dropped,
+            // The binder makes these part of the expression that computes the value.
+            domain: _,
+            default: _,
+            identity: _,
+            // These shape the table's format, which all paths share.
+            id: _,
+            ty: _,
+            collation: _,
+            missing: _,
+            // These do not affect how a row is written.
+            attnum: _,
+            name: _,
+            statistics_target: _,
+            dimensions: _,
+            hints: _,
+        } = column;
+        let is_visible = !hidden && !dropped;
+        Stage::NotNull.when(is_visible && *not_null) | Stage::Generated.when(is_visible && generated.is_some())
+    }
+
+    pub fn of_index(table: &TableDescriptor, index: &IndexDescriptor) -> Stages {
+        let IndexDescriptor {
+            id,
+            unique,
+            deferrable,
+            exclusion,
+            expressions,
+            predicate,
+            // These decide whether the index is inverted.
+            method: _,
+            columns: _,
+            // An index is maintained in every state. The stages of unique entries and exclusion look at these themselves.
+            state: _,
+            initially_deferred: _,
+            // These shape the index's format, which all paths share.
+            nulls_not_distinct: _,
+            include: _,
+            shards: _,
+            // These do not affect how a row is written.
+            oid: _,
+            name: _,
+            primary: _,
+            constraint: _,
+            options: _,
+            parent: _,
+            clustered: _,
+            collation_version: _,
+        } = index;
+        if table.primary().is_some_and(|primary| primary.id == *id) {
+            return Stage::PrimaryKey.into();
+        }
+        let is_computed = !expressions.is_empty() || predicate.is_some() || !inverted_classes(table, index).is_empty();
+        Stage::Entries
+            | Stage::ComputedEntries.when(is_computed)
+            | Stage::UniqueEntries.when(*unique && !deferrable)
+            | Stage::Exclusion.when(*unique && *deferrable || !exclusion.is_empty())
+    }
+
+    /// Every trigger counts, whatever its events and conditions.
+    pub fn of_trigger(trigger: &TriggerDescriptor) -> Stages {
+        Stage::Triggers | Stage::NestedStatements.when(trigger.for_each_row && trigger.timing != TriggerTiming::After)
+    }
+
+    /// The stages of a statement, given those of its table.
+    pub fn for_statement(self, node: &Modify) -> Stages {
+        let Modify { operation, view_checks, policy_checks, returning, table: _, input: _, location: _ } = node;
+        let mut stages = self
+            | Stage::ViewChecks.when(!view_checks.is_empty())
+            | Stage::Policies.when(!policy_checks.is_empty())
+            | Stage::Returning.when(!returning.is_empty());
+        node.exprs(&mut |expr| stages = stages | Stage::NestedStatements.when(may_run_statements(expr)));
+        match operation {
+            Operation::Insert(Some(_)) => stages | Stage::OnConflict,
+            Operation::Insert(None) | Operation::Update(_) | Operation::Delete | Operation::Merge(_) => stages,
+            Operation::Load => {
+                stages - (Stage::Triggers | Stage::NestedStatements | Stage::References | Stage::Referenced)
+            }
+            Operation::BuildIndex(id) => node.table.index(*id).map_or(stages, |it| Stages::of_index(&node.table, it)),
+        }
+    }
+}
+
+/// Whether the expression calls a user function that may write, or see the writes of the running statement.
+pub(super) fn may_run_statements(expr: &Expr) -> bool {
+    expr.any(&mut |part| matches!(part, Expr::Routine { routine, .. } if routine.volatility == Volatility::Volatile))
+}
+
+impl Stage {
+    pub fn when(self, is_needed: bool) -> Stages {
+        Stages(u32::from(is_needed) << self as u32)
+    }
+}
+
+impl From<Stage> for Stages {
+    fn from(stage: Stage) -> Stages {
+        stage.when(true)
+    }
+}
+
+impl<T: Into<Stages>> BitOr<T> for Stages {
+    type Output = Stages;
+
+    fn bitor(self, other: T) -> Stages {
+        Stages(self.0 | other.into().0)
+    }
+}
+
+impl<T: Into<Stages>> BitOr<T> for Stage {
+    type Output = Stages;
+
+    fn bitor(self, other: T) -> Stages {
+        Stages::from(self) | other
+    }
+}
+
+impl Sub for Stages {
+    type Output = Stages;
+
+    fn sub(self, other: Stages) -> Stages {
+        Stages(self.0 & !other.0)
+    }
+}

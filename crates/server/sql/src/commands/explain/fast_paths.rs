@@ -1,0 +1,39 @@
+//! The part of EXPLAIN (FAST_PATHS) that finds the fast paths of a statement.
+
+use std::collections::BTreeSet;
+
+use env::{FastPath, FastPaths};
+use executor::Context;
+use planner::plan::Node;
+use sqlstate::SqlResult;
+
+use crate::prepared::Planned;
+
+/// The paths for which the plan qualifies. The rows, and the earlier writes of the transaction, may still rule one out.
+pub fn expected(ctx: &Context, planned: &Planned) -> SqlResult<BTreeSet<FastPath>> {
+    let point = planned.point().map(|_| FastPath::PointRead).or(planned.point_update().map(|_| FastPath::PointUpdate));
+    let mut paths: BTreeSet<FastPath> = point.filter(|_| ctx.fast_paths().are_enabled()).into_iter().collect();
+    for node in planned.plan.nodes().filter(|_| point.is_none()) {
+        paths.extend(match node {
+            Node::Modify(modify) => executor::write::expected_path(ctx, modify)?,
+            Node::Scan(scan) if !planned.locks && scan.is_covered() && ctx.is_large(scan) => Some(FastPath::Fragment),
+            _ => None,
+        });
+    }
+    Ok(paths)
+}
+
+/// How often a session had taken each path at one time.
+pub struct Uses(Vec<(FastPath, u64)>);
+
+impl Uses {
+    pub fn of(paths: &FastPaths) -> Uses {
+        Uses(FastPath::ALL.iter().map(|&path| (path, paths.uses(path))).collect())
+    }
+
+    /// Leaves out the plan cache, in which EXPLAIN ANALYZE always finds the plan that it has just made.
+    pub fn taken_since(self, paths: &FastPaths) -> BTreeSet<FastPath> {
+        let taken = self.0.into_iter().filter(|&(path, uses)| path != FastPath::PlanCache && paths.uses(path) > uses);
+        taken.map(|(path, _)| path).collect()
+    }
+}
