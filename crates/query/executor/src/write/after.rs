@@ -12,8 +12,8 @@ use sqlstate::SqlResult;
 use types::{Oid, Row};
 
 use super::change::Change;
-use super::deferred::{Constraint, Work};
-use super::exclusion;
+use super::deferred::{Constraint, UncheckedRows, Work};
+use super::exclusion::{self, ExclusionRead};
 use super::foreign_key::ReferentialQueue;
 use super::plan::WritePlan;
 use super::queued_rows::QueuedRows;
@@ -57,6 +57,7 @@ pub async fn fire_truncate_triggers(ctx: &Context, table: &Table, timing: Trigge
 pub(super) struct AfterQueue {
     pub foreign_keys: ReferentialQueue,
     rechecks: Vec<Recheck>,
+    unchecked: Option<UncheckedRows>,
     rows: Vec<RowEvent>,
     queued_rows: QueuedRows,
     statements: Vec<StatementEvent>,
@@ -230,6 +231,7 @@ impl AfterQueue {
     ) -> SqlResult<()> {
         if !row_keys.is_empty() {
             self.charge(ctx, row_keys.iter().map(|key| size_of::<Key>() + key.len()).sum())?;
+            self.unchecked = ctx.shared.deferred.as_ref().map(|deferred| deferred.hold_unchecked());
             self.rechecks.push(Recheck { plan: plan.clone(), index, row_keys });
         }
         Ok(())
@@ -296,12 +298,15 @@ impl AfterQueue {
     }
 
     async fn run_rechecks(&mut self, ctx: &Context) -> SqlResult<()> {
+        // The transaction's list has no checks of a constraint that is not deferred.
+        let unchecked = self.unchecked.take();
+        let read = ExclusionRead::of_recheck(unchecked.as_ref().is_some_and(UncheckedRows::are_the_only_ones));
         for Recheck { plan, index, row_keys } in std::mem::take(&mut self.rechecks) {
             let index = &plan.indexes[index];
             let constraint = Constraint::of_index(&plan.table, index.descriptor());
             match constraint.deferred_in(ctx) {
                 Some(deferred) => deferred.add(ctx, constraint, Work::Exclusion(row_keys))?,
-                None => exclusion::recheck(ctx, index, &row_keys).await?,
+                None => exclusion::recheck(ctx, index, &row_keys, read).await?,
             }
         }
         Ok(())

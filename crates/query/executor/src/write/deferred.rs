@@ -15,9 +15,9 @@ use sqlstate::{SqlError, SqlResult};
 use types::Row;
 
 use self::queue::Event;
-pub(super) use self::queue::{Constraint, Work};
+pub(super) use self::queue::{Constraint, UncheckedRows, Work};
 pub use self::queue::{DeferredAtSavepoint, DeferredChecks, Due};
-use super::exclusion;
+use super::exclusion::{self, ExclusionRead};
 use super::plan::WritePlan;
 use super::trigger::Firing;
 use crate::Context;
@@ -38,21 +38,31 @@ impl DeferredChecks {
     /// locked, and a later write of this transaction queues its own check.
     pub fn remove_passing_exclusions<'a>(&'a self, ctx: &'a Context) -> env::BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
-            let mut passed = Vec::new();
-            for event in self.exclusions() {
-                let Work::Exclusion(row_keys) = &event.work else { continue };
-                let Some(plan) = plan_of(ctx, &event.constraint)? else { continue };
-                let index = plan.indexes.iter().find(|it| it.descriptor().constraint == Some(event.constraint.oid));
-                if let Some(index) = index
-                    && !exclusion::is_violated(ctx, index, row_keys).await?
-                {
-                    passed.push(event.clone());
-                }
+            let events = self.exclusions();
+            let read = ExclusionRead::of_recheck(self.hold_unchecked().are_the_only_ones());
+            let mut passed = passing_exclusions(ctx, &events, read).await?;
+            if passed.len() < events.len() && read == ExclusionRead::Locked {
+                passed = passing_exclusions(ctx, &events, ExclusionRead::AmongUnchecked).await?;
             }
             self.remove(&passed);
             Ok(())
         })
     }
+}
+
+async fn passing_exclusions(ctx: &Context, events: &[Arc<Event>], read: ExclusionRead) -> SqlResult<Vec<Arc<Event>>> {
+    let mut passed = Vec::new();
+    for event in events {
+        let Work::Exclusion(row_keys) = &event.work else { continue };
+        let Some(plan) = plan_of(ctx, &event.constraint)? else { continue };
+        let index = plan.indexes.iter().find(|it| it.descriptor().constraint == Some(event.constraint.oid));
+        if let Some(index) = index
+            && !exclusion::is_violated(ctx, index, row_keys, read).await?
+        {
+            passed.push(event.clone());
+        }
+    }
+    Ok(passed)
 }
 
 impl Due {
@@ -75,14 +85,17 @@ impl Due {
 /// Runs triggers in their order. The checks between two triggers are combined by constraint, to save round trips.
 async fn run(ctx: &Context, events: Vector<Arc<Event>>) -> SqlResult<()> {
     let mut checks = CombinedChecks::default();
-    for event in events {
+    let unchecked = ctx.shared.deferred.as_ref().map(|deferred| deferred.hold_unchecked());
+    let is_alone = unchecked.as_ref().is_some_and(UncheckedRows::are_the_only_ones);
+    let last_exclusion = events.iter().rposition(|event| matches!(event.work, Work::Exclusion(_)));
+    for (position, event) in events.into_iter().enumerate() {
         match &event.work {
             Work::Children(keys) | Work::Exclusion(keys) => {
                 checks.of(event.constraint).row_keys.extend_from_slice(keys)
             }
             Work::Parents(keys) => checks.of(event.constraint).parent_keys.extend_from_slice(keys),
             Work::Trigger { table, event: trigger_event, old, new } => {
-                checks.run(ctx).await?;
+                checks.run(ctx, is_alone && last_exclusion < Some(position)).await?;
                 let Some(plan) = plan_of(ctx, &event.constraint)? else { continue };
                 check_same_columns(table, &plan.table)?;
                 let mut triggers = plan.table.triggers.iter();
@@ -93,7 +106,7 @@ async fn run(ctx: &Context, events: Vector<Arc<Event>>) -> SqlResult<()> {
             }
         }
     }
-    checks.run(ctx).await
+    checks.run(ctx, is_alone).await
 }
 
 /// ALTER TABLE refuses a table with pending events, but a cascading DROP of another object can still remove a column.
@@ -130,12 +143,15 @@ impl CombinedChecks {
         &mut self.0[at]
     }
 
-    async fn run(&mut self, ctx: &Context) -> SqlResult<()> {
+    /// `is_last` is true if all other pending exclusion checks are in the transaction's list.
+    async fn run(&mut self, ctx: &Context, is_last: bool) -> SqlResult<()> {
         for CombinedCheck { constraint, row_keys, parent_keys } in std::mem::take(&mut self.0) {
             let Some(plan) = plan_of(ctx, &constraint)? else { continue };
             if let Some(index) = plan.indexes.iter().find(|index| index.descriptor().constraint == Some(constraint.oid))
             {
-                exclusion::recheck(ctx, index, &row_keys).await?;
+                let is_complete =
+                    is_last && ctx.shared.deferred.as_ref().is_some_and(|it| !it.has_pending(constraint.oid));
+                exclusion::recheck(ctx, index, &row_keys, ExclusionRead::of_recheck(is_complete)).await?;
             } else if let Some(key) = plan.foreign_keys(ctx)?.iter().find(|key| key.descriptor.oid == constraint.oid) {
                 key.check_no_action(ctx, &parent_keys).await?;
                 key.check_children(ctx, &row_keys).await?;

@@ -3,8 +3,13 @@
 //! Their indexes allow equal keys, and have the parts that are compared with `=` first. Only rows that agree in that
 //! prefix can conflict. A writer locks the prefix's *guard key* and then reads the latest entries with the prefix. It also
 //! writes a tombstone to the guard key, so that a lock that is lost with its leader fails the commit.
+//!
+//! If any two ranges overlap, then two that are adjacent in the index do, and one of these is unchecked. It is thus enough to
+//! compare each row with its neighbours, provided that all unchecked rows are checked before any row is written again.
 
+use bytes::Bytes;
 use catalog::IndexDescriptor;
+use env::FastPath;
 use functions::Expr;
 use keyspace::{Key, Span};
 use sqlstate::{SqlError, SqlResult};
@@ -24,10 +29,19 @@ const GUARD: u8 = 0xff;
 pub(crate) enum ExclusionRead {
     /// The latest committed state, under a lock that keeps conflicting rows from appearing until the transaction ends.
     Locked,
+    /// Like `Locked`, while other rows are unchecked. One of those may lie between two rows that overlap, and go away later.
+    AmongUnchecked,
     /// Like `Locked`, for a row that is not stored yet.
     BeforeInsert,
     /// The statement's snapshot, without locks: for validating existing rows.
     Snapshot,
+}
+
+impl ExclusionRead {
+    /// For checks of a deferrable constraint. They are complete if they leave none of its rows unchecked.
+    pub(super) fn of_recheck(is_complete: bool) -> ExclusionRead {
+        if is_complete { ExclusionRead::Locked } else { ExclusionRead::AmongUnchecked }
+    }
 }
 
 impl Exclusion {
@@ -49,36 +63,19 @@ impl Exclusion {
                 are_overlaps &= operator.name == "&&" && ty.multirange().is_some();
             }
         }
-        // Entries of a deferrable constraint may overlap until it is checked.
-        let compares_adjacent = are_overlaps && conditions.len() == 1 && !index.deferrable;
+        let compares_adjacent = are_overlaps && conditions.len() == 1;
         Ok(Some(Exclusion { conditions, compares_adjacent }))
     }
 
-    /// The keys of the rows that may conflict with the one whose entry is, or would be, `entry`.
-    async fn candidates(
-        &self,
-        ctx: &Context,
-        index: &IndexPlan,
-        prefix: &Key,
-        entry: &Key,
-        read: ExclusionRead,
-    ) -> SqlResult<Vec<Key>> {
-        let all = Span::prefix(prefix.clone());
-        let rows_max = u64::from(self.compares_adjacent || self.conditions.is_empty());
-        let locator = index.table().locator(index.format())?;
-        let mut row_keys = Vec::new();
-        let above = if read == ExclusionRead::BeforeInsert { entry.clone() } else { entry.successor() };
-        let sides = [(Span::new(all.start, entry.clone()), true), (Span::new(above, all.end), false)];
-        for (span, reverse) in sides {
-            let spec = ScanSpec {
-                reverse,
-                rows_max,
-                untracked: read != ExclusionRead::Snapshot,
-                ..latest::scan_spec(ctx, span)
-            };
-            latest::scan(ctx, spec, |entry, value| locator.row_key(entry, value).map(|key| row_keys.push(key))).await?;
-        }
-        Ok(row_keys)
+    /// Whether it is enough to compare a row with the two that are next to it in the index.
+    fn compares_neighbours(&self, ctx: &Context, index: &IndexPlan, read: ExclusionRead) -> bool {
+        let checks_all = match read {
+            ExclusionRead::Locked | ExclusionRead::Snapshot => true,
+            ExclusionRead::BeforeInsert => !index.descriptor().deferrable,
+            ExclusionRead::AmongUnchecked => false,
+        };
+        self.conditions.is_empty()
+            || self.compares_adjacent && checks_all && ctx.fast_paths().take(FastPath::AdjacentRanges)
     }
 
     async fn conflict(&self, ctx: &Context, index_row: &Row, other: &Row) -> SqlResult<bool> {
@@ -147,6 +144,32 @@ async fn wait_for_writer(ctx: &Context, row_key: &Key) -> SqlResult<()> {
     Ok(ctx.txn().release_awaited(unlocked).await?)
 }
 
+/// The other entries under `prefix`, and the keys of their rows.
+async fn candidates(
+    ctx: &Context,
+    index: &IndexPlan,
+    prefix: &Key,
+    entry: &Key,
+    read: ExclusionRead,
+    only_neighbours: bool,
+) -> SqlResult<(Vec<Key>, Vec<Key>)> {
+    let all = Span::prefix(prefix.clone());
+    let locator = index.table().locator(index.format())?;
+    let (mut entries, mut row_keys) = (Vec::new(), Vec::new());
+    let above = if read == ExclusionRead::BeforeInsert { entry.clone() } else { entry.successor() };
+    let sides = [(Span::new(all.start, entry.clone()), true), (Span::new(above, all.end), false)];
+    for (span, reverse) in sides {
+        let (rows_max, untracked) = (u64::from(only_neighbours), read != ExclusionRead::Snapshot);
+        let spec = ScanSpec { reverse, rows_max, untracked, ..latest::scan_spec(ctx, span) };
+        let add = |entry: &Key, value: &Bytes| {
+            entries.push(entry.clone());
+            locator.row_key(entry, value).map(|key| row_keys.push(key))
+        };
+        latest::scan(ctx, spec, add).await?;
+    }
+    Ok((entries, row_keys))
+}
+
 /// A row with an entry under `prefix` that conflicts with `index_row`, and its key.
 async fn first_conflict(
     ctx: &Context,
@@ -158,26 +181,36 @@ async fn first_conflict(
     read: ExclusionRead,
 ) -> SqlResult<Option<(Key, Row)>> {
     let format = index.format();
-    let candidates = exclusion.candidates(ctx, index, prefix, entry, read).await?;
-    for row_keys in candidates.chunks(BATCH_ROWS) {
-        let values = match read {
-            ExclusionRead::Locked | ExclusionRead::BeforeInsert => latest::get(ctx, row_keys, None).await?,
-            ExclusionRead::Snapshot => ctx.txn().get(ctx.snapshot().with_own_writes(), row_keys, None).await?,
-        };
-        for (key, value) in row_keys.iter().zip(values) {
-            let Some(value) = value else { continue };
-            let other = decode_row(index.table().row_layout()?, key, &value)?;
-            // The row may have changed since its entry was read.
-            if let Some(other_index_row) = index.index_row(ctx, &other).await?
-                && !format.has_distinct_null(&other_index_row)
-                && format.key_of(&other_index_row)?.starts_with(prefix)
-                && exclusion.conflict(ctx, index_row, &other_index_row).await?
-            {
-                return Ok(Some((key.clone(), other)));
+    let mut only_neighbours = exclusion.compares_neighbours(ctx, index, read);
+    loop {
+        let (entries, row_keys) = candidates(ctx, index, prefix, entry, read, only_neighbours).await?;
+        let mut unchanged = 0;
+        for (entries, row_keys) in entries.chunks(BATCH_ROWS).zip(row_keys.chunks(BATCH_ROWS)) {
+            let values = match read {
+                ExclusionRead::Snapshot => ctx.txn().get(ctx.snapshot().with_own_writes(), row_keys, None).await?,
+                _ => latest::get(ctx, row_keys, None).await?,
+            };
+            for ((found, key), value) in entries.iter().zip(row_keys).zip(values) {
+                // The row may have changed since its entry was read.
+                let Some(value) = value else { continue };
+                let other = decode_row(index.table().row_layout()?, key, &value)?;
+                let Some(other_index_row) = index.index_row(ctx, &other).await? else { continue };
+                let current = format.key_of(&other_index_row)?;
+                unchanged += usize::from(current == *found);
+                if current.starts_with(prefix)
+                    && !format.has_distinct_null(&other_index_row)
+                    && exclusion.conflict(ctx, index_row, &other_index_row).await?
+                {
+                    return Ok(Some((key.clone(), other)));
+                }
             }
         }
+        // A neighbour that has gone says nothing about the entries beyond it.
+        if !only_neighbours || unchanged == entries.len() {
+            return Ok(None);
+        }
+        only_neighbours = false;
     }
-    Ok(None)
 }
 
 /// 23P01, or 23505 for a unique constraint, if a stored row conflicts with another. Other indexes pass.
@@ -196,10 +229,15 @@ pub(crate) async fn check_exclusion(ctx: &Context, index: &IndexPlan, row: &Row,
 }
 
 /// Whether [`recheck`] would fail now.
-pub(super) async fn is_violated(ctx: &Context, index: &IndexPlan, row_keys: &[Key]) -> SqlResult<bool> {
+pub(super) async fn is_violated(
+    ctx: &Context,
+    index: &IndexPlan,
+    row_keys: &[Key],
+    read: ExclusionRead,
+) -> SqlResult<bool> {
     for row_keys in row_keys.chunks(BATCH_ROWS) {
         for (_, row) in latest::rows(ctx, index.table(), row_keys, None).await? {
-            if find_conflict(ctx, index, &row, ExclusionRead::Locked).await?.is_some() {
+            if find_conflict(ctx, index, &row, read).await?.is_some() {
                 return Ok(true);
             }
         }
@@ -208,10 +246,10 @@ pub(super) async fn is_violated(ctx: &Context, index: &IndexPlan, row_keys: &[Ke
 }
 
 /// Checks a deferrable constraint for those of these rows that still exist.
-pub(super) async fn recheck(ctx: &Context, index: &IndexPlan, row_keys: &[Key]) -> SqlResult<()> {
+pub(super) async fn recheck(ctx: &Context, index: &IndexPlan, row_keys: &[Key], read: ExclusionRead) -> SqlResult<()> {
     for row_keys in row_keys.chunks(BATCH_ROWS) {
         for (_, row) in latest::rows(ctx, index.table(), row_keys, None).await? {
-            check_exclusion(ctx, index, &row, ExclusionRead::Locked).await?;
+            check_exclusion(ctx, index, &row, read).await?;
         }
     }
     Ok(())

@@ -22,6 +22,18 @@ struct State {
     current: DeferredAtSavepoint,
     /// The events at the start of the running top-level statement.
     at_statement: Vector<Arc<Event>>,
+    /// Shared with every [`UncheckedRows`].
+    unchecked: Option<Arc<()>>,
+}
+
+/// Held by a running statement while it has rows, outside the transaction's list, that await a deferrable exclusion check.
+pub(in crate::write) struct UncheckedRows(Arc<()>);
+
+impl UncheckedRows {
+    /// True if no other running statement of the transaction has such rows.
+    pub fn are_the_only_ones(&self) -> bool {
+        Arc::strong_count(&self.0) == 2
+    }
 }
 
 /// The state that a savepoint restores.
@@ -107,6 +119,10 @@ impl DeferredChecks {
     /// Whether the constraint is deferred at present.
     pub(super) fn defers(&self, constraint: &Constraint) -> bool {
         constraint.is_deferrable && self.0.lock().current.modes.defers(constraint)
+    }
+
+    pub(in crate::write) fn hold_unchecked(&self) -> UncheckedRows {
+        UncheckedRows(self.0.lock().unchecked.get_or_insert_default().clone())
     }
 
     pub(super) fn push(
