@@ -1,7 +1,7 @@
 //! Runs sqllogictest files against a server and counts records: `slt URL FILE…` (see scripts/suites).
 //!
 //! Each file runs in a database of its own. All records are run, also after a failure; the first failures of each file are
-//! printed. Exit code 1 if any record failed.
+//! printed. Exit code 1 if any record failed. `SLT_FAST_PATHS` gives the sessions a value of `cairn.fast_paths`.
 #![expect(clippy::disallowed_methods, reason = "a test program is its own host")]
 
 #[path = "../tests/slt_runner/mod.rs"]
@@ -17,10 +17,11 @@ async fn main() -> ExitCode {
         return ExitCode::from(2);
     };
     let shown: usize = std::env::var("SHOW").ok().and_then(|text| text.parse().ok()).unwrap_or(3);
+    let fast_paths = std::env::var("SLT_FAST_PATHS").unwrap_or_else(|_| "on".to_owned());
     let (mut passed, mut failed) = (0, 0);
     for file in arguments {
         let started = std::time::Instant::now();
-        match slt_runner::run_file(&url, file.as_ref(), "", shown).await {
+        match slt_runner::run_file(&url, file.as_ref(), &fast_paths, "", shown).await {
             Ok(count) => {
                 println!(
                     "{file}: {} of {} records, {:.1} s",

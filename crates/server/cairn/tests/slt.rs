@@ -1,4 +1,4 @@
-//! Runs sql-tests/slt against a real process: every record must hold.
+//! Runs sql-tests/slt against a real process: every record must hold, in each mode of `cairn.fast_paths`.
 
 use std::path::Path;
 
@@ -10,8 +10,22 @@ const EPILOGUE: &str = "connection epilogue\nstatement ok\nCHECK TABLE\n";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_node_matches_postgresql() {
+    run_all("on", &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_general_paths_match_postgresql() {
+    run_all("off", &["--cache", "0"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn eager_fast_paths_match_postgresql() {
+    run_all("eager", &[]).await;
+}
+
+async fn run_all(fast_paths: &str, flags: &[&str]) {
     let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = process::Node::start(folder.path(), &[]);
+    let node = process::Node::start(folder.path(), flags);
     let tests = Path::new("../../../sql-tests/slt");
     let mut files: Vec<_> =
         std::fs::read_dir(tests).expect("there are tests").map(|entry| entry.expect("it can be read").path()).collect();
@@ -19,7 +33,7 @@ async fn one_node_matches_postgresql() {
     assert!(!files.is_empty());
     let mut failures = Vec::new();
     for file in files.iter().filter(|file| file.extension().is_some_and(|extension| extension == "slt")) {
-        let count = slt_runner::run_file(&node.url, file, EPILOGUE, 20)
+        let count = slt_runner::run_file(&node.url, file, fast_paths, EPILOGUE, 20)
             .await
             .unwrap_or_else(|why| panic!("{}: {why}", file.display()));
         println!("{}: {} records", file.display(), count.passed);

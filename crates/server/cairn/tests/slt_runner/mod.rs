@@ -16,7 +16,15 @@ pub struct Count {
 }
 
 /// Runs all of a file's records in a new database named after it, and then those of `epilogue`.
-pub async fn run_file(url: &str, file: &Path, epilogue: &str, failures_shown: usize) -> Result<Count, String> {
+///
+/// Its sessions start with `fast_paths` as `cairn.fast_paths`, and records can name that mode: `skipif fast-paths-off`.
+pub async fn run_file(
+    url: &str,
+    file: &Path,
+    fast_paths: &str,
+    epilogue: &str,
+    failures_shown: usize,
+) -> Result<Count, String> {
     let mut records = sqllogictest::parse_file::<DefaultColumnType>(file).map_err(|error| error.to_string())?;
     records.extend(sqllogictest::parse::<DefaultColumnType>(epilogue).map_err(|error| error.to_string())?);
     let name: String = file
@@ -32,10 +40,15 @@ pub async fn run_file(url: &str, file: &Path, epilogue: &str, failures_shown: us
     admin.batch_execute(&format!("CREATE DATABASE {database}")).await.map_err(text)?;
     let mut config: tokio_postgres::Config = url.parse().map_err(text)?;
     config.dbname(&database);
+    if fast_paths != "on" {
+        let options = format!("{} -c cairn.fast_paths={fast_paths}", config.get_options().unwrap_or_default());
+        config.options(options.trim());
+    }
     let mut runner = Runner::new(move || {
         let config = config.clone();
         async move { Connection::open(&config).await }
     });
+    runner.add_label(&format!("fast-paths-{fast_paths}"));
     let mut count = Count::default();
     for record in records {
         let counts = matches!(record, Record::Statement { .. } | Record::Query { .. });
