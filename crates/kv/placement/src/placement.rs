@@ -314,6 +314,7 @@ impl Shared {
         let leading = Arc::new(Leading::load(term, &*self.range, &self.env, self.versions)?);
         leading.settle_version(self).await?;
         leading.persist_lost_nodes(self).await?;
+        leading.register_self(self).await?;
         self.oracle.lead(term).await?;
         leading.inherit_gc_threshold(self);
         *self.leading.lock() = Some(leading.clone());

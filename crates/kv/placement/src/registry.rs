@@ -241,7 +241,6 @@ impl Registry {
 
     /// Records a heartbeat, and returns what must be persisted. `None` if the node is not a member.
     pub fn heartbeat(&mut self, status: &NodeStatus, now: Mono) -> Option<News> {
-        let info = &status.info;
         let member = self.nodes.get_mut(&status.node)?;
         member.heard = now;
         member.is_declared_dead = false;
@@ -261,7 +260,12 @@ impl Registry {
             }
             modes = true;
         }
-        let known = &mut member.info;
+        Some(News { addresses: self.set_addresses(status.node, &status.info), modes })
+    }
+
+    /// Returns true if the node is a member and one of its addresses has changed.
+    pub fn set_addresses(&mut self, node: NodeId, info: &NodeInfo) -> bool {
+        let Some(Member { info: known, .. }) = self.nodes.get_mut(&node) else { return false };
         let addresses = known.rpc_address != info.rpc_address
             || known.sql_address != info.sql_address
             || known.http_address != info.http_address;
@@ -270,7 +274,7 @@ impl Registry {
             known.sql_address.clone_from(&info.sql_address);
             known.http_address.clone_from(&info.http_address);
         }
-        Some(News { addresses, modes })
+        addresses
     }
 
     /// True if every live node has reported to this leader.

@@ -342,8 +342,9 @@ async fn localities_and_rules_survive_a_leader() {
     let leader = cluster.placements[0].leader();
     let zone: Locality = "region=eu,zone=a".parse().unwrap();
     let tell = || ClusterRequest::Locality { node: NodeId(1), locality: zone.clone() };
-    let refusal = leader.ask(tell).await.unwrap_err();
-    assert_eq!(refusal, KvError::NotSupported { what: "n1 is not a member of this cluster".into() });
+    let refusal =
+        leader.ask(|| ClusterRequest::Locality { node: NodeId(9), locality: zone.clone() }).await.unwrap_err();
+    assert_eq!(refusal, KvError::NotSupported { what: "n9 is not a member of this cluster".into() });
     leader.ask(|| ClusterRequest::Heartbeat(status.clone())).await.unwrap();
     leader.ask(tell).await.unwrap();
 
@@ -373,7 +374,9 @@ async fn the_founder_is_a_member_even_if_a_node_joins_before_its_first_heartbeat
         http_address: "c".into(),
         versions: VERSIONS,
     };
-    leader.ask(|| ClusterRequest::Join(request.clone())).await.unwrap();
+    let reply = leader.ask(|| ClusterRequest::Join(request.clone())).await.unwrap();
+    let ClusterReply::Joined { nodes, .. } = reply else { panic!("{reply:?}") };
+    assert_eq!(nodes[0].rpc_address, info(1).rpc_address, "the new node must be able to reach the leader");
     let status = NodeStatus {
         node: NodeId(1),
         info: info(1),

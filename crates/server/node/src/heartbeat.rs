@@ -229,8 +229,7 @@ impl Heartbeat {
                 self.contact.set_localities(nodes);
                 *told = ToldLocality { beats_left: TOLD_AGAIN, failures: 0 };
             }
-            // The founding node is a member only after its first heartbeat, and a leader of an older release never
-            // accepts this.
+            // A leader of an older release never accepts this.
             Ok(_) | Err(_) => {
                 told.beats_left = told.failures.min(TOLD_AGAIN);
                 told.failures += 1;

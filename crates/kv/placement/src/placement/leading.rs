@@ -8,8 +8,8 @@ use env::{Env, Mono};
 use keyspace::{Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, SYSTEM_RANGE, Span, Timestamp};
 use parking_lot::Mutex;
 use rpc::cluster::{
-    ClusterReply, ClusterResponse, ClusterState, Demand, IdKind, JoinRequest, NodeMode, NodeModeStatus, NodeStatus,
-    Protection, Versions, WaitEdge, Wish,
+    ClusterReply, ClusterResponse, ClusterState, Demand, IdKind, JoinRequest, NodeInfo, NodeMode, NodeModeStatus,
+    NodeStatus, Protection, Versions, WaitEdge, Wish,
 };
 use rpc::codec::{self, Wire};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
@@ -20,7 +20,7 @@ use crate::directory::{Entry, RANGES};
 use crate::ids::Allocated;
 use crate::loads::Loads;
 use crate::protections::{PROTECTIONS, Protections};
-use crate::registry::{LOCALITIES, LOST_NODES, LastTimestamps, NODE_MODES, NODES};
+use crate::registry::{LOCALITIES, LOST_NODES, LastTimestamps, NODE_MODES, NODES, News};
 use crate::replicas::{lacking_voters, rules_for, violations, why_it_stays};
 use crate::version::{self, VERSION};
 use crate::{
@@ -227,6 +227,24 @@ impl Leading {
         self.persist_registry(shared).await
     }
 
+    /// Records this node's addresses before any response lists the members. A node that got a list without them could not
+    /// reach the leader again. The founder becomes a member here, because it never joins.
+    pub async fn register_self(&self, shared: &Shared) -> KvResult<()> {
+        let Some(own) = shared.peers.get(shared.node) else { return Ok(()) };
+        let is_news = {
+            let registry = &mut self.state.lock().registry;
+            if own.node == NodeId(1) && !registry.knows(own.node) {
+                let NodeInfo { node, rpc_address, sql_address, http_address, .. } = own;
+                let request =
+                    JoinRequest { token: 0, rpc_address, sql_address, http_address, versions: shared.versions };
+                registry.join(node, &request, shared.env.now())
+            } else {
+                registry.set_addresses(own.node, &own)
+            }
+        };
+        if is_news { self.persist_registry(shared).await } else { Ok(()) }
+    }
+
     /// Assigns a node id to a process. A retry gets the same id.
     pub async fn join(&self, shared: &Shared, request: JoinRequest) -> ClusterResponse {
         self.state.lock().check_version(request.versions)?;
@@ -255,21 +273,15 @@ impl Leading {
 
     pub async fn heartbeat(&self, shared: &Shared, status: NodeStatus) -> ClusterResponse {
         let now = shared.env.now();
-        let is_member = {
+        let news = {
             let mut state = self.state.lock();
             if state.registry.is_lost(status.node) {
                 return Err(KvError::Refused { why: recovery::refusal(status.node) });
             }
             state.check_version(status.versions)?;
-            // The founding node registers with its first heartbeat, possibly after others have joined.
-            let is_founder = status.node == NodeId(1) && !state.registry.knows(status.node);
-            if is_founder {
-                state.registry.join(status.node, &founder(&status), now);
-            }
-            let news = state.registry.heartbeat(&status, now);
-            news.map(|news| (news.addresses || is_founder, news.modes))
+            state.registry.heartbeat(&status, now)
         };
-        let Some((addresses_are_news, modes_changed)) = is_member else {
+        let Some(News { addresses: addresses_are_news, modes: modes_changed }) = news else {
             return Err(not_a_member(status.node));
         };
         if addresses_are_news || modes_changed {
@@ -667,15 +679,4 @@ fn timestamps_in(time: Duration) -> u64 {
 
 fn not_a_member(node: NodeId) -> KvError {
     KvError::NotSupported { what: format!("{node} is not a member of this cluster") }
-}
-
-fn founder(status: &NodeStatus) -> JoinRequest {
-    let info = &status.info;
-    JoinRequest {
-        token: 0,
-        rpc_address: info.rpc_address.clone(),
-        sql_address: info.sql_address.clone(),
-        http_address: info.http_address.clone(),
-        versions: status.versions,
-    }
 }
