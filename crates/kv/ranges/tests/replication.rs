@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use keyspace::{NodeId, RangeId};
 use rpc::LinkHealth;
-use rpc::range::{AdminRequest, LockMode, LockWait};
+use rpc::range::{AdminRequest, LockMode, LockWait, ReplicaRole};
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::{Client, Cluster, settle, until};
+use crate::cluster::{Client, Cluster, replica, settle, until};
 
 const RANGE: RangeId = RangeId(2);
 
@@ -120,4 +120,25 @@ async fn sleep_and_elections_do_not_count_as_falling_behind_but_being_cut_off_do
     }
     cluster.isolate(follower, true);
     until("noticing", || cluster.store(follower).replicas_catching_up() == 1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn followers_with_a_postponed_membership_change_elect_a_leader() {
+    let (mut cluster, client, leader, _) = three_nodes(7).await;
+    after_a_heartbeat(&cluster).await;
+    let before = cluster.world.raft_messages();
+    let change = AdminRequest::ChangeReplicas { add: vec![replica(4, 204, ReplicaRole::Learner)], remove: vec![] };
+    let lose_the_commit_index = async {
+        while cluster.world.raft_messages() == before {
+            tokio::task::yield_now().await;
+        }
+        cluster.lose_appends_to(&[1, 2, 3]);
+    };
+    tokio::join!(client.admin("a", change), lose_the_commit_index).0.unwrap();
+    settle().await;
+    // The followers learn that the change is committed together with a new entry, and then hear no more.
+    cluster.lose_appends_to(&[]);
+    client.put("a", "2").await.unwrap();
+    cluster.crash(leader);
+    client.put("a", "3").await.unwrap();
 }

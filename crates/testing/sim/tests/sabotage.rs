@@ -65,7 +65,8 @@ fn is_found(row: &Row) -> bool {
 #[test]
 fn the_table_lists_exactly_the_mutations_in_the_code() {
     let mut in_the_code = BTreeSet::new();
-    for crate_folder in fs::read_dir("..").unwrap() {
+    let layers = fs::read_dir("../..").unwrap();
+    for crate_folder in layers.flat_map(|layer| fs::read_dir(layer.unwrap().path()).unwrap()) {
         let folder = crate_folder.unwrap().path();
         if !["env", "sim", "cairn"].iter().any(|name| folder.ends_with(name)) {
             collect(&folder.join("src"), &mut in_the_code);

@@ -325,6 +325,7 @@ impl LogLoop {
         let replicas = &mut self.replicas;
         let now = replicas.shared.env.now();
         self.applier.check_write_stall(&replicas.shared);
+        self.applier.schedule_postponed(replicas);
         self.ticker.tick(replicas, now);
         if replicas.ticks.is_multiple_of(HOUSEKEEPING_TICKS) {
             self.lifecycle.run_maintenance(replicas);

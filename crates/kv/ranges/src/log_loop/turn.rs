@@ -105,7 +105,7 @@ impl Turn<'_> {
             peer.confirmed(context, now);
         }
         peer.unapplied.extend(entries);
-        // While appends keep arriving, a follower applies several with one write. A heartbeat ends the wait.
+        // While appends keep arriving, a follower applies several with one write. The next tick ends the wait.
         let is_streaming = entries_to_sync > 0 && !peer.consensus.is_leader();
         if peer.unapplied.len() >= if is_streaming { FOLLOWER_APPLY_ENTRIES } else { 1 } {
             self.applier.schedule(range);

@@ -123,6 +123,15 @@ impl Applier {
         self.to_apply.insert(range);
     }
 
+    /// Schedules the entries that followers have put off. Raft does not campaign while a membership change is unapplied, so
+    /// they must not wait for a leader's next message.
+    pub fn schedule_postponed(&mut self, replicas: &Replicas) {
+        let has_entries = |range: &&RangeId| replicas.peers.get(range).is_some_and(|peer| !peer.unapplied.is_empty());
+        if !env::sabotage("apply_only_after_a_message") {
+            self.to_apply.extend(replicas.awake.iter().filter(has_entries));
+        }
+    }
+
     /// True if a replica with entries to apply is a leader.
     pub fn serves_a_leader(&self, replicas: &Replicas) -> bool {
         self.to_apply.iter().filter_map(|range| replicas.peers.get(range)).any(|peer| peer.consensus.is_leader())
