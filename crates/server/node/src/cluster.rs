@@ -125,6 +125,11 @@ impl Cluster {
         &self.seats[index].address
     }
 
+    /// Sets the address at which a node starts the next time.
+    pub fn set_address(&mut self, index: usize, address: &str) {
+        self.seats[index].address = address.to_owned();
+    }
+
     /// Sets the free space that a node's disk in memory reports.
     ///
     /// # Panics

@@ -65,6 +65,11 @@ impl Contact {
         *self.last.lock()
     }
 
+    /// True if the leader has not responded to the last heartbeats.
+    pub fn is_overdue(&self, env: &Env) -> bool {
+        self.last().is_none_or(|last| env.now().since(last) >= 2 * env.knobs().node_heartbeat)
+    }
+
     /// The leader has answered a request.
     pub fn note_response(&self, now: Mono) {
         *self.last.lock() = Some(now);

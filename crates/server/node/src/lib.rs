@@ -32,6 +32,7 @@ mod node;
 mod operate;
 mod oracle;
 pub mod recovery;
+mod rediscovery;
 mod relay;
 mod service;
 mod status;

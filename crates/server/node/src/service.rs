@@ -9,6 +9,7 @@ use ranges::Store;
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse};
 use rpc::{BoxFuture, KvError, LinkHealth, Network, RaftEnvelope, Request, Response, Service, codec};
 
+use crate::rediscovery::Greeters;
 use crate::relay::{self, Passed};
 use crate::traffic::Traffic;
 
@@ -16,6 +17,7 @@ use crate::traffic::Traffic;
 #[derive(Default)]
 pub struct NodeService {
     member: OnceLock<Membership>,
+    pub greeters: Greeters,
 }
 
 pub struct Membership {
@@ -72,7 +74,10 @@ impl Service for NodeService {
             Request::Range(request) => {
                 Box::pin(async move { Response::Range(member.store.handle(from, request).await) })
             }
-            Request::Cluster(ClusterRequest::Hello { .. }) => {
+            Request::Cluster(ClusterRequest::Hello { cluster, address, .. }) => {
+                if cluster == Some(member.cluster) {
+                    self.greeters.lock().insert(from, address);
+                }
                 Box::pin(std::future::ready(Response::Cluster(Ok(self.hello()))))
             }
             Request::Cluster(ClusterRequest::PassOn { from, to, request }) => Box::pin(async move {

@@ -7,6 +7,7 @@ mod clearing;
 mod cluster;
 mod formation;
 mod fuzz_targets;
+mod healing;
 #[path = "../../../kv/ranges/tests/cluster/host.rs"]
 #[expect(dead_code, reason = "these tests do not crash nodes")]
 mod host;

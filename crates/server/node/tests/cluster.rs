@@ -38,11 +38,11 @@ pub fn options(nodes: usize) -> ClusterOptions {
 
 /// For tests that depend on rates, or on leaders staying where they are. In real time a busy machine stalls a node for longer
 /// than these short timeouts, and the election that follows drops row locks and load samples. Needs a paused runtime.
-async fn start_in_virtual_time(options: ClusterOptions) -> Cluster {
+pub async fn start_in_virtual_time(options: ClusterOptions) -> Cluster {
     limited("starting", Cluster::start_on(Arc::new(TestHost::new(1)), options)).await.unwrap()
 }
 
-fn key(name: &str) -> Key {
+pub fn key(name: &str) -> Key {
     let start = table_span(TableId(1000)).start;
     Key::from([&start[..], &[1, 1], name.as_bytes()].concat())
 }
@@ -56,13 +56,13 @@ const SERIALIZABLE: TxnOptions = TxnOptions {
     fast_paths: env::FastPaths::ALWAYS_ON,
 };
 
-async fn write(cluster: &Cluster, index: usize, name: &str, value: &str) {
+pub async fn write(cluster: &Cluster, index: usize, name: &str, value: &str) {
     let txn = cluster.node(index).txn().begin(SERIALIZABLE).await.unwrap();
     txn.put(key(name), Some(Bytes::copy_from_slice(value.as_bytes())), false).unwrap();
     txn.commit().await.unwrap();
 }
 
-async fn read(cluster: &Cluster, index: usize, name: &str) -> Option<String> {
+pub async fn read(cluster: &Cluster, index: usize, name: &str) -> Option<String> {
     read_as_of(cluster, index, name, None).await
 }
 
@@ -73,7 +73,7 @@ async fn read_as_of(cluster: &Cluster, index: usize, name: &str, as_of: Option<T
     found[0].as_ref().map(|value| String::from_utf8(value.to_vec()).unwrap())
 }
 
-async fn limited<T>(what: &str, future: impl Future<Output = T>) -> T {
+pub async fn limited<T>(what: &str, future: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(30), future).await.unwrap_or_else(|_| panic!("{what} takes too long"))
 }
 
@@ -252,7 +252,7 @@ async fn a_deadlock_over_two_nodes_is_broken() {
     limited("stopping", cluster.shut_down()).await;
 }
 
-fn cluster_state(cluster: &Cluster) -> rpc::cluster::ClusterState {
+pub fn cluster_state(cluster: &Cluster) -> rpc::cluster::ClusterState {
     cluster.running().find_map(|node| node.placement().cluster_state()).unwrap_or_default()
 }
 
@@ -261,7 +261,7 @@ fn user_ranges(cluster: &Cluster) -> Vec<RangeSummary> {
     cluster_state(cluster).ranges.into_iter().filter(|range| range.descriptor.id != keyspace::SYSTEM_RANGE).collect()
 }
 
-async fn until(what: &str, mut done: impl FnMut() -> bool) {
+pub async fn until(what: &str, mut done: impl FnMut() -> bool) {
     limited(what, async {
         while !done() {
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -348,12 +348,12 @@ fn holds(cluster: &Cluster, node: u64) -> (usize, usize) {
     (leads, ranges.iter().filter(has).count())
 }
 
-async fn ask(cluster: &Cluster, request: ClusterRequest) -> KvResult<ClusterReply> {
+pub async fn ask(cluster: &Cluster, request: ClusterRequest) -> KvResult<ClusterReply> {
     let node = cluster.running().next().expect("a node runs").clone();
     limited("asking the leader", node.placement().leader().ask(|| request.clone())).await
 }
 
-async fn set_mode(cluster: &Cluster, node: u64, mode: NodeMode) {
+pub async fn set_mode(cluster: &Cluster, node: u64, mode: NodeMode) {
     ask(cluster, ClusterRequest::SetNodeMode { node: NodeId(node), mode }).await.unwrap();
 }
 

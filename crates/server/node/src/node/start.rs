@@ -27,12 +27,13 @@ use crate::maintenance::merges::Merges;
 use crate::maintenance::splits::Splits;
 use crate::maintenance::table_rules::TableRules;
 use crate::oracle::ClusterOracle;
+use crate::rediscovery::{Greeters, Rediscovery};
 use crate::relay::RelayingTransport;
 use crate::service::{Membership, NodeService};
 use crate::status::view::ClusterSight;
 use crate::system_range::LocalSystemRange;
 use crate::traffic::Traffic;
-use crate::{Home, NodeConfig, NodeError};
+use crate::{Formation, Home, NodeConfig, NodeError};
 
 /// The write buffers of all transactions spill when they hold this fraction of the SQL memory.
 const WRITE_BUFFERS_DIVISOR: usize = 3;
@@ -85,6 +86,7 @@ impl Node {
         let node = Node(Arc::new(parts.assemble(place, info, peers, store, failure)));
         node.register(&parts.config, &service, transport);
         node.0.placement.start();
+        node.spawn_rediscovery(&parts.config, service.greeters.clone());
         node.spawn_tasks(parts, relay);
         Ok(node)
     }
@@ -117,6 +119,26 @@ impl Node {
             network: direct,
             refusal: env.knobs().node_expiry,
         });
+    }
+
+    fn spawn_rediscovery(&self, config: &NodeConfig, greeters: Greeters) {
+        let Inner { env, place, info, transport, engine, store, peers, contact, stopping, .. } = &*self.0;
+        let rediscovery = Rediscovery {
+            env: env.clone(),
+            cluster: place.cluster,
+            own: info.clone(),
+            seeds: match &config.formation {
+                Formation::Alone => Vec::new(),
+                Formation::Join(addresses) | Formation::Together(addresses) => addresses.clone(),
+            },
+            greeters,
+            lost_nodes: store.lost_nodes().clone(),
+            peers: peers.clone(),
+            transport: transport.clone(),
+            engine: engine.clone(),
+            contact: contact.clone(),
+        };
+        env.spawn("rediscovery", rediscovery.run(stopping.subscribe()));
     }
 
     fn spawn_tasks(&self, Parts { config, engine, .. }: Parts, relay: Arc<RelayingTransport>) {

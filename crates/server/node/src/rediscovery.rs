@@ -1,0 +1,105 @@
+//! Finds the other nodes again while the system range's leader does not respond.
+//!
+//! Addresses normally come with the response to a heartbeat. That fails if the leader has joined while this node was down, or
+//! if so many nodes have new addresses that no leader can be elected. This node then greets every address that it has heard
+//! of. What other nodes say may be stale, so an address is adopted only when the node there confirms it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use env::Env;
+use futures::future::join_all;
+use keyspace::NodeId;
+use parking_lot::Mutex;
+use placement::Peers;
+use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo};
+use rpc::{Transport, codec};
+use storage::Engine;
+use tokio::sync::watch;
+
+use crate::heartbeat::{Contact, keep_peers};
+
+/// The address that each node gave when it last greeted this one.
+pub type Greeters = Arc<Mutex<BTreeMap<NodeId, String>>>;
+
+pub struct Rediscovery {
+    pub env: Env,
+    pub cluster: u64,
+    pub own: NodeInfo,
+    /// The addresses of `--join`.
+    pub seeds: Vec<String>,
+    pub greeters: Greeters,
+    /// The nodes that an offline recovery has excluded.
+    pub lost_nodes: BTreeSet<NodeId>,
+    pub peers: Peers,
+    pub transport: Arc<dyn Transport>,
+    pub engine: Arc<dyn Engine>,
+    pub contact: Arc<Contact>,
+}
+
+impl Rediscovery {
+    pub async fn run(self, mut stopping: watch::Receiver<bool>) {
+        loop {
+            let round = async {
+                self.env.sleep(2 * self.env.knobs().node_heartbeat).await;
+                if self.contact.is_overdue(&self.env) {
+                    self.search().await;
+                }
+            };
+            tokio::select! {
+                biased;
+                _stopped = stopping.wait_for(|stopping| *stopping) => return,
+                () = round => {}
+            }
+        }
+    }
+
+    async fn search(&self) {
+        let mut addresses: Vec<String> = self.greeters.lock().values().chain(&self.seeds).cloned().collect();
+        addresses.extend(self.peers.list().into_iter().map(|info| info.rpc_address));
+        let mut greeted = BTreeSet::from([self.own.rpc_address.clone()]);
+        while !addresses.is_empty() {
+            addresses.retain(|address| greeted.insert(address.clone()));
+            let lists = join_all(addresses.iter().map(|address| self.greet(address))).await;
+            addresses = lists.into_iter().flatten().map(|info| info.rpc_address).collect();
+        }
+    }
+
+    /// Returns the peers of the node at `address`, if it belongs to this cluster.
+    async fn greet(&self, address: &str) -> Vec<NodeInfo> {
+        let response = self.transport.ask(address, hello(self.cluster, &self.own));
+        match self.env.timeout(self.env.knobs().rpc_timeout, response).await {
+            Some(Ok(Ok(ClusterReply::Hello { cluster, node: Some(node), nodes, .. })))
+                if cluster == Some(self.cluster) && node != self.own.node && !self.lost_nodes.contains(&node) =>
+            {
+                if let Some(info) = nodes.iter().find(|info| info.node == node) {
+                    self.adopt(info).await;
+                }
+                nodes
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    async fn adopt(&self, info: &NodeInfo) {
+        if self.peers.get(info.node).is_some_and(|known| known.rpc_address == info.rpc_address) {
+            return;
+        }
+        tracing::info!(node = %info.node, address = info.rpc_address, "found a node at a new address");
+        let found = [NodeInfo { live: true, ..info.clone() }];
+        self.transport.learn(&found);
+        self.peers.learn(&found);
+        if let Err(error) = keep_peers(&self.env, self.engine.clone(), &self.peers).await {
+            tracing::error!(%error, "the list of nodes could not be written");
+        }
+    }
+}
+
+/// The greeting of a member.
+pub fn hello(cluster: u64, own: &NodeInfo) -> ClusterRequest {
+    ClusterRequest::Hello {
+        cluster: Some(cluster),
+        protocol: u32::from(codec::VERSION),
+        address: own.rpc_address.clone(),
+    }
+}
