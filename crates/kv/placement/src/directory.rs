@@ -114,6 +114,17 @@ impl Directory {
         covers.is_some_and(|other| other.id != descriptor.id && other.epoch.span > descriptor.epoch.span)
     }
 
+    /// A later descriptor of the replica's range that does not list it. That of a subsumed range lists no replica at all.
+    pub fn removal_of(&self, status: &ReplicaStatus) -> Option<RangeDescriptor> {
+        let reported = &status.descriptor;
+        if let Some(Entry { descriptor, .. }) = self.ranges.get(&reported.id) {
+            let is_listed = descriptor.replicas.iter().any(|member| member.replica == status.replica);
+            return (!is_listed && descriptor.epoch.config > reported.epoch.config).then(|| descriptor.clone());
+        }
+        let epoch = Epoch { span: self.locate(&reported.span.start)?.descriptor.epoch.span, ..reported.epoch };
+        self.is_outlived(reported).then(|| RangeDescriptor { epoch, replicas: Vec::new(), ..reported.clone() })
+    }
+
     /// Forgets the ranges that this one has subsumed.
     fn bury(&mut self, descriptor: &RangeDescriptor) {
         let inside = (Bound::Excluded(&descriptor.span.start), Bound::Excluded(&descriptor.span.end));

@@ -149,7 +149,7 @@ impl Placement {
 }
 
 impl Shared {
-    async fn response(&self, from: NodeId, request: ClusterRequest) -> ClusterResponse {
+    async fn response(self: &Arc<Self>, from: NodeId, request: ClusterRequest) -> ClusterResponse {
         match request {
             ClusterRequest::Timestamps { count } if count <= TIMESTAMPS_MAX => {
                 let reply = self.oracle.timestamps(count).await?;
@@ -172,7 +172,12 @@ impl Shared {
                 None if from == NodeId(0) => self.leader.ask(|| ClusterRequest::Join(request.clone())).await,
                 None => Err(self.not_leader()),
             },
-            ClusterRequest::Heartbeat(status) => self.must_lead()?.heartbeat(self, status).await,
+            ClusterRequest::Heartbeat(status) => {
+                let leading = self.must_lead()?;
+                let reply = leading.heartbeat(self, &status).await?;
+                self.notify_removed(status.node, leading.removed_replicas(&status));
+                Ok(reply)
+            }
             ClusterRequest::Locate { key } => {
                 let (descriptor, leader) = self.must_lead()?.locate(&key)?;
                 Ok(ClusterReply::Located { descriptor, leader })

@@ -1,6 +1,7 @@
 //! The events that the log loop receives from the request path, the network and its own background tasks.
 
 use keyspace::{NodeId, RangeId, ReplicaId, Timestamp};
+use rpc::range::RangeDescriptor;
 use rpc::{KvResult, LinkHealth, RaftEnvelope};
 use tokio::sync::oneshot;
 
@@ -73,6 +74,11 @@ pub enum Input {
         to: ReplicaId,
         id: u64,
         arrived: bool,
+    },
+    /// The range directory has a later descriptor that does not list the replica.
+    Removed {
+        replica: ReplicaId,
+        descriptor: RangeDescriptor,
     },
     /// Quarantines a damaged replica.
     MarkDamaged {

@@ -73,6 +73,9 @@ pub enum ClusterRequest {
     Sessions { question: Bytes },
     /// To a node: lists its traffic samples that end after `after_ms`. Requires cluster version 6.
     Traffic { after_ms: u64 },
+    /// To a node: its replicas of these ranges were removed. Each comes with the later descriptor that shows it. A node of an
+    /// older release rejects this, which does no harm.
+    RemovedReplicas { replicas: Vec<(ReplicaId, RangeDescriptor)> },
     /// To any node: relays the encoded `request` to `to`, which `from` cannot reach. `to` treats it as coming from
     /// `from`.
     PassOn { from: NodeId, to: NodeId, request: Bytes },

@@ -109,6 +109,10 @@ impl Membership {
                 self.store.create_replica(range, replica).await?;
                 Ok(ClusterReply::Done)
             }
+            ClusterRequest::RemovedReplicas { replicas } => {
+                replicas.into_iter().for_each(|(replica, descriptor)| self.store.learn_removal(replica, descriptor));
+                Ok(ClusterReply::Done)
+            }
             ClusterRequest::Waits => Ok(ClusterReply::Waits { edges: self.store.wait_edges() }),
             ClusterRequest::StandingWaits { edges } => {
                 Ok(ClusterReply::Waits { edges: self.store.standing_waits(&edges) })

@@ -60,3 +60,27 @@ async fn a_node_with_a_new_address_restores_the_quorum() {
     limited("returning", cluster.restart(1)).await.unwrap();
     assert_eq!(read(&cluster, 1, "a").await.as_deref(), Some("1"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_returning_node_drops_the_replicas_of_ranges_that_have_moved_and_merged() {
+    let mut cluster = start_in_virtual_time(options(3)).await;
+    cluster.node(0).txn().split_at(key("m")).await.unwrap();
+    write(&cluster, 0, "z", "1").await;
+    until("splitting", || cluster.node(2).store().statuses().len() == 3).await;
+    cluster.stop(2).await;
+    for old in [3, 2, 1] {
+        limited("growing", cluster.grow()).await.unwrap();
+        set_mode(&cluster, old, NodeMode::Decommissioning).await;
+    }
+    until("moving", || {
+        let ranges = cluster_state(&cluster).ranges;
+        ranges.iter().filter(|range| range.descriptor.replicas.iter().all(|replica| replica.node.0 > 3)).count() == 3
+    })
+    .await;
+    eventually("merging", async || cluster.node(3).merge(&key("a")).await.is_ok()).await;
+    // The leaders stop repeating their notices.
+    sleep(Duration::from_secs(8)).await;
+    limited("returning", cluster.restart(2)).await.unwrap();
+    until("dropping the replicas", || cluster.node(2).store().is_empty()).await;
+    assert_eq!(read(&cluster, 2, "z").await.as_deref(), Some("1"));
+}

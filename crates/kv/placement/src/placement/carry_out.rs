@@ -1,10 +1,13 @@
 //! Executing placement decisions and breaking deadlocks, by requests to nodes and ranges.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use keyspace::{NodeId, ReplicaId};
 use rpc::cluster::{ClusterReply, ClusterRequest, IdKind, WaitEdge};
-use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeReply, RangeRequest, ReplicaDescriptor, ReplicaRole};
+use rpc::range::{
+    AdminReply, AdminRequest, RangeBody, RangeDescriptor, RangeReply, RangeRequest, ReplicaDescriptor, ReplicaRole,
+};
 use rpc::{KvError, KvResult, NetworkError, Request, Response};
 
 use super::Shared;
@@ -38,6 +41,18 @@ impl Shared {
             }
         };
         futures::future::join_all(leading.refusing(self.env.now()).into_iter().map(tell)).await;
+    }
+
+    /// Tells a node of removals that it has missed. The peers that its replicas know may all have moved since.
+    pub(super) fn notify_removed(self: &Arc<Self>, node: NodeId, replicas: Vec<(ReplicaId, RangeDescriptor)>) {
+        if replicas.is_empty() {
+            return;
+        }
+        let shared = self.clone();
+        self.env.spawn("removed replicas", async move {
+            let _repeated_after_its_next_report =
+                shared.ask_node(node, ClusterRequest::RemovedReplicas { replicas }).await;
+        });
     }
 
     async fn attempt(&self, leading: &Leading, decision: &Decision) -> KvResult<()> {

@@ -271,7 +271,7 @@ impl Leading {
         Ok(ClusterReply::Joined { cluster: shared.cluster, node, nodes })
     }
 
-    pub async fn heartbeat(&self, shared: &Shared, status: NodeStatus) -> ClusterResponse {
+    pub async fn heartbeat(&self, shared: &Shared, status: &NodeStatus) -> ClusterResponse {
         let now = shared.env.now();
         let news = {
             let mut state = self.state.lock();
@@ -279,7 +279,7 @@ impl Leading {
                 return Err(KvError::Refused { why: recovery::refusal(status.node) });
             }
             state.check_version(status.versions)?;
-            state.registry.heartbeat(&status, now)
+            state.registry.heartbeat(status, now)
         };
         let Some(News { addresses: addresses_are_news, modes: modes_changed }) = news else {
             return Err(not_a_member(status.node));
@@ -311,6 +311,12 @@ impl Leading {
         self.persist_descriptors(shared, changed).await?;
         self.persist_gone(shared).await?;
         Ok(reply)
+    }
+
+    /// The reported replicas that no longer belong to their ranges.
+    pub fn removed_replicas(&self, status: &NodeStatus) -> Vec<(ReplicaId, RangeDescriptor)> {
+        let directory = &self.state.lock().directory;
+        status.replicas.iter().filter_map(|status| Some((status.replica, directory.removal_of(status)?))).collect()
     }
 
     /// Assumes that earlier leaders have published the highest GC threshold that they could. The oracle must be serving.

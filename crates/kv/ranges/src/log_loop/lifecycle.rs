@@ -332,12 +332,13 @@ fn check_memberships(replicas: &mut Replicas) {
     }
 }
 
-/// Handles a peer's descriptor that does not list this replica.
+/// Handles a descriptor that does not list this replica. One that is not `from` a peer comes from the range directory. It does
+/// not prove that the removal is durable, but it names the peers to ask.
 pub fn retire(
     replicas: &mut Replicas,
     range: RangeId,
     replica: ReplicaId,
-    from: ReplicaId,
+    from: Option<ReplicaId>,
     descriptor: &RangeDescriptor,
 ) {
     let Some(identity) = replicas.identity(range).filter(|identity| identity.replica == replica) else { return };

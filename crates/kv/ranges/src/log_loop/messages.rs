@@ -44,7 +44,7 @@ impl Router<'_> {
             self.lifecycle.introduced(self.replicas, descriptor, to.1);
         }
         if let PeerMessage::Retire(descriptor) = &message {
-            return lifecycle::retire(self.replicas, range, to.1, from.1, descriptor);
+            return lifecycle::retire(self.replicas, range, to.1, Some(from.1), descriptor);
         }
         self.deliver(range, from, to, message, now);
     }

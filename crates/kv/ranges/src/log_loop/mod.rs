@@ -307,6 +307,9 @@ impl LogLoop {
                     self.replicas.quarantine(range, &Defect::Damaged(why));
                 }
             }
+            Input::Removed { replica, descriptor } => {
+                lifecycle::retire(&mut self.replicas, descriptor.id, replica, None, &descriptor)
+            }
             Input::Leave => self.stepper.announce_leaving(&mut self.replicas),
             Input::Stop(reply) => self.stopping = Some(reply),
         }

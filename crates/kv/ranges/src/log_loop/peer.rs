@@ -191,9 +191,9 @@ impl Peer {
     /// Records that a peer durably knows of this replica's removal. Returns true once a majority of the remaining
     /// voters does. Any other voter may still use the joint configuration, and need a majority of the old members to be
     /// elected.
-    pub fn release(&mut self, by: ReplicaId, descriptor: &RangeDescriptor) -> bool {
+    pub fn release(&mut self, by: Option<ReplicaId>, descriptor: &RangeDescriptor) -> bool {
         let (released_by, latest) = &mut self.released;
-        released_by.insert(by);
+        released_by.extend(by);
         if latest.as_ref().is_none_or(|latest| latest.epoch.config < descriptor.epoch.config) {
             *latest = Some(descriptor.clone());
         }
@@ -204,7 +204,7 @@ impl Peer {
         self.halted.is_some() || voters.is_empty() || 2 * know > voters.len()
     }
 
-    /// True if some peers, but not yet enough, have confirmed this replica's removal.
+    /// True if this replica has heard of its removal, and too few peers have confirmed it yet.
     pub fn is_told_to_go(&self) -> bool {
         self.released.1.is_some()
     }

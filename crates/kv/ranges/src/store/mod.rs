@@ -173,6 +173,11 @@ impl Store {
         self.create(waiting_identity(&range, replica), Applied::default()).await
     }
 
+    /// Reports a later descriptor that does not list a local replica. The replica is destroyed once its range can spare it.
+    pub fn learn_removal(&self, replica: ReplicaId, descriptor: RangeDescriptor) {
+        let _stopped = self.shared.send(Input::Removed { replica, descriptor });
+    }
+
     async fn create(&self, identity: Identity, applied: Applied) -> KvResult<()> {
         let (reply, created) = oneshot::channel();
         self.shared.send(Input::Create { identity, applied, reply })?;

@@ -36,6 +36,7 @@ wire_enum!(ClusterRequest {
     30 => Protections,
     31 => Demand { counted },
     32 => Traffic { after_ms },
+    33 => RemovedReplicas { replicas },
 });
 wire_enum!(ClusterReply {
     1 => Timestamps(reply),
