@@ -20,6 +20,7 @@
 //! This crate reaches the system range only through the trait [`SystemRange`], which `node` implements over `ranges`.
 
 mod client;
+mod cluster_clock;
 mod deadlocks;
 mod directory;
 mod ids;

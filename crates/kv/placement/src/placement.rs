@@ -4,10 +4,12 @@
 //! and learns the rest from heartbeats.
 
 mod carry_out;
+mod clocks;
 mod leading;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use env::{BoxFuture, Env};
@@ -60,6 +62,7 @@ struct Shared {
     news: Notify,
     /// Separate from the leader's state, which is locked during planning.
     last_timestamps: Mutex<LastTimestamps>,
+    clock_offset_ms: AtomicU64,
     stopping: watch::Sender<bool>,
 }
 
@@ -94,6 +97,7 @@ impl Placement {
             log,
             news,
             last_timestamps: Mutex::default(),
+            clock_offset_ms: AtomicU64::new(0),
             stopping,
         }))
     }
@@ -130,6 +134,11 @@ impl Placement {
     /// Nodes and ranges as the leader sees them; `None` when this node does not lead.
     pub fn cluster_state(&self) -> Option<ClusterState> {
         self.0.leading().map(|leading| leading.cluster_state(self.0.env.now()))
+    }
+
+    /// The largest difference between a node's wall clock and the cluster's time. Only the leader measures it.
+    pub fn clock_offset(&self) -> Duration {
+        Duration::from_millis(self.0.clock_offset_ms.load(Ordering::Relaxed))
     }
 
     /// Sets the placement rules of tables, in key order. Only the leader of the system range accepts them.
@@ -220,6 +229,7 @@ impl Shared {
             ClusterRequest::SetNodeMode { node, mode } => self.must_lead()?.set_mode(self, node, mode).await,
             ClusterRequest::NodeModes => Ok(ClusterReply::NodeModes { modes: self.must_lead()?.modes(self) }),
             ClusterRequest::Move { range, wish } => self.take_wish(range, wish).await,
+            ClusterRequest::WallClock => Ok(ClusterReply::WallClock { unix_ms: self.env.wall_ms() }),
             ClusterRequest::PlacementLog => {
                 Ok(ClusterReply::PlacementLog { lines: self.log.lock().iter().cloned().collect() })
             }
@@ -320,9 +330,12 @@ impl Shared {
         leading.settle_version(self).await?;
         leading.persist_lost_nodes(self).await?;
         leading.register_self(self).await?;
-        self.oracle.lead(term).await?;
+        let time = self.starting_time().await?;
+        self.oracle.lead(term, time).await?;
         leading.inherit_gc_threshold(self);
         *self.leading.lock() = Some(leading.clone());
+        let (shared, timed) = (self.clone(), leading.clone());
+        self.env.spawn("placement clocks", async move { shared.follow_clocks(timed, time).await });
         let (shared, watched) = (self.clone(), leading.clone());
         self.env.spawn("placement leader", async move { shared.lead(leading).await });
         let shared = self.clone();

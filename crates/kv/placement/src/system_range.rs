@@ -17,6 +17,9 @@ pub trait SystemRange: Send + Sync + 'static {
     /// The leader according to the local replica, if there is one.
     fn leader_hint(&self) -> Option<NodeId>;
 
+    /// The nodes of the range's voters, according to the local replica.
+    fn voters(&self) -> Vec<NodeId>;
+
     /// True if this node leads in `term` right now, as the sole voter or under a lease.
     fn leads_for_certain(&self, term: u64) -> bool;
 

@@ -9,13 +9,14 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use env::{Env, hesitate, moment, probe};
+use env::{Env, Mono, hesitate, moment, probe};
 use keyspace::{SYSTEM_RANGE, Timestamp, TxnId};
 use parking_lot::Mutex;
 use rpc::cluster::{ClusterReply, ClusterRequest, TimestampReply};
 use rpc::{KvError, KvResult};
 use tokio::sync::{Semaphore, oneshot};
 
+use crate::cluster_clock::Reading;
 use crate::oracle::{Oracle, Taken};
 use crate::{LeaderClient, SystemRange};
 
@@ -27,6 +28,8 @@ pub struct LocalOracle {
     env: Env,
     range: Arc<dyn SystemRange>,
     oracle: Mutex<Oracle>,
+    /// The cluster's time, which replaces the local wall clock if that is wrong.
+    time: Mutex<Reading>,
     extending: AtomicBool,
     /// Serializes the writes of the bound.
     persisting: tokio::sync::Mutex<()>,
@@ -35,18 +38,46 @@ pub struct LocalOracle {
 impl LocalOracle {
     pub fn new(env: Env, range: Arc<dyn SystemRange>) -> LocalOracle {
         let oracle = Mutex::new(Oracle::new(env.knobs().oracle_window));
-        LocalOracle { env, range, oracle, extending: AtomicBool::new(false), persisting: tokio::sync::Mutex::new(()) }
+        LocalOracle {
+            env,
+            range,
+            oracle,
+            time: Mutex::default(),
+            extending: AtomicBool::new(false),
+            persisting: tokio::sync::Mutex::new(()),
+        }
     }
 
     /// Starts a term of leadership. Returns once timestamps are served.
-    pub async fn lead(&self, term: u64) -> KvResult<()> {
+    pub(crate) async fn lead(&self, term: u64, time: Reading) -> KvResult<()> {
         self.follow();
         let persisted = if env::sabotage("forget_the_bound") { 0 } else { self.range.number(BOUND)? };
         if persisted > 0 {
             probe!("oracle_moved");
         }
-        let bound = self.oracle.lock().lead(term, persisted, self.env.wall_ms(), self.env.now());
+        *self.time.lock() = time;
+        let (wall_ms, now) = self.clocks();
+        let bound = self.oracle.lock().lead(term, persisted, wall_ms, now);
         self.persist(term, bound).await
+    }
+
+    /// Sets the cluster's time. Timestamps approach it gradually, unless they `may_jump` forward.
+    pub(crate) fn set_time(&self, time: Reading, may_jump: bool) {
+        *self.time.lock() = time;
+        if may_jump {
+            let (wall_ms, now) = self.clocks();
+            self.oracle.lock().jump_to(wall_ms, now);
+        }
+    }
+
+    pub(crate) fn own_clock(&self) -> Reading {
+        Reading { unix_ms: self.env.wall_ms(), at: self.env.now() }
+    }
+
+    /// The corrected wall clock, and the monotonic one.
+    fn clocks(&self) -> (u64, Mono) {
+        let own = self.own_clock();
+        (self.time.lock().correct(own), own.at)
     }
 
     pub fn follow(&self) {
@@ -99,7 +130,7 @@ impl LocalOracle {
     }
 
     fn take(self: &Arc<Self>, count: u32) -> KvResult<Taken> {
-        let (wall_ms, now) = (self.env.wall_ms(), self.env.now());
+        let (wall_ms, now) = self.clocks();
         let taken = self.oracle.lock().take(count, wall_ms, now, |raise_to| self.range.catalog_key(raise_to))?;
         if let Taken::Timestamps { term, extend: Some(bound), .. } = taken
             && !self.extending.swap(true, Ordering::AcqRel)

@@ -36,7 +36,7 @@ struct Replica {
     node: NodeId,
     group: Arc<Group>,
     term: watch::Sender<Option<u64>>,
-    is_sole: bool,
+    voters: u64,
 }
 
 impl Replica {
@@ -77,8 +77,12 @@ impl SystemRange for Replica {
         self.group.leader.lock().map(|(node, _)| node)
     }
 
+    fn voters(&self) -> Vec<NodeId> {
+        (1..=self.voters).map(NodeId).collect()
+    }
+
     fn leads_for_certain(&self, term: u64) -> bool {
-        self.is_sole && self.must_lead(term).is_ok()
+        self.voters == 1 && self.must_lead(term).is_ok()
     }
 
     fn confirm(&self, term: u64) -> BoxFuture<'_, KvResult<()>> {
@@ -189,12 +193,8 @@ impl Cluster {
         };
         let nodes = builds.len() as u64;
         for (node, build) in (1..=nodes).zip(builds) {
-            let replica = Replica {
-                node: NodeId(node),
-                group: group.clone(),
-                term: watch::Sender::new(None),
-                is_sole: nodes == 1,
-            };
+            let replica =
+                Replica { node: NodeId(node), group: group.clone(), term: watch::Sender::new(None), voters: nodes };
             let (replica, end) = (Arc::new(replica), Arc::new(End { node: NodeId(node), wires: wires.clone() }));
             let peers = Peers::default();
             peers.learn(&(1..=nodes).map(info).collect::<Vec<_>>());
@@ -556,7 +556,7 @@ fn graveyard(env: Env, leader: u64) -> (LeaderClient, Arc<Graveyard>) {
     let peers = Peers::default();
     peers.learn(&(1..=9).map(|node| NodeInfo { live: node % 3 == 0, ..info(node) }).collect::<Vec<_>>());
     let network = Arc::new(Graveyard { leader: NodeId(leader), asked: Mutex::default() });
-    let range = Replica { node: NodeId(3), group: Arc::default(), term: watch::Sender::new(None), is_sole: false };
+    let range = Replica { node: NodeId(3), group: Arc::default(), term: watch::Sender::new(None), voters: 3 };
     (LeaderClient::new(env, network.clone(), peers, Arc::new(range)), network)
 }
 

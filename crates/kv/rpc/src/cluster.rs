@@ -76,6 +76,8 @@ pub enum ClusterRequest {
     /// To a node: its replicas of these ranges were removed. Each comes with the later descriptor that shows it. A node of an
     /// older release rejects this, which does no harm.
     RemovedReplicas { replicas: Vec<(ReplicaId, RangeDescriptor)> },
+    /// To a node: reads its wall clock. Requires cluster version 8.
+    WallClock,
     /// To any node: relays the encoded `request` to `to`, which `from` cannot reach. `to` treats it as coming from
     /// `from`.
     PassOn { from: NodeId, to: NodeId, request: Bytes },
@@ -167,6 +169,9 @@ pub enum ClusterReply {
     },
     Traffic {
         samples: Vec<TrafficSample>,
+    },
+    WallClock {
+        unix_ms: u64,
     },
 }
 

@@ -96,6 +96,11 @@ impl Cluster {
         self.versions = versions;
     }
 
+    /// Sets the clocks, tasks and randomness of the nodes that are started from now on.
+    pub fn set_host(&mut self, host: Arc<dyn Host>) {
+        self.host = host;
+    }
+
     /// Sets the locality of the nodes that are started from now on.
     pub fn set_locality(&mut self, locality: Locality) {
         self.locality = locality;
@@ -170,7 +175,7 @@ impl Cluster {
     }
 
     /// Starts a stopped node, without waiting for the quorum that it needs in order to serve clients.
-    pub(crate) async fn launch(&mut self, index: usize) -> Result<&Node, NodeError> {
+    pub async fn launch(&mut self, index: usize) -> Result<&Node, NodeError> {
         assert!(self.seats[index].node.is_none(), "a running node is stopped first");
         let seat = &self.seats[index];
         let (engine, home) = self.open(&seat.disk).await?;

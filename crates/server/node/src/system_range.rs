@@ -5,6 +5,7 @@ use env::BoxFuture;
 use keyspace::{NodeId, SYSTEM_RANGE, Timestamp, catalog_version_key};
 use placement::{CatalogKey, SystemRange};
 use ranges::Store;
+use rpc::range::ReplicaRole;
 use rpc::{KvError, KvResult};
 use tokio::sync::watch;
 
@@ -17,6 +18,11 @@ impl SystemRange for LocalSystemRange {
 
     fn leader_hint(&self) -> Option<NodeId> {
         self.0.leader_view(SYSTEM_RANGE)?.leader
+    }
+
+    fn voters(&self) -> Vec<NodeId> {
+        let replicas = self.0.status(SYSTEM_RANGE).into_iter().flat_map(|status| status.descriptor.replicas);
+        replicas.filter(|replica| replica.role == ReplicaRole::Voter).map(|voter| voter.node).collect()
     }
 
     fn leads_for_certain(&self, term: u64) -> bool {

@@ -131,6 +131,13 @@ impl Oracle {
         }
     }
 
+    /// Moves the physical time forward to `wall_ms` at once, as the start of a term does.
+    pub fn jump_to(&mut self, wall_ms: u64, now: Mono) {
+        if let State::Serving(Serving { clock, .. }) = &mut self.state {
+            *clock = PhysicalHint::after(clock.advance(wall_ms, now), wall_ms, now);
+        }
+    }
+
     /// Resets the state, because the leadership is lost or about to restart.
     pub fn follow(&mut self) {
         self.state = State::Follower;

@@ -139,7 +139,7 @@ impl Shared {
         confirmed.into_iter().all(|stands| stands)
     }
 
-    async fn ask_node(&self, node: NodeId, request: ClusterRequest) -> KvResult<ClusterReply> {
+    pub(super) async fn ask_node(&self, node: NodeId, request: ClusterRequest) -> KvResult<ClusterReply> {
         match self.call(node, Request::Cluster(request), self.env.knobs().rpc_timeout).await? {
             Response::Cluster(response) => response,
             Response::Range(_) => Err(KvError::NotSupported { what: "unexpected kind of response".into() }),

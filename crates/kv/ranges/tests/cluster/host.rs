@@ -12,6 +12,8 @@ use tokio::task::AbortHandle;
 
 pub struct TestHost {
     start: tokio::time::Instant,
+    /// The wall clock at `start`.
+    pub start_ms: u64,
     random: Mutex<SmallRng>,
     tasks: Mutex<Vec<AbortHandle>>,
     crashed: AtomicBool,
@@ -24,6 +26,7 @@ impl TestHost {
     pub fn new(seed: u64) -> TestHost {
         TestHost {
             start: tokio::time::Instant::now(),
+            start_ms: 1_700_000_000_000,
             random: Mutex::new(SmallRng::seed_from_u64(seed)),
             tasks: Mutex::default(),
             crashed: AtomicBool::new(false),
@@ -54,7 +57,7 @@ impl Host for TestHost {
     }
 
     fn wall_ms(&self) -> u64 {
-        1_700_000_000_000 + self.mono().0 / 1_000_000
+        self.start_ms + self.mono().0 / 1_000_000
     }
 
     fn random_u64(&self) -> u64 {

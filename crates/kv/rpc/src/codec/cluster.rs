@@ -37,6 +37,7 @@ wire_enum!(ClusterRequest {
     31 => Demand { counted },
     32 => Traffic { after_ms },
     33 => RemovedReplicas { replicas },
+    34 => WallClock,
 });
 wire_enum!(ClusterReply {
     1 => Timestamps(reply),
@@ -61,6 +62,7 @@ wire_enum!(ClusterReply {
     20 => LackingVoters { ranges },
     21 => Protections { protections },
     22 => Traffic { samples },
+    23 => WallClock { unix_ms },
 });
 
 wire_struct!(TimestampReply { first, count, catalog, unsettled });

@@ -53,6 +53,8 @@ impl Node {
         self.expose_replicas(&mut out);
         if let Some(cluster_state) = self.0.placement.cluster_state() {
             expose_cluster(&cluster_state, &mut out);
+            let help = "The largest difference between a node's wall clock and the cluster's time";
+            out.gauge("cluster_clock_offset_seconds", help, self.0.placement.clock_offset().as_secs_f64());
         }
         out.followed_by(&self.0.env.metrics().render())
     }
