@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use keyspace::{NodeId, RangeId};
+use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::LinkHealth;
 use rpc::range::{AdminRequest, LockMode, LockWait, ReplicaRole};
 use tokio::time::{sleep, timeout};
@@ -141,4 +141,28 @@ async fn followers_with_a_postponed_membership_change_elect_a_leader() {
     client.put("a", "2").await.unwrap();
     cluster.crash(leader);
     client.put("a", "3").await.unwrap();
+}
+
+async fn split(client: &Client, at: &str, right: u64) {
+    let right_replicas = (1..=3).map(|node| ReplicaId(100 * right + node)).collect();
+    client.admin(at, AdminRequest::Split { at: at.into(), right: RangeId(right), right_replicas }).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_that_is_split_off_after_a_restart_must_catch_up_too() {
+    let (mut cluster, client, leader, follower) = three_nodes(8).await;
+    let third = 6 - leader - follower;
+    cluster.crash(follower);
+    split(&client, "m", 5).await;
+    client.put("z", "1").await.unwrap();
+    sleep(Duration::from_secs(2)).await;
+    client.admin("z", AdminRequest::TransferLeader { to: NodeId(third) }).await.unwrap();
+    until("the transfer", || cluster.elected(third, 5).is_some()).await;
+    cluster.cut(follower, third, true);
+    cluster.start(follower);
+    sleep(Duration::from_secs(3)).await;
+    assert_eq!(cluster.store(follower).applied(RANGE), cluster.store(leader).applied(RANGE));
+    assert_eq!(cluster.store(follower).replicas_catching_up(), 1, "the right-hand side hears no leader");
+    cluster.cut(follower, third, false);
+    until("catching up", || cluster.store(follower).replicas_catching_up() == 0).await;
 }

@@ -4,8 +4,11 @@
 //! A replica has caught up when it leads, sleeps, or has applied what its leader had committed one check earlier. It is
 //! not checked again afterwards: an election, a burst of writes or one range without a quorum must not take a node out of
 //! service. Tracking only observes messages, so it wakes no range.
+//!
+//! After a crash the replicas start from their flushed state. Their logs may then promote them or split off others, so new
+//! voters are tracked too, until all have caught up.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 
 use env::Mono;
@@ -20,6 +23,8 @@ const CHECK_TICKS: u64 = 3;
 
 pub struct CatchUp {
     pending: BTreeMap<RangeId, Progress>,
+    /// The ranges that are or were pending.
+    tracked: BTreeSet<RangeId>,
     /// When any replica here last had contact with its range.
     in_contact_at: Mono,
 }
@@ -37,7 +42,7 @@ struct Progress {
 
 impl CatchUp {
     pub fn new(now: Mono) -> CatchUp {
-        CatchUp { pending: BTreeMap::new(), in_contact_at: now }
+        CatchUp { pending: BTreeMap::new(), tracked: BTreeSet::new(), in_contact_at: now }
     }
 
     pub fn heard_leader(&mut self, range: RangeId, commit: u64, tick: u64, now: Mono) {
@@ -48,10 +53,10 @@ impl CatchUp {
         }
     }
 
-    /// Marks every replica that shares a quorum with other nodes as not caught up.
+    /// Marks every replica that may be behind as not caught up.
     pub fn restart(&mut self, shared: &Shared, peers: &BTreeMap<RangeId, Peer>) {
-        let voters = peers.iter().filter(|(_, peer)| shares_a_quorum(peer));
-        self.pending = voters.map(|(range, _)| (*range, Progress::default())).collect();
+        self.tracked = peers.iter().filter(|(_, peer)| may_be_behind(peer)).map(|(range, _)| *range).collect();
+        self.pending = self.tracked.iter().map(|range| (*range, Progress::default())).collect();
         self.in_contact_at = shared.env.now();
         self.publish(shared);
     }
@@ -67,8 +72,12 @@ impl CatchUp {
         if voters.peek().is_none() || voters.any(needs_no_leader) {
             self.in_contact_at = now;
         }
+        if !self.pending.is_empty() {
+            let new = peers.iter().filter(|(range, peer)| shares_a_quorum(peer) && self.tracked.insert(**range));
+            self.pending.extend(new.map(|(range, _)| (*range, Progress::default())));
+        }
         self.pending.retain(|range, progress| {
-            peers.get(range).is_some_and(|peer| shares_a_quorum(peer) && !progress.check(peer))
+            peers.get(range).is_some_and(|peer| may_be_behind(peer) && !progress.check(peer))
         });
         self.publish(shared);
     }
@@ -83,6 +92,14 @@ impl Progress {
         let target = std::mem::replace(&mut self.target, self.is_commit_known.then_some(self.leader_commit));
         needs_no_leader(peer) || target.is_some_and(|target| peer.is_initialized() && peer.applied.index >= target)
     }
+}
+
+/// Whether the replica is a member that has peers, or a log to replay that may add some.
+fn may_be_behind(peer: &Peer) -> bool {
+    let replicas = &peer.descriptor().replicas;
+    replicas.iter().any(|member| member.replica == peer.replica.id)
+        && (replicas.len() > 1 || peer.applied.index < peer.opened_at)
+        && !matches!(peer.halted, Some(Halt::Defect))
 }
 
 /// Whether the replica is one of several voters. A damaged one never catches up: it is replaced.

@@ -103,7 +103,7 @@ impl Store {
         self.shared.cluster_version()
     }
 
-    /// The number of voters here that have not caught up with a leader since this node started or was cut off.
+    /// The number of replicas here that have not caught up with a leader since this node started or was cut off.
     pub fn replicas_catching_up(&self) -> usize {
         self.shared.replicas_catching_up.load(Ordering::Relaxed)
     }
