@@ -12,7 +12,7 @@ use env::Mono;
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId};
 use rpc::cluster::{RangeSummary, ReplicaStatus};
 use rpc::codec::{self, DecodeError};
-use rpc::range::RangeDescriptor;
+use rpc::range::{RangeDescriptor, ReplicaRole};
 
 /// The prefix of the metadata keys that hold descriptors.
 pub const RANGES: &str = "range/";
@@ -157,6 +157,21 @@ impl Directory {
             entry.damaged.push(replica);
         }
         is_news
+    }
+
+    /// The voters that are damaged, or that no leader has reported as caught up. A sole voter is never behind.
+    pub fn lagging_voters(&self) -> Vec<(RangeId, NodeId)> {
+        let mut lagging = Vec::new();
+        for Entry { descriptor, leader, caught_up, damaged, .. } in self.entries() {
+            let voters = || descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
+            for voter in voters() {
+                let leads = voters().count() == 1 || leader.is_some_and(|(_, node)| node == voter.node);
+                if damaged.contains(&voter.replica) || !(leads || caught_up.contains(&voter.replica)) {
+                    lagging.push((descriptor.id, voter.node));
+                }
+            }
+        }
+        lagging
     }
 
     pub fn get(&self, range: RangeId) -> Option<&Entry> {

@@ -226,6 +226,9 @@ impl Shared {
             ClusterRequest::LackingVoters => {
                 Ok(ClusterReply::LackingVoters { ranges: self.must_lead()?.lacking_voters(self) })
             }
+            ClusterRequest::LaggingVoters => {
+                Ok(ClusterReply::LaggingVoters { voters: self.must_lead()?.lagging_voters() })
+            }
             ClusterRequest::SetNodeMode { node, mode } => self.must_lead()?.set_mode(self, node, mode).await,
             ClusterRequest::NodeModes => Ok(ClusterReply::NodeModes { modes: self.must_lead()?.modes(self) }),
             ClusterRequest::Move { range, wish } => self.take_wish(range, wish).await,
@@ -383,7 +386,7 @@ impl Shared {
             return;
         }
         if let Ok(reply) = self.oracle.timestamps(1).await {
-            tracing::info!(?dead, "node heartbeats have expired: ending their sessions");
+            tracing::warn!(?dead, "node heartbeats have expired: ending their sessions");
             leading.bury(&dead, reply.first, self.env.now());
         }
     }

@@ -153,6 +153,18 @@ impl Registry {
         decided.map(|(node, member)| (*node, member.mode)).collect()
     }
 
+    /// [`Registry::modes`], in which a dead node also counts as decommissioning if a later member has taken its address. That is
+    /// not persisted, so the node serves again if it does return.
+    pub fn effective_modes(&self, now: Mono) -> BTreeMap<NodeId, NodeMode> {
+        let is_replaced = |old: &&Member| {
+            let replaces = |new: &Member| new.heard > old.heard && new.info.rpc_address == old.info.rpc_address;
+            now.since(old.heard) >= self.expiry && self.nodes.values().any(replaces)
+        };
+        let mut modes = self.modes();
+        modes.extend(self.nodes.values().filter(is_replaced).map(|old| (old.info.node, NodeMode::Decommissioning)));
+        modes
+    }
+
     /// A drain applies to the node's current incarnation. Returns whether it is a change, or `None` for an unknown
     /// node.
     pub fn set_mode(&mut self, node: NodeId, mode: NodeMode) -> Option<bool> {

@@ -67,6 +67,8 @@ pub enum ClusterRequest {
     Violations,
     /// Ranges that have fewer voters than they should.
     LackingVoters,
+    /// Lists the voters that are damaged or have not caught up with their leaders. Requires cluster version 8.
+    LaggingVoters,
     /// Reports a node's free bytes if its disk is low. The response lists all low disks.
     Disk { node: NodeId, free_bytes: Option<u64> },
     /// To a node: a request to its SQL layer, encoded by `sql`.
@@ -155,6 +157,9 @@ pub enum ClusterReply {
     /// Each range with the count of missing voters.
     LackingVoters {
         ranges: Vec<(RangeId, u64)>,
+    },
+    LaggingVoters {
+        voters: Vec<(RangeId, NodeId)>,
     },
     /// The nodes whose disks are low, each with its free bytes.
     LowDisks {

@@ -30,6 +30,9 @@ enum NodeVerb {
     Drain {
         /// Node id, as in `cairn node ls`
         node: u64,
+        /// Drain the node even if a range would have no quorum without it
+        #[arg(long)]
+        force: bool,
         #[command(flatten)]
         wait: Wait,
         #[command(flatten)]
@@ -146,8 +149,9 @@ pub fn run_node(arguments: NodeArguments) -> Result<(), Failure> {
         NodeVerb::Ls(arguments) => list(&arguments, "SELECT * FROM cairn.nodes ORDER BY node_id"),
         NodeVerb::Undrain { node, target } => call(&target, &format!("undrain_node({node})")),
         NodeVerb::Recommission { node, target } => call(&target, &format!("recommission_node({node})")),
-        NodeVerb::Drain { node, wait, target } => with_client(&target, async |client| {
-            call_on(client, &format!("drain_node({node})")).await?;
+        NodeVerb::Drain { node, force, wait, target } => with_client(&target, async |client| {
+            let procedure = if force { "force_drain_node" } else { "drain_node" };
+            call_on(client, &format!("{procedure}({node})")).await?;
             await_node(client, node, &wait, is_drained).await
         }),
         NodeVerb::Decommission { node, wait, target } => with_client(&target, async |client| {

@@ -4,6 +4,7 @@
 //! | --- | --- | --- |
 //! | `/health/live` | 200 while the process responds at all | nothing |
 //! | `/health/ready` | 200 when the node accepts SQL connections, reaches a quorum and has caught up; else 503 and the reason | nothing |
+//! | `/health/stoppable` | 200 when every range keeps its quorum without this node; else 503 and the reason | nothing |
 //! | `/metrics` | Prometheus' text format | TLS, and the metrics token or a login |
 //! | `/status.json` | a summary, the nodes and the ranges, as this node knows them | TLS and a login |
 //! | `/`, `/assets/…` | the web console: the files of `assets/`, which hold no data | TLS |
@@ -71,6 +72,7 @@ fn router(console: Console) -> Router {
         .route_layer(middleware::from_fn_with_state(console.clone(), check_host))
         .route("/health/live", get(|| async { "live\n" }))
         .route("/health/ready", get(ready))
+        .route("/health/stoppable", get(stoppable))
         .merge(api::routes(&console))
         .with_state(console)
 }
@@ -90,8 +92,16 @@ async fn check_host(
 }
 
 async fn ready(State(console): State<Console>) -> Response {
-    match console.source.ready().await {
-        Ok(()) => "ready\n".into_response(),
+    health_response(console.source.ready().await, "ready\n")
+}
+
+async fn stoppable(State(console): State<Console>) -> Response {
+    health_response(console.source.stoppable().await, "stoppable\n")
+}
+
+fn health_response(check: Result<(), String>, success: &'static str) -> Response {
+    match check {
+        Ok(()) => success.into_response(),
         Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response(),
     }
 }

@@ -13,6 +13,9 @@ pub trait Source: Send + Sync + 'static {
     /// The error says why clients should not be sent to this node.
     fn ready(&self) -> BoxFuture<'_, Result<(), String>>;
 
+    /// The error says why this node should not be stopped now.
+    fn stoppable(&self) -> BoxFuture<'_, Result<(), String>>;
+
     /// `{"summary": "…", "has_quorum": true, "nodes": [{…}], "ranges": [{…}]}`; the objects of one list have the same fields.
     fn status(&self, user: Option<User>) -> BoxFuture<'_, Value>;
 

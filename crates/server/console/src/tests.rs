@@ -20,6 +20,10 @@ impl Source for Node {
         Box::pin(async { if self.is_ready.load(Ordering::Relaxed) { Ok(()) } else { Err("no quorum".into()) } })
     }
 
+    fn stoppable(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async { Err("r1 needs it".into()) })
+    }
+
     fn status(&self, _: Option<User>) -> BoxFuture<'_, Value> {
         Box::pin(async { json!({ "summary": "Healthy.", "nodes": [], "ranges": [] }) })
     }
@@ -83,6 +87,7 @@ async fn pages() {
     assert_eq!(server.get("/health/ready").await, "503 no quorum");
     node.is_ready.store(true, Ordering::Relaxed);
     assert_eq!(server.get("/health/ready").await, "200 ready");
+    assert_eq!(server.get("/health/stoppable").await, "503 r1 needs it");
     assert_eq!(server.get("/metrics").await, "200 cairn_x 1");
     assert_eq!(server.get("/status.json").await, r#"200 {"summary":"Healthy.","nodes":[],"ranges":[]}"#);
     assert!(server.get("/").await.starts_with("200 <!doctype html>"));

@@ -135,6 +135,11 @@ impl Cluster {
         self.seats[index].address = address.to_owned();
     }
 
+    /// Gives a stopped node an empty disk in memory, so that it joins as a new node at the same address.
+    pub fn wipe(&mut self, index: usize) {
+        self.seats[index].disk = SeatDisk::Memory(MemoryDisk::new(), MemoryHome::default());
+    }
+
     /// Sets the free space that a node's disk in memory reports.
     ///
     /// # Panics

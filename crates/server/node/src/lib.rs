@@ -31,6 +31,7 @@ mod maintenance;
 mod node;
 mod operate;
 mod oracle;
+mod quorum;
 pub mod recovery;
 mod rediscovery;
 mod relay;

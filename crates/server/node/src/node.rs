@@ -18,8 +18,8 @@ use parking_lot::Mutex;
 use pgfront::Gateway;
 use placement::{Peers, Placement};
 use ranges::Store;
-use rpc::cluster::{ClusterRequest, NodeInfo};
-use rpc::{KvResult, Request, Transport, codec};
+use rpc::cluster::NodeInfo;
+use rpc::{KvResult, Transport};
 use storage::Engine;
 use tokio::sync::watch;
 use txn::TxnClient;
@@ -28,6 +28,7 @@ use crate::directory::StoreClusterAccess;
 use crate::form::Place;
 use crate::heartbeat::Contact;
 use crate::maintenance::merges::Merges;
+use crate::quorum::Quorums;
 use crate::traffic::Traffic;
 
 /// Time a stopping node gives its leaders to move.
@@ -53,6 +54,8 @@ struct Inner {
     txn: TxnClient,
     sql: Arc<sql::session::Server>,
     contact: Arc<Contact>,
+    quorums: Arc<Quorums>,
+    arrival: Mutex<health::Arrival>,
     merges: Merges,
     traffic: Arc<Traffic>,
     stage: Mutex<Stage>,
@@ -155,22 +158,7 @@ impl Node {
     /// Peers whose links to this node are backing off reconnect when they are greeted.
     async fn greet_peers(self) {
         let peers = self.0.peers.list();
-        join_all(peers.iter().map(|peer| self.greet(peer.node))).await;
-    }
-
-    /// Whether `node` responds; `None` if it neither responds nor fails within a heartbeat interval.
-    async fn greet(&self, node: NodeId) -> Option<bool> {
-        if node == self.id() {
-            return Some(true);
-        }
-        let hello = ClusterRequest::Hello {
-            cluster: Some(self.cluster()),
-            protocol: u32::from(codec::VERSION),
-            address: self.info().rpc_address.clone(),
-        };
-        let env = &self.0.env;
-        let answer = env.timeout(env.knobs().node_heartbeat, self.0.transport.call(node, Request::Cluster(hello)));
-        answer.await.map(|response| response.is_ok())
+        join_all(peers.iter().map(|peer| self.0.quorums.greet(peer.node))).await;
     }
 
     /// Transfers leadership, makes everything durable, and stops. The caller has stopped accepting clients.

@@ -17,6 +17,11 @@ use crate::status::view::ClusterSight;
 const LEADER_MOVE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(50);
 
+/// A drain outlasts the few heartbeats after an election or a restart in which voters are not reported as caught up.
+const DRAIN_CHECKS: u32 = 10;
+const UNSAFE_DRAIN: &str =
+    "Wait until the other nodes are ready. To accept the outage, use --force or cairn.force_drain_node.";
+
 impl ClusterSight {
     pub(crate) async fn carry_out(&self, operation: Operation) -> SqlResult<String> {
         match operation {
@@ -29,8 +34,12 @@ impl ClusterSight {
                 self.ask(ClusterRequest::Move { range, wish: Wish::Replica { from, to } }).await?;
                 Ok(format!("{range} moves from {from} to {to}"))
             }
-            Operation::DrainNode { node } => {
+            Operation::DrainNode { node, force } => {
                 self.others_must_serve(NodeId(node)).await?;
+                if !force {
+                    let refusal = |why: String| SqlError::new("55000", why).with_hint(UNSAFE_DRAIN);
+                    self.quorums.check_stop(NodeId(node), DRAIN_CHECKS).await.map_err(refusal)?;
+                }
                 self.set_mode(NodeId(node), NodeMode::Draining { life: Default::default() }).await?;
                 Ok(format!("{} is being drained until its process ends", NodeId(node)))
             }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use keyspace::{Locality, NodeId, SYSTEM_RANGE, Span, TableId, encoding};
-use rpc::cluster::{ClusterState, NodeInfo, RangeSummary};
+use rpc::cluster::{ClusterState, NodeInfo, NodeMode, NodeModeStatus, RangeSummary};
 use rpc::range::ReplicaRole;
 use serde_json::{Value, json};
 
@@ -18,6 +18,8 @@ use crate::status::key_labels::KeyLabels;
 /// The input of the status page. `silence` is the time since the system range's leader last responded; `None` if never.
 pub struct StatusInput<'a> {
     pub cluster_state: &'a ClusterState,
+    /// The nodes that are draining or decommissioning.
+    pub modes: &'a [NodeModeStatus],
     pub localities: &'a [(NodeId, Locality)],
     /// Nodes whose disks are nearly full, and the bytes that are free there.
     pub low_disks: &'a [(NodeId, u64)],
@@ -82,8 +84,13 @@ impl StatusInput<'_> {
             let missing: BTreeSet<NodeId> =
                 self.cluster_state.ranges.iter().flat_map(|range| missing(range, &self.cluster_state.nodes)).collect();
             let missing = missing.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+            let responding = self.cluster_state.nodes.iter().filter(|info| info.live).count();
+            let cut_off = match 2 * responding <= self.cluster_state.nodes.len() {
+                true => format!(" If they are running, {} is cut off from them: ask one of them.", self.node),
+                false => String::new(),
+            };
             return format!(
-                "Unavailable{part}: no answer from {missing}, and {lost} of {all} ranges have lost their quorum. Start {} of these nodes to go on. If they are permanently lost, read \"Loss of a majority\" in docs/operations/recovery.md.",
+                "Unavailable{part}: no answer from {missing}, and {lost} of {all} ranges have lost their quorum. Start {} of these nodes to go on.{cut_off} If they are permanently lost, read \"Loss of a majority\" in docs/operations/recovery.md.",
                 -fewest
             );
         }
@@ -98,7 +105,9 @@ impl StatusInput<'_> {
             return format!("Not ready: {why}.");
         }
         let low: Vec<String> = self.low_disks.iter().map(|(node, _)| node.to_string()).collect();
-        let health = match (dead.is_empty(), low.is_empty()) {
+        let note = |info: &NodeInfo| Some(format!(" {} is {}.", info.node, self.mode(info)?));
+        let modes: String = self.cluster_state.nodes.iter().filter_map(note).collect();
+        let health = match (dead.is_empty(), low.is_empty() && modes.is_empty()) {
             (true, true) => "Healthy".to_owned(),
             (true, false) => "Working".to_owned(),
             (false, _) => format!("Working without {dead}"),
@@ -120,7 +129,16 @@ impl StatusInput<'_> {
             [one] => format!(" The disk of {one} is nearly full."),
             several => format!(" The disks of {} are nearly full.", several.join(", ")),
         };
-        format!("{health}. {input}{disks}")
+        format!("{health}. {input}{disks}{modes}")
+    }
+
+    /// The state of a live node that an operator has taken out of service.
+    fn mode(&self, info: &NodeInfo) -> Option<&'static str> {
+        match self.modes.iter().find(|status| info.live && status.node == info.node)?.mode {
+            NodeMode::Active => None,
+            NodeMode::Draining { .. } => Some("draining"),
+            NodeMode::Decommissioning => Some("leaving"),
+        }
     }
 
     fn node_row(&self, info: &NodeInfo) -> Value {
@@ -130,7 +148,7 @@ impl StatusInput<'_> {
         let disk = self.low_disks.iter().find(|(node, _)| *node == info.node).map(|(_, free)| nearly_full(*free));
         json!({
             "node": info.node.0,
-            "state": if info.live { "live" } else { "dead" },
+            "state": if info.live { self.mode(info).unwrap_or("live") } else { "dead" },
             "silent_ms": info.silent_ms,
             "replicas": self.cluster_state.ranges.iter().filter(holds).count(),
             "leaders": led,
@@ -212,6 +230,7 @@ mod tests {
         let silence = Some(Duration::from_millis(silence_ms));
         StatusInput {
             cluster_state: &cluster_state,
+            modes: &[],
             localities: &[],
             low_disks: &low_disks,
             silence,
@@ -235,6 +254,7 @@ mod tests {
         let (silence, expiry) = (Some(Duration::ZERO), Duration::from_secs(5));
         let input = StatusInput {
             cluster_state: &cluster_state,
+            modes: &[],
             localities: &[],
             low_disks: &[(NodeId(2), 100 << 20)],
             silence,
@@ -283,7 +303,7 @@ mod tests {
         );
         assert_eq!(
             summary(&[true, false, false], &[1, 2, 3], 0),
-            "Unavailable: no answer from n2, n3, and 1 of 1 ranges have lost their quorum. Start 1 of these nodes to go on. If they are permanently lost, read \"Loss of a majority\" in docs/operations/recovery.md."
+            "Unavailable: no answer from n2, n3, and 1 of 1 ranges have lost their quorum. Start 1 of these nodes to go on. If they are running, n1 is cut off from them: ask one of them. If they are permanently lost, read \"Loss of a majority\" in docs/operations/recovery.md."
         );
         assert_eq!(
             summary(&[true; 3], &[1, 2, 3], 7000),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
 use node::Cluster;
+use rpc::Fate;
 use rpc::cluster::{ClusterRequest, NodeMode, RangeSummary, Wish};
 use rpc::range::ReplicaRole;
 use tokio::time::sleep;
@@ -130,4 +131,53 @@ async fn timestamps_skip_a_downtime_once_a_majority_of_clocks_shows_it() {
     let now_ms = cluster.node(0).env().wall_ms();
     launch_with_clock(&mut cluster, 2, now_ms).await;
     eventually("catching up", async || oracle_error_ms(&cluster).await < 100).await;
+}
+
+async fn until_healthy(cluster: &Cluster, index: usize) {
+    eventually("becoming healthy", async || cluster.node(index).health().await.is_ok()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rolling_restart_after_a_lost_disk_keeps_every_quorum() {
+    let mut cluster = start_in_virtual_time(options(3)).await;
+    cluster.stop(1).await;
+    cluster.wipe(1);
+    limited("joining", cluster.launch(1)).await.unwrap();
+    assert_eq!(cluster.node(2).may_stop().await.unwrap_err(), "stopping n3 would leave r1, r2 without a quorum");
+    until_healthy(&cluster, 1).await;
+    for index in [2, 0] {
+        cluster.stop(index).await;
+        limited("writing", write(&cluster, 1, "a", "1")).await;
+        assert!(cluster.node(1).may_stop().await.is_err());
+        limited("restarting", cluster.restart(index)).await.unwrap();
+        until_healthy(&cluster, index).await;
+    }
+    eventually("having a node to spare", async || cluster.node(1).may_stop().await.is_ok()).await;
+    until("forgetting the lost node", || cluster_state(&cluster).nodes.len() == 3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_responds_but_does_not_replicate_counts_for_no_quorum() {
+    let cluster = start_in_virtual_time(options(3)).await;
+    carry_out(&cluster, USER_RANGE, Wish::Leader { on: NodeId(1) }).await;
+    eventually("having a node to spare", async || cluster.node(1).may_stop().await.is_ok()).await;
+    cluster
+        .network()
+        .set_judge(|passage| if passage.is_raft && passage.to == "node3" { Fate::Drop } else { Fate::Deliver });
+    write(&cluster, 0, "a", "1").await;
+    sleep(Duration::from_secs(2)).await;
+    assert_eq!(cluster.node(1).may_stop().await.unwrap_err(), "stopping n2 would leave r1, r2 without a quorum");
+    assert_eq!(cluster.node(2).may_stop().await, Ok(()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_status_names_drained_nodes_and_a_node_that_may_be_cut_off() {
+    let cluster = start_in_virtual_time(options(3)).await;
+    set_mode(&cluster, 2, NodeMode::Draining { life: Default::default() }).await;
+    let status = cluster.node(0).status().await;
+    assert_eq!(status["summary"], "Working. Can lose 1 more node without losing data or availability. n2 is draining.");
+    assert_eq!(status["nodes"][1]["state"], "draining");
+    cluster.network().isolate(&[cluster.address(2)]);
+    limited("noticing", cluster.node(2).sql().until_quorum_is_lost()).await;
+    assert!(cluster.node(2).status().await["summary"].to_string().contains("n3 is cut off"));
 }

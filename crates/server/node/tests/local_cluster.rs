@@ -38,3 +38,24 @@ async fn clients_see_nodes_stop_restart_join_and_part() {
     assert_eq!(count(&cluster, added).await, 2);
     cluster.shut_down().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_drain_that_costs_the_quorum_and_a_login_without_one_are_refused() {
+    let mut cluster = LocalCluster::start(3).await.unwrap();
+    cluster.stop(2).await;
+    let client = connect(&cluster, 0).await.unwrap();
+    let refused = client.batch_execute("CALL cairn.drain_node(2)").await.unwrap_err();
+    assert_eq!(refused.code(), Some(&SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE));
+    client.batch_execute("CALL cairn.force_drain_node(2)").await.unwrap();
+
+    cluster.stop(1).await;
+    // The last leader serves until its lease ends.
+    let refused = loop {
+        if let Err(error) = connect(&cluster, 0).await {
+            break error;
+        }
+    };
+    assert_eq!(refused.code(), Some(&SqlState::CANNOT_CONNECT_NOW));
+    assert!(refused.as_db_error().unwrap().message().starts_with("no quorum"), "it has timed out: {refused:?}");
+    cluster.shut_down().await;
+}

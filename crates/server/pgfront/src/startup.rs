@@ -137,7 +137,12 @@ async fn open<'f, S: AsyncRead + AsyncWrite + Unpin + Send>(
         client.audit_login(method, session.id());
         Ok::<_, SqlError>(Admitted { session, replication, slot })
     };
-    let admitted = admit.await.inspect_err(|error| client.audit_failure(error))?;
+    let admitted = tokio::select! {
+        biased;
+        admitted = admit => admitted,
+        error = gateway.server.until_quorum_is_lost() => Err(error),
+    };
+    let admitted = admitted.inspect_err(|error| client.audit_failure(error))?;
     backend::put(out, &Authentication::Ok);
     for (name, value) in admitted.session.parameters() {
         backend::parameter_status(out, &name, &value);

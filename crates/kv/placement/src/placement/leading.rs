@@ -72,7 +72,7 @@ impl State {
     /// True for a decommissioned node that is silent and has no replicas.
     fn has_left(&self, node: NodeId, now: Mono) -> bool {
         let holds = |entry: &Entry| entry.descriptor.replicas.iter().any(|replica| replica.node == node);
-        self.registry.modes().get(&node) == Some(&NodeMode::Decommissioning)
+        self.registry.effective_modes(now).get(&node) == Some(&NodeMode::Decommissioning)
             && !self.registry.list(now).iter().any(|info| info.node == node && info.live)
             && !self.directory.entries().any(holds)
     }
@@ -87,7 +87,7 @@ impl State {
         let pinned: BTreeSet<RangeId> = self.pinned.keys().copied().collect();
         planner(&Situation {
             nodes: &self.registry.list(shared.env.now()),
-            modes: &self.registry.modes(),
+            modes: &self.registry.effective_modes(shared.env.now()),
             localities: &self.registry.localities(),
             low_disks: &self.registry.low_disks(shared.env.now()).into_keys().collect(),
             unheard: &self.registry.unheard(),
@@ -413,6 +413,10 @@ impl Leading {
         self.state.lock().situation(shared, lacking_voters)
     }
 
+    pub fn lagging_voters(&self) -> Vec<(RangeId, NodeId)> {
+        self.state.lock().directory.lagging_voters()
+    }
+
     pub fn newly_dead(&self, last_timestamps: &LastTimestamps, now: Mono) -> Vec<NodeId> {
         self.state.lock().registry.newly_dead(last_timestamps, now)
     }
@@ -433,7 +437,7 @@ impl Leading {
     /// Omits decommissioned nodes that are silent and have no replicas.
     pub fn cluster_state(&self, now: Mono) -> ClusterState {
         let state = self.state.lock();
-        let modes = state.registry.modes();
+        let modes = state.registry.effective_modes(now);
         let mut nodes = state.registry.list(now);
         let holds_something =
             |node| state.directory.entries().any(|entry| entry.descriptor.replicas.iter().any(|r| r.node == node));
@@ -474,7 +478,7 @@ impl Leading {
 
     pub fn modes(&self, shared: &Shared) -> Vec<NodeModeStatus> {
         let state = self.state.lock();
-        let modes = state.registry.modes().into_iter();
+        let modes = state.registry.effective_modes(shared.env.now()).into_iter();
         let status = |(node, mode): (NodeId, NodeMode)| NodeModeStatus {
             node,
             mode,

@@ -103,6 +103,7 @@ impl Sleeper {
             probe!("range_fell_asleep");
             peer.sleep.round = None;
             peer.sleep.is_asleep = true;
+            peer.note_caught_up(replicas.shared.env.knobs().election_ticks);
             peer.replica.cache.collapse();
             peer.replica.recent_writes.collapse();
             replicas.awake.remove(&range);

@@ -38,6 +38,7 @@ wire_enum!(ClusterRequest {
     32 => Traffic { after_ms },
     33 => RemovedReplicas { replicas },
     34 => WallClock,
+    35 => LaggingVoters,
 });
 wire_enum!(ClusterReply {
     1 => Timestamps(reply),
@@ -63,6 +64,7 @@ wire_enum!(ClusterReply {
     21 => Protections { protections },
     22 => Traffic { samples },
     23 => WallClock { unix_ms },
+    24 => LaggingVoters { voters },
 });
 
 wire_struct!(TimestampReply { first, count, catalog, unsettled });

@@ -35,6 +35,10 @@ impl console::Source for Pages {
         Box::pin(async { self.node.get().ok_or(NO_CLUSTER)?.health().await })
     }
 
+    fn stoppable(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async { self.node.get().ok_or(NO_CLUSTER)?.may_stop().await })
+    }
+
     fn status(&self, user: Option<User>) -> BoxFuture<'_, Value> {
         Box::pin(async move {
             let mut status = match self.node.get() {

@@ -1,39 +1,121 @@
-//! Whether load balancers and rolling restarts may rely on this node.
+//! Whether load balancers and rolling restarts may rely on this node, and the log of lost quorums.
 
-use futures::future::join_all;
-use keyspace::{NodeId, SYSTEM_RANGE};
-use rpc::range::ReplicaRole;
+use std::collections::BTreeSet;
+
+use keyspace::{NodeId, RangeId};
+use rpc::cluster::RangeSummary;
 
 use super::Node;
+use crate::quorum::{Replication, has_majority, name_ranges, voters};
+use crate::status::missing;
+
+/// Whether the rest of the cluster has seen this process get its data. The store cannot tell by itself: it knows neither the
+/// replicas that it has yet to receive, nor how far behind one is that needs a snapshot.
+pub(super) struct Arrival {
+    is_complete: bool,
+    /// The ranges in which this node's voter was behind at every check. A burst of writes does not add any.
+    behind: Option<BTreeSet<RangeId>>,
+}
+
+impl Arrival {
+    /// A node that `is_new` has missed nothing, because its replicas become voters only when they have caught up.
+    pub fn new(is_new: bool) -> Arrival {
+        Arrival { is_complete: false, behind: is_new.then(BTreeSet::new) }
+    }
+}
 
 impl Node {
-    /// Stricter than [`Node::ready`]: the node also reaches a quorum of the system range, and its replicas have caught up.
-    /// An ordinary election changes neither. Waits for other nodes for one heartbeat interval at most.
+    /// Stricter than [`Node::ready`]: the node also reaches a quorum of the system range, and has its data. An ordinary
+    /// election changes neither.
     pub async fn health(&self) -> Result<(), String> {
         self.ready()?;
-        let (env, contact) = (&self.0.env, &self.0.contact);
-        let silence = contact.last().map(|last| env.now().since(last)).unwrap_or_default();
-        if silence >= env.knobs().node_expiry {
-            return Err(format!("no quorum: the system range has not responded for {} s", silence.as_secs()));
-        }
-        self.check_system_voters().await?;
+        self.0.quorums.check_system_range().await?;
         match self.0.store.replicas_catching_up() {
-            0 => Ok(()),
+            0 => self.check_arrival().await,
             count => Err(format!("replicas on this node that have not caught up with a leader yet: {count}")),
         }
     }
 
-    /// Notices at once that a majority is down. A voter that is only slow to respond counts as present.
-    async fn check_system_voters(&self) -> Result<(), String> {
-        let Some(status) = self.0.store.status(SYSTEM_RANGE) else { return Ok(()) };
-        let voters = status.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
-        let voters: Vec<NodeId> = voters.map(|voter| voter.node).collect();
-        let responses = join_all(voters.iter().map(|voter| self.greet(*voter))).await;
-        let down = voters.iter().zip(responses).filter(|(_, response)| *response == Some(false));
-        let down: Vec<String> = down.map(|(voter, _)| voter.to_string()).collect();
-        if down.is_empty() || 2 * down.len() < voters.len() {
+    /// Fails if a range would have no quorum without this node.
+    pub async fn may_stop(&self) -> Result<(), String> {
+        self.0.quorums.check_stop(self.id(), 1).await
+    }
+
+    async fn check_arrival(&self) -> Result<(), String> {
+        if self.0.arrival.lock().is_complete {
             return Ok(());
         }
-        Err(format!("no quorum: {} cannot be reached", down.join(", ")))
+        let Replication { state, lagging } = self.0.quorums.replication().await?;
+        let at_this_address = state.nodes.iter().filter(|info| info.rpc_address == self.info().rpc_address);
+        let replaced: Vec<NodeId> = at_this_address.map(|info| info.node).filter(|node| *node != self.id()).collect();
+        // A range that has lost its majority with those nodes cannot be repaired by waiting.
+        let awaits_repair = |range: &&RangeSummary| {
+            voters(range).any(|voter| replaced.contains(&voter))
+                && has_majority(range, |voter| !replaced.contains(&voter))
+        };
+        let unrepaired: BTreeSet<RangeId> =
+            state.ranges.iter().filter(awaits_repair).map(|it| it.descriptor.id).collect();
+        if !unrepaired.is_empty() {
+            return Err(format!(
+                "the previous node at this address is not replaced yet in {}",
+                name_ranges(&unrepaired)
+            ));
+        }
+        let mut now_behind: BTreeSet<RangeId> =
+            lagging.into_iter().filter(|(_, node)| *node == self.id()).map(|(range, _)| range).collect();
+        for (damaged, _, _) in self.0.store.defects() {
+            now_behind.remove(&damaged);
+        }
+        let mut arrival = self.0.arrival.lock();
+        let behind = arrival.behind.get_or_insert_with(|| now_behind.clone());
+        behind.retain(|range| now_behind.contains(range));
+        if !behind.is_empty() {
+            return Err(format!("this node has not caught up yet in {}", name_ranges(behind)));
+        }
+        arrival.is_complete = true;
+        Ok(())
+    }
+
+    /// Completes the arrival even if no client asks for it, and logs when a quorum is lost or back.
+    pub(super) async fn watch_health(self) {
+        let watch = async {
+            self.until_ready().await;
+            let mut was_lost = false;
+            loop {
+                self.0.env.sleep(2 * self.0.env.knobs().node_heartbeat).await;
+                let lost = self.lost_quorum();
+                match &lost {
+                    Some(why) if !was_lost => tracing::error!(why, "a quorum is lost"),
+                    None if was_lost => tracing::info!("this node no longer sees a lost quorum"),
+                    Some(_) | None => {}
+                }
+                was_lost = lost.is_some();
+                if self.hears_leader() && self.0.store.replicas_catching_up() == 0 {
+                    let _checked_again = self.check_arrival().await;
+                }
+            }
+        };
+        let mut stopping = self.0.stopping.subscribe();
+        tokio::select! {
+            biased;
+            _stopped = stopping.wait_for(|stopping| *stopping) => {}
+            () = watch => {}
+        }
+    }
+
+    /// Only the leader of the system range reports on the other ranges.
+    fn lost_quorum(&self) -> Option<String> {
+        if self.has_lost_quorum() {
+            return Some(
+                "the system range does not respond: most of its voters are down, or this node is cut off".into(),
+            );
+        }
+        if self.0.peers.list().iter().all(|info| info.live) {
+            return None;
+        }
+        let state = self.0.placement.cluster_state()?;
+        let lost = state.ranges.iter().filter(|range| !missing(range, &state.nodes).is_empty());
+        let lost: BTreeSet<RangeId> = lost.map(|range| range.descriptor.id).collect();
+        (!lost.is_empty()).then(|| format!("most voters of {} are down", name_ranges(&lost)))
     }
 }

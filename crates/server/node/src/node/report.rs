@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::{join, join_all};
 use keyspace::cluster_version::V6;
-use rpc::cluster::{ClusterReply, ClusterRequest, ClusterState, NodeMode, RangeSummary, ReplicaStatus};
+use rpc::cluster::{ClusterReply, ClusterRequest, ClusterState, RangeSummary, ReplicaStatus};
 use serde_json::Value;
 use types::Oid;
 
@@ -32,25 +32,13 @@ impl Node {
 
     /// Like [`Node::status`], with only those column values in keys that `role` may read.
     pub(crate) async fn status_for(&self, role: Option<Oid>) -> Value {
-        let cluster_state = self.checked_cluster_state().await;
         let catalog = self.0.sql.catalogs().newest().unwrap_or_default();
-        self.with_status_input(&cluster_state, |input| input.to_json(&KeyLabels::new(&catalog, role)))
+        self.with_status_input(|input| input.to_json(&KeyLabels::new(&catalog, role))).await
     }
 
     /// The status for the console's first page.
     pub(crate) async fn overview(&self) -> Value {
-        let (cluster_state, modes) =
-            join(self.checked_cluster_state(), self.ask_leader(|| ClusterRequest::NodeModes)).await;
-        let mut overview = self.with_status_input(&cluster_state, |input| input.overview());
-        let modes = if let Some(ClusterReply::NodeModes { modes }) = modes { modes } else { Vec::new() };
-        for (at, info) in cluster_state.nodes.iter().enumerate().filter(|(_, info)| info.live) {
-            overview["nodes"][at]["state"] = match modes.iter().find(|it| it.node == info.node).map(|it| it.mode) {
-                Some(NodeMode::Draining { .. }) => "draining".into(),
-                Some(NodeMode::Decommissioning) => "leaving".into(),
-                Some(NodeMode::Active) | None => continue,
-            };
-        }
-        overview
+        self.with_status_input(|input| input.overview()).await
     }
 
     /// The cluster's state from the system range's leader, if it responds promptly. Only the leader knows all ranges and the
@@ -99,17 +87,24 @@ impl Node {
     /// The best known state, in which only nodes that respond now are live.
     async fn checked_cluster_state(&self) -> ClusterState {
         let mut cluster_state = self.best_cluster_state().await;
-        let responses = join_all(cluster_state.nodes.iter().map(|info| self.greet(info.node))).await;
+        let responses = join_all(cluster_state.nodes.iter().map(|info| self.0.quorums.greet(info.node))).await;
         for (info, response) in cluster_state.nodes.iter_mut().zip(responses) {
             // The view of a leader that has fallen silent is stale.
             info.live = response == Some(true) && (info.live || self.has_lost_quorum());
+            if !info.live && !self.hears_leader() {
+                info.silent_ms = info.silent_ms.max(self.silence().unwrap_or_default().as_millis() as u64);
+            }
         }
         cluster_state
     }
 
-    fn with_status_input(&self, cluster_state: &ClusterState, render: impl FnOnce(&StatusInput<'_>) -> Value) -> Value {
+    async fn with_status_input(&self, render: impl FnOnce(&StatusInput<'_>) -> Value) -> Value {
+        let (cluster_state, modes) =
+            join(self.checked_cluster_state(), self.ask_leader(|| ClusterRequest::NodeModes)).await;
+        let modes = if let Some(ClusterReply::NodeModes { modes }) = modes { modes } else { Vec::new() };
         render(&StatusInput {
-            cluster_state,
+            cluster_state: &cluster_state,
+            modes: &modes,
             localities: &self.0.contact.localities(),
             low_disks: &self.0.contact.low_disks(),
             silence: self.silence(),

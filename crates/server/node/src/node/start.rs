@@ -15,6 +15,7 @@ use storage::{CachedEngine, Engine};
 use tokio::sync::watch;
 use txn::TxnClient;
 
+use super::health::Arrival;
 use super::{Inner, Node, Stage};
 use crate::directory::{ClusterDirectory, StoreClusterAccess};
 use crate::form::{self, Place};
@@ -27,6 +28,7 @@ use crate::maintenance::merges::Merges;
 use crate::maintenance::splits::Splits;
 use crate::maintenance::table_rules::TableRules;
 use crate::oracle::ClusterOracle;
+use crate::quorum::Quorums;
 use crate::rediscovery::{Greeters, Rediscovery};
 use crate::relay::RelayingTransport;
 use crate::service::{Membership, NodeService};
@@ -106,6 +108,7 @@ impl Node {
             txn: txn.clone(),
             contact: contact.clone(),
             merges: merges.clone(),
+            quorums: self.0.quorums.clone(),
         }));
         service.begin(Membership {
             cluster: place.cluster,
@@ -188,6 +191,7 @@ impl Node {
         JobRunner { sql: sql.clone(), placement: placement.clone(), cluster: place.cluster, external_dir }
             .start(stopping.subscribe());
         env.spawn("cluster settings", self.clone().follow_settings());
+        env.spawn("health", self.clone().watch_health());
         env.spawn("greeting", self.clone().greet_peers());
         env.spawn("node start", self.clone().become_ready());
     }
@@ -257,6 +261,15 @@ impl Parts {
             memory: memory.clone(),
         });
         let contact = Arc::new(Contact::new(*version));
+        let quorums = Arc::new(Quorums {
+            env: env.clone(),
+            cluster: place.cluster,
+            own: info.clone(),
+            system_range: LocalSystemRange(store.clone()),
+            leader: placement.leader().clone(),
+            network: network.clone(),
+            contact: contact.clone(),
+        });
         let merges = Merges {
             env: env.clone(),
             store: store.clone(),
@@ -268,6 +281,7 @@ impl Parts {
         Inner {
             env: env.clone(),
             traffic: Arc::new(Traffic::new(env.clone(), place.node)),
+            arrival: Mutex::new(Arrival::new(place.founder || !place.nodes.is_empty())),
             place,
             info,
             transport: transport.clone(),
@@ -280,6 +294,7 @@ impl Parts {
             sql,
             contact,
             merges,
+            quorums,
             stage: Mutex::new(Stage::Starting("the node is starting".into())),
             ready: watch::Sender::new(false),
             stopping: watch::Sender::new(false),

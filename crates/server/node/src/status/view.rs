@@ -21,6 +21,7 @@ use txn::TxnClient;
 
 use crate::heartbeat::Contact;
 use crate::maintenance::merges::Merges;
+use crate::quorum::Quorums;
 use crate::status::{missing, nearly_full};
 
 pub struct ClusterSight {
@@ -34,6 +35,7 @@ pub struct ClusterSight {
     pub txn: TxnClient,
     pub contact: Arc<Contact>,
     pub merges: Merges,
+    pub quorums: Arc<Quorums>,
 }
 
 impl ClusterSight {
@@ -142,6 +144,10 @@ impl ClusterView for ClusterSight {
             };
             Ok(cluster_state.ranges.iter().map(row).collect())
         })
+    }
+
+    fn until_quorum_is_lost(&self) -> BoxFuture<'_, String> {
+        Box::pin(self.quorums.until_lost())
     }
 
     fn peers(&self) -> Vec<NodeId> {

@@ -16,13 +16,14 @@ use crate::statement::{Command, Execution, StatementContext, snapshot, transacti
 /// Name, number of arguments, and operation.
 type Procedure = (&'static str, usize, fn(&[u64]) -> Operation);
 
-const PROCEDURES: [Procedure; 9] = [
+const PROCEDURES: [Procedure; 10] = [
     ("split_range", 1, |args| Operation::SplitRange { range: args[0] }),
     ("merge_range", 1, |args| Operation::MergeRange { range: args[0] }),
     ("check_range", 1, |args| Operation::CheckRange { range: args[0] }),
     ("move_leader", 2, |args| Operation::MoveLeader { range: args[0], node: args[1] }),
     ("move_replica", 3, |args| Operation::MoveReplica { range: args[0], from: args[1], to: args[2] }),
-    ("drain_node", 1, |args| Operation::DrainNode { node: args[0] }),
+    ("drain_node", 1, |args| Operation::DrainNode { node: args[0], force: false }),
+    ("force_drain_node", 1, |args| Operation::DrainNode { node: args[0], force: true }),
     ("undrain_node", 1, |args| Operation::UndrainNode { node: args[0] }),
     ("decommission_node", 1, |args| Operation::DecommissionNode { node: args[0] }),
     ("recommission_node", 1, |args| Operation::RecommissionNode { node: args[0] }),
@@ -38,7 +39,7 @@ pub async fn call(cx: &StatementContext, call: &Call, command: Command<'_>) -> S
     let Some((_, _, operation)) = found else {
         let message = format!("procedure cairn.{name} with {count} arguments does not exist");
         return Err(SqlError::new(sqlstate::UNDEFINED_FUNCTION, message)
-                .with_hint("There are split_range(range), merge_range(range), check_range(range), move_leader(range, node), move_replica(range, from, to), drain_node(node), undrain_node(node), decommission_node(node) and recommission_node(node)."));
+                .with_hint("There are split_range(range), merge_range(range), check_range(range), move_leader(range, node), move_replica(range, from, to), drain_node(node), force_drain_node(node), undrain_node(node), decommission_node(node) and recommission_node(node)."));
     };
     transaction::forbid_block(cx, &format!("CALL cairn.{name}"))?;
     let snapshot = snapshot::begin_statement(cx).await?;

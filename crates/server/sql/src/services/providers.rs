@@ -45,6 +45,11 @@ pub trait ClusterView: Send + Sync {
         Vec::new()
     }
 
+    /// Completes with the reason when this node is known to have no quorum.
+    fn until_quorum_is_lost(&self) -> BoxFuture<'_, String> {
+        Box::pin(std::future::pending())
+    }
+
     /// The lock waits on all reachable nodes.
     fn waits(&self) -> BoxFuture<'_, SqlResult<Vec<WaitRow>>> {
         Box::pin(std::future::ready(Ok(Vec::new())))
@@ -135,6 +140,8 @@ pub enum Operation {
     },
     DrainNode {
         node: u64,
+        /// Also if a range needs the node for its quorum.
+        force: bool,
     },
     UndrainNode {
         node: u64,

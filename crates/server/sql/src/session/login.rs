@@ -54,6 +54,14 @@ impl Server {
         Err(SqlError::new(sqlstate::TOO_MANY_CONNECTIONS, message))
     }
 
+    /// Completes with the error for a login in progress when this node has no quorum. The client can then try another node,
+    /// instead of waiting for a timeout.
+    pub async fn until_quorum_is_lost(&self) -> SqlError {
+        let Some(cluster) = &self.views().cluster else { return std::future::pending().await };
+        let why = cluster.until_quorum_is_lost().await;
+        fatal(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, why)).with_hint(sqlstate::NO_QUORUM)
+    }
+
     /// Opens a session. Fails for an unknown role or database, an invalid setting, or an exceeded connection limit.
     pub fn connect(self: &Arc<Server>, startup: Startup) -> BoxFuture<'_, SqlResult<Session>> {
         Box::pin(async move {
