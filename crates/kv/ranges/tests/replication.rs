@@ -1,5 +1,6 @@
 //! Messages to followers, a leader whose log cannot commit, and when a node counts as caught up.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use keyspace::{NodeId, RangeId, ReplicaId};
@@ -165,4 +166,28 @@ async fn a_replica_that_is_split_off_after_a_restart_must_catch_up_too() {
     assert_eq!(cluster.store(follower).replicas_catching_up(), 1, "the right-hand side hears no leader");
     cluster.cut(follower, third, false);
     until("catching up", || cluster.store(follower).replicas_catching_up() == 0).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_ranges_of_a_returning_follower_share_one_window() {
+    // A window of 1 MiB.
+    let mut cluster = Cluster::new(9, 3, |knobs| knobs.snapshot_part_bytes = 64 << 10);
+    cluster.bootstrap(3).await;
+    let client = cluster.client();
+    split(&client, "b", 3).await;
+    split(&client, "c", 4).await;
+    settle().await;
+    let follower = cluster.leader("a").await % 3 + 1;
+    cluster.crash(follower);
+    sleep(Duration::from_secs(3)).await;
+    let value = "v".repeat(400 << 10);
+    for key in ["a", "b", "c"].repeat(10) {
+        client.put(key, &value).await.unwrap();
+    }
+    cluster.start(follower);
+    for key in ["a", "b", "c"] {
+        cluster.check_replicas_agree(key).await;
+    }
+    let burst = cluster.world.largest_burst.load(Ordering::SeqCst);
+    assert!(burst < 2 << 20, "{burst} bytes were sent at once");
 }

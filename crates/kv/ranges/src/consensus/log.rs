@@ -3,6 +3,7 @@
 //! Entries stay in memory from append to apply, so raft reads from disk only for a lagging follower.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -33,11 +34,23 @@ pub struct LogStorage {
     /// False while the node is sending as many snapshots as it may.
     snapshots_allowed: bool,
     outgoing: Mutex<Vec<Outgoing>>,
+    /// False if raft must not read entries from disk in order to send them.
+    backfill_allowed: bool,
+    backfill_wanted: AtomicBool,
 }
 
 impl LogStorage {
     pub fn new(engine: Arc<dyn Engine>, log: RaftLog, members: Members, applied: u64) -> LogStorage {
-        LogStorage { engine, log, members, applied, snapshots_allowed: true, outgoing: Mutex::default() }
+        LogStorage {
+            engine,
+            log,
+            members,
+            applied,
+            snapshots_allowed: true,
+            outgoing: Mutex::default(),
+            backfill_allowed: true,
+            backfill_wanted: AtomicBool::new(false),
+        }
     }
 
     pub fn log(&self) -> &RaftLog {
@@ -63,6 +76,15 @@ impl LogStorage {
 
     pub fn allow_snapshots(&mut self, allowed: bool) {
         self.snapshots_allowed = allowed;
+    }
+
+    pub fn allow_backfill(&mut self, allowed: bool) {
+        self.backfill_allowed = allowed;
+    }
+
+    /// True if raft was refused entries since the last call.
+    pub fn take_backfill_wanted(&mut self) -> bool {
+        std::mem::take(self.backfill_wanted.get_mut())
     }
 
     pub fn take_outgoing(&mut self) -> Vec<Outgoing> {
@@ -93,13 +115,17 @@ impl Storage for LogStorage {
         low: u64,
         high: u64,
         max_size: impl Into<Option<u64>>,
-        _: GetEntriesContext,
+        context: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
         if low < self.log.first_index() {
             return Err(StorageError::Compacted.into());
         }
         if high > self.log.last_index() + 1 {
             return Err(StorageError::Unavailable.into());
+        }
+        if !self.backfill_allowed && context.can_async() && self.log.must_be_read(low) {
+            self.backfill_wanted.store(true, Ordering::Relaxed);
+            return Err(StorageError::LogTemporarilyUnavailable.into());
         }
         let entries = self.log.entries(low..high, max_size.into().unwrap_or(u64::MAX)).map_err(other)?;
         entries.into_iter().map(from_log).collect()

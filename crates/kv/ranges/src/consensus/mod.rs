@@ -19,6 +19,7 @@
 //!
 //! Only this module and its children name the `raft` crate.
 
+mod backfill;
 mod log;
 mod messages;
 mod refusal;
@@ -39,6 +40,7 @@ use storage::{Batch, Engine, RaftLog};
 use thiserror::Error;
 
 use crate::format::state::{INITIAL_INDEX, INITIAL_TERM, Members};
+pub use backfill::SentEntries;
 use log::{LogStorage, decode_hard_state, encode_hard_state, from_conf_state};
 pub use log::{Outgoing, command_in};
 pub use messages::{RaftMessage, Vote, decode_message, decode_vote, encode_message, vote_in, withhold_commit};

@@ -25,6 +25,7 @@
 //! * A leader among several voters steps down if a sync takes longer than an election timeout.
 
 mod apply;
+mod backfill;
 mod catch_up;
 mod colocated;
 mod early;
@@ -61,6 +62,7 @@ use crate::input::Input;
 use crate::proposal::Proposal;
 use crate::shared::{HOUSEKEEPING_TICKS, Shared};
 use apply::Applier;
+use backfill::Backfill;
 use colocated::Colocated;
 use lifecycle::Lifecycle;
 pub use lifecycle::waiting_identity;
@@ -86,6 +88,7 @@ pub struct LogLoop {
     sleeper: Sleeper,
     ticker: Ticker,
     transfers: Transfers,
+    backfill: Backfill,
     stopping: Option<oneshot::Sender<()>>,
 }
 
@@ -116,6 +119,7 @@ impl LogLoop {
             stepper: Stepper::new(now),
             sleeper: Sleeper::new(incarnation),
             transfers: Transfers::default(),
+            backfill: Backfill::default(),
             stopping: None,
         }
     }
@@ -341,8 +345,8 @@ impl LogLoop {
     }
 
     fn turn(&mut self) -> Turn<'_> {
-        let Self { replicas, lifecycle, colocated, applier, stepper, transfers, .. } = self;
-        Turn { replicas, lifecycle, colocated, applier, stepper, transfers }
+        let Self { replicas, lifecycle, colocated, applier, stepper, transfers, backfill, .. } = self;
+        Turn { replicas, lifecycle, colocated, applier, stepper, transfers, backfill }
     }
 
     fn router(&mut self) -> Router<'_> {

@@ -98,7 +98,8 @@ impl Replicas {
             &mut |bound| env.random_below(bound),
         );
         match opened {
-            Ok(consensus) => {
+            Ok(mut consensus) => {
+                consensus.pace_backfill();
                 let peer = Peer::new(replica, identity, applied, consensus, self.shared.lease());
                 self.awake.insert(peer.replica.range);
                 let previous = self.peers.insert(peer.replica.range, peer);

@@ -5,6 +5,7 @@ use keyspace::{RangeId, ReplicaId};
 use storage::{Batch, Durability};
 
 use super::apply::Applier;
+use super::backfill::Backfill;
 use super::colocated::Colocated;
 use super::lifecycle::Lifecycle;
 use super::replicas::Replicas;
@@ -25,6 +26,7 @@ pub struct Turn<'l> {
     pub applier: &'l mut Applier,
     pub stepper: &'l mut Stepper,
     pub transfers: &'l mut Transfers,
+    pub backfill: &'l mut Backfill,
 }
 
 impl Turn<'_> {
@@ -54,6 +56,7 @@ impl Turn<'_> {
             self.stepper.deliver_held(self.replicas, range);
         }
         self.begin_sync()?;
+        self.backfill.send(self.replicas);
         truncate::flush_if_due(self.replicas);
         Ok(())
     }
@@ -66,6 +69,7 @@ impl Turn<'_> {
         }
         peer.advance_transfer(self.replicas.shared.env.knobs(), self.replicas.shared.cluster_version());
         peer.ask_for_confirmation(now);
+        self.backfill.note_requests(peer);
         match peer.consensus.poll(log) {
             Ok(None) => {}
             Ok(Some(output)) => {

@@ -43,6 +43,8 @@ pub struct World {
     clock: AtomicU64,
     /// Messages of replicas; what nodes say to each other for all their ranges does not count.
     raft_messages: AtomicU64,
+    /// The most bytes that one turn of a log loop has sent to one node.
+    pub largest_burst: AtomicU64,
     /// While this is set, the oracle issues no timestamps.
     pub oracle_down: std::sync::atomic::AtomicBool,
     /// Transactions that their clients know nothing of any more.
@@ -158,6 +160,8 @@ impl Network for Wires {
     }
 
     fn send_raft(&self, to: NodeId, envelopes: Vec<RaftEnvelope>) {
+        let bytes = envelopes.iter().map(|envelope| envelope.message.len() as u64).sum();
+        self.world.largest_burst.fetch_max(bytes, Ordering::SeqCst);
         for envelope in envelopes {
             self.world.raft_messages.fetch_add(u64::from(envelope.range != RangeId(0)), Ordering::SeqCst);
             let (lost, delay) = {
@@ -224,6 +228,7 @@ impl Cluster {
             answers_take: Mutex::default(),
             clock: AtomicU64::new(1000),
             raft_messages: AtomicU64::new(0),
+            largest_burst: AtomicU64::new(0),
             oracle_down: Default::default(),
             gone: Mutex::default(),
         });
