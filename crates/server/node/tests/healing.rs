@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
-use node::Cluster;
+use node::{Cluster, ClusterOptions};
 use rpc::Fate;
 use rpc::cluster::{ClusterRequest, NodeMode, RangeSummary, Wish};
 use rpc::range::ReplicaRole;
@@ -180,4 +180,19 @@ async fn the_status_names_drained_nodes_and_a_node_that_may_be_cut_off() {
     cluster.network().isolate(&[cluster.address(2)]);
     limited("noticing", cluster.node(2).sql().until_quorum_is_lost()).await;
     assert!(cluster.node(2).status().await["summary"].to_string().contains("n3 is cut off"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_distant_gateway_writes_a_row_that_is_read_constantly() {
+    let cluster = start_in_virtual_time(ClusterOptions { knobs: Default::default(), ..options(3) }).await;
+    for range in [SYSTEM_RANGE, USER_RANGE] {
+        carry_out(&cluster, range, Wish::Leader { on: NodeId(1) }).await;
+    }
+    cluster.network().set_judge(|_| Fate::Delay(Duration::from_millis(60)));
+    let reading = async {
+        while read(&cluster, 0, "a").await.is_none() {
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::join!(reading, write(&cluster, 1, "a", "1"));
 }

@@ -43,6 +43,9 @@ use clock::PhysicalHint;
 /// How long an announced catalog change may take to stage, before timestamps are settled again (rule 31).
 pub const ANNOUNCEMENT: Duration = Duration::from_millis(500);
 
+/// A change that has missed its time gets twice as long for the next attempt, up to this.
+const ANNOUNCEMENT_MAX: Duration = Duration::from_secs(4);
+
 /// How far ahead the version key is marked as read, so that the timestamps up to there need no lookup.
 const COVER_MS: u64 = 20;
 
@@ -79,8 +82,14 @@ struct Serving {
     catalog: Timestamp,
     /// Timestamps below this may be issued as settled under `catalog`.
     covered: u64,
-    /// The announced catalog changes, each with its expiry.
-    announced: BTreeMap<TxnId, Mono>,
+    /// The announced catalog changes, including those that have expired lately.
+    announced: BTreeMap<TxnId, Announcement>,
+}
+
+#[derive(Debug)]
+struct Announcement {
+    until: Mono,
+    length: Duration,
 }
 
 /// The result of [`Oracle::take`].
@@ -182,7 +191,12 @@ impl Oracle {
     /// in the version key or [`ANNOUNCEMENT`] has passed. Returns false while not serving.
     pub fn announce(&mut self, txn: TxnId, now: Mono) -> bool {
         let State::Serving(serving) = &mut self.state else { return false };
-        serving.announced.insert(txn, now + ANNOUNCEMENT);
+        let length = match serving.announced.get(&txn) {
+            None => ANNOUNCEMENT,
+            Some(last) if now < last.until => last.length,
+            Some(last) => (2 * last.length).min(ANNOUNCEMENT_MAX),
+        };
+        serving.announced.insert(txn, Announcement { until: now + length, length });
         // Its timestamp must be above all that were or may still be issued as settled.
         serving.next = serving.next.max(serving.covered);
         serving.covered = 0;
@@ -204,9 +218,9 @@ impl Serving {
     ) -> KvResult<bool> {
         let seen = look(None)?;
         self.catalog = self.catalog.max(seen.newest);
-        self.announced.retain(|txn, until| *until > now && *txn != seen.writer);
+        self.announced.retain(|txn, last| last.until + ANNOUNCEMENT_MAX > now && *txn != seen.writer);
         let is_pending = seen.pending.is_some() && !env::sabotage("settle_over_an_intent");
-        if is_pending || !self.announced.is_empty() {
+        if is_pending || self.announced.values().any(|announcement| announcement.until > now) {
             match is_pending {
                 true => probe!("timestamps_unsettled_by_intent"),
                 false => probe!("timestamps_unsettled_by_announcement"),

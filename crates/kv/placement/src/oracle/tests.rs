@@ -209,6 +209,8 @@ fn a_change_that_comes_too_late_is_refused() {
     // It announces itself again and takes a new timestamp.
     world.oracle.announce(txn, world.now);
     let again = world.timestamps(1);
+    world.pass(ANNOUNCEMENT);
+    assert!(world.timestamps(1).unsettled, "the second attempt has twice the time");
     assert!(world.commit_change(txn, again.first));
     assert_eq!(world.timestamps(1).catalog, again.first);
 }

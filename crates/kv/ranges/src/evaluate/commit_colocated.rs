@@ -64,7 +64,7 @@ async fn prepare(parts: &[Part<'_>], locks: &mut [OwnLocks<'_>]) -> KvResult<Vec
     if let Err(error) = checked {
         // After a push all ranges keep a reservation, or the next timestamp would be pushed in another one.
         for (part, Registered { in_flight_write, .. }) in parts.iter().zip(registered) {
-            part.request.refuse(in_flight_write, error.clone());
+            part.request.refuse(in_flight_write, part.writes.attempt, error.clone());
         }
         return Err(error);
     }

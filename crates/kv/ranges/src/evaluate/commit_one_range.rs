@@ -55,7 +55,7 @@ pub async fn commit(request: &Evaluation<'_>, commit: CommitRequest) -> KvResult
                 probe!("repeated_one_range_commit");
                 return Ok(at);
             }
-            Err(error) => return Err(request.refuse(in_flight_write, error)),
+            Err(error) => return Err(request.refuse(in_flight_write, writes.attempt, error)),
         }
         let batch = versions(&writes);
         if batch.is_empty() {

@@ -102,7 +102,7 @@ impl Piece<'_> {
             }
             let batch = match self.evaluate(is_anchored_here, &mut own) {
                 Ok(batch) => batch,
-                Err(error) => return Err(request.refuse(in_flight_write, error)),
+                Err(error) => return Err(request.refuse(in_flight_write, writes.attempt, error)),
             };
             if batch.is_empty() {
                 if request.confirm(&ticket).await {

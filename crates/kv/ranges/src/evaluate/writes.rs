@@ -26,6 +26,8 @@ use crate::replica::timestamp_cache::Read;
 
 /// How long a rejected writer blocks readers above its bound.
 const REFUSED_HOLD: Duration = Duration::from_millis(100);
+/// The hold doubles from the third attempt on, at most this many times. A distant gateway needs two round trips to retry.
+const HOLD_DOUBLINGS_MAX: u32 = 3;
 
 /// What a writer finds as the newest version of a key.
 #[derive(Clone, Copy)]
@@ -431,11 +433,12 @@ impl Evaluation<'_> {
     }
 
     /// After a rejection, a writer that only needs a fresh timestamp keeps a reservation until it retries.
-    pub fn refuse(&self, in_flight_write: InFlightWrite, error: KvError) -> KvError {
+    pub fn refuse(&self, in_flight_write: InFlightWrite, attempt: u32, error: KvError) -> KvError {
         if let KvError::Pushed { above, .. } = &error
             && !env::sabotage("forget_refused_writers")
         {
-            in_flight_write.refuse(*above, self.shared.env.now() + REFUSED_HOLD);
+            let hold = REFUSED_HOLD * (1 << attempt.saturating_sub(2).min(HOLD_DOUBLINGS_MAX));
+            in_flight_write.refuse(*above, self.shared.env.now() + hold);
         }
         error
     }
