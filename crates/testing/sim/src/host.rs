@@ -22,7 +22,7 @@ use crate::world::{sleep, spawn};
 use crate::{Happening, Random, World};
 
 /// Unix time at the start of each run, in milliseconds.
-const EPOCH_MS: u64 = 1_800_000_000_000;
+pub(crate) const EPOCH_MS: u64 = 1_800_000_000_000;
 
 /// The errors of a host's clocks.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -10,7 +10,9 @@ use txn::TxnOptions;
 
 use crate::cluster::SimCluster;
 use crate::faults::{FaultNumber, Saboteur};
-use crate::invariant::{Agreement, LogMatching, OneLeader, OneLease, check_tiling, compare_replicas, gap};
+use crate::invariant::{
+    Agreement, LogMatching, OneLeader, OneLease, check_majority_serves, check_tiling, compare_replicas, gap,
+};
 use crate::report::Counts;
 use crate::rhythm::Rhythm;
 use crate::workload::{Bank, Catalog, Dropped, Kind, OnCall, OracleWatch, Recorded, Shift};
@@ -137,7 +139,11 @@ struct Run {
 impl Run {
     fn new(world: &World, options: &SimOptions) -> Run {
         let mut random = world.split_random();
-        let clocks: Vec<ClockFaults> = (0..options.nodes).map(|_| draw_clocks(&mut random)).collect();
+        let mut clocks: Vec<ClockFaults> = (0..options.nodes).map(|_| draw_clocks(&mut random)).collect();
+        // Not the founder, which sets the cluster's time alone.
+        if let Some(third) = clocks.get_mut(2) {
+            third.wall_offset_ms += [0, WRONG_CLOCK_MS, -WRONG_CLOCK_MS][options.seed as usize / 2 % 3];
+        }
         let (knobs, drawn) = (draw_knobs(&mut random), Kind::draw(&mut random));
         let kinds = options.workloads.as_ref().unwrap_or(&drawn);
         if kinds.contains(&Kind::Bulk) {
@@ -289,8 +295,10 @@ impl Run {
             return;
         }
         self.world.milestone("faults end");
+        let failed = (0..self.options.first_nodes).find(|node| !self.cluster.is_running(*node));
         self.saboteur.heal();
         self.cluster.supervise(clients.clone());
+        self.serve_without(failed.unwrap_or(self.options.seed as usize % self.options.first_nodes)).await;
         if !self.until_repaired().await {
             return self
                 .world
@@ -320,6 +328,19 @@ impl Run {
             check_tiling(&self.world, &cluster_state);
         }
         self.compare().await;
+    }
+
+    /// Keeps one node down until the others have served every range, unless a range may need that node for its majority.
+    async fn serve_without(&self, node: usize) {
+        let has_lost_data =
+            !self.cluster.lost().is_empty() || self.world.had(Fault::BadBlock) || self.world.had(Fault::StrayRow);
+        let has_defects = self.cluster.nodes().any(|(_, node)| !node.store().defects().is_empty());
+        if self.options.first_nodes < 3 || has_lost_data || has_defects {
+            return;
+        }
+        self.cluster.crash(node);
+        check_majority_serves(&self.world, &self.cluster).await;
+        self.cluster.revive(node);
     }
 
     /// Waits for repair, and does the operator's part of it.
@@ -480,6 +501,8 @@ impl Run {
         }
     }
 }
+
+const WRONG_CLOCK_MS: i64 = 30 * 24 * 3_600_000;
 
 /// More than two clocks of a simulation differ in their rates.
 const DRIFT_PERMILLE: u32 = 11;

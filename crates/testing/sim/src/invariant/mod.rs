@@ -3,6 +3,7 @@
 
 mod catalog_cache;
 mod log_matching;
+mod majority_serves;
 mod one_leader;
 mod one_lease;
 mod one_vote;
@@ -12,6 +13,7 @@ mod tiling;
 
 pub use catalog_cache::check_catalog_cache;
 pub use log_matching::LogMatching;
+pub use majority_serves::check_majority_serves;
 pub use one_leader::OneLeader;
 pub use one_lease::OneLease;
 pub use one_vote::OneVote;

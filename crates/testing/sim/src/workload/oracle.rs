@@ -1,4 +1,5 @@
-//! Checks from all nodes that a timestamp requested after another was received is higher.
+//! Checks from all nodes that a timestamp requested after another was received is higher, and that one wrong wall clock does not
+//! move the timestamps.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,7 +11,11 @@ use parking_lot::Mutex;
 use super::{RETRY, Shift};
 use crate::World;
 use crate::gateway::Gateways;
+use crate::host::EPOCH_MS;
 use crate::world::spawn;
+
+/// Far more than the steps of a majority of the clocks add up to.
+const AHEAD_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -65,6 +70,10 @@ impl OracleWatch {
         if received <= before {
             let what = format!("node {} was given {received} after {before} had been received", node + 1);
             self.world.violation("oracle_increases", what);
+        }
+        if Duration::from_millis(received.unix_ms().saturating_sub(EPOCH_MS)) > self.world.elapsed() + AHEAD_MAX {
+            self.world
+                .violation("oracle_keeps_time", format!("node {} was given {received}, which is days ahead", node + 1));
         }
         let mut highest = self.highest.lock();
         *highest = (*highest).max(received);

@@ -1,0 +1,48 @@
+//! A connected majority serves a write on every range while the failed node stays down.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use keyspace::Key;
+
+use crate::World;
+use crate::cluster::SimCluster;
+
+/// A sync that began under the faults may stall for 20 s, and an interrupted merge keeps a range frozen until it times out.
+const LIMIT: Duration = Duration::from_secs(60);
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Every range must have a majority of intact voters on the running nodes.
+pub async fn check_majority_serves(world: &World, cluster: &SimCluster) {
+    let (mut key, deadline) = (keyspace::system_span().start, world.elapsed() + LIMIT);
+    while key < Key::MAX {
+        let written = tokio::select! {
+            biased;
+            written = write_to_range(cluster, &key) => written,
+            () = world.sleep(LIMIT / 10) => None,
+        };
+        match written {
+            Some(end) => key = end,
+            None if world.elapsed() < deadline => world.sleep(PAUSE).await,
+            None => {
+                return world.violation(
+                    "majority_serves",
+                    format!("the range of {key} takes no write: {}", cluster.describe()),
+                );
+            }
+        }
+    }
+    world.milestone("a majority serves every range");
+}
+
+/// Writes a metadata key, which no workload sees, through a leader that serves clients. Returns the end of its range.
+async fn write_to_range(cluster: &SimCluster, key: &Key) -> Option<Key> {
+    let (node, store, descriptor, term) = cluster.nodes().find_map(|(number, node)| {
+        let (descriptor, _) = node.store().lookup(key)?;
+        let view = node.store().leader_view(descriptor.id).filter(|view| view.serves)?;
+        Some((number, node.store().clone(), descriptor, view.term))
+    })?;
+    let range = descriptor.id;
+    let write = async move { store.put_metadata(range, term, "liveness".into(), Bytes::new()).await };
+    cluster.run_on(node, write).await?.ok().map(|()| descriptor.span.end.clone())
+}
