@@ -72,7 +72,7 @@ impl Attributes<'_> {
     fn add(&mut self, owner: Oid, column: &ColumnDescriptor, is_inherited: bool) {
         let ty = column.declared_type();
         let layout = Layout::of(self.catalog, ty);
-        let missing = column.missing.as_ref().filter(|_| !column.dropped);
+        let missing = missing_text(self.catalog, column).filter(|_| !column.dropped);
         let is_array = ty.element().is_some() && !ty.entry().is_some_and(|entry| entry.is_vector());
         let hint = |name: &str| column.hints.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str());
         let initial = |value: Option<&str>| value?.chars().next();
@@ -113,6 +113,13 @@ impl Attributes<'_> {
             attmissingval: missing.map(|text| array(SqlType::TEXT, vec![Datum::text(text.as_str())])),
         });
     }
+}
+
+/// The text of the value in rows that are older than the column.
+fn missing_text<'a>(catalog: &'a Catalog, column: &'a ColumnDescriptor) -> Option<&'a String> {
+    let Ok(Datum::Enum(value)) = column.missing_value() else { return column.missing.as_ref() };
+    let mut labels = catalog.user_type(column.ty.oid)?.labels().iter();
+    labels.find(|label| label.key[..] == *value.key()).map(|label| &label.name)
 }
 
 /// The name of an index column that is an expression: that of its function, or `expr`.

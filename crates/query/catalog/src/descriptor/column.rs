@@ -1,6 +1,7 @@
 //! Columns of relations and attributes of composite types.
 
-use types::{Oid, SqlType};
+use sqlstate::SqlResult;
+use types::{Datum, EnumValue, EvalContext, Oid, SqlType};
 
 use super::{ColumnId, StoredExpr};
 
@@ -19,7 +20,8 @@ pub struct ColumnDescriptor {
     pub default: Option<StoredExpr>,
     /// `GENERATED ALWAYS AS (…) STORED`.
     pub generated: Option<StoredExpr>,
-    /// The value in rows that were written before the column was added, in text form.
+    /// The value in rows that were written before the column was added, in text form. For an enum it is the label's key as a
+    /// `bytea`, because the label can be renamed.
     pub missing: Option<String>,
     pub identity: Option<Identity>,
     pub hidden: bool,
@@ -41,6 +43,16 @@ pub enum Identity {
 }
 
 impl ColumnDescriptor {
+    /// The value of `missing`.
+    pub fn missing_value(&self) -> SqlResult<Datum> {
+        let Some(text) = &self.missing else { return Ok(Datum::Null) };
+        let is_enum = self.ty.is_enum();
+        Ok(match Datum::parse(text, if is_enum { SqlType::BYTEA } else { self.ty }, &EvalContext::detached())? {
+            Datum::Bytea(key) if is_enum => Datum::Enum(EnumValue::new(self.ty.oid, &key)),
+            value => value,
+        })
+    }
+
     /// A nullable column without a default.
     pub fn new(id: ColumnId, attnum: i16, name: &str, ty: SqlType) -> ColumnDescriptor {
         ColumnDescriptor {

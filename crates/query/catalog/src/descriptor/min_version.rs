@@ -10,10 +10,10 @@ use super::{
     ColumnDescriptor, Descriptor, IndexDescriptor, IndexMethod, ObjectId, Persistence, RelationKind, StoredExpr,
     TableDescriptor,
 };
-use crate::cluster_version::{V5, V6};
+use crate::cluster_version::{V5, V6, V8};
 
 /// The newest cluster version (`placement::version`) whose relations this build understands.
-pub(crate) const SUPPORTED: u32 = V6;
+pub(crate) const SUPPORTED: u32 = V8;
 
 /// A build that knows only earlier versions would take a sharded index for a plain one, and miss its rows.
 pub const SHARDED_SINCE: u32 = 2;
@@ -57,6 +57,9 @@ impl TableDescriptor {
     }
 
     fn required_version(&self) -> Option<u32> {
+        if self.columns.iter().any(|column| column.missing.is_some() && column.ty.is_enum()) {
+            return Some(V8);
+        }
         if self.row_security || !self.policies.is_empty() || self.is_security_barrier() || self.is_security_invoker() {
             return Some(V5);
         }

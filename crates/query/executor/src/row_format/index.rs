@@ -7,7 +7,7 @@ use smallvec::{SmallVec, smallvec};
 use sqlstate::{SqlError, SqlResult};
 use types::keys::{self, KeyColumn};
 use types::rows::{self, Layout};
-use types::{Collation, CompositeLayout, Datum, Definitions, EvalContext, SqlType};
+use types::{Collation, CompositeLayout, Datum, Definitions, SqlType};
 
 use crate::shard::shard_of;
 
@@ -301,11 +301,7 @@ fn encoded_parts(
 
 /// The value of a column in rows that were written before it was added.
 fn missing_value(table: &TableDescriptor, id: ColumnId) -> SqlResult<Datum> {
-    let column = table.column(id).ok_or_else(|| not_stored(table))?;
-    match &column.missing {
-        None => Ok(Datum::Null),
-        Some(text) => Ok(Datum::parse(text, column.ty, &EvalContext::detached())?),
-    }
+    table.column(id).ok_or_else(|| not_stored(table))?.missing_value()
 }
 
 fn not_stored(table: &TableDescriptor) -> SqlError {

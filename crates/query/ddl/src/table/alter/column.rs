@@ -1,12 +1,13 @@
 //! ADD COLUMN, DROP COLUMN and ALTER COLUMN.
 
+use catalog::cluster_version::V8;
 use catalog::{ColumnDescriptor, ColumnId, ObjectId, StoredExpr, SystemColumn, Table, TableDescriptor, Volatility};
 use functions::Expr;
 use planner::bind;
 use planner::plan::{Node, Plan};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ColumnChange, ColumnDefinition, DropBehavior, Name, SequenceOption};
-use types::{Datum, Oid, Row};
+use types::{Datum, Oid, Row, SqlType};
 
 use crate::editor::lookup;
 use crate::relation::columns::ColumnType;
@@ -71,7 +72,12 @@ impl Alteration {
             editor.cx.host.evaluate(&default)?
         };
         if !self.is_empty && !value.is_null() {
-            if column.ty.capabilities().needs_catalog {
+            if let Datum::Enum(label) = &value
+                && editor.cx.host.is_version_active(V8).await
+            {
+                column.missing =
+                    Some(editor.cx.host.to_text(&Datum::Bytea(label.key().to_vec().into()), SqlType::BYTEA)?);
+            } else if column.ty.capabilities().needs_catalog {
                 self.must_rewrite = true;
             } else {
                 column.missing = Some(editor.cx.host.to_text(&value, column.ty)?);
