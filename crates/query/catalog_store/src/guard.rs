@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catalog::{Catalog, RelationKind, Table, TableUse};
+use catalog::{Catalog, DescriptorKind, RelationKind, Table, TableUse};
 use env::BoxFuture;
 use parking_lot::Mutex;
 use smallvec::SmallVec;
@@ -17,7 +17,7 @@ use txn::{CatalogTimestamp, GuardedTxn, Isolation, LockMode, SchemaGuard, TxnRes
 use types::Oid;
 
 use crate::cache::CatalogCache;
-use crate::schema_diff::{changed_composite_type, child_with_new_key, is_unchanged};
+use crate::schema_diff::{changed_definition, child_with_new_key, conflict_on, is_unchanged};
 
 /// There is one for each transaction, which gets it through `Transaction::set_schema_guard`.
 pub struct UsedTables {
@@ -26,7 +26,10 @@ pub struct UsedTables {
     from: TableUse,
     /// Statements may run under a catalog that was outdated before they began.
     keeps_snapshot: bool,
-    used: Mutex<BTreeMap<Oid, Used>>,
+    /// The uses of each version of a table.
+    used: Mutex<BTreeMap<Oid, SmallVec<[Used; 1]>>>,
+    /// The tables whose descriptors the transaction has written, numbered in that order. Their row locks guard them.
+    defined: Mutex<BTreeMap<Oid, (usize, Table)>>,
     locks: Mutex<TableModes>,
 }
 
@@ -37,24 +40,35 @@ struct Used {
     catalog: Option<Arc<Catalog>>,
 }
 
-/// The uses that one statement added or strengthened, with the previous ones.
+impl Used {
+    /// True if the check of this use makes that of the other one unnecessary.
+    fn covers(&self, table: &Table, how: TableUse) -> bool {
+        let reads_partitions = how == TableUse::Read && table.partition_scheme().is_some();
+        Arc::ptr_eq(&self.table, table) && (self.how == how || self.how > how && !reads_partitions)
+    }
+}
+
+/// The tables to which one statement has added a use.
 #[must_use]
-pub struct Recorded(SmallVec<[(Oid, Option<Used>); 2]>);
+pub struct Recorded(SmallVec<[Oid; 4]>);
 
 /// The table locks of a transaction.
 #[derive(Clone, Debug, Default)]
 pub struct TableModes {
-    /// LOCK TABLE in a weak mode: a use like that of a statement.
+    /// LOCK TABLE in a weak mode, or `nextval`: a use like that of a statement.
     stated: BTreeMap<Oid, LockMode>,
     /// Held in the queue of the table's key.
     held: BTreeMap<Oid, LockMode>,
+    /// At a savepoint, the number of tables that were defined before it.
+    defined: usize,
 }
 
 impl UsedTables {
     pub fn new(cache: Arc<CatalogCache>, isolation: Isolation) -> Arc<UsedTables> {
         let from = if isolation == Isolation::Serializable { TableUse::Read } else { TableUse::Lock };
         let keeps_snapshot = isolation != Isolation::ReadCommitted;
-        Arc::new(UsedTables { cache, from, keeps_snapshot, used: Mutex::default(), locks: Mutex::default() })
+        let (used, defined, locks) = Default::default();
+        Arc::new(UsedTables { cache, from, keeps_snapshot, used, defined, locks })
     }
 
     /// Records the tables of a plan before it runs. The result allows an undo if the statement has to be planned again.
@@ -65,7 +79,7 @@ impl UsedTables {
     ) -> Recorded {
         let record = |(table, how): &(Table, TableUse)| {
             let catalog = (*how == TableUse::Write).then_some(catalog);
-            self.add(table, *how, catalog).map(|before| (table.oid, before))
+            self.add(table, *how, catalog).then_some(table.oid)
         };
         Recorded(tables.into_iter().filter_map(record).collect())
     }
@@ -73,11 +87,8 @@ impl UsedTables {
     /// Undoes [`UsedTables::record_all`] for a statement that has not run.
     pub fn take_back(&self, recorded: Recorded) {
         let mut used = self.used.lock();
-        for (table, before) in recorded.0.into_iter().rev() {
-            match before {
-                Some(before) => used.insert(table, before),
-                None => used.remove(&table),
-            };
+        for table in recorded.0 {
+            used.entry(table).or_default().pop();
         }
     }
 
@@ -86,31 +97,56 @@ impl UsedTables {
         self.add(table, how, None);
     }
 
-    /// Returns the previous use of the table if this call changed it.
-    fn add(&self, table: &Table, how: TableUse, catalog: Option<&Arc<Catalog>>) -> Option<Option<Used>> {
-        if matches!(table.kind, RelationKind::Virtual) || table.is_temporary() {
-            return None;
+    /// Returns true if the use is new.
+    fn add(&self, table: &Table, how: TableUse, catalog: Option<&Arc<Catalog>>) -> bool {
+        if matches!(table.kind, RelationKind::Virtual) || table.is_temporary() || self.is_defined(table.oid) {
+            return false;
         }
-        let new = || Used { table: table.clone(), how, catalog: catalog.cloned() };
         let mut used = self.used.lock();
-        match used.get_mut(&table.oid) {
-            // A stronger use relies on the current descriptor. The changes since the weaker use did not affect that one.
-            Some(known) if known.how < how => Some(Some(std::mem::replace(known, new()))),
-            Some(_) => None,
-            None => {
-                used.insert(table.oid, new());
-                Some(None)
-            }
+        let known = used.entry(table.oid).or_default();
+        let is_new = !known.iter().any(|known| known.covers(table, how));
+        if is_new {
+            known.push(Used { table: table.clone(), how, catalog: catalog.cloned() });
         }
+        is_new
     }
 
+    /// Records that the transaction writes the table's descriptor.
     pub fn define(&self, table: &Table) {
-        self.record(table, TableUse::Define);
+        let mut defined = self.defined.lock();
+        let number = defined.len();
+        defined.entry(table.oid).or_insert_with(|| (number, table.clone()));
     }
 
-    /// The tables used so far.
+    fn is_defined(&self, table: Oid) -> bool {
+        self.defined.lock().contains_key(&table)
+    }
+
+    /// The uses so far. A table may have several.
     pub fn uses(&self) -> Vec<(Table, TableUse)> {
-        self.used.lock().values().map(|used| (used.table.clone(), used.how)).collect()
+        let mut uses: Vec<_> = self.used.lock().values().flatten().map(|used| (used.table.clone(), used.how)).collect();
+        uses.extend(self.defined.lock().values().map(|(_, table)| (table.clone(), TableUse::Define)));
+        uses
+    }
+
+    /// Describes a change that keeps the transaction from moving to a timestamp with this catalog.
+    fn conflict_with(&self, now: &Catalog) -> Option<String> {
+        // The catalog may show the transaction's own changes.
+        let is_own = |oid: Oid| self.is_defined(oid);
+        let changed = |it: &Used| {
+            if now.table(it.table.oid).is_none_or(|now| !is_unchanged(&it.table, now, it.how)) {
+                return Some(conflict_on("Table", &it.table.name));
+            }
+            let then = it.catalog.as_deref()?;
+            if let Some(name) = child_with_new_key(&it.table, then, now, &is_own) {
+                return Some(conflict_on("Table", &name));
+            }
+            // ALTER TYPE does not wait for writers. One with a current catalog has locked its rows before the change.
+            let types = self.keeps_snapshot.then(|| then.types_stored_in(&it.table))?.into_iter();
+            let mut row_types = types.filter(|(kind, oid)| *kind == DescriptorKind::Relation && !is_own(*oid));
+            row_types.find_map(|id| changed_definition(then, now, id))
+        };
+        self.used.lock().values().flatten().filter(|it| it.how >= self.from && !is_own(it.table.oid)).find_map(changed)
     }
 
     // ---- table locks ----
@@ -127,15 +163,21 @@ impl UsedTables {
         join(&mut self.locks.lock().held, table, mode);
     }
 
+    pub fn forget_lock(&self, table: Oid) {
+        self.locks.lock().held.remove(&table);
+    }
+
     pub fn lock_held(&self, table: Oid) -> Option<LockMode> {
         self.locks.lock().held.get(&table).copied()
     }
 
     pub fn modes_at_savepoint(&self) -> TableModes {
-        self.locks.lock().clone()
+        let defined = self.defined.lock().len();
+        TableModes { defined, ..self.locks.lock().clone() }
     }
 
     pub fn rollback_modes_to(&self, modes: TableModes) {
+        self.defined.lock().retain(|_, (number, _)| *number < modes.defined);
         *self.locks.lock() = modes;
     }
 
@@ -154,25 +196,7 @@ impl SchemaGuard for UsedTables {
         Box::pin(async move {
             // The catalog is read just below the commit timestamp. A read at it would push this transaction's own change.
             let catalog = self.cache.at_for(CatalogTimestamp { at: timestamp.at.before(), ..timestamp }, txn).await?;
-            let used = self.used.lock();
-            // The catalog may show the transaction's own changes.
-            let is_own = |oid: Oid| used.get(&oid).is_some_and(|it| it.how == TableUse::Define);
-            let changed = |it: &Used| {
-                if catalog.table(it.table.oid).is_none_or(|now| !is_unchanged(&it.table, now, it.how)) {
-                    return Some(format!("Table \"{}\"", it.table.name));
-                }
-                let then = it.catalog.as_deref()?;
-                if let Some(name) = child_with_new_key(&it.table, then, &catalog, &is_own) {
-                    return Some(format!("Table \"{name}\""));
-                }
-                // ALTER TYPE does not wait for writers. One with a current catalog has locked its rows before the change.
-                if !self.keeps_snapshot {
-                    return None;
-                }
-                changed_composite_type(&it.table, then, &catalog, &is_own).map(|name| format!("Type \"{name}\""))
-            };
-            let what = used.values().filter(|it| it.how >= self.from && it.how != TableUse::Define).find_map(changed);
-            Ok(what.map(|what| format!("{what} was changed by a concurrent transaction.")))
+            Ok(self.conflict_with(&catalog))
         })
     }
 }

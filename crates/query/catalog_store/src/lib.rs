@@ -7,6 +7,7 @@
 //! * [`rows`] has the keys, and [`bootstrap()`] writes the first rows of a cluster.
 //! * [`CatalogCache`]: a node's snapshots, loaded incrementally from what [`record_changes`] has listed.
 //! * [`UsedTables`]: the tables that a transaction used, checked when its commit timestamp moves.
+//! * [`schema_diff`]: which changes of a descriptor affect which uses.
 //! * [`sequence`] and [`temporary`]: the values of sequences, and the storage of temporary relations.
 //!
 //! `docs/internals/catalog.md` describes the design.
@@ -17,7 +18,7 @@ mod change_log;
 mod guard;
 mod reader;
 pub mod rows;
-mod schema_diff;
+pub mod schema_diff;
 pub mod sequence;
 pub mod temporary;
 

@@ -1,134 +1,184 @@
-//! Decides whether a schema change affects a transaction that has used the earlier descriptors.
+//! Decides whether a schema change affects a transaction that has used the earlier version of a descriptor.
 //!
-//! The patterns here name every field, so a new field of a table, column or index does not compile until it is classified.
+//! Every new version does, unless the two are equal once the parts that are known to be harmless are erased from both. A field
+//! that this file does not name is therefore guarded. DDL takes its table locks by the same rule ([`lock_for_change`]), so it
+//! waits for exactly the open writers that it would otherwise fail.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use catalog::{
-    Catalog, ColumnDescriptor, IndexDescriptor, IndexState, Table, TableDescriptor, TableUse, TypeDefinition,
+    Acl, Catalog, ColumnDescriptor, Descriptor, DescriptorId, DescriptorKind, IndexDescriptor, IndexState,
+    RelationKind, Table, TableDescriptor, TableUse, TypeDefinition,
 };
-use types::{Oid, UserTypeId, UserTypeKind};
+use txn::LockMode;
+use types::Oid;
 
 /// True if the change from `then` to `now` does not affect this use.
-pub(crate) fn is_unchanged(then: &Table, now: &Table, how: TableUse) -> bool {
-    Arc::ptr_eq(then, now) || is_same_table(then, now, how > TableUse::Lock)
+pub fn is_unchanged(then: &Table, now: &Table, how: TableUse) -> bool {
+    Arc::ptr_eq(then, now) || has_same_rules(then, now, how) && has_same_indexes(then, now, how)
 }
 
-/// A reader relies on the storage, the columns, and the indexes that it may have used. A writer also relies on the indexes
-/// that it maintains, the constraints that it checks and the triggers that it fires.
-fn is_same_table(then: &TableDescriptor, now: &TableDescriptor, writes: bool) -> bool {
-    let TableDescriptor {
-        kind,
-        columns,
-        indexes,
-        checks,
-        foreign_keys,
-        referenced_by,
-        triggers,
-        foreign_keys_disabled,
-        partition_of,
-        constraint_epoch,
-        // Names, counters and settings that do not decide which rows are valid or how they are stored.
-        min_version: _,
-        oid: _,
-        database: _,
-        schema: _,
-        name: _,
-        persistence: _,
-        next_column: _,
-        next_index: _,
-        options: _,
-        replica_identity: _,
-        replica_index: _,
-        truncations: _,
-        // Privileges apply when a statement starts.
-        owner: _,
-        acl: _,
-        column_acls: _,
-        row_type_acl: _,
-        row_security: _,
-        force_row_security: _,
-        policies: _,
-    } = then;
-    // A reader has not used an unfinished index.
-    let mut used_indexes = indexes.iter().filter(|index| writes || index.state != IndexState::WriteOnly);
-    let has_same_rows = *kind == now.kind
-        && are_same_columns(columns, &now.columns, writes)
-        && used_indexes.all(|index| now.index(index.id).is_some_and(|now| is_same_index(index, now, writes)));
-    if !has_same_rows || !writes {
-        return has_same_rows;
+/// The table lock that excludes the writers and row lockers which a change affects. `now` is `None` for a dropped relation.
+pub fn lock_for_change(then: &Table, now: Option<&Table>) -> Option<LockMode> {
+    let affects = |how| now.is_none_or(|now| !is_unchanged(then, now, how));
+    if affects(TableUse::Lock) && !matches!(then.kind, RelationKind::Sequence(_)) {
+        return Some(LockMode::Exclusive);
     }
-    // A dropped foreign key is ignored: checking it did no harm, and dropping its other table may not wait for the writer.
-    indexes.len() == now.indexes.len()
-        && (triggers, *foreign_keys_disabled) == (&now.triggers, now.foreign_keys_disabled)
-        && (*partition_of, *constraint_epoch) == (now.partition_of, now.constraint_epoch)
-        && checks.len() == now.checks.len()
-        && checks.iter().zip(&now.checks).all(|(then, now)| then.oid == now.oid && then.condition == now.condition)
-        && now.foreign_keys.iter().all(|now| foreign_keys.iter().any(|then| then.oid == now.oid))
-        && now.referenced_by.iter().all(|child| referenced_by.contains(child))
+    affects(TableUse::Write).then_some(LockMode::TableShare)
 }
 
-fn are_same_columns(then: &[ColumnDescriptor], now: &[ColumnDescriptor], writes: bool) -> bool {
-    then.len() == now.len() && then.iter().zip(now).all(|(then, now)| is_same_column(then, now, writes))
+/// Describes a change that a statement has missed, because it used `table` under the catalog `then` when `now` was committed.
+///
+/// Indexes do not count. A transaction that commits below a new index is seen by its build, and one that commits above it
+/// is checked by [`is_unchanged`].
+pub fn missed_by_use(then: &Catalog, now: &Catalog, table: &Table, how: TableUse) -> Option<String> {
+    let decides_rows = how == TableUse::Write || matches!(table.kind, RelationKind::View { .. });
+    if decides_rows
+        && now.supersedes(then, (DescriptorKind::Relation, table.oid))
+        && now.table(table.oid).is_none_or(|now| !has_same_rules(table, now, how))
+    {
+        return Some(conflict_on("Table", &table.name));
+    }
+    let used = (how == TableUse::Write).then(|| then.definitions_used_by(table))?;
+    used.into_iter().find_map(|id| changed_definition(then, now, id))
 }
 
-fn is_same_column(then: &ColumnDescriptor, now: &ColumnDescriptor, writes: bool) -> bool {
-    let ColumnDescriptor {
-        id,
-        ty,
-        missing,
-        dropped,
-        domain,
-        not_null,
-        generated,
-        // `id` and `ty` determine these.
-        attnum: _,
-        hidden: _,
-        collation: _,
-        // A row with an earlier default is still valid.
-        default: _,
-        identity: _,
-        // These have no effect on rows.
-        name: _,
-        statistics_target: _,
-        dimensions: _,
-        hints: _,
-    } = then;
-    (id, ty, missing, dropped) == (&now.id, &now.ty, &now.missing, &now.dropped)
-        && (!writes || (domain, not_null, generated) == (&now.domain, &now.not_null, &now.generated))
+/// Describes the change of a type, a routine or another definition, if it affects the values that a write computes.
+pub fn changed_definition(then: &Catalog, now: &Catalog, id: DescriptorId) -> Option<String> {
+    let (_, old) = then.get(id.0, id.1).filter(|_| now.supersedes(then, id))?;
+    if now.get(id.0, id.1).is_some_and(|(_, new)| erase_definition(new) == erase_definition(old.clone())) {
+        return None;
+    }
+    let kind = match id.0 {
+        DescriptorKind::Type | DescriptorKind::Relation => "Type",
+        DescriptorKind::Routine => "Function",
+        _ => "Object",
+    };
+    Some(conflict_on(kind, old.names().first().map_or("", |entry| &entry.name)))
 }
 
-fn is_same_index(then: &IndexDescriptor, now: &IndexDescriptor, writes: bool) -> bool {
-    let IndexDescriptor {
-        method,
-        columns,
-        include,
-        shards,
-        unique,
-        nulls_not_distinct,
-        exclusion,
-        deferrable,
-        // The entries of an index keep their meaning for as long as it has its id.
-        id: _,
-        expressions: _,
-        predicate: _,
-        collation_version: _,
-        // Writers maintain an index in every state.
-        state: _,
-        // These have no effect on entries.
-        oid: _,
-        name: _,
-        primary: _,
-        constraint: _,
-        initially_deferred: _,
-        options: _,
-        parent: _,
-        clustered: _,
-    } = then;
-    let rules = (&now.unique, &now.nulls_not_distinct, &now.exclusion, &now.deferrable);
-    (method, columns, include, shards) == (&now.method, &now.columns, &now.include, &now.shards)
-        && (!writes || (unique, nulls_not_distinct, exclusion, deferrable) == rules)
+/// The DETAIL of the serialization failure.
+pub(crate) fn conflict_on(kind: &str, name: &str) -> String {
+    format!("{kind} \"{name}\" was changed by a concurrent transaction.")
+}
+
+/// Compares everything but the indexes.
+fn has_same_rules(then: &TableDescriptor, now: &TableDescriptor, how: TableUse) -> bool {
+    let (mut old, mut new) = (erase_table(then, how), erase_table(now, how));
+    // It did no harm to check a foreign key that has been dropped.
+    old.foreign_keys.retain(|key| now.foreign_key(key.oid).is_some());
+    old.referenced_by.retain(|child| now.referenced_by.contains(child));
+    // A new partition takes rows only from the default partition, whose own descriptor then changes.
+    if let (RelationKind::Partitioned(old), RelationKind::Partitioned(new)) = (&old.kind, &mut new.kind)
+        && how != TableUse::Read
+    {
+        new.partitions.retain(|partition| old.bound_of(partition.table).is_some());
+    }
+    old == new
+}
+
+/// Each index that may have been read must still be maintained, and a writer must have maintained all that exist now.
+fn has_same_indexes(then: &TableDescriptor, now: &TableDescriptor, how: TableUse) -> bool {
+    let is_kept = |old: &IndexDescriptor| match now.index(old.id) {
+        Some(new) => erase_index(old, how) == erase_index(new, how),
+        None => old.state == IndexState::WriteOnly,
+    };
+    then.indexes.iter().all(is_kept)
+        && (how < TableUse::Write || now.indexes.iter().all(|index| then.index(index.id).is_some()))
+}
+
+fn erase_table(table: &TableDescriptor, how: TableUse) -> TableDescriptor {
+    let blank = TableDescriptor::empty(table.oid, table.database, Oid(0), "", RelationKind::Virtual);
+    let mut table = TableDescriptor {
+        columns: table.columns.iter().map(|column| erase_column(column, how)).collect(),
+        indexes: blank.indexes,
+        // Names, counters and settings that do not decide which rows are valid or how they are stored.
+        schema: blank.schema,
+        name: blank.name,
+        min_version: blank.min_version,
+        persistence: blank.persistence,
+        next_index: blank.next_index,
+        options: blank.options,
+        replica_identity: blank.replica_identity,
+        replica_index: blank.replica_index,
+        // Privileges apply when a statement starts.
+        owner: blank.owner,
+        acl: blank.acl,
+        column_acls: blank.column_acls,
+        row_type_acl: blank.row_type_acl,
+        row_security: blank.row_security,
+        force_row_security: blank.force_row_security,
+        policies: blank.policies,
+        ..table.clone()
+    };
+    if how < TableUse::Write {
+        (table.checks, table.foreign_keys, table.referenced_by, table.triggers) = Default::default();
+        (table.foreign_keys_disabled, table.partition_of, table.constraint_epoch) = Default::default();
+    }
+    // Writers enforce a constraint whether or not it is validated.
+    for check in &mut table.checks {
+        (check.name, check.validated) = Default::default();
+    }
+    for key in &mut table.foreign_keys {
+        (key.name, key.validated) = Default::default();
+    }
+    table.referenced_by.sort_unstable();
+    table
+}
+
+fn erase_column(column: &ColumnDescriptor, how: TableUse) -> ColumnDescriptor {
+    let mut column = column.clone();
+    (column.name, column.statistics_target, column.dimensions, column.hints) = Default::default();
+    if how < TableUse::Write {
+        (column.domain, column.not_null, column.default, column.generated, column.identity) = Default::default();
+    }
+    column
+}
+
+fn erase_index(index: &IndexDescriptor, how: TableUse) -> IndexDescriptor {
+    // Writers maintain an index in every state.
+    let mut index = IndexDescriptor { oid: Oid(0), state: IndexState::Public, ..index.clone() };
+    (index.name, index.primary, index.constraint, index.options, index.parent, index.clustered) = Default::default();
+    if how < TableUse::Write {
+        (index.unique, index.deferrable, index.initially_deferred) = Default::default();
+    }
+    index
+}
+
+fn erase_definition(mut descriptor: Descriptor) -> Descriptor {
+    let anonymous = (Oid(0), String::new(), Oid(0), Acl::default());
+    match &mut descriptor {
+        // It serves as a row type.
+        Descriptor::Relation(table) => {
+            let field = |column: &ColumnDescriptor| ColumnDescriptor {
+                domain: column.domain,
+                missing: None,
+                ..erase_column(column, TableUse::Read)
+            };
+            let blank = TableDescriptor::empty(table.oid, table.database, Oid(0), "", RelationKind::Composite);
+            *table = Arc::new(TableDescriptor { columns: table.columns.iter().map(field).collect(), ..blank });
+        }
+        Descriptor::Type(ty) => {
+            let ty = Arc::make_mut(ty);
+            (ty.schema, ty.name, ty.owner, ty.acl) = anonymous;
+            match &mut ty.kind {
+                // Labels are never removed, and keep their keys.
+                TypeDefinition::Enum(labels) => labels.clear(),
+                TypeDefinition::Domain(domain) => {
+                    for check in &mut domain.checks {
+                        (check.name, check.validated) = Default::default();
+                    }
+                }
+                TypeDefinition::Range(_) => {}
+            }
+        }
+        Descriptor::Routine(routine) => {
+            let routine = Arc::make_mut(routine);
+            (routine.schema, routine.name, routine.owner, routine.acl) = anonymous;
+        }
+        _ => {}
+    }
+    descriptor
 }
 
 /// The name of a table that has got a foreign key to `table`. `is_own` tells the relations that the transaction has changed.
@@ -147,42 +197,9 @@ pub(crate) fn child_with_new_key(
     None
 }
 
-/// The name of a composite type whose attributes have changed, and whose values the rows of `table` contain at any depth.
-/// A new constraint of a domain shows in the table's own descriptor, and a new enum label does not affect a writer.
-pub(crate) fn changed_composite_type(
-    table: &Table,
-    then: &Catalog,
-    now: &Catalog,
-    is_own: &dyn Fn(Oid) -> bool,
-) -> Option<String> {
-    let mut pending: Vec<Oid> = table.visible_columns().map(|column| column.ty.oid).collect();
-    let mut visited = BTreeSet::new();
-    while let Some(ty) = pending.pop() {
-        let Some(user) = UserTypeId::of(ty).filter(|user| visited.insert(user.object)) else { continue };
-        let kind = match user.kind {
-            UserTypeKind::Composite => {
-                let (Some(old), Some(new)) = (then.table(user.object), now.table(user.object)) else { continue };
-                if !is_own(old.oid) && !are_same_columns(&old.columns, &new.columns, true) {
-                    return Some(old.name.clone());
-                }
-                pending.extend(old.visible_columns().map(|column| column.ty.oid));
-                continue;
-            }
-            UserTypeKind::Multirange => UserTypeKind::Range,
-            UserTypeKind::Enum | UserTypeKind::Domain | UserTypeKind::Range => user.kind,
-        };
-        match then.user_type(types::user_type(kind, user.object).oid).map(|descriptor| &descriptor.kind) {
-            Some(TypeDefinition::Domain(domain)) => pending.push(domain.base.oid),
-            Some(TypeDefinition::Range(range)) => pending.push(range.subtype),
-            Some(TypeDefinition::Enum(_)) | None => {}
-        }
-    }
-    None
-}
-
 #[cfg(test)]
 mod tests {
-    use catalog::{ColumnId, IndexColumn, RelationKind, testing};
+    use catalog::{ColumnId, IndexColumn, testing};
     use keyspace::{IndexId, TableId};
     use types::SqlType;
 

@@ -10,7 +10,7 @@ use super::Catalog;
 use super::objects::Entry;
 use crate::descriptor::{
     Descriptor, DescriptorId, DescriptorKind, DescriptorVariant, IndexDescriptor, IndexState, NameClass, NameEntry,
-    ObjectId, RoutineDescriptor, Table, TableDescriptor,
+    ObjectId, RoutineDescriptor, Table, TableDescriptor, TypeDescriptor,
 };
 
 impl Catalog {
@@ -182,6 +182,29 @@ impl Catalog {
         (catalog, added)
     }
 
+    /// This catalog with the enum labels that the committed catalog `now` has; `None` if it has them already. Unless
+    /// `follows_renames`, a type stays as it is if one of its labels was renamed.
+    pub fn with_labels_of(&self, now: &Catalog, follows_renames: bool) -> Option<Catalog> {
+        let mut catalog = None;
+        for old in self.find_all::<TypeDescriptor>().filter(|ty| now.supersedes(self, (DescriptorKind::Type, ty.oid))) {
+            let Some((committed, Descriptor::Type(new))) = now.get(DescriptorKind::Type, old.oid) else { continue };
+            let keeps_names = || {
+                old.labels().iter().all(|old| new.labels().iter().any(|new| new.oid == old.oid && new.name == old.name))
+            };
+            if old.labels() != new.labels() && (follows_renames || keeps_names()) {
+                let ty = TypeDescriptor { kind: new.kind.clone(), ..TypeDescriptor::clone(old) };
+                catalog.get_or_insert_with(|| self.clone()).put_newer(committed, ty.into());
+            }
+        }
+        catalog
+    }
+
+    /// True if `then` has a committed version of the descriptor, which was replaced or dropped by this catalog's version.
+    pub fn supersedes(&self, then: &Catalog, id: DescriptorId) -> bool {
+        let Some(old) = then.entry(id).filter(|old| old.committed != Timestamp::ZERO) else { return false };
+        self.entry(id).map_or(self.version, |new| new.committed) > old.committed
+    }
+
     /// The entries that `other` lacks or has in another version.
     pub(super) fn differences_from(&self, other: &Catalog) -> impl Iterator<Item = (&DescriptorId, &Entry)> {
         let is_shared = Arc::ptr_eq(&self.objects, &other.objects);
@@ -203,6 +226,11 @@ impl Catalog {
             self.put(committed, descriptor);
         }
         fits
+    }
+
+    /// True if any definition comes from a later version than this catalog's.
+    pub fn has_newer(&self) -> bool {
+        !self.newer.is_empty()
     }
 
     /// True if the object's definition comes from a later version than this catalog's.

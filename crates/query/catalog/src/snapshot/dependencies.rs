@@ -1,10 +1,12 @@
 //! Queries on the dependency graph, for DROP, CASCADE and `pg_depend`.
 
+use std::collections::BTreeSet;
+
 use types::Oid;
 
 use super::Catalog;
 use super::edges::edges_of;
-use crate::descriptor::{ColumnId, Dependency, DependencyKind, Descriptor, ObjectId, Table};
+use crate::descriptor::{ColumnId, Dependency, DependencyKind, Descriptor, DescriptorId, ObjectId, Table};
 
 /// The first and the last object in the order of [`ObjectId`].
 const FIRST: ObjectId = ObjectId::Schema(Oid(0));
@@ -59,6 +61,37 @@ impl Catalog {
         edges.extend(to_indexes);
         edges.sort_unstable();
         keep_strongest(edges)
+    }
+
+    /// The definitions that decide what a write to the table stores, at any depth: types, relations that serve as row types,
+    /// routines, operators and collations. Policies do not count, because they only decide whether it may.
+    pub fn definitions_used_by(&self, table: &Table) -> BTreeSet<DescriptorId> {
+        self.reachable_from(table, |edge, is_row_type| match (edge.dependent, edge.referenced) {
+            _ if is_type_of_values(edge) => true,
+            (ObjectId::Policy { .. }, _) => false,
+            (_, ObjectId::Type(_) | ObjectId::Routine(_) | ObjectId::Operator(_) | ObjectId::Collation(_)) => {
+                !is_row_type
+            }
+            _ => false,
+        })
+    }
+
+    /// The types and row types whose values the table's rows contain, at any depth.
+    pub fn types_stored_in(&self, table: &Table) -> BTreeSet<DescriptorId> {
+        self.reachable_from(table, |edge, _| is_type_of_values(edge))
+    }
+
+    /// `follows` is told whether an edge starts in another relation than `table`.
+    fn reachable_from(&self, table: &Table, follows: impl Fn(&Dependency, bool) -> bool) -> BTreeSet<DescriptorId> {
+        let (mut found, mut pending) = (BTreeSet::new(), vec![Descriptor::Relation(table.clone())]);
+        while let Some(descriptor) = pending.pop() {
+            let is_row_type = matches!(&descriptor, Descriptor::Relation(other) if other.oid != table.oid);
+            for edge in edges_of(&descriptor).iter().filter(|edge| follows(edge, is_row_type)) {
+                let id = edge.referenced.descriptor();
+                pending.extend(self.entry(id).filter(|_| found.insert(id)).map(|entry| entry.descriptor.clone()));
+            }
+        }
+        found
     }
 
     /// The views and materialized views whose queries name a relation.
@@ -119,6 +152,12 @@ impl Catalog {
         let referenced = ObjectId::Index { table: key.target, index: index.oid };
         Some(Dependency { referenced, dependent, kind: DependencyKind::Normal })
     }
+}
+
+/// True for the edge from a column, a domain or a range to the type of its values.
+fn is_type_of_values(edge: &Dependency) -> bool {
+    matches!(edge.dependent, ObjectId::Column { .. } | ObjectId::Type(_))
+        && matches!(edge.referenced, ObjectId::Type(_) | ObjectId::Relation(_))
 }
 
 /// Of adjacent edges between the same two objects, which must be sorted by kind, keeps the last.

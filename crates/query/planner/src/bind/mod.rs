@@ -316,7 +316,10 @@ impl<'a> Binder<'a> {
 
     fn uses(&mut self, table: &Table, how: TableUse) {
         self.only_checked.retain(|oid| *oid != table.oid);
-        match self.tables.iter_mut().find(|(known, _)| known.oid == table.oid) {
+        // A read of a partitioned table is listed by itself, because only a read is affected by a new partition.
+        let merges_with =
+            |known| table.partition_scheme().is_none() || (known == TableUse::Read) == (how == TableUse::Read);
+        match self.tables.iter_mut().find(|(known, known_how)| known.oid == table.oid && merges_with(*known_how)) {
             Some((_, known)) => *known = how.max(*known),
             None => self.tables.push((table.clone(), how)),
         }
