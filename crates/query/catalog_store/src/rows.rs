@@ -1,4 +1,4 @@
-//! The keys of the catalog's rows: tables in the system range, each with one index.
+//! The keys of the catalog's rows: tables in the system range.
 //!
 //! | table | key | value |
 //! | --- | --- | --- |
@@ -12,8 +12,10 @@
 //! | 7 ahead | 0, then as in 4 | a marker: rows were written there before their transaction committed |
 //! | | 1, then as in 4 | a marker: that transaction has committed, or the rows are cleared |
 //! | 8 table lock | oid | none; the key carries the table's lock queue |
+//! | | index 2: transaction id | none; that transaction waits here for the users of a table |
 //! | 9 notification | node, epoch, sequence | the notifications of one transaction; index 2 records how far they are deleted |
 //! | 10 temporary | node, storage id | a marker: a session on the node has a temporary relation there |
+//! | | index 2: node, session, kind, oid | a copy of a temporary descriptor that depends on permanent objects |
 //! | 20 statistics | storage id | the results of ANALYZE (`planner::statistics`) |
 //! | 30 jobs | see `jobs` | background jobs |
 //! | 31 slots | name | a replication slot (`changes::publish`) |
@@ -25,7 +27,7 @@ use bytes::Bytes;
 use catalog::DescriptorKind;
 pub use catalog::NameClass;
 use keyspace::encoding::{put_bytes, put_uint, take_bytes, take_uint};
-use keyspace::{IndexId, Key, NodeId, Span, TableId, index_span};
+use keyspace::{IndexId, Key, NodeId, Span, TableId, TxnId, index_span};
 use txn::AheadRows;
 use types::Oid;
 
@@ -37,10 +39,16 @@ const AHEAD: TableId = TableId(7);
 const TABLE_LOCK: TableId = TableId(8);
 const TEMPORARY: TableId = TableId(10);
 
+const SECOND_INDEX: IndexId = IndexId(2);
+
 fn prefix(table: TableId) -> Vec<u8> {
+    index_prefix(table, IndexId::PRIMARY)
+}
+
+fn index_prefix(table: TableId, index: IndexId) -> Vec<u8> {
     let mut key = Vec::with_capacity(32);
     put_uint(&mut key, table.0);
-    put_uint(&mut key, IndexId::PRIMARY.0);
+    put_uint(&mut key, index.0);
     key
 }
 
@@ -54,6 +62,13 @@ pub fn descriptor_key(kind: DescriptorKind, oid: Oid) -> Key {
 pub fn table_lock_key(table: Oid) -> Key {
     let mut key = prefix(TABLE_LOCK);
     put_uint(&mut key, u64::from(table.0));
+    key.into()
+}
+
+/// The key at which `waiter` waits for the end of other transactions.
+pub fn barrier_key(waiter: TxnId) -> Key {
+    let mut key = index_prefix(TABLE_LOCK, SECOND_INDEX);
+    put_uint(&mut key, waiter.0);
     key.into()
 }
 
@@ -180,6 +195,19 @@ pub(crate) fn temporary_span(node: NodeId) -> Span {
 
 pub(crate) fn parse_temporary_key(node: NodeId, key: &[u8]) -> Option<TableId> {
     take_uint(&mut key.strip_prefix(&temporary_prefix(node)[..])?).map(TableId)
+}
+
+/// The key of a temporary descriptor's copy, or with fewer `parts` a prefix of such keys.
+pub(crate) fn temporary_dependent_key(parts: &[u64]) -> Key {
+    let mut key = index_prefix(TEMPORARY, SECOND_INDEX);
+    parts.iter().for_each(|part| put_uint(&mut key, *part));
+    key.into()
+}
+
+/// The node and the session in a [`temporary_dependent_key`].
+pub(crate) fn parse_temporary_dependent_key(key: &[u8]) -> Option<(NodeId, u32)> {
+    let mut rest = key.strip_prefix(&temporary_dependent_key(&[])[..])?;
+    Some((NodeId(take_uint(&mut rest)?), take_uint(&mut rest)?.try_into().ok()?))
 }
 
 pub fn setting_key(name: &str) -> Key {

@@ -1,13 +1,44 @@
-//! The storage of temporary relations.
+//! What is stored of temporary objects.
 //!
 //! Their descriptors exist only in a session, but their rows are stored like any others. A marker row for each storage id
 //! lets the rows be cleared even if the node crashes. Writing a marker is not a catalog change.
+//!
+//! A descriptor that depends on permanent objects also has a stored copy, by which the DDL of other sessions finds it.
 
-use catalog::Catalog;
-use keyspace::{NodeId, TableId};
-use txn::{ScanSpec, Transaction, TxnClient, TxnOptions, TxnResult};
+use bytes::Bytes;
+use catalog::{Catalog, Descriptor, DescriptorId};
+use keyspace::{Key, NodeId, Span, TableId};
+use txn::{ScanSpec, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
-use crate::rows::{dropped_key, dropped_value, parse_temporary_key, temporary_key, temporary_span};
+use crate::rows::{
+    dropped_key, dropped_value, parse_temporary_dependent_key, parse_temporary_key, temporary_dependent_key,
+    temporary_key, temporary_span,
+};
+
+/// A temporary object that depends on permanent ones. Its session may have ended.
+pub struct Dependent {
+    pub node: NodeId,
+    pub session: u32,
+    pub descriptor: Descriptor,
+}
+
+/// The key of the row that holds the encoded descriptor of a [`Dependent`].
+pub fn dependent_key(node: NodeId, session: u32, (kind, oid): DescriptorId) -> Key {
+    temporary_dependent_key(&[node.0, session.into(), kind as u64, oid.0.into()])
+}
+
+/// The dependents that are committed at this moment.
+pub async fn dependents(client: &TxnClient) -> TxnResult<Vec<Dependent>> {
+    let txn = client.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
+    let rows = read_all(&txn, Span::prefix(temporary_dependent_key(&[]))).await?;
+    txn.commit().await?;
+    let decode = |(key, value): (Key, Bytes)| match parse_temporary_dependent_key(&key).zip(Descriptor::decode(&value))
+    {
+        Some(((node, session), descriptor)) => Ok(Dependent { node, session, descriptor }),
+        None => Err(TxnError::Corrupt { what: format!("catalog row {key} cannot be decoded") }),
+    };
+    rows.into_iter().map(decode).collect()
+}
 
 /// Records that a session on `node` has created temporary storage.
 pub fn claim(txn: &Transaction, node: NodeId, storage: TableId) -> TxnResult<()> {
@@ -21,8 +52,9 @@ pub fn release(txn: &Transaction, node: NodeId, storage: TableId) -> TxnResult<(
 }
 
 /// Releases the storage of a session that has ended. `catalog` is the one that it held last.
-pub async fn release_session(client: &TxnClient, node: NodeId, catalog: &Catalog) -> TxnResult<()> {
+pub async fn release_session(client: &TxnClient, node: NodeId, session: u32, catalog: &Catalog) -> TxnResult<()> {
     let txn = client.begin(TxnOptions::default()).await?;
+    delete_dependents(&txn, &[node.0, session.into()]).await?;
     catalog
         .temporary_relations()
         .filter_map(|table| table.storage())
@@ -33,16 +65,27 @@ pub async fn release_session(client: &TxnClient, node: NodeId, catalog: &Catalog
 /// Releases what the sessions of a node have left behind. The node must not have any session.
 pub async fn release_node(client: &TxnClient, node: NodeId) -> TxnResult<()> {
     let txn = client.begin(TxnOptions::default()).await?;
-    let mut scan = txn.scan(ScanSpec::new(txn.snapshot(), temporary_span(node)));
+    delete_dependents(&txn, &[node.0]).await?;
+    read_all(&txn, temporary_span(node))
+        .await?
+        .iter()
+        .filter_map(|(key, _)| parse_temporary_key(node, key))
+        .try_for_each(|storage| release(&txn, node, storage))?;
+    txn.commit().await.map(drop)
+}
+
+async fn delete_dependents(txn: &Transaction, prefix: &[u64]) -> TxnResult<()> {
+    let rows = read_all(txn, Span::prefix(temporary_dependent_key(prefix))).await?;
+    rows.into_iter().try_for_each(|(key, _)| txn.put(key, None, true))
+}
+
+async fn read_all(txn: &Transaction, span: Span) -> TxnResult<Vec<(Key, Bytes)>> {
+    let (mut scan, mut rows) = (txn.scan(ScanSpec::new(txn.snapshot(), span)), Vec::new());
     loop {
         let page = scan.next_page().await?;
         if page.is_empty() {
-            break;
+            return Ok(rows);
         }
-        page.iter()
-            .filter_map(|row| parse_temporary_key(node, &row.key))
-            .try_for_each(|storage| release(&txn, node, storage))?;
+        rows.extend(page.into_iter().map(|row| (row.key, row.value)));
     }
-    drop(scan);
-    txn.commit().await.map(drop)
 }

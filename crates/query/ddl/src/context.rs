@@ -12,7 +12,7 @@ use planner::plan::Plan;
 use planner::statistics::TableStatistics;
 use sqlstate::{Notice, SqlResult};
 use syntax::ast::SettingValue;
-use txn::Transaction;
+use txn::{LockMode, Transaction};
 use types::{Datum, Oid, Row, SqlType};
 
 use crate::IdPool;
@@ -124,6 +124,12 @@ pub trait DdlHost: Send + Sync {
     /// The node that runs the session.
     fn node(&self) -> NodeId;
 
+    /// The session's process id.
+    fn session(&self) -> u32;
+
+    /// False if the session has ended, or its node is dead.
+    fn is_session_open(&self, node: NodeId, session: u32) -> BoxFuture<'_, SqlResult<bool>>;
+
     /// Sends a notice to the client.
     fn notice(&self, notice: Notice);
 
@@ -156,8 +162,12 @@ pub struct DdlOutcome {
     /// The catalog with the statement's changes, for the transaction's next statement.
     pub catalog: Arc<Catalog>,
     pub after_commit: Vec<AfterCommit>,
-    /// A write-only index that the caller must backfill, and then pass to [`end_index_build`](super::end_index_build).
-    pub unfinished: Option<Oid>,
+    /// The indexes on which a CONCURRENTLY statement continues with [`IndexStep`](super::IndexStep)s.
+    pub unfinished: Vec<Oid>,
+    /// The locks that the changes turned out to need. The caller must take those that it lacks.
+    pub locks: Vec<(Table, LockMode)>,
+    /// A type, a routine or another object that has no lock of its own was changed or dropped.
+    pub replaces_definitions: bool,
     /// The tables whose AFTER TRUNCATE triggers the caller must fire, once nested statements see `catalog`.
     pub truncated: Vec<Table>,
 }

@@ -51,14 +51,14 @@ mod view;
 use env::BoxFuture;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateSchema, Ddl};
-use types::Oid;
 
 pub use self::access::authorize_before_locking;
 pub use self::command::{command_tag, forbids_pending_events, needs_own_transaction, runs_query};
 pub use self::context::{AfterCommit, DdlContext, DdlHost, DdlOutcome, Subscriber};
 use self::editor::Editor;
 pub use self::ids::IdPool;
-pub use self::locks::locks_needed;
+pub use self::index::online::IndexStep;
+pub use self::locks::{Locking, locks_needed};
 pub use self::options::ttl::RowTtl;
 pub use self::relation::rewrite::as_build_error;
 pub use self::subscription::{Refresh, refresh_of};
@@ -78,11 +78,11 @@ pub fn execute<'a>(context: DdlContext<'a>, statement: &'a Ddl) -> BoxFuture<'a,
     })
 }
 
-/// Publishes an index that was built concurrently, or drops one whose build failed.
-pub fn end_index_build(context: DdlContext<'_>, index: Oid, succeeded: bool) -> BoxFuture<'_, SqlResult<DdlOutcome>> {
+/// Runs one step of a CONCURRENTLY statement. The caller holds the table locks of [`IndexStep::locks`].
+pub fn index_step(context: DdlContext<'_>, step: IndexStep) -> BoxFuture<'_, SqlResult<DdlOutcome>> {
     Box::pin(async move {
         let mut editor = Editor::new(context);
-        index::create::end_build(&mut editor, index, succeeded)?;
+        step.run(&mut editor).await?;
         editor.finish(String::new()).await
     })
 }

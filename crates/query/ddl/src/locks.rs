@@ -1,11 +1,12 @@
 //! The table locks that a DDL statement takes before it runs.
 //!
 //! They wait for open writers and block new ones. Unlike in PostgreSQL they do not block readers, which read the schema
-//! and the rows at their own snapshot.
+//! and the rows at their own snapshot. A table that the statement changes without naming it is locked afterwards
+//! ([`DdlOutcome::locks`](crate::DdlOutcome::locks)).
 
 use std::collections::BTreeSet;
 
-use catalog::{Catalog, SearchPath, Table};
+use catalog::{Catalog, RelationKind, SearchPath, Table};
 use syntax::ast::{
     AlterTableAction, ColumnChange, ColumnConstraintKind, ColumnDefinition, Ddl, DomainChange, DropBehavior,
     ObjectKind, ObjectName, ReindexKind, TableConstraint, TableConstraintKind, TableElement,
@@ -18,6 +19,32 @@ use crate::user_type::domain;
 
 /// Readers are never blocked, so EXCLUSIVE is the strongest mode that DDL needs.
 const ACCESS_EXCLUSIVE: LockMode = LockMode::Exclusive;
+
+/// How a statement waits for its table locks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Locking {
+    /// For one after the other, as PostgreSQL does.
+    InOrder,
+    /// For one at a time, without holding the others. Writers reach these tables in no particular order.
+    Together,
+    /// Like `Together`, and new writers proceed while it waits for open ones.
+    Concurrently,
+}
+
+impl Locking {
+    pub fn of(statement: &Ddl) -> Locking {
+        match statement {
+            Ddl::CreateIndex(create) if create.concurrently => Locking::Concurrently,
+            Ddl::AlterTable(alter)
+                if matches!(alter.actions[..], [AlterTableAction::DetachPartition { concurrently: true, .. }]) =>
+            {
+                Locking::Concurrently
+            }
+            _ if changes_partitions(statement) => Locking::Together,
+            _ => Locking::InOrder,
+        }
+    }
+}
 
 /// The tables to lock, in order. A caller that had to wait for one must reload the catalog and call this again.
 pub fn locks_needed(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Vec<(Table, LockMode)> {
@@ -32,13 +59,16 @@ pub fn locks_needed(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Ve
     for (table, mode) in named.into_iter().chain(reached).chain(constrained).filter(|(table, _)| !table.is_temporary())
     {
         // A change of the list of partitions affects the default partition, but not the others.
-        let members = match table.partition_scheme().filter(|_| changes_partitions(statement)) {
+        let (root, mode) = match table.partition_scheme().filter(|_| locks.is_empty() && changes_partitions(statement))
+        {
             Some(scheme) => {
-                [&table].into_iter().chain(scheme.default_partition().and_then(|oid| catalog.table(oid))).collect()
+                locks.push((table.clone(), mode));
+                (scheme.default_partition().and_then(|oid| catalog.table(oid)), ACCESS_EXCLUSIVE)
             }
-            None => catalog.partition_tree(&table),
+            None => (Some(&table), mode),
         };
-        locks.extend(members.into_iter().map(|member| (member.clone(), mode)));
+        let members = root.into_iter().flat_map(|root| catalog.partition_tree(root));
+        locks.extend(members.map(|member| (member.clone(), mode)));
     }
     locks.extend(linked.into_iter().flatten().map(|table| (table, LockMode::ShareRowExclusive)));
     locks
@@ -107,7 +137,7 @@ fn reached_by_cascade(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> 
             let ends = keys.flat_map(|(child, key)| [child.oid, key.target]).filter(|oid| *oid != table.oid);
             ends.filter_map(|oid| catalog.table(oid).cloned()).collect()
         }
-        Ddl::Reindex(reindex) => {
+        Ddl::Reindex(reindex) if !reindex.concurrently => {
             let database = path.database;
             let relations = match (reindex.kind, catalog.schema(database, reindex.name.name.as_str())) {
                 (ReindexKind::Schema, Some(schema)) => catalog.relations_in(schema.oid),
@@ -125,7 +155,9 @@ fn table_behind(catalog: &Catalog, path: &SearchPath, name: &ObjectName) -> Opti
     let (schema, name) = (name.schema.as_ref().map(|schema| schema.as_str()), name.name.as_str());
     let table = catalog.resolve_relation(path, schema, name);
     let table = table.or_else(|| catalog.index_by_name(path, schema, name).map(|(table, _)| table));
-    table.filter(|table| table.is_table() || table.stores_rows()).cloned()
+    table
+        .filter(|table| table.is_table() || table.stores_rows() || matches!(table.kind, RelationKind::Sequence(_)))
+        .cloned()
 }
 
 fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
@@ -153,7 +185,7 @@ fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
         }
         Ddl::CreateTrigger(create) => found(&create.table, LockMode::ShareRowExclusive),
         Ddl::RefreshMaterializedView { name, .. } => found(name, ACCESS_EXCLUSIVE),
-        Ddl::CreateIndex(create) if create.concurrently => found(&create.table, LockMode::ShareUpdateExclusive),
+        Ddl::AlterSequence { name, .. } => found(name, LockMode::ShareRowExclusive),
         Ddl::CreateIndex(create) => found(&create.table, LockMode::TableShare),
         Ddl::AlterTable(alter) if is_of_table(alter.kind) => {
             let modes = alter.actions.iter().map(mode_of);
@@ -172,10 +204,13 @@ fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
         Ddl::SetSchema { object, .. } | Ddl::OwnerTo { object, .. } if is_of_table(object.kind) => {
             found(&object.name, ACCESS_EXCLUSIVE);
         }
+        Ddl::Drop(drop) if drop.concurrently => {
+            drop.names.iter().for_each(|name| found(name, LockMode::ShareUpdateExclusive));
+        }
         Ddl::Drop(drop) if is_of_table(drop.kind) => drop.names.iter().for_each(|name| found(name, ACCESS_EXCLUSIVE)),
         Ddl::Reindex(reindex) if matches!(reindex.kind, ReindexKind::Index | ReindexKind::Table) => {
             // The index gets other keys, and foreign key checks hold locks on the present ones.
-            found(&reindex.name, ACCESS_EXCLUSIVE);
+            found(&reindex.name, if reindex.concurrently { LockMode::ShareUpdateExclusive } else { ACCESS_EXCLUSIVE });
         }
         Ddl::Truncate(truncate) => truncate.tables.iter().for_each(|name| found(name, ACCESS_EXCLUSIVE)),
         _ => {}
@@ -186,6 +221,7 @@ fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
 fn mode_of(action: &AlterTableAction) -> LockMode {
     match action {
         AlterTableAction::ValidateConstraint { .. }
+        | AlterTableAction::AttachPartition { .. }
         | AlterTableAction::SetOptions(_)
         | AlterTableAction::ResetOptions(_) => LockMode::ShareUpdateExclusive,
         AlterTableAction::SetTriggerState { .. }

@@ -7,6 +7,7 @@ mod check_table;
 mod concurrent_writes;
 mod copy;
 mod ddl;
+mod ddl_beside_writers;
 mod explain;
 mod large_catalog;
 mod large_statements;

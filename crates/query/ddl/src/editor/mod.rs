@@ -8,6 +8,7 @@ pub mod lookup;
 mod nested;
 mod presplit;
 pub mod roles;
+mod temporary;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,10 +19,11 @@ use catalog::{
     Catalog, Descriptor, DescriptorId, DescriptorKind, ObjectId, RelationKind, SearchPath, Table, TableDescriptor,
     builtin,
 };
-use catalog_store::rows;
 use catalog_store::rows::{descriptor_key, name_key, name_value};
+use catalog_store::{rows, schema_diff};
 use keyspace::{IndexId, Key, TableId, index_span, table_span};
 use sqlstate::{Notice, Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
+use syntax::ast::DropBehavior;
 use txn::{LockMode, LockSpec, LockWait};
 use types::Oid;
 
@@ -34,7 +36,7 @@ pub struct Editor<'a> {
     /// The session's search path. CREATE SCHEMA extends it for its elements.
     pub path: SearchPath,
     /// See [`DdlOutcome::unfinished`].
-    pub unfinished: Option<Oid>,
+    pub unfinished: Vec<Oid>,
     /// See [`DdlOutcome::truncated`].
     pub truncated: Vec<Table>,
     /// The number of rows that the statement stored from a query, for its command tag.
@@ -43,6 +45,8 @@ pub struct Editor<'a> {
     pub lost_primary_key: Vec<Table>,
     /// The descriptors that were saved since access control last looked at them.
     pub saved: BTreeSet<DescriptorId>,
+    /// The permanent objects that DROP has removed, with its behaviour towards their dependents.
+    pub dropped: BTreeMap<ObjectId, DropBehavior>,
     locks: BTreeMap<Key, LockMode>,
     writes: BTreeMap<Key, Option<Bytes>>,
     /// See [`Editor::lock_with_dependents`].
@@ -69,11 +73,12 @@ impl<'a> Editor<'a> {
             path: cx.path.clone(),
             session_catalog: cx.host.session_catalog(),
             cx,
-            unfinished: None,
+            unfinished: Vec::new(),
             truncated: Vec::new(),
             selected: None,
             lost_primary_key: Vec::new(),
             saved: BTreeSet::new(),
+            dropped: BTreeMap::new(),
             locks: BTreeMap::new(),
             writes: BTreeMap::new(),
             exclusive: BTreeSet::new(),
@@ -168,6 +173,7 @@ impl<'a> Editor<'a> {
         self.saved.insert(id);
         self.edited.insert(id);
         if self.catalog.is_temporary(&descriptor) {
+            self.record_dependent(id, old.as_ref(), Some(&descriptor));
             return self.move_temporary_storage(old.as_ref(), Some(&descriptor));
         }
         let known = old.as_ref().map(|old| self.referenced_by(old)).unwrap_or_default();
@@ -214,6 +220,7 @@ impl<'a> Editor<'a> {
         let Some(old) = self.descriptor(id) else { return };
         self.edited.insert(id);
         if self.catalog.is_temporary(&old) {
+            self.record_dependent(id, Some(&old), None);
             self.move_temporary_storage(Some(&old), None);
         } else {
             self.lock(id);
@@ -386,10 +393,38 @@ impl<'a> Editor<'a> {
             .retryable(Retry::Statement))
     }
 
+    /// The earlier versions of the permanent descriptors that the statement has changed or dropped in the current database's
+    /// schemas.
+    fn replaced(&self) -> impl Iterator<Item = Descriptor> {
+        let before = self.cx.catalog;
+        let is_local = |old: &Descriptor| {
+            let schema = old.schema().and_then(|schema| before.schema_by_oid(schema));
+            schema.is_some_and(|schema| schema.database == self.database()) && !before.is_temporary(old)
+        };
+        self.edited.iter().filter_map(|id| before.get(id.0, id.1)).map(|(_, old)| old).filter(is_local)
+    }
+
     pub async fn finish(mut self, tag: String) -> SqlResult<DdlOutcome> {
         self.adopt_nested_changes()?;
         self.flush().await?;
+        self.check_other_sessions().await?;
+        let (mut locks, mut replaces_definitions) = (Vec::new(), false);
+        for old in self.replaced() {
+            if let Descriptor::Relation(old) = old {
+                locks.extend(schema_diff::lock_for_change(&old, self.catalog.table(old.oid)).map(|mode| (old, mode)));
+            } else {
+                replaces_definitions = true;
+            }
+        }
         let Editor { catalog, after_commit, unfinished, truncated, .. } = self;
-        Ok(DdlOutcome { tag, catalog: Arc::new(catalog), after_commit, unfinished, truncated })
+        Ok(DdlOutcome {
+            tag,
+            catalog: Arc::new(catalog),
+            after_commit,
+            unfinished,
+            truncated,
+            locks,
+            replaces_definitions,
+        })
     }
 }

@@ -3,16 +3,14 @@
 //! The index is built within the transaction. With CONCURRENTLY it is only defined here, as write-only, and the caller
 //! backfills it in transactions of its own.
 
-use catalog::{IndexState, ObjectId, TableDescriptor};
+use catalog::{IndexState, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{CreateIndex, DropBehavior};
-use types::Oid;
+use syntax::ast::CreateIndex;
 
 use crate::editor::lookup;
 use crate::relation::index::define;
 use crate::relation::index::spec::IndexSpec;
 use crate::relation::{partitions, rewrite};
-use crate::removal::cascade;
 use crate::{Editor, table};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateIndex) -> SqlResult<()> {
@@ -42,25 +40,10 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateIndex) -> SqlResult<
         index.state = IndexState::WriteOnly;
     }
     let id = index.id;
-    editor.unfinished = is_online.then_some(index.oid);
+    editor.unfinished.extend(is_online.then_some(index.oid));
     let table = editor.save_table(table);
     if has_rows && !is_online {
         rewrite::build_index(editor, &table, id).await?;
     }
     if create.only { Ok(()) } else { table::alter::propagate(editor, table.oid).await }
-}
-
-pub fn end_build(editor: &mut Editor<'_>, oid: Oid, succeeded: bool) -> SqlResult<()> {
-    let Some((table, _)) = editor.catalog.index(oid) else {
-        return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, "the index was dropped while it was being built"));
-    };
-    let mut table = TableDescriptor::clone(table);
-    if !succeeded {
-        return cascade::drop_all(editor, &[ObjectId::Index { table: table.oid, index: oid }], DropBehavior::Restrict);
-    }
-    for index in table.indexes.iter_mut().filter(|index| index.oid == oid) {
-        index.state = IndexState::Public;
-    }
-    editor.save_table(table);
-    Ok(())
 }

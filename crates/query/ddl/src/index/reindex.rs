@@ -1,6 +1,8 @@
 //! REINDEX: secondary indexes are built again from the rows, under new index ids.
 //!
 //! The primary index holds the rows themselves. It is rebuilt, with the whole table, only if its sort keys are outdated.
+//!
+//! With CONCURRENTLY the statement only selects the indexes, and the caller rebuilds them in transactions of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +30,7 @@ pub async fn reindex(editor: &mut Editor<'_>, reindex: &Reindex) -> SqlResult<()
                     |it: &&IndexDescriptor| it.oid == index || it.parent.is_some_and(|parent| parts.contains(&parent));
                 if let Some(part) = member.indexes.iter().find(is_part).map(|part| part.oid) {
                     parts.insert(part);
-                    rebuild(editor, &member, Some(part)).await?;
+                    rebuild(editor, &member, Some(part), reindex.concurrently).await?;
                 }
             }
             return Ok(());
@@ -55,14 +57,18 @@ pub async fn reindex(editor: &mut Editor<'_>, reindex: &Reindex) -> SqlResult<()
         }
     };
     for table in &tables {
-        rebuild(editor, table, None).await?;
+        rebuild(editor, table, None, reindex.concurrently).await?;
     }
     Ok(())
 }
 
 /// Rebuilds the index `only`, or all indexes of the table. An invalid index becomes valid.
-async fn rebuild(editor: &mut Editor<'_>, old: &Table, only: Option<Oid>) -> SqlResult<()> {
+async fn rebuild(editor: &mut Editor<'_>, old: &Table, only: Option<Oid>, concurrently: bool) -> SqlResult<()> {
     let Some(storage) = old.storage().filter(|_| old.stores_rows()) else { return Ok(()) };
+    // No other session can write to a temporary table.
+    if concurrently && !old.is_temporary() {
+        return select(editor, old, only);
+    }
     let _as_owner = editor.cx.host.restrict_to(old.owner);
     let mut table = TableDescriptor::clone(old);
     if old.primary().is_some_and(|primary| old.is_outdated(primary)) {
@@ -88,6 +94,34 @@ async fn rebuild(editor: &mut Editor<'_>, old: &Table, only: Option<Oid>) -> Sql
     let table = editor.save_table(table);
     for id in rebuilt {
         rewrite::build_index(editor, &table, id).await?;
+    }
+    Ok(())
+}
+
+/// Reports the indexes that REINDEX CONCURRENTLY rebuilds as unfinished. It skips the same ones as PostgreSQL.
+fn select(editor: &mut Editor<'_>, table: &Table, only: Option<Oid>) -> SqlResult<()> {
+    if table.primary().is_some_and(|primary| table.is_outdated(primary)) {
+        let message = format!("cannot rebuild the primary key of table \"{}\" concurrently", table.name);
+        return Err(
+            SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint("Run REINDEX without CONCURRENTLY.")
+        );
+    }
+    for index in table.named_indexes().filter(|index| only.is_none_or(|only| only == index.oid)) {
+        let kind = match (only, index.exclusion.is_empty()) {
+            (Some(_), false) => {
+                let message = "concurrent index creation for exclusion constraints is not supported";
+                return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+            }
+            (None, false) => "exclusion constraint",
+            (None, true) if index.state == IndexState::WriteOnly => "invalid",
+            (_, true) => {
+                editor.unfinished.push(index.oid);
+                continue;
+            }
+        };
+        let name = format!("{}.{}", editor.schema_name(table.schema), index.name);
+        let message = format!("cannot reindex {kind} index \"{name}\" concurrently, skipping");
+        editor.warning(sqlstate::FEATURE_NOT_SUPPORTED, message);
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use syntax::ast::{DropBehavior, DropObjects, ObjectKind, ObjectName, ObjectRefer
 
 use crate::editor::{kinds, lookup};
 use crate::removal::cascade;
-use crate::{Editor, address, command, database, role};
+use crate::{Editor, address, command, database, index, role};
 
 pub fn drop_objects(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {
     match drop.kind {
@@ -23,9 +23,16 @@ pub fn drop_objects(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()
     if drop.concurrently && drop.behavior == DropBehavior::Cascade {
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "DROP INDEX CONCURRENTLY does not support CASCADE"));
     }
-    if drop.concurrently && editor.find_index(&drop.names[0])?.is_some_and(|(table, _)| !table.stores_rows()) {
-        let message = format!("cannot drop partitioned index \"{}\" concurrently", drop.names[0].name);
-        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    if drop.concurrently
+        && let Some((table, index)) = editor.find_index(&drop.names[0])?
+    {
+        if !table.stores_rows() {
+            let message = format!("cannot drop partitioned index \"{}\" concurrently", drop.names[0].name);
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        if !table.is_temporary() {
+            return index::online::retire(editor, table.oid, index);
+        }
     }
     let reference = |name: &ObjectName| ObjectReference {
         member: drop.member.clone(),

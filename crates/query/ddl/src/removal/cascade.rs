@@ -17,9 +17,19 @@ const REPORTED_MAX: usize = 100;
 pub fn drop_all(editor: &mut Editor<'_>, roots: &[ObjectId], behavior: DropBehavior) -> SqlResult<()> {
     let closure = Closure::of(editor, roots)?;
     report(editor, &closure, roots, behavior)?;
+    for &object in &closure.order {
+        if !editor.is_temporary(object) {
+            editor.dropped.insert(object, behavior);
+        }
+    }
     row_type::follow_dropped_fields(editor, &closure.order)?;
     remove::all(editor, &closure.order);
     Ok(())
+}
+
+/// Fails as [`drop_all`] would without CASCADE, and drops nothing.
+pub fn check_droppable(editor: &Editor<'_>, roots: &[ObjectId]) -> SqlResult<()> {
+    report(editor, &Closure::of(editor, roots)?, roots, DropBehavior::Restrict)
 }
 
 /// Drops objects with their dependents, without a notice.

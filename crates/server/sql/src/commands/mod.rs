@@ -17,6 +17,7 @@ mod online_index;
 mod placement_warning;
 mod prepare;
 mod schema_change;
+mod schema_locks;
 mod snapshot_import;
 mod subscription;
 mod transaction_control;
@@ -87,6 +88,8 @@ async fn run_ddl(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -
     }
     let tag = match statement {
         Ddl::CreateIndex(create) if create.concurrently => online_index::create(cx, statement, command).await?,
+        Ddl::Reindex(reindex) if reindex.concurrently => online_index::rebuild(cx, statement, command).await?,
+        Ddl::Drop(drop) if drop.concurrently => online_index::remove(cx, statement, command).await?,
         Ddl::CreateTableAsExecute(create) => create_as_execute::run(cx, create, command).await?,
         _ if subscription::handles(statement) => Box::pin(subscription::run(cx, statement, command)).await?,
         _ => schema_change::run(cx, schema_change::Change::Statement(statement), Some(command), None).await?.tag,

@@ -1,74 +1,109 @@
-//! CREATE INDEX CONCURRENTLY: builds an index in transactions of its own while others write (protocol.md, rule 36).
+//! CREATE INDEX, REINDEX and DROP INDEX with CONCURRENTLY. Each is a series of transactions (protocol.md, rule 36).
 //!
-//! 1. *Define*: the index enters the catalog as write-only, so writers maintain it and queries ignore it. This needs a
-//!    moment at which no open transaction has written to the table. The statement waits for one in short turns, between
-//!    which writers proceed. If none comes, transactions that wrote under the old definition fail their commit and retry.
-//! 2. *Backfill*: existing rows get their entries, one batch per SERIALIZABLE transaction. A batch that conflicts with
-//!    writers is made smaller, and finally locks its rows.
-//! 3. *Publish*: queries may use the index.
+//! ```text
+//! CREATE    define as write-only ─► backfill ─► publish
+//! REINDEX   define a write-only copy ─► backfill ─► swap the entries ─► wait for users ─► drop the copy
+//! DROP      make write-only ─► wait for users ─► drop
+//! ```
 //!
-//! A failure drops the index again. If the node dies instead, an invalid index remains, which DROP INDEX removes.
+//! Writers maintain a write-only index, and queries ignore it. The backfill takes one SERIALIZABLE transaction per batch. A
+//! batch that conflicts with writers is made smaller, and finally is one locked row.
+//!
+//! A failed build drops its index again. A failure after it, or the node's death, leaves an invalid index for DROP INDEX.
 
 use std::time::Duration;
 
 use catalog::TableUse;
-use ddl::as_build_error;
+use ddl::{IndexStep, as_build_error};
 use executor::write::{BackfillBatch, backfill};
 use keyspace::{Key, TableId};
 use sqlstate::{Retry, SqlError, SqlResult};
-use syntax::ast::{Ddl, IsolationLevel, ObjectName};
+use syntax::ast::{Ddl, IsolationLevel};
 use txn::LockMode;
 use types::Oid;
 
 use super::schema_change::{self, Change, Changed};
+use super::schema_locks;
 use crate::services::Modes;
-use crate::statement::retry::{Attempt, Unit, retry, sleep};
-use crate::statement::{Command, StatementContext, commit, locks, snapshot, transaction};
+use crate::statement::retry::{Attempt, Unit, retry};
+use crate::statement::{Command, StatementContext, commit, snapshot, transaction};
 
 const ROWS_MAX: u64 = 4096;
 
-/// Consecutive conflicts after which a batch locks its rows.
+/// Consecutive conflicts after which a batch waits for the lock of a single row.
 const CONFLICTS_MAX: u32 = 3;
 
-/// The first and the longest turn for which new writers are blocked while open ones are waited for.
-const TURN: Duration = Duration::from_millis(50);
-const TURN_MAX: Duration = Duration::from_secs(1);
+/// How long a larger batch waits for a unique key. It holds other keys meanwhile, and could deadlock with a writer.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(1);
 
-/// After this time open writers are no longer waited for.
-const WRITERS_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Returns the command tag.
+/// CREATE INDEX. Like the other two, it returns the command tag.
 pub async fn create(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -> SqlResult<String> {
-    let Changed { tag, unfinished } = define(cx, statement, command).await?;
-    let Some(index) = unfinished else { return Ok(tag) };
-    let end = |succeeded| CatalogStep { change: Change::EndIndexBuild { index, succeeded }, command, turn: None };
-    let mut built = fill(cx, index).await;
-    if built.is_ok() {
-        built = retry(cx, Unit::Transaction, &mut end(true)).await.map(drop);
+    let Changed { tag, unfinished } = commit_change(cx, Change::Statement(statement), Some(command)).await?;
+    for index in unfinished {
+        build(cx, index, IndexStep::Publish(index)).await?;
     }
-    let Err(mut error) = built else { return Ok(tag) };
+    Ok(tag)
+}
+
+/// REINDEX.
+pub async fn rebuild(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -> SqlResult<String> {
+    let Changed { tag, unfinished } = commit_change(cx, Change::Statement(statement), Some(command)).await?;
+    for index in unfinished {
+        for copy in commit_step(cx, IndexStep::Copy(index)).await? {
+            build(cx, copy, IndexStep::Swap { index, copy }).await?;
+            drop_when_unused(cx, copy).await.map_err(left_behind)?;
+        }
+    }
+    Ok(tag)
+}
+
+/// DROP INDEX.
+pub async fn remove(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -> SqlResult<String> {
+    let Changed { tag, unfinished } = commit_change(cx, Change::Statement(statement), Some(command)).await?;
+    for index in unfinished {
+        drop_when_unused(cx, index).await.map_err(left_behind)?;
+    }
+    Ok(tag)
+}
+
+/// Backfills a write-only index, and ends with the step `last`.
+async fn build(cx: &StatementContext, index: Oid, last: IndexStep) -> SqlResult<()> {
+    let built = match fill(cx, index).await {
+        Ok(()) => commit_step(cx, last).await,
+        Err(error) => Err(error),
+    };
+    let Err(error) = built else { return Ok(()) };
     // The statement's own time may be over.
     let cleanup = StatementContext::top_level(cx.session(), cx.placement());
-    if let Err(why) = retry(&cleanup, Unit::Transaction, &mut end(false)).await {
+    if let Err(why) = commit_step(&cleanup, IndexStep::Abandon(index)).await {
         tracing::warn!(index = index.0, error = why.0.message, "could not drop an index whose build has failed");
-        error = error.with_hint("The index is left behind as invalid. DROP INDEX removes it.");
+        return Err(left_behind(error));
     }
     Err(error.retryable(Retry::No))
 }
 
-async fn define(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -> SqlResult<Changed> {
-    let deadline = cx.env().now() + WRITERS_TIMEOUT;
-    let mut turn = TURN;
-    loop {
-        let limited = (cx.env().now() < deadline).then_some(turn);
-        let mut step = CatalogStep { change: Change::Statement(statement), command, turn: limited };
-        if let Some(changed) = retry(cx, Unit::Transaction, &mut step).await? {
-            return Ok(changed);
-        }
-        // Writers get the longer turn, so that one long transaction does not stall all others.
-        sleep(cx, turn * 4).await?;
-        turn = (turn * 2).min(TURN_MAX);
-    }
+/// Drops a write-only index once the transactions that may have read it have ended.
+async fn drop_when_unused(cx: &StatementContext, index: Oid) -> SqlResult<()> {
+    let wait = async {
+        let snapshot = snapshot::begin_statement(cx).await?;
+        let users = snapshot.catalog.index(index).map(|(table, _)| (table.clone(), LockMode::AccessExclusive));
+        schema_locks::wait_for_users(cx, &snapshot.open, users.as_slice()).await
+    };
+    Box::pin(in_transaction(cx, wait)).await?;
+    commit_step(cx, IndexStep::Drop(index)).await.map(drop)
+}
+
+fn left_behind(error: SqlError) -> SqlError {
+    error.with_hint("An invalid index is left behind. DROP INDEX removes it.").retryable(Retry::No)
+}
+
+/// Returns the indexes that the step has left unfinished.
+async fn commit_step(cx: &StatementContext, step: IndexStep) -> SqlResult<Vec<Oid>> {
+    Ok(commit_change(cx, Change::IndexStep(step), None).await?.unfinished)
+}
+
+async fn commit_change(cx: &StatementContext, change: Change<'_>, command: Option<Command<'_>>) -> SqlResult<Changed> {
+    Box::pin(retry(cx, Unit::Transaction, &mut CatalogStep { change, command })).await
 }
 
 async fn fill(cx: &StatementContext, index: Oid) -> SqlResult<()> {
@@ -93,45 +128,15 @@ async fn in_transaction<T>(cx: &StatementContext, work: impl Future<Output = Sql
 
 struct CatalogStep<'a> {
     change: Change<'a>,
-    command: Command<'a>,
-    /// How long to wait for open writers.
-    turn: Option<Duration>,
+    command: Option<Command<'a>>,
 }
 
 impl Attempt for CatalogStep<'_> {
-    /// `None` if open transactions have written to the table.
-    type Output = Option<Changed>;
+    type Output = Changed;
 
-    async fn run(&mut self, cx: &StatementContext) -> SqlResult<Option<Changed>> {
-        let work = async {
-            if let (Some(turn), Change::Statement(Ddl::CreateIndex(create))) = (self.turn, self.change)
-                && !block_writers(cx, &create.table, turn).await?
-            {
-                transaction::abort(cx.session()).await;
-                return Ok(None);
-            }
-            Box::pin(schema_change::run(cx, self.change, Some(self.command), None)).await.map(Some)
-        };
-        in_transaction(cx, work).await
+    async fn run(&mut self, cx: &StatementContext) -> SqlResult<Changed> {
+        in_transaction(cx, Box::pin(schema_change::run(cx, self.change, self.command, None))).await
     }
-}
-
-/// Returns true if no open transaction has written to the table, and none can until this one ends.
-async fn block_writers(cx: &StatementContext, name: &ObjectName, turn: Duration) -> SqlResult<bool> {
-    let mut snapshot = snapshot::begin_statement(cx).await?;
-    // The statement itself reports a wrong name, or a table of another owner.
-    let Some(table) = cx.find_table(&snapshot.catalog, name).ok().filter(|table| table.stores_rows()) else {
-        return Ok(true);
-    };
-    if !cx.principal(&snapshot.catalog).has_privileges_of(table.owner) {
-        return Ok(true);
-    }
-    let lock = locks::lock_table(cx, &snapshot.open, &table, LockMode::TableShare, false);
-    let Some(waited) = cx.env().timeout(turn, lock).await.transpose()? else { return Ok(false) };
-    if waited {
-        locks::after_wait(cx, &mut snapshot).await?;
-    }
-    Ok(true)
 }
 
 struct FillStep {
@@ -151,7 +156,11 @@ impl FillStep {
         snapshot.open.used.record(table, TableUse::Write);
         // After a rewrite of the table the backfill starts again from its first row.
         let from = self.next.clone().filter(|(storage, _)| table.storage() == Some(*storage)).map(|(_, key)| key);
-        let batch = BackfillBatch { from, rows: self.rows, locks: self.conflicts > CONFLICTS_MAX };
+        let locks = self.conflicts > CONFLICTS_MAX;
+        let batch = BackfillBatch { from, rows: if locks { 1 } else { self.rows }, locks };
+        if !locks {
+            snapshot.open.txn.set_lock_timeout(Some(LOCK_TIMEOUT));
+        }
         let _as_table_owner = cx.restrict_to(table.owner);
         match cx.guard(backfill(&snapshot.executor(cx), table, index.id, &batch)).await {
             Ok(next) => Ok(table.storage().zip(next)),
@@ -159,6 +168,11 @@ impl FillStep {
             Err(error) if error.state() == sqlstate::UNIQUE_VIOLATION => {
                 snapshot.open.txn.check_reads().await?;
                 Err(as_build_error(error, table))
+            }
+            Err(error)
+                if !locks && matches!(error.state(), sqlstate::LOCK_NOT_AVAILABLE | sqlstate::DEADLOCK_DETECTED) =>
+            {
+                Err(error.retryable(Retry::Transaction))
             }
             Err(error) => Err(error),
         }
@@ -173,7 +187,7 @@ impl Attempt for FillStep {
     }
 
     fn rewind(&mut self, _error: &SqlError) -> bool {
-        (self.rows, self.conflicts) = ((self.rows / 4).max(16), self.conflicts + 1);
+        (self.rows, self.conflicts) = ((self.rows / 4).max(1), self.conflicts + 1);
         true
     }
 }

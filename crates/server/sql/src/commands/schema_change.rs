@@ -6,7 +6,7 @@ use catalog::{Catalog, Lsn, Principal, Table};
 use catalog::{RoutineDescriptor, SearchPath, StandardBody, TriggerTiming};
 use changes::subscribe;
 use changes::subscribe::Progress;
-use ddl::{DdlContext, DdlHost, DdlOutcome, Subscriber};
+use ddl::{DdlContext, DdlHost, DdlOutcome, IndexStep, Locking, Subscriber};
 use env::BoxFuture;
 use executor::{Context, PlanRef, Profile, Scope};
 use functions::Expr;
@@ -20,20 +20,16 @@ use syntax::ast::{Access, Ddl, ObjectKind, SettingValue};
 use txn::{Isolation, Transaction};
 use types::{Datum, EvalContext, Oid, Row, SqlType};
 
-use super::{constraints, placement_warning, variable};
+use super::{constraints, placement_warning, schema_locks, variable};
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::snapshot::{self, StatementSnapshot};
-use crate::statement::{Command, Prepared, StatementContext, audit, locks, transaction};
+use crate::statement::{Command, Prepared, StatementContext, audit, transaction};
 use crate::{routines, settings};
 
 #[derive(Clone, Copy)]
 pub enum Change<'a> {
     Statement(&'a Ddl),
-    /// See [`ddl::end_index_build`].
-    EndIndexBuild {
-        index: Oid,
-        succeeded: bool,
-    },
+    IndexStep(IndexStep),
     /// The ON COMMIT actions of temporary tables.
     EndTransaction,
     DiscardTemporary,
@@ -42,7 +38,7 @@ pub enum Change<'a> {
 pub struct Changed {
     pub tag: String,
     /// See [`DdlOutcome::unfinished`].
-    pub unfinished: Option<Oid>,
+    pub unfinished: Vec<Oid>,
 }
 
 /// The last plan that a schema change ran, with its figures, for EXPLAIN ANALYZE.
@@ -84,11 +80,16 @@ pub async fn run(
     let mut attempt = Execute { change, command, analysis, first: None };
     if let Some(statement) = statement {
         attempt.authorize(cx, &snapshot)?;
-        lock_tables(cx, statement, &mut snapshot).await?;
+        let needed = |catalog: &Catalog| ddl::locks_needed(statement, catalog, &cx.search_path(catalog));
+        Box::pin(schema_locks::acquire(cx, &mut snapshot, Locking::of(statement), needed)).await?;
         constraints::require_idle_tables(cx, statement, &snapshot.catalog)?;
+    } else if let Change::IndexStep(step) = change {
+        Box::pin(schema_locks::acquire(cx, &mut snapshot, Locking::Concurrently, |catalog| step.locks(catalog)))
+            .await?;
     }
     attempt.first = Some(snapshot);
     let (before, outcome) = retry(cx, Unit::Step, &mut attempt).await?;
+    Box::pin(schema_locks::complete(cx, &open, &outcome)).await?;
     placement_warning::warn(cx, &before, &outcome.catalog).await;
     let catalog = match reads_latest.take().is_some() && has_queried {
         true => shown_at_snapshot(cx, open.txn.timestamp(), &before, &outcome.catalog).await?,
@@ -119,21 +120,6 @@ fn audit_event(statement: &Ddl) -> audit::Event {
         ObjectKind::Role => audit::Event::Role,
         ObjectKind::Policy => audit::Event::Privilege,
         _ => audit::Event::Ddl,
-    }
-}
-
-/// Waits until no other transaction writes to the statement's tables.
-async fn lock_tables(cx: &StatementContext, statement: &Ddl, snapshot: &mut StatementSnapshot) -> SqlResult<()> {
-    loop {
-        let mut waited = false;
-        for (table, mode) in ddl::locks_needed(statement, &snapshot.catalog, &cx.search_path(&snapshot.catalog)) {
-            waited |= locks::lock_table(cx, &snapshot.open, &table, mode, false).await?;
-        }
-        if !waited {
-            cx.session().block(|block| block.has_queried = true);
-            return Ok(());
-        }
-        locks::after_wait(cx, snapshot).await?;
     }
 }
 
@@ -190,9 +176,7 @@ impl Attempt for Execute<'_> {
         let _as_table_owner = self.authorize(cx, &snapshot)?.and_then(|owner| cx.restrict_to(owner));
         let outcome = match self.change {
             Change::Statement(statement) => cx.guard(ddl::execute(context, statement)).await?,
-            Change::EndIndexBuild { index, succeeded } => {
-                cx.guard(ddl::end_index_build(context, index, succeeded)).await?
-            }
+            Change::IndexStep(step) => cx.guard(ddl::index_step(context, step)).await?,
             Change::EndTransaction => cx.guard(ddl::end_transaction(context)).await?,
             Change::DiscardTemporary => cx.guard(ddl::discard_temporary(context)).await?,
         };
@@ -302,6 +286,14 @@ impl DdlHost for Host<'_> {
 
     fn node(&self) -> NodeId {
         self.cx.server().config.node
+    }
+
+    fn session(&self) -> u32 {
+        self.cx.state().id
+    }
+
+    fn is_session_open(&self, node: NodeId, session: u32) -> BoxFuture<'_, SqlResult<bool>> {
+        Box::pin(self.cx.server().is_session_open(node, session))
     }
 
     fn session_catalog(&self) -> Arc<Catalog> {

@@ -31,7 +31,7 @@ pub async fn run(cx: &StatementContext, id: &str) -> SqlResult<Execution> {
     check_import(&shared, modes, cx.state().database.oid)?;
     snapshot::open_transaction(cx).await?.txn.adopt_snapshot(shared.timestamp)?;
     // The snapshot is fixed, as after a query.
-    cx.session().block(|block| block.has_queried = true);
+    cx.session().block(|block| (block.has_queried, block.schema.ends_checked) = (true, None));
     Ok(Execution::done("SET"))
 }
 

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
-use crate::statement::StatementContext;
+use crate::statement::{StatementContext, latest_schema};
 
 /// The cache is emptied when it reaches this size, which also frees the entries of dropped routines.
 const ENTRIES_MAX: usize = 1024;
@@ -53,5 +53,6 @@ impl<K: Ord, T> RoutineCache<K, T> {
 
 pub(super) fn find(cx: &StatementContext, oid: Oid) -> SqlResult<Arc<RoutineDescriptor>> {
     let missing = || SqlError::new(sqlstate::UNDEFINED_FUNCTION, format!("function with OID {oid} does not exist"));
+    latest_schema::check_routines(cx, &[oid]);
     cx.catalog().routine(oid).cloned().ok_or_else(missing)
 }

@@ -22,6 +22,8 @@ use super::{Server, SessionCounts, Signal, broadcast, monitoring, shuffle};
 pub(crate) enum PeerRequest {
     /// The receiver enqueues its transactions that use the table for its lock.
     Announce(Announcement),
+    /// The receiver makes those transactions hold the barrier of the announcement's owner. Nothing is announced.
+    EnterBarrier(Announcement),
     Withdraw {
         owner: TxnId,
         tables: Vec<Oid>,
@@ -90,6 +92,9 @@ impl Server {
                         PeerResponse::Failed
                     }
                 },
+                Some(PeerRequest::EnterBarrier(lock)) => {
+                    self.enter_barrier(lock).await.map_or(PeerResponse::Failed, |()| PeerResponse::Done)
+                }
                 Some(PeerRequest::Withdraw { owner, tables }) => {
                     self.table_locks.withdraw(owner, &tables.into_iter().collect());
                     PeerResponse::Done

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use catalog::Catalog;
 use catalog_store::temporary;
 use env::BoxFuture;
+use keyspace::NodeId;
 use sqlstate::SqlResult;
 
 use super::Server;
+use super::peers::{PeerRequest, PeerResponse};
 
 impl Server {
     /// Call before the node's first session. The sessions of its previous run may have ended in a crash.
@@ -18,12 +20,24 @@ impl Server {
         })
     }
 
+    /// False if the session has ended or its node is dead, even if its temporary objects are not released yet.
+    pub(crate) async fn is_session_open(&self, node: NodeId, session: u32) -> SqlResult<bool> {
+        if node == self.config.node {
+            return Ok(self.sessions.user_of(session).is_some());
+        }
+        let Some(cluster) = &self.views().cluster else { return Ok(false) };
+        let is_live = cluster.nodes().await?.iter().any(|row| row.node == node.0 && row.live);
+        Ok(is_live && self.ask(node, &PeerRequest::UserOf(session)).await? != PeerResponse::User(None))
+    }
+
     /// `catalog` is the one that the session held last. What fails here is freed at the node's next start.
-    pub(crate) fn release_temporary_tables(self: &Arc<Self>, catalog: Option<Arc<Catalog>>) {
+    pub(crate) fn release_temporary_tables(self: &Arc<Self>, session: u32, catalog: Option<Arc<Catalog>>) {
         let Some(catalog) = catalog.filter(|catalog| catalog.temporary_schema().is_some()) else { return };
         let server = self.clone();
         self.config.env.spawn("release temporary tables", async move {
-            if let Err(error) = temporary::release_session(&server.config.txn, server.config.node, &catalog).await {
+            if let Err(error) =
+                temporary::release_session(&server.config.txn, server.config.node, session, &catalog).await
+            {
                 tracing::warn!(%error, "could not free the temporary tables of a session");
             }
         });

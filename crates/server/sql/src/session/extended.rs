@@ -15,6 +15,7 @@ use super::{Output, Session};
 use crate::commands;
 use crate::services::Phase;
 use crate::statement::commit;
+use crate::statement::describe::refresh_labels;
 use crate::statement::execution::Consumer;
 use crate::statement::named::NamedStatement;
 use crate::statement::portal::Progress;
@@ -82,7 +83,16 @@ impl Session {
         let named = context.statements.get(statement)?;
         self.check_block(&named.prepared)?;
         context.portals.check_unused(portal)?;
-        let values = read_parameters(context, statement, named.param_types(), &params, param_formats)?;
+        let read = || read_parameters(context, statement, named.param_types(), &params, param_formats);
+        let values = match read() {
+            // The session's catalog is that of its last statement.
+            Err(error) if error.state() == sqlstate::INVALID_TEXT_REPRESENTATION => {
+                let cx = self.statement_context(Placement::default());
+                Box::pin(refresh_labels(&cx)).await?;
+                read()?
+            }
+            values => values?,
+        };
         let depth = context.block(|block| block.depth()).unwrap_or(0);
         context.portals.create(portal, named.prepared, named.described, depth, Progress::Bound(values));
         Ok(())

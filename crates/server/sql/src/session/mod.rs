@@ -182,7 +182,7 @@ impl Drop for Session {
         listener.stop();
         // Temporary tables of an unfinished transaction were never committed.
         let held = self.context.block(|block| block.catalog()).unwrap_or_else(|| self.context.catalog());
-        server.release_temporary_tables(held);
+        server.release_temporary_tables(state.id, held);
         state.advisory.clone().close(server.clone());
         server.sessions.remove(state);
     }

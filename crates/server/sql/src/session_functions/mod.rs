@@ -44,6 +44,8 @@ pub(crate) struct BlockStatus {
     pub is_serializable: bool,
     pub read_only: bool,
     pub has_savepoints: bool,
+    /// [`TableLocks::ends`](crate::services::table_locks::TableLocks::ends) before the transaction began.
+    pub lock_ends: u64,
 }
 
 /// An evaluation context outside a plan, for converting parameters and results.

@@ -5,9 +5,10 @@ mod expected;
 use std::sync::Arc;
 
 use catalog::{Catalog, Privileges, RelationKind, Securable, SequenceDescriptor};
+use catalog_store::rows::table_lock_key;
 use executor::Context;
 use sqlstate::{SqlError, SqlResult};
-use txn::SequenceState;
+use txn::{Keep, LockMode, LockWait, SequenceState};
 use types::Oid;
 
 use self::expected::ExpectedCalls;
@@ -23,11 +24,21 @@ pub(crate) struct StatementSequences {
     expected: ExpectedCalls,
     /// The sequences for which the statement's right to call `nextval` has been checked.
     authorized: Vec<Oid>,
+    /// The sequences that `nextval` has locked.
+    locked: Vec<Oid>,
+    /// One of them may have been altered since the statement's snapshot.
+    may_be_outdated: bool,
 }
 
 impl Functions {
     pub(crate) async fn nextval(&self, ctx: &Context, oid: Oid) -> SqlResult<i64> {
         let (_, known) = find(&self.catalog, oid)?;
+        if !self.sequences.lock().locked.contains(&oid) {
+            if self.lock_sequence(ctx, oid).await? && find(&*self.current_catalog(ctx, oid).await?, oid)?.1 != known {
+                self.with_blocks(known, |blocks| blocks.discard(oid));
+            }
+            self.sequences.lock().locked.push(oid);
+        }
         let wanted = self.sequences.lock().expected.take(oid);
         let value = match self.with_blocks(known, |blocks| blocks.pop(oid, known)) {
             Some(value) => value,
@@ -46,9 +57,11 @@ impl Functions {
     }
 
     pub(crate) async fn setval(&self, ctx: &Context, oid: Oid, state: SequenceState) -> SqlResult<()> {
+        find(&self.catalog, oid)?;
+        self.require_on_sequence(oid, Privileges::UPDATE)?;
+        self.lock_sequence(ctx, oid).await?;
         let catalog = self.current_catalog(ctx, oid).await?;
         let (name, sequence) = find(&catalog, oid)?;
-        self.require_on_sequence(oid, Privileges::UPDATE)?;
         let (value, min, max) = (state.last_value, sequence.min, sequence.max);
         if !(min..=max).contains(&value) {
             let message = format!("setval: value {value} is out of bounds for sequence \"{name}\" ({min}..{max})");
@@ -101,6 +114,22 @@ impl Functions {
         Ok(())
     }
 
+    /// Takes ROW EXCLUSIVE on the sequence, so that a change of it and this transaction wait for each other. Returns true if
+    /// one may have been committed since the transaction began.
+    async fn lock_sequence(&self, ctx: &Context, oid: Oid) -> SqlResult<bool> {
+        let (locks, txn, mode) = (&self.server.table_locks, ctx.txn(), LockMode::RowExclusive);
+        if let Some(used) = self.state.open().and_then(|open| open.used.upgrade()) {
+            used.record_mode(oid, mode);
+        }
+        let is_contested = locks.are_announced() && locks.is_against(oid, mode, txn.id());
+        if is_contested {
+            txn.hold(&table_lock_key(oid), mode, LockWait::Block { timeout: None }, Keep::ToTheEnd).await?;
+        }
+        let may_be_outdated = is_contested || locks.ends() != self.block.lock_ends;
+        self.sequences.lock().may_be_outdated |= may_be_outdated;
+        Ok(may_be_outdated)
+    }
+
     fn with_blocks<T>(&self, sequence: &SequenceDescriptor, action: impl FnOnce(&mut Blocks) -> T) -> T {
         if sequence.cache > 1 {
             self.state.sequences(|sequences| action(&mut sequences.blocks))
@@ -112,7 +141,7 @@ impl Functions {
     /// A catalog with the sequence as it is now, and with the transaction's own changes. The statement's catalog may be so old
     /// that the sequence has been restarted since, and then its old values must not be continued.
     async fn current_catalog(&self, ctx: &Context, oid: Oid) -> SqlResult<Arc<Catalog>> {
-        if ctx.txn().is_fresh(ctx.snapshot()) {
+        if ctx.txn().is_fresh(ctx.snapshot()) && !self.sequences.lock().may_be_outdated {
             return Ok(self.catalog.clone());
         }
         let now = Box::pin(self.server.catalogs.latest(Some(&self.catalog))).await?;

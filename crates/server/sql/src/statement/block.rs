@@ -34,6 +34,7 @@ pub struct Block {
     pub has_queried: bool,
     /// [`TableLocks::ends`](crate::services::table_locks::TableLocks::ends) before the last timestamp was fetched.
     pub ends_seen: u64,
+    pub schema: LatestSchema,
     /// `now()`, in microseconds since 2000.
     pub began_at: i64,
     pub after_commit: Vec<AfterCommit>,
@@ -46,6 +47,18 @@ pub struct Block {
     /// The catalog before the block began, with the session's temporary objects as they were.
     catalog: Option<Arc<Catalog>>,
     savepoints: Vec<SavepointState>,
+}
+
+/// What a transaction knows of the schema changes since it began ([`latest_schema`](super::latest_schema)).
+#[derive(Default)]
+pub struct LatestSchema {
+    /// [`Block::ends_seen`] when the transaction began.
+    ends_at_begin: u64,
+    /// The same counter before `latest` or the snapshot was fetched; `None` for an imported snapshot.
+    pub ends_checked: Option<u64>,
+    pub latest: Option<Arc<Catalog>>,
+    /// Describes an outdated definition that a statement has used.
+    pub missed: Option<String>,
 }
 
 /// A transaction that has begun. Running statements and portals share it.
@@ -97,8 +110,11 @@ impl Open {
     /// Takes the transaction out for its commit. `catalog` is the one under which it has written.
     pub(super) fn for_commit(self, catalog: Option<&Catalog>) -> (SqlResult<Transaction>, Arc<Announcer>) {
         // Rows written under a definition that is newer than the snapshot must commit after that definition.
-        if let Some(catalog) = catalog.filter(|catalog| catalog.version().is_none())
-            && self.used.uses().iter().any(|(table, how)| *how > TableUse::Read && catalog.is_newer(table.oid))
+        if let Some(catalog) = catalog.filter(|catalog| catalog.has_newer())
+            && self.used.uses().iter().any(|(table, how)| {
+                let stores_newer_type = || catalog.types_stored_in(table).iter().any(|(_, ty)| catalog.is_newer(*ty));
+                *how > TableUse::Read && (catalog.is_newer(table.oid) || stores_newer_type())
+            })
         {
             self.txn.require_later_commit();
         }
@@ -117,6 +133,7 @@ impl Block {
             has_begun: false,
             has_queried: false,
             ends_seen: 0,
+            schema: LatestSchema::default(),
             began_at,
             after_commit: Vec::new(),
             audit: Vec::new(),
@@ -135,7 +152,12 @@ impl Block {
 
     pub fn status(&self) -> BlockStatus {
         let is_serializable = self.modes.isolation == IsolationLevel::Serializable;
-        BlockStatus { is_serializable, read_only: self.modes.read_only, has_savepoints: self.has_savepoints() }
+        BlockStatus {
+            is_serializable,
+            read_only: self.modes.read_only,
+            has_savepoints: self.has_savepoints(),
+            lock_ends: self.schema.ends_at_begin,
+        }
     }
 
     /// True if it stays read-only whichever savepoint it rolls back to.
@@ -151,6 +173,8 @@ impl Block {
     pub(super) fn set_open(&mut self, open: Open) {
         assert!(self.open.is_none(), "a block has one transaction");
         self.has_begun = true;
+        let ends = self.ends_seen;
+        self.schema = LatestSchema { ends_at_begin: ends, ends_checked: Some(ends), latest: None, missed: None };
         self.open = Some(open);
     }
 

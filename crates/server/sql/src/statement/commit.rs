@@ -9,7 +9,7 @@ use txn::Transaction;
 use super::block::Block;
 use super::retry::{Attempt, Unit, retry};
 use super::transaction::{abort, queue_notifications, read_portals, release_advisory_locks};
-use super::{SessionContext, StatementContext, after_commit, error_context, snapshot};
+use super::{SessionContext, StatementContext, after_commit, error_context, latest_schema, snapshot};
 
 /// Commits the block, if there is one. The block is over after an error too.
 pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
@@ -55,6 +55,7 @@ pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
 async fn prepare_commit(cx: &StatementContext) -> SqlResult<()> {
     check_deferred(cx, true).await?;
     read_portals(cx, true).await?;
+    latest_schema::check_commit(cx)?;
     let has_actions = |catalog: &catalog::Catalog| catalog.version().is_none() && ddl::has_commit_actions(catalog);
     let may_have_written = cx.session.block_is(|block| block.open().is_some() && !block.never_writes());
     if may_have_written && cx.session.transaction().catalog.as_deref().is_some_and(has_actions) {

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use sqlstate::SqlResult;
 
 use super::named::NamedStatement;
-use super::{Planned, Prepared, Request, StatementContext, history, newer_relations, planning, snapshot};
+use super::{
+    Planned, Prepared, Request, StatementContext, history, latest_schema, newer_relations, planning, snapshot,
+};
 
 /// The statement's plan as of now, without beginning a transaction. `None` if it has no plan.
 ///
@@ -19,7 +21,8 @@ pub async fn describe(
         return Ok(None);
     }
     if let Some(open) = cx.session.open() {
-        snapshot::catalog_of(cx, &open).await?;
+        let catalog = snapshot::catalog_of(cx, &open).await?;
+        latest_schema::include_labels(cx, &open, catalog).await?;
         let mut snapshot = snapshot::current(cx, open);
         return Ok(Some(newer_relations::plan(cx, Request::new(prepared, &[]), &mut snapshot).await?.planned));
     }
@@ -34,6 +37,17 @@ pub async fn current_catalog(cx: &StatementContext) -> SqlResult<Arc<catalog::Ca
         None => cx.guard(cx.server().config.txn.timestamp()).await?,
     };
     snapshot::catalog_at(cx, timestamp).await
+}
+
+/// Makes the enum labels that exist now known to the session, without beginning a transaction.
+pub async fn refresh_labels(cx: &StatementContext) -> SqlResult<()> {
+    // The statement must not run at a timestamp that was fetched before its labels existed.
+    cx.session.transaction().prefetched = None;
+    let catalog = current_catalog(cx).await?;
+    if let Some(open) = cx.session.open() {
+        latest_schema::include_labels(cx, &open, catalog).await?;
+    }
+    Ok(())
 }
 
 impl NamedStatement {

@@ -1,5 +1,7 @@
 //! Takes a statement's table locks. [`crate::services::table_locks`] explains the protocol.
 
+use std::collections::BTreeSet;
+
 use catalog::Table;
 use catalog_store::rows::table_lock_key;
 use sqlstate::{Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
@@ -8,40 +10,109 @@ use types::Oid;
 
 use super::block::{Block, Open};
 use super::snapshot::{self, StatementSnapshot};
-use super::{Planned, StatementContext};
+use super::{Planned, StatementContext, latest_schema};
 use crate::services::table_locks::modes_of;
+
+/// Waits for as long as `lock_timeout` allows.
+pub const BLOCK: LockWait = LockWait::Block { timeout: None };
 
 /// Weak modes do not conflict with each other. Queries and DML take only these.
 pub fn is_weak(mode: LockMode) -> bool {
     mode <= LockMode::RowExclusive
 }
 
-/// Records the plan's tables and takes their weak locks. Returns false if `snapshot` has moved, so that the statement must
-/// be planned again.
+/// Records the plan's tables and takes their weak locks. Returns false if the statement must be planned again, because
+/// `snapshot` may have moved.
 pub async fn lock_for_plan(
     cx: &StatementContext,
     planned: &Planned,
     snapshot: &mut StatementSnapshot,
 ) -> SqlResult<bool> {
+    if snapshot.open.txn.is_historic() {
+        drop(snapshot.open.used.record_all(&snapshot.catalog, &planned.tables));
+        cx.session.block(|block| block.has_queried = true);
+        return Ok(true);
+    }
     let (open, table_locks) = (&snapshot.open, &cx.server().table_locks);
+    let wanted = || weak_locks_of(planned);
+    // A statement that has to wait records nothing. The lock's holder would otherwise wait for it at its next table.
+    if table_locks.were_announced() && !contested(cx, open, &wanted()).is_empty() {
+        Box::pin(wait_for_plan(cx, &wanted(), snapshot)).await?;
+        return Ok(false);
+    }
     let recorded = open.used.record_all(&snapshot.catalog, &planned.tables);
-    if !open.txn.is_historic() {
-        let mut is_behind = false;
-        if table_locks.are_announced() {
-            let wanted: Vec<_> = planned.tables.iter().flat_map(|(table, how)| modes_of(table, *how)).collect();
-            is_behind = Box::pin(take_weak(cx, open, &wanted, false)).await?;
-        }
-        let ends = table_locks.ends();
-        if is_behind || !cx.is_read_only && cx.session.block_is(|block| block.may_advance() && block.ends_seen != ends)
+    if table_locks.are_announced() && !contested(cx, open, &wanted()).is_empty() {
+        open.used.take_back(recorded);
+        return Ok(false);
+    }
+    let (may_advance, ends_seen) = cx.session.block(|block| (block.may_advance(), block.ends_seen)).unwrap_or_default();
+    if may_advance && !cx.is_read_only && ends_seen != table_locks.ends() {
+        // The recorded definitions may be outdated, and would then abort the transaction at its commit.
+        open.used.take_back(recorded);
+        Box::pin(catch_up(cx, snapshot, false)).await?;
+        return Ok(false);
+    }
+    if !may_advance && planned.locks {
+        latest_schema::refresh(cx, false).await?;
+    }
+    if let Some(latest) = latest_schema::known(cx) {
+        if !cx.is_nested()
+            && !open.txn.keeps_snapshot()
+            && latest_schema::misses_online_change(planned, &snapshot.catalog, &latest)
         {
-            // The recorded definitions may be outdated, and would then abort the transaction at its commit.
             open.used.take_back(recorded);
-            Box::pin(catch_up(cx, snapshot, is_behind)).await?;
+            Box::pin(catch_up(cx, snapshot, false)).await?;
             return Ok(false);
         }
+        latest_schema::check_write(cx, planned, &snapshot.catalog, &latest);
+        latest_schema::check_routines(cx, &planned.routines);
     }
     cx.session.block(|block| block.has_queried = true);
     Ok(true)
+}
+
+fn weak_locks_of(planned: &Planned) -> Vec<(Oid, LockMode)> {
+    planned.tables.iter().flat_map(|(table, how)| modes_of(table, *how)).collect()
+}
+
+/// Takes the weak locks that conflict with an announced one. While it waits for one, it holds none of the others.
+async fn wait_for_plan(
+    cx: &StatementContext,
+    wanted: &[(Oid, LockMode)],
+    snapshot: &mut StatementSnapshot,
+) -> SqlResult<()> {
+    let (open, mut has_waited) = (&snapshot.open, false);
+    for (table, mode) in contested(cx, open, wanted) {
+        let unused = unused_locks(open, wanted);
+        if !unused.is_empty() && is_granted(take(cx, open, table, mode, LockWait::NoWait).await)? {
+            continue;
+        }
+        for other in unused {
+            open.used.forget_lock(other);
+            cx.guard(open.txn.release_lock(&table_lock_key(other))).await?;
+        }
+        if take(cx, open, table, mode, BLOCK).await? {
+            has_waited = true;
+            break;
+        }
+    }
+    // Even without a wait the statement may have just missed the commit of the lock's holder.
+    let may_advance = cx.session.block_is(Block::may_advance);
+    if !may_advance {
+        latest_schema::refresh(cx, true).await?;
+    }
+    if has_waited || may_advance { after_wait(cx, snapshot).await } else { Ok(()) }
+}
+
+/// The tables among `wanted` on which the transaction holds a weak lock, although no statement has used them yet.
+fn unused_locks(open: &Open, wanted: &[(Oid, LockMode)]) -> BTreeSet<Oid> {
+    let tables = wanted.iter().map(|(table, _)| *table);
+    let mut held: BTreeSet<Oid> = tables.filter(|table| open.used.lock_held(*table).is_some_and(is_weak)).collect();
+    let uses = open.used.uses();
+    for (table, _) in uses.iter().flat_map(|(table, how)| modes_of(table, *how)).chain(open.used.stated_modes()) {
+        held.remove(&table);
+    }
+    held
 }
 
 /// Locks one table. Returns true if it had to wait, in which case the caller must call [`after_wait`].
@@ -61,53 +132,59 @@ pub async fn lock_table(
     };
     let held = open.used.lock_held(table.oid);
     let mode = held.map_or(mode, |held| held.with(mode));
+    let wait = if nowait { LockWait::NoWait } else { BLOCK };
     if is_weak(mode) {
         open.used.record_mode(table.oid, mode);
-        if !cx.server().table_locks.are_announced() {
+        if !cx.server().table_locks.are_announced() || contested(cx, open, &[(table.oid, mode)]).is_empty() {
             return Ok(false);
         }
-        return take_weak(cx, open, &[(table.oid, mode)], nowait).await.map_err(name_table);
+        let has_waited = take(cx, open, table.oid, mode, wait).await.map_err(name_table)?;
+        return Ok(has_waited || cx.session.block_is(Block::may_advance));
     }
     if held == Some(mode) {
         return Ok(false);
     }
-    let announce = open.announcer.announce(table.oid, mode);
+    within_lock_timeout(cx, open.announcer.announce(table.oid, mode)).await?;
+    take(cx, open, table.oid, mode, wait).await.map_err(name_table)
+}
+
+/// Applies `lock_timeout` to an announcement, which waits for every node.
+pub async fn within_lock_timeout(
+    cx: &StatementContext,
+    announce: impl Future<Output = SqlResult<()>> + Send,
+) -> SqlResult<()> {
     let announced = async {
         let Some(timeout) = cx.state().active().lock_timeout else { return announce.await };
         let timed_out = || SqlError::new(sqlstate::LOCK_NOT_AVAILABLE, "canceling statement due to lock timeout");
         cx.env().timeout(timeout, announce).await.unwrap_or_else(|| Err(timed_out()))
     };
-    cx.guard(announced).await?;
-    take(cx, open, table.oid, mode, nowait, Keep::Validated).await.map_err(name_table)
+    cx.guard(announced).await
 }
 
-/// Takes the weak locks that conflict with an announced one. Returns true if the statement had to wait, or may have just
-/// missed the commit of a lock holder.
-async fn take_weak(cx: &StatementContext, open: &Open, wanted: &[(Oid, LockMode)], nowait: bool) -> SqlResult<bool> {
+/// The weak locks that the transaction lacks, and that conflict with an announced one.
+fn contested(cx: &StatementContext, open: &Open, wanted: &[(Oid, LockMode)]) -> Vec<(Oid, LockMode)> {
     let server = cx.server();
     if let Some(cluster) = &server.views().cluster {
         server.table_locks.forget(|it| cluster.is_session_over(it.node, it.owner.start()));
     }
-    let may_advance = cx.session.block_is(Block::may_advance);
-    let mut is_behind = false;
-    for (table, mode) in wanted {
-        let is_held = open.used.lock_held(*table).is_some_and(|held| held.includes(*mode));
-        if !is_held && server.table_locks.is_against(*table, *mode, open.txn.id()) {
-            is_behind |= take(cx, open, *table, *mode, nowait, Keep::ToTheEnd).await? || may_advance;
-        }
-    }
-    Ok(is_behind)
+    let is_contested = |&(table, mode): &(Oid, LockMode)| {
+        let is_held = open.used.lock_held(table).is_some_and(|held| held.includes(mode));
+        !is_held && server.table_locks.is_against(table, mode, open.txn.id())
+    };
+    wanted.iter().copied().filter(is_contested).collect()
 }
 
-async fn take(
-    cx: &StatementContext,
-    open: &Open,
-    table: Oid,
-    mode: LockMode,
-    nowait: bool,
-    keep: Keep,
-) -> SqlResult<bool> {
-    let wait = if nowait { LockWait::NoWait } else { LockWait::Block { timeout: None } };
+/// Turns the refusal of a request with a limited wait into false.
+pub fn is_granted(taken: SqlResult<bool>) -> SqlResult<bool> {
+    match taken {
+        Err(error) if error.state() == sqlstate::LOCK_NOT_AVAILABLE => Ok(false),
+        taken => taken.map(|_| true),
+    }
+}
+
+/// Queues for a lock, which must have been announced if it is strong. Returns true if it had to wait.
+pub async fn take(cx: &StatementContext, open: &Open, table: Oid, mode: LockMode, wait: LockWait) -> SqlResult<bool> {
+    let keep = if is_weak(mode) { Keep::ToTheEnd } else { Keep::Validated };
     let waited = cx.guard(open.txn.hold(&table_lock_key(table), mode, wait, keep)).await?;
     open.used.hold_lock(table, mode);
     Ok(waited)

@@ -25,6 +25,7 @@ pub mod execution;
 mod guard;
 pub mod history;
 mod host;
+pub mod latest_schema;
 pub mod locks;
 pub mod named;
 mod nested;

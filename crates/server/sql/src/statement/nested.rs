@@ -15,7 +15,7 @@ use super::cursor::state::CursorOptions;
 use super::execution::Consumer;
 use super::{Execution, Placement, Planned, Prepared, Request, SessionContext, StatementContext};
 use super::{cursor, runner};
-use super::{host, planning, snapshot, transaction};
+use super::{host, latest_schema, planning, snapshot, transaction};
 use crate::services::Effect;
 
 const DEPTH_MAX: u16 = 1000;
@@ -60,6 +60,7 @@ impl StatementContext {
     /// The statement's plan under the current catalog, without starting it. It fails if the role could not run it.
     pub fn plan(&self, prepared: &Prepared) -> SqlResult<Arc<Planned>> {
         let planned = planning::plan(self, prepared, &self.catalog())?;
+        latest_schema::check_routines(self, &planned.routines);
         planned.check_privileges().map(|()| planned)
     }
 

@@ -9,7 +9,7 @@ use catalog::{Catalog, ColumnId, Principal, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
 
 use super::block::Open;
-use super::{SessionContext, StatementContext};
+use super::{SessionContext, StatementContext, latest_schema};
 
 impl SessionContext {
     /// The current role.
@@ -48,7 +48,7 @@ impl StatementContext {
     }
 }
 
-/// The session's `catalog` with the privileges that hold now, if the transaction reads at an earlier timestamp.
+/// The session's `catalog` with the privileges and enum labels that hold now, if the transaction reads at an earlier timestamp.
 ///
 /// That takes one request to the oracle for each statement. Superusers are spared it: they have nothing to be revoked.
 pub(super) async fn make_current(cx: &StatementContext, open: &Open, catalog: Arc<Catalog>) -> SqlResult<Arc<Catalog>> {
@@ -56,6 +56,7 @@ pub(super) async fn make_current(cx: &StatementContext, open: &Open, catalog: Ar
     if open.txn.is_fresh(open.txn.snapshot()) {
         return Ok(catalog);
     }
+    let catalog = latest_schema::include_labels(cx, open, catalog).await?;
     let role = cx.state().role().oid;
     if catalog.is_superuser(role) && server.catalogs.newest().is_some_and(|newest| newest.is_superuser(role)) {
         return Ok(catalog);

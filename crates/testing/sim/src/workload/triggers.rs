@@ -46,7 +46,9 @@ fn next_statement(random: &mut Random) -> String {
                 .to_owned();
         }
         1 => return "CREATE INDEX IF NOT EXISTS items_extra ON items USING gin ((tags || amount))".to_owned(),
-        2 | 3 => return "DROP INDEX IF EXISTS items_extra".to_owned(),
+        2 if tag < 2 => return "REINDEX TABLE CONCURRENTLY items".to_owned(),
+        2 => return "DROP INDEX CONCURRENTLY IF EXISTS items_extra".to_owned(),
+        3 => return "DROP INDEX IF EXISTS items_extra".to_owned(),
         4 | 5 => return AUDIT.to_owned(),
         6 | 7 => format!("DELETE FROM items WHERE id = {id}"),
         8..11 => format!("UPDATE items SET amount = {amount} WHERE tags @> ARRAY[{tag}]"),

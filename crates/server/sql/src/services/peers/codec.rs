@@ -22,6 +22,10 @@ impl PeerRequest {
                 out.push(1);
                 put_announcement(&mut out, announcement);
             }
+            PeerRequest::EnterBarrier(lock) => {
+                out.push(22);
+                put_announcement(&mut out, lock);
+            }
             PeerRequest::Withdraw { owner, tables } => {
                 out.push(2);
                 put_uint(&mut out, owner.0);
@@ -62,6 +66,7 @@ impl PeerRequest {
                 let count = take_uint(&mut rest)?;
                 PeerRequest::Withdraw { owner, tables: (0..count).map(|_| take_oid(&mut rest)).collect::<Option<_>>()? }
             }
+            22 => PeerRequest::EnterBarrier(take_announcement(&mut rest)?),
             3 => PeerRequest::Announced,
             4 => PeerRequest::Transactions,
             5 => PeerRequest::Owners,
@@ -290,7 +295,14 @@ mod tests {
             [Signal::Cancel, Signal::Terminate].map(|signal| PeerRequest::Signal { session: 1 << 23, signal });
         let snapshot = PeerRequest::Snapshot(SnapshotId { session: 1 << 22 | 1, txn: TxnId(1 << 60), number: 2 });
         let count = PeerRequest::CountSessions { role: Oid(10), database: Oid(70_000) };
-        let others = [PeerRequest::Announce(lock), withdraw, snapshot, count, PeerRequest::AdvisoryLocks];
+        let others = [
+            PeerRequest::Announce(lock),
+            PeerRequest::EnterBarrier(lock),
+            withdraw,
+            snapshot,
+            count,
+            PeerRequest::AdvisoryLocks,
+        ];
         for request in others.into_iter().chain(queries).chain(signals) {
             let bytes = request.encode();
             assert_eq!(PeerRequest::decode(&bytes), Some(request));

@@ -39,6 +39,16 @@ impl TableLocks {
         self.count.load(Ordering::Acquire) > 0
     }
 
+    /// Like [`TableLocks::are_announced`] without its fence, so it may miss an announcement that is being made.
+    pub fn were_announced(&self) -> bool {
+        self.count.load(Ordering::Acquire) > 0
+    }
+
+    /// Makes the statements that have not recorded their tables yet act as if a lock had ended.
+    pub fn count_end(&self) {
+        self.ends.fetch_add(1, Ordering::SeqCst);
+    }
+
     pub fn announce(&self, announcement: Announcement) {
         let mut listed = self.listed.lock();
         listed.insert((announcement.table, announcement.owner), announcement);

@@ -15,9 +15,11 @@ mod announced;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use catalog_store::rows::table_lock_key;
+use catalog::cluster_version::V8;
+use catalog_store::rows::{barrier_key, table_lock_key};
 use env::BoxFuture;
 use futures::future::join_all;
 use keyspace::{NodeId, TxnId};
@@ -36,16 +38,25 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// Attempts at a withdrawal. A node also forgets an announcement by itself once the owner's session has ended.
 const WITHDRAWALS_MAX: u32 = 100;
 
+/// Stands for all objects that have no lock of their own. No statement uses it.
+const DEFINITIONS: Oid = Oid(0);
+
 /// The table locks that one transaction has announced. Dropping it withdraws them.
 pub(crate) struct Announcer {
     server: Arc<Server>,
     owner: TxnId,
     modes: Mutex<BTreeMap<Oid, LockMode>>,
+    has_announced_definitions: AtomicBool,
 }
 
 impl Announcer {
     pub fn new(server: Arc<Server>, owner: TxnId) -> Arc<Announcer> {
-        Arc::new(Announcer { server, owner, modes: Mutex::default() })
+        Arc::new(Announcer {
+            server,
+            owner,
+            modes: Mutex::default(),
+            has_announced_definitions: AtomicBool::new(false),
+        })
     }
 
     /// Tells every node that `table` is about to be locked. On return, all conflicting users are in the lock's queue.
@@ -61,18 +72,42 @@ impl Announcer {
         // announcement.
         let own = self.server.enter_users(announcement);
         own.await?;
+        self.send_to_others(&PeerRequest::Announce(announcement)).await
+    }
+
+    /// Tells every node that a type or a routine is about to change, so that older transactions look for the new version.
+    pub async fn announce_definitions(&self) -> SqlResult<()> {
+        if !self.has_announced_definitions.load(Ordering::Relaxed) {
+            self.announce(DEFINITIONS, LockMode::AccessShare).await?;
+            self.has_announced_definitions.store(true, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    /// Makes the transactions whose use of `table` conflicts with `mode` hold the owner's [`barrier_key`] until they end.
+    /// Before cluster version 8 this reaches only the local ones.
+    pub async fn enter_barrier(&self, table: Oid, mode: LockMode) -> SqlResult<()> {
+        let lock = Announcement { table, owner: self.owner, node: self.server.config.node, mode };
+        self.server.enter_barrier(lock).await?;
+        if self.server.is_version_active(V8).await {
+            self.send_to_others(&PeerRequest::EnterBarrier(lock)).await?;
+        }
+        Ok(())
+    }
+
+    async fn send_to_others(&self, request: &PeerRequest) -> SqlResult<()> {
         let Some(cluster) = self.server.views().cluster.clone() else { return Ok(()) };
         let nodes = cluster.nodes().await?;
         let others = nodes.iter().filter(|row| row.node != self.server.config.node.0);
-        let sends = others.map(|row| self.send(NodeId(row.node), row.live, announcement));
+        let sends = others.map(|row| self.send(NodeId(row.node), row.live, request));
         join_all(sends).await.into_iter().collect()
     }
 
     /// Retries until the node has responded or its sessions are known to have ended.
-    async fn send(&self, node: NodeId, is_live: bool, announcement: Announcement) -> SqlResult<()> {
+    async fn send(&self, node: NodeId, is_live: bool, request: &PeerRequest) -> SqlResult<()> {
         let Some(cluster) = &self.server.views().cluster else { return Ok(()) };
         loop {
-            let response = self.server.ask(node, &PeerRequest::Announce(announcement)).await;
+            let response = self.server.ask(node, request).await;
             // A node that is not live has no sessions, or is just starting and will query the others.
             if response.is_ok() || !is_live || cluster.is_session_over(node, self.owner.start()) {
                 return Ok(());
@@ -104,6 +139,14 @@ impl Server {
             }
             Ok(())
         })
+    }
+
+    /// The local part of [`Announcer::enter_barrier`].
+    pub(crate) async fn enter_barrier(&self, lock: Announcement) -> SqlResult<()> {
+        self.table_locks.count_end();
+        let (users, key) = (self.sessions.users_of(lock), barrier_key(lock.owner));
+        let entered = join_all(users.iter().map(|(handle, _)| handle.hold(&key, LockMode::AccessShare))).await;
+        Ok(entered.into_iter().collect::<Result<(), TxnError>>()?)
     }
 
     /// Applies an announcement on this node. Later statements find it, and transactions that already use the table hold

@@ -1,0 +1,118 @@
+//! Protects the temporary objects of other sessions, which the dependency graph does not show and no statement can alter.
+
+use std::collections::BTreeSet;
+
+use catalog::{
+    Deparser, Descriptor, DescriptorId, DescriptorKind, DomainDefinition, FIRST_USER_OID, ObjectId, Table,
+    TableDescriptor,
+};
+use catalog_store::temporary::{Dependent, dependent_key, dependents};
+use sqlstate::{SqlError, SqlResult};
+use syntax::ast::DropBehavior;
+
+use super::Editor;
+
+/// What a change of a type requires of the tables that use it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Impact {
+    /// Stored values must be converted, checked or dropped.
+    Values,
+    /// A row type has other fields, so expressions and index keys must be adjusted.
+    Expressions,
+}
+
+impl Editor<'_> {
+    /// Keeps the stored copy of a temporary descriptor in step, and locks the objects on which it has come to depend.
+    pub(super) fn record_dependent(&mut self, id: DescriptorId, old: Option<&Descriptor>, new: Option<&Descriptor>) {
+        let [before, after] = [old, new].map(|it| it.map(|it| self.permanent_references(it)).unwrap_or_default());
+        after.difference(&before).for_each(|referenced| self.rely_on(*referenced));
+        if !before.is_empty() || !after.is_empty() {
+            let copy = new.filter(|_| !after.is_empty()).map(|new| new.encode().into());
+            self.writes.insert(dependent_key(self.cx.host.node(), self.cx.host.session(), id), copy);
+        }
+    }
+
+    fn permanent_references(&self, descriptor: &Descriptor) -> BTreeSet<DescriptorId> {
+        let mut ids: BTreeSet<_> = descriptor.dependencies().iter().map(|edge| edge.referenced.descriptor()).collect();
+        if let Descriptor::Relation(table) = descriptor {
+            ids.extend(self.catalog.types_stored_in(table));
+        }
+        let is_temporary = |id| self.descriptor(id).is_some_and(|it| self.catalog.is_temporary(&it));
+        ids.retain(|id| id.0 != DescriptorKind::Schema && id.1.0 >= FIRST_USER_OID && !is_temporary(*id));
+        ids
+    }
+
+    /// Fails if the statement's changes would break such an object. The changed descriptors must be locked.
+    pub(super) async fn check_other_sessions(&self) -> SqlResult<()> {
+        let changed: Vec<_> = self.replaced().filter_map(|old| Some((old.id(), self.impact_on_users(&old)?))).collect();
+        if changed.is_empty() && self.dropped.is_empty() {
+            return Ok(());
+        }
+        let host = self.cx.host;
+        for Dependent { node, session, descriptor } in dependents(self.cx.used.cache().client()).await? {
+            if (node, session) != (host.node(), host.session())
+                && let Some(error) = self.refusal(&descriptor, &changed)
+                && host.is_session_open(node, session).await?
+            {
+                return Err(error.with_hint(format!("Drop it in the session with PID {session}, or end that session.")));
+            }
+        }
+        Ok(())
+    }
+
+    fn refusal(&self, dependent: &Descriptor, changed: &[(DescriptorId, Impact)]) -> Option<SqlError> {
+        let describe = |object| Deparser::new(self.cx.catalog, &self.path).describe(object);
+        let name = dependent.names().into_iter().next()?.name;
+        let detail = format!("Temporary object \"{name}\" of another session depends on it.");
+        let edges = dependent.dependencies();
+        if let Some(edge) =
+            edges.iter().find(|edge| self.dropped.get(&edge.referenced) == Some(&DropBehavior::Restrict))
+        {
+            let message = format!("cannot drop {} because other objects depend on it", describe(edge.referenced));
+            return Some(SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message).with_detail(detail));
+        }
+        let Descriptor::Relation(table) = dependent else { return None };
+        let stored = self.cx.catalog.types_stored_in(table);
+        let is_affected = |(id, impact): &&(DescriptorId, Impact)| {
+            stored.contains(id) && (*impact == Impact::Values || computes_with_user_types(table))
+        };
+        let &((kind, oid), _) = changed.iter().find(is_affected)?;
+        let ty = describe(if kind == DescriptorKind::Type { ObjectId::Type(oid) } else { ObjectId::Relation(oid) });
+        let message = format!("cannot alter or drop {ty} because a temporary table of another session uses it");
+        Some(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_detail(detail))
+    }
+
+    fn impact_on_users(&self, old: &Descriptor) -> Option<Impact> {
+        match (old, self.descriptor(old.id())) {
+            (Descriptor::Type(_) | Descriptor::Relation(_), None) => Some(Impact::Values),
+            (Descriptor::Type(old), Some(Descriptor::Type(new))) => {
+                is_stricter(old.domain()?, new.domain()?).then_some(Impact::Values)
+            }
+            (Descriptor::Relation(old), Some(Descriptor::Relation(new))) => impact_of_fields(old, &new),
+            _ => None,
+        }
+    }
+}
+
+fn is_stricter(old: &DomainDefinition, new: &DomainDefinition) -> bool {
+    let was_valid = |oid| old.checks.iter().any(|check| check.oid == oid && check.validated);
+    new.not_null && !old.not_null || new.checks.iter().any(|check| check.validated && !was_valid(check.oid))
+}
+
+fn impact_of_fields(old: &TableDescriptor, new: &TableDescriptor) -> Option<Impact> {
+    if new.visible_columns().any(|new| old.column(new.id).is_some_and(|old| old.declared_type() != new.declared_type()))
+    {
+        return Some(Impact::Values);
+    }
+    old.visible_columns().map(|it| it.id).ne(new.visible_columns().map(|it| it.id)).then_some(Impact::Expressions)
+}
+
+/// True if a column of a user-defined type has a default, or is read by an index, a constraint or another expression.
+fn computes_with_user_types(table: &Table) -> bool {
+    Descriptor::Relation(table.clone()).dependencies().iter().any(|edge| match edge.referenced {
+        ObjectId::Column { table: oid, column } if oid == table.oid => {
+            table.column(column).is_some_and(|column| ObjectId::of_type(column.ty.oid).is_some())
+        }
+        _ => false,
+    })
+}

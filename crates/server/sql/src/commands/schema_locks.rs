@@ -1,0 +1,143 @@
+//! Takes the table locks of a schema change in the ways of [`Locking`] (docs/internals/decisions/0070-ddl-beside-writers.md).
+
+use std::time::Duration;
+
+use catalog::{Catalog, Table};
+use catalog_store::rows::barrier_key;
+use ddl::{DdlOutcome, Locking};
+use sqlstate::SqlResult;
+use txn::{Keep, LockMode, LockWait};
+
+use crate::statement::StatementContext;
+use crate::statement::block::{Block, Open};
+use crate::statement::locks::{self, BLOCK};
+use crate::statement::retry::sleep;
+use crate::statement::snapshot::StatementSnapshot;
+
+type Lock = (Table, LockMode);
+
+/// How long a concurrent change blocks new writers at its first attempt. The time doubles until they leave it a gap.
+const FIRST_TURN: Duration = Duration::from_millis(50);
+
+/// The pauses between the requests for a lock while others are held. They outlast a writer that is about to step back.
+const PAUSES: [Duration; 3] = [Duration::from_millis(2), Duration::from_millis(8), Duration::from_millis(32)];
+
+/// The attempts after which a statement queues for a lock while it holds others. Otherwise two tables that are never idle
+/// would starve it.
+const ATTEMPTS_MAX: u32 = 8;
+
+/// Takes the locks that `needed` lists, and moves `snapshot` past the writers that they have excluded.
+pub async fn acquire(
+    cx: &StatementContext,
+    snapshot: &mut StatementSnapshot,
+    locking: Locking,
+    needed: impl Fn(&Catalog) -> Vec<Lock>,
+) -> SqlResult<()> {
+    loop {
+        let (open, mut missing) = (&snapshot.open, needed(&snapshot.catalog));
+        missing.retain(|(table, mode)| !open.used.lock_held(table.oid).is_some_and(|held| held.includes(*mode)));
+        if missing.is_empty() {
+            break;
+        }
+        let has_waited = match locking {
+            Locking::InOrder => in_order(cx, open, &missing).await?,
+            Locking::Together => together(cx, open, &missing, false).await?,
+            Locking::Concurrently => together(cx, open, &missing, true).await?,
+        };
+        // Even without a wait, a writer may have committed between the snapshot and the lock.
+        if !has_waited && (cx.is_nested() || !cx.session().block_is(Block::may_advance)) {
+            break;
+        }
+        locks::after_wait(cx, snapshot).await?;
+    }
+    cx.session().block(|block| block.has_queried = true);
+    Ok(())
+}
+
+/// Waits for the open writers that a finished change would fail, and makes the change known to older transactions.
+pub async fn complete(cx: &StatementContext, open: &Open, outcome: &DdlOutcome) -> SqlResult<()> {
+    in_order(cx, open, &outcome.locks).await?;
+    if outcome.replaces_definitions {
+        locks::within_lock_timeout(cx, open.announcer.announce_definitions()).await?;
+    }
+    Ok(())
+}
+
+/// Waits for the end of the transactions whose present use of a table conflicts with its mode, and blocks none.
+pub async fn wait_for_users(cx: &StatementContext, open: &Open, wanted: &[Lock]) -> SqlResult<()> {
+    for (table, mode) in wanted {
+        locks::within_lock_timeout(cx, open.announcer.enter_barrier(table.oid, *mode)).await?;
+    }
+    let key = barrier_key(open.txn.id());
+    cx.guard(open.txn.hold(&key, LockMode::AccessExclusive, BLOCK, Keep::ToTheEnd)).await?;
+    cx.guard(open.txn.release_lock(&key)).await
+}
+
+/// Returns true if it had to wait.
+async fn in_order(cx: &StatementContext, open: &Open, wanted: &[Lock]) -> SqlResult<bool> {
+    let mut has_waited = false;
+    for (table, mode) in wanted {
+        has_waited |= locks::lock_table(cx, open, table, *mode, false).await?;
+    }
+    Ok(has_waited)
+}
+
+/// Queues for one lock, and takes the others if they are free. Otherwise it releases all, and begins with the one that was
+/// not. Returns true if it had to wait.
+async fn together(cx: &StatementContext, open: &Open, wanted: &[Lock], is_concurrent: bool) -> SqlResult<bool> {
+    if is_concurrent {
+        // This waits for other schema changes, and lets writers pass.
+        for (table, _) in wanted {
+            locks::lock_table(cx, open, table, LockMode::ShareUpdateExclusive, false).await?;
+        }
+    }
+    let (savepoint, modes) = (open.txn.savepoint(), open.used.modes_at_savepoint());
+    let (mut order, mut turn) = (wanted.to_vec(), is_concurrent.then_some(FIRST_TURN));
+    let mut has_waited = is_concurrent;
+    for attempt in 0.. {
+        if is_concurrent {
+            wait_for_users(cx, open, wanted).await?;
+        }
+        let queued = if attempt < ATTEMPTS_MAX { 1 } else { order.len() };
+        let Some(refused) = first_refused(cx, open, &order, queued, turn, &mut has_waited).await? else { break };
+        open.used.rollback_modes_to(modes.clone());
+        cx.guard(open.txn.rollback_to(savepoint)).await?;
+        order[..=refused].rotate_right(1);
+        if let Some(turn) = turn.as_mut().filter(|_| refused < queued) {
+            sleep(cx, *turn * 4).await?;
+            *turn *= 2;
+        }
+    }
+    open.txn.release_savepoint(savepoint);
+    Ok(has_waited)
+}
+
+/// One attempt, which queues for the first `queued` locks, each for at most `turn`. Returns the position of the lock that
+/// was not granted.
+async fn first_refused(
+    cx: &StatementContext,
+    open: &Open,
+    order: &[Lock],
+    queued: usize,
+    turn: Option<Duration>,
+    has_waited: &mut bool,
+) -> SqlResult<Option<usize>> {
+    for (position, (table, mode)) in order.iter().enumerate() {
+        let mode = open.used.lock_held(table.oid).map_or(*mode, |held| held.with(*mode));
+        locks::within_lock_timeout(cx, open.announcer.announce(table.oid, mode)).await?;
+        let (wait, mut pauses) = match turn {
+            _ if position >= queued => (LockWait::NoWait, PAUSES.iter()),
+            Some(_) => (LockWait::Block { timeout: turn }, [].iter()),
+            None => {
+                *has_waited |= locks::take(cx, open, table.oid, mode, BLOCK).await?;
+                continue;
+            }
+        };
+        while !locks::is_granted(locks::take(cx, open, table.oid, mode, wait).await)? {
+            *has_waited = true;
+            let Some(pause) = pauses.next() else { return Ok(Some(position)) };
+            sleep(cx, *pause).await?;
+        }
+    }
+    Ok(None)
+}

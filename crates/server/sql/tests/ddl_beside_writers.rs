@@ -1,0 +1,213 @@
+//! Schema changes on one node beside the transactions of another. The clock is virtual.
+
+use sql::session::Session;
+
+use crate::pair::pair;
+use crate::support::{block_on, connect, run};
+
+const LEVELS: [&str; 3] = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
+
+const SCHEMA: &str = "
+    CREATE TABLE unrelated (n int); CREATE TYPE colour AS ENUM ('red'); CREATE DOMAIN weight AS int DEFAULT 1;
+    CREATE FUNCTION rate() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 1; END';
+    CREATE FUNCTION price() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.cost := rate(); RETURN NEW; END';
+    CREATE TABLE parcel (id serial PRIMARY KEY, code int UNIQUE, cost int, size int, w weight, c colour);
+    CREATE INDEX by_size ON parcel (size);
+    CREATE TRIGGER price BEFORE INSERT ON parcel FOR EACH ROW EXECUTE FUNCTION price();
+    CREATE TABLE trip (day int, n int) PARTITION BY LIST (day); CREATE INDEX ON trip (n);
+    CREATE TABLE trip_1 PARTITION OF trip FOR VALUES IN (1); CREATE TABLE trip_2 PARTITION OF trip FOR VALUES IN (2);
+    CREATE TABLE trip_3 AS SELECT 3 AS day, 0 AS n";
+
+const WRITE: &str = "INSERT INTO parcel DEFAULT VALUES; INSERT INTO trip VALUES (1)";
+
+const ONLINE: [&str; 6] = [
+    "CREATE INDEX CONCURRENTLY ON parcel (cost)",
+    "REINDEX TABLE CONCURRENTLY parcel",
+    "REINDEX TABLE CONCURRENTLY trip",
+    "DROP INDEX CONCURRENTLY by_size",
+    "ALTER TABLE trip DETACH PARTITION trip_2 CONCURRENTLY",
+    "ALTER TABLE trip ATTACH PARTITION trip_3 FOR VALUES IN (3)",
+];
+
+/// A session for DDL, and two on the other node.
+async fn sessions() -> [Session; 3] {
+    let [first, second] = pair().await;
+    let mut admin = connect(&first).await;
+    must(&mut admin, SCHEMA).await;
+    [admin, connect(&second).await, connect(&second).await]
+}
+
+async fn must(session: &mut Session, text: &str) {
+    run(session, text).await.unwrap_or_else(|error| panic!("{text}: {error}"));
+}
+
+/// The first value of the last row, "ok" without rows, or the SQLSTATE.
+async fn outcome(session: &mut Session, text: &str) -> String {
+    match run(session, text).await {
+        Ok(answer) => answer.rows.last().and_then(|row| row[0].clone()).unwrap_or_else(|| "ok".to_owned()),
+        Err(error) => error.state().to_owned(),
+    }
+}
+
+async fn take_snapshot(session: &mut Session, level: &str) {
+    must(session, &format!("BEGIN ISOLATION LEVEL {level}; SELECT * FROM unrelated")).await;
+}
+
+#[test]
+fn an_online_change_neither_blocks_nor_fails_writers() {
+    for (level, change) in LEVELS.into_iter().flat_map(|level| ONLINE.map(|change| (level, change))) {
+        block_on(async {
+            let [mut admin, mut open, mut other] = sessions().await;
+            must(&mut open, &format!("BEGIN ISOLATION LEVEL {level}; {WRITE}")).await;
+            let writers = async {
+                must(&mut other, "SET lock_timeout = 1").await;
+                for _ in 0..3 {
+                    must(&mut other, "SELECT pg_sleep(30)").await;
+                    assert_eq!(outcome(&mut other, WRITE).await, "ok", "{level}: {change}");
+                }
+                // This read rules out a commit at the snapshot.
+                must(&mut other, "TABLE trip").await;
+                assert_eq!(outcome(&mut open, "COMMIT").await, "ok", "{level}: {change}");
+            };
+            tokio::join!(must(&mut admin, change), writers);
+            must(&mut admin, "CHECK TABLE parcel; CHECK TABLE trip_1").await;
+            assert_eq!(outcome(&mut admin, "SELECT count(*) FROM pg_index WHERE NOT indisvalid").await, "0");
+        });
+    }
+}
+
+#[test]
+fn a_serializable_writer_moves_past_an_online_change() {
+    for change in ONLINE {
+        block_on(async {
+            let [mut admin, mut old, _] = sessions().await;
+            take_snapshot(&mut old, "SERIALIZABLE").await;
+            must(&mut admin, change).await;
+            assert_eq!(outcome(&mut old, &format!("{WRITE}; COMMIT")).await, "ok", "{change}");
+            must(&mut admin, "CHECK TABLE parcel; CHECK TABLE trip_1").await;
+        });
+    }
+}
+
+#[test]
+fn a_serializable_read_conflicts_with_a_new_partition() {
+    block_on(async {
+        let [mut admin, mut old, _] = sessions().await;
+        must(&mut old, "BEGIN; INSERT INTO trip SELECT 1, count(*) FROM trip WHERE day = 3").await;
+        must(&mut admin, "ALTER TABLE trip ATTACH PARTITION trip_3 FOR VALUES IN (3)").await;
+        must(&mut admin, "TABLE trip").await;
+        assert_eq!(outcome(&mut old, "COMMIT").await, "40001");
+    });
+}
+
+#[test]
+fn a_write_does_not_miss_a_definition_that_was_committed_before_it() {
+    let cases = [
+        ("CREATE TRIGGER again AFTER INSERT ON parcel FOR EACH ROW EXECUTE FUNCTION price()", "40001"),
+        ("CREATE OR REPLACE FUNCTION price() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'", "40001"),
+        ("CREATE OR REPLACE FUNCTION rate() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 2; END'", "40001"),
+        ("ALTER TABLE parcel ALTER size SET DEFAULT 5", "40001"),
+        ("ALTER DOMAIN weight SET DEFAULT 5", "40001"),
+        ("ALTER FUNCTION price RENAME TO charge; GRANT SELECT ON parcel TO PUBLIC", "ok"),
+        ("ALTER TYPE colour ADD VALUE 'blue'; ALTER TABLE trip ALTER n SET DEFAULT 5", "ok"),
+    ];
+    for (level, (change, expected)) in LEVELS[1..].iter().flat_map(|level| cases.map(|case| (level, case))) {
+        block_on(async {
+            let [mut admin, mut old, _] = sessions().await;
+            take_snapshot(&mut old, level).await;
+            must(&mut admin, change).await;
+            assert_eq!(
+                outcome(&mut old, "INSERT INTO parcel DEFAULT VALUES; COMMIT").await,
+                expected,
+                "{level}: {change}"
+            );
+        });
+    }
+}
+
+#[test]
+fn a_change_that_was_rolled_back_leaves_its_table_guarded() {
+    block_on(async {
+        let [mut admin, mut old, _] = sessions().await;
+        take_snapshot(&mut old, "REPEATABLE READ").await;
+        must(&mut admin, "CREATE INDEX ON trip_3 (n)").await;
+        must(&mut old, "SAVEPOINT s; ALTER TABLE trip_3 ADD extra int; ROLLBACK TO s").await;
+        assert_eq!(outcome(&mut old, "INSERT INTO trip_3 VALUES (3, 1); COMMIT").await, "40001");
+    });
+}
+
+#[test]
+fn a_new_label_is_usable_at_an_older_snapshot() {
+    for level in LEVELS {
+        block_on(async {
+            let [mut admin, mut old, _] = sessions().await;
+            take_snapshot(&mut old, level).await;
+            old.parse("paint", "SELECT $1::colour", &[]).await.unwrap();
+            must(&mut admin, "ALTER TYPE colour ADD VALUE 'blue'").await;
+            old.bind("", "paint", vec![Some("blue".into())], &[]).await.unwrap();
+            must(&mut admin, "ALTER TYPE colour ADD VALUE 'green'").await;
+            must(&mut old, "INSERT INTO parcel (c) VALUES ('green'), (lower('BLUE')::colour); COMMIT").await;
+            assert_eq!(outcome(&mut admin, "SELECT array_agg(c ORDER BY c) FROM parcel").await, "{blue,green}");
+        });
+    }
+}
+
+#[test]
+fn a_change_waits_for_the_writers_of_tables_that_it_does_not_name() {
+    for change in ["DROP FUNCTION price CASCADE", "DROP TYPE colour CASCADE", "DROP SEQUENCE parcel_id_seq CASCADE"] {
+        block_on(async {
+            let [mut admin, mut open, _] = sessions().await;
+            must(&mut open, &format!("BEGIN ISOLATION LEVEL READ COMMITTED; {WRITE}")).await;
+            let rest = format!("SELECT pg_sleep(1); {WRITE}; COMMIT");
+            tokio::join!(must(&mut admin, change), must(&mut open, &rest));
+        });
+    }
+}
+
+#[test]
+fn a_change_of_partitions_does_not_deadlock_with_a_writer() {
+    block_on(async {
+        let [mut admin, mut open, _] = sessions().await;
+        must(&mut open, "BEGIN; INSERT INTO trip_2 VALUES (2)").await;
+        let rest = must(&mut open, "SELECT pg_sleep(1); INSERT INTO trip VALUES (1); COMMIT");
+        tokio::join!(must(&mut admin, "ALTER TABLE trip DETACH PARTITION trip_2"), rest);
+    });
+}
+
+#[test]
+fn nextval_waits_for_a_restart() {
+    for restart in ["ALTER SEQUENCE parcel_id_seq RESTART", "TRUNCATE parcel RESTART IDENTITY"] {
+        block_on(async {
+            let [mut admin, mut user, _] = sessions().await;
+            let next = "SELECT nextval('parcel_id_seq')";
+            must(&mut admin, "ALTER SEQUENCE parcel_id_seq CACHE 10").await;
+            must(&mut user, next).await;
+            must(&mut admin, &format!("BEGIN; {restart}")).await;
+            let (value, ()) = tokio::join!(outcome(&mut user, next), must(&mut admin, "SELECT pg_sleep(1); COMMIT"));
+            assert_eq!(value, "1", "{restart}");
+        });
+    }
+}
+
+#[test]
+fn the_temporary_objects_of_another_session_keep_what_they_depend_on() {
+    block_on(async {
+        let [mut admin, mut owner, _] = sessions().await;
+        must(&mut admin, "CREATE DOMAIN side AS int; CREATE TYPE crate AS (width side)").await;
+        must(&mut owner, "CREATE TEMP TABLE stack (c crate[]); CREATE TEMP VIEW peek AS TABLE unrelated").await;
+        for (change, expected) in [
+            ("DROP TYPE crate", "2BP01"),
+            ("DROP TABLE unrelated", "2BP01"),
+            ("DROP TYPE crate CASCADE", "0A000"),
+            ("ALTER TYPE crate ALTER ATTRIBUTE width TYPE text", "0A000"),
+            ("ALTER DOMAIN side SET NOT NULL", "0A000"),
+            ("ALTER TYPE crate ADD ATTRIBUTE height int", "ok"),
+        ] {
+            assert_eq!(outcome(&mut admin, change).await, expected, "{change}");
+        }
+        must(&mut owner, "DROP VIEW peek").await;
+        must(&mut admin, "DROP TABLE unrelated").await;
+        drop(owner);
+        must(&mut admin, "DROP TYPE crate").await;
+    });
+}
