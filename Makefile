@@ -13,7 +13,7 @@ RELEASE = scripts/cargo build --release
 
 TESTBED = $(RELEASE) --bin cairn --bin testbed; . scripts/install.sh; need_fault_programs; "$(CARGO_TARGET_DIR)/release/testbed"
 
-.PHONY: help setup build package demo test test-long lint lint-scripts fuzz-sql bench measure pgbench sim soak nemesis testbed
+.PHONY: help setup build package demo test test-long lint lint-scripts fuzz-sql fuzz-races bench measure pgbench sim soak nemesis testbed
 
 help: ## this list
 	@sed -n 's/^\([a-z-]*\):.*## /make \1\t/p' $(MAKEFILE_LIST) | expand -t 19
@@ -47,6 +47,9 @@ lint-scripts: ## shellcheck, eslint and tsc
 
 fuzz-sql: ## random SQL compared with PostgreSQL 15 and with the optimiser or fast paths off: STATEMENTS=100000 SEED=1
 	@$(RELEASE) --bin cairn --bin sqlfuzz --bin testbed && scripts/fuzz-sql
+
+fuzz-races: ## concurrent writes, routines and DDL, checked against a model: SECONDS_EACH=225 SEED=1
+	@$(RELEASE) --bin cairn --bin racefuzz --bin testbed && scripts/fuzz-races
 
 bench: ## Cairn and PostgreSQL 15 in one run, a table of ratios: BENCH="--nodes 3 orm queue"
 	@$(RELEASE) --bin cairn --bin testbed && scripts/bench $(BENCH)
