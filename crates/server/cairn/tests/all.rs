@@ -27,6 +27,7 @@ mod passwords;
 mod pg_dump;
 mod process;
 mod protocol;
+mod races;
 mod recorded;
 mod recover;
 mod references;
