@@ -30,6 +30,13 @@ struct Report {
 pub struct Cycle(pub Vec<(NodeId, WaitEdge)>);
 
 impl Cycle {
+    /// A cycle of these edges, of which each waiter has one.
+    pub fn among(edges: &[(NodeId, WaitEdge)]) -> Option<Cycle> {
+        let graph: BTreeMap<_, _> = edges.iter().map(|(node, edge)| (edge.waiter, vec![(*node, edge)])).collect();
+        let mut done = BTreeSet::new();
+        graph.keys().find_map(|start| cycle_from(*start, &graph, &mut done))
+    }
+
     pub fn victim(&self) -> &(NodeId, WaitEdge) {
         &self.0[0]
     }

@@ -34,6 +34,9 @@ pub enum ClusterRequest {
     /// To a node: aborts this wait with [`KvError::Deadlock`](crate::KvError::Deadlock), if it still exists. `cycle`
     /// starts with the waiter.
     BreakWait { edge: WaitEdge, cycle: Vec<TxnId> },
+    /// To a node: returns the edge from this wait to a member of `cycle` that holds its key. If there is none, the wait
+    /// bypasses the waiters ahead of it. Requires cluster version 8.
+    BypassQueue { edge: WaitEdge, cycle: Vec<TxnId> },
     /// To a node: create a replica that waits for a snapshot or log from its leader.
     CreateReplica { range: RangeDescriptor, replica: ReplicaId },
     /// To a node: checks whether its transaction is still open and may hold locks.

@@ -117,6 +117,9 @@ impl Membership {
             ClusterRequest::StandingWaits { edges } => {
                 Ok(ClusterReply::Waits { edges: self.store.standing_waits(&edges) })
             }
+            ClusterRequest::BypassQueue { edge, cycle } => {
+                Ok(ClusterReply::Waits { edges: Vec::from_iter(self.store.hard_edge_or_bypass(edge, &cycle)) })
+            }
             ClusterRequest::BreakWait { edge, cycle } => {
                 let stood = self.store.break_wait(edge.waiter, edge.wait, cycle);
                 Ok(ClusterReply::WaitBroken { stood })

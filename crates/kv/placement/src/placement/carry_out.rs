@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use keyspace::cluster_version::V8;
 use keyspace::{NodeId, ReplicaId};
 use rpc::cluster::{ClusterReply, ClusterRequest, IdKind, WaitEdge};
 use rpc::range::{
@@ -115,16 +116,35 @@ impl Shared {
         }
     }
 
-    /// Confirms each cycle at its nodes, and aborts the wait of its youngest transaction.
+    /// Confirms each cycle at its nodes, and aborts the wait of its youngest transaction unless a queue can be reordered.
     pub(super) async fn break_deadlocks(&self, leading: &Leading) {
         for cycle in leading.deadlocks(self.env.now()) {
-            if self.stands(&cycle).await {
+            if self.stands(&cycle).await
+                && let Some(cycle) = self.hard_cycle(cycle).await
+            {
                 let (node, edge) = cycle.victim().clone();
                 let breaking = ClusterRequest::BreakWait { edge: edge.clone(), cycle: cycle.txns() };
                 let outcome = self.ask_node(node, breaking).await;
                 tracing::info!(victim = %edge.waiter, cycle = ?cycle.txns(), ?outcome, "deadlock");
             }
         }
+    }
+
+    /// The deadlock among the members of `cycle` that remains in any order of the lock queues. Waits that only a queue keeps
+    /// in the cycle bypass it.
+    async fn hard_cycle(&self, cycle: Cycle) -> Option<Cycle> {
+        if self.cluster_version().ok()? < V8 {
+            return Some(cycle);
+        }
+        let members = &cycle.txns();
+        let hard_edge = |(node, edge): (NodeId, WaitEdge)| async move {
+            match self.ask_node(node, ClusterRequest::BypassQueue { edge, cycle: members.clone() }).await {
+                Ok(ClusterReply::Waits { mut edges }) => edges.pop().map(|edge| (node, edge)),
+                _ => None,
+            }
+        };
+        let edges = futures::future::join_all(cycle.0.into_iter().map(hard_edge)).await;
+        Cycle::among(&Vec::from_iter(edges.into_iter().flatten()))
     }
 
     async fn stands(&self, cycle: &Cycle) -> bool {

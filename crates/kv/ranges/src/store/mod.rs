@@ -334,6 +334,11 @@ impl Store {
         })
     }
 
+    /// See [`ClusterRequest::BypassQueue`](rpc::cluster::ClusterRequest::BypassQueue).
+    pub fn hard_edge_or_bypass(&self, edge: WaitEdge, cycle: &[TxnId]) -> Option<WaitEdge> {
+        self.shared.deadlocks.hard_edge_or_bypass(edge, cycle)
+    }
+
     /// Aborts this wait of `txn` as a deadlock victim, if it still exists.
     pub fn break_wait(&self, txn: TxnId, wait: u64, cycle: Vec<TxnId>) -> bool {
         self.shared.deadlocks.break_wait(txn, wait, cycle)

@@ -1,16 +1,16 @@
 //! Row locks for the request path: acquiring, waiting and releasing.
 //!
-//! Each range has a [`LockTable`] under a mutex, and the node has one [`WaitsFor`] graph. The graph is touched only
+//! Each range has a [`LockTable`] under a mutex, and the node has one [`Deadlocks`] graph. The graph is touched only
 //! when a request waits, so sessions without conflicts share no mutex.
 //!
 //! Requests of an ended transaction or session are rejected. Otherwise a delayed request would leave an orphaned lock.
 
+mod deadlocks;
 mod leader_transfer;
 mod packed;
 mod table;
 mod waits_for;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -21,111 +21,17 @@ use hashbrown::{HashMap, HashSet};
 use keyspace::{Block, Key, NodeId, RangeId, Span, Timestamp, TxnId};
 use parking_lot::Mutex;
 use rpc::KvError;
-use rpc::cluster::WaitEdge;
 use rpc::range::{LockMode, LockTableId, LockWait};
-use tokio::sync::oneshot;
 
+pub use deadlocks::{Deadlocks, Wait};
+use deadlocks::{Outcome, SessionsOver, Signals};
 pub use table::{Acquired, Changes, LockTable, WaitId};
-pub use waits_for::{WaitsFor, Wanted};
 
 /// The least count of ended transactions that a range remembers, to reject their late lock requests.
 const ENDED_MIN: usize = 16_384;
 
 /// The most holders whose last check a range remembers.
 const LOOKED_AT_MAX: usize = 4096;
-
-/// How a wait ended.
-#[derive(Debug)]
-enum Outcome {
-    Granted,
-    Deadlock(Vec<TxnId>),
-    /// The transaction ended while it waited.
-    Ended,
-    /// This replica is no longer the leader, or the key has moved to another range.
-    Gone,
-}
-
-/// The waits of a node, over all its ranges.
-#[derive(Debug, Default)]
-pub struct Deadlocks {
-    next_id: AtomicU64,
-    graph: Mutex<WaitsFor>,
-    /// The channels that abort waits from outside.
-    breakers: Mutex<HashMap<WaitId, oneshot::Sender<Outcome>, FixedState>>,
-    /// The ended sessions, which a new replica starts with.
-    sessions_over: Mutex<SessionsOver>,
-}
-
-/// For each node, the timestamp before which its sessions have ended.
-type SessionsOver = BTreeMap<NodeId, Timestamp>;
-
-impl Deadlocks {
-    pub fn edges(&self) -> Vec<WaitEdge> {
-        self.graph.lock().edges()
-    }
-
-    /// Aborts a wait as the victim of `cycle`, if it still exists. The waiter leaves the queue when it wakes.
-    pub fn break_wait(&self, txn: TxnId, wait: u64, cycle: Vec<TxnId>) -> bool {
-        let id = WaitId(wait);
-        if self.graph.lock().stands(txn, id).is_none() {
-            return false;
-        }
-        self.end(id, Outcome::Deadlock(cycle))
-    }
-
-    /// Registers a wait for something other than a lock, such as an intent. It ends when it is dropped.
-    pub fn wait_for(
-        self: &Arc<Self>,
-        range: RangeId,
-        waiter: TxnId,
-        holder: TxnId,
-        wanted: Wanted,
-    ) -> Result<Wait, KvError> {
-        let (id, broken) = self.begin();
-        let wait = Wait { deadlocks: self.clone(), id, broken };
-        match self.graph.lock().set(id, waiter, range, wanted, vec![holder]) {
-            Some(cycle) => Err(KvError::Deadlock { cycle }),
-            None => Ok(wait),
-        }
-    }
-
-    fn begin(&self) -> (WaitId, oneshot::Receiver<Outcome>) {
-        let id = WaitId(self.next_id.fetch_add(1, Ordering::Relaxed) + 1);
-        let (tell, told) = oneshot::channel();
-        self.breakers.lock().insert(id, tell);
-        (id, told)
-    }
-
-    fn end(&self, id: WaitId, outcome: Outcome) -> bool {
-        self.graph.lock().remove(id);
-        let waiter = self.breakers.lock().remove(&id);
-        waiter.is_some_and(|tell| tell.send(outcome).is_ok())
-    }
-}
-
-/// A wait in the graph. Dropping it removes it.
-#[derive(Debug)]
-pub struct Wait {
-    deadlocks: Arc<Deadlocks>,
-    id: WaitId,
-    broken: oneshot::Receiver<Outcome>,
-}
-
-impl Wait {
-    /// Returns only if the wait is chosen as a deadlock victim.
-    pub async fn broken(&mut self) -> KvError {
-        match (&mut self.broken).await {
-            Ok(Outcome::Deadlock(cycle)) => KvError::Deadlock { cycle },
-            Ok(Outcome::Granted | Outcome::Ended | Outcome::Gone) | Err(_) => std::future::pending().await,
-        }
-    }
-}
-
-impl Drop for Wait {
-    fn drop(&mut self) {
-        self.deadlocks.end(self.id, Outcome::Gone);
-    }
-}
 
 /// The result of a non-blocking lock request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -276,13 +182,13 @@ impl Locks {
         };
         let Some(mut queued) = self.enqueue(txn, node, key, mode)? else { return Ok(false) };
         let outcome = match timeout {
-            None => (&mut queued.told).await,
-            Some(limit) => match self.env.timeout(limit, &mut queued.told).await {
+            None => queued.outcome().await,
+            Some(limit) => match self.env.timeout(limit, queued.outcome()).await {
                 Some(outcome) => outcome,
                 None => return queued.timed_out(key, holder),
             },
         };
-        queued.finished(outcome.unwrap_or(Outcome::Gone))
+        queued.finished(outcome)
     }
 
     /// Locks `key` if that needs no wait.
@@ -479,8 +385,8 @@ impl Locks {
 
     /// Joins the queue, unless the lock has become free.
     fn enqueue(&self, txn: TxnId, node: NodeId, key: &Key, mode: LockMode) -> Result<Option<Queued<'_>>, KvError> {
-        let (id, told) = self.deadlocks.begin();
-        let queued = Queued { locks: self, id, told };
+        let (id, signals) = self.deadlocks.begin();
+        let queued = Queued { locks: self, id, signals };
         let mut state = self.state.lock();
         if state.is_over(txn, node) {
             drop(state);
@@ -499,7 +405,8 @@ impl Locks {
             }
             Acquired::Busy { .. } => unreachable!("a request that waits is granted or queued"),
             Acquired::Waiting { blockers } => {
-                let cycle = self.deadlocks.graph.lock().set(id, txn, self.range, Some((key.clone(), mode)), blockers);
+                let cycle =
+                    self.deadlocks.change(|graph| graph.set(id, txn, self.range, Some((key.clone(), mode)), blockers));
                 drop(state);
                 match cycle {
                     Some(cycle) => {
@@ -527,8 +434,7 @@ impl Locks {
                 self.deadlocks.end(id, Outcome::Ended);
             }
             for (id, blockers) in changes.blocked {
-                let cycle = self.deadlocks.graph.lock().update(id, blockers);
-                if let Some(cycle) = cycle {
+                if let Some(cycle) = self.deadlocks.change(|graph| graph.update(id, blockers)) {
                     self.deadlocks.end(id, Outcome::Deadlock(cycle));
                     todo.push(state.table.cancel(id));
                 }
@@ -546,10 +452,20 @@ fn raise(over: &mut SessionsOver, node: NodeId, before: Timestamp) {
 struct Queued<'a> {
     locks: &'a Locks,
     id: WaitId,
-    told: oneshot::Receiver<Outcome>,
+    signals: Signals,
 }
 
 impl Queued<'_> {
+    async fn outcome(&mut self) -> Outcome {
+        // The end of the wait closes this channel.
+        if (&mut self.signals.bypass).await.is_ok() {
+            let mut state = self.locks.state.lock();
+            let changes = state.table.bypass(self.id);
+            self.locks.publish(&mut state, changes);
+        }
+        (&mut self.signals.outcome).await.unwrap_or(Outcome::Gone)
+    }
+
     fn finished(self, outcome: Outcome) -> Result<bool, KvError> {
         match outcome {
             Outcome::Granted => Ok(true),
@@ -561,7 +477,7 @@ impl Queued<'_> {
 
     /// Handles a timeout, which may have raced with the grant.
     fn timed_out(mut self, key: &Key, holder: TxnId) -> Result<bool, KvError> {
-        match self.told.try_recv() {
+        match self.signals.outcome.try_recv() {
             Ok(outcome) => self.finished(outcome),
             Err(_) => Err(KvError::LockNotAvailable { key: key.clone(), holder, timed_out: true }),
         }

@@ -16,6 +16,7 @@
 //!   others, which have to wait for it anyway.
 //! * A wait is blocked by incompatible holders and by incompatible waiters ahead of it. These are its edges in the
 //!   waits-for graph, except for edges that others imply. Every change is reported, so that the graph stays exact.
+//! * A wait may be allowed to *bypass* the queue, to dissolve a cycle. Only holders block it from then on.
 //! * A transaction with many locks keeps them [packed](super::packed), each until another transaction requests it.
 //! * Locks are only in memory and are lost when the leader crashes. Each locked key is therefore validated at commit
 //!   (protocol.md, rule 19).
@@ -50,12 +51,27 @@ pub enum Acquired {
     GrantedBeforeOthers,
     /// In the queue; a later [`Changes::granted`] names it.
     Waiting {
-        blockers: Vec<TxnId>,
+        blockers: Blockers,
     },
     /// Unavailable, and the request does not wait.
     Busy {
         holder: TxnId,
     },
+}
+
+/// The transactions that keep a wait from being granted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Blockers {
+    /// Its edges in the waits-for graph: waiters ahead of it, and the holders that those do not imply.
+    pub edges: Vec<TxnId>,
+    /// All conflicting holders, which block it at any position in the queue.
+    pub holders: SmallVec<[TxnId; 2]>,
+}
+
+impl Blockers {
+    pub fn holder(txn: TxnId) -> Blockers {
+        Blockers { edges: vec![txn], holders: SmallVec::from_elem(txn, 1) }
+    }
 }
 
 /// The effects of a release or a cancelled wait.
@@ -65,7 +81,7 @@ pub struct Changes {
     /// The waits of a transaction that has released everything.
     pub withdrawn: Vec<WaitId>,
     /// The remaining waits, with their current blockers.
-    pub blocked: Vec<(WaitId, Vec<TxnId>)>,
+    pub blocked: Vec<(WaitId, Blockers)>,
 }
 
 #[derive(Debug, Default)]
@@ -96,6 +112,7 @@ struct Waiter {
     txn: TxnId,
     mode: LockMode,
     upgrades: bool,
+    bypasses: bool,
 }
 
 #[derive(Debug)]
@@ -139,8 +156,8 @@ impl LockTable {
             return if overtakes { Acquired::GrantedBeforeOthers } else { Acquired::Granted };
         }
         let Some(id) = wait else { return Acquired::Busy { holder: conflicting[0] } };
-        let blockers = locks.blockers(txn, mode, place);
-        locks.queue.insert(place, Waiter { id, txn, mode, upgrades });
+        locks.queue.insert(place, Waiter { id, txn, mode, upgrades, bypasses: false });
+        let blockers = locks.blockers_of_waiter(place);
         let known = self.waits.insert(id, key.clone());
         assert!(known.is_none(), "a wait id is used once");
         self.owners.entry(txn).or_insert_with(|| Owner::new(node)).waits.push(id);
@@ -194,6 +211,14 @@ impl LockTable {
         let mut changes = Changes::default();
         self.settle(key, &mut changes);
         changes
+    }
+
+    /// Lets a wait ignore the waiters ahead of it, if it still exists.
+    pub fn bypass(&mut self, id: WaitId) -> Changes {
+        let Some(key) = self.waits.get(&id).cloned() else { return Changes::default() };
+        let waiter = self.keys.get_mut(&key).and_then(|locks| locks.queue.iter_mut().find(|waiter| waiter.id == id));
+        waiter.expect("a wait stands in the queue of its key").bypasses = true;
+        self.overtaken(&key)
     }
 
     /// Releases `keys`, or all keys, and cancels the waits for them.
@@ -418,14 +443,19 @@ impl LockTable {
     fn settle(&mut self, key: &Key, changes: &mut Changes) {
         let Some(locks) = self.keys.get_mut(key) else { return };
         let mut granted: SmallVec<[(WaitId, TxnId, bool); 2]> = SmallVec::new();
-        let mut at = 0;
+        let (mut at, reported) = (0, changes.blocked.len());
         while at < locks.queue.len() {
-            let Waiter { id, txn, mode, .. } = locks.queue[at];
-            let blockers = locks.blockers(txn, mode, at);
-            if blockers.is_empty() {
+            let Waiter { id, txn, mode, bypasses, .. } = locks.queue[at];
+            let blockers = locks.blockers_of_waiter(at);
+            if blockers.edges.is_empty() {
                 locks.queue.remove(at);
                 granted.push((id, txn, locks.mode_of(txn).is_none()));
                 locks.hold(txn, mode);
+                if bypasses {
+                    // The new holder may block waits that were ahead of it.
+                    changes.blocked.truncate(reported);
+                    at = 0;
+                }
             } else {
                 changes.blocked.push((id, blockers));
                 at += 1;
@@ -466,6 +496,15 @@ impl KeyLocks {
         if upgrades { self.queue.iter().take_while(|waiter| waiter.upgrades).count() } else { self.queue.len() }
     }
 
+    fn blockers_of_waiter(&self, position: usize) -> Blockers {
+        let Waiter { txn, mode, bypasses, .. } = self.queue[position];
+        let holders = self.holders.iter().filter(|holder| holder.txn != txn && !mode.is_compatible_with(holder.mode));
+        Blockers {
+            edges: self.blockers(txn, mode, if bypasses { 0 } else { position }),
+            holders: holders.map(|holder| holder.txn).collect(),
+        }
+    }
+
     /// The holders, and the waiters ahead of `place`, that block `txn`. A blocker is omitted if it is reachable through
     /// a later waiter. So each waiter in a long queue has one edge, which does not change until its turn.
     fn blockers(&self, txn: TxnId, mode: LockMode, place: usize) -> Vec<TxnId> {
@@ -475,7 +514,7 @@ impl KeyLocks {
             if !blockers.contains(&waiter.txn) {
                 blockers.push(waiter.txn);
             }
-            if waiter.mode.includes(mode) {
+            if waiter.mode.includes(mode) && !waiter.bypasses {
                 return blockers;
             }
         }

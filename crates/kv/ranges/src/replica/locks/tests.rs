@@ -1,7 +1,7 @@
 //! Scripted tests of the lock table. The commands:
 //!
 //! * `lock TXN KEY MODE [nowait]` prints `granted`, `waits #N for …` or `busy`. A wait that closes a cycle prints the
-//!   cycle and is cancelled.
+//!   cycle and is cancelled, unless a wait can bypass its queue.
 //! * `release TXN [KEY…]`, `weaken TXN KEY MODE` and `cancel #N` print the granted waits and the blockers of the
 //!   others.
 //! * `table` prints the held locks, to show that nothing is left over.
@@ -10,6 +10,7 @@ use env::PinnedMemory;
 use std::error::Error;
 use std::fmt::Write as _;
 
+use super::waits_for::{Resolution, WaitsFor};
 use super::*;
 
 #[derive(Default)]
@@ -30,8 +31,8 @@ impl Story {
             writeln!(out, "#{} withdrawn", id.0).unwrap();
         }
         for (id, blockers) in changes.blocked {
-            writeln!(out, "#{} waits for {}", id.0, list(&blockers)).unwrap();
-            assert_eq!(self.graph.update(id, blockers), None, "a cycle without a new wait");
+            writeln!(out, "#{} waits for {}", id.0, list(&blockers.edges)).unwrap();
+            assert_eq!(self.graph.update(id, blockers), Resolution::default(), "a cycle without a new wait");
         }
     }
 }
@@ -80,11 +81,17 @@ impl goldenscript::Runner for Story {
                     }
                     Acquired::Busy { holder } => writeln!(out, "busy: {}", list(&[holder]))?,
                     Acquired::Waiting { blockers } => {
-                        writeln!(out, "waits #{} for {}", id.0, list(&blockers))?;
-                        if let Some(cycle) = self.graph.set(id, who, RangeId(1), Some((key, mode)), blockers) {
+                        writeln!(out, "waits #{} for {}", id.0, list(&blockers.edges))?;
+                        let resolution = self.graph.set(id, who, RangeId(1), Some((key, mode)), blockers);
+                        if let Some(cycle) = resolution.deadlock {
                             writeln!(out, "deadlock: {}", list(&cycle))?;
                             self.graph.remove(id);
                             let changes = self.table.cancel(id);
+                            self.publish(changes, &mut out);
+                        }
+                        for id in resolution.bypassing {
+                            writeln!(out, "#{} bypasses its queue", id.0)?;
+                            let changes = self.table.bypass(id);
                             self.publish(changes, &mut out);
                         }
                     }

@@ -4,7 +4,7 @@ use keyspace::{Block, Key, NodeId, Span, Timestamp, TxnId};
 use proptest::prelude::*;
 use rpc::range::LockMode;
 
-use super::{Acquired, LockTable, UNPACKED_KEYS_MAX, WaitId};
+use super::{Acquired, Blockers, LockTable, UNPACKED_KEYS_MAX, WaitId};
 
 const MODES: [LockMode; 4] = [LockMode::KeyShare, LockMode::Share, LockMode::NoKeyUpdate, LockMode::Update];
 const NODE: NodeId = NodeId(1);
@@ -75,7 +75,7 @@ fn only_the_contended_key_of_a_large_transaction_is_unpacked() {
         }
     }
     let waiting = table.acquire(TxnId(2), NodeId(2), &scattered(9000), LockMode::KeyShare, Some(WaitId(1)));
-    assert_eq!(waiting, Acquired::Waiting { blockers: vec![TxnId(1)] });
+    assert_eq!(waiting, Acquired::Waiting { blockers: Blockers::holder(TxnId(1)) });
     assert_eq!((table.len(), table.keys.len()), (20_000, UNPACKED_KEYS_MAX + 1));
     assert_eq!(table.owned_by_session(NODE, Timestamp::MAX), [TxnId(1)]);
     assert_eq!(table.release(TxnId(1), None).granted, [WaitId(1)]);
