@@ -23,6 +23,7 @@ use rpc::cluster::Versions;
 /// | 7 | fragments that read one hash partition, and the tasks of shuffles (`proto/shuffle.proto`) |
 /// | 7 | compressed runs in the Raft log |
 /// | 8 | the request that lets a wait bypass its lock queue |
+/// | 8 | implicit locks: their requests, and insert intentions in a transferred lock table |
 pub const VERSIONS: Versions = Versions { min: 1, max: V8 };
 
 /// The version from which on protected timestamps are honoured by every possible leader of the system range.

@@ -43,6 +43,9 @@ impl ClusterAccess for Around {
     fn ask(&self, _: Key, _: RangeBody) -> BoxFuture<'_, RangeResponse> {
         Box::pin(async move { unreachable!("one range and no intents") })
     }
+    fn implicit_locks(&self, _: NodeId, _: TxnId, _: Vec<Key>) -> BoxFuture<'_, KvResult<Option<Vec<Key>>>> {
+        Box::pin(async move { unreachable!("no insert intentions") })
+    }
     fn may_hold_locks(&self, _: NodeId, _: TxnId) -> BoxFuture<'_, KvResult<bool>> {
         Box::pin(async move { Ok(true) })
     }

@@ -47,6 +47,9 @@ pub trait ClusterAccess: Send + Sync + 'static {
 
     /// Asks `node` whether its transaction `txn` is still open and may hold locks. Fails if the node does not respond.
     fn may_hold_locks(&self, node: NodeId, txn: TxnId) -> BoxFuture<'_, KvResult<bool>>;
+
+    /// Sends `node` a [`ClusterRequest::ImplicitLocks`](rpc::cluster::ClusterRequest::ImplicitLocks).
+    fn implicit_locks(&self, node: NodeId, txn: TxnId, keys: Vec<Key>) -> BoxFuture<'_, KvResult<Option<Vec<Key>>>>;
 }
 
 /// The dependencies of a store.

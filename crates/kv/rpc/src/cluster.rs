@@ -41,6 +41,9 @@ pub enum ClusterRequest {
     CreateReplica { range: RangeDescriptor, replica: ReplicaId },
     /// To a node: checks whether its transaction is still open and may hold locks.
     MayHoldLocks { txn: TxnId },
+    /// To a node: returns those of `keys` that its transaction has written without an explicit lock. They ascend and are in
+    /// one index. Requires cluster version 8.
+    ImplicitLocks { txn: TxnId, keys: Vec<Key> },
     /// Drains, decommissions or recommissions a node. The system range persists it.
     SetNodeMode { node: NodeId, mode: NodeMode },
     /// Moves a replica or the leader of a range. The response means that the move has begun.
@@ -134,6 +137,10 @@ pub enum ClusterReply {
     },
     MayHoldLocks {
         may: bool,
+    },
+    /// `None` if the transaction has ended.
+    ImplicitLocks {
+        keys: Option<Vec<Key>>,
     },
     NodeModes {
         modes: Vec<NodeModeStatus>,

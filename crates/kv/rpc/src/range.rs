@@ -79,6 +79,12 @@ pub enum RangeBody {
     },
     Changes(ChangesRequest),
     CommitColocated(ColocatedRequest),
+    /// Announces that `txn` inserts into an index without explicit locks, beginning with `keys`, which ascend and are in that
+    /// index (protocol.md, rule 50). It is idempotent. Requires cluster version 8.
+    IntendInserts {
+        txn: TxnId,
+        keys: Vec<Key>,
+    },
 }
 
 #[derive(Clone, Debug)]
@@ -111,6 +117,7 @@ pub enum RangeReply {
         value: Option<Bytes>,
     },
     Changed(ChangesReply),
+    Intended(Intention),
 }
 
 // ---- reading and locking ----
@@ -188,6 +195,17 @@ pub struct Reread {
     pub timestamp: TimestampReply,
     /// The response to the same request at that timestamp.
     pub second: ReadReply,
+}
+
+/// The response to a [`RangeBody::IntendInserts`].
+#[derive(Clone, Debug)]
+pub struct Intention {
+    /// The range's part of the index.
+    pub span: Span,
+    /// No other transaction has locked one of the keys, explicitly or implicitly.
+    pub are_keys_free: bool,
+    /// The same is true of all keys in `span`.
+    pub is_span_free: bool,
 }
 
 /// Identifies a lock table, which exists only in a leader's memory. A leader that starts with an empty table uses a new

@@ -1,4 +1,4 @@
-//! Writing rows in batches, and inserting many keys without locking them (protocol.md, rule 50).
+//! Writing rows in batches, and inserting many keys without explicit locks (protocol.md, rule 50).
 
 use env::{FastPath, PinnedCharge};
 use keyspace::{Key, PackedWrite, Span, Timestamp, index_prefix};
@@ -45,18 +45,18 @@ impl Transaction {
         Ok(())
     }
 
-    /// True if `keys`, which ascend, have no row and need no lock, provided that they are written with
+    /// True if `keys`, which ascend, have no row and need no explicit lock, provided that they are written with
     /// [`PackedWrite::must_be_absent`]. The commit then finds a row that was inserted meanwhile. Otherwise the caller must
     /// lock and read them.
     pub async fn may_insert_unlocked(&self, keys: &[&[u8]]) -> TxnResult<bool> {
         let core = self.core();
         let Some(threshold) = core.fast_paths.threshold(FastPath::UnlockedInsert) else { return Ok(false) };
-        let mut unknown = Vec::new();
+        let (mut unknown, mut are_all_owned) = (Vec::new(), true);
         let at = {
             let state = core.state.lock();
             let is_cautious = !state.boundaries.savepoints.is_empty() && !core.fast_paths.are_eager();
             let limit = if is_cautious { LOCKS_MAX_IN_SAVEPOINT } else { threshold - 1 };
-            let is_large = state.locks.len() + keys.len() > limit;
+            let is_large = state.inserts.locked.min(state.locks.len()) + keys.len() > limit;
             // In a sorted load, all keys are above the buffered ones.
             let span = || Span::new(keys[0].into(), Key::from(keys[keys.len() - 1]).successor());
             let may_be_buffered = keys.len() < SPAN_CHECK_KEYS_MIN || state.buffer.may_show(&span(), CommandId::MAX);
@@ -65,6 +65,7 @@ impl Transaction {
                 if !is_owned && !is_large || may_be_buffered && state.buffer.writes(key)? {
                     return Ok(false);
                 }
+                are_all_owned &= is_owned;
                 if !is_owned && !state.locks.vacancies.contains(key, state.timestamp.at) {
                     unknown.push(*key);
                 }
@@ -72,7 +73,8 @@ impl Transaction {
             state.timestamp.at
         };
         // Boxed, to keep the futures of ordinary writes small.
-        let are_free = unknown.is_empty() || Box::pin(core.are_absent(&unknown, at)).await?;
+        let are_absent = unknown.is_empty() || Box::pin(core.are_absent(&unknown, at)).await?;
+        let are_free = are_absent && (are_all_owned || self.lock_implicitly(keys).await?);
         if are_free && !keys.is_empty() {
             core.fast_paths.count(FastPath::UnlockedInsert);
         }

@@ -47,6 +47,7 @@ impl TxnClient {
             router,
             metrics,
             lockers,
+            inserters: Mutex::default(),
             load_control,
             scratch: None,
             budget: None,

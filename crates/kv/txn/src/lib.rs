@@ -27,7 +27,7 @@
 //! | `load_control.rs` | how many transactions run at once under contention |
 //! | `route/` | the range cache, and sending requests to leaders |
 //! | `buffer/`, `scratch.rs` | the write buffer, in memory and spilled |
-//! | `bulk.rs` | writes in batches, and inserts without locks |
+//! | `bulk.rs`, `implicit_locks.rs` | writes in batches, and inserts without explicit locks |
 //! | `read.rs`, `scan.rs`, `read_ahead.rs` | point reads and scans |
 //! | `delegate.rs` | reads that other nodes make for a transaction |
 //! | `skip_locked.rs`, `sequence.rs` | job queues and sequences |
@@ -65,6 +65,8 @@ mod sequence;
 mod skip_locked;
 
 mod hold;
+mod implicit_locks;
+mod inserts;
 mod lock_set;
 mod lockers;
 mod moving;

@@ -74,6 +74,9 @@ impl Core {
                 if let Some(newer) = found.newer {
                     return Err(self.newer_version(newer));
                 }
+                if lock.is_some_and(|lock| lock.absent_too) {
+                    self.state.lock().inserts.locked += ask.len() - found.rows.len();
+                }
                 for (position, value) in found.rows {
                     values[position] = Some(value);
                 }

@@ -1,9 +1,11 @@
 //! The oracle, the router and the budgets that all transactions of a node use.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
 
 use env::{Budget, Env, PinnedMemory};
-use keyspace::Timestamp;
+use keyspace::{Timestamp, TxnId};
+use parking_lot::Mutex;
 
 use crate::TxnResult;
 use crate::buffer::Buffer;
@@ -13,6 +15,7 @@ use crate::metrics::Metrics;
 use crate::oracle::{CatalogTimestamp, Oracle};
 use crate::route::Router;
 use crate::scratch::Scratch;
+use crate::state::Core;
 
 /// The state that all transactions of a node share.
 pub(crate) struct Client {
@@ -21,6 +24,8 @@ pub(crate) struct Client {
     pub router: Router,
     pub metrics: Arc<Metrics>,
     pub lockers: Lockers,
+    /// The transactions that may hold implicit locks.
+    pub inserters: Mutex<BTreeMap<TxnId, Weak<Core>>>,
     pub load_control: Arc<LoadControl>,
     pub scratch: Option<Arc<dyn Scratch>>,
     pub budget: Option<Budget>,

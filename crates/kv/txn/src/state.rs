@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use rpc::range::{LockMode, ReadReply, Waits};
 
 use crate::buffer::{Buffer, Write};
+use crate::inserts::Inserts;
 use crate::load_control::Slot;
 use crate::lock_set::LockSet;
 use crate::owned::Owned;
@@ -55,6 +56,7 @@ pub(crate) struct State {
     /// Spans that no other transaction reads or writes; see [`Transaction::own`].
     pub owned: Owned,
     pub locks: LockSet,
+    pub inserts: Inserts,
     /// The size of `locks` before the last request for more.
     lock_memory: PinnedCharge,
     /// The result of the last lock request at a later timestamp, for the restart that it has caused.
@@ -118,6 +120,7 @@ impl State {
             pins: Vec::new(),
             owned: Owned::default(),
             locks: LockSet::default(),
+            inserts: Inserts::default(),
             lock_memory,
             reread: None,
             unrefreshed: Vec::new(),
@@ -227,6 +230,9 @@ impl Drop for Core {
     fn drop(&mut self) {
         if self.state.get_mut().is_locker {
             self.client.lockers.remove(self.id);
+        }
+        if self.state.get_mut().inserts.is_registered {
+            self.client.inserters.lock().remove(&self.id);
         }
     }
 }

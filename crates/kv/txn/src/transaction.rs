@@ -339,7 +339,7 @@ impl Transaction {
     pub fn rollback_to(&self, savepoint: Savepoint) -> BoxFuture<'_, TxnResult<()>> {
         Box::pin(async move {
             self.core.refresh_locked_reads().await?;
-            let (undone, unanswered, round) = {
+            let (undone, inserts, unanswered, round) = {
                 let mut state = self.core.state.lock();
                 state.reread = None;
                 state.boundaries.savepoints.split_off(&savepoint.0);
@@ -349,10 +349,13 @@ impl Transaction {
                 let round = state.next_command().0;
                 let undone = state.locks.undo(savepoint.0);
                 state.charge_locks();
-                (undone, state.locks.take_unanswered(), round)
+                (undone, state.take_undone_inserts(), state.locks.take_unanswered(), round)
             };
             if let Some((within, known)) = unanswered {
                 release::others(&self.core.client, self.core.id, round, within, known).await?;
+            }
+            if !inserts.is_empty() {
+                release::keys(&self.core.client, self.core.id, inserts).await?;
             }
             release::undone(&self.core.client, self.core.id, &undone).await
         })

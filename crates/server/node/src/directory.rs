@@ -82,18 +82,34 @@ impl ClusterAccess for StoreClusterAccess {
     }
 
     fn may_hold_locks(&self, node: NodeId, txn: TxnId) -> BoxFuture<'_, KvResult<bool>> {
-        Box::pin(async move { self.clients()?.may_hold_locks(node, txn).await })
+        Box::pin(async move {
+            match self.clients()?.ask_gateway(node, ClusterRequest::MayHoldLocks { txn }).await {
+                Some(ClusterReply::MayHoldLocks { may }) => Ok(may),
+                _ => Err(no_response(node)),
+            }
+        })
+    }
+
+    fn implicit_locks(&self, node: NodeId, txn: TxnId, keys: Vec<Key>) -> BoxFuture<'_, KvResult<Option<Vec<Key>>>> {
+        Box::pin(async move {
+            match self.clients()?.ask_gateway(node, ClusterRequest::ImplicitLocks { txn, keys }).await {
+                Some(ClusterReply::ImplicitLocks { keys }) => Ok(keys),
+                _ => Err(no_response(node)),
+            }
+        })
     }
 }
 
 impl Clients {
-    async fn may_hold_locks(&self, node: NodeId, txn: TxnId) -> KvResult<bool> {
-        let unavailable =
-            || KvError::Unavailable { range: keyspace::SYSTEM_RANGE, why: format!("{node} does not tell") };
-        let call = self.network.call(node, Request::Cluster(ClusterRequest::MayHoldLocks { txn }));
+    async fn ask_gateway(&self, node: NodeId, request: ClusterRequest) -> Option<ClusterReply> {
+        let call = self.network.call(node, Request::Cluster(request));
         match self.env.timeout(self.env.knobs().rpc_timeout, call).await {
-            Some(Ok(Response::Cluster(Ok(ClusterReply::MayHoldLocks { may })))) => Ok(may),
-            _ => Err(unavailable()),
+            Some(Ok(Response::Cluster(Ok(reply)))) => Some(reply),
+            _ => None,
         }
     }
+}
+
+fn no_response(node: NodeId) -> KvError {
+    KvError::Unavailable { range: keyspace::SYSTEM_RANGE, why: format!("{node} does not respond") }
 }

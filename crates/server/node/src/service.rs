@@ -124,6 +124,9 @@ impl Membership {
                 let stood = self.store.break_wait(edge.waiter, edge.wait, cycle);
                 Ok(ClusterReply::WaitBroken { stood })
             }
+            ClusterRequest::ImplicitLocks { txn, keys } => {
+                Ok(ClusterReply::ImplicitLocks { keys: self.txn.implicit_locks(txn, keys) })
+            }
             ClusterRequest::MayHoldLocks { txn } => {
                 Ok(ClusterReply::MayHoldLocks { may: self.txn.may_hold_locks(txn) })
             }

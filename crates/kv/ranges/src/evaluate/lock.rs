@@ -21,13 +21,13 @@ use super::{Evaluation, WaitPolicy, recovery};
 use crate::replica::locks::Taken;
 
 /// The interval between two checks of the holder.
-const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The wait after which a holder is first noted. Most waits are shorter.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 /// How long a holder's node may be silent, as long as a leader before it is replaced.
 const SILENCE_MAX: Duration = Duration::from_millis(600);
 /// The pause before a node that could not be reached is asked again.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// How long a non-blocking request (NOWAIT, SKIP LOCKED) waits for something that is normally quick: a commit decision,
 /// or another node's response.
 pub(super) const BRIEF_WAIT: Duration = Duration::from_millis(200);
@@ -152,7 +152,7 @@ impl Evaluation<'_> {
     }
 
     /// Asks the holder's node. `None` if that stays silent.
-    async fn may_hold_locks(&self, node: NodeId, holder: TxnId) -> Option<bool> {
+    pub(super) async fn may_hold_locks(&self, node: NodeId, holder: TxnId) -> Option<bool> {
         let (env, Some(cluster)) = (&self.shared.env, self.shared.cluster.get()) else { return Some(true) };
         let ask = async {
             loop {

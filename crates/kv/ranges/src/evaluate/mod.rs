@@ -22,6 +22,7 @@ mod context;
 mod export;
 mod follower;
 pub mod garbage;
+mod implicit_locks;
 mod lock;
 mod locking_read;
 mod merge;
@@ -63,6 +64,10 @@ pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -
     let request = Evaluation { shared, replica, from, epoch };
     note_load(&request, &body);
     check_lock_memory(&request, &body)?;
+    let inquiries = implicit_locks::inquiries(&request, &body);
+    if !inquiries.is_empty() {
+        Box::pin(implicit_locks::make_explicit(&request, inquiries)).await;
+    }
     // A failed consistency check is about the range. This replica may be the only correct one.
     let is_comparison = matches!(body, RangeBody::Admin(AdminRequest::Compare { .. }));
     let at_once = match &body {
@@ -160,6 +165,9 @@ async fn dispatch(request: Evaluation<'_>, body: RangeBody) -> RangeResponse {
         RangeBody::Sequence(wanted) => sequence::allocate(&request, wanted).await.map(RangeReply::Allocated),
         RangeBody::Ingest(ingest) => run::ingest(&request, ingest).await.map(|()| RangeReply::Ingested),
         RangeBody::PrewriteRun(prewrite) => run::prewrite(&request, prewrite).await.map(RangeReply::RunPrewritten),
+        RangeBody::IntendInserts { txn, keys } => {
+            implicit_locks::intend(&request, txn, keys).await.map(RangeReply::Intended)
+        }
         RangeBody::Export(export) => export::export(&request, export).await.map(RangeReply::Exported),
         RangeBody::Changes(wanted) => changes::changes(&request, wanted).await.map(RangeReply::Changed),
     }

@@ -207,6 +207,11 @@ impl ClusterAccess for Around {
         })
     }
 
+    /// An open transaction has written all keys.
+    fn implicit_locks(&self, _: NodeId, txn: TxnId, keys: Vec<Key>) -> BoxFuture<'_, KvResult<Option<Vec<Key>>>> {
+        Box::pin(async move { Ok((!self.0.gone.lock().contains(&txn)).then_some(keys)) })
+    }
+
     fn may_hold_locks(&self, _: NodeId, txn: TxnId) -> BoxFuture<'_, KvResult<bool>> {
         Box::pin(async move { Ok(!self.0.gone.lock().contains(&txn)) })
     }

@@ -33,6 +33,7 @@ wire_enum!(RangeBody {
     17 => FreshGet { key },
     24 => Changes(request),
     25 => CommitColocated(request),
+    26 => IntendInserts { txn, keys },
 });
 wire_enum!(RangeReply {
     1 => Read(reply),
@@ -52,6 +53,7 @@ wire_enum!(RangeReply {
     13 => Reread(reread),
     14 => FreshValue { timestamp, value },
     21 => Changed(reply),
+    22 => Intended(intention),
 });
 
 wire_struct!(ReadRequest { at, txn, reads, lock, bytes_max });
@@ -61,6 +63,7 @@ wire_enum!(ReadOp {
     3 => Writer { key },
 });
 wire_struct!(ScanOp { span, reverse, rows_max, program });
+wire_struct!(Intention { span, are_keys_free, is_span_free });
 wire_struct!(LockSpec { mode, wait, absent_too });
 wire_enum!(LockMode {
     1 => KeyShare,

@@ -52,6 +52,10 @@ async fn carry_out(txn: &Transaction, op: UpsertOp, locks: bool) -> TxnResult<Up
                     txn.put(count_of(found), Some(encode(&[count + 1])), false)?;
                 }
                 None => {
+                    // Half of the inserts without an explicit lock take an implicit one, as a large transaction does.
+                    if !locks && id.is_multiple_of(2) && !txn.lock_implicitly(&[&unique[..]]).await? {
+                        get(txn, &unique, Some(exclusive())).await?;
+                    }
                     txn.put_new(unique, encode(&[id]))?;
                     txn.put_new(count_of(id), encode(&[1]))?;
                 }

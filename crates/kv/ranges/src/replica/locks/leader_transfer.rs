@@ -5,7 +5,7 @@ use keyspace::{Key, NodeId, TxnId};
 use rpc::codec::{DecodeError, decode_record, encode_record};
 use rpc::range::{LockMode, LockTableId};
 
-use super::{LockTable, Locks, Outcome};
+use super::{InsertIntention, LockTable, Locks, Outcome};
 
 /// One lock: its holder, the holder's node, and the mode.
 pub(super) type Held = (TxnId, (NodeId, LockMode));
@@ -50,7 +50,12 @@ impl Locks {
         let mut table = LockTable::default();
         for (key, held) in parts.into_iter().flat_map(|(_, holders)| holders) {
             for (txn, (node, mode)) in held {
-                if !state.is_over(txn, node) {
+                if state.is_over(txn, node) {
+                    continue;
+                }
+                if let Some(intention) = InsertIntention::transferred_as(&key, txn, node, mode) {
+                    table.intentions.add(intention);
+                } else {
                     let _granted = table.acquire(txn, node, &key, mode, None);
                 }
             }

@@ -6,6 +6,7 @@
 //! Requests of an ended transaction or session are rejected. Otherwise a delayed request would leave an orphaned lock.
 
 mod deadlocks;
+mod intentions;
 mod leader_transfer;
 mod packed;
 mod table;
@@ -25,6 +26,7 @@ use rpc::range::{LockMode, LockTableId, LockWait};
 
 pub use deadlocks::{Deadlocks, Wait};
 use deadlocks::{Outcome, SessionsOver, Signals};
+pub use intentions::InsertIntention;
 pub use table::{Acquired, Changes, LockTable, WaitId};
 
 /// The least count of ended transactions that a range remembers, to reject their late lock requests.
@@ -229,6 +231,45 @@ impl Locks {
         let state = self.state.lock();
         let is_same_table = table == LockTableId::NONE || table == state.id;
         is_same_table && !state.is_over(txn, node) && state.table.may_write_run(txn, writes)
+    }
+
+    /// Records an intention. Returns true if no other transaction holds a key of its index.
+    pub fn intend(&self, intention: InsertIntention) -> Result<bool, KvError> {
+        let mut state = self.state.lock();
+        if state.is_over(intention.txn, intention.node) {
+            return Err(KvError::TxnAborted);
+        }
+        let is_shared = state.table.is_shared(intention.txn, &intention.index);
+        state.table.intentions.add(intention);
+        Ok(!is_shared)
+    }
+
+    pub fn intentions(&self) -> Vec<InsertIntention> {
+        self.state.lock().table.intentions.list().to_vec()
+    }
+
+    pub fn release_intentions(&self, txn: TxnId) {
+        self.state.lock().table.intentions.release(txn);
+    }
+
+    /// Turns implicit locks into explicit ones, if the intention still exists. A key that has another holder is left to
+    /// the checks of the commits.
+    pub fn make_explicit(&self, intention: &InsertIntention, keys: &[Key]) {
+        let mut state = self.state.lock();
+        if !state.table.intentions.list().contains(intention) {
+            return;
+        }
+        for key in keys {
+            let _granted_or_busy = state.table.acquire(intention.txn, intention.node, key, LockMode::NoKeyUpdate, None);
+            let changes = state.table.overtaken(key);
+            self.publish(&mut state, changes);
+        }
+    }
+
+    /// True if no other transaction has an explicit lock on one of `keys`.
+    pub fn are_free_for(&self, txn: TxnId, keys: &[Key]) -> bool {
+        let state = self.state.lock();
+        keys.iter().all(|key| state.table.blocker(txn, key, LockMode::Update).is_none())
     }
 
     /// Starts tracking the locks that a commit request of `txn` takes.

@@ -32,6 +32,7 @@ use keyspace::{Block, Key, NodeId, PackedWrite, Span, Timestamp, TxnId};
 use rpc::range::LockMode;
 use smallvec::SmallVec;
 
+use super::intentions::{Intentions, TRANSFER_MODE};
 use super::packed::{PackedLock, PackedLocks};
 
 /// A transaction that has taken this many locks one by one packs the others.
@@ -89,6 +90,7 @@ pub struct LockTable {
     keys: BTreeMap<Key, KeyLocks>,
     /// None of their keys is in `keys`.
     packed: PackedLocks,
+    pub(super) intentions: Intentions,
     owners: HashMap<TxnId, Owner, FixedState>,
     /// The key each wait is for.
     waits: HashMap<WaitId, Key, FixedState>,
@@ -232,6 +234,7 @@ impl LockTable {
             }
             None => {
                 self.packed.release(txn);
+                self.intentions.release(txn);
                 let Some(owner) = self.owners.remove(&txn) else { return changes };
                 for key in owner.keys {
                     self.release_key(txn, &key, &mut changes);
@@ -327,6 +330,7 @@ impl LockTable {
     pub fn owned_by_session(&self, node: NodeId, before: Timestamp) -> Vec<TxnId> {
         let owners = self.owners.iter().map(|(txn, owner)| (*txn, owner.node));
         let owners = owners.chain(self.packed.owners().iter().map(|(txn, node)| (*txn, *node)));
+        let owners = owners.chain(self.intentions.list().iter().map(|it| (it.txn, it.node)));
         let mut txns: Vec<TxnId> =
             owners.filter(|(txn, of)| *of == node && txn.start() < before).map(|(txn, _)| txn).collect();
         txns.sort_unstable();
@@ -343,7 +347,10 @@ impl LockTable {
         let held = self.keys.iter().filter(|(_, locks)| !locks.holders.is_empty());
         let single = held.map(|(key, locks)| (key.clone(), locks.holders.iter().map(with_node).collect()));
         let packed = self.packed.by_key().iter_from(&[]);
-        single.chain(packed.map(|(key, lock)| (key.into(), vec![(lock.txn, (lock.node, lock.mode))]))).collect()
+        let packed = packed.map(|(key, lock)| (key.into(), vec![(lock.txn, (lock.node, lock.mode))]));
+        let intentions =
+            self.intentions.list().iter().map(|it| (it.index.clone(), vec![(it.txn, (it.node, TRANSFER_MODE))]));
+        single.chain(packed).chain(intentions).collect()
     }
 
     /// Drops all locks and returns all waits, because this replica is no longer the leader.
@@ -356,7 +363,8 @@ impl LockTable {
 
     /// Splits off the locks at and above `at`. The waits for those keys are returned, and retry at the new range.
     pub fn split_off(&mut self, at: &Key) -> (LockTable, Vec<WaitId>) {
-        let mut right = LockTable { packed: self.packed.split_off(at), ..LockTable::default() };
+        let (packed, intentions) = (self.packed.split_off(at), self.intentions.split_off(at));
+        let mut right = LockTable { packed, intentions, ..LockTable::default() };
         let mut waits = Vec::new();
         for (key, locks) in self.keys.split_off(at) {
             waits.extend(locks.queue.iter().map(|waiter| waiter.id));
@@ -384,9 +392,17 @@ impl LockTable {
             && self.packed.by_key().iter_from(first).next().is_none_or(|(key, _)| *key > **last)
     }
 
-    /// Keys with a lock or a wait.
+    /// True if another transaction may hold a key of the index, explicitly or implicitly.
+    pub fn is_shared(&self, txn: TxnId, index: &Key) -> bool {
+        let mut holders = self.keys.range::<Key, _>(index..&index.prefix_end()).flat_map(|(_, locks)| &locks.holders);
+        holders.any(|holder| holder.txn != txn)
+            || self.packed.owners().keys().any(|owner| *owner != txn)
+            || self.intentions.list().iter().any(|it| it.txn != txn && it.index == *index)
+    }
+
+    /// Keys with a lock or a wait, and insert intentions.
     pub fn len(&self) -> usize {
-        self.keys.len() + self.packed.by_key().len()
+        self.keys.len() + self.packed.by_key().len() + self.intentions.list().len()
     }
 
     pub fn is_empty(&self) -> bool {

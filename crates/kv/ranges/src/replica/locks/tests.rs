@@ -242,3 +242,27 @@ async fn memory_is_charged_while_a_table_has_the_locks() {
     left.end(TxnId(7));
     assert_eq!(megabytes(), [0, 0, 2]);
 }
+
+#[tokio::test]
+async fn an_intention_follows_its_index_through_splits_and_transfers() {
+    let [left, right, beyond, next] =
+        [(); 4].map(|()| Locks::new(Env::os(), RangeId(1), Arc::default(), PinnedMemory::default().charge()));
+    let index = keyspace::index_span(keyspace::TableId(2000), keyspace::IndexId::PRIMARY);
+    let row = index.start.successor();
+    let of = |txn| InsertIntention { index: index.start.clone(), txn: TxnId(txn), node: NodeId(1) };
+    assert_eq!(left.intend(of(7)), Ok(true));
+    left.split_into(&index.end, &beyond);
+    left.split_into(&row, &right);
+    assert!(next.adopt(right.encode(0, 0)).unwrap());
+    assert_eq!([&left, &next, &beyond].map(Locks::intentions), [vec![of(7)], vec![of(7)], vec![]]);
+    assert_eq!(left.intend(of(8)), Ok(false));
+
+    let rows = [row];
+    next.make_explicit(&of(7), &rows);
+    assert!(!next.are_free_for(TxnId(8), &rows));
+    next.end(TxnId(7));
+    next.make_explicit(&of(7), &rows);
+    assert!(next.is_empty(), "a late response of the gateway leaves no lock");
+    left.end_transactions_of(NodeId(1));
+    assert!(left.is_empty());
+}

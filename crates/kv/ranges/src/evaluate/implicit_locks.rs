@@ -1,0 +1,126 @@
+//! The leader's side of implicit locks (rule 50).
+//!
+//! A key that a large transaction has inserted is locked by being in its write buffer. Before another transaction claims a
+//! key of that index, the leader asks the gateway, and enters the lock into its table if it exists. The request then waits
+//! as for any lock. Uniqueness does not depend on this, because the commit requires such keys to be absent.
+
+use std::sync::Arc;
+
+use keyspace::{Key, Span, TxnId, index_prefix};
+use rpc::range::{CommitRequest, Intention, LockTableId, PrewriteRequest, RangeBody, ReadOp, Writes};
+use rpc::{KvError, KvResult};
+
+use super::Evaluation;
+use super::lock::{CHECK_INTERVAL, RETRY_PAUSE};
+use crate::replica::Replica;
+use crate::replica::locks::InsertIntention;
+
+/// Keys that the transaction with `intention` may have locked implicitly.
+pub struct Inquiry {
+    replica: Arc<Replica>,
+    intention: InsertIntention,
+    keys: Vec<Key>,
+}
+
+pub async fn intend(request: &Evaluation<'_>, txn: TxnId, keys: Vec<Key>) -> KvResult<Intention> {
+    request.admit().await?;
+    request.check_keys_inside(keys.iter())?;
+    let Some(index) = keys.first().and_then(|key| index_prefix(key)).map(Key::from) else {
+        return Err(KvError::NotSupported { what: "an insert intention outside an index".to_owned() });
+    };
+    let replica = &request.replica;
+    let is_span_free = replica.locks.intend(InsertIntention { index: index.clone(), txn, node: request.from })?;
+    let span = Span::prefix(index).intersection(&replica.descriptor().span);
+    let inquiries = inquiries_for(replica, replica.locks.intentions(), txn, keys.iter());
+    make_explicit(request, inquiries).await;
+    Ok(Intention { span, are_keys_free: is_span_free || replica.locks.are_free_for(txn, &keys), is_span_free })
+}
+
+/// What the gateways must be asked before `body` is evaluated. It is empty unless a large transaction inserts here.
+pub fn inquiries(request: &Evaluation<'_>, body: &RangeBody) -> Vec<Inquiry> {
+    let replica = &request.replica;
+    match body {
+        RangeBody::Read(read) | RangeBody::LockRow(read) => {
+            let Some(txn) = read.lock.filter(|lock| lock.absent_too).and(read.txn) else { return Vec::new() };
+            let keys = read.reads.iter().filter_map(|op| match op {
+                ReadOp::Get { key, .. } => Some(key),
+                ReadOp::Scan(_) | ReadOp::Writer { .. } => None,
+            });
+            inquiries_for(replica, replica.locks.intentions(), txn, keys)
+        }
+        RangeBody::CommitOneRange(CommitRequest { writes }) | RangeBody::Prewrite(PrewriteRequest { writes, .. }) => {
+            inquiries_of_commit(writes, || Some(replica.clone()))
+        }
+        RangeBody::CommitColocated(commit) => {
+            let parts = commit.parts.iter();
+            parts.flat_map(|part| inquiries_of_commit(&part.writes, || request.shared.replica(part.range))).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// A commit claims the keys that it inserts without having locked them.
+fn inquiries_of_commit(writes: &Writes, replica: impl FnOnce() -> Option<Arc<Replica>>) -> Vec<Inquiry> {
+    let blind = writes.mutations.iter().filter(|it| it.must_be_absent && it.lock_table == LockTableId::NONE);
+    let Some(replica) = blind.clone().next().and_then(|_| replica()) else { return Vec::new() };
+    let intentions = replica.locks.intentions();
+    // Such a transaction has asked before it wrote. If two have the same key nevertheless, the first commit must win.
+    if intentions.iter().any(|intention| intention.txn == writes.txn) {
+        return Vec::new();
+    }
+    inquiries_for(&replica, intentions, writes.txn, blind.map(|mutation| &mutation.key))
+}
+
+fn inquiries_for<'k>(
+    replica: &Arc<Replica>,
+    intentions: Vec<InsertIntention>,
+    claimant: TxnId,
+    keys: impl Iterator<Item = &'k Key> + Clone,
+) -> Vec<Inquiry> {
+    let inquiry = |intention: InsertIntention| {
+        let mut keys: Vec<Key> = keys.clone().filter(|key| key.starts_with(&intention.index)).cloned().collect();
+        keys.sort_unstable();
+        (!keys.is_empty()).then(|| Inquiry { replica: replica.clone(), intention, keys })
+    };
+    intentions.into_iter().filter(|intention| intention.txn != claimant).filter_map(inquiry).collect()
+}
+
+/// Asks the gateways, and enters the locks that they report.
+pub async fn make_explicit(request: &Evaluation<'_>, inquiries: Vec<Inquiry>) {
+    let settle = |Inquiry { replica, intention, keys }: Inquiry| async move {
+        let Some(mut locked) = ask_gateway(request, &intention, &keys).await else {
+            return replica.locks.release_intentions(intention.txn);
+        };
+        let descriptor = replica.descriptor();
+        locked.retain(|key| descriptor.span.contains(key));
+        replica.locks.make_explicit(&intention, &locked);
+    };
+    futures::future::join_all(inquiries.into_iter().map(settle)).await;
+}
+
+/// `None` if the transaction has ended or its gateway is silent (rule 47). A live gateway may be slow, since it does not
+/// respond while it spills the write buffer.
+async fn ask_gateway(request: &Evaluation<'_>, intention: &InsertIntention, keys: &[Key]) -> Option<Vec<Key>> {
+    let (env, cluster) = (&request.shared.env, request.shared.cluster.get()?);
+    let response = async {
+        loop {
+            match cluster.implicit_locks(intention.node, intention.txn, keys.to_vec()).await {
+                Ok(locked) => return locked,
+                Err(_) => env.sleep(RETRY_PAUSE).await,
+            }
+        }
+    };
+    let gone = async {
+        loop {
+            env.sleep(CHECK_INTERVAL).await;
+            if request.may_hold_locks(intention.node, intention.txn).await != Some(true) {
+                return;
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        locked = response => locked,
+        () = gone => None,
+    }
+}

@@ -1,0 +1,41 @@
+//! What a transaction knows about the locks on the keys that it inserts (protocol.md, rule 50).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+use keyspace::{Key, Span, index_prefix};
+
+#[derive(Debug, Default)]
+pub(crate) struct Inserts {
+    /// The count of absent keys that it has locked explicitly.
+    pub locked: usize,
+    /// True if leaders can ask for its implicit locks.
+    pub is_registered: bool,
+    /// The implicit locks that were reported to a leader.
+    pub made_explicit: BTreeSet<Key>,
+    /// The starts and ends of spans in which it has an intention and no other transaction inserts.
+    free: BTreeMap<Key, Key>,
+    /// The prefixes of the indexes in which another transaction has claimed a key.
+    contended: BTreeSet<Key>,
+}
+
+impl Inserts {
+    /// The end of the free span that contains `key`.
+    pub fn free_until(&self, key: &[u8]) -> Option<&Key> {
+        let (_, end) = self.free.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back()?;
+        (*key < **end).then_some(end)
+    }
+
+    /// An index stays contended, because a leader's response may be older than its last inquiry.
+    pub fn note_free(&mut self, span: Span) {
+        if index_prefix(&span.start).is_some_and(|index| !self.contended.contains(index)) {
+            self.free.insert(span.start, span.end);
+        }
+    }
+
+    pub fn note_contended(&mut self, key: &Key) {
+        if let Some(index) = index_prefix(key).filter(|index| self.contended.insert(Key::from(*index))) {
+            self.free.retain(|start, _| !start.starts_with(index));
+        }
+    }
+}
