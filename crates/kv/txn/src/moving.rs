@@ -86,6 +86,20 @@ impl Core {
         Ok(())
     }
 
+    /// Moves to a fresh timestamp under running statements. They are not planned again, so their schema must be unchanged.
+    pub async fn move_within_statement(&self) -> TxnResult<()> {
+        let timestamp = self.fresh_timestamp().await?;
+        if self.isolation == Isolation::Serializable {
+            self.refresh(timestamp.at).await?;
+        }
+        let mut state = self.state.lock();
+        match self.isolation {
+            Isolation::ReadCommitted => state.move_keeping_catalogs(timestamp),
+            Isolation::RepeatableRead | Isolation::Serializable => state.move_to(timestamp),
+        }
+        Ok(())
+    }
+
     /// Makes up for the refreshes that were left to locks, before any of them may be released.
     pub async fn refresh_locked_reads(&self) -> TxnResult<()> {
         let (reads, to) = {

@@ -49,7 +49,7 @@ pub enum WrittenBy {
 /// The commands at which the write buffer's state can still be read or restored.
 #[derive(Debug, Default)]
 pub(crate) struct Boundaries {
-    /// The first command of the running top-level statement, which is its restart point.
+    /// The first command of the statement that can restart, which is usually the top-level one.
     pub statement: CommandId,
     pub savepoints: BTreeSet<CommandId>,
     pub snapshots: SmallVec<[CommandId; 4]>,

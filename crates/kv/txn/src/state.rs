@@ -147,6 +147,12 @@ impl State {
         self.command
     }
 
+    pub fn set_restart_point(&mut self) {
+        self.boundaries.statement = self.next_command();
+        self.reads.begin_statement();
+        self.reread = None;
+    }
+
     /// Buffers a write of the statement whose snapshot has the command `author`, by default the current one.
     pub fn put(&mut self, key: Key, write: Write, author: Option<CommandId>) -> TxnResult<()> {
         let author = author.unwrap_or(self.command);
@@ -162,6 +168,15 @@ impl State {
     pub fn move_to(&mut self, timestamp: CatalogTimestamp) {
         (self.timestamp, self.fetched_for) = (timestamp, self.statements_begun);
         self.nested_catalogs.clear();
+    }
+
+    /// Like [`State::move_to`], while READ COMMITTED statements still read at earlier timestamps and need their catalogs.
+    pub fn move_keeping_catalogs(&mut self, timestamp: CatalogTimestamp) {
+        self.note_nested(timestamp);
+        if self.nested_catalogs.first().is_some_and(|first| first.at > self.timestamp.at) {
+            self.nested_catalogs.insert(0, self.timestamp);
+        }
+        (self.timestamp, self.fetched_for) = (timestamp, self.statements_begun);
     }
 
     /// Records the timestamp of a nested statement.

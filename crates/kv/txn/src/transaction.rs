@@ -109,10 +109,8 @@ impl Transaction {
     pub async fn begin_statement(&self) -> TxnResult<()> {
         let moves = {
             let mut state = self.core.state.lock();
-            state.boundaries.statement = state.next_command();
+            state.set_restart_point();
             state.statements_begun += 1;
-            state.reads.begin_statement();
-            state.reread = None;
             self.core.isolation == Isolation::ReadCommitted && state.statements_begun > 1 && !self.core.historic
         };
         if moves { self.core.move_statement().await } else { Ok(()) }
@@ -122,6 +120,22 @@ impl Transaction {
     /// the statement and of its nested statements, keeps their locks, and moves to a fresh timestamp. Fails with
     /// `Serialization` if the isolation level forbids that, or if the reads of earlier statements cannot be refreshed.
     pub async fn restart_statement(&self) -> TxnResult<()> {
+        self.undo_statement()?;
+        self.core.move_for_restart().await
+    }
+
+    /// Makes the work so far permanent for restarts, before a nested statement whose enclosing statements cannot restart.
+    pub fn set_restart_point(&self) {
+        self.core.state.lock().set_restart_point();
+    }
+
+    /// Like [`Transaction::restart_statement`], back to [`Transaction::set_restart_point`]. The enclosing statements continue.
+    pub async fn restart_nested_statement(&self) -> TxnResult<()> {
+        self.undo_statement()?;
+        self.core.move_within_statement().await
+    }
+
+    fn undo_statement(&self) -> TxnResult<()> {
         self.core.client.metrics.statement_restarts.inc();
         {
             let mut state = self.core.state.lock();
@@ -137,7 +151,7 @@ impl Transaction {
         if self.core.keeps_snapshot() {
             return Err(TxnError::serialization(Conflict::Overwritten, None, None));
         }
-        self.core.move_for_restart().await
+        Ok(())
     }
 
     /// Lets a schema change under REPEATABLE READ read, lock and overwrite the latest data, until the guard is dropped.

@@ -23,6 +23,11 @@ pub trait Host: Send + Sync {
 
     fn settings(&self) -> &types::Settings;
 
+    /// False once the statement has had an effect that a restart would repeat.
+    fn may_restart(&self) -> bool {
+        true
+    }
+
     /// The same host over another catalog snapshot.
     fn with_catalog(&self, catalog: Arc<Catalog>) -> Arc<dyn Host>;
 

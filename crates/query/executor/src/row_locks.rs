@@ -92,6 +92,11 @@ impl RowLocks {
             Err(error) if error.0.retry == Retry::Statement => error,
             Err(error) => return Err(error),
         };
+        // A function may have had an irreversible effect since the statement began.
+        let must_recheck = ctx.txn().isolation() == Isolation::ReadCommitted && !ctx.shared.host.may_restart();
+        if must_recheck && !self.will_restart() && can_recheck(&self.input) {
+            self.on_newer = OnNewer::Recheck;
+        }
         match self.on_newer {
             // Boxed, to keep the futures of all writes small.
             OnNewer::Recheck => Box::pin(self.recheck(ctx, keys, lock)).await,

@@ -62,7 +62,7 @@ fn a_restart_undoes_all_that_a_function_did() {
 }
 
 #[test]
-fn a_procedure_that_has_committed_is_not_retried() {
+fn a_procedure_that_has_committed_restarts_only_its_statement() {
     block_on(async {
         let server = server(Vec::new()).await;
         let (mut caller, mut other) = (connect(&server).await, connect(&server).await);
@@ -74,8 +74,8 @@ fn a_procedure_that_has_committed_is_not_retried() {
             value(&mut other, "COMMIT").await
         };
         let (called, _) = tokio::join!(run(&mut caller, call), commit);
-        assert_eq!(called.err().map(|error| error.state().to_owned()).as_deref(), Some("40001"));
-        assert_eq!(value(&mut caller, "SELECT n, (SELECT count(*) FROM log) FROM counter").await, "10 1");
+        called.unwrap();
+        assert_eq!(value(&mut caller, "SELECT n, (SELECT count(*) FROM log) FROM counter").await, "11 1");
     });
 }
 

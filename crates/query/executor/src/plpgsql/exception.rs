@@ -78,7 +78,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
 }
 
 fn catches(condition: &Condition, error: &SqlError) -> bool {
-    // A restart must reach the outermost statement, which retries.
+    // A restart must reach the enclosing statement that retries.
     if error.0.retry != Retry::No || error.0.severity == Severity::Fatal {
         return false;
     }

@@ -171,6 +171,20 @@ impl SessionState {
         !self.inner.lock().is_irreversible
     }
 
+    /// Permits retries again, of work that begins after the irreversible effects. Returns the notices so far, which such a
+    /// retry must not discard.
+    pub fn begin_retry_scope(&self) -> Vec<Notice> {
+        self.begin_attempt();
+        self.inner.lock().is_irreversible = false;
+        self.take_notices()
+    }
+
+    pub fn end_retry_scope(&self, mut earlier: Vec<Notice>) {
+        let mut inner = self.inner.lock();
+        earlier.append(&mut inner.notices);
+        (inner.notices, inner.is_irreversible) = (earlier, true);
+    }
+
     /// Makes the present settings and `currval`s those to which [`SessionState::undo_attempt`] returns.
     pub fn begin_attempt(&self) {
         let mut inner = self.inner.lock();

@@ -7,7 +7,7 @@ use sqlstate::SqlResult;
 use txn::Transaction;
 
 use super::block::Block;
-use super::retry::{Attempt, Unit, retry};
+use super::retry::{Attempt, Unit, needs_own_retry, retry, retry_alone};
 use super::transaction::{abort, queue_notifications, read_portals, release_advisory_locks};
 use super::{SessionContext, StatementContext, after_commit, error_context, latest_schema, snapshot};
 
@@ -80,7 +80,11 @@ pub async fn check_deferred(cx: &StatementContext, at_commit: bool) -> SqlResult
             cx.state().begin_attempt();
         }
         // Boxed, because every statement's future contains a commit.
-        Box::pin(retry(cx, Unit::Step, &mut DeferredChecks(due))).await?;
+        if needs_own_retry(cx) {
+            Box::pin(retry_alone(cx, DeferredChecks(due))).await?;
+        } else {
+            Box::pin(retry(cx, Unit::Step, &mut DeferredChecks(due))).await?;
+        }
     }
     Ok(())
 }

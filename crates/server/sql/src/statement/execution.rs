@@ -23,6 +23,8 @@ pub enum Consumer<'a> {
     Portal { first: usize },
     /// In pieces, by a routine. A conflict restarts the outermost statement.
     Routine,
+    /// In pieces, by a routine that cannot restart. The statement itself can, until it has started.
+    IrreversibleRoutine,
 }
 
 /// A started statement. It produces rows on demand, so rows that are never requested are not locked.

@@ -104,6 +104,10 @@ impl Host for SessionHost {
         &self.functions.active.eval
     }
 
+    fn may_restart(&self) -> bool {
+        self.cx.state().may_retry_statement()
+    }
+
     fn with_catalog(&self, catalog: Arc<Catalog>) -> Arc<dyn Host> {
         Arc::new(SessionHost { cx: self.cx.clone(), functions: self.functions.with_catalog(catalog) })
     }

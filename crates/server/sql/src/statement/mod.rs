@@ -8,7 +8,8 @@
 //!
 //! * [`StatementContext`] is what one statement runs in. [`StatementContext::nested`] makes one for a routine's body.
 //! * [`runner`] starts a statement, which is then an [`Execution`]. A simple query drains it; a portal or a cursor keeps it.
-//! * [`retry`] is the only loop that runs a statement or a transaction again. Nested statements never retry.
+//! * [`retry`] is the only loop that runs a statement or a transaction again. A nested statement restarts by
+//!   itself only if the enclosing ones cannot.
 //! * [`transaction`] begins and rolls back the session's [`Block`](block::Block), and [`commit`] commits it.
 //! * Statements without a plan, and routines, are implemented above this module and reached through [`Dispatch`].
 

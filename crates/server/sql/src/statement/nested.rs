@@ -13,6 +13,7 @@ use types::{Datum, Row};
 use super::commit;
 use super::cursor::state::CursorOptions;
 use super::execution::Consumer;
+use super::retry::{Attempt, needs_own_retry, retry_alone};
 use super::{Execution, Placement, Planned, Prepared, Request, SessionContext, StatementContext};
 use super::{cursor, runner};
 use super::{host, latest_schema, planning, snapshot, transaction};
@@ -52,8 +53,13 @@ impl StatementContext {
         if let Some(pace) = &self.pace {
             pace.yield_if_due(self.env(), &self.state().cancel).await?;
         }
+        let request = Request::new(prepared, params);
+        let started = if needs_own_retry(self) {
+            Box::pin(retry_alone(self, Start(request))).await
+        } else {
+            runner::start(self, request, Consumer::Routine, None).await
+        };
         // An exception handler can read the DETAIL. Only statements that write violate constraints.
-        let started = runner::start(self, Request::new(prepared, params), Consumer::Routine, None).await;
         started.map_err(|error| self.session.hide_values(error))
     }
 
@@ -119,7 +125,8 @@ impl StatementContext {
         scroll: Option<bool>,
     ) -> SqlResult<()> {
         let options = CursorOptions { scroll, ..CursorOptions::default() };
-        cursor::open(self, name, Request::new(prepared, params), options).await
+        let mut open = OpenCursor { name, request: Request::new(prepared, params), options };
+        if needs_own_retry(self) { Box::pin(retry_alone(self, open)).await } else { open.run(self).await }
     }
 
     pub async fn fetch_cursor(&self, name: &str, direction: FetchDirection) -> SqlResult<(Vec<Field>, Vec<Row>)> {
@@ -132,6 +139,30 @@ impl StatementContext {
 
     pub fn has_cursor(&self, name: &str) -> bool {
         self.session.portals.contains(name)
+    }
+}
+
+struct Start<'a>(Request<'a>);
+
+impl Attempt for Start<'_> {
+    type Output = Execution;
+
+    async fn run(&mut self, cx: &StatementContext) -> SqlResult<Execution> {
+        runner::start(cx, self.0, Consumer::IrreversibleRoutine, None).await
+    }
+}
+
+struct OpenCursor<'a> {
+    name: &'a str,
+    request: Request<'a>,
+    options: CursorOptions,
+}
+
+impl Attempt for OpenCursor<'_> {
+    type Output = ();
+
+    async fn run(&mut self, cx: &StatementContext) -> SqlResult<()> {
+        cursor::open(cx, self.name, self.request, self.options).await
     }
 }
 

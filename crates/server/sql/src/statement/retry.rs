@@ -2,11 +2,12 @@
 //!
 //! A statement that meets a newer row version under its locks restarts at a fresh timestamp and keeps its locks. A
 //! transaction that cannot be serialized is aborted and retried if the client has seen nothing of it. Neither happens after
-//! an effect that survives a rollback, such as `setval` (protocol.md, rule 21).
+//! an effect that survives a rollback, such as `setval` (protocol.md, rule 21). The nested statements that follow such an
+//! effect restart by themselves instead (rule 40).
 
 use std::time::Duration;
 
-use sqlstate::{Retry, SqlError, SqlResult};
+use sqlstate::{Notice, Retry, SqlError, SqlResult};
 use txn::TxnError;
 
 use super::{StatementContext, snapshot, transaction};
@@ -33,6 +34,8 @@ pub enum Unit {
     Statement,
     /// A step of a statement, which restarts within the same transaction.
     Step,
+    /// A step or a nested statement within a [`RetryScope`].
+    Scope,
     /// A whole transaction.
     Transaction,
 }
@@ -53,7 +56,7 @@ pub async fn retry<A: Attempt>(cx: &StatementContext, unit: Unit, attempt: &mut 
             Err(error) => Err(error),
         };
         let error = match result {
-            Err(error) if !cx.is_nested() => error,
+            Err(error) if !cx.is_nested() || unit == Unit::Scope => error,
             result => return result,
         };
         // The same violation twice predates this attempt, whatever else has changed.
@@ -78,6 +81,41 @@ pub async fn retry<A: Attempt>(cx: &StatementContext, unit: Unit, attempt: &mut 
             }
             _ => return Err(error),
         };
+    }
+}
+
+/// True if no enclosing statement can restart any more, so that the next one needs [`retry_alone`].
+pub(super) fn needs_own_retry(cx: &StatementContext) -> bool {
+    !cx.is_read_only && !cx.state().may_retry_statement()
+}
+
+/// Runs a part of a statement that has had an irreversible effect, and restarts only that part. A conflict that remains
+/// is an ordinary error, which an exception handler can catch.
+pub(super) async fn retry_alone<A: Attempt>(cx: &StatementContext, mut attempt: A) -> SqlResult<A::Output> {
+    let _scope = RetryScope::begin(cx).await?;
+    retry(cx, Unit::Scope, &mut attempt).await.map_err(|error| error.retryable(Retry::No))
+}
+
+/// Moves the session's restart point to the present. The earlier one is of no further use, so scopes need no stack.
+struct RetryScope<'a> {
+    cx: &'a StatementContext,
+    earlier_notices: Vec<Notice>,
+    earlier_restarts: u32,
+}
+
+impl<'a> RetryScope<'a> {
+    async fn begin(cx: &'a StatementContext) -> SqlResult<RetryScope<'a>> {
+        snapshot::move_restart_point(cx).await?;
+        let earlier_restarts = std::mem::take(&mut cx.session.transaction().retries.restarts);
+        Ok(RetryScope { cx, earlier_notices: cx.state().begin_retry_scope(), earlier_restarts })
+    }
+}
+
+impl Drop for RetryScope<'_> {
+    fn drop(&mut self) {
+        self.cx.state().end_retry_scope(std::mem::take(&mut self.earlier_notices));
+        let restarts = &mut self.cx.session.transaction().retries.restarts;
+        *restarts = restarts.saturating_add(self.earlier_restarts);
     }
 }
 

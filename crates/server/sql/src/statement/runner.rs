@@ -82,6 +82,11 @@ pub async fn open(
     }
     let planned = invocation.planned.clone();
     let isolation = snapshot.open.txn.isolation();
+    let consumer = match consumer {
+        Consumer::IrreversibleRoutine if planned.locks && !planned.writes => Consumer::Portal { first: 1 },
+        Consumer::IrreversibleRoutine => Consumer::Routine,
+        other => other,
+    };
     // Under READ COMMITTED a newer row version must not be an error. A portal cannot restart for one, so it rechecks such
     // rows one by one. If its plan does not allow that, it locks all rows before the first is sent.
     let (rechecks, prefetch) = match consumer {

@@ -151,7 +151,20 @@ pub fn keep_prepared_statements(cx: &StatementContext) {
     }
 }
 
-/// Undoes the running top-level statement, and moves the transaction to a fresh timestamp. Its locks are kept.
+/// Exempts all work so far from [`restart_statement`].
+pub(super) async fn move_restart_point(cx: &StatementContext) -> SqlResult<()> {
+    transaction::keep_side_effects(cx).await?;
+    cx.session.transaction().retries.restart_point = None;
+    cx.session.block(|block| {
+        block.deferred.begin_statement();
+        if let Some(open) = block.open() {
+            open.txn.set_restart_point();
+        }
+    });
+    Ok(())
+}
+
+/// Undoes the work since the restart point, and moves the transaction to a fresh timestamp. Its locks are kept.
 pub(super) async fn restart_statement(cx: &StatementContext, open: &Open) -> SqlResult<()> {
     env::probe!("statement_restarted");
     if !cx.state().may_retry_statement() {
@@ -167,6 +180,9 @@ pub(super) async fn restart_statement(cx: &StatementContext, open: &Open) -> Sql
     cx.state().advisory.begin_statement(cx.server(), open.txn.id());
     undo_nested_statements(cx);
     cx.session.block(|block| block.deferred.restart_statement());
+    if cx.is_nested() {
+        return cx.guard(open.txn.restart_nested_statement()).await;
+    }
     cx.guard(open.txn.restart_statement()).await?;
     cx.session.transaction().retries.is_restarted = true;
     Ok(())

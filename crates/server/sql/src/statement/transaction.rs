@@ -116,10 +116,16 @@ pub fn notify(session: &SessionContext, channel: &str, payload: &str) -> SqlResu
 pub async fn materialize_portals(cx: &StatementContext) -> SqlResult<()> {
     if !cx.is_nested() && read_portals(cx, false).await? {
         // Their side effects are not the running statement's, and remain if it restarts.
-        queue_notifications(&cx.session)?;
-        cx.state().advisory.end_statement(cx.server(), false).await?;
-        resume_statement(&cx.session);
+        keep_side_effects(cx).await?;
     }
+    Ok(())
+}
+
+/// Makes the notifications and advisory locks so far outlast a restart of the running statement.
+pub(super) async fn keep_side_effects(cx: &StatementContext) -> SqlResult<()> {
+    queue_notifications(&cx.session)?;
+    cx.state().advisory.end_statement(cx.server(), false).await?;
+    resume_statement(&cx.session);
     Ok(())
 }
 
