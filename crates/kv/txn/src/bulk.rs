@@ -37,6 +37,7 @@ impl Transaction {
         assert!(snapshot.command <= state.command, "a write belongs to a command that has begun");
         let runs = state.buffer.runs();
         for (key, write) in writes {
+            state.note_write(key);
             state.buffer.put_packed(key, write, state.command, snapshot.command, &state.boundaries)?;
         }
         if state.buffer.runs() > runs {

@@ -40,6 +40,7 @@ use crate::{CatalogTimestamp, Isolation, TxnError, TxnResult, release};
 
 mod ahead;
 mod colocated;
+mod copies;
 mod locks;
 mod one_range;
 mod runs;
@@ -200,7 +201,8 @@ impl Commit<'_> {
     fn must_move_first(&self) -> bool {
         let state = self.core.state.lock();
         let is_below = state.commit_floor > self.timestamp.at && !env::sabotage("commit_below_what_was_seen");
-        self.version_key.is_some() || is_below || !state.pins.is_empty()
+        let has_older_copy = state.copies.list().iter().any(|copy| copy.read_at < self.timestamp.at);
+        self.version_key.is_some() || is_below || has_older_copy || !state.pins.is_empty()
     }
 
     /// True if the next attempt should still use one round.
@@ -250,7 +252,7 @@ impl Commit<'_> {
 
     /// Refreshes the reads to the current commit timestamp.
     async fn catch_up(&mut self) -> TxnResult<()> {
-        self.core.refresh(self.timestamp.at).await?;
+        self.refresh(self.timestamp.at).await?;
         if self.core.isolation == Isolation::Serializable {
             self.core.state.lock().timestamp = self.timestamp;
         }

@@ -25,7 +25,10 @@ impl Transaction {
         let core = self.core();
         let state = &mut *core.state.lock();
         if core.isolation == Isolation::Serializable && !core.read_only {
-            spans.for_each(|span| state.reads.add_span(span.clone()));
+            for span in spans {
+                state.copies.note_read(&span.start);
+                state.reads.add_span(span.clone());
+            }
         }
         DelegatedRead { at: core.read_timestamp(state, snapshot), reader: core.reader() }
     }

@@ -34,6 +34,7 @@
 //! | `export.rs`, `changes.rs` | all versions of a span, for backups and change streams |
 //! | `hold.rs` | locks on objects other than rows |
 //! | `read_set.rs`, `lock_set.rs`, `moving.rs` | what must stay valid when the timestamp advances |
+//! | `snapshot_reads.rs`, `copies.rs` | the reads of schema changes that need not stay valid |
 //! | `commit.rs`, `commit/`, `resolve.rs`, `release.rs` | commit, intent resolution and lock release |
 //! | `fake/` | an in-process cluster for tests (feature `fake`) |
 
@@ -64,6 +65,7 @@ mod scan;
 mod sequence;
 mod skip_locked;
 
+mod copies;
 mod hold;
 mod implicit_locks;
 mod inserts;
@@ -72,6 +74,7 @@ mod lockers;
 mod moving;
 mod owned;
 mod read_set;
+mod snapshot_reads;
 
 mod commit;
 mod release;
@@ -104,4 +107,5 @@ pub use scan::{Scan, ScanSpec};
 pub use scratch::{MemoryScratch, Scratch, ScratchFile};
 pub use skip_locked::Untracked;
 pub use snapshot::{CommandId, Snapshot, WrittenBy};
+pub use snapshot_reads::SnapshotReads;
 pub use transaction::{ReadsNow, Savepoint, Transaction};

@@ -134,7 +134,7 @@ impl Core {
         Ok(())
     }
 
-    fn refresh_spans(&self, spans: Vec<Span>, from: Timestamp, to: Timestamp) -> BoxFuture<'_, TxnResult<()>> {
+    pub fn refresh_spans(&self, spans: Vec<Span>, from: Timestamp, to: Timestamp) -> BoxFuture<'_, TxnResult<()>> {
         Box::pin(async move {
             self.client.metrics.refreshes.inc();
             let request =

@@ -136,7 +136,7 @@ impl Core {
         locks: bool,
         snapshot: Snapshot,
     ) -> TxnResult<(Timestamp, SmallVec<[(usize, Option<Bytes>); 1]>, Positions)> {
-        let state = self.state.lock();
+        let mut state = self.state.lock();
         let (at, below) = (self.read_timestamp(&state, snapshot), snapshot.command);
         if !state.buffer.shows_anything(below) && state.owned.is_empty() {
             return Ok((at, SmallVec::new(), (0..keys.len()).collect()));
@@ -144,6 +144,7 @@ impl Core {
         let mut own = SmallVec::new();
         let mut ask = Positions::new();
         for (position, key) in keys.iter().enumerate() {
+            state.copies.note_read(key);
             let written = state.buffer.get(key, below)?;
             if (written.is_none() || locks) && !state.owned.contains(key) {
                 ask.push(position);

@@ -43,11 +43,37 @@ pub(crate) struct ReadSet {
     condense_at: usize,
     /// Reads in these spans are not recorded for now.
     untracked: Vec<Span>,
+    /// Receives the reads instead, while it is undecided whether they must stay valid until the commit.
+    provisional: Option<Box<ReadSet>>,
 }
 
 impl ReadSet {
     pub fn is_empty(&self) -> bool {
-        self.reads.is_empty()
+        self.reads.is_empty() && self.provisional.as_ref().is_none_or(|reads| reads.is_empty())
+    }
+
+    pub fn is_provisional(&self) -> bool {
+        self.provisional.is_some()
+    }
+
+    pub fn begin_provisional(&mut self) {
+        assert!(!self.is_provisional(), "provisional reads do not nest");
+        self.provisional = Some(Box::default());
+    }
+
+    /// Removes the provisional reads from the set.
+    pub fn take_provisional(&mut self) -> Vec<Span> {
+        self.provisional.take().map(|reads| reads.spans()).unwrap_or_default()
+    }
+
+    /// Makes the provisional reads, and those that follow, ordinary ones.
+    pub fn keep_provisional(&mut self) {
+        let Some(provisional) = self.provisional.take() else { return };
+        if provisional.statement > 0 {
+            self.statement = self.reads.len() + provisional.statement;
+        }
+        self.reads.extend(provisional.reads);
+        self.bound();
     }
 
     /// Returns the argument for [`ReadSet::end_untracked`].
@@ -69,6 +95,9 @@ impl ReadSet {
         if self.untracked.iter().any(|untracked| untracked.contains(key)) {
             return;
         }
+        if let Some(provisional) = &mut self.provisional {
+            return provisional.add_key(key);
+        }
         self.reads.push(Read::Point(key.clone()));
         self.bound();
     }
@@ -76,6 +105,9 @@ impl ReadSet {
     pub fn add_span(&mut self, span: Span) {
         if span.is_empty() || self.is_untracked(&span) {
             return;
+        }
+        if let Some(provisional) = &mut self.provisional {
+            return provisional.add_span(span);
         }
         // The pages of one scan become one span.
         if self.reads.len() > self.statement
@@ -96,17 +128,24 @@ impl ReadSet {
 
     /// Makes the reads so far permanent.
     pub fn begin_statement(&mut self) {
+        if let Some(provisional) = &mut self.provisional {
+            provisional.begin_statement();
+        }
         self.statement = self.reads.len();
     }
 
     /// Discards the reads of the running statement.
     pub fn restart_statement(&mut self) {
+        if let Some(provisional) = &mut self.provisional {
+            provisional.restart_statement();
+        }
         self.reads.truncate(self.statement);
     }
 
     /// All reads as ordered, disjoint spans.
     pub fn spans(&self) -> Vec<Span> {
         let mut reads = self.reads.to_vec();
+        reads.extend(self.provisional.iter().flat_map(|provisional| provisional.reads.iter().cloned()));
         reads.sort_by(|a, b| a.start().cmp(b.start()));
         coalesce(reads.into_iter().map(Read::into_span))
     }

@@ -77,7 +77,11 @@ const OWN_ROWS_MAX: usize = 4096;
 
 impl Scan {
     pub(crate) fn new(core: Arc<Core>, spec: ScanSpec) -> Scan {
-        let reads_candidates = core.state.lock().reads.is_untracked(&spec.span);
+        let reads_candidates = {
+            let mut state = core.state.lock();
+            state.copies.note_read(&spec.span.start);
+            state.reads.is_untracked(&spec.span)
+        };
         Scan {
             snapshot: RegisteredSnapshot::new(core.clone(), spec.snapshot),
             left: (!spec.span.is_empty()).then(|| spec.span.clone()),

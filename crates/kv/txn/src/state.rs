@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::{FastPaths, PinnedCharge};
-use keyspace::{Key, Span, Timestamp, TxnId};
+use keyspace::{Key, Span, Timestamp, TxnId, system_span};
 use parking_lot::Mutex;
 use rpc::range::{LockMode, ReadReply, Waits};
 
 use crate::buffer::{Buffer, Write};
+use crate::copies::Copies;
 use crate::inserts::Inserts;
 use crate::load_control::Slot;
 use crate::lock_set::LockSet;
@@ -51,6 +52,7 @@ pub(crate) struct State {
     pub fetched_for: u64,
     pub buffer: Buffer,
     pub reads: ReadSet,
+    pub copies: Copies,
     /// Spans that must not change after a timestamp at any isolation level, each with the statement that pinned it.
     pub pins: Vec<(CommandId, Timestamp, Span)>,
     /// Spans that no other transaction reads or writes; see [`Transaction::own`].
@@ -117,6 +119,7 @@ impl State {
             fetched_for: 1,
             buffer,
             reads: ReadSet::default(),
+            copies: Copies::default(),
             pins: Vec::new(),
             owned: Owned::default(),
             locks: LockSet::default(),
@@ -157,7 +160,16 @@ impl State {
     pub fn put(&mut self, key: Key, write: Write, author: Option<CommandId>) -> TxnResult<()> {
         let author = author.unwrap_or(self.command);
         assert!(author <= self.command, "a write belongs to a command that has begun");
+        self.note_write(&key);
         self.buffer.put(key, write, self.command, author, &self.boundaries)
+    }
+
+    /// A write to an existing table may depend on the provisional reads.
+    #[inline]
+    pub fn note_write(&mut self, key: &[u8]) {
+        if self.reads.is_provisional() && !self.owned.contains(key) && !system_span().contains(key) {
+            self.reads.keep_provisional();
+        }
     }
 
     pub fn charge_locks(&mut self) {

@@ -144,6 +144,7 @@ impl Transaction {
             state.buffer.undo(from, to);
             state.reads.restart_statement();
             state.pins.retain(|(statement, ..)| *statement < from);
+            state.copies.restart(from);
             state.locks.restart(from);
             state.boundaries.savepoints.split_off(&from);
             state.boundaries.statement = state.next_command();
@@ -177,6 +178,17 @@ impl Transaction {
     /// Moves a transaction that has read nothing yet to a fresh timestamp. It keeps its locks.
     pub async fn renew(&self) -> TxnResult<()> {
         self.core.move_statement().await
+    }
+
+    /// Moves to a fresh timestamp if the isolation level, the reads and the schema in use allow that. Returns true if it has.
+    pub async fn try_advance(&self) -> TxnResult<bool> {
+        if self.core.keeps_snapshot() || self.core.historic {
+            return Ok(false);
+        }
+        match self.core.move_within_statement().await {
+            Err(TxnError::Serialization { .. } | TxnError::SchemaChanged { .. }) => Ok(false),
+            moved => moved.map(|()| true),
+        }
     }
 
     /// The transaction's read timestamp and its current command. A statement takes it once, after
@@ -278,6 +290,7 @@ impl Transaction {
         let state = &mut *self.core.state.lock();
         // The only other writers of an owned span are the transactions that write it ahead for this commit.
         if !state.owned.contains_span(&span) {
+            state.reads.keep_provisional();
             state.pins.push((state.boundaries.statement, state.timestamp.at, span));
         }
     }
@@ -288,6 +301,10 @@ impl Transaction {
     /// With `ahead`, the commit may write the span first, in separate transactions.
     pub fn own(&self, span: Span, ahead: Option<AheadRows>) {
         self.core.state.lock().owned.add(span, ahead);
+    }
+
+    pub fn owns(&self, span: &Span) -> bool {
+        self.core.state.lock().owned.contains_span(span)
     }
 
     /// Buffers a write of the current command; `None` deletes. `changes_key` is true if the row is deleted or a column of
@@ -328,6 +345,12 @@ impl Transaction {
     /// The memory that the buffered writes take, in bytes.
     pub fn buffered_bytes(&self) -> usize {
         self.core.state.lock().buffer.bytes()
+    }
+
+    /// An estimate of what a commit stores, in bytes. It includes the writes that were spilled.
+    pub fn commit_bytes(&self) -> usize {
+        let buffer = &self.core.state.lock().buffer;
+        buffer.bytes() + buffer.spilled_bytes()
     }
 
     /// Creates a savepoint, between statements or inside one. It sends no request.

@@ -5,6 +5,7 @@ mod backup;
 mod builtins_page;
 mod check_table;
 mod concurrent_writes;
+mod copies;
 mod copy;
 mod ddl;
 mod ddl_beside_writers;

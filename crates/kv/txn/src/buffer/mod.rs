@@ -97,6 +97,8 @@ pub(crate) struct Buffer {
     stale_entries: usize,
     /// Memory that `keys` and `journal` take.
     bytes: usize,
+    /// The memory that spills have freed.
+    spilled_bytes: usize,
     limit_bytes: usize,
     reserved: Option<Reservation>,
     scratch: Option<Arc<dyn Scratch>>,
@@ -133,6 +135,7 @@ impl Buffer {
             journal: Vec::new(),
             stale_entries: 0,
             bytes: 0,
+            spilled_bytes: 0,
             limit_bytes,
             reserved: budget.map(Budget::reservation),
             scratch,
@@ -175,6 +178,10 @@ impl Buffer {
     #[inline]
     fn unspilled_bytes(&self) -> usize {
         self.bytes + self.tail_bytes + self.backlog.as_deref().map_or(0, Backlog::bytes)
+    }
+
+    pub fn spilled_bytes(&self) -> usize {
+        self.spilled_bytes
     }
 
     pub fn runs(&self) -> usize {
@@ -305,6 +312,7 @@ impl Buffer {
 
     fn spill(&mut self, scratch: &dyn Scratch) -> TxnResult<()> {
         tracing::debug!(bytes = self.unspilled_bytes(), "spilling a write buffer");
+        self.spilled_bytes += self.unspilled_bytes();
         for Tail { mut run, .. } in self.tails.drain(..) {
             run.seal();
             self.runs.push(run);

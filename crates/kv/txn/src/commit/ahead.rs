@@ -85,6 +85,10 @@ impl Commit<'_> {
     }
 
     async fn write_spans_ahead(&mut self, spans: Vec<(Span, AheadRows)>) -> TxnResult<()> {
+        if self.must_move_first() {
+            // A commit that is bound to fail should not store its rows first.
+            self.refresh(self.core.client.fresh().await?.at).await?;
+        }
         self.core.client.metrics.commits_ahead.inc();
         self.core.fast_paths.count(FastPath::WriteAhead);
         let note = |rows: &AheadRows| (rows.note.0.clone(), put(Some(rows.note.1.clone())));

@@ -117,7 +117,7 @@ impl Commit<'_> {
     }
 
     /// The first key at or above `from` that the commit has to write.
-    fn first_write_from(&self, buffer: &Buffer, mut from: Key) -> TxnResult<Option<Key>> {
+    pub(super) fn first_write_from(&self, buffer: &Buffer, mut from: Key) -> TxnResult<Option<Key>> {
         loop {
             let mut first = None;
             buffer.visit(&Span::new(from, Key::MAX), false, CommandId::MAX, |written| {

@@ -8,10 +8,9 @@ use std::collections::BTreeMap;
 
 use catalog::{
     CheckDescriptor, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, Table, TableDescriptor,
-    Volatility,
 };
 use functions::Expr;
-use keyspace::{IndexId, Span, index_span, table_span};
+use keyspace::{IndexId, index_span, table_span};
 use planner::bind::{self, Bound};
 use planner::optimise::{Planning, optimise};
 use planner::plan::{Field, Node, Plan, Scan};
@@ -27,24 +26,6 @@ pub fn keep_rows(editor: &Editor<'_>, table: &TableDescriptor) {
     if let Some(storage) = table.storage().filter(|_| table.stores_rows()) {
         editor.cx.txn.pin(index_span(storage, IndexId::PRIMARY));
     }
-}
-
-/// The storage that the validation of a table's NOT VALID constraints reads, and in which writers enforce them. It is empty
-/// if a check calls a function that may read or write rows, because writers do not preserve the result of such a check.
-pub fn validated_spans(editor: &Editor<'_>, table: &Table) -> Vec<Span> {
-    let depends_on_row_only = |check: &CheckDescriptor| {
-        check.condition.over_row(table).is_ok_and(|mut condition| {
-            condition.refresh(&editor.definitions());
-            !condition.calls_routine() || condition.volatility() == Volatility::Immutable
-        })
-    };
-    if !table.checks.iter().all(|check| check.validated || depends_on_row_only(check)) {
-        return Vec::new();
-    }
-    let keys = table.foreign_keys.iter().filter(|key| !key.validated && !table.is_derived_key(key));
-    let parents = keys.filter_map(|key| editor.catalog.table(key.target));
-    let members = parents.flat_map(|parent| editor.catalog.partition_tree(parent)).chain([table]);
-    members.filter_map(|member| member.storage()).map(table_span).collect()
 }
 
 /// Makes concurrent transactions that have written to the table fail, because they did not check a new constraint that is
@@ -115,7 +96,11 @@ pub async fn load_query(editor: &mut Editor<'_>, table: &Table, mut query: Bound
     let plan = bind::load_rows(table, query.plan, None);
     let plan =
         optimise(plan, &mut Planning { slots: query.slots, cancellation: &|| editor.cx.host.check_cancellation() })?;
-    load(editor, table, &plan).await
+    let txn = editor.cx.txn;
+    let reads = txn.snapshot_reads();
+    let rows = load(editor, table, &plan).await?;
+    reads.copied_to(table_span(table.storage().expect("a query is stored in a relation with rows")));
+    Ok(rows)
 }
 
 /// Runs the table's stored expressions as its owner until the result is dropped, so that they cannot use the privileges of

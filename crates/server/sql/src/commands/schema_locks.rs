@@ -12,7 +12,7 @@ use crate::statement::StatementContext;
 use crate::statement::block::{Block, Open};
 use crate::statement::locks::{self, BLOCK};
 use crate::statement::retry::sleep;
-use crate::statement::snapshot::StatementSnapshot;
+use crate::statement::snapshot::{StatementSnapshot, reload};
 
 type Lock = (Table, LockMode);
 
@@ -35,6 +35,7 @@ pub async fn acquire(
 ) -> SqlResult<()> {
     loop {
         let (open, mut missing) = (&snapshot.open, needed(&snapshot.catalog));
+        missing.iter().for_each(|(table, mode)| locks::require_current_copies(open, table, *mode));
         missing.retain(|(table, mode)| !open.used.lock_held(table.oid).is_some_and(|held| held.includes(*mode)));
         if missing.is_empty() {
             break;
@@ -45,10 +46,14 @@ pub async fn acquire(
             Locking::Concurrently => together(cx, open, &missing, true).await?,
         };
         // Even without a wait, a writer may have committed between the snapshot and the lock.
-        if !has_waited && (cx.is_nested() || !cx.session().block_is(Block::may_advance)) {
+        let stops_writers = missing.iter().any(|(table, mode)| locks::frozen_rows(open, table, *mode).is_some());
+        if has_waited || !cx.is_nested() && cx.session().block_is(Block::may_advance) {
+            locks::after_wait(cx, snapshot).await?;
+        } else if stops_writers && cx.guard(open.txn.try_advance()).await? {
+            reload(cx, snapshot).await?;
+        } else {
             break;
         }
-        locks::after_wait(cx, snapshot).await?;
     }
     cx.session().block(|block| block.has_queried = true);
     Ok(())

@@ -65,7 +65,11 @@ async fn prepare_commit(cx: &StatementContext) -> SqlResult<()> {
 }
 
 async fn commit_transaction(session: &SessionContext, txn: Option<Transaction>, block: &Block) -> SqlResult<()> {
+    let bytes = txn.as_ref().map_or(0, Transaction::commit_bytes);
     let committed = session.listener.commit(txn, &block.notifications).await;
+    if committed.is_err() {
+        session.transaction().failed_commit_bytes += bytes;
+    }
     committed.map_err(|error| error_context::commit_error(session, error))
 }
 

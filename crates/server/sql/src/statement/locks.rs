@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use catalog::Table;
 use catalog_store::rows::table_lock_key;
+use keyspace::{Span, table_span};
 use sqlstate::{Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
 use txn::{Keep, LockMode, LockWait};
 use types::Oid;
@@ -19,6 +20,19 @@ pub const BLOCK: LockWait = LockWait::Block { timeout: None };
 /// Weak modes do not conflict with each other. Queries and DML take only these.
 pub fn is_weak(mode: LockMode) -> bool {
     mode <= LockMode::RowExclusive
+}
+
+/// The rows whose writers this lock excludes, if other transactions know of them.
+pub fn frozen_rows(open: &Open, table: &Table, mode: LockMode) -> Option<Span> {
+    let rows = table_span(table.storage()?);
+    (!mode.is_compatible_with(LockMode::RowExclusive) && !open.txn.owns(&rows)).then_some(rows)
+}
+
+/// A statement that excludes a table's writers may discard its rows, and rely on an earlier copy (protocol.md, rule 53).
+pub fn require_current_copies(open: &Open, table: &Table, mode: LockMode) {
+    if let Some(rows) = frozen_rows(open, table, mode) {
+        open.txn.require_current_copies(&rows);
+    }
 }
 
 /// Records the plan's tables and takes their weak locks. Returns false if the statement must be planned again, because
@@ -141,6 +155,7 @@ pub async fn lock_table(
         let has_waited = take(cx, open, table.oid, mode, wait).await.map_err(name_table)?;
         return Ok(has_waited || cx.session.block_is(Block::may_advance));
     }
+    require_current_copies(open, table, mode);
     if held == Some(mode) {
         return Ok(false);
     }

@@ -15,6 +15,9 @@ use super::{StatementContext, snapshot, transaction};
 /// Retries of each kind before the client gets the error.
 const RETRIES_MAX: u32 = 100;
 
+/// A failed commit may have stored all its rows. No retry follows once the commits of earlier retries exceed this size.
+const RETRIED_BYTES_MAX: usize = 16 << 20;
+
 /// Work that [`retry`] can repeat.
 pub trait Attempt: Send {
     type Output: Send;
@@ -47,9 +50,24 @@ struct Origin {
     may_abort: bool,
 }
 
+/// The transactions that were aborted for a retry.
+#[derive(Default)]
+struct Aborts {
+    count: u32,
+    /// The session's `failed_commit_bytes` after the first attempt.
+    bytes_before: Option<usize>,
+}
+
+impl Aborts {
+    fn allow_another(&mut self, cx: &StatementContext) -> bool {
+        let bytes = cx.session.transaction().failed_commit_bytes;
+        self.count < RETRIES_MAX && bytes - *self.bytes_before.get_or_insert(bytes) <= RETRIED_BYTES_MAX
+    }
+}
+
 pub async fn retry<A: Attempt>(cx: &StatementContext, unit: Unit, attempt: &mut A) -> SqlResult<A::Output> {
     let origin = Origin::of(cx, unit);
-    let (mut aborts, mut duplicate, mut recovered) = (0, None, Ok(()));
+    let (mut aborts, mut duplicate, mut recovered) = (Aborts::default(), None, Ok(()));
     loop {
         let result = match recovered {
             Ok(()) => attempt.run(cx).await,
@@ -74,10 +92,10 @@ pub async fn retry<A: Attempt>(cx: &StatementContext, unit: Unit, attempt: &mut 
                 Box::pin(snapshot::restart_statement(cx, &open)).await
             }
             (Retry::Statement, _) if unit != Unit::Transaction => return Err(error),
-            (_, open) if aborts < RETRIES_MAX && origin.allows_abort(cx) && attempt.rewind(&error) => {
+            (_, open) if aborts.allow_another(cx) && origin.allows_abort(cx) && attempt.rewind(&error) => {
                 drop(open);
-                aborts += 1;
-                Box::pin(restart_transaction(cx, origin, aborts)).await
+                aborts.count += 1;
+                Box::pin(restart_transaction(cx, origin, aborts.count)).await
             }
             _ => return Err(error),
         };

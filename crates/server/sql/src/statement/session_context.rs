@@ -41,6 +41,8 @@ pub struct TransactionState {
     pub catalog: Option<Arc<Catalog>>,
     pub prefetched: Option<Prefetched>,
     pub retries: Retries,
+    /// The size of all commits of the session that have failed.
+    pub failed_commit_bytes: usize,
 }
 
 /// A timestamp that Parse has fetched, and that also serves the Execute which had already arrived.

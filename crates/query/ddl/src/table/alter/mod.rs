@@ -15,14 +15,13 @@ use std::collections::BTreeSet;
 use catalog::{ObjectId, Table, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{AlterTable, AlterTableAction, ColumnChange, ObjectKind, ObjectReference};
-use txn::ScanSpec;
 use types::Oid;
 
 use self::alteration::{AddedColumns, Alteration, Scope};
 use self::order::Step;
 use crate::access::ownership;
 use crate::editor::{kinds, lookup, roles};
-use crate::relation::{columns, partitions, rewrite, triggers};
+use crate::relation::{columns, partitions, triggers};
 use crate::table::partition::attach;
 use crate::table::{derived_keys, split};
 use crate::{AfterCommit, Editor, address};
@@ -100,19 +99,14 @@ async fn alter_one(
     let lost = editor.lost_primary_key.iter().position(|lost| lost.oid == table);
     let original = lost.map(|position| editor.lost_primary_key.remove(position)).unwrap_or_else(|| editor.table(table));
     let must_keep_rows = !only_validates(editor, &original, actions).await?;
-    let spans = if must_keep_rows { Vec::new() } else { rewrite::validated_spans(editor, &original) };
-    // Writers preserve a successful validation, so its reads need not be repeatable at the commit.
     let txn = editor.cx.txn;
-    let untracked = txn.untracked(&spans);
-    let result = Box::pin(run_steps(editor, original, actions, scope, added, must_keep_rows)).await;
-    drop(untracked);
-    if result.is_err() {
-        // A writer can remove a violation, and the transaction can go on from a savepoint after it has seen one.
-        for span in spans {
-            txn.scan(ScanSpec::new(txn.snapshot(), span)).track_rest();
-        }
+    let reads = (!must_keep_rows).then(|| txn.snapshot_reads());
+    Box::pin(run_steps(editor, original, actions, scope, added, must_keep_rows)).await?;
+    // Writers preserve a successful validation, but they can remove a violation.
+    if let Some(reads) = reads {
+        reads.validated();
     }
-    result
+    Ok(())
 }
 
 async fn run_steps(

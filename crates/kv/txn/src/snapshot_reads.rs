@@ -1,0 +1,64 @@
+//! Long reads of schema changes that need one snapshot, but need not be repeatable at the commit (protocol.md, rule 53).
+//!
+//! A schema change commits at a fresh timestamp. Under SERIALIZABLE, any concurrent write to a table that it has scanned
+//! would fail its refresh, on every attempt. The other levels have no read set, so nothing here concerns them.
+
+use keyspace::{Span, system_span};
+
+use crate::state::Core;
+use crate::{Isolation, Transaction};
+
+/// Collects reads that may leave the read set. They stay if it is dropped, as after an error, or if the transaction
+/// writes to an existing table meanwhile.
+#[must_use]
+pub struct SnapshotReads<'t>(Option<&'t Core>);
+
+impl Transaction {
+    /// Within another such guard, the reads belong to the outer one.
+    pub fn snapshot_reads(&self) -> SnapshotReads<'_> {
+        let core = &**self.core();
+        let state = &mut *core.state.lock();
+        if core.isolation != Isolation::Serializable || state.reads.is_provisional() || state.copies.is_full() {
+            return SnapshotReads(None);
+        }
+        state.reads.begin_provisional();
+        SnapshotReads(Some(core))
+    }
+
+    /// Makes the commit fail if what was copied from `table` has changed. The transaction is about to lock that table, and
+    /// may then discard its rows.
+    pub fn require_current_copies(&self, table: &Span) {
+        self.core().state.lock().copies.note_locked(table);
+    }
+}
+
+impl SnapshotReads<'_> {
+    /// The reads have validated a constraint that all writers enforce.
+    pub fn validated(self) {
+        self.finish(None);
+    }
+
+    /// The result of the reads is stored in `target`, which the transaction owns.
+    pub fn copied_to(self, target: Span) {
+        self.finish(Some(target));
+    }
+
+    fn finish(self, target: Option<Span>) {
+        let Some(core) = self.0 else { return };
+        let (state, system) = (&mut *core.state.lock(), system_span());
+        let (catalog, rows): (Vec<Span>, Vec<Span>) =
+            state.reads.take_provisional().into_iter().partition(|span| span.overlaps(&system));
+        catalog.into_iter().for_each(|span| state.reads.add_span(span));
+        if let Some(target) = target {
+            state.copies.add(state.command, state.timestamp.at, rows, target);
+        }
+    }
+}
+
+impl Drop for SnapshotReads<'_> {
+    fn drop(&mut self) {
+        if let Some(core) = self.0 {
+            core.state.lock().reads.keep_provisional();
+        }
+    }
+}
