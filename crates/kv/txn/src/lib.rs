@@ -64,6 +64,7 @@ mod read_ahead;
 mod scan;
 mod sequence;
 mod skip_locked;
+mod weak_locks;
 
 mod copies;
 mod hold;

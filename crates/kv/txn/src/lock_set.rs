@@ -328,6 +328,12 @@ impl LockSet {
         self.grants(key).is_some()
     }
 
+    /// True if `key` is locked in a mode below `mode`, and no command before `since` relies on that.
+    pub fn is_weaker_since(&self, key: &Key, mode: LockMode, since: CommandId) -> bool {
+        let is_weaker = |grant: &Grant| !grant.mode.includes(mode) && (grant.since >= since || !grant.counts);
+        self.grants(key).is_some_and(|grants| grants.iter().all(is_weaker))
+    }
+
     pub fn list(&self) -> Vec<(Key, LockMode)> {
         self.within(&Span::all()).filter_map(|(key, grants)| Some((key, strongest(grants)?))).collect()
     }

@@ -10,7 +10,7 @@ use keyspace::Key;
 use planner::plan::write::{CheckedRow, ConflictAction, OnConflict};
 use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
-use txn::{LockMode, WrittenBy};
+use txn::{Isolation, LockMode, WrittenBy};
 use types::{Datum, Row};
 
 use super::after::SharedQueue;
@@ -312,6 +312,12 @@ async fn look_up(ctx: &Context, proposed: &[Proposed], updates: bool) -> SqlResu
                 keys.holders.insert(key.clone(), index.table().locator(index.format())?.row_key(key, &value)?);
             }
         }
+    }
+    // As in PostgreSQL, a row that the snapshot does not show must not decide the outcome. SERIALIZABLE has the read set.
+    if !updates && !keys.holders.is_empty() && ctx.txn().isolation() == Isolation::RepeatableRead {
+        let rows: BTreeSet<&Key> = keys.holders.values().collect();
+        let unlocked = ctx.txn().unlocked_among(&Vec::from_iter(rows.into_iter().cloned()));
+        ctx.txn().require_unchanged(ctx.snapshot(), unlocked).await?;
     }
     Ok(keys)
 }

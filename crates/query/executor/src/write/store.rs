@@ -266,7 +266,13 @@ impl Writes {
         keys.extend(released.map(|write| self.key(write).into()).chain(self.upgrades.iter().cloned()));
         keys.sort_unstable();
         keys.dedup();
-        let found = if keys.is_empty() { Vec::new() } else { latest::get(ctx, &keys, Some(CLAIM)).await? };
+        let found = if keys.is_empty() {
+            Vec::new()
+        } else if !self.upgrades.is_empty() && ctx.shared.host.may_restart() {
+            ctx.txn().get_upgrading(ctx.snapshot(), &keys, CLAIM).await?
+        } else {
+            latest::get(ctx, &keys, Some(CLAIM)).await?
+        };
         let is_taken = |claim: &Write| {
             let exists = position_in(&keys, claim).is_some_and(|at| found[at].is_some());
             let freed_by =

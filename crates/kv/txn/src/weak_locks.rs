@@ -1,0 +1,53 @@
+//! What statements need that lock a row weakly or not at all: a later upgrade, or a check for concurrent changes.
+
+use bytes::Bytes;
+use env::BoxFuture;
+use keyspace::{Key, Span};
+use rpc::range::{LockSpec, LockWait};
+
+use crate::{Conflict, Snapshot, Transaction, TxnError, TxnResult};
+
+impl Transaction {
+    /// [`Transaction::get_latest`] for keys that include rows which the statement with `snapshot` has locked more weakly.
+    /// It releases such a row before it waits for it, because the other holder may be about to update the row, and the two
+    /// would deadlock. The statement must restart if the row changes meanwhile.
+    pub fn get_upgrading<'a>(
+        &'a self,
+        snapshot: Snapshot,
+        keys: &'a [Key],
+        lock: LockSpec,
+    ) -> BoxFuture<'a, TxnResult<Vec<Option<Bytes>>>> {
+        Box::pin(async move {
+            let (latest, at_once) = (snapshot.with_own_writes(), LockSpec { wait: LockWait::NoWait, ..lock });
+            loop {
+                let busy = match self.get_latest(latest, keys, Some(at_once)).await {
+                    Err(TxnError::LockNotAvailable { key, .. }) => key,
+                    result => return result,
+                };
+                let may_release = {
+                    let state = self.core().state.lock();
+                    state.locks.is_weaker_since(&busy, lock.mode, snapshot.command) && !state.buffer.writes(&busy)?
+                };
+                if !may_release {
+                    return self.get_latest(latest, keys, Some(lock)).await;
+                }
+                self.release_awaited(vec![busy.clone()]).await?;
+                self.get(snapshot, &[busy], Some(lock)).await?;
+            }
+        })
+    }
+
+    /// Fails with `Serialization` if another transaction has changed one of `keys`, which ascend, since `snapshot`.
+    pub fn require_unchanged(&self, snapshot: Snapshot, keys: Vec<Key>) -> BoxFuture<'_, TxnResult<()>> {
+        Box::pin(async move {
+            let (core, spans) = (self.core(), keys.into_iter().map(Span::point).collect());
+            let now = core.client.fresh().await?.at;
+            core.refresh_spans(spans, snapshot.timestamp, now).await.map_err(|error| match error {
+                TxnError::Serialization { key, other, .. } => {
+                    TxnError::serialization(Conflict::Overwritten, key, other)
+                }
+                other => other,
+            })
+        })
+    }
+}
