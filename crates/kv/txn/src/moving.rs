@@ -18,6 +18,10 @@ use crate::{CatalogTimestamp, GuardedTxn, Isolation, TxnError, TxnResult};
 /// The most reads whose refresh is left to their locks.
 const UNREFRESHED_MAX: usize = 32;
 
+fn have_same_catalog(a: CatalogTimestamp, b: CatalogTimestamp) -> bool {
+    a.catalog == b.catalog && !a.unsettled && !b.unsettled
+}
+
 impl State {
     /// Returns true if every read is of a row that the transaction has kept locked since. The commit validates those locks, so
     /// the reads need no refresh unless a rollback releases them.
@@ -46,8 +50,7 @@ impl Core {
             (state.timestamp, state.guard.clone(), state.catalog_change.is_some())
         };
         assert!(timestamp.at > old.at, "the oracle's timestamps increase");
-        let same_catalog = timestamp.catalog == old.catalog && !timestamp.unsettled && !old.unsettled;
-        if let (false, Some(guard)) = (same_catalog, guard)
+        if let (false, Some(guard)) = (have_same_catalog(old, timestamp), guard)
             && let Some(what) = guard.changed_at(timestamp, GuardedTxn { id: self.id, changes_catalog }).await?
         {
             return Err(TxnError::SchemaChanged { what });
@@ -93,6 +96,11 @@ impl Core {
             self.refresh(timestamp.at).await?;
         }
         let mut state = self.state.lock();
+        if state.catalog_editors.strong_count() > 0 && !have_same_catalog(state.timestamp, timestamp) {
+            return Err(TxnError::SchemaChanged {
+                what: "The catalog was changed by a concurrent transaction.".to_owned(),
+            });
+        }
         match self.isolation {
             Isolation::ReadCommitted => state.move_keeping_catalogs(timestamp),
             Isolation::RepeatableRead | Isolation::Serializable => state.move_to(timestamp),

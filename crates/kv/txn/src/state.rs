@@ -1,6 +1,6 @@
 //! The state of an open transaction, which its handle, its scans and its commit share.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use env::{FastPaths, PinnedCharge};
@@ -77,6 +77,8 @@ pub(crate) struct State {
     pub guard: Option<Arc<dyn SchemaGuard>>,
     /// The catalog's version key, if the transaction changes the catalog.
     pub catalog_change: Option<Key>,
+    /// Shared with the guards of [`Transaction::edit_catalog`].
+    pub catalog_editors: Weak<()>,
     /// True if the snapshot was imported from another transaction.
     pub has_adopted: bool,
     /// See [`Transaction::read_now`].
@@ -134,6 +136,7 @@ impl State {
             lock_timeout,
             guard: None,
             catalog_change: None,
+            catalog_editors: Weak::new(),
             has_adopted: false,
             reads_now: None,
             phase: Phase::Open,

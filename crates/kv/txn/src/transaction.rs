@@ -457,6 +457,16 @@ impl Transaction {
         self.core.state.lock().catalog_change = Some(version_key);
     }
 
+    /// Until the guard is dropped, nested statements do not move the transaction to another catalog version. The running
+    /// schema change would miss what has changed in between.
+    #[must_use]
+    pub fn edit_catalog(&self) -> impl Send + use<> {
+        let editors = &mut self.core.state.lock().catalog_editors;
+        let guard = editors.upgrade().unwrap_or_default();
+        *editors = Arc::downgrade(&guard);
+        guard
+    }
+
     pub fn changes_catalog(&self) -> bool {
         self.core.state.lock().catalog_change.is_some()
     }

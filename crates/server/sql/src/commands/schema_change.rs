@@ -173,6 +173,7 @@ impl Attempt for Execute<'_> {
         };
         let (host, path) = (self.host(cx, &snapshot), cx.search_path(&snapshot.catalog));
         let context = host.context(&snapshot, &path);
+        let _editing = snapshot.open.txn.edit_catalog();
         let _as_table_owner = self.authorize(cx, &snapshot)?.and_then(|owner| cx.restrict_to(owner));
         let outcome = match self.change {
             Change::Statement(statement) => cx.guard(ddl::execute(context, statement)).await?,
