@@ -7,7 +7,7 @@ use crate::isolation_runner;
 use crate::process;
 
 /// After a spec's setup: its tables cut between the first keys.
-const SEVERAL_RANGES: [(&str, &str); 9] = [
+const SEVERAL_RANGES: [(&str, &str); 13] = [
     ("hermitage", "ALTER TABLE test SPLIT AT VALUES (2), (3), (4)"),
     ("foreign_keys", "ALTER TABLE parent SPLIT AT VALUES (2); ALTER TABLE child SPLIT AT VALUES (1)"),
     ("partition_keys", ""),
@@ -16,6 +16,10 @@ const SEVERAL_RANGES: [(&str, &str); 9] = [
     ("advisory_locks", ""),
     ("deadlocks", "ALTER TABLE a SPLIT AT VALUES (2)"),
     ("table_locks", "ALTER TABLE account SPLIT AT VALUES (2)"),
+    ("queue_order", "ALTER TABLE stock SPLIT AT VALUES (1)"),
+    ("large_inserts", "ALTER TABLE item SPLIT AT VALUES (1000)"),
+    ("routine_waits", "ALTER TABLE account SPLIT AT VALUES (2)"),
+    ("weak_locks", "ALTER TABLE parent SPLIT AT VALUES (2)"),
     ("savepoints", "ALTER TABLE job SPLIT AT VALUES (2)"),
 ];
 

@@ -220,8 +220,8 @@ async fn lock(txn: &Transaction, name: &str) -> Result<(), TxnError> {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_deadlock_over_two_nodes_is_broken() {
+/// Node 1 leads the range of the key "a", and node 2 that of "z".
+async fn with_two_leaders() -> Cluster {
     let cluster = start_in_virtual_time(options(3)).await;
     limited("splitting", cluster.node(0).txn().split_at(key("m"))).await.unwrap();
     until("reporting the halves", || user_ranges(&cluster).len() == 2).await;
@@ -232,6 +232,38 @@ async fn a_deadlock_over_two_nodes_is_broken() {
         ask(&cluster, ClusterRequest::Move { range, wish: Wish::Leader { on } }).await.unwrap();
         until("moving a leader", || range_of(name).unwrap().leader == Some(on)).await;
     }
+    cluster
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cycle_through_a_queue_over_two_nodes_aborts_no_transaction() {
+    let cluster = with_two_leaders().await;
+    let holder = cluster.node(0).txn().begin(SERIALIZABLE).await.unwrap();
+    let first = cluster.node(1).txn().begin(SERIALIZABLE).await.unwrap();
+    let second = cluster.node(2).txn().begin(SERIALIZABLE).await.unwrap();
+    let wait = LockWait::Block { timeout: None };
+    holder.hold(&key("a"), LockMode::RowExclusive, wait, txn::Keep::ToTheEnd).await.unwrap();
+    lock(&second, "z").await.unwrap();
+    let take = |txn: Transaction, seconds: u64, key: Key, mode: LockMode| async move {
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        let outcome = txn.hold(&key, mode, wait, txn::Keep::ToTheEnd).await.map(drop);
+        txn.rollback().await;
+        outcome
+    };
+    let all = async {
+        tokio::join!(
+            take(first, 0, key("a"), LockMode::TableShare),
+            take(second, 1, key("a"), LockMode::RowExclusive),
+            take(holder, 2, key("z"), LockMode::Update),
+        )
+    };
+    assert_eq!(limited("reordering the queue", all).await, (Ok(()), Ok(()), Ok(())));
+    limited("stopping", cluster.shut_down()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deadlock_over_two_nodes_is_broken() {
+    let cluster = with_two_leaders().await;
     let one = cluster.node(0).txn().begin(SERIALIZABLE).await.unwrap();
     let two = cluster.node(1).txn().begin(SERIALIZABLE).await.unwrap();
     limited("locking", async { lock(&one, "a").await.and(lock(&two, "z").await) }).await.unwrap();
