@@ -12,7 +12,7 @@ pub fn format_timestamp(at: Timestamp) -> String {
 }
 
 fn format_ms(unix_ms: u64) -> String {
-    Datum::TimestampTz((unix_ms as i64 - EPOCH_MS) * 1000).text_form(SqlType::TIMESTAMPTZ, &EvalContext::detached())
+    Datum::TimestampTz((unix_ms as i64 - EPOCH_MS) * 1000).describe(SqlType::TIMESTAMPTZ, &EvalContext::detached())
 }
 
 /// The name of a backup's folder, such as `20261121-040000.250000007`. The last digits are the timestamp's counter, so

@@ -34,8 +34,8 @@ pub use descriptor::*;
 pub use initial::{public_schema, public_schema_acl, superuser};
 pub use lsn::Lsn;
 pub use snapshot::{
-    Catalog, CatalogDefinitions, CatalogReads, Named, Principal, Protection, Published, RequiredColumns, Requirement,
-    RoleUse, SearchPath,
+    Catalog, CatalogDefinitions, CatalogReads, KeyLimits, Named, Principal, Protection, Published, RequiredColumns,
+    Requirement, RoleUse, SearchPath,
 };
 pub use system_column::SystemColumn;
 pub use table_use::TableUse;

@@ -1,6 +1,6 @@
 //! Names of locales, as CREATE DATABASE and the `lc_*` settings take them, and the versions of their sort keys.
 
-use types::Collation;
+use types::{Collation, KeyFormat};
 
 use crate::descriptor::{IndexColumn, IndexDescriptor, TableDescriptor};
 
@@ -33,11 +33,15 @@ impl Locale {
 }
 
 impl TableDescriptor {
-    /// The version of the sort keys that this build puts into an index; `None` if its key has no linguistic collation.
+    /// The version of the sort keys that this build puts into an index; `None` if its key cannot have a linguistic collation.
     pub fn current_collation_version(&self, index: &IndexDescriptor) -> Option<&'static str> {
         let collation = |part: &IndexColumn| {
             part.collation.map_or_else(|| self.key_type(part, index.expression(part)).collation, Collation::from_oid)
         };
+        let has_parts = |part: &IndexColumn| self.key_type(part, index.expression(part)).has_parts();
+        if index.key_format == KeyFormat::Typed && index.columns.iter().any(has_parts) {
+            return Some(Collation::VERSION);
+        }
         index.columns.iter().find_map(|part| collation(part).version())
     }
 

@@ -35,7 +35,11 @@ impl Lsn {
 
     /// `None` for NULL.
     pub fn from_datum(value: &Datum) -> Option<Lsn> {
-        if value.is_null() { None } else { Lsn::parse(&value.text_form(SqlType::PG_LSN, &EvalContext::detached())) }
+        if value.is_null() {
+            None
+        } else {
+            Lsn::parse(&value.text_form(SqlType::PG_LSN, &EvalContext::detached()).ok()?)
+        }
     }
 }
 

@@ -69,6 +69,9 @@ use self::user_type::{composite, domain, enumeration};
 pub fn execute<'a>(context: DdlContext<'a>, statement: &'a Ddl) -> BoxFuture<'a, SqlResult<DdlOutcome>> {
     Box::pin(async move {
         let mut editor = Editor::new(context);
+        if editor.cx.host.is_version_active(keyspace::cluster_version::V8).await {
+            editor.key_format = types::KeyFormat::Typed;
+        }
         run(&mut editor, statement).await?;
         table::alter::restore_primary_indexes(&mut editor).await?;
         options::ttl::check_tables(&editor).await?;

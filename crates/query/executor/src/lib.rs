@@ -25,6 +25,7 @@ mod operator;
 mod operators;
 mod ordering;
 mod pace;
+mod partition_key;
 mod plan_ref;
 pub mod plpgsql;
 mod point;

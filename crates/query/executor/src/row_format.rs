@@ -24,8 +24,8 @@ use keyspace::{IndexId, Key};
 use parking_lot::RwLock;
 use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
-use types::Row;
 use types::rows::Layout;
+use types::{Row, SqlType};
 
 pub use self::index::IndexFormat;
 
@@ -69,9 +69,10 @@ impl TableFormat {
         })
     }
 
-    /// Whether it has columns of composite types, which ALTER TYPE can change without changing the table.
+    /// Whether it follows from the definitions of types, which ALTER TYPE can change without changing the table.
     pub fn depends_on_types(&self) -> bool {
-        self.table.visible_columns().any(|column| column.ty.element().unwrap_or(column.ty).is_composite())
+        let key_types = self.indexes.iter().flat_map(|index| &index.parts).map(|(_, ty)| *ty);
+        self.table.visible_columns().map(|column| column.ty).chain(key_types).any(SqlType::has_parts)
     }
 
     pub fn primary(&self) -> &IndexFormat {

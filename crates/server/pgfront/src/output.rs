@@ -87,7 +87,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
             encoded.clear();
             match self.formats.of(position) {
                 0 => {
-                    value.to_text_bytes(field.ty, ctx, encoded);
+                    value.to_text_bytes(field.ty, ctx, encoded)?;
                     converter.encode(encoded, 0)?;
                 }
                 1 => value.to_binary(field.ty, ctx, encoded)?,

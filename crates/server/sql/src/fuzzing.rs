@@ -23,7 +23,7 @@ pub fn type_input(input: &[u8]) {
     let (text, ctx) = (String::from_utf8_lossy(input).replace('\0', ""), EvalContext::detached());
     for ty in types::all().iter().map(|entry| SqlType { oid: entry.oid, ..SqlType::TEXT }) {
         for value in [Datum::parse(&text, ty, &ctx), Datum::from_binary(input, ty, &ctx)].into_iter().flatten() {
-            value.to_text(ty, &ctx, &mut String::new());
+            let _ = value.to_text(ty, &ctx, &mut String::new());
             let _ = value.to_binary(ty, &ctx, &mut Vec::new());
         }
     }

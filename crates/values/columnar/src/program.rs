@@ -11,7 +11,7 @@ use types::rows::{self, Fields, Layout};
 use types::stored::{self, Malformed, take_count, take_u8};
 use types::{
     ByteaOutput, CastMethod, Collation, CompositeLayout, DateStyle, Datum, EvalContext, FunctionId, IntervalStyle,
-    NoEnvironment, Row, Settings, SqlType, TimeZone, TypeCategory, Volatility, operators,
+    PushedDown, Row, Settings, SqlType, TimeZone, TypeCategory, Volatility, operators,
 };
 
 /// The format of cluster version 3. A program uses it whenever it can, so that older nodes can run it.
@@ -84,7 +84,7 @@ impl Runner {
         let program = &self.program;
         self.filter_layout.read(key, value, &mut self.row[..])?;
         if let Some(filter) = &program.filter {
-            let context = EvalContext::new(&program.settings, &NoEnvironment)
+            let context = EvalContext::new(&program.settings, &PushedDown)
                 .with_params(&program.params)
                 .with_times(program.statement_time, program.transaction_time);
             if filter.eval_bool(&self.row, &context)? != Some(true) {
@@ -120,7 +120,12 @@ fn is_self_contained(node: &Expr) -> bool {
         // Programs do not carry array_nulls.
         Expr::Cast { method: CastMethod::InOut, ty, .. } if ty.element().is_some() => false,
         Expr::Cast { arg, ty, .. } => !ty.capabilities().needs_catalog && !arg.ty().capabilities().needs_catalog,
-        Expr::Routine { .. } | Expr::CheckDomain { .. } | Expr::Let { .. } => false,
+        Expr::Routine { .. } | Expr::CheckDomain { .. } | Expr::Let { .. } | Expr::SetField { .. } => false,
+        // Values travel in their stored form, without the types that rows and ranges carry.
+        Expr::Const { value, .. } => !value.needs_part_types(),
+        Expr::Row { fields, ty } => !ty.is_composite() && fields.iter().all(|it| it.ty().as_part() == SqlType::UNKNOWN),
+        // An array names the columns of its records by a number that only its own process knows.
+        Expr::Array { ty, .. } if ty.base() == SqlType::RECORD_ARRAY => false,
         // Of the settings that stable operators read, programs carry those for dates and times.
         _ => {
             node.own_volatility() == Volatility::Immutable
@@ -293,7 +298,7 @@ fn take_layout(input: &mut &[u8]) -> Result<Layout, Malformed> {
         let id = u32::try_from(stored::take_uint(input)?).map_err(|_| Malformed)?;
         value.push((id, take_position(input, width)?, stored::take(input)?));
     }
-    Ok(Layout { key, value, width, composites: Vec::new() })
+    Ok(Layout { key, value, width, ..Layout::default() })
 }
 
 fn take_position(input: &mut &[u8], width: usize) -> Result<usize, Malformed> {

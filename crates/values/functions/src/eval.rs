@@ -5,7 +5,7 @@
 
 use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
-use types::{ArrayValue, Datum, DomainConstraints, EvalContext, FunctionId, SqlType, compare, subscript};
+use types::{ArrayValue, Datum, DomainConstraints, EvalContext, FunctionId, RowType, SqlType, compare, subscript};
 
 use crate::native::ArgTypes;
 use crate::scalar::{self, Call, Native};
@@ -139,7 +139,7 @@ impl Expr {
             }
             Expr::Extreme { args, greatest, ty } => extreme(args, *greatest, *ty, row, ctx)?,
             Expr::Array { elements, ty } => Operand::Owned(array(elements, *ty, row, ctx)?),
-            Expr::Row { fields, .. } => Operand::Owned(Datum::Record(eval_all(fields, row, ctx)?.into())),
+            Expr::Row { fields, ty } => Operand::Owned(record(fields, *ty, row, ctx)?),
             Expr::Field { arg, index, .. } => match arg.operand(row, ctx)?.get() {
                 Datum::Record(fields) => Operand::Owned(fields.get(*index).cloned().unwrap_or_default()),
                 _ => Operand::Owned(Datum::Null),
@@ -350,6 +350,16 @@ fn array(elements: &[Expr], ty: SqlType, row: &[Datum], ctx: &EvalContext<'_>) -
     if nested { scalar::nest_arrays(element, values) } else { Ok(Datum::array(element, values)) }
 }
 
+fn record(fields: &[Expr], ty: SqlType, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Datum> {
+    let row_type = match ty {
+        // Only a gateway of an earlier release sends a row whose type matters, and its other nodes compare bytes.
+        _ if ctx.environment.is_pushed_down() => RowType::UNKNOWN,
+        _ if ty.is_composite() => ctx.row_type(ty)?,
+        _ => RowType::new(ty, fields.iter().map(Expr::ty)),
+    };
+    Ok(Datum::record(row_type, eval_all(fields, row, ctx)?))
+}
+
 fn eval_all(exprs: &[Expr], row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Vec<Datum>> {
     exprs.iter().map(|expr| expr.eval(row, ctx)).collect()
 }
@@ -370,7 +380,7 @@ fn assignment(expr: &Expr, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Da
             array.eval(row, ctx)?.with_slice(array.ty(), &eval_bounds(bounds, row, ctx)?, &value.eval(row, ctx)?)
         }
         Expr::SetField { row: record, index, width, value } => {
-            Ok(record.eval(row, ctx)?.with_field(*index, *width, value.eval(row, ctx)?))
+            Ok(record.eval(row, ctx)?.with_field(ctx.row_type(record.ty())?, *index, *width, value.eval(row, ctx)?))
         }
         other => unreachable!("not an assignment: {other:?}"),
     }

@@ -398,7 +398,7 @@ mod tests {
         let info = Call::new(&ctx, &arg_types, found.result.into());
         let shown = |row: Row| {
             row.iter()
-                .map(|d| if d.is_null() { "NULL".to_owned() } else { d.text_form(d.natural_type(), &ctx) })
+                .map(|d| if d.is_null() { "NULL".to_owned() } else { d.text_form(d.natural_type(), &ctx).unwrap() })
                 .collect::<Vec<_>>()
                 .join("|")
         };

@@ -44,7 +44,7 @@ pub fn guarded(compute: impl FnOnce() -> String) -> String {
 pub fn shown(result: SqlResult<Datum>, ty: SqlType, ctx: &EvalContext<'_>) -> String {
     match result {
         Ok(Datum::Null) => "NULL".to_owned(),
-        Ok(value) => format!("={}", value.text_form(ty, ctx)),
+        Ok(value) => format!("={}", value.text_form(ty, ctx).unwrap()),
         Err(error) => failure(&error),
     }
 }

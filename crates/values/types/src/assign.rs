@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::io::{ELEMENTS_MAX, check_dimensions, too_large};
 use crate::modules::hstore::Hstore;
 use crate::subscript::{integer, position, positions};
-use crate::{ArrayValue, Datum, SqlType, json};
+use crate::{ArrayValue, Datum, RowType, SqlType, json};
 use sqlstate::{SqlError, SqlResult};
 
 /// The lower and upper subscript in each dimension.
@@ -63,11 +63,11 @@ impl Datum {
     }
 
     /// The row after `self.field = value`. NULL counts as a row of `width` NULLs.
-    pub fn with_field(self, index: usize, width: usize, value: Datum) -> Datum {
+    pub fn with_field(self, row_type: RowType, index: usize, width: usize, value: Datum) -> Datum {
         let mut fields = if let Datum::Record(fields) = self { fields.to_vec() } else { Vec::new() };
         fields.resize(width.max(index + 1), Datum::Null);
         fields[index] = value;
-        Datum::Record(fields.into())
+        Datum::record(row_type, fields)
     }
 }
 

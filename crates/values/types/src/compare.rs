@@ -2,23 +2,31 @@
 //!
 //! The order is that of PostgreSQL's default operator classes: NaN is above all numbers, -0 equals 0, text compares by
 //! its collation, char(n) ignores trailing blanks, and a month has 30 days. NULL sorts last and equals itself, as sorting and
-//! grouping require.
+//! grouping require. Rows and ranges carry the types by which their fields and bounds compare.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
-use crate::{ArrayValue, Collation, Datum, SqlType};
+use crate::io::byte_of_char;
+use crate::{ArrayValue, Collation, Datum, RecordValue, SqlType, keys};
 
 /// The order of two values of one type (or of two integer or floating-point types).
 #[inline]
 pub fn compare(a: &Datum, b: &Datum, ty: SqlType) -> Ordering {
     match (a, b) {
-        (Datum::Text(a), Datum::Text(b)) if matches!(ty.base(), SqlType::BPCHAR | SqlType::CITEXT) => {
-            ty.collation.compare(&comparable_text(a, ty), &comparable_text(b, ty))
+        (Datum::Text(a), Datum::Text(b)) if matches!(ty.base(), SqlType::BPCHAR | SqlType::CITEXT | SqlType::CHAR) => {
+            compare_special_text(a, b, ty)
         }
         (Datum::Text(a), Datum::Text(b)) => ty.collation.compare(a, b),
         (Datum::Array(a), Datum::Array(b)) => compare_arrays(a, b, ty.collation),
         _ => compare_natural(a, b),
+    }
+}
+
+fn compare_special_text(a: &str, b: &str, ty: SqlType) -> Ordering {
+    match ty.base() {
+        SqlType::CHAR => byte_of_char(a).cmp(&byte_of_char(b)),
+        _ => ty.collation.compare(&comparable_text(a, ty), &comparable_text(b, ty)),
     }
 }
 
@@ -119,9 +127,22 @@ pub fn compare_arrays(a: &ArrayValue, b: &ArrayValue, collation: Collation) -> O
         .then_with(|| a.dimensions.cmp(&b.dimensions))
 }
 
-pub fn compare_fields(a: &[Datum], b: &[Datum]) -> Ordering {
-    let fields = a.iter().zip(b).map(|(x, y)| compare_natural(x, y));
-    fields.into_iter().find(|order| order.is_ne()).unwrap_or_else(|| a.len().cmp(&b.len()))
+fn compare_fields(a: &RecordValue, b: &RecordValue) -> Ordering {
+    (a.iter().zip(b.iter()).enumerate())
+        .map(|(position, (x, y))| compare_parts((x, a.row_type.field(position)), (y, b.row_type.field(position))))
+        .find(|order| order.is_ne())
+        .unwrap_or_else(|| a.len().cmp(&b.len()))
+}
+
+/// The order of two fields or bounds, each with its [`SqlType::as_part`]. The types can differ in a column of anonymous
+/// records. The keys then decide, so that the order stays total.
+pub(crate) fn compare_parts(a: (&Datum, SqlType), b: (&Datum, SqlType)) -> Ordering {
+    let key = |(value, ty)| {
+        let mut key = Vec::new();
+        keys::put_ordered(&mut key, value, ty);
+        key
+    };
+    if a.1 == b.1 { compare(a.0, b.0, a.1) } else { key(a).cmp(&key(b)) }
 }
 
 /// Whether two values group together: equal, or both NULL.
@@ -152,7 +173,7 @@ impl Datum {
             Datum::Array(array) => {
                 72 + array.elements.iter().map(|e| e.heap_bytes() + size_of::<Datum>()).sum::<usize>()
             }
-            Datum::Record(fields) => 16 + fields.iter().map(|f| f.heap_bytes() + size_of::<Datum>()).sum::<usize>(),
+            Datum::Record(fields) => 72 + fields.iter().map(|f| f.heap_bytes() + size_of::<Datum>()).sum::<usize>(),
             _ => 0,
         }
     }

@@ -68,9 +68,9 @@ impl CompositeLayout {
 }
 
 /// Maps a row value, or each row value of an array.
-fn map_records(value: &Datum, map: &dyn Fn(&[Datum]) -> Arc<[Datum]>) -> Datum {
+fn map_records(value: &Datum, map: &dyn Fn(&[Datum]) -> Vec<Datum>) -> Datum {
     match value {
-        Datum::Record(fields) => Datum::Record(map(fields)),
+        Datum::Record(fields) => Datum::tuple(map(fields)),
         Datum::Array(array) => Datum::Array(Arc::new(ArrayValue {
             element: array.element,
             dimensions: array.dimensions.clone(),
@@ -87,8 +87,8 @@ mod tests {
     #[test]
     fn values_outlive_added_and_dropped_attributes() {
         let layout = |ids: &[u32]| CompositeLayout(ids.iter().map(|id| (*id, None)).collect());
-        let stored = layout(&[1, 2]).to_stored(&Datum::Record([Datum::Int4(10), Datum::Int4(20)].into()));
-        assert_eq!(format!("{:?}", layout(&[2, 3]).restore(&stored)), "Record([Int4(20), Null])");
+        let stored = layout(&[1, 2]).to_stored(&Datum::tuple([Datum::Int4(10), Datum::Int4(20)]));
+        assert!(layout(&[2, 3]).restore(&stored).is_identical(&Datum::tuple([Datum::Int4(20), Datum::Null])));
     }
 
     #[test]
@@ -96,7 +96,7 @@ mod tests {
         let (mut nested, mut value) = (CompositeLayout(vec![(1, None)]), Datum::Int4(1));
         for _ in 0..520 {
             nested = CompositeLayout(vec![(1, Some(nested))]);
-            value = Datum::Record([value].into());
+            value = Datum::tuple([value]);
         }
         let mut bytes = Vec::new();
         nested.put(&mut bytes);

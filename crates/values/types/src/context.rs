@@ -5,7 +5,10 @@ use std::sync::Arc;
 use crate::builtin::procs;
 use crate::datetime::{DateStyle, IntervalStyle, TimeZone};
 use crate::encoding::Converter;
-use crate::{BuiltIn, Datum, Definitions, FunctionId, RecordColumns, SqlType, UserType, identifier};
+use crate::{
+    BuiltIn, Datum, Definitions, FunctionId, RecordColumns, RecordValue, RowType, SqlType, TypeShape, UserType,
+    identifier,
+};
 use sqlstate::{SqlError, SqlResult};
 
 /// All parts are borrowed, so it is cheap to create.
@@ -52,7 +55,7 @@ pub enum ByteaOutput {
     Escape,
 }
 
-/// The services of the session: the catalog, sequences, random numbers. Push-down programs run with [`NoEnvironment`],
+/// The services of the session: the catalog, sequences, random numbers. Push-down programs run with [`PushedDown`],
 /// so expressions that need these are not pushed down.
 pub trait Environment: Send + Sync {
     /// Calls a built-in function that the crate `functions` does not implement, such as `current_user` or `pg_get_expr`.
@@ -77,6 +80,11 @@ pub trait Environment: Send + Sync {
     /// The catalog as the statement sees it: enum labels, the attributes of composite types, the names of types.
     fn definitions(&self) -> &dyn Definitions {
         &BuiltIn
+    }
+
+    /// True only for [`PushedDown`].
+    fn is_pushed_down(&self) -> bool {
+        false
     }
 
     /// The value of a configuration parameter that is not among the [`Settings`]; `None` if it has its default.
@@ -130,6 +138,15 @@ pub trait Environment: Send + Sync {
 pub struct NoEnvironment;
 
 impl Environment for NoEnvironment {}
+
+/// The environment of an expression that a gateway has sent to a range or to a shuffle task. It has no session and no catalog.
+pub struct PushedDown;
+
+impl Environment for PushedDown {
+    fn is_pushed_down(&self) -> bool {
+        true
+    }
+}
 
 /// An environment with a catalog and no session, in which the binder reads literals of user-defined types.
 pub struct WithDefinitions<'a>(pub &'a dyn Definitions);
@@ -202,11 +219,38 @@ impl EvalContext<'_> {
         ))
     }
 
-    /// The name and type of each field of a row value. If `ty` does not say, they are `f1`, `f2`, … and the natural types.
-    pub fn columns_of(&self, fields: &[Datum], ty: SqlType) -> RecordColumns {
-        self.definitions_for(ty).columns(ty).filter(|columns| columns.len() == fields.len()).unwrap_or_else(|| {
-            let column = |(index, field): (usize, &Datum)| (format!("f{}", index + 1).into(), field.natural_type());
-            fields.iter().enumerate().map(column).collect()
+    /// The type that a new value of the row type `ty` carries.
+    pub fn row_type(&self, ty: SqlType) -> SqlResult<RowType> {
+        if ty.is_composite() {
+            return Ok(RowType::new(ty, self.user_type(ty)?.attributes().iter().map(|attribute| attribute.value_type)));
+        }
+        let columns = ty.record_columns().unwrap_or_default();
+        Ok(RowType::new(ty, columns.iter().map(|(_, ty)| self.erase_domain(*ty).unwrap_or(*ty))))
+    }
+
+    /// The type that the bounds of a new value of a range or multirange type carry.
+    pub fn bound_type(&self, range: SqlType) -> SqlResult<SqlType> {
+        let definition = range.user_id().map(|_| self.user_type(range)).transpose()?;
+        Ok(match definition.as_ref().map(|definition| &definition.shape) {
+            Some(TypeShape::Range { value_type, .. }) => value_type.as_part(),
+            _ => SqlType::UNKNOWN,
         })
+    }
+
+    /// The name and type of each field of a row value whose static type is `ty`. The fields of a row that never had a type
+    /// are called `f1`, `f2` and so on, like those of `ROW(…)`.
+    pub fn columns_of(&self, row: &RecordValue, ty: SqlType) -> SqlResult<RecordColumns> {
+        let types = [ty, row.row_type.ty];
+        let columns = |ty: SqlType| self.definitions_for(ty).columns(ty).filter(|columns| columns.len() == row.len());
+        if let Some(columns) = types.into_iter().find_map(columns) {
+            return Ok(columns);
+        }
+        if let Some(ty) = types.into_iter().find(|ty| ty.is_composite()) {
+            let message =
+                format!("row value does not match the current definition of type {}", self.user_type(ty)?.name);
+            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
+        }
+        let column = |(index, field): (usize, &Datum)| (format!("f{}", index + 1).into(), field.natural_type());
+        Ok(row.iter().enumerate().map(column).collect())
     }
 }

@@ -13,7 +13,7 @@ pub trait CustomValue: Any + Debug + Send + Sync {
     fn ty(&self) -> SqlType;
 
     /// PostgreSQL's output function.
-    fn write_text(&self, ctx: &EvalContext<'_>, out: &mut String);
+    fn write_text(&self, ctx: &EvalContext<'_>, out: &mut String) -> SqlResult<()>;
 
     /// PostgreSQL's send function.
     fn write_binary(&self, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()>;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::{CustomValue, Oid, SqlType};
+use crate::{CustomValue, Oid, RowType, SqlType};
 
 /// A value. Its type is known from the column or the expression, and several types share a variant: the string types, json
 /// and citext are `Text`; oid, xid, cid and the reg* types are `Oid`; xid8 and tid are `Int8`.
@@ -34,8 +34,8 @@ pub enum Datum {
     Oid(u32),
     Jsonb(Arc<crate::Jsonb>),
     Array(Arc<ArrayValue>),
-    /// A value of type `record` or of a composite type: one field for each attribute that is not dropped.
-    Record(Arc<[Datum]>),
+    /// A value of type `record` or of a composite type.
+    Record(Arc<RecordValue>),
     Enum(EnumValue),
     /// A value of any other type: ranges, network addresses, text search and so on.
     Custom(Arc<dyn CustomValue>),
@@ -88,6 +88,23 @@ impl ArrayValue {
     }
 }
 
+/// A row value. It dereferences to its fields.
+#[derive(Clone, Debug)]
+pub struct RecordValue {
+    pub row_type: RowType,
+    /// One for each attribute that is not dropped.
+    pub fields: Vec<Datum>,
+}
+
+impl std::ops::Deref for RecordValue {
+    type Target = [Datum];
+
+    #[inline]
+    fn deref(&self) -> &[Datum] {
+        &self.fields
+    }
+}
+
 pub type Row = Vec<Datum>;
 
 impl Datum {
@@ -104,6 +121,15 @@ impl Datum {
     pub fn array(element: SqlType, elements: Vec<Datum>) -> Datum {
         let dimensions = if elements.is_empty() { Vec::new() } else { vec![(elements.len() as i32, 1)] };
         Datum::Array(Arc::new(ArrayValue { element, dimensions, elements }))
+    }
+
+    pub fn record(row_type: RowType, fields: Vec<Datum>) -> Datum {
+        Datum::Record(Arc::new(RecordValue { row_type, fields }))
+    }
+
+    /// A row value without a type, for internal use and for built-in results whose strings compare by their bytes.
+    pub fn tuple(fields: impl IntoIterator<Item = Datum>) -> Datum {
+        Datum::record(RowType::UNKNOWN, fields.into_iter().collect())
     }
 
     /// The 32-bit `xid` of a 64-bit transaction id, which consists of a time and a counter. Successive writers of a row

@@ -61,7 +61,7 @@ pub trait Definitions: Send + Sync {
             return ty.record_columns();
         }
         let definition = self.user_type(ty.oid)?;
-        let column = |attribute: &Attribute| (attribute.name.clone(), self.erase_domain(attribute.ty));
+        let column = |attribute: &Attribute| (attribute.name.clone(), attribute.value_type);
         Some(definition.attributes().iter().map(column).collect())
     }
 
@@ -72,7 +72,7 @@ pub trait Definitions: Send + Sync {
             return Some(entry.subtype);
         }
         match self.user_type(range.oid)?.shape {
-            TypeShape::Range { subtype } => Some(self.erase_domain(subtype)),
+            TypeShape::Range { subtype, .. } => Some(self.erase_domain(subtype)),
             _ => None,
         }
     }

@@ -59,7 +59,11 @@ pub fn value(datum: &Datum, ty: SqlType, seed: i64) -> SqlResult<i64> {
             let columns = ty.record_columns();
             let declared = |position: usize| Some(columns.as_ref()?.get(position)?.1);
             let field = |(position, field): (usize, &Datum)| {
-                value(field, declared(position).map_or_else(|| field.natural_type(), SqlType::base), seed)
+                let ty = match fields.row_type.field(position) {
+                    SqlType::UNKNOWN => declared(position).map_or_else(|| field.natural_type(), SqlType::base),
+                    carried => carried,
+                };
+                value(field, ty, seed)
             };
             sequence(0, fields.iter().enumerate().map(field))?
         }

@@ -13,8 +13,9 @@
 use keyspace::encoding::{self, invert};
 
 use crate::compare::comparable_text;
+use crate::io::{byte_of_char, char_of_byte};
 use crate::word::Kind;
-use crate::{Collation, Datum, EnumValue, Jsonb, Numeric, SqlType};
+use crate::{Collation, Datum, EnumValue, Jsonb, Numeric, RecordValue, SqlType};
 use sqlstate::{SqlError, SqlResult};
 
 /// How the values of a type appear in index keys.
@@ -108,12 +109,23 @@ pub fn put_grouping(out: &mut Vec<u8>, value: &Datum, ty: SqlType) {
     match value {
         Datum::Int4(value) => encoding::put_int(out, i64::from(*value)),
         Datum::Int8(value) => encoding::put_int(out, *value),
-        _ => put_ordered(out, value, ty.for_equality()),
+        _ => put_value(out, value, ty.for_equality(), Purpose::Grouping),
     }
 }
 
 /// As [`put_grouping`], and the bytes also sort as the values do, with NULLs last.
 pub fn put_ordered(out: &mut Vec<u8>, value: &Datum, ty: SqlType) {
+    put_value(out, value, ty, Purpose::Order);
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Order,
+    /// Inverted indexes store these bytes, and the nodes of a shuffle must agree on them.
+    Grouping,
+}
+
+fn put_value(out: &mut Vec<u8>, value: &Datum, ty: SqlType, purpose: Purpose) {
     let mut marked = |write: &dyn Fn(&mut Vec<u8>)| {
         out.push(VALUE);
         write(out);
@@ -129,6 +141,10 @@ pub fn put_ordered(out: &mut Vec<u8>, value: &Datum, ty: SqlType) {
         Datum::Oid(value) => encoding::put_int(out, i64::from(*value)),
         Datum::Float4(value) => marked(&|out| encoding::put_f64(out, f64::from(*value))),
         Datum::Float8(value) => marked(&|out| encoding::put_f64(out, *value)),
+        // The text of any other "char" is its byte already.
+        Datum::Text(text) if ty.oid == SqlType::CHAR.oid && text.len() > 1 && purpose == Purpose::Order => {
+            marked(&|out| encoding::put_bytes(out, &[byte_of_char(text)]))
+        }
         Datum::Text(text) if ty.collation.is_linguistic() => {
             marked(&|out| encoding::put_bytes(out, &ty.collation.sort_key(&comparable_text(text, ty))))
         }
@@ -150,14 +166,14 @@ pub fn put_ordered(out: &mut Vec<u8>, value: &Datum, ty: SqlType) {
             marked(&|out| out.push(0))
         }
         Datum::Jsonb(document) => marked(&|out| put_jsonb(out, document)),
-        Datum::Array(array) => marked(&|out| put_array(out, array, ty.collation)),
-        Datum::Record(fields) => marked(&|out| put_row(out, fields)),
+        Datum::Array(array) => marked(&|out| put_array(out, array, ty.collation, purpose)),
+        Datum::Record(row) => marked(&|out| put_row(out, row, purpose)),
     }
 }
 
-fn put_array(out: &mut Vec<u8>, array: &crate::ArrayValue, collation: Collation) {
+fn put_array(out: &mut Vec<u8>, array: &crate::ArrayValue, collation: Collation, purpose: Purpose) {
     let ty = array.element.with_collation(collation);
-    array.elements.iter().for_each(|element| put_ordered(out, element, ty));
+    array.elements.iter().for_each(|element| put_value(out, element, ty, purpose));
     out.extend([ARRAY_END, array.dimensions.len() as u8]);
     for (length, lower) in &array.dimensions {
         encoding::put_int(out, i64::from(*length));
@@ -165,9 +181,12 @@ fn put_array(out: &mut Vec<u8>, array: &crate::ArrayValue, collation: Collation)
     }
 }
 
-fn put_row(out: &mut Vec<u8>, fields: &[Datum]) {
-    let length = fields.iter().rposition(|field| !field.is_null()).map_or(0, |last| last + 1);
-    fields[..length].iter().for_each(|field| put_ordered(out, field, SqlType::UNKNOWN));
+fn put_row(out: &mut Vec<u8>, row: &RecordValue, purpose: Purpose) {
+    let length = row.iter().rposition(|field| !field.is_null()).map_or(0, |last| last + 1);
+    for (position, field) in row[..length].iter().enumerate() {
+        let ty = row.row_type.field(position);
+        put_value(out, field, if purpose == Purpose::Grouping { ty.for_equality() } else { ty }, purpose);
+    }
     out.push(ROW_END);
 }
 
@@ -252,7 +271,10 @@ fn take_value(input: &mut &[u8], ty: SqlType) -> Option<Datum> {
             let value = encoding::take_f64(input)?;
             if ty.base() == SqlType::FLOAT4 { Datum::Float4(value as f32) } else { Datum::Float8(value) }
         }
-        KeyForm::Text => Datum::text(String::from_utf8(encoding::take_bytes(input)?).ok()?),
+        KeyForm::Text => match encoding::take_bytes(input)? {
+            bytes if ty.oid == SqlType::CHAR.oid && bytes.len() == 1 => char_of_byte(bytes[0]),
+            bytes => Datum::text(String::from_utf8(bytes).ok()?),
+        },
         KeyForm::Enum => Datum::Enum(EnumValue::new(ty.oid, &encoding::take_bytes(input)?)),
         KeyForm::Bytes | KeyForm::Opaque => Datum::Bytea(encoding::take_bytes(input)?.into()),
         KeyForm::Uuid => {

@@ -31,6 +31,7 @@ pub mod hash;
 mod identifier;
 pub mod io;
 pub mod json;
+mod key_format;
 pub mod key_index;
 pub mod keys;
 pub mod letter_case;
@@ -38,12 +39,14 @@ mod lookup3;
 pub mod modules;
 pub mod numeric;
 mod oid;
+mod part_types;
 mod quoted;
 pub mod regular;
 mod remap;
 #[cfg(test)]
 mod round_trips;
 pub mod rows;
+pub mod spilled;
 mod sql_type;
 pub mod stored;
 pub mod subscript;
@@ -56,24 +59,26 @@ pub use builtin::casts::CastMethod;
 pub use builtin::procs::{FunctionId, Volatility};
 pub use builtin::{aggregates, casts, extensions, operators, procs, text_search};
 pub use capabilities::Capabilities;
-pub use compare::{compare, compare_arrays, compare_fields, compare_floats, compare_timetz, same_group};
+pub use compare::{compare, compare_arrays, compare_floats, compare_timetz, same_group};
 pub use composite_layout::CompositeLayout;
-pub use context::{ByteaOutput, Environment, EvalContext, NoEnvironment, Settings, WithDefinitions};
+pub use context::{ByteaOutput, Environment, EvalContext, NoEnvironment, PushedDown, Settings, WithDefinitions};
 pub use custom::CustomValue;
 pub use datetime::arithmetic::timestamptz_plus_interval;
 pub use datetime::{
     DateFormat, DateOrder, DateStyle, IntervalStyle, TimeZone, UNIX_EPOCH_SECONDS, abbreviations, zone_names,
 };
-pub use datum::{ArrayValue, Datum, EnumValue, Interval, Row};
+pub use datum::{ArrayValue, Datum, EnumValue, Interval, RecordValue, Row};
 pub use definitions::{BuiltIn, Definitions};
 pub use error::invalid_syntax;
 pub use identifier::{KEYWORDS, quote_identifier};
 pub use json::Jsonb;
+pub use key_format::{KeyFidelity, KeyFormat, KeyRule};
 pub use keys::KeyForm;
 pub use numeric::Numeric;
 pub use oid::Oid;
+pub use part_types::PartTypes;
 pub use sql_type::{
-    Collation, CollationRules, OBJECT_OID_MAX, RANGE_TYPES, RangeEntry, RecordColumns, SqlType, TypeCategory,
+    Collation, CollationRules, OBJECT_OID_MAX, RANGE_TYPES, RangeEntry, RecordColumns, RowType, SqlType, TypeCategory,
     TypeEntry, TypeKind, UserTypeId, UserTypeKind, all, by_name, by_oid, format_type, format_type_under,
     numeric_precision_and_scale, parse_name, typmod_in, typmod_out, user_type,
 };

@@ -13,7 +13,7 @@ use keyspace::encoding;
 use crate::keys::{self, KeyColumn};
 use crate::stored::{self, Malformed};
 use crate::word::Kind;
-use crate::{CompositeLayout, Datum, Row};
+use crate::{CompositeLayout, Datum, PartTypes, Row};
 
 const VERSION: u8 = 1;
 
@@ -50,6 +50,8 @@ pub struct Layout {
     pub value: Vec<(u32, usize, Datum)>,
     /// The columns of `value` that hold composite values, by column id.
     pub composites: Vec<(u32, CompositeLayout)>,
+    /// The columns of `value` that hold rows or user-defined ranges, by column id. Push-down programs do not carry them.
+    pub part_types: Vec<(u32, PartTypes)>,
     /// The number of columns in the output row.
     pub width: usize,
 }
@@ -116,8 +118,10 @@ impl Layout {
                 // The row is older than this column.
                 row.set(*position, default.clone());
                 rest = before;
-            } else if let Some((_, layout)) = self.composites.iter().find(|(column, _)| column == wanted_id) {
-                row.set(*position, layout.restore(&stored::take(&mut rest)?));
+            } else if of_column(&self.composites, *wanted_id).is_some()
+                || of_column(&self.part_types, *wanted_id).is_some()
+            {
+                row.set(*position, self.take_with_parts(*wanted_id, &mut rest)?);
             } else {
                 row.take(*position, &mut rest)?;
             }
@@ -125,6 +129,22 @@ impl Layout {
         }
         Ok(())
     }
+
+    fn take_with_parts(&self, column: u32, input: &mut &[u8]) -> Result<Datum, Malformed> {
+        let mut value = stored::take(input)?;
+        if let Some(layout) = of_column(&self.composites, column) {
+            value = layout.restore(&value);
+        }
+        if let Some(types) = of_column(&self.part_types, column) {
+            types.restore(&mut value);
+        }
+        Ok(value)
+    }
+}
+
+#[inline]
+fn of_column<T>(by_column: &[(u32, T)], id: u32) -> Option<&T> {
+    by_column.iter().find(|(column, _)| *column == id).map(|(_, found)| found)
 }
 
 #[inline]

@@ -1,7 +1,7 @@
 //! The self-describing encoding of values, used in rows, in push-down programs and in their results.
 //!
 //! A tag byte identifies the variant. Integers are zigzag varints. Every variable-length value begins with its length,
-//! so that a reader can skip it.
+//! so that a reader can skip it. The types that rows and ranges carry are left out: [`PartTypes`](crate::PartTypes) restores them.
 
 use std::sync::Arc;
 
@@ -269,7 +269,7 @@ fn take_nested(input: &mut &[u8], depth: u32) -> Result<Datum, Malformed> {
         tag::OID => Datum::Oid(u32::try_from(take_int(input)?).map_err(|_| Malformed)?),
         tag::JSONB => Datum::Jsonb(Arc::new(whole(take_body(input)?, take_jsonb)?)),
         tag::ARRAY => Datum::Array(Arc::new(whole(take_body(input)?, |body| take_array_value(body, depth + 1))?)),
-        tag::RECORD => Datum::Record(whole(take_body(input)?, |body| take_list(body, depth + 1))?.into()),
+        tag::RECORD => Datum::tuple(whole(take_body(input)?, |body| take_list(body, depth + 1))?),
         _ => return Err(Malformed),
     })
 }
@@ -615,7 +615,7 @@ mod tests {
             Datum::Enum(EnumValue::new(Oid(u32::MAX), &[0, 7])),
             Datum::Jsonb(Arc::new(document)),
             Datum::Array(Arc::new(array)),
-            Datum::Record(vec![Datum::Int4(1), Datum::text("a")].into()),
+            Datum::tuple([Datum::Int4(1), Datum::text("a")]),
         ];
         values.extend(numbers.iter().map(|text| Datum::Numeric(text.parse().unwrap())));
         for value in values {

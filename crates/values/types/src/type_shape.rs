@@ -24,7 +24,10 @@ pub enum TypeShape {
     Composite(Vec<Attribute>),
     /// A range type or its multirange type.
     Range {
+        /// The declared type, which can be a domain.
         subtype: SqlType,
+        /// The type of the bounds, with their collation. It is not a domain.
+        value_type: SqlType,
     },
 }
 
@@ -51,6 +54,8 @@ pub struct Attribute {
     pub name: Arc<str>,
     /// The declared type, which can be a domain.
     pub ty: SqlType,
+    /// The type of the values, with their collation. It is not a domain.
+    pub value_type: SqlType,
 }
 
 impl EnumLabel {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use catalog::builtin::roles::WRITE_SERVER_FILES;
-use catalog::{Catalog, ColumnDescriptor, StoredExpr, Table};
+use catalog::{Catalog, ColumnDescriptor, SearchPath, StoredExpr, Table};
 use functions::Expr;
 use keyspace::Timestamp;
 use serde_json::Value;
@@ -76,7 +76,10 @@ impl Projection {
         };
         let resolve = |encoded: &[u8]| {
             let stored = Expr::decode(encoded).ok().map(StoredExpr::new);
-            let expr = stored.and_then(|stored| stored.over(|id| position(&named.column(id)?.name)).ok());
+            let mut expr = stored.and_then(|stored| stored.over(|id| position(&named.column(id)?.name)).ok());
+            if let Some(expr) = &mut expr {
+                expr.restore_part_types(&catalog.definitions(&SearchPath::empty(table.database)));
+            }
             let mut is_retyped =
                 |part: &Expr| matches!(part, Expr::Column { index, ty } if columns[*index].ty.oid != ty.oid);
             expr.filter(|expr| !expr.any(&mut is_retyped)).ok_or_else(|| {
@@ -157,7 +160,7 @@ impl Object {
         let mut text = String::from('{');
         for (name, expr) in &self.0 {
             let value = expr.eval(row, ctx)?;
-            let json = if value.is_null() { "null".to_owned() } else { value.text_form(SqlType::JSON, ctx) };
+            let json = if value.is_null() { "null".to_owned() } else { value.text_form(SqlType::JSON, ctx)? };
             text.extend([if text.len() > 1 { "," } else { "" }, name, ":", &json.replace(['\n', '\r'], " ")]);
         }
         Ok(text + "}")

@@ -187,7 +187,7 @@ impl PgOutput {
             if self.is_binary {
                 value.to_binary(column.ty, ctx, out)?;
             } else {
-                value.to_text_bytes(column.ty, ctx, out);
+                value.to_text_bytes(column.ty, ctx, out)?;
                 self.style.encoding.encode(out, start)?;
             }
             let length = (out.len() - start) as u32;

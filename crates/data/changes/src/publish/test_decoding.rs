@@ -68,7 +68,7 @@ impl Plugin for TestDecoding {
         let mut line = self.with_xid("COMMIT", at);
         if self.includes_timestamp {
             let ctx = EvalContext { settings: &self.style.settings, ..EvalContext::detached() };
-            let time = Datum::TimestampTz(postgres_micros(at.unix_ms())).text_form(SqlType::TIMESTAMPTZ, &ctx);
+            let time = Datum::TimestampTz(postgres_micros(at.unix_ms())).describe(SqlType::TIMESTAMPTZ, &ctx);
             line += &format!(" (at {time})");
         }
         line.into_bytes()
@@ -82,18 +82,18 @@ impl Plugin for TestDecoding {
         new: Option<&Row>,
         _is_split: bool,
     ) -> SqlResult<Messages> {
-        let change = self.style.with_context(catalog, self.database, |ctx| {
+        let change = self.style.with_context(catalog, self.database, |ctx| -> SqlResult<String> {
             let (key, whole) = (|row| tuple(table, row, true, ctx), |row| tuple(table, row, false, ctx));
-            match (old, new) {
+            Ok(match (old, new) {
                 (Some(old), Some(new)) if needs_old_row(table, old, new) => {
-                    format!("UPDATE: old-key:{} new-tuple:{}", key(old), whole(new))
+                    format!("UPDATE: old-key:{} new-tuple:{}", key(old)?, whole(new)?)
                 }
-                (Some(_), Some(new)) => format!("UPDATE:{}", whole(new)),
-                (None, Some(new)) => format!("INSERT:{}", whole(new)),
-                (Some(old), None) if table.has_identity() => format!("DELETE:{}", key(old)),
+                (Some(_), Some(new)) => format!("UPDATE:{}", whole(new)?),
+                (None, Some(new)) => format!("INSERT:{}", whole(new)?),
+                (Some(old), None) if table.has_identity() => format!("DELETE:{}", key(old)?),
                 (_, None) => "DELETE: (no-tuple-data)".to_owned(),
-            }
-        });
+            })
+        })?;
         Ok(vec![format!("table {}: {change}", catalog.qualified_name(table.schema, &table.name)).into_bytes()])
     }
 
@@ -106,7 +106,7 @@ impl Plugin for TestDecoding {
 }
 
 /// With `is_old`, only the columns of the replica identity that are not NULL.
-fn tuple(table: &Table, row: &Row, is_old: bool, ctx: &EvalContext<'_>) -> String {
+fn tuple(table: &Table, row: &Row, is_old: bool, ctx: &EvalContext<'_>) -> SqlResult<String> {
     let mut text = String::new();
     for (column, value) in table.visible_columns().zip(row) {
         if !is_old || table.identifies_by(column.id) && !value.is_null() {
@@ -115,20 +115,20 @@ fn tuple(table: &Table, row: &Row, is_old: bool, ctx: &EvalContext<'_>) -> Strin
                 text,
                 " {}[{ty}]:{}",
                 quote_ident(&column.name),
-                literal(value, column.declared_type(), column.ty, ctx)
+                literal(value, column.declared_type(), column.ty, ctx)?
             );
         }
     }
-    text
+    Ok(text)
 }
 
-fn literal(value: &Datum, declared: SqlType, ty: SqlType, ctx: &EvalContext<'_>) -> String {
+fn literal(value: &Datum, declared: SqlType, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<String> {
     use SqlType as T;
-    match (value, declared.base()) {
+    Ok(match (value, declared.base()) {
         (Datum::Null, _) => "null".to_owned(),
         (Datum::Bool(value), T::BOOL) => value.to_string(),
-        (_, T::INT2 | T::INT4 | T::INT8 | T::OID | T::FLOAT4 | T::FLOAT8 | T::NUMERIC) => value.text_form(ty, ctx),
-        (_, T::BIT | T::VARBIT) => format!("B'{}'", value.text_form(ty, ctx)),
-        _ => format!("'{}'", value.text_form(ty, ctx).replace('\'', "''")),
-    }
+        (_, T::INT2 | T::INT4 | T::INT8 | T::OID | T::FLOAT4 | T::FLOAT8 | T::NUMERIC) => value.text_form(ty, ctx)?,
+        (_, T::BIT | T::VARBIT) => format!("B'{}'", value.text_form(ty, ctx)?),
+        _ => format!("'{}'", value.text_form(ty, ctx)?.replace('\'', "''")),
+    })
 }

@@ -70,7 +70,8 @@ fn key(source: &TableSource, index: &IndexDescriptor, row: &Row) -> Option<Key> 
     let format = source.format().ok()?.index(index.id).filter(|_| index.unique)?;
     let mut index_row = row.clone();
     for stored in &index.expressions {
-        let expression = stored.over_row(&source.table).ok()?;
+        let mut expression = stored.over_row(&source.table).ok()?;
+        source.with_context(|ctx| expression.restore_part_types(ctx.environment.definitions()));
         index_row.push(source.with_context(|ctx| expression.eval(row, ctx)).ok()?);
     }
     format.key_of(&index_row).ok()

@@ -69,7 +69,7 @@ fn convert(old: &TableSource, new: &TableSource, row: &Row) -> SqlResult<Option<
         if was.ty == column.ty || value.is_null() {
             return Some(value.clone());
         }
-        let text = old.with_context(|ctx| value.text_form(was.ty, ctx));
+        let text = old.with_context(|ctx| value.text_form(was.ty, ctx)).ok()?;
         new.with_context(|ctx| Datum::parse(&text, column.ty, ctx)).ok()
     };
     let converted: Row = new.table.row_columns().map(|column| value(column).unwrap_or_default()).collect();

@@ -1,8 +1,9 @@
 //! Constants.
 
-use types::{Datum, EvalContext, Oid, SqlType, WithDefinitions};
+use types::{Datum, Definitions, Environment, EvalContext, Oid, SqlType};
 
 use super::Deparser;
+use crate::snapshot::CatalogDefinitions;
 
 impl Deparser<'_> {
     /// A literal, followed by a cast unless the parser would give it that type anyway.
@@ -31,14 +32,25 @@ impl Deparser<'_> {
         }
     }
 
-    fn value_text(self, value: &Datum, ty: SqlType) -> String {
-        if let Datum::Oid(oid) = value {
-            let is_numbered = self.for_storage && ty.base() == SqlType::REGCLASS;
-            if let Some(name) = self.registered_name(ty, Oid(*oid)).filter(|_| !is_numbered) {
-                return name;
-            }
-        }
-        value.text_form(ty, &EvalContext::new(self.settings, &WithDefinitions(&self.definitions())))
+    /// A stored expression depends on the types of its constants, so the catalog has them.
+    pub fn value_text(self, value: &Datum, ty: SqlType) -> String {
+        value.describe(ty, &EvalContext::new(self.settings, &Names { deparser: self, definitions: self.definitions() }))
+    }
+}
+
+struct Names<'a> {
+    deparser: Deparser<'a>,
+    definitions: CatalogDefinitions<'a>,
+}
+
+impl Environment for Names<'_> {
+    fn name_of_oid(&self, kind: SqlType, oid: u32) -> Option<String> {
+        let is_numbered = self.deparser.for_storage && kind == SqlType::REGCLASS;
+        self.deparser.registered_name(kind, Oid(oid)).filter(|_| !is_numbered)
+    }
+
+    fn definitions(&self) -> &dyn Definitions {
+        &self.definitions
     }
 }
 

@@ -1,7 +1,7 @@
 //! Indexes, with the PRIMARY KEY, UNIQUE and EXCLUDE constraints that they enforce.
 
 use keyspace::IndexId;
-use types::Oid;
+use types::{KeyFormat, Oid};
 
 use super::{ColumnId, IndexMethod, StoredExpr};
 
@@ -37,6 +37,8 @@ pub struct IndexDescriptor {
     pub clustered: bool,
     /// The version of the collation data that made the sort keys in its entries; `None` without a linguistic collation.
     pub collation_version: Option<String>,
+    /// It is chosen when the index is built. The primary key in an entry has the format of the primary index.
+    pub key_format: KeyFormat,
 }
 
 /// One part of an index key or partition key.
@@ -93,6 +95,7 @@ impl IndexDescriptor {
             parent: None,
             clustered: false,
             collation_version: None,
+            key_format: KeyFormat::Untyped,
         }
     }
 

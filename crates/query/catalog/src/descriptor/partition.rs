@@ -3,7 +3,7 @@
 //! The partitioned table holds the bounds of all its partitions. Routing and pruning therefore need only that descriptor,
 //! and attaching a partition invalidates the plans that use it.
 
-use types::Oid;
+use types::{KeyFormat, Oid};
 
 use super::{IndexColumn, StoredExpr};
 
@@ -15,6 +15,8 @@ pub struct PartitionScheme {
     pub columns: Vec<IndexColumn>,
     pub expressions: Vec<StoredExpr>,
     pub partitions: Vec<Partition>,
+    /// How keys are compared with bounds, and hashed. It never changes, because it has placed the rows.
+    pub key_format: KeyFormat,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +62,7 @@ impl PartitionScheme {
         columns: Vec<IndexColumn>,
         expressions: Vec<StoredExpr>,
     ) -> PartitionScheme {
-        PartitionScheme { strategy, columns, expressions, partitions: Vec::new() }
+        PartitionScheme { strategy, columns, expressions, partitions: Vec::new(), key_format: KeyFormat::Untyped }
     }
 
     /// The expression of a key part; `None` if the part is a plain column.

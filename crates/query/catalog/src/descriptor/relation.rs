@@ -207,7 +207,7 @@ impl TableDescriptor {
     }
 
     /// The columns of `SELECT *`.
-    pub fn visible_columns(&self) -> impl Iterator<Item = &ColumnDescriptor> {
+    pub fn visible_columns(&self) -> impl Iterator<Item = &ColumnDescriptor> + Clone {
         self.columns.iter().filter(|column| !column.hidden && !column.dropped)
     }
 

@@ -14,8 +14,8 @@ mod tests;
 use std::sync::Arc;
 
 use functions::Expr;
-use types::Oid;
 use types::casts::CastContext;
+use types::{KeyFormat, Oid};
 
 use self::record::{Record, Value, codes, fields, put_field, read_field, record, variants};
 use crate::descriptor::*;
@@ -136,8 +136,9 @@ codes!(Identity { 1 Always, 2 ByDefault });
 record!(IndexDescriptor {
     1 id, 2 oid, 3 name, 4 unique, 5 primary, 6 columns, 7 include, 8 constraint, 9 state, 10 shards, 11 method,
     12 nulls_not_distinct, 13 expressions, 14 predicate, 15 exclusion, 16 deferrable, 17 initially_deferred, 18 options,
-    19 parent, 20 clustered, 21 collation_version,
+    19 parent, 20 clustered, 21 collation_version, 30 key_format,
 });
+codes!(KeyFormat { 1 Untyped, 2 Typed } or Untyped);
 record!(IndexColumn { 1 column, 2 descending, 3 nulls_first, 4 operator_class, 5 collation });
 codes!(IndexState { 1 WriteOnly, 2 Public, 3 Newer });
 codes!(IndexMethod { 1 BTree, 2 Hash, 3 Gin, 4 Gist, 5 SpGist, 6 Brin } or BTree);
@@ -153,7 +154,7 @@ record!(TriggerDescriptor {
 codes!(TriggerTiming { 1 Before, 2 After, 3 InsteadOf });
 codes!(TriggerEvent { 1 Insert, 2 Delete, 3 Update, 4 Truncate });
 codes!(TriggerFiring { 1 Origin, 2 Replica, 3 Always, 4 Disabled });
-record!(PartitionScheme { 1 strategy, 2 columns, 3 expressions, 4 partitions });
+record!(PartitionScheme { 1 strategy, 2 columns, 3 expressions, 4 partitions, 5 key_format });
 codes!(PartitionStrategy { 1 Range, 2 List, 3 Hash });
 record!(Partition { 1 table, 2 bound });
 variants!(PartitionBound {

@@ -26,6 +26,16 @@ impl Catalog {
         CatalogDefinitions { catalog: self, path }
     }
 
+    /// The type of the bounds of a range type, with their collation and without domains.
+    pub fn bound_type(&self, range: &RangeDefinition) -> SqlType {
+        let erase = |ty: SqlType| (self.base_type(ty), self.domain_chain(ty.oid).find_map(|(_, it)| it.collation));
+        let (mut ty, mut collation) = erase(range.subtype.into());
+        if let Some((element, of_element)) = ty.element().filter(|element| element.is_domain()).map(erase) {
+            (ty, collation) = (element.array().unwrap_or(ty), collation.or(of_element));
+        }
+        ty.with_collation(range.collation.or(collation).map_or(Collation::DEFAULT, Collation::from_oid))
+    }
+
     /// The schema of a built-in object: `pg_catalog`, or that of its extension. `None` if the extension is not created.
     pub fn builtin_schema(&self, database: Oid, extension: Option<&str>) -> Option<Oid> {
         extension.map_or(Some(PG_CATALOG), |name| Some(self.extension(database, name)?.schema))
@@ -121,6 +131,8 @@ impl CatalogDefinitions<'_> {
         };
         if check.condition.objects().iter().all(is_older) {
             condition.refresh(self);
+        } else {
+            condition.restore_part_types(self);
         }
         self.catalog.guard_builtin_calls(self.path.database, &mut condition);
         Some(DomainCheck { name: check.name.clone(), condition })
@@ -181,6 +193,7 @@ fn composite(oid: Oid, table: &TableDescriptor) -> Arc<UserType> {
         id: column.id.0,
         name: column.name.as_str().into(),
         ty: column.declared_type(),
+        value_type: column.ty,
     };
     let shape = TypeShape::Composite(table.visible_columns().map(attribute).collect());
     Arc::new(UserType { oid, name: table.name.clone(), shape })
@@ -212,7 +225,10 @@ impl Definitions for CatalogDefinitions<'_> {
             TypeDefinition::Domain(_) => make(&ty.name, TypeShape::Domain(Arc::new(self.merged_domain(ty)))),
             TypeDefinition::Range(range) => {
                 let name = if oid == ty.oid { &ty.name } else { &range.multirange_name };
-                make(name, TypeShape::Range { subtype: range.subtype.into() })
+                make(
+                    name,
+                    TypeShape::Range { subtype: range.subtype.into(), value_type: self.catalog.bound_type(range) },
+                )
             }
         })
     }

@@ -178,6 +178,7 @@ impl Edges {
             }
             TypeDefinition::Range(range) => {
                 self.add_types(this, [range.subtype]);
+                self.add(this, Normal, range.collation.and_then(ObjectId::of_collation));
                 self.add_functions(this, range.difference);
             }
         }

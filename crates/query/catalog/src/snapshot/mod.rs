@@ -10,6 +10,7 @@ mod current_privileges;
 mod definitions;
 mod dependencies;
 mod edges;
+mod key_limits;
 mod lookup;
 mod objects;
 mod principal;
@@ -30,6 +31,7 @@ use parking_lot::Mutex;
 use types::Oid;
 
 pub use self::definitions::CatalogDefinitions;
+pub use self::key_limits::KeyLimits;
 pub use self::lookup::Named;
 use self::objects::{Entry, Objects};
 pub use self::principal::Principal;

@@ -1,7 +1,11 @@
 //! Linguistic collations in saved descriptors. Index keys hold their sort keys, which can change between releases.
 
-use catalog::{Descriptor, IndexColumn, IndexDescriptor, Referent, StoredExpr, TableDescriptor};
+use catalog::{
+    Catalog, Descriptor, IndexColumn, IndexDescriptor, Referent, RelationKind, StoredExpr, TableDescriptor,
+    TypeDefinition,
+};
 use functions::Expr;
+use keyspace::cluster_version::{V5, V8};
 use types::{Collation, Oid};
 
 /// Records the version of the sort keys in each index whose entries the statement writes. `before` is the previous
@@ -17,8 +21,19 @@ pub fn record_versions(table: &mut TableDescriptor, before: Option<&TableDescrip
     table.indexes.iter_mut().zip(versions).for_each(|(index, version)| index.collation_version = version);
 }
 
-/// True if the object is, or uses, a linguistic collation. An older node would compare such text by its bytes.
-pub fn is_linguistic(descriptor: &Descriptor) -> bool {
+/// The cluster version that the linguistic collations of an object need. An older node would compare the text by its bytes.
+pub fn required_version(catalog: &Catalog, descriptor: &Descriptor) -> Option<u32> {
+    match descriptor {
+        Descriptor::Relation(table) if table.kind == RelationKind::Composite => in_relation(table).then_some(V8),
+        Descriptor::Type(ty) if let TypeDefinition::Range(range) = &ty.kind => {
+            catalog.bound_type(range).collation.is_linguistic().then_some(V8)
+        }
+        _ => is_linguistic(descriptor).then_some(V5),
+    }
+}
+
+/// True if the object is, or uses, a linguistic collation.
+fn is_linguistic(descriptor: &Descriptor) -> bool {
     match descriptor {
         Descriptor::Collation(collation) => names_linguistic(collation.oid),
         Descriptor::Type(ty) => ty.domain().is_some_and(|domain| {

@@ -3,6 +3,7 @@
 pub mod bind;
 mod collations;
 pub mod comments;
+mod key_formats;
 pub mod kinds;
 pub mod lookup;
 mod nested;
@@ -14,7 +15,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::cluster_version::V5;
 use catalog::{
     Catalog, Descriptor, DescriptorId, DescriptorKind, ObjectId, RelationKind, SearchPath, Table, TableDescriptor,
     builtin,
@@ -25,7 +25,7 @@ use keyspace::{IndexId, Key, TableId, index_span, table_span};
 use sqlstate::{Notice, Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
 use syntax::ast::DropBehavior;
 use txn::{LockMode, LockSpec, LockWait};
-use types::Oid;
+use types::{KeyFormat, Oid};
 
 use crate::{AfterCommit, DdlContext, DdlOutcome};
 
@@ -47,6 +47,8 @@ pub struct Editor<'a> {
     pub saved: BTreeSet<DescriptorId>,
     /// The permanent objects that DROP has removed, with its behaviour towards their dependents.
     pub dropped: BTreeMap<ObjectId, DropBehavior>,
+    /// The newest format that all nodes are known to support.
+    pub key_format: KeyFormat,
     locks: BTreeMap<Key, LockMode>,
     writes: BTreeMap<Key, Option<Bytes>>,
     /// See [`Editor::lock_with_dependents`].
@@ -79,6 +81,7 @@ impl<'a> Editor<'a> {
             lost_primary_key: Vec::new(),
             saved: BTreeSet::new(),
             dropped: BTreeMap::new(),
+            key_format: KeyFormat::Untyped,
             locks: BTreeMap::new(),
             writes: BTreeMap::new(),
             exclusive: BTreeSet::new(),
@@ -166,7 +169,7 @@ impl<'a> Editor<'a> {
     pub fn save(&mut self, descriptor: impl Into<Descriptor>) {
         let descriptor = descriptor.into();
         let (id, old) = (descriptor.id(), self.descriptor(descriptor.id()));
-        let of_collations = collations::is_linguistic(&descriptor).then_some(V5);
+        let of_collations = collations::required_version(&self.catalog, &descriptor);
         self.required_version = self.required_version.max(descriptor.required_version()).max(of_collations);
         self.lock(id);
         self.catalog.put_own(descriptor.clone());
@@ -200,6 +203,7 @@ impl<'a> Editor<'a> {
     pub fn save_table(&mut self, mut table: TableDescriptor) -> Table {
         table.record_min_version();
         let before = self.catalog.table(table.oid).cloned();
+        key_formats::record(&self.catalog, &mut table, before.as_deref(), self.key_format);
         collations::record_versions(&mut table, before.as_deref());
         let table = Arc::new(table);
         self.after_commit.extend(presplit::of_table(&self.cx, &table, before.as_ref()));

@@ -1,6 +1,7 @@
 //! REINDEX: secondary indexes are built again from the rows, under new index ids.
 //!
-//! The primary index holds the rows themselves. It is rebuilt, with the whole table, only if its sort keys are outdated.
+//! The primary index holds the rows themselves. It is rebuilt, with the whole table, only if its sort keys or its key
+//! format are outdated.
 //!
 //! With CONCURRENTLY the statement only selects the indexes, and the caller rebuilds them in transactions of its own.
 
@@ -71,7 +72,12 @@ async fn rebuild(editor: &mut Editor<'_>, old: &Table, only: Option<Oid>, concur
     }
     let _as_owner = editor.cx.host.restrict_to(old.owner);
     let mut table = TableDescriptor::clone(old);
-    if old.primary().is_some_and(|primary| old.is_outdated(primary)) {
+    let gains_format = |primary: &IndexDescriptor| {
+        only.is_none_or(|only| only == primary.oid)
+            && primary.key_format < editor.key_format
+            && !editor.catalog.index_limits(old, primary).is_empty()
+    };
+    if old.primary().is_some_and(|primary| old.is_outdated(primary) || gains_format(primary)) {
         rewrite::keep_rows(editor, old);
         editor.replace_storage(&mut table).await?;
         let table = editor.save_table(table);

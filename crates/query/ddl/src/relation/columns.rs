@@ -42,7 +42,8 @@ impl ColumnType {
             return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
         }
         let declared = check_storable(editor, editor.bind_type(ty)?, column)?;
-        let of_domain = || editor.catalog.domain_chain(declared.oid).find_map(|(_, domain)| domain.collation);
+        let scalar = declared.element().unwrap_or(declared);
+        let of_domain = || editor.catalog.domain_chain(scalar.oid).find_map(|(_, domain)| domain.collation);
         let collation = editor.bind_collation(declared, collation)?.or_else(of_domain);
         Ok(ColumnType { declared, collation, dimensions: i32::try_from(ty.dimensions).ok().filter(|count| *count > 1) })
     }

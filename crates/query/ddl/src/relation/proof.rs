@@ -15,7 +15,8 @@ pub fn is_within_bounds(editor: &Editor<'_>, table: &TableDescriptor) -> bool {
     };
     let mut above = table.partition_of;
     while let Some(parent) = above.map(|oid| editor.table(oid)) {
-        if !parent.partition_scheme().is_some_and(|scheme| scheme.columns.iter().all(is_plain)) {
+        let scheme = parent.partition_scheme().filter(|it| editor.catalog.partition_limits(&parent, it).is_empty());
+        if !scheme.is_some_and(|scheme| scheme.columns.iter().all(is_plain)) {
             return false;
         }
         above = parent.partition_of;

@@ -224,7 +224,7 @@ impl Change<'_> {
                         self.adjust_value(value, column.ty);
                     }
                 }
-                *old = values.into();
+                Arc::make_mut(old).fields = values;
             }
             Datum::Array(array) => {
                 let Some(element) = ty.element() else { return };

@@ -66,9 +66,7 @@ pub fn alter(editor: &mut Editor<'_>, name: &ObjectName, changes: &[AttributeCha
 }
 
 fn type_of(editor: &Editor<'_>, attribute: &ColumnDefinition) -> SqlResult<ColumnType> {
-    let ty = ColumnType::bind(editor, &attribute.ty, attribute.collation.as_deref(), attribute.name.as_str())?;
-    super::check_bytewise(editor, ty.declared, ty.collation, "an attribute of a composite type")?;
-    Ok(ty)
+    ColumnType::bind(editor, &attribute.ty, attribute.collation.as_deref(), attribute.name.as_str())
 }
 
 /// Fails if any table stores values of the relation's row type.

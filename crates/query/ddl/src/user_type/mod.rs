@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use catalog::{Catalog, ColumnId, ObjectId, Table, TypeDefinition, TypeDescriptor};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::ObjectName;
-use types::{Collation, Oid, SqlType, UserTypeKind};
+use types::UserTypeKind;
 
 use crate::Editor;
 
@@ -28,15 +28,6 @@ async fn new_type(
         owner: editor.cx.user,
         ..TypeDescriptor::new(oid, editor.database(), schema, name.name.as_str(), definition)
     })
-}
-
-/// The parts of a range or composite value are compared without a collation.
-fn check_bytewise(editor: &Editor<'_>, ty: SqlType, collation: Option<Oid>, what: &str) -> SqlResult<()> {
-    let collation = collation.or_else(|| editor.catalog.domain_chain(ty.oid).find_map(|(_, domain)| domain.collation));
-    match collation.filter(|oid| Collation::from_oid(*oid).is_linguistic()) {
-        Some(_) => Err(SqlError::not_supported(format!("a linguistic collation for {what}"))),
-        None => Ok(()),
-    }
 }
 
 /// A column of a table or materialized view whose values contain values of some type.

@@ -27,7 +27,6 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[a
     let difference = list.name("subtype_diff")?.map(|name| difference(editor, &name, subtype)).transpose()?;
     let multirange_name = list.text("multirange_type_name")?.unwrap_or_else(|| multirange_name(name.name.as_str()));
     let collation = editor.bind_collation(subtype.into(), collation.as_deref())?;
-    super::check_bytewise(editor, subtype.into(), collation, "a range type")?;
     let range = RangeDefinition { subtype, collation, multirange_name: multirange_name.clone(), difference };
     let ty = super::new_type(editor, name, UserTypeKind::Range, TypeDefinition::Range(range)).await?;
     if let Some(written) = list.name("multirange_type_name")?

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use syntax::plpgsql::ast::{Assignment, FragmentId, PathStep, Subscript, Target, VariableId};
-use types::{Datum, Row, SqlType};
+use types::{Datum, Row, RowType, SqlType};
 
 use super::Runtime;
 use super::convert::field_of;
@@ -29,6 +29,10 @@ pub(super) struct RowShape {
 impl RowShape {
     pub fn new(ty: SqlType) -> RowShape {
         RowShape { ty, columns: ty.record_columns().unwrap_or_default() }
+    }
+
+    pub fn row_type(&self) -> RowType {
+        RowType::new(self.ty, self.columns.iter().map(|(_, ty)| *ty))
     }
 }
 
@@ -72,10 +76,10 @@ impl<R: Runtime> Interpreter<'_, R> {
     fn as_record(&mut self, value: Value) -> SqlResult<Value> {
         match value.datum {
             Datum::Null if !value.ty.is_row() => Ok(Value { ty: SqlType::RECORD, ..value }),
-            Datum::Record(ref fields) if value.ty == SqlType::RECORD => {
-                let ty = match self.runtime.call_stack().returned_type(fields) {
-                    Some(ty) => ty,
-                    None => SqlType::record_of(self.evaluator.fields(&value)?.0.iter().cloned()),
+            Datum::Record(ref row) if value.ty == SqlType::RECORD => {
+                let ty = match row.row_type.ty {
+                    SqlType::RECORD => SqlType::record_of(self.evaluator.fields(&value)?.0.iter().cloned()),
+                    ty => ty,
                 };
                 Ok(Value { ty, ..value })
             }
@@ -99,7 +103,8 @@ impl<R: Runtime> Interpreter<'_, R> {
         }
         let row = row.unwrap_or_else(|| vec![Datum::Null; shape.columns.len()]);
         if self.is_row_variable(targets) {
-            return self.assign(targets[0].variable, Value { datum: Datum::Record(row.into()), ty: shape.ty }).await;
+            let datum = Datum::record(shape.row_type(), row);
+            return self.assign(targets[0].variable, Value { datum, ty: shape.ty }).await;
         }
         self.assign_columns(targets, &shape.columns, row).await
     }
@@ -207,7 +212,7 @@ impl<R: Runtime> Interpreter<'_, R> {
 /// The field or element that `step` selects, if it can be changed in place. This makes filling an array linear.
 fn place_in<'d>(container: &'d mut Datum, step: &Step) -> Option<&'d mut Datum> {
     match (container, step) {
-        (Datum::Record(fields), Step::Field { index, .. }) => Arc::make_mut(fields).get_mut(*index),
+        (Datum::Record(row), Step::Field { index, .. }) => Arc::make_mut(row).fields.get_mut(*index),
         (Datum::Array(array), Step::Element(indexes)) => {
             let ([Expr::Const { value: Datum::Int4(index), .. }], &[(length, lower)]) =
                 (&indexes[..], &array.dimensions[..])

@@ -5,10 +5,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use sqlstate::SqlError;
 use syntax::plpgsql::ast::{Fragment, FragmentId, FragmentKind, Statement};
-use types::{Datum, SqlType};
 
 use super::source::Source;
-use super::value::Value;
 
 /// What a call is doing.
 #[derive(Clone, Copy, Debug)]
@@ -43,8 +41,6 @@ impl Position {
 #[derive(Default)]
 pub struct CallStack {
     callers: Mutex<Vec<Caller>>,
-    /// The result of the last function that returned plain `record`. The caller's plan does not know its columns.
-    returned_record: Mutex<Option<Value>>,
 }
 
 struct Caller {
@@ -65,18 +61,6 @@ impl CallStack {
     ) -> CallerGuard<'_> {
         self.callers.lock().push(Caller { source: source.clone(), position, fragment });
         CallerGuard(self)
-    }
-
-    pub(super) fn return_record(&self, record: &Value) {
-        *self.returned_record.lock() = Some(record.clone());
-    }
-
-    /// The type with which a function has just returned these fields.
-    pub(super) fn returned_type(&self, fields: &Arc<[Datum]>) -> Option<SqlType> {
-        match &*self.returned_record.lock() {
-            Some(Value { datum: Datum::Record(returned), ty }) if Arc::ptr_eq(returned, fields) => Some(*ty),
-            _ => None,
-        }
     }
 
     /// Appends the lines of all callers to `context`, innermost first.

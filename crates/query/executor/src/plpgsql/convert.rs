@@ -5,7 +5,7 @@ use std::sync::Arc;
 use env::BoxFuture;
 use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
-use types::{Datum, Definitions, RecordColumns, Row, SqlType};
+use types::{Datum, Definitions, RecordColumns, Row, RowType, SqlType};
 
 use super::Runtime;
 use super::value::Value;
@@ -50,7 +50,7 @@ impl<'a, R: Runtime> Evaluator<'a, R> {
     /// The text form of a value, or `None` for NULL.
     pub fn text(&mut self, value: &Value) -> SqlResult<Option<String>> {
         let ctx = self.context()?.eval();
-        Ok((!value.datum.is_null()).then(|| value.datum.text_form(value.ty, &ctx)))
+        (!value.datum.is_null()).then(|| value.datum.text_form(value.ty, &ctx)).transpose()
     }
 
     /// The value of a Boolean setting.
@@ -93,20 +93,31 @@ impl<'a, R: Runtime> Evaluator<'a, R> {
 
     /// Makes a value of the row type `to`. Missing fields are NULL, and extra ones are ignored.
     pub async fn convert_row(&mut self, columns: &[(Arc<str>, SqlType)], row: Row, to: SqlType) -> SqlResult<Datum> {
-        let Some(targets) = declared_columns(self.definitions()?, to) else { return Ok(Datum::Record(row.into())) };
+        let Some(targets) = declared_columns(self.definitions()?, to) else {
+            return Ok(Datum::record(self.row_type(SqlType::record_of(columns.iter().cloned()))?, row));
+        };
         let mut values = row.into_iter().zip(columns).map(|(datum, column)| Value { datum, ty: column.1 });
         let mut fields = Vec::with_capacity(targets.len());
         for &(_, ty) in targets.iter() {
             fields.push(self.convert(values.next().unwrap_or(Value::NULL), ty).await?);
         }
-        Ok(Datum::Record(fields.into()))
+        Ok(Datum::record(self.row_type(to)?, fields))
+    }
+
+    /// The type that a value of `ty`, a row type or a domain over one, carries.
+    pub fn row_type(&mut self, ty: SqlType) -> SqlResult<RowType> {
+        let ctx = self.context()?.eval();
+        ctx.row_type(ctx.erase_domain(ty).unwrap_or(ty))
     }
 
     /// The columns and fields of a row value. A NULL row has NULL fields.
     pub fn fields(&mut self, value: &Value) -> SqlResult<(RecordColumns, Row)> {
-        let fields = if let Datum::Record(fields) = &value.datum { fields.to_vec() } else { Vec::new() };
+        let (ty, fields) = match &value.datum {
+            Datum::Record(row) => (if value.ty == SqlType::RECORD { row.row_type.ty } else { value.ty }, row.to_vec()),
+            _ => (value.ty, Vec::new()),
+        };
         let anonymous = |(index, field): (usize, &Datum)| (format!("f{}", index + 1).into(), field.natural_type());
-        let columns = self.definitions()?.columns(value.ty);
+        let columns = self.definitions()?.columns(ty);
         let columns = columns.unwrap_or_else(|| fields.iter().enumerate().map(anonymous).collect());
         let fields = fields.into_iter().chain(std::iter::repeat(Datum::Null)).take(columns.len()).collect();
         Ok((columns, fields))

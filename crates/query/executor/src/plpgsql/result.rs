@@ -38,11 +38,6 @@ impl<R: Runtime> Interpreter<'_, R> {
 
     /// The result of the call, given the value of its RETURN statement.
     pub(super) async fn finish(&mut self, returned: Option<Value>) -> SqlResult<Vec<Datum>> {
-        if let Some(record) =
-            returned.as_ref().filter(|value| self.result.ty == SqlType::RECORD && value.ty != SqlType::RECORD)
-        {
-            self.runtime.call_stack().return_record(record);
-        }
         let is_trigger = self.result.kind == ResultKind::Trigger;
         self.position = match is_trigger {
             true => Position::during(0, "during function exit"),
@@ -55,7 +50,7 @@ impl<R: Runtime> Interpreter<'_, R> {
         Ok(vec![match returned {
             _ if self.result.kind == ResultKind::Set => return Ok(std::mem::take(&mut self.returned.rows)),
             Some(value) => self.convert_result(value, mismatch).await?,
-            None if !self.result.outputs.is_empty() => self.outputs(),
+            None if !self.result.outputs.is_empty() => self.outputs()?,
             None if self.result.ty == SqlType::VOID => Datum::text(""),
             None => {
                 self.position = Position::during(0, "");
@@ -66,11 +61,14 @@ impl<R: Runtime> Interpreter<'_, R> {
         }])
     }
 
-    fn outputs(&self) -> Datum {
-        match self.result.outputs[..] {
+    fn outputs(&mut self) -> SqlResult<Datum> {
+        Ok(match self.result.outputs[..] {
             [only] if self.result.kind != ResultKind::Procedure => self.frame.get(only).datum,
-            _ => Datum::Record(self.frame.values(&self.result.outputs).collect()),
-        }
+            _ => Datum::record(
+                self.evaluator.row_type(self.result.ty)?,
+                self.frame.values(&self.result.outputs).collect(),
+            ),
+        })
     }
 
     fn returns_rows(&mut self) -> SqlResult<bool> {
@@ -122,7 +120,7 @@ impl<R: Runtime> Interpreter<'_, R> {
                 let value = self.evaluate(value).await?;
                 self.convert_result(value, "wrong record type supplied in RETURN NEXT").await?
             }
-            None => self.outputs(),
+            None => self.outputs()?,
         };
         self.add_result_row(row)
     }
@@ -136,9 +134,14 @@ impl<R: Runtime> Interpreter<'_, R> {
         let checked = self.check_structure(&columns, "structure of query does not match function result type");
         checked.map_err(|error| origin.attribute(self.source(), error))?;
         let (returns_rows, before) = (self.returns_rows()?, self.returned.rows.len());
+        let row_type = self.evaluator.row_type(match self.result.ty {
+            SqlType::RECORD => SqlType::record_of(columns.iter().cloned()),
+            declared => declared,
+        })?;
         while let Some(rows) = self.next_rows(&mut query, BATCH_ROWS).await? {
             for mut row in rows {
-                let row = if returns_rows { Datum::Record(row.into()) } else { row.pop().unwrap_or_default() };
+                let row =
+                    if returns_rows { Datum::record(row_type.clone(), row) } else { row.pop().unwrap_or_default() };
                 self.add_result_row(row)?;
             }
         }

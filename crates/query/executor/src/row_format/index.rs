@@ -1,5 +1,7 @@
 //! The keys and values of one index.
 
+use std::borrow::Cow;
+
 use catalog::{ColumnId, IndexColumn, IndexDescriptor, TableDescriptor};
 use keyspace::{IndexId, Key, Span, encoding};
 use planner::plan::write::inverted_classes;
@@ -7,7 +9,7 @@ use smallvec::{SmallVec, smallvec};
 use sqlstate::{SqlError, SqlResult};
 use types::keys::{self, KeyColumn};
 use types::rows::{self, Layout};
-use types::{Collation, CompositeLayout, Datum, Definitions, SqlType};
+use types::{Collation, CompositeLayout, Datum, Definitions, KeyFormat, KeyRule, PartTypes, SqlType};
 
 use crate::shard::shard_of;
 
@@ -34,6 +36,11 @@ pub struct IndexFormat {
     value: Vec<(ColumnId, usize)>,
     /// The columns of the value that hold composite values, whose fields are stored with their attribute ids.
     composites: Vec<(u32, CompositeLayout)>,
+    /// The columns of the value that hold rows or user-defined ranges.
+    part_types: Vec<(u32, PartTypes)>,
+    /// The rules of the declared key parts and of the suffix, by position. Most keys need none.
+    part_rules: Vec<(usize, KeyRule)>,
+    suffix_rules: Vec<(usize, KeyRule)>,
 }
 
 const fn ascending(ty: SqlType) -> KeyColumn {
@@ -53,9 +60,15 @@ impl IndexFormat {
         encoding::put_uint(&mut prefix, index.id.0);
         let declared = key_parts(table, index, columns)?;
         let parts = declared.iter().map(|(column, position)| (*position, column.ty)).collect();
+        let part_rules = key_rules(&declared, index.key_format, definitions);
         let key = encoded_parts(table, index, declared, columns.len());
-        let mut suffix = key_parts(table, primary, columns)?;
-        suffix.retain(|(_, position)| key.iter().all(|(_, taken)| taken != position));
+        let is_in_suffix = |((_, position), part): &((KeyColumn, usize), &IndexColumn)| {
+            key.iter().all(|(_, taken)| taken != position)
+                || index.key_format == KeyFormat::Typed && table.merges(index, part)
+        };
+        let primary_key = key_parts(table, primary, columns)?.into_iter().zip(&primary.columns);
+        let suffix: Vec<_> = primary_key.filter(is_in_suffix).map(|(part, _)| part).collect();
+        let suffix_rules = key_rules(&suffix, primary.key_format, definitions);
         let mut format = IndexFormat {
             id: index.id,
             unique: index.id == primary.id || (index.unique && !index.deferrable),
@@ -68,6 +81,9 @@ impl IndexFormat {
             suffix,
             value: Vec::new(),
             composites: Vec::new(),
+            part_types: Vec::new(),
+            part_rules,
+            suffix_rules,
         };
         let is_needed = |(id, position): &(ColumnId, usize)| {
             let is_key_column = format.key.iter().chain(&format.suffix).any(|(_, at)| at == position);
@@ -79,6 +95,8 @@ impl IndexFormat {
         let composite =
             |(id, _): &(ColumnId, usize)| Some((id.0, CompositeLayout::of(table.column(*id)?.ty, definitions)?));
         format.composites = value.iter().filter_map(composite).collect();
+        let part_types = |(id, _): &(ColumnId, usize)| Some((id.0, PartTypes::of(table.column(*id)?.ty, definitions)?));
+        format.part_types = value.iter().filter_map(part_types).collect();
         format.value = value;
         Ok(format)
     }
@@ -120,10 +138,10 @@ impl IndexFormat {
     pub fn put_key(&self, out: &mut Vec<u8>, row: &[Datum]) -> SqlResult<()> {
         out.extend_from_slice(&self.prefix);
         let after_prefix = out.len();
-        self.key.iter().try_for_each(|(column, position)| keys::put(out, &row[*position], column))?;
+        self.key.iter().try_for_each(|part| put_part(out, &row[part.1], part, &self.part_rules))?;
         self.put_shard(out, after_prefix);
         if !self.identifies(row) {
-            self.suffix.iter().try_for_each(|(column, position)| keys::put(out, &row[*position], column))?;
+            self.suffix.iter().try_for_each(|part| put_part(out, &row[part.1], part, &self.suffix_rules))?;
         }
         Ok(())
     }
@@ -152,10 +170,18 @@ impl IndexFormat {
     }
 
     fn put_columns(&self, values: &[Datum], out: &mut Vec<u8>) -> SqlResult<()> {
-        for ((column, _), value) in self.key.iter().zip(values) {
-            keys::put(out, value, column)?;
-        }
-        Ok(())
+        self.key.iter().zip(values).try_for_each(|(part, value)| put_part(out, value, part, &self.part_rules))
+    }
+
+    /// The value of a key part from which an inverted index takes its terms.
+    pub fn term_source<'v>(&self, row: &'v [Datum], position: usize) -> Cow<'v, Datum> {
+        let value = &row[position];
+        rule_at(&self.part_rules, position).map_or(Cow::Borrowed(value), |rule| Cow::Owned(rule.for_order(value)))
+    }
+
+    /// Whether the keys are in the order of their values. Those of an earlier release may not be.
+    pub fn is_in_value_order(&self) -> bool {
+        !self.part_rules.iter().any(|(_, rule)| matches!(rule, KeyRule::Untyped(_)))
     }
 
     /// The prefix of the entries whose leading key parts have these values. If not all parts are given, a sharded index
@@ -258,10 +284,33 @@ impl IndexFormat {
         if self.shards.is_some() {
             key.insert(0, (ascending(SqlType::INT2), None));
         }
-        let composites =
-            self.composites.iter().filter(|(id, _)| value.iter().any(|(read, ..)| read == id)).cloned().collect();
-        Ok(Layout { key, value, composites, width: columns.len() })
+        let is_read = |id: &u32| value.iter().any(|(read, ..)| read == id);
+        let composites = self.composites.iter().filter(|(id, _)| is_read(id)).cloned().collect();
+        let part_types = self.part_types.iter().filter(|(id, _)| is_read(id)).cloned().collect();
+        Ok(Layout { key, value, composites, part_types, width: columns.len() })
     }
+}
+
+#[inline]
+fn put_part(
+    out: &mut Vec<u8>,
+    value: &Datum,
+    (column, position): &(KeyColumn, usize),
+    rules: &[(usize, KeyRule)],
+) -> SqlResult<()> {
+    match rule_at(rules, *position) {
+        None => keys::put(out, value, column),
+        Some(rule) => keys::put(out, &rule.for_order(value), column),
+    }
+}
+
+#[inline]
+fn rule_at(rules: &[(usize, KeyRule)], position: usize) -> Option<&KeyRule> {
+    rules.iter().find(|(at, _)| *at == position).map(|(_, rule)| rule)
+}
+
+fn key_rules(parts: &[(KeyColumn, usize)], format: KeyFormat, definitions: &dyn Definitions) -> Vec<(usize, KeyRule)> {
+    parts.iter().filter_map(|(column, position)| Some((*position, format.rule(column.ty, definitions)?))).collect()
 }
 
 /// The declared key parts of an index, with their positions.

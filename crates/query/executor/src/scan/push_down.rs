@@ -44,6 +44,10 @@ pub fn fragment_over(
 }
 
 pub fn program_over(filter: Option<&Expr>, layout: &Layout, ctx: &Context) -> Option<Program> {
+    // A range has only the stored form of the values, and sends that.
+    if layout.part_types.iter().any(|(_, types)| types.affect_order()) {
+        return None;
+    }
     let shared = &ctx.shared;
     Some(Program {
         filter: match filter {
@@ -73,7 +77,9 @@ pub fn self_contained(expr: &Expr, layout: &Layout, ctx: &Context) -> Option<Exp
 fn needs_catalog(call: &Aggregate) -> bool {
     let reads_only_values = types::aggregates::by_kind(call.function)
         .is_some_and(|entry| matches!(entry.function.name, "count" | "min" | "max" | "array_agg"));
-    !reads_only_values && call.args.iter().any(|arg| arg.ty().capabilities().needs_catalog)
+    // An array names the columns of its records by a number that only its own process knows.
+    let has_records = call.args.iter().any(|arg| arg.ty().record_columns().is_some());
+    has_records || !reads_only_values && call.args.iter().any(|arg| arg.ty().capabilities().needs_catalog)
 }
 
 fn is_long_list(expr: &Expr) -> bool {

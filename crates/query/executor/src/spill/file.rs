@@ -11,7 +11,7 @@ use foldhash::quality::FixedState;
 use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use txn::ScratchFile;
-use types::{Datum, rows, stored};
+use types::{Datum, spilled};
 
 use super::{Meter, SpillResources};
 use crate::Batch;
@@ -86,7 +86,7 @@ impl RunWriter {
             // Doubling from here reaches a power of two.
             self.block.reserve_exact(256);
         }
-        parts.iter().for_each(|part| rows::put_tuple(&mut self.block, part));
+        spilled::put_row(&mut self.block, parts.iter().flat_map(|part| part.iter()));
         self.run.width = parts.iter().map(|part| part.len()).sum();
         self.rows += 1;
         if self.block.len() >= BLOCK_BYTES { self.flush() } else { Ok(()) }
@@ -137,8 +137,10 @@ impl Run {
         if checksum(&bytes) != block.checksum {
             return Err(damaged());
         }
-        let mut values = Vec::new();
-        stored::take_many(&mut &bytes[..], block.rows.len() * self.width, &mut values).map_err(|_| damaged())?;
+        let (mut values, mut rest) = (Vec::with_capacity(block.rows.len() * self.width), &bytes[..]);
+        for _ in block.rows.clone() {
+            spilled::take_row(&mut rest, self.width, &mut values).map_err(|_| damaged())?;
+        }
         Ok(Batch::from_values(values, block.rows.len()))
     }
 }

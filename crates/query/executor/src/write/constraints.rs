@@ -64,7 +64,7 @@ pub(super) fn shown(ctx: &Context, value: &Datum, ty: types::SqlType) -> String 
     if value.is_null() {
         return "null".to_owned();
     }
-    let text = value.text_form(ty, &ctx.eval());
+    let text = value.describe(ty, &ctx.eval());
     if text.len() <= SHOWN_BYTES_MAX {
         return text;
     }

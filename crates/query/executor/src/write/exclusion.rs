@@ -63,7 +63,7 @@ impl Exclusion {
                 are_overlaps &= operator.name == "&&" && ty.multirange().is_some();
             }
         }
-        let compares_adjacent = are_overlaps && conditions.len() == 1;
+        let compares_adjacent = are_overlaps && conditions.len() == 1 && format.is_in_value_order();
         Ok(Some(Exclusion { conditions, compares_adjacent }))
     }
 

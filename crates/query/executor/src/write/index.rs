@@ -119,7 +119,8 @@ impl IndexPlan {
     fn inverted_entries(&self, mut row: Row) -> SqlResult<Entries> {
         let mut terms = Vec::new();
         for (ordinal, (class, (position, ty))) in self.inverted.iter().zip(&self.format().parts).enumerate() {
-            terms.extend(class.entries(&row[*position], *ty).iter().map(|term| [&[ordinal as u8], &term[..]].concat()));
+            let value = self.format().term_source(&row, *position);
+            terms.extend(class.entries(&value, *ty).iter().map(|term| [&[ordinal as u8], &term[..]].concat()));
         }
         let (format, width) = (self.format(), self.table.columns.len());
         let value = format.value_of(&row);
@@ -136,7 +137,7 @@ impl IndexPlan {
         let index_row = self.index_row(ctx, row).await?.unwrap_or_default();
         let text = |(position, ty): &(usize, SqlType)| match index_row.get(*position) {
             None | Some(Datum::Null) => "null".to_owned(),
-            Some(value) => value.text_form(*ty, &ctx.eval()),
+            Some(value) => value.describe(*ty, &ctx.eval()),
         };
         let values: Vec<String> = self.format().parts.iter().map(text).collect();
         let names = key_names(&ctx.shared.catalog, &self.table.table, self.descriptor());

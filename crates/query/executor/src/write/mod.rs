@@ -43,7 +43,6 @@ pub(crate) use exclusion::{ExclusionRead, check_exclusion};
 pub(crate) use foreign_key::cast;
 pub use modify::{Modification, open_modify};
 pub use named_key::NamedKey;
-pub(crate) use partition::partition_hash;
 pub use partition::supports_hash_partitioning;
 pub(crate) use plan::ForeignKey;
 pub(crate) use plan::WritePlan;

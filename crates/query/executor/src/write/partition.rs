@@ -1,14 +1,11 @@
 //! Routing rows to partitions, and converting them between the layouts of a partition and its parent.
 
-mod hash;
-
 use std::sync::Arc;
 
 use catalog::{IndexDescriptor, PartitionBound, PartitionScheme, PartitionStrategy, RangeDatum, StoredExpr, Table};
 use functions::Expr;
 use keyspace::{IndexId, Key};
 use sqlstate::{SqlError, SqlResult};
-use types::keys::{self, KeyColumn};
 use types::{Datum, Oid, Row};
 
 use super::change::differ;
@@ -17,10 +14,10 @@ use super::named_key::part_name;
 use super::plan::{ParentLink, Partitioning, WritePlan, missing, position_of};
 use super::planning::evaluable;
 use crate::Context;
+use crate::partition_key::PartitionKey;
 use crate::row_format::decode_row;
 
-pub(crate) use self::hash::partition_hash;
-pub use self::hash::supports_hash_partitioning;
+pub use crate::partition_key::supports_hash_partitioning;
 
 /// These bytes precede each part of an encoded key, so that MINVALUE and MAXVALUE sort around all values.
 const MIN_VALUE: u8 = 0;
@@ -38,7 +35,9 @@ impl Partitioning {
             });
         }
         let (lists, ranges, hashes) = Default::default();
-        let mut partitioning = Partitioning { strategy: scheme.strategy, key, lists, ranges, hashes, default: None };
+        let format = PartitionKey::of(&ctx.shared.catalog, table, scheme);
+        let mut partitioning =
+            Partitioning { strategy: scheme.strategy, key, format, lists, ranges, hashes, default: None };
         scheme.partitions.iter().try_for_each(|partition| partitioning.add(partition.table, &partition.bound))?;
         Ok(partitioning)
     }
@@ -61,20 +60,25 @@ impl Partitioning {
 
     fn encode(&self, values: &[Datum]) -> SqlResult<Vec<u8>> {
         let mut out = Vec::new();
-        self.key.iter().zip(values).try_for_each(|(part, value)| put_value(&mut out, part, value))?;
+        values.iter().enumerate().try_for_each(|(part, value)| self.put_value(&mut out, part, value))?;
         Ok(out)
     }
 
     fn encode_bound(&self, bound: &[RangeDatum]) -> SqlResult<Vec<u8>> {
         let mut out = Vec::new();
-        for (part, datum) in self.key.iter().zip(bound) {
+        for (part, datum) in bound.iter().enumerate() {
             match datum {
                 RangeDatum::MinValue => out.push(MIN_VALUE),
-                RangeDatum::Value(value) => put_value(&mut out, part, constant(value)?)?,
+                RangeDatum::Value(value) => self.put_value(&mut out, part, constant(value)?)?,
                 RangeDatum::MaxValue => out.push(MAX_VALUE),
             }
         }
         Ok(out)
+    }
+
+    fn put_value(&self, out: &mut Vec<u8>, part: usize, value: &Datum) -> SqlResult<()> {
+        out.push(VALUE);
+        self.format.put(out, part, value)
     }
 
     async fn find(&self, ctx: &Context, row: &Row) -> SqlResult<Option<Oid>> {
@@ -88,7 +92,7 @@ impl Partitioning {
                 below.filter(|(_, (upper, _))| key < *upper).map(|(_, (_, table))| *table)
             }
             PartitionStrategy::Hash => {
-                let hash = partition_hash(values.iter().zip(self.key.iter().map(Expr::ty)))?;
+                let hash = self.format.hash(&values)?;
                 let mut partitions = self.hashes.iter();
                 let found =
                     partitions.find(|(modulus, remainder, _)| hash % u64::from(*modulus) == u64::from(*remainder));
@@ -101,11 +105,6 @@ impl Partitioning {
 
 fn constant(stored: &StoredExpr) -> SqlResult<&Datum> {
     stored.value().ok_or_else(|| missing("partition bound"))
-}
-
-fn put_value(out: &mut Vec<u8>, part: &Expr, value: &Datum) -> SqlResult<()> {
-    out.push(VALUE);
-    keys::put(out, value, &KeyColumn { ty: part.ty(), descending: false, nulls_first: false })
 }
 
 impl ParentLink {

@@ -157,6 +157,7 @@ pub(super) struct Triggers(pub Vec<Option<Expr>>);
 pub(super) struct Partitioning {
     pub strategy: PartitionStrategy,
     pub key: Vec<Expr>,
+    pub format: crate::partition_key::PartitionKey,
     /// List partitions by encoded value.
     pub lists: BTreeMap<Vec<u8>, Oid>,
     /// Range partitions by encoded lower bound, with their upper bound.
@@ -195,6 +196,8 @@ pub struct ChildColumns {
 pub(super) struct Parents {
     pub table: Table,
     pub ids: Vec<ColumnId>,
+    /// The referenced index is of an earlier release, and tells equal rows or ranges apart. So must the foreign key.
+    pub is_bytewise: bool,
     /// Positions in a table row.
     pub columns: Vec<usize>,
     pub types: Vec<SqlType>,

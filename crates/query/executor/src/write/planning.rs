@@ -55,7 +55,12 @@ impl WritePlan {
             indexes: indexes.unwrap_or_default(),
             triggers,
             partitioning: table.partition_scheme().map(|scheme| Partitioning::of(ctx, table, scheme)).transpose()?,
-            routes_by_routine: ctx.shared.catalog.partition_tree(table).into_iter().any(has_routine_in_partition_key),
+            routes_by_routine: ctx
+                .shared
+                .catalog
+                .partition_tree(table)
+                .into_iter()
+                .any(|it| may_route_differently(ctx, it)),
             parent: table.partition_of.map(|parent| ParentLink::of(ctx, table, parent)).transpose()?,
             stages: Stages::of_table(&ctx.shared.catalog, table, |_| true)
                 | Stage::NestedStatements.when(is_row_at_a_time),
@@ -87,7 +92,11 @@ impl WritePlan {
     }
 }
 
-fn has_routine_in_partition_key(table: &Table) -> bool {
+/// Whether a stored row may have had another partition key: from a user function, or under an earlier release.
+fn may_route_differently(ctx: &Context, table: &Table) -> bool {
+    if table.partition_scheme().is_some_and(|scheme| ctx.shared.catalog.partition_limits(table, scheme).is_unreliable) {
+        return true;
+    }
     let mut expressions = table.partition_scheme().into_iter().flat_map(|scheme| &scheme.expressions);
     expressions
         .any(|stored| stored.to_expr().is_ok_and(|expr| expr.any(&mut |part| matches!(part, Expr::Routine { .. }))))

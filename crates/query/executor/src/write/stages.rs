@@ -208,6 +208,7 @@ impl Stages {
             parent: _,
             clustered: _,
             collation_version: _,
+            key_format: _,
         } = index;
         if table.primary().is_some_and(|primary| primary.id == *id) {
             return Stage::PrimaryKey.into();

@@ -77,7 +77,7 @@ impl Binder<'_> {
             let message = format!("arrays of domain {} are not supported, because it is an array", domain.name);
             return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
-        let collation = self.catalog().domain_chain(to.oid).find_map(|(_, domain)| domain.collation);
+        let collation = self.catalog().domain_chain(domain.oid).find_map(|(_, domain)| domain.collation);
         let collated = |value: Expr| match collation.filter(|_| context == CastContext::Explicit) {
             Some(oid) => under_collation(value, Collation::from_oid(oid)),
             None => value,

@@ -68,9 +68,7 @@ impl Binder<'_> {
         let common = self.input_collation(operands.iter().map(|operand| &**operand), at)?.unwrap_or(Collation::DEFAULT);
         let is_ambiguous = collations().any(|other| other != common && other != Collation::DEFAULT);
         if is_ambiguous && !operands.iter().any(|operand| is_explicit(operand)) {
-            let message = "could not determine which collation to use for string comparison";
-            let error = SqlError::new(sqlstate::INDETERMINATE_COLLATION, message);
-            return Err(error.with_hint("Use the COLLATE clause to set the collation explicitly."));
+            return Err(indeterminate_collation());
         }
         if matches!(symbol, "=" | "<>") && collations().all(Collation::is_deterministic) {
             return Ok(());
@@ -135,6 +133,11 @@ impl Binder<'_> {
         let (text, pattern) = (lower(&args[0])?, lower(&args[1])?);
         self.binary(symbol, text, pattern, at)
     }
+}
+
+pub(super) fn indeterminate_collation() -> SqlError {
+    SqlError::new(sqlstate::INDETERMINATE_COLLATION, "could not determine which collation to use for string comparison")
+        .with_hint("Use the COLLATE clause to set the collation explicitly.")
 }
 
 /// Gives a value another collation, if its type has one.

@@ -180,7 +180,7 @@ impl Binder<'_> {
             }
             _ => {
                 self.uses(table, TableUse::Read);
-                Ok(scan(table, &self.system_columns))
+                Ok(scan(self.catalog(), table, &self.system_columns))
             }
         }
     }
@@ -207,7 +207,9 @@ impl Binder<'_> {
             inputs.push(Plan::new(Node::Project { input: Box::new(input), exprs }, fields.clone()));
         }
         let partitions = partitions.iter().map(|partition| partition.oid).collect();
-        let partitioning = Partitioning { table: table.clone(), columns, partitions, ranges: KeyRanges::All };
+        let key_limits = self.catalog().partition_limits(table, scheme);
+        let partitioning =
+            Partitioning { table: table.clone(), columns, partitions, ranges: KeyRanges::All, key_limits };
         Ok(Plan::new(Node::Append(Append { inputs, partitioning: Some(Box::new(partitioning)) }), fields))
     }
 
@@ -366,13 +368,17 @@ pub(super) fn scanned_columns(table: &Table, system_columns: &[SystemColumn]) ->
 }
 
 /// A full scan of a table.
-fn scan(table: &Table, system_columns: &[SystemColumn]) -> Plan {
+fn scan(catalog: &catalog::Catalog, table: &Table, system_columns: &[SystemColumn]) -> Plan {
     let (columns, fields) = scanned_columns(table, system_columns);
     let node = match &table.kind {
         RelationKind::Sequence(_) | RelationKind::Virtual => {
             Node::VirtualScan { table: table.clone(), columns, equal: Vec::new(), filter: None }
         }
-        _ => Node::Scan(Scan::new(table.clone(), columns)),
+        _ => {
+            let limits = table.indexes.iter().map(|index| (index.id, catalog.index_limits(table, index)));
+            let key_limits = limits.filter(|(_, limits)| !limits.is_empty()).collect();
+            Node::Scan(Scan { key_limits, ..Scan::new(table.clone(), columns) })
+        }
     };
     Plan::new(node, fields)
 }

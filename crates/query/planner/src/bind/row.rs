@@ -4,7 +4,9 @@ use functions::Expr;
 use types::{Definitions, SqlType};
 
 use super::Binder;
+use super::collation::{indeterminate_collation, under_collation};
 use super::scope::Relation;
+use crate::plan::failure::sort_alike;
 use sqlstate::SqlResult;
 use syntax::ast::{self, ExprKind};
 
@@ -176,8 +178,8 @@ impl Binder<'_> {
         Some(field_of(row, index, columns[index].1))
     }
 
-    /// Prepares two records for an operator that compares them as values. The types of their fields must agree; a
-    /// literal in a row constructor takes the type of its counterpart.
+    /// Prepares two records for an operator that compares them as values. The types and collations of their fields must
+    /// agree; a literal in a row constructor takes the type of its counterpart.
     pub(super) fn align_records(&mut self, left: &mut Expr, right: &mut Expr, at: ast::At) -> SqlResult<()> {
         let (Some(a), Some(b)) = (self.row_columns_of(left.ty()), self.row_columns_of(right.ty())) else {
             return Ok(());
@@ -191,12 +193,13 @@ impl Binder<'_> {
         }
         for (index, ((_, a), (_, b))) in a.iter().zip(b.iter()).enumerate() {
             match (&mut *left, &mut *right) {
-                _ if a.oid == b.oid => {}
+                _ if a.oid == b.oid && sort_alike(a.collation, b.collation) => {}
+                _ if a.oid == b.oid => return Err(indeterminate_collation()),
                 (Expr::Row { fields, .. }, _) if *a == SqlType::UNKNOWN => {
-                    fields[index] = self.implicit(fields[index].clone(), b.base(), at)?;
+                    fields[index] = under_collation(self.implicit(fields[index].clone(), b.base(), at)?, b.collation);
                 }
                 (_, Expr::Row { fields, .. }) if *b == SqlType::UNKNOWN => {
-                    fields[index] = self.implicit(fields[index].clone(), a.base(), at)?;
+                    fields[index] = under_collation(self.implicit(fields[index].clone(), a.base(), at)?, a.collation);
                 }
                 _ => {
                     let (a, b) = (self.type_text(*a), self.type_text(*b));

@@ -105,6 +105,7 @@ impl Scan {
             filter_only: Vec::new(),
             lock: None,
             statistics: None,
+            key_limits: Vec::new(),
         }
     }
 }

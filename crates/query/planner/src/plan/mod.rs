@@ -30,7 +30,7 @@ use keyspace::{IndexId, LockMode, LockWait};
 pub use syntax::ast::{FrameExclude, FrameUnit, SetKind};
 use types::{FunctionId, Oid, SqlType};
 
-use catalog::{ColumnId, Table};
+use catalog::{ColumnId, KeyLimits, Table};
 
 use crate::statistics::TableStatistics;
 
@@ -196,6 +196,8 @@ pub struct Scan {
     pub filter_only: Vec<ColumnId>,
     pub lock: Option<(LockMode, LockWait)>,
     pub statistics: Option<Arc<TableStatistics>>,
+    /// The indexes that have limits, which the choice of an index must respect.
+    pub key_limits: Vec<(IndexId, KeyLimits)>,
 }
 
 #[derive(Clone, Debug)]
@@ -233,6 +235,7 @@ pub struct Partitioning {
     pub partitions: Vec<Oid>,
     /// The wanted values of the partition key.
     pub ranges: KeyRanges,
+    pub key_limits: KeyLimits,
 }
 
 /// The function of a [`SetCall`].

@@ -103,7 +103,7 @@ impl ColumnStatistics {
 }
 
 fn record(fields: impl IntoIterator<Item = Datum>) -> Datum {
-    Datum::Record(fields.into_iter().collect())
+    Datum::tuple(fields)
 }
 
 fn fields(record: &Datum) -> Option<&[Datum]> {

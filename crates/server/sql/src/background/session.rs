@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::Catalog;
+use catalog::{Catalog, TableDescriptor};
 use changes::subscribe::LocalSession;
 use env::BoxFuture;
 use futures::stream::{BoxStream, TryStreamExt};
@@ -49,6 +49,16 @@ impl JobSession {
         server.connect(Startup { user, database, settings, is_job: true, ..Startup::default() }).await.map(JobSession)
     }
 
+    /// A session of a table's owner, in the table's database.
+    pub async fn of_owner(server: &Arc<Server>, catalog: &Catalog, table: &TableDescriptor) -> SqlResult<JobSession> {
+        let (user, database) = login(catalog, table)?;
+        let mut session = JobSession::open(server, &user, &database).await?;
+        if !has_trusted_search_path(catalog, table) {
+            session.run("SET search_path = ''").await?;
+        }
+        Ok(session)
+    }
+
     pub async fn run(&mut self, statement: &str) -> SqlResult<Outcome> {
         let mut client = Client::default();
         self.0.simple(statement, &mut client).await.map(|()| client.outcome)
@@ -89,6 +99,20 @@ impl LocalSession for JobSession {
     }
 }
 
+/// The names of the table's owner and database.
+pub fn login(catalog: &Catalog, table: &TableDescriptor) -> SqlResult<(String, String)> {
+    let found = catalog.role_by_oid(table.owner).zip(catalog.database_by_oid(table.database));
+    let names = found.map(|(owner, database)| (owner.name.clone(), database.name.clone()));
+    names.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a table has no owner or no database"))
+}
+
+/// The table's triggers may rely on the default search path, but the owner of the database can set that. It must not make
+/// the job run its functions with the privileges of another role.
+fn has_trusted_search_path(catalog: &Catalog, table: &TableDescriptor) -> bool {
+    let database = catalog.database_by_oid(table.database);
+    database.is_some_and(|database| catalog.principal(table.database, database.owner).has_privileges_of(table.owner))
+}
+
 fn no_client<T>() -> SqlResult<T> {
     Err(SqlError::not_supported("COPY or a suspended portal in a job"))
 }
@@ -101,7 +125,10 @@ impl Output for Client<'_> {
         ctx: &'a EvalContext<'a>,
     ) -> BoxFuture<'a, SqlResult<()>> {
         if let Some((field, value)) = fields.first().zip(rows.last().and_then(|row| row.first())) {
-            self.outcome.value = (!value.is_null()).then(|| value.text_form(field.ty, ctx));
+            match (!value.is_null()).then(|| value.text_form(field.ty, ctx)).transpose() {
+                Ok(text) => self.outcome.value = text,
+                Err(error) => return Box::pin(std::future::ready(Err(error))),
+            }
         }
         self.flush()
     }

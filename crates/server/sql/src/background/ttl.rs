@@ -9,10 +9,10 @@ use bytes::Bytes;
 use catalog::{Catalog, Descriptor, Table, TableDescriptor};
 use ddl::RowTtl;
 use jobs::{Control, Job, JobKind, JobState, JobUpdate, Jobs, NewJob, is_transient};
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::SqlResult;
 use types::{Oid, quote_identifier};
 
-use super::session::JobSession;
+use super::session::{JobSession, login};
 use crate::services::Server;
 
 pub const KIND: &str = "row ttl";
@@ -73,11 +73,7 @@ impl TtlJobs {
 
     /// Deletes in the order of the column. A batch that fails, as for a foreign key, does not stop the later ones.
     async fn delete_expired(&self, catalog: &Catalog, table: &TableDescriptor, ttl: &RowTtl<'_>) -> SqlResult<u64> {
-        let (user, database) = login(catalog, table)?;
-        let mut session = JobSession::open(&self.server, &user, &database).await?;
-        if !has_trusted_search_path(catalog, table) {
-            session.run("SET search_path = ''").await?;
-        }
+        let mut session = JobSession::of_owner(&self.server, catalog, table).await?;
         let name = format!("{}.{}", quote_identifier(catalog.schema_name(table.schema)), quote_identifier(&table.name));
         let column = quote_identifier(&ttl.column.name);
         let cutoff = session.run(&format!("SELECT pg_catalog.now() - interval {}", literal(ttl.lifetime))).await?.value;
@@ -163,20 +159,6 @@ fn tables_with_ttl(catalog: &Catalog) -> Vec<Table> {
 fn ttl_of<'c>(catalog: &'c Catalog, job: &Job) -> Option<(&'c Table, RowTtl<'c>)> {
     let table = catalog.table(Oid(job.subject?.try_into().ok()?))?;
     Some((table, RowTtl::of(table).ok()??))
-}
-
-/// The names of the table's owner and database.
-fn login(catalog: &Catalog, table: &TableDescriptor) -> SqlResult<(String, String)> {
-    let found = catalog.role_by_oid(table.owner).zip(catalog.database_by_oid(table.database));
-    let names = found.map(|(owner, database)| (owner.name.clone(), database.name.clone()));
-    names.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a table has no owner or no database"))
-}
-
-/// The table's triggers may rely on the default search path, but the owner of the database can set that. It must not make
-/// the job run its functions with the privileges of another role.
-fn has_trusted_search_path(catalog: &Catalog, table: &TableDescriptor) -> bool {
-    let database = catalog.database_by_oid(table.database);
-    database.is_some_and(|database| catalog.principal(table.database, database.owner).has_privileges_of(table.owner))
 }
 
 fn literal(text: &str) -> String {

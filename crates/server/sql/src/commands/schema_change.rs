@@ -319,7 +319,7 @@ impl DdlHost for Host<'_> {
     }
 
     fn to_text(&self, value: &Datum, ty: SqlType) -> SqlResult<String> {
-        Ok(value.text_form(ty, &EvalContext { environment: self.ctx.eval().environment, ..EvalContext::detached() }))
+        value.text_form(ty, &EvalContext { environment: self.ctx.eval().environment, ..EvalContext::detached() })
     }
 
     fn split_keys(&self, table: &Table, index: IndexId, values: &[Datum]) -> SqlResult<Vec<Key>> {

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use catalog::quote::quote_ident;
-use catalog::{Catalog, IndexColumn, IndexDescriptor, Table};
+use catalog::{Catalog, IndexColumn, IndexDescriptor, SearchPath, Table};
 use keyspace::{FIRST_USER_TABLE, IndexId, Key, TableId, encoding};
 use planner::plan::write::inverted_classes;
-use types::{EvalContext, keys};
+use types::{EvalContext, WithDefinitions, keys};
 
 /// The tables of all databases by their storage ids. Make it once for many keys.
 pub struct KeyNames<'c> {
+    catalog: &'c Catalog,
     tables: BTreeMap<TableId, &'c Table>,
 }
 
@@ -26,7 +27,7 @@ pub struct KeyName<'c> {
 impl<'c> KeyNames<'c> {
     pub fn new(catalog: &'c Catalog) -> KeyNames<'c> {
         let tables = catalog.databases().into_iter().flat_map(|database| catalog.relations(database.oid));
-        KeyNames { tables: tables.filter_map(|table| Some((table.storage()?, table))).collect() }
+        KeyNames { catalog, tables: tables.filter_map(|table| Some((table.storage()?, table))).collect() }
     }
 
     pub fn table(&self, key: &Key) -> Option<&'c Table> {
@@ -37,7 +38,8 @@ impl<'c> KeyNames<'c> {
         let (table, mut rest) = (self.table(key), &key[..]);
         let index = encoding::take_uint(&mut rest).and_then(|_| encoding::take_uint(&mut rest));
         let index = table.zip(index).and_then(|(table, index)| table.index(IndexId(index)));
-        let values = table.zip(index).map(|(table, index)| values(table, index, rest)).unwrap_or_default();
+        let values =
+            table.zip(index).map(|(table, index)| values(self.catalog, table, index, rest)).unwrap_or_default();
         KeyName { table, index, values, key: key.clone() }
     }
 
@@ -52,7 +54,7 @@ fn storage_of(key: &Key) -> Option<TableId> {
     encoding::take_uint(&mut &key[..]).map(TableId)
 }
 
-fn values(table: &Table, index: &IndexDescriptor, mut rest: &[u8]) -> Vec<(String, String)> {
+fn values(catalog: &Catalog, table: &Table, index: &IndexDescriptor, mut rest: &[u8]) -> Vec<(String, String)> {
     let mut values = Vec::new();
     if index.shards.is_some() {
         values.extend(encoding::take_int(&mut rest).map(|shard| ("shard".to_owned(), shard.to_string())));
@@ -60,14 +62,16 @@ fn values(table: &Table, index: &IndexDescriptor, mut rest: &[u8]) -> Vec<(Strin
     if !index.exclusion.is_empty() || !inverted_classes(table, index).is_empty() {
         return values;
     }
-    let eval = EvalContext::detached();
+    let path = SearchPath::empty(table.database);
+    let definitions = catalog.definitions(&path);
+    let eval = EvalContext { environment: &WithDefinitions(&definitions), ..EvalContext::detached() };
     let decode = |part: &IndexColumn| {
         let column = table.column(part.column)?;
         let (ty, descending, nulls_first) = (column.ty, part.descending, part.nulls_first);
         let value = keys::take(&mut rest, &keys::KeyColumn { ty, descending, nulls_first })?;
         let text = match value.is_null() {
             true => "null".to_owned(),
-            false if keys::restores(ty) || value.natural_type() == ty.base() => value.text_form(ty, &eval),
+            false if keys::restores(ty) || value.natural_type() == ty.base() => value.text_form(ty, &eval).ok()?,
             false => return None,
         };
         Some((quote_ident(&column.name), text))

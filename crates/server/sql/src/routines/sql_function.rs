@@ -81,7 +81,10 @@ impl Call<'_> {
 
     /// Runs the last statement: to its end for a set, and otherwise to its first row.
     async fn result_of(&self, statement: &Arc<Prepared>) -> SqlResult<Vec<Datum>> {
-        if let Some(expr) = simple_expression(self.cx, statement)? {
+        // A result of plain `record` needs the names of the columns.
+        if self.result != SqlType::RECORD
+            && let Some(expr) = simple_expression(self.cx, statement)?
+        {
             let conversion = self.conversion(Some(vec![expr.ty()]))?;
             let value = expr.eval(&[], &self.cx.evaluator()?.eval().with_params(self.args))?;
             return Ok(vec![conversion.apply(self.cx, vec![value]).await?]);
@@ -89,6 +92,7 @@ impl Call<'_> {
         let mut execution = self.cx.start(statement, self.args).await?;
         let conversion =
             self.conversion(execution.fields().map(|fields| fields.iter().map(|field| field.ty).collect()))?;
+        let conversion = conversion.with_fields(execution.fields().unwrap_or_default());
         if !self.routine.returns_set {
             let Some(row) = execution.next(1).await?.into_iter().flatten().next() else { return Ok(Vec::new()) };
             return Ok(vec![conversion.apply(self.cx, row).await?]);

@@ -1,12 +1,15 @@
 //! Turns the rows of a SQL function's last statement into its result: PostgreSQL's `check_sql_fn_retval`.
 
+use std::sync::Arc;
+
 use catalog::RoutineDescriptor;
 use functions::Expr;
 use functions::resolve::Resolver;
 use planner::bind::{Environment, bind_conversion};
+use planner::plan::Field;
 use sqlstate::{SqlError, SqlResult};
 use types::casts::CastContext;
-use types::{Datum, Definitions, Row, SqlType};
+use types::{Datum, Definitions, Row, RowType, SqlType};
 
 use super::signature::is_procedure;
 use crate::statement::StatementContext;
@@ -14,8 +17,8 @@ use crate::statement::StatementContext;
 pub(super) struct ResultConversion {
     /// For each column, the cast to its declared type, if it needs one.
     casts: Vec<Option<Expr>>,
-    /// Whether the result is a row of all columns, as opposed to the only column.
-    is_row: bool,
+    /// Set if the result is a row of all columns, as opposed to the only column.
+    row_type: Option<RowType>,
 }
 
 impl ResultConversion {
@@ -44,14 +47,16 @@ impl ResultConversion {
         let columns = match columns {
             None => return mismatch("Function's final statement must be SELECT or INSERT/UPDATE/DELETE RETURNING."),
             Some(&[only]) if fits(only, ty) && !is_procedure(routine) => {
-                return Ok(ResultConversion { casts: vec![cast(only, ty)?], is_row: false });
+                return Ok(ResultConversion { casts: vec![cast(only, ty)?], row_type: None });
             }
             Some(&[only]) if !base.is_row() => return mismatch(&format!("Actual return type is {}.", name(only))),
             Some(_) if !base.is_row() => return mismatch("Final statement must return exactly one column."),
             Some(columns) => columns,
         };
+        let erased = definitions.columns(base).unwrap_or_default();
+        let row_type = Some(RowType::new(base, erased.iter().map(|(_, ty)| definitions.erase_domain(*ty))));
         let Some(declared) = declared_columns(routine, base, &definitions) else {
-            return Ok(ResultConversion { casts: Vec::new(), is_row: true });
+            return Ok(ResultConversion { casts: Vec::new(), row_type });
         };
         let mut casts = Vec::new();
         for (index, (&from, &to)) in columns.iter().zip(declared.iter()).enumerate() {
@@ -67,9 +72,19 @@ impl ResultConversion {
         }
         match columns.len().cmp(&declared.len()) {
             std::cmp::Ordering::Less => mismatch("Final statement returns too few columns."),
-            std::cmp::Ordering::Equal => Ok(ResultConversion { casts, is_row: true }),
+            std::cmp::Ordering::Equal => Ok(ResultConversion { casts, row_type }),
             std::cmp::Ordering::Greater => mismatch("Final statement returns too many columns."),
         }
+    }
+
+    /// Gives the rows of a function that returns plain `record` the columns of its last statement.
+    pub fn with_fields(self: Arc<Self>, fields: &[Field]) -> Arc<ResultConversion> {
+        if self.row_type != Some(RowType::UNKNOWN) {
+            return self;
+        }
+        let ty = SqlType::record_of(fields.iter().map(|field| (field.name.as_str().into(), field.ty)));
+        let row_type = Some(RowType::new(ty, fields.iter().map(|field| field.ty)));
+        Arc::new(ResultConversion { casts: Vec::new(), row_type })
     }
 
     pub async fn apply(&self, cx: &StatementContext, mut row: Row) -> SqlResult<Datum> {
@@ -78,7 +93,10 @@ impl ResultConversion {
                 *value = cx.evaluator()?.value(cast, std::slice::from_ref(value)).await?;
             }
         }
-        Ok(if self.is_row { Datum::Record(row.into()) } else { row.pop().unwrap_or_default() })
+        Ok(match &self.row_type {
+            Some(row_type) => Datum::record(row_type.clone(), row),
+            None => row.pop().unwrap_or_default(),
+        })
     }
 }
 

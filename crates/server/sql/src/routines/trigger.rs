@@ -7,7 +7,7 @@ use executor::plpgsql::{self, GrowStack, ResultKind, ResultSpec, Value};
 use executor::write::TriggerCall;
 use planner::bind::NamedRelation;
 use sqlstate::{SqlError, SqlResult};
-use types::{ArrayValue, Datum, Row, SqlType, UserTypeKind, user_type};
+use types::{ArrayValue, Datum, Row, RowType, SqlType, UserTypeKind, user_type};
 
 use super::cache::find;
 use super::plpgsql::{TriggerKey, program};
@@ -48,7 +48,8 @@ fn row_type(call: &TriggerCall<'_>) -> SqlType {
 /// The values of NEW, OLD and the TG_ variables, in the order of the function's header. Those that the function never reads
 /// are NULL.
 fn variables(cx: &StatementContext, call: &TriggerCall<'_>, is_read: impl Fn(usize) -> bool) -> Vec<Value> {
-    let row = |row: Option<&[Datum]>| row.map_or(Datum::Null, |row| Datum::Record(row.into()));
+    let carried = RowType::new(row_type(call), call.table.visible_columns().map(|column| column.ty));
+    let row = |row: Option<&[Datum]>| row.map_or(Datum::Null, |row| Datum::record(carried.clone(), row.to_vec()));
     let table_name = || Datum::text(call.table.name.as_str());
     let variables: [(SqlType, &dyn Fn() -> Datum); 12] = [
         (row_type(call), &|| row(call.new)),

@@ -184,7 +184,7 @@ impl Functions {
         };
         let range = [sequence.start, sequence.min, sequence.max, sequence.increment].map(Datum::Int8);
         let others = [Datum::Bool(sequence.cycle), Datum::Int8(sequence.cache), Datum::Oid(sequence.ty.oid.0)];
-        Ok(Datum::Record(range.into_iter().chain(others).collect()))
+        Ok(Datum::tuple(range.into_iter().chain(others)))
     }
 
     /// The qualified name of the sequence that a column owns.

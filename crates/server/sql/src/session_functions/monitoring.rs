@@ -46,7 +46,7 @@ pub(super) fn call<'a>(
 /// The rows of the view of the same name, as an array.
 async fn statements(session: &Functions, shows_text: bool) -> SqlResult<Datum> {
     let rows = server_views::pg_stat_statements(session.server.views(), &session.principal(), shows_text).await;
-    Ok(Datum::array(SqlType::RECORD, rows.into_iter().map(|row| Datum::Record(row.into())).collect()))
+    Ok(Datum::array(SqlType::RECORD, rows.into_iter().map(Datum::tuple).collect()))
 }
 
 async fn reload_settings(session: &Functions, name: &str) -> SqlResult<Datum> {

@@ -92,7 +92,7 @@ fn to_timestamp(value: Datum, ty: SqlType, now: Timestamp, eval: &EvalContext<'_
         Some(Timestamp::ZERO) => Err(invalid("zero timestamp is invalid".to_owned())),
         Some(at) => Ok(at),
         None => {
-            let text = value.text_form(ty, &EvalContext::detached());
+            let text = value.describe(ty, &EvalContext::detached());
             Err(invalid(format!("value \"{text}\" is neither timestamp, decimal, nor interval")))
         }
     }
@@ -112,7 +112,7 @@ fn point_in_time(value: &Datum, ty: SqlType, now: Timestamp, eval: &EvalContext<
         Datum::Text(text) => parse(text, SqlType::TIMESTAMPTZ)
             .or_else(|| parse(text, SqlType::INTERVAL).filter(|_| text.trim().parse::<u64>().is_err())),
         // A local time is read as such.
-        Datum::Timestamp(_) | Datum::Date(_) => parse(&value.text_form(ty, eval), SqlType::TIMESTAMPTZ),
+        Datum::Timestamp(_) | Datum::Date(_) => parse(&value.text_form(ty, eval)?, SqlType::TIMESTAMPTZ),
         value => Some(value.clone()),
     };
     Ok(match value {

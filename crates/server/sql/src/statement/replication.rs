@@ -61,7 +61,7 @@ pub fn text_style(cx: &StatementContext) -> TextStyle {
 }
 
 fn record<const N: usize>(values: [Datum; N]) -> Datum {
-    Datum::Record(values.into())
+    Datum::tuple(values)
 }
 
 fn publication_tables(cx: &StatementContext, name: &str) -> SqlResult<Datum> {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use txn::{Scratch, ScratchFile};
 use types::Row;
-use types::rows::{put_tuple, take_tuple};
+use types::spilled::{put_row, take_row};
 
 use executor::row_bytes;
 use sqlstate::{SqlError, SqlResult};
@@ -56,7 +56,7 @@ impl RowBuffer {
             }
         };
         let mut encoded = Vec::new();
-        self.rows.iter().for_each(|row| put_tuple(&mut encoded, row));
+        self.rows.iter().for_each(|row| put_row(&mut encoded, row.iter()));
         let offset = file.append(&encoded).map_err(file_error)?;
         self.blocks.push_back(Block { offset, bytes: encoded.len(), rows: self.rows.len(), width: self.rows[0].len() });
         self.rows.clear();
@@ -71,10 +71,12 @@ impl RowBuffer {
             return Ok(std::mem::take(&mut self.rows));
         };
         let encoded = file.read(block.offset, block.bytes).map_err(file_error)?;
-        let values = take_tuple(&encoded, block.rows * block.width);
-        let mut values =
-            values.map_err(|_| SqlError::new(sqlstate::DATA_CORRUPTED, "a temporary file is damaged"))?.into_iter();
-        Ok((0..block.rows).map(|_| values.by_ref().take(block.width).collect()).collect())
+        let (mut rows, mut rest) = (vec![Row::new(); block.rows], &encoded[..]);
+        for row in &mut rows {
+            take_row(&mut rest, block.width, row)
+                .map_err(|_| SqlError::new(sqlstate::DATA_CORRUPTED, "a temporary file is damaged"))?;
+        }
+        Ok(rows)
     }
 }
 

@@ -34,7 +34,7 @@ async fn statistics(cx: StatementContext, ctx: &Context, args: &[Datum]) -> SqlR
             memory.grow(counts.add(document)?)?;
         }
     }
-    Ok(Datum::array(SqlType::RECORD, counts.into_rows().map(|row| Datum::Record(row.into())).collect()))
+    Ok(Datum::array(SqlType::RECORD, counts.into_rows().map(Datum::tuple).collect()))
 }
 
 async fn rewrite(cx: StatementContext, args: &[Datum]) -> SqlResult<Datum> {

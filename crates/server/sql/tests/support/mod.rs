@@ -111,8 +111,9 @@ impl Output for Answer {
     ) -> BoxFuture<'a, SqlResult<()>> {
         for row in rows {
             assert_eq!(row.len(), fields.len(), "a row has the columns it was described with");
-            let text =
-                |(field, value): (&Field, &types::Datum)| (!value.is_null()).then(|| value.text_form(field.ty, ctx));
+            let text = |(field, value): (&Field, &types::Datum)| {
+                (!value.is_null()).then(|| value.text_form(field.ty, ctx).unwrap())
+            };
             self.rows.push(fields.iter().zip(row).map(text).collect());
         }
         Box::pin(async { Ok(()) })

@@ -2,7 +2,7 @@
 
 use functions::{Accumulator, Aggregate, Expr, SortKey};
 use sqlstate::SqlResult;
-use types::{Datum, EvalContext, NoEnvironment, stored};
+use types::{Datum, EvalContext, PushedDown, stored};
 
 use super::best::Best;
 use super::groups::Groups;
@@ -40,7 +40,7 @@ impl<'f> Reducer<'f> {
     /// Adds the next rows of the scan, which have the layout of the fragment's program.
     pub fn add(&mut self, block: &Block) -> SqlResult<()> {
         let program = &self.fragment.program;
-        let ctx = EvalContext::new(&program.settings, &NoEnvironment)
+        let ctx = EvalContext::new(&program.settings, &PushedDown)
             .with_params(&program.params)
             .with_times(program.statement_time, program.transaction_time);
         let (eval, mut rows) = (Evaluator::new(block, &ctx), block.all_rows());

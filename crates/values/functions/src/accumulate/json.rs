@@ -50,7 +50,7 @@ impl Document {
                             || self.types[0].oid == SqlType::RECORD.oid;
                     text.push_str(if is_structured && !first.is_null() { ", \n " } else { ", " });
                 }
-                write_json(text, first, self.types[0], ctx);
+                write_json(text, first, self.types[0], ctx)?;
             }
             Content::ObjectText(text) => {
                 let key = key(first, self.types[0], ctx)?;
@@ -58,7 +58,7 @@ impl Document {
                 // Writing to a string cannot fail.
                 let _ = escape_into(text, &key);
                 text.push_str(" : ");
-                write_json(text, second, self.types[1], ctx);
+                write_json(text, second, self.types[1], ctx)?;
             }
             Content::Array(elements) => {
                 self.bytes += size_of::<Datum>() + first.heap_bytes();

@@ -35,9 +35,9 @@ impl Accumulator {
     pub fn into_partial(self) -> SqlResult<Datum> {
         match self.state {
             State::SumInt { sum, seen: true } => {
-                Ok(Datum::Record([Datum::Int8((sum >> 64) as i64), Datum::Int8(sum as i64)].into()))
+                Ok(Datum::tuple([Datum::Int8((sum >> 64) as i64), Datum::Int8(sum as i64)]))
             }
-            State::Average { sum, rows } => Ok(Datum::Record([Datum::Numeric(sum), Datum::Int8(rows)].into())),
+            State::Average { sum, rows } => Ok(Datum::tuple([Datum::Numeric(sum), Datum::Int8(rows)])),
             _ => self.finish(),
         }
     }

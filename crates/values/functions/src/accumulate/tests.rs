@@ -14,7 +14,7 @@ fn over(name: &str, ty: SqlType, values: &[Datum]) -> String {
     let mut whole = Accumulator::of(entry.id, [ty, SqlType::TEXT], result).unwrap();
     values.iter().for_each(|value| whole.update(&[value.clone(), Datum::text(", ")], &ctx).unwrap());
     let whole = whole.finish().unwrap();
-    if whole.is_null() { "NULL".to_owned() } else { whole.text_form(result, &ctx) }
+    if whole.is_null() { "NULL".to_owned() } else { whole.text_form(result, &ctx).unwrap() }
 }
 
 fn ints(values: &[i32]) -> Vec<Datum> {

@@ -1,14 +1,26 @@
-//! Updates a stored expression to the current definitions of the functions and domains that it uses.
+//! Updates a stored expression to the current definitions of the functions and types that it uses.
 
-use types::FunctionId;
+use types::{Definitions, FunctionId, PartTypes};
 
 use super::{ExprDefinitions, Function};
 use crate::Expr;
 
 impl Expr {
+    /// Gives the constants of a decoded expression the [`PartTypes`] by which they compare.
+    pub fn restore_part_types(&mut self, definitions: &dyn Definitions) {
+        self.walk_mut(&mut |node| {
+            if let Expr::Const { value, ty } = node
+                && let Some(types) = PartTypes::of(*ty, definitions)
+            {
+                types.restore(value);
+            }
+        });
+    }
+
     /// Replaces the name, volatility and strictness of each routine, and the constraints of each domain. They can
-    /// change after the expression was stored.
+    /// change after the expression was stored. It includes [`Expr::restore_part_types`].
     pub fn refresh(&mut self, definitions: &dyn ExprDefinitions) {
+        self.restore_part_types(definitions);
         self.walk_mut(&mut |node| match node {
             Expr::Routine { routine, .. } => {
                 if let Some(Function::User(function)) = definitions.function(FunctionId(routine.oid.0)) {

@@ -24,5 +24,5 @@ fn entries(array: &Datum) -> Vec<Vec<u8>> {
 
 fn element_keys(array: &Datum) -> impl Iterator<Item = Vec<u8>> {
     let array = if let Datum::Array(array) = array { Some(array) } else { None };
-    array.into_iter().flat_map(|array| array.elements.iter().map(|element| key_of(element, array.element)))
+    array.into_iter().flat_map(|array| array.elements.iter().map(|element| key_of(element, array.element.base())))
 }

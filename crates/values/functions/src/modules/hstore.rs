@@ -43,7 +43,7 @@ const FUNCTIONS: Table = &[
     scalar!("hstore_from_array", |list: &ArrayValue| from_list(list)),
     scalar!("hstore_from_arrays", |keys: Option<&ArrayValue>, values: Option<&ArrayValue>| keys
         .map(|keys| from_arrays(keys, values))),
-    scalar!("hstore_from_record", |call; row: Option<&[Datum]>| from_row(call, row)),
+    scalar!("hstore_from_record", |call; row: &Datum| from_row(call, row)),
     scalar!("hstore_populate_record", |call; row: &Datum, map: Option<&Hstore>| match map {
         Some(map) => populate(call, row, map)?,
         None => row.clone(),
@@ -140,13 +140,17 @@ fn from_arrays(keys: &ArrayValue, values: Option<&ArrayValue>) -> SqlResult<Hsto
         .map(Hstore::new)
 }
 
-fn from_row(call: &Call<'_>, row: Option<&[Datum]>) -> Hstore {
-    let (ty, fields) = (call.arg_type(0), row.unwrap_or_default());
-    let columns = call.ctx.definitions_for(ty).columns(ty).unwrap_or_else(|| call.ctx.columns_of(fields, ty));
-    Hstore::new(columns.iter().enumerate().map(|(index, (name, ty))| {
-        let field = fields.get(index).filter(|field| !field.is_null());
-        (name.clone(), field.map_or(Datum::Null, |field| Datum::text(field.text_form(*ty, call.ctx))))
-    }))
+fn from_row(call: &Call<'_>, row: &Datum) -> SqlResult<Hstore> {
+    let ty = call.arg_type(0);
+    let (columns, fields) = match row {
+        Datum::Record(row) => (call.ctx.columns_of(row, ty)?, &row.fields[..]),
+        _ => (call.ctx.declared_columns(ty)?.unwrap_or_default(), &[][..]),
+    };
+    let pairs = columns.iter().enumerate().map(|(index, (name, ty))| match fields.get(index) {
+        None | Some(Datum::Null) => Ok((name.clone(), Datum::Null)),
+        Some(field) => Ok((name.clone(), Datum::text(field.text_form(*ty, call.ctx)?))),
+    });
+    pairs.collect::<SqlResult<Vec<_>>>().map(Hstore::new)
 }
 
 fn populate(call: &Call<'_>, row: &Datum, map: &Hstore) -> SqlResult<Datum> {
@@ -159,5 +163,6 @@ fn populate(call: &Call<'_>, row: &Datum, map: &Hstore) -> SqlResult<Datum> {
         Some(_) => call.ctx.check_domain(Datum::Null, *ty),
         None => call.ctx.check_domain(fields.get(index).cloned().unwrap_or_default(), *ty),
     };
-    columns.iter().enumerate().map(field).collect::<SqlResult<_>>().map(Datum::Record)
+    let fields = columns.iter().enumerate().map(field).collect::<SqlResult<_>>()?;
+    Ok(Datum::record(call.ctx.row_type(call.arg_type(0))?, fields))
 }

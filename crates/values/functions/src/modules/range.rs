@@ -20,8 +20,8 @@ macro_rules! accessors {
             scalar!(concat!($prefix, "_empty"), |a: &Ranges| a.spans.is_empty()),
             scalar!(concat!($prefix, "_lower"), |a: &Ranges| a.extent().and_then(|(lower, _)| lower.value().cloned())),
             scalar!(concat!($prefix, "_upper"), |a: &Ranges| a.extent().and_then(|(_, upper)| upper.value().cloned())),
-            scalar!(concat!($prefix, "_lower_inc"), |a: &Ranges| matches!(a.extent(), Some((Edge::Before(_), _)))),
-            scalar!(concat!($prefix, "_upper_inc"), |a: &Ranges| matches!(a.extent(), Some((_, Edge::After(_))))),
+            scalar!(concat!($prefix, "_lower_inc"), |a: &Ranges| matches!(a.extent(), Some((Edge::Before(..), _)))),
+            scalar!(concat!($prefix, "_upper_inc"), |a: &Ranges| matches!(a.extent(), Some((_, Edge::After(..))))),
             scalar!(concat!($prefix, "_lower_inf"), |a: &Ranges| matches!(a.extent(), Some((Edge::Start, _)))),
             scalar!(concat!($prefix, "_upper_inf"), |a: &Ranges| matches!(a.extent(), Some((_, Edge::End)))),
             scalar!(concat!($prefix, "_contains_elem"), |a: &Ranges, value: &Datum| contains_value(a, value)),
@@ -132,7 +132,8 @@ fn construct(call: &Call<'_>, lower: &Datum, upper: &Datum, bounds: Option<&str>
         return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "invalid range bound flags")
             .with_hint("Valid values are \"[]\", \"[)\", \"(]\", and \"()\"."));
     };
-    let (lower, upper) = (Edge::lower(lower.clone(), open == b'['), Edge::upper(upper.clone(), close == b']'));
+    let ty = call.ctx.bound_type(call.result)?;
+    let (lower, upper) = (Edge::lower(lower.clone(), ty, open == b'['), Edge::upper(upper.clone(), ty, close == b']'));
     Ok(Ranges::new(call.result, Span::checked(call.result, lower, upper)?))
 }
 
@@ -158,7 +159,7 @@ fn hull(ty: SqlType, ranges: &Ranges) -> Ranges {
 }
 
 fn contains_value(a: &Ranges, value: &Datum) -> bool {
-    let edge = Edge::Before(value.clone());
+    let edge = Edge::Before(value.clone(), a.bounds().next().map_or(SqlType::UNKNOWN, |(_, ty)| ty));
     a.span_above(&edge).is_some_and(|span| span.lower <= edge)
 }
 

@@ -8,8 +8,8 @@ use crate::native::{Call, Rows, SetTable, Table, rows, scalar};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("makeaclitem", |call; grantee: OidArg, grantor: OidArg, privilege: &str, is_grantable: bool| {
-        let role = |oid: u32| if oid == 0 { String::new() } else { Datum::Oid(oid).text_form(SqlType::REGROLE, call.ctx) };
-        format!("{}={}{}/{}", role(grantee.0), letter_of(privilege)?, if is_grantable { "*" } else { "" }, role(grantor.0))
+        let role = |oid: u32| if oid == 0 { Ok(String::new()) } else { Datum::Oid(oid).text_form(SqlType::REGROLE, call.ctx) };
+        format!("{}={}{}/{}", role(grantee.0)?, letter_of(privilege)?, if is_grantable { "*" } else { "" }, role(grantor.0)?)
     }),
     scalar!("aclcontains", |call; list: &ArrayValue, item: &str| contains(call, list, item)),
 ]];

@@ -301,7 +301,7 @@ fn joined(call: &Call<'_>, array: &ArrayValue, separator: &str, null: Option<&st
         }
         match null {
             Some(null) if element.is_null() => out.push_str(null),
-            _ => element.to_text(array.element, call.ctx, &mut out),
+            _ => element.to_text(array.element, call.ctx, &mut out)?,
         }
         super::text::check_length(out.len())?;
     }

@@ -108,7 +108,7 @@ fn call_cast(
 }
 
 fn through_text(value: &Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
-    let text = value.text_form(from, ctx);
+    let text = value.text_form(from, ctx)?;
     // The modifier is applied afterwards, as for an explicit cast. An interval literal needs it during input, because
     // it gives a bare number its unit: interval '5' minute.
     let is_interval_literal = from == SqlType::UNKNOWN && to.base() == SqlType::INTERVAL;
@@ -243,8 +243,8 @@ fn convert(value: Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> S
             Datum::Text(text) => Datum::Text(text.clone()),
             _ => return Err(no_such_cast(from, to)),
         },
-        T::JSONB => Datum::Jsonb(Jsonb::parse(&value.text_form(from, ctx))?.into()),
-        T::JSON => Datum::text(value.text_form(from, ctx)),
+        T::JSONB => Datum::Jsonb(Jsonb::parse(&value.text_form(from, ctx)?)?.into()),
+        T::JSON => Datum::text(value.text_form(from, ctx)?),
         // oid and the reg* types.
         _ => Datum::Oid(match value {
             Datum::Int8(v) => u32::try_from(v).map_err(|_| out_of_range("OID"))?,

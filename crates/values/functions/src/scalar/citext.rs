@@ -53,6 +53,6 @@ fn of_text(name: &str, call: &Call<'_>, args: &[Datum]) -> SqlResult<Datum> {
 
 /// The flag `q` makes the pattern a literal.
 fn replace(call: &Call<'_>, text: &Datum, part: &Datum, replacement: &Datum) -> SqlResult<Datum> {
-    let replacement = Datum::text(replacement.text_form(SqlType::TEXT, call.ctx).replace('\\', "\\\\"));
+    let replacement = Datum::text(replacement.text_form(SqlType::TEXT, call.ctx)?.replace('\\', "\\\\"));
     of_text("regexp_replace", call, &[text.clone(), part.clone(), replacement, Datum::text("giq")])
 }

@@ -32,7 +32,7 @@ fn collation_for(call: &Call<'_>) -> SqlResult<Datum> {
     match call.arg_type(0) {
         SqlType::UNKNOWN => Ok(Datum::Null),
         ty if ty.is_collatable() => {
-            Ok(Datum::text(Datum::Oid(ty.collation.oid().0).text_form(SqlType::REGCOLLATION, call.ctx)))
+            Ok(Datum::text(Datum::Oid(ty.collation.oid().0).text_form(SqlType::REGCOLLATION, call.ctx)?))
         }
         ty => {
             let message = format!("collations are not supported by type {}", call.ctx.describe_type(ty));

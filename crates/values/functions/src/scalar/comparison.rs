@@ -5,9 +5,9 @@ use std::convert::identity;
 
 use types::convert::{Date, OidArg, Time, TimeTz, Timestamp, TimestampTz};
 use types::datetime::TimeZone;
+use types::io::byte_of_char;
 use types::{
-    ArrayValue, Collation, Datum, Interval, Jsonb, Numeric, compare, compare_arrays, compare_fields, compare_floats,
-    compare_timetz,
+    ArrayValue, Collation, Datum, Interval, Jsonb, Numeric, compare, compare_arrays, compare_floats, compare_timetz,
 };
 
 use crate::native::{Call, Table, comparisons, scalar};
@@ -111,7 +111,7 @@ pub(super) const FUNCTIONS: &[Table] = &[
     six_collated!("name", "", "text", identity),
     six_collated!("text", "", "name", identity),
     six_collated!("bpchar", "", "", unpadded),
-    six!("char", "", "", &str, &str, |a, b| a.as_bytes().cmp(b.as_bytes())),
+    six!("char", "", "", &str, &str, |a, b| byte_of_char(a).cmp(&byte_of_char(b))),
     six!("bytea", "", "", &[u8], &[u8], |a, b| a.cmp(b)),
     six!("oid", "", "", OidArg, OidArg, |a, b| a.0.cmp(&b.0)),
     six!("date", "_", "_", Date, Date, |a, b| a.0.cmp(&b.0)),
@@ -124,7 +124,7 @@ pub(super) const FUNCTIONS: &[Table] = &[
     six!("jsonb", "_", "_", &Jsonb, &Jsonb, |a, b| a.cmp(b)),
     comparisons!("array_"),
     six!("oidvector", "", "", &ArrayValue, &ArrayValue, |a, b| compare_arrays(a, b, Collation::DEFAULT)),
-    six!("record", "_", "_", &[Datum], &[Datum], |a, b| compare_fields(a, b)),
+    six_generic!("record", "_"),
     six!("record_image", "_", "_", &Datum, &Datum, |a, b| compare_images(a, b)),
     six_zoned!("date", "timestamp", Date, Timestamp, |_call, a, b| date_timestamp(a, b.0)),
     six_zoned!("timestamp", "date", Timestamp, Date, |_call, a, b| date_timestamp(b, a.0).reverse()),
@@ -163,7 +163,8 @@ fn compare_images(a: &Datum, b: &Datum) -> Ordering {
         types::stored::put(&mut bytes, value);
         bytes
     };
-    compare(a, b, types::SqlType::RECORD).then_with(|| image(a).cmp(&image(b)))
+    compare(&a.without_part_types(), &b.without_part_types(), types::SqlType::RECORD)
+        .then_with(|| image(a).cmp(&image(b)))
 }
 
 /// An integer is compared with an xid as unsigned.
@@ -208,7 +209,7 @@ const THREE_WAY: Table = &[
     ("btnamecmp", three_way),
     ("btnametextcmp", three_way),
     ("bttextnamecmp", three_way),
-    scalar!("btcharcmp", |a: &str, b: &str| a.cmp(b) as i32),
+    scalar!("btcharcmp", |a: &str, b: &str| byte_of_char(a).cmp(&byte_of_char(b)) as i32),
     scalar!("bpcharcmp", |call; a: &str, b: &str| collated(call, unpadded(a), unpadded(b)) as i32),
     scalar!("byteacmp", |a: &[u8], b: &[u8]| a.cmp(b) as i32),
     scalar!("numeric_cmp", |a: &Numeric, b: &Numeric| a.cmp(b) as i32),
@@ -220,7 +221,7 @@ const THREE_WAY: Table = &[
     scalar!("uuid_cmp", |a: [u8; 16], b: [u8; 16]| a.cmp(&b) as i32),
     scalar!("jsonb_cmp", |a: &Jsonb, b: &Jsonb| a.cmp(b) as i32),
     ("btarraycmp", three_way),
-    scalar!("btrecordcmp", |a: &[Datum], b: &[Datum]| compare_fields(a, b) as i32),
+    ("btrecordcmp", three_way),
 ];
 
 fn three_way(call: &Call<'_>, args: &[&Datum]) -> sqlstate::SqlResult<Datum> {

@@ -13,19 +13,19 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
         check_length(a.len().saturating_add(b.len()))?;
         [a, b].concat()
     }),
-    scalar!("sql2003", |call; a: &str, b: &Datum| [a, &as_text(call, 1, b)].concat()),
-    scalar!("sql2004", |call; a: &Datum, b: &str| [&as_text(call, 0, a), b].concat()),
+    scalar!("sql2003", |call; a: &str, b: &Datum| [a, &as_text(call, 1, b)?].concat()),
+    scalar!("sql2004", |call; a: &Datum, b: &str| [&as_text(call, 0, a)?, b].concat()),
     ("text_concat", |call, args| concat(call, args)),
     ("text_concat_ws", |call, args| concat_ws(call, args)),
     ("text_format", |call, args| format(call, args)),
     ("text_format_nv", |call, args| format(call, args)),
     scalar!("quote_ident", |call; name: &str| call.ctx.environment.quote_identifier(name)),
     scalar!("quote_literal", |text: &str| quote_literal(text)),
-    scalar!("sql1285", |call; value: &Datum| quote_literal(&as_text(call, 0, value))),
+    scalar!("sql1285", |call; value: &Datum| quote_literal(&as_text(call, 0, value)?)),
     scalar!("quote_nullable", |text: Option<&str>| text.map_or("NULL".to_owned(), quote_literal)),
     scalar!("sql1290", |call; value: &Datum| match value.is_null() {
         true => "NULL".to_owned(),
-        false => quote_literal(&as_text(call, 0, value)),
+        false => quote_literal(&as_text(call, 0, value)?),
     }),
     scalar!("nameconcatoid", |name: &str, oid: types::convert::OidArg| {
         let suffix = format!("_{}", oid.0);
@@ -41,7 +41,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
 fn concat(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let mut out = String::new();
     for (at, value) in args.iter().enumerate() {
-        value.to_text(call.arg_type(at), call.ctx, &mut out);
+        value.to_text(call.arg_type(at), call.ctx, &mut out)?;
     }
     check_length(out.len())?;
     Ok(Datum::text(out))
@@ -56,16 +56,16 @@ fn concat_ws(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
         if !std::mem::take(&mut first) {
             out.push_str(separator);
         }
-        value.to_text(call.arg_type(at), call.ctx, &mut out);
+        value.to_text(call.arg_type(at), call.ctx, &mut out)?;
     }
     check_length(out.len())?;
     Ok(Datum::text(out))
 }
 
 /// `value::text`, which spells out true and false.
-fn as_text(call: &Call<'_>, at: usize, value: &Datum) -> String {
+fn as_text(call: &Call<'_>, at: usize, value: &Datum) -> SqlResult<String> {
     match value {
-        Datum::Bool(value) => value.to_string(),
+        Datum::Bool(value) => Ok(value.to_string()),
         value => value.text_form(call.arg_type(at), call.ctx),
     }
 }
@@ -126,7 +126,7 @@ fn format(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
                 let at = take(position)?;
                 let n = match args[at] {
                     Datum::Null => 0,
-                    width => types::io::parse_i32(&width.text_form(call.arg_type(at), call.ctx))?,
+                    width => types::io::parse_i32(&width.text_form(call.arg_type(at), call.ctx)?)?,
                 };
                 left |= n < 0;
                 width = usize::try_from(n.unsigned_abs()).unwrap_or(usize::MAX);
@@ -137,16 +137,16 @@ fn format(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
         let at = take(directive.position)?;
         let (value, ty) = (args[at], call.arg_type(at));
         let text = match directive.kind {
-            's' => value.text_form(ty, call.ctx),
+            's' => value.text_form(ty, call.ctx)?,
             'I' if value.is_null() => {
                 return Err(SqlError::new(
                     sqlstate::NULL_VALUE_NOT_ALLOWED,
                     "null values cannot be formatted as an SQL identifier",
                 ));
             }
-            'I' => call.ctx.environment.quote_identifier(&value.text_form(ty, call.ctx)),
+            'I' => call.ctx.environment.quote_identifier(&value.text_form(ty, call.ctx)?),
             _ if value.is_null() => "NULL".to_owned(),
-            _ => quote_literal(&value.text_form(ty, call.ctx)),
+            _ => quote_literal(&value.text_form(ty, call.ctx)?),
         };
         let padding = " ".repeat(width.saturating_sub(char_count(&text)));
         let (before, behind) = if left { ("", &padding[..]) } else { (&padding[..], "") };

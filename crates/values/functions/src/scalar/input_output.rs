@@ -38,7 +38,7 @@ fn input(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
 }
 
 fn output(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
-    Ok(Datum::text(args[0].text_form(call.arg_type(0), call.ctx)))
+    Ok(Datum::text(args[0].text_form(call.arg_type(0), call.ctx)?))
 }
 
 fn send(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {

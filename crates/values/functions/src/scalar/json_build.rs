@@ -38,61 +38,62 @@ enum Form {
 }
 
 /// Dates and times as ISO 8601, whatever DateStyle is.
-fn scalar_text(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> (Form, String) {
-    match value {
+fn scalar_text(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<(Form, String)> {
+    Ok(match value {
         Datum::Bool(value) => (Form::Bare, value.to_string()),
-        Datum::Int8(_) if matches!(ty, SqlType::TID | SqlType::XID8) => (Form::Quoted, value.text_form(ty, ctx)),
-        Datum::Int2(_) | Datum::Int4(_) | Datum::Int8(_) => (Form::Bare, value.text_form(ty, ctx)),
-        Datum::Float4(v) if v.is_finite() => (Form::Bare, value.text_form(ty, ctx)),
-        Datum::Float8(v) if v.is_finite() => (Form::Bare, value.text_form(ty, ctx)),
+        Datum::Int8(_) if matches!(ty, SqlType::TID | SqlType::XID8) => (Form::Quoted, value.text_form(ty, ctx)?),
+        Datum::Int2(_) | Datum::Int4(_) | Datum::Int8(_) => (Form::Bare, value.text_form(ty, ctx)?),
+        Datum::Float4(v) if v.is_finite() => (Form::Bare, value.text_form(ty, ctx)?),
+        Datum::Float8(v) if v.is_finite() => (Form::Bare, value.text_form(ty, ctx)?),
         Datum::Numeric(v) if v.is_finite() => (Form::Bare, v.to_string()),
         Datum::Date(_) | Datum::Timestamp(_) | Datum::TimestampTz(_) => {
             let mut out = String::new();
             write_json_moment(&mut out, value, ctx);
             (Form::Quoted, out)
         }
-        _ => (Form::Quoted, value.text_form(ty, ctx)),
-    }
+        _ => (Form::Quoted, value.text_form(ty, ctx)?),
+    })
 }
 
 /// The JSON text of a value whose type has a cast to json, as hstore does.
 fn cast_to_json(value: &Datum, ctx: &EvalContext<'_>) -> Option<String> {
     let from = value.natural_type();
     let method = types::casts::find(from.oid, SqlType::JSON.oid)?.method;
-    Some(super::cast(value.clone(), from, SqlType::JSON, method, true, ctx).ok()?.text_form(SqlType::JSON, ctx))
+    super::cast(value.clone(), from, SqlType::JSON, method, true, ctx).ok()?.text_form(SqlType::JSON, ctx).ok()
 }
 
 /// Appends a value as JSON text, without blanks.
-pub(crate) fn write_json(out: &mut String, value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) {
-    write_json_lines(out, value, ty, ctx, false);
+pub(crate) fn write_json(out: &mut String, value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<()> {
+    write_json_lines(out, value, ty, ctx, false)
 }
 
 /// With `lines`, each element of the outermost array or record gets its own line.
-fn write_json_lines(out: &mut String, value: &Datum, ty: SqlType, ctx: &EvalContext<'_>, lines: bool) {
+fn write_json_lines(out: &mut String, value: &Datum, ty: SqlType, ctx: &EvalContext<'_>, lines: bool) -> SqlResult<()> {
     let separator = if lines { ",\n " } else { "," };
     match value {
         Datum::Null => out.push_str("null"),
         Datum::Text(text) if ty.oid == SqlType::JSON.oid => out.push_str(text),
         Datum::Custom(_) if let Some(json) = cast_to_json(value, ctx) => out.push_str(&json),
         Datum::Jsonb(document) => out.push_str(&document.to_string()),
-        Datum::Array(array) => write_dimension(out, array, 0, &mut array.elements.iter(), ctx, separator),
+        Datum::Array(array) => write_dimension(out, array, 0, &mut array.elements.iter(), ctx, separator)?,
         Datum::Record(fields) => {
             out.push('{');
-            for (at, (name, ty)) in ctx.columns_of(fields, ty).iter().cloned().enumerate() {
+            for (at, (name, ty)) in ctx.columns_of(fields, ty)?.iter().cloned().enumerate() {
                 out.push_str(if at > 0 { separator } else { "" });
                 // Writing to a string cannot fail.
                 let _ = escape_into(out, &name);
                 out.push(':');
-                write_json(out, &fields[at], ty, ctx);
+                write_json(out, &fields[at], ty, ctx)?;
             }
             out.push('}');
         }
-        scalar => match scalar_text(scalar, ty, ctx) {
+        scalar => match scalar_text(scalar, ty, ctx)? {
             (Form::Bare, text) => out.push_str(&text),
             // Writing to a string cannot fail.
             (Form::Quoted, text) => drop(escape_into(out, &text)),
         },
     }
+    Ok(())
 }
 
 fn write_dimension<'a>(
@@ -102,30 +103,31 @@ fn write_dimension<'a>(
     elements: &mut impl Iterator<Item = &'a Datum>,
     ctx: &EvalContext<'_>,
     separator: &str,
-) {
+) -> SqlResult<()> {
     out.push('[');
     let length = array.dimensions.get(depth).map_or(0, |(length, _)| *length);
     for at in 0..length {
         out.push_str(if at > 0 { separator } else { "" });
         if depth + 1 < array.dimensions.len() {
-            write_dimension(out, array, depth + 1, elements, ctx, ",");
+            write_dimension(out, array, depth + 1, elements, ctx, ",")?;
         } else if let Some(element) = elements.next() {
-            write_json(out, element, array.element, ctx);
+            write_json(out, element, array.element, ctx)?;
         }
     }
     out.push(']');
+    Ok(())
 }
 
-fn text_of(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> String {
+fn text_of(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<String> {
     let mut out = String::new();
-    write_json(&mut out, value, ty, ctx);
-    out
+    write_json(&mut out, value, ty, ctx)?;
+    Ok(out)
 }
 
-fn lines_of(call: &Call<'_>, value: &Datum, pretty: bool) -> String {
+fn lines_of(call: &Call<'_>, value: &Datum, pretty: bool) -> SqlResult<String> {
     let mut out = String::new();
-    write_json_lines(&mut out, value, call.arg_type(0), call.ctx, pretty);
-    out
+    write_json_lines(&mut out, value, call.arg_type(0), call.ctx, pretty)?;
+    Ok(out)
 }
 
 /// Converts a SQL value to jsonb.
@@ -144,10 +146,10 @@ pub(crate) fn jsonb_of(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> Sql
         Datum::Record(fields) => {
             let pair = |((name, ty), field): ((Arc<str>, SqlType), &Datum)| Ok((name, jsonb_of(field, ty, ctx)?));
             Jsonb::object(
-                ctx.columns_of(fields, ty).iter().cloned().zip(&**fields).map(pair).collect::<SqlResult<_>>()?,
+                ctx.columns_of(fields, ty)?.iter().cloned().zip(fields.iter()).map(pair).collect::<SqlResult<_>>()?,
             )
         }
-        scalar => match scalar_text(scalar, ty, ctx) {
+        scalar => match scalar_text(scalar, ty, ctx)? {
             (Form::Bare, text) => Jsonb::Number(text.parse()?),
             (Form::Quoted, text) => Jsonb::String(text.into()),
         },
@@ -176,7 +178,7 @@ fn build_array_text(call: &Call<'_>, args: &[&Datum]) -> SqlResult<String> {
     let mut out = String::from("[");
     for (at, value) in args.iter().enumerate() {
         out.push_str(if at > 0 { ", " } else { "" });
-        write_json(&mut out, value, call.arg_type(at), call.ctx);
+        write_json(&mut out, value, call.arg_type(at), call.ctx)?;
     }
     out.push(']');
     Ok(out)
@@ -192,7 +194,7 @@ pub(crate) fn key_of(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlRe
     match value {
         Datum::Array(_) | Datum::Record(_) | Datum::Jsonb(_) => Err(not_a_key()),
         Datum::Text(_) if ty.oid == SqlType::JSON.oid => Err(not_a_key()),
-        scalar => Ok(scalar_text(scalar, ty, ctx).1),
+        scalar => Ok(scalar_text(scalar, ty, ctx)?.1),
     }
 }
 
@@ -224,7 +226,7 @@ fn build_object_text(call: &Call<'_>, args: &[&Datum]) -> SqlResult<String> {
         // Writing to a string cannot fail.
         let _ = escape_into(&mut out, &key_of(pair[0], call.arg_type(at), call.ctx)?);
         out.push_str(" : ");
-        write_json(&mut out, pair[1], call.arg_type(at + 1), call.ctx);
+        write_json(&mut out, pair[1], call.arg_type(at + 1), call.ctx)?;
     }
     out.push('}');
     Ok(out)

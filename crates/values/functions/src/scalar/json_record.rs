@@ -32,11 +32,11 @@ fn one(call: &Call<'_>, base: &Datum, document: &Datum, name: &str) -> SqlResult
     if document.is_null() {
         return Ok(base.clone());
     }
-    row(&parse(&document.text_form(SqlType::JSON, call.ctx))?, base, ty, call.ctx)
+    row(&parse(&document.text_form(SqlType::JSON, call.ctx)?)?, base, ty, call.ctx)
 }
 
 fn many(call: &Call<'_>, base: &Datum, document: &Datum, name: &str) -> SqlResult<Rows> {
-    let text = if document.is_null() { "[]".to_owned() } else { document.text_form(SqlType::JSON, call.ctx) };
+    let text = if document.is_null() { "[]".to_owned() } else { document.text_form(SqlType::JSON, call.ctx)? };
     let elements = match parse(&text)?.kind {
         NodeKind::Array(elements) => elements,
         _ if name.starts_with("jsonb") => return Err(invalid(format!("cannot call {name} on a non-array"))),
@@ -79,7 +79,7 @@ fn row(object: &Node<'_>, base: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> S
         let erased = ctx.erase_domain(*ty).unwrap_or(*ty);
         ctx.check_domain(node_at(object, &[name]).map_or(Ok(old.clone()), |node| value(node, old, erased, ctx))?, *ty)
     });
-    fields.collect::<SqlResult<_>>().map(Datum::Record)
+    Ok(Datum::record(ctx.row_type(ty)?, fields.collect::<SqlResult<_>>()?))
 }
 
 fn value(node: &Node<'_>, old: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {

@@ -16,7 +16,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     ("pg_typeof", |call, _| Ok(Datum::Oid(call.arg_type(0).oid.0))),
     scalar!("oidvectortypes", |call; oids: &types::ArrayValue| {
         let name = |oid: &Datum| format_type(call, &[oid]).text_form(SqlType::TEXT, call.ctx);
-        oids.elements.iter().map(name).collect::<Vec<_>>().join(", ")
+        oids.elements.iter().map(name).collect::<Result<Vec<_>, _>>()?.join(", ")
     }),
     scalar!("pg_column_size", |call; value: &Datum| column_size(value, call.arg_type(0))),
     // Values are never compressed one by one.

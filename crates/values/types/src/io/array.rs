@@ -258,18 +258,20 @@ pub(super) fn parse_vector(text: &str, ty: SqlType) -> SqlResult<Datum> {
     Ok(Datum::Array(Arc::new(ArrayValue { element, dimensions: vec![(elements.len() as i32, 0)], elements })))
 }
 
-pub(super) fn write_vector(out: &mut String, array: &ArrayValue, ctx: &EvalContext<'_>) {
+pub(super) fn write_vector(out: &mut String, array: &ArrayValue, ctx: &EvalContext<'_>) -> SqlResult<()> {
     for (at, element) in array.elements.iter().enumerate() {
         if at > 0 {
             out.push(' ');
         }
-        element.to_text(array.element, ctx, out);
+        element.to_text(array.element, ctx, out)?;
     }
+    Ok(())
 }
 
-pub(super) fn write(out: &mut String, array: &ArrayValue, ctx: &EvalContext<'_>) {
+pub(super) fn write(out: &mut String, array: &ArrayValue, ctx: &EvalContext<'_>) -> SqlResult<()> {
     if array.elements.is_empty() {
-        return out.push_str("{}");
+        out.push_str("{}");
+        return Ok(());
     }
     if array.dimensions.iter().any(|(_, lower)| *lower != 1) {
         for (length, lower) in &array.dimensions {
@@ -283,46 +285,52 @@ pub(super) fn write(out: &mut String, array: &ArrayValue, ctx: &EvalContext<'_>)
         out,
         &array.dimensions,
         &mut elements,
-        &mut |out, element| {
-            write_array_element(out, element, array.element, delimiter, ctx);
-        },
+        &mut |out, element| write_array_element(out, element, array.element, delimiter, ctx),
         delimiter,
-    );
+    )
 }
 
 fn write_level<'a>(
     out: &mut String,
     dimensions: &[(i32, i32)],
     elements: &mut impl Iterator<Item = &'a Datum>,
-    write: &mut impl FnMut(&mut String, &Datum),
+    write: &mut impl FnMut(&mut String, &Datum) -> SqlResult<()>,
     delimiter: char,
-) {
-    let Some(((length, _), inner)) = dimensions.split_first() else { return };
+) -> SqlResult<()> {
+    let Some(((length, _), inner)) = dimensions.split_first() else { return Ok(()) };
     out.push('{');
     for at in 0..*length {
         if at > 0 {
             out.push(delimiter);
         }
         if !inner.is_empty() {
-            write_level(out, inner, elements, write, delimiter);
+            write_level(out, inner, elements, write, delimiter)?;
         } else if let Some(element) = elements.next() {
-            write(out, element);
+            write(out, element)?;
         }
     }
     out.push('}');
+    Ok(())
 }
 
 /// One element with the quotes that it needs.
-fn write_array_element(out: &mut String, element: &Datum, ty: SqlType, delimiter: char, ctx: &EvalContext<'_>) {
+fn write_array_element(
+    out: &mut String,
+    element: &Datum,
+    ty: SqlType,
+    delimiter: char,
+    ctx: &EvalContext<'_>,
+) -> SqlResult<()> {
     if element.is_null() {
-        return out.push_str("NULL");
+        out.push_str("NULL");
+        return Ok(());
     }
     let start = out.len();
-    element.to_text(ty, ctx, out);
+    element.to_text(ty, ctx, out)?;
     let text = &out[start..];
     let special = |c: char| matches!(c, '"' | '\\' | '{' | '}') || c == delimiter || is_blank(c);
     if !text.is_empty() && !text.contains(special) && !text.eq_ignore_ascii_case("null") {
-        return;
+        return Ok(());
     }
     let text = out.split_off(start);
     out.push('"');
@@ -333,4 +341,5 @@ fn write_array_element(out: &mut String, element: &Datum, ty: SqlType, delimiter
         out.push(c);
     }
     out.push('"');
+    Ok(())
 }

@@ -50,7 +50,7 @@ impl Datum {
             }
             Datum::Array(array) => write_array(out, array, ctx)?,
             Datum::Record(fields) => super::record::send(out, fields, ty, ctx)?,
-            Datum::Enum(_) => write_text(out, &self.text_form(ty, ctx), ctx)?,
+            Datum::Enum(_) => write_text(out, &self.text_form(ty, ctx)?, ctx)?,
             Datum::Custom(value) => value.write_binary(ctx, out)?,
         }
         Ok(())

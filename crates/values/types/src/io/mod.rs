@@ -86,8 +86,9 @@ impl Datum {
         })
     }
 
-    /// PostgreSQL's output function: appends the text form. Nothing is appended for NULL.
-    pub fn to_text(&self, ty: SqlType, ctx: &EvalContext<'_>, out: &mut String) {
+    /// PostgreSQL's output function: appends the text form. Nothing is appended for NULL. It fails if the context
+    /// does not know a type or a label that the value refers to.
+    pub fn to_text(&self, ty: SqlType, ctx: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
         match self {
             Datum::Null => {}
             Datum::Bool(value) => out.push(if *value { 't' } else { 'f' }),
@@ -108,20 +109,21 @@ impl Datum {
             Datum::TimestampTz(utc) => write_timestamptz(out, *utc, ctx),
             Datum::Interval(interval) => write_interval(out, interval, ctx.settings.interval_style),
             Datum::Uuid(bytes) => character::write_uuid(out, bytes),
-            Datum::Oid(oid) => reg::write(out, *oid, ty, ctx),
+            Datum::Oid(oid) => reg::write(out, *oid, ty, ctx)?,
             Datum::Jsonb(document) => drop(write!(out, "{document}")),
             Datum::Array(array) if ty.entry().is_some_and(|entry| entry.is_vector()) => {
-                array::write_vector(out, array, ctx)
+                array::write_vector(out, array, ctx)?
             }
-            Datum::Array(array) => array::write(out, array, ctx),
-            Datum::Record(fields) => record::write(out, fields, ty, ctx),
-            Datum::Enum(value) => enums::write(out, value, ty, ctx),
-            Datum::Custom(value) => value.write_text(ctx, out),
+            Datum::Array(array) => array::write(out, array, ctx)?,
+            Datum::Record(fields) => record::write(out, fields, ty, ctx)?,
+            Datum::Enum(value) => enums::write(out, value, ty, ctx)?,
+            Datum::Custom(value) => value.write_text(ctx, out)?,
         }
+        Ok(())
     }
 
     /// Appends the text form to bytes, without an intermediate string for the common types.
-    pub fn to_text_bytes(&self, ty: SqlType, ctx: &EvalContext<'_>, out: &mut Vec<u8>) {
+    pub fn to_text_bytes(&self, ty: SqlType, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {
         match self {
             Datum::Text(text) => out.extend_from_slice(text.as_bytes()),
             Datum::Int2(value) => number::append_int(out, i64::from(*value)),
@@ -130,22 +132,27 @@ impl Datum {
             Datum::Bool(value) => out.push(if *value { b't' } else { b'f' }),
             other => {
                 let mut text = String::with_capacity(32);
-                other.to_text(ty, ctx, &mut text);
+                other.to_text(ty, ctx, &mut text)?;
                 out.extend_from_slice(text.as_bytes());
+            }
+        }
+        Ok(())
+    }
+
+    /// The text form as a new string.
+    pub fn text_form(&self, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<String> {
+        match self {
+            Datum::Text(text) => Ok(text.to_string()),
+            _ => {
+                let mut out = String::new();
+                self.to_text(ty, ctx, &mut out).map(|()| out)
             }
         }
     }
 
-    /// The text form as a new string.
-    pub fn text_form(&self, ty: SqlType, ctx: &EvalContext<'_>) -> String {
-        match self {
-            Datum::Text(text) => text.to_string(),
-            _ => {
-                let mut out = String::new();
-                self.to_text(ty, ctx, &mut out);
-                out
-            }
-        }
+    /// The text form for a message, which must not fail itself. If there is none, the text says why.
+    pub fn describe(&self, ty: SqlType, ctx: &EvalContext<'_>) -> String {
+        self.text_form(ty, ctx).unwrap_or_else(|error| format!("<{}>", error.0.message))
     }
 
     /// The type that the variant implies. It serves for fields of anonymous records, whose declared types are unknown.
@@ -191,14 +198,14 @@ mod tests {
     fn check(ty: SqlType, text: &str, expected: &str) {
         let ctx = EvalContext::detached();
         let datum = Datum::parse(text, ty, &ctx).unwrap_or_else(|error| panic!("{ty} {text:?}: {error}"));
-        assert_eq!(datum.text_form(ty, &ctx), expected, "{ty} {text:?}");
+        assert_eq!(datum.text_form(ty, &ctx).unwrap(), expected, "{ty} {text:?}");
         let mut bytes = Vec::new();
-        datum.to_text_bytes(ty, &ctx, &mut bytes);
+        datum.to_text_bytes(ty, &ctx, &mut bytes).unwrap();
         assert_eq!(String::from_utf8(bytes).unwrap(), expected);
         let mut binary = Vec::new();
         datum.to_binary(ty, &ctx, &mut binary).unwrap();
         let back = Datum::from_binary(&binary, ty, &ctx).unwrap_or_else(|error| panic!("{ty} {text:?}: {error}"));
-        assert_eq!(back.text_form(ty, &ctx), expected, "{ty} {text:?} through binary");
+        assert_eq!(back.text_form(ty, &ctx).unwrap(), expected, "{ty} {text:?} through binary");
     }
 
     #[test]
@@ -278,11 +285,11 @@ mod tests {
         #[test]
         fn floats_round_trip(value: f64, small: f32) {
             let ctx = EvalContext::detached();
-            let text = Datum::Float8(value).text_form(SqlType::FLOAT8, &ctx);
+            let text = Datum::Float8(value).text_form(SqlType::FLOAT8, &ctx).unwrap();
             if let Datum::Float8(back) = Datum::parse(&text, SqlType::FLOAT8, &ctx).unwrap() {
                 prop_assert!(back == value || back.is_nan() && value.is_nan(), "{text}");
             }
-            let text = Datum::Float4(small).text_form(SqlType::FLOAT4, &ctx);
+            let text = Datum::Float4(small).text_form(SqlType::FLOAT4, &ctx).unwrap();
             if let Datum::Float4(back) = Datum::parse(&text, SqlType::FLOAT4, &ctx).unwrap() {
                 prop_assert!(back == small || back.is_nan() && small.is_nan(), "{text}");
             }
@@ -291,7 +298,7 @@ mod tests {
         #[test]
         fn timestamps_round_trip(value in -211_813_488_000_000_000_i64..9_223_371_331_200_000_000) {
             let ctx = EvalContext::detached();
-            let text = Datum::Timestamp(value).text_form(SqlType::TIMESTAMP, &ctx);
+            let text = Datum::Timestamp(value).text_form(SqlType::TIMESTAMP, &ctx).unwrap();
             match Datum::parse(&text, SqlType::TIMESTAMP, &ctx).unwrap() {
                 Datum::Timestamp(back) => prop_assert_eq!(back, value, "{}", text),
                 other => prop_assert!(false, "{:?}", other),

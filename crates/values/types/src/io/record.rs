@@ -2,7 +2,7 @@
 
 use crate::binary::{Input, write_sized};
 use crate::quoted::{self, is_blank};
-use crate::{Datum, EvalContext, Oid, SqlType};
+use crate::{Datum, EvalContext, Oid, RecordValue, RowType, SqlType};
 use sqlstate::{SqlError, SqlResult};
 
 /// The declared type of each field, which can be a domain. `None` for an anonymous record.
@@ -36,24 +36,29 @@ pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult
     if !rest.chars().all(is_blank) {
         return Err(malformed("Junk after right parenthesis."));
     }
-    Ok(Datum::Record(fields.into()))
+    Ok(Datum::record(ctx.row_type(ty)?, fields))
 }
 
-pub(super) fn write(out: &mut String, fields: &[Datum], ty: SqlType, ctx: &EvalContext<'_>) {
+pub(super) fn write(out: &mut String, fields: &RecordValue, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<()> {
+    // This form has no names, so a value can still be written after its type was altered or dropped.
+    let columns = ctx.columns_of(fields, ty).ok();
     out.push('(');
-    for (position, (field, (_, ty))) in fields.iter().zip(ctx.columns_of(fields, ty).iter()).enumerate() {
+    for (position, field) in fields.iter().enumerate() {
+        let ty = columns.as_ref().map_or_else(|| field.natural_type(), |columns| columns[position].1);
         if position > 0 {
             out.push(',');
         }
         if !field.is_null() {
-            quoted::write_field(out, &field.text_form(*ty, ctx), &['(', ')', ',']);
+            quoted::write_field(out, &field.text_form(ty, ctx)?, &['(', ')', ',']);
         }
     }
     out.push(')');
+    Ok(())
 }
 
-pub(super) fn send(out: &mut Vec<u8>, fields: &[Datum], ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<()> {
+pub(super) fn send(out: &mut Vec<u8>, fields: &RecordValue, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<()> {
     out.extend_from_slice(&(fields.len() as i32).to_be_bytes());
+    let ty = if ty == SqlType::RECORD { fields.row_type.ty } else { ty };
     let declared = field_types(ty, ctx)?.filter(|types| types.len() == fields.len());
     for (position, field) in fields.iter().enumerate() {
         let ty = declared.as_ref().map_or_else(|| field.natural_type(), |types| types[position]);
@@ -70,6 +75,7 @@ pub(super) fn receive(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>)
     if let Some(types) = declared.as_ref().filter(|types| types.len() != count) {
         return Err(mismatch(format!("wrong number of columns: {count}, expected {}", types.len())));
     }
+    let mut columns = Vec::new();
     let field = |position: usize| {
         let given = SqlType::from(Oid(input.i32()? as u32));
         let ty = declared.as_ref().map_or(given, |types| types[position]);
@@ -88,10 +94,13 @@ pub(super) fn receive(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>)
                 "input of anonymous composite types is not implemented",
             ));
         }
+        columns.push(ctx.erase_domain(ty).unwrap_or(ty));
         match input.sized(ty, ctx)? {
             Datum::Null => ctx.check_domain(Datum::Null, ty),
             value => Ok(value),
         }
     };
-    (0..count).map(field).collect::<SqlResult<_>>().map(Datum::Record)
+    let fields = (0..count).map(field).collect::<SqlResult<_>>()?;
+    let row_type = if declared.is_some() { ctx.row_type(ty)? } else { RowType::new(ty, columns.into_iter()) };
+    Ok(Datum::record(row_type, fields))
 }

@@ -97,18 +97,22 @@ fn signature(text: &str) -> SqlResult<(&str, Vec<Oid>)> {
     Ok((name.trim(), args.map(oid).collect::<SqlResult<_>>()?))
 }
 
-pub(super) fn write(out: &mut String, oid: u32, ty: SqlType, ctx: &EvalContext<'_>) {
-    let base = ty.base();
-    if !base.is_reg() {
-        return super::number::write_int(out, i64::from(oid));
-    }
-    if oid == 0 {
-        return out.push('-');
-    }
-    match ctx.environment.name_of_oid(base, oid).or_else(|| built_in_name(oid, base, ctx.environment)) {
+/// As in PostgreSQL, the OID of an object that does not exist is written as a number.
+pub(super) fn write(out: &mut String, oid: u32, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<()> {
+    let (base, session) = (ty.base(), ctx.environment);
+    let name = match oid {
+        _ if !base.is_reg() => None,
+        0 => Some("-".to_owned()),
+        _ if session.is_pushed_down() => {
+            return Err(SqlError::not_supported(format!("output of type {base} without the catalog")));
+        }
+        _ => session.name_of_oid(base, oid).or_else(|| built_in_name(oid, base, session)),
+    };
+    match name {
         Some(name) => out.push_str(&name),
         None => super::number::write_int(out, i64::from(oid)),
     }
+    Ok(())
 }
 
 fn built_in_name(oid: u32, ty: SqlType, session: &dyn Environment) -> Option<String> {

@@ -115,8 +115,9 @@ impl CustomValue for Bits {
         SqlType::VARBIT
     }
 
-    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) {
+    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
         out.extend(self.0.iter().map(|bit| if *bit { '1' } else { '0' }));
+        Ok(())
     }
 
     fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {

@@ -107,7 +107,7 @@ impl CustomValue for Hstore {
         SqlType::HSTORE
     }
 
-    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) {
+    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
         let quote = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
         for (number, (key, value)) in self.pairs().enumerate() {
             out.extend([
@@ -117,6 +117,7 @@ impl CustomValue for Hstore {
                 value.map(quote).as_deref().unwrap_or("NULL"),
             ]);
         }
+        Ok(())
     }
 
     fn write_binary(&self, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {

@@ -173,8 +173,9 @@ impl CustomValue for Inet {
         if self.is_cidr { SqlType::CIDR } else { SqlType::INET }
     }
 
-    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) {
+    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
         out.push_str(&self.text());
+        Ok(())
     }
 
     fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {

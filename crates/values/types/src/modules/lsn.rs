@@ -34,8 +34,9 @@ impl CustomValue for Lsn {
         SqlType::PG_LSN
     }
 
-    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) {
+    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
         out.push_str(&format!("{:X}/{:X}", self.0 >> 32, self.0 as u32));
+        Ok(())
     }
 
     fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {

@@ -86,8 +86,9 @@ impl CustomValue for Mac {
         if self.0.len() == 6 { SqlType::MACADDR } else { SqlType::MACADDR8 }
     }
 
-    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) {
+    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
         out.push_str(&self.0.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(":"));
+        Ok(())
     }
 
     fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {

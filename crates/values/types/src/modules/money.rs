@@ -40,7 +40,7 @@ impl CustomValue for Money {
         SqlType::MONEY
     }
 
-    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) {
+    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
         let cents = self.0.unsigned_abs();
         let dollars = (cents / 100).to_string();
         out.push_str(if self.0 < 0 { "-$" } else { "$" });
@@ -51,6 +51,7 @@ impl CustomValue for Money {
             out.push(digit);
         }
         out.push_str(&format!(".{:02}", cents % 100));
+        Ok(())
     }
 
     fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {

@@ -51,9 +51,10 @@ impl CustomValue for Snapshot {
         self.ty
     }
 
-    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) {
+    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
         let list: Vec<String> = self.in_progress.iter().map(i64::to_string).collect();
         out.push_str(&format!("{}:{}:{}", self.xmin, self.xmax, list.join(",")));
+        Ok(())
     }
 
     fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {

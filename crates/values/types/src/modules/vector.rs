@@ -86,13 +86,14 @@ impl CustomValue for Vector {
         SqlType::VECTOR
     }
 
-    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) {
+    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
         for (index, value) in self.0.iter().enumerate() {
             out.push(if index == 0 { '[' } else { ',' });
             // The default settings give the shortest exact form, whatever extra_float_digits is.
-            Datum::Float4(*value).to_text(SqlType::FLOAT4, &EvalContext::detached(), out);
+            Datum::Float4(*value).to_text(SqlType::FLOAT4, &EvalContext::detached(), out)?;
         }
         out.push(']');
+        Ok(())
     }
 
     fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {

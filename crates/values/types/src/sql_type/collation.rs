@@ -15,9 +15,6 @@ use crate::table::StaticMap;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Collation(u32);
 
-/// Identifies the sort keys of this build: the versions of the collation data (CLDR) and of the code that reads them.
-const VERSION: &str = "49.0.2.4";
-
 const DEFAULT_OID: Oid = Oid(100);
 
 /// The built-in collations that order by bytes, with their locales.
@@ -57,6 +54,9 @@ thread_local! {
 }
 
 impl Collation {
+    /// Identifies the sort keys of this build: the versions of the collation data (CLDR) and of the code that reads them.
+    pub const VERSION: &str = "49.0.2.4";
+
     /// The database's collation. Types that are not collatable carry this value too.
     pub const DEFAULT: Collation = Collation(0);
     pub const C: Collation = Collation(950);
@@ -129,7 +129,7 @@ impl Collation {
 
     /// The version of the sort keys, if they can change between releases.
     pub fn version(self) -> Option<&'static str> {
-        self.is_linguistic().then_some(VERSION)
+        self.is_linguistic().then_some(Collation::VERSION)
     }
 
     /// Whether the letter i has a dotted capital, as in Turkish.

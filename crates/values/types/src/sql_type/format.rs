@@ -286,6 +286,10 @@ const FIELDS: [(&str, i32); 6] = [
 /// The SQL name of a built-in type.
 impl std::fmt::Display for SqlType {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        // Only the catalog has the name. Messages put the word "type" before this.
+        if self.user_id().is_some() {
+            return write!(f, "with OID {}", self.oid);
+        }
         f.write_str(&format_type(self.oid, (self.typmod >= 0).then_some(self.typmod)))
     }
 }

@@ -1,15 +1,41 @@
-//! The columns of anonymous record types.
+//! The columns of anonymous record types, and the type that a row value carries.
 //!
 //! As in PostgreSQL, the modifier of type record is an index into a process-wide registry of column lists. It has no
 //! meaning in another process, so the stored form of an expression spells the columns out.
 
 use std::sync::{Arc, LazyLock, PoisonError, RwLock};
 
-use super::SqlType;
+use super::{SqlType, UserTypeKind};
 use crate::table::StaticMap;
 
 /// `(name, type)` of each column.
 pub type RecordColumns = Arc<[(Arc<str>, SqlType)]>;
+
+/// The type that a row value carries, so that it is compared without the catalog and printed where its static type is
+/// just `record`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RowType {
+    pub ty: SqlType,
+    /// The [`SqlType::as_part`] of each field. `None` if no field needs one, which is the common case.
+    pub(crate) fields: Option<Arc<[SqlType]>>,
+}
+
+impl RowType {
+    /// The type of a row in its stored form. Its strings compare by their bytes.
+    pub const UNKNOWN: RowType = RowType { ty: SqlType::RECORD, fields: None };
+
+    /// The types of the fields must not be domains.
+    pub fn new(ty: SqlType, fields: impl Iterator<Item = SqlType> + Clone) -> RowType {
+        let fields = fields.map(SqlType::as_part);
+        RowType { ty, fields: fields.clone().any(|ty| ty != SqlType::UNKNOWN).then(|| fields.collect()) }
+    }
+
+    /// The type by which a field compares.
+    #[inline]
+    pub(crate) fn field(&self, position: usize) -> SqlType {
+        self.fields.as_ref().and_then(|fields| fields.get(position).copied()).unwrap_or(SqlType::UNKNOWN)
+    }
+}
 
 #[derive(Default)]
 struct Seen {
@@ -20,6 +46,23 @@ struct Seen {
 static SEEN: LazyLock<RwLock<Seen>> = LazyLock::new(RwLock::default);
 
 impl SqlType {
+    /// What a row or a range must remember of this type to compare a field or a bound. It is `unknown` if the value alone
+    /// determines its order.
+    #[inline]
+    pub fn as_part(self) -> SqlType {
+        match self.base() {
+            _ if self.collation.is_linguistic() => self.with_typmod(-1),
+            base @ (SqlType::BPCHAR | SqlType::CITEXT | SqlType::CHAR) => base,
+            _ => SqlType::UNKNOWN,
+        }
+    }
+
+    /// Whether the values, or their elements, are rows or user-defined ranges, which carry the types of their parts.
+    pub fn has_parts(self) -> bool {
+        let scalar = self.element().unwrap_or(self);
+        scalar.is_row() || matches!(scalar.user_kind(), Some(UserTypeKind::Range | UserTypeKind::Multirange))
+    }
+
     /// A record with these columns.
     pub fn record_of(columns: impl IntoIterator<Item = (Arc<str>, SqlType)>) -> SqlType {
         let columns: RecordColumns = columns.into_iter().collect();

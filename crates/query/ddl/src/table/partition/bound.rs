@@ -8,7 +8,7 @@ use catalog::{
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, PartitionBoundKind, RangeBound};
 use types::casts::CastContext;
-use types::{Datum, SqlType};
+use types::{Datum, KeyRule, SqlType};
 
 use crate::Editor;
 use crate::relation::index::method;
@@ -87,8 +87,8 @@ fn hash(scheme: &PartitionScheme, modulus: i32, remainder: i32) -> SqlResult<Par
     Ok(PartitionBound::Hash { modulus, remainder })
 }
 
-/// The name and type of each part of a partition key.
-struct Key(Vec<(String, SqlType)>);
+/// The name, type and rule of each part of a partition key.
+struct Key(Vec<(String, SqlType, Option<KeyRule>)>);
 
 impl Key {
     fn of(editor: &Editor<'_>, table: &TableDescriptor, scheme: &PartitionScheme) -> Key {
@@ -96,15 +96,15 @@ impl Key {
             Some(expression) => editor.deparser().expression(expression, table),
             None => table.column(part.column).map_or_else(String::new, |column| column.name.clone()),
         };
-        Key(scheme
-            .columns
-            .iter()
-            .map(|part| (name(part), method::key_type(table, &scheme.expressions, part)))
-            .collect())
+        let parts = scheme.columns.iter().map(|part| {
+            let ty = method::key_type(table, &scheme.expressions, part);
+            (name(part), ty, scheme.key_format.rule(ty, &editor.definitions()))
+        });
+        Key(parts.collect())
     }
 
     fn value(&self, editor: &Editor<'_>, position: usize, written: &ast::Expr) -> SqlResult<StoredExpr> {
-        let (name, ty) = &self.0[position];
+        let (name, ty, _) = &self.0[position];
         Ok(StoredExpr::constant(editor.constant(written, name, *ty, CastContext::Assignment)?, *ty))
     }
 
@@ -149,7 +149,10 @@ impl Key {
     /// NULL is equal to NULL, and greater than any other value.
     fn compare(&self, position: usize, a: &StoredExpr, b: &StoredExpr) -> Ordering {
         match [a, b].map(|constant| constant.value().filter(|value| !value.is_null())) {
-            [Some(a), Some(b)] => types::compare(a, b, self.0[position].1),
+            [Some(a), Some(b)] => match &self.0[position] {
+                (_, ty, Some(rule)) => types::compare(&rule.for_order(a), &rule.for_order(b), *ty),
+                (_, ty, None) => types::compare(a, b, *ty),
+            },
             [a, b] => a.is_none().cmp(&b.is_none()),
         }
     }

@@ -91,6 +91,7 @@ pub fn set_key(editor: &Editor<'_>, table: &mut TableDescriptor, clause: &Partit
         return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, "cannot use generated column in partition key")
             .with_detail(format!("Column \"{}\" is a generated column.", column.name)));
     }
+    scheme.key_format = editor.key_format;
     table.kind = RelationKind::Partitioned(scheme);
     Ok(())
 }

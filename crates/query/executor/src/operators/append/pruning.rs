@@ -2,16 +2,16 @@
 //!
 //! The wanted values and the bounds of range and list partitions are encoded as spans of keys, and tested for overlap.
 
-use catalog::{PartitionBound, PartitionScheme, PartitionStrategy, RangeDatum, StoredExpr, TableDescriptor};
+use catalog::{PartitionBound, PartitionScheme, PartitionStrategy, RangeDatum};
 use keyspace::{Key, Span};
 use planner::plan::{KeyMatch, KeyRange, KeyRanges, Partitioning};
 use sqlstate::SqlResult;
 use types::keys::{self, KeyColumn};
-use types::{Collation, Datum, Oid};
+use types::{Datum, Oid};
 
 use crate::Context;
+use crate::partition_key::PartitionKey;
 use crate::spans::{bounds_of, combinations, disjoint};
-use crate::write::partition_hash;
 
 /// Every encoded key begins with this, so that the end of the key space can be expressed.
 const PREFIX: u8 = 0;
@@ -22,7 +22,7 @@ pub async fn pruned_partitions(ctx: &Context, partitioning: &Partitioning) -> Sq
     let (KeyRanges::Some(ranges), Some(scheme)) = (&partitioning.ranges, table.partition_scheme()) else {
         return Ok(Vec::new());
     };
-    let Some(key) = key_columns(table, scheme) else { return Ok(Vec::new()) };
+    let key = PartitionKey::of(&ctx.shared.catalog, table, scheme);
     let mut pruned = match scheme.strategy {
         PartitionStrategy::Hash => pruned_by_hash(ctx, scheme, &key, ranges).await?,
         PartitionStrategy::List | PartitionStrategy::Range => pruned_by_bounds(ctx, scheme, &key, ranges).await?,
@@ -34,22 +34,26 @@ pub async fn pruned_partitions(ctx: &Context, partitioning: &Partitioning) -> Sq
 async fn pruned_by_hash(
     ctx: &Context,
     scheme: &PartitionScheme,
-    key: &[KeyColumn],
+    key: &PartitionKey,
     ranges: &[KeyRange],
 ) -> SqlResult<Vec<Oid>> {
     let mut hashes = Vec::new();
     for range in ranges {
-        if range.equal.len() < key.len() {
+        if range.equal.len() < key.columns.len() {
             return Ok(Vec::new());
         }
-        for values in combinations(ctx, key, range, &[]).await? {
+        for values in combinations(ctx, &key.columns, range, &[]).await? {
             // A value that was converted to a key may not be represented as the column's own values are.
-            let Some(values) =
-                key.iter().zip(&values).map(|(column, value)| as_stored(value, column)).collect::<Option<Vec<_>>>()
+            let Some(values) = key
+                .columns
+                .iter()
+                .zip(&values)
+                .map(|(column, value)| as_stored(value, column))
+                .collect::<Option<Vec<_>>>()
             else {
                 return Ok(Vec::new());
             };
-            hashes.push(partition_hash(values.iter().zip(key.iter().map(|column| column.ty)))?);
+            hashes.push(key.hash(&values)?);
         }
     }
     let is_wanted = |bound: &PartitionBound| match bound {
@@ -76,7 +80,7 @@ fn as_stored(value: &Datum, column: &KeyColumn) -> Option<Datum> {
 async fn pruned_by_bounds(
     ctx: &Context,
     scheme: &PartitionScheme,
-    key: &[KeyColumn],
+    key: &PartitionKey,
     ranges: &[KeyRange],
 ) -> SqlResult<Vec<Oid>> {
     let wanted = wanted_spans(ctx, key, ranges).await?;
@@ -89,8 +93,8 @@ async fn pruned_by_bounds(
         covered.extend(spans);
     }
     // A key with a NULL belongs to no range partition, wherever its encoding sorts.
-    let is_covered =
-        scheme.strategy == PartitionStrategy::List || ranges.iter().all(|range| excludes_nulls(range, key.len()));
+    let is_covered = scheme.strategy == PartitionStrategy::List
+        || ranges.iter().all(|range| excludes_nulls(range, key.columns.len()));
     let covered = disjoint(covered);
     if is_covered && wanted.iter().all(|span| covered.iter().any(|all| all.start <= span.start && span.end <= all.end))
     {
@@ -99,24 +103,15 @@ async fn pruned_by_bounds(
     Ok(pruned)
 }
 
-fn key_columns(table: &TableDescriptor, scheme: &PartitionScheme) -> Option<Vec<KeyColumn>> {
-    let column = |part: &catalog::IndexColumn| {
-        let ty = scheme.expression(part).map(StoredExpr::ty).or_else(|| Some(table.column(part.column)?.ty))?;
-        let ty = part.collation.map_or(ty, |oid| ty.with_collation(Collation::from_oid(oid)));
-        Some(KeyColumn { ty, descending: false, nulls_first: false })
-    };
-    scheme.columns.iter().map(column).collect()
-}
-
 /// Sorted and disjoint.
-async fn wanted_spans(ctx: &Context, key: &[KeyColumn], ranges: &[KeyRange]) -> SqlResult<Vec<Span>> {
+async fn wanted_spans(ctx: &Context, key: &PartitionKey, ranges: &[KeyRange]) -> SqlResult<Vec<Span>> {
     let mut spans = Vec::new();
     for range in ranges {
-        let bounds = bounds_of(ctx, range, key.get(range.equal.len()), &[]).await?;
+        let bounds = bounds_of(ctx, range, key.columns.get(range.equal.len()), &[]).await?;
         if bounds.as_ref().is_some_and(|(interval, _)| interval.is_empty) {
             continue;
         }
-        for values in combinations(ctx, key, range, &[]).await? {
+        for values in combinations(ctx, &key.columns, range, &[]).await? {
             let prefix = encode(key, &values)?;
             spans.push(match &bounds {
                 Some((interval, column)) => interval.span(prefix, column)?,
@@ -128,7 +123,7 @@ async fn wanted_spans(ctx: &Context, key: &[KeyColumn], ranges: &[KeyRange]) -> 
     Ok(disjoint(spans))
 }
 
-fn bound_spans(key: &[KeyColumn], bound: &PartitionBound) -> SqlResult<Vec<Span>> {
+fn bound_spans(key: &PartitionKey, bound: &PartitionBound) -> SqlResult<Vec<Span>> {
     let edge = |datums: &[RangeDatum]| -> SqlResult<Key> {
         let values: Vec<&Datum> = datums
             .iter()
@@ -147,9 +142,9 @@ fn bound_spans(key: &[KeyColumn], bound: &PartitionBound) -> SqlResult<Vec<Span>
     }
 }
 
-fn encode<'v>(key: &[KeyColumn], values: impl IntoIterator<Item = &'v Datum>) -> SqlResult<Vec<u8>> {
+fn encode<'v>(key: &PartitionKey, values: impl IntoIterator<Item = &'v Datum>) -> SqlResult<Vec<u8>> {
     let mut encoded = vec![PREFIX];
-    key.iter().zip(values).try_for_each(|(column, value)| keys::put(&mut encoded, value, column))?;
+    values.into_iter().enumerate().try_for_each(|(part, value)| key.put(&mut encoded, part, value))?;
     Ok(encoded)
 }
 

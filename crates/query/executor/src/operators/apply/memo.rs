@@ -4,7 +4,7 @@ use env::{FastPath, FastPaths};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use planner::plan::{Apply, ApplyKind};
-use types::{Datum, rows};
+use types::{Datum, spilled};
 
 /// A memo that has grown to this size starts again.
 const BYTES_MAX: usize = 1 << 20;
@@ -32,7 +32,7 @@ impl Memo {
 
     pub fn get<'v>(&mut self, values: impl Iterator<Item = &'v Datum>) -> Option<Datum> {
         self.key.clear();
-        values.for_each(|value| rows::put_tuple(&mut self.key, std::slice::from_ref(value)));
+        values.for_each(|value| spilled::put_row(&mut self.key, std::iter::once(value)));
         self.results.get(&self.key).cloned()
     }
 

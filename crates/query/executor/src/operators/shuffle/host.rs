@@ -6,7 +6,7 @@ use catalog::{Catalog, ColumnId};
 use env::BoxFuture;
 use functions::{Expr, Routine};
 use sqlstate::{SqlError, SqlResult};
-use types::{Datum, Environment, EvalContext, FunctionId, NoEnvironment, Oid, Row, Settings, SqlType};
+use types::{Datum, Environment, EvalContext, FunctionId, Oid, PushedDown, Row, Settings, SqlType};
 
 use crate::write::TriggerCall;
 use crate::{Context, Host, SpillSpace};
@@ -27,7 +27,7 @@ fn refuse<'a, T: Send + 'a>() -> BoxFuture<'a, SqlResult<T>> {
 
 impl Host for TaskHost {
     fn environment(&self) -> &dyn Environment {
-        &NoEnvironment
+        &PushedDown
     }
 
     fn settings(&self) -> &Settings {

@@ -3,14 +3,14 @@
 
 use std::collections::BTreeSet;
 
-use catalog::IndexState;
+use catalog::{ColumnId, IndexState};
 use functions::Expr;
 use keyspace::{Key, Span};
 use planner::optimise::implies;
 use sqlstate::SqlResult;
 use txn::LockMode;
 use types::keys::KeyColumn;
-use types::{Datum, Row, SqlType};
+use types::{Datum, KeyFidelity, Row, SqlType};
 
 use super::key::equal_value;
 use crate::hash_key::{KeyMap, has_null};
@@ -41,13 +41,13 @@ impl<'k> Children<'k> {
         let mut parents: KeyMap<usize> = KeyMap::new(ctx, key.parent.types.iter().copied());
         let mut distinct = Vec::with_capacity(parent_keys.len());
         for (position, values) in parent_keys.iter().enumerate() {
-            if parents.entry(values, || Ok(position))?.1 {
+            if parents.entry(&key.parent.comparable(values)[..], || Ok(position))?.1 {
                 distinct.push(values);
             }
         }
         let mut children = Children { key, parents, candidates: Spool::default(), next: 0 };
         if !distinct.is_empty() {
-            match usable_index(key) {
+            match usable_index(ctx, key) {
                 Some((index, order)) => children.look_up(ctx, index, &order, distinct).await?,
                 None => children.scan(ctx).await?,
             }
@@ -85,7 +85,8 @@ impl<'k> Children<'k> {
 
     fn parent_of(&mut self, ctx: &Context, row: &Row) -> Option<usize> {
         let reference = Some(self.key.child.values(row)).filter(|values| !has_null(values))?;
-        self.parents.get(&self.key.parent_key(ctx, &reference)?).copied()
+        let parent_key = self.key.parent_key(ctx, &reference)?;
+        self.parents.get(&self.key.parent.comparable(&parent_key)[..]).copied()
     }
 
     fn add_candidate(&mut self, ctx: &Context, row_key: &[u8]) -> SqlResult<()> {
@@ -124,12 +125,19 @@ impl<'k> Children<'k> {
 }
 
 /// An index that begins with the referencing columns, and the position in the foreign key of each of those columns.
-fn usable_index(key: &ForeignKey) -> Option<(&IndexFormat, Vec<usize>)> {
+fn usable_index<'k>(ctx: &Context, key: &'k ForeignKey) -> Option<(&'k IndexFormat, Vec<usize>)> {
     if key.child.types.iter().zip(&key.parent.types).any(|(child, parent)| merges_values(*child, *parent)) {
         return None;
     }
     let (format, columns) = (&key.child.format, &key.child.columns);
-    format.indexes.iter().find_map(|index| {
+    let is_searchable = |index: &&IndexFormat| {
+        format.table.index(index.id).is_some_and(|index| {
+            let limits = ctx.shared.catalog.index_limits(&format.table, index);
+            let finds_equal = |column: &ColumnId| limits.fidelity(*column) >= KeyFidelity::Equality;
+            !limits.is_unreliable && (key.parent.is_bytewise || key.descriptor.columns.iter().all(finds_equal))
+        })
+    };
+    format.indexes.iter().filter(is_searchable).find_map(|index| {
         let leading = index.key.get(..columns.len())?;
         let position = |(part, column): &(KeyColumn, usize)| {
             let at = columns.iter().position(|own| own == column)?;

@@ -43,7 +43,7 @@ impl ForeignKey {
         let declared = child.is_derived_key(descriptor).then(|| child.declared_key(descriptor));
         Ok(ForeignKey {
             child: ChildColumns::new(ctx, child, &descriptor.columns)?,
-            parent: Parents::new(parent, &descriptor.target_columns)?,
+            parent: Parents::new(&ctx.shared.catalog, parent, &descriptor.target_columns)?,
             declared: declared.map(|key| ForeignKey::new(ctx, child, key).map(Arc::new)).transpose()?,
             original: original_key(&ctx.shared.catalog, child, descriptor).1.oid,
             descriptor: descriptor.clone(),
@@ -72,7 +72,10 @@ impl ForeignKey {
     pub(super) fn have_same_reference(&self, left: &Row, right: &Row) -> bool {
         let types = self.child.types.iter().zip(&self.parent.types);
         let types: Vec<SqlType> = types.map(|(child, parent)| child.with_collation(parent.collation)).collect();
-        are_equal(&types, &self.child.values(left), &self.child.values(right))
+        // The parent's key format may tell equal rows and ranges apart.
+        let key =
+            |row: &Row| self.child.columns.iter().map(|column| row[*column].without_part_types()).collect::<Row>();
+        are_equal(&types, &key(left), &key(right))
     }
 
     /// The parent key that equals a reference; `None` if the parent's types have no such value.
@@ -218,7 +221,7 @@ pub(super) fn original_key<'a>(
 fn describe(ctx: &Context, table: &Table, ids: &[ColumnId], values: &[Datum]) -> String {
     let columns = ids.iter().filter_map(|id| table.column(*id)).zip(values);
     let (names, texts): (Vec<&str>, Vec<String>) =
-        columns.map(|(column, value)| (column.name.as_str(), value.text_form(column.ty, &ctx.eval()))).unzip();
+        columns.map(|(column, value)| (column.name.as_str(), value.describe(column.ty, &ctx.eval()))).unzip();
     format!("({})=({})", names.join(", "), texts.join(", "))
 }
 

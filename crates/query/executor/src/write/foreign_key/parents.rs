@@ -1,7 +1,9 @@
 //! The referenced side of a foreign key: finding out which parent rows exist.
 
+use std::borrow::Cow;
+
 use bytes::Bytes;
-use catalog::{ColumnId, Table};
+use catalog::{Catalog, ColumnId, Table};
 use keyspace::Key;
 use sqlstate::SqlResult;
 use txn::{Conflict, Isolation, LockMode, TxnError};
@@ -22,13 +24,26 @@ pub(super) enum ParentRead {
 }
 
 impl Parents {
-    pub fn new(table: &Table, ids: &[ColumnId]) -> SqlResult<Parents> {
-        Ok(Parents {
+    pub fn new(catalog: &Catalog, table: &Table, ids: &[ColumnId]) -> SqlResult<Parents> {
+        let mut parents = Parents {
+            is_bytewise: false,
             table: table.clone(),
             ids: ids.to_vec(),
             columns: ids.iter().map(|id| position_of(table, *id)).collect::<SqlResult<_>>()?,
             types: ids.iter().filter_map(|id| table.column(*id)).map(|column| column.ty).collect(),
-        })
+        };
+        let is_bytewise = |member: &Table| {
+            let index = member.unique_index_on(&parents.ids_in(member));
+            index.is_some_and(|index| !catalog.index_limits(member, index).keeps_equality(&index.columns))
+        };
+        parents.is_bytewise = parents.types.iter().any(|ty| ty.has_parts())
+            && catalog.partition_tree(table).into_iter().filter(|member| member.stores_rows()).all(is_bytewise);
+        Ok(parents)
+    }
+
+    /// A key in a form that equals another if both identify the same parent.
+    pub(super) fn comparable<'k>(&self, key: &'k [Datum]) -> Cow<'k, [Datum]> {
+        if self.is_bytewise { key.iter().map(Datum::without_part_types).collect() } else { Cow::Borrowed(key) }
     }
 
     /// The key's values in a table row.

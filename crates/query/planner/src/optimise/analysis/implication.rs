@@ -141,7 +141,12 @@ impl Comparison<'_> {
         if !is_comparable || !without_widening(self.operand).same_as(without_widening(other.operand)) {
             return false;
         }
-        let between_values = compare(&self.value, &other.value, self.ty.with_collation(self.operand.ty().collation));
+        // A constant in the predicate of an index is in its stored form, in which it may compare differently.
+        let between_values = match self.value.needs_part_types() || other.value.needs_part_types() {
+            true if self.value.is_identical(&other.value) => Ordering::Equal,
+            true => return false,
+            false => compare(&self.value, &other.value, self.ty.with_collation(self.operand.ty().collation)),
+        };
         self.accepts.iter().all(|to_own| match (*to_own, between_values) {
             (outcome, Ordering::Equal) | (Ordering::Equal, outcome) => other.accepts.contains(&outcome),
             // Otherwise the operand may be on either side of the other value.

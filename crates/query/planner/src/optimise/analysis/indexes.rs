@@ -51,9 +51,10 @@ impl<'p> TableScan<'p> {
                     Some(self.keys().bind(stored).filter(|predicate| implies(self.conditions(), predicate))?)
                 }
             };
-            let (keys, classes) =
-                (self.keys().with_expressions(&index.expressions), inverted_classes(&self.scan.table, index));
-            keys.has_natural_order(&index.columns).then_some(Candidate { index, keys, predicate, classes })
+            let limits = self.scan.key_limits.iter().find(|(id, _)| *id == index.id).map(|(_, limits)| limits);
+            let keys = self.keys().with_expressions(&index.expressions).with_limits(limits);
+            let classes = inverted_classes(&self.scan.table, index);
+            keys.is_searchable(&index.columns).then_some(Candidate { index, keys, predicate, classes })
         })
     }
 

@@ -1,8 +1,8 @@
 //! Search arguments: conditions that compare a key part with a value that is constant during a scan.
 
-use catalog::{ColumnId, IndexColumn, StoredExpr, SystemColumn, TableDescriptor};
+use catalog::{ColumnId, IndexColumn, KeyLimits, StoredExpr, SystemColumn, TableDescriptor};
 use functions::{Expr, Quantifier};
-use types::{Collation, Datum, FunctionId, SqlType, operators};
+use types::{Collation, Datum, FunctionId, KeyFidelity, SqlType, operators};
 
 use super::datetimes::without_range_test;
 use super::simplify::simplify_expr;
@@ -44,12 +44,22 @@ pub struct Keys<'t> {
     ids: &'t [usize],
     /// `None` for an expression that reads a column which the query does not.
     expressions: Vec<Option<Expr>>,
+    limits: Option<&'t KeyLimits>,
 }
 
 impl<'t> Keys<'t> {
     /// `ids` has the plan's id for each of `columns`.
     pub fn new(table: &'t TableDescriptor, columns: &'t [ColumnId], ids: &'t [usize]) -> Keys<'t> {
-        Keys { table, columns, ids, expressions: Vec::new() }
+        Keys { table, columns, ids, expressions: Vec::new(), limits: None }
+    }
+
+    pub fn with_limits(self, limits: Option<&'t KeyLimits>) -> Keys<'t> {
+        Keys { limits, ..self }
+    }
+
+    /// Whether the keys of a part preserve that much of its values.
+    pub fn preserves(&self, part: ColumnId, needed: KeyFidelity) -> bool {
+        self.limits.is_none_or(|limits| limits.fidelity(part) >= needed)
     }
 
     pub fn with_expressions(self, expressions: &[StoredExpr]) -> Keys<'t> {
@@ -84,8 +94,11 @@ impl<'t> Keys<'t> {
         }
     }
 
-    /// Whether the key orders each part as the part's own collation does.
-    pub fn has_natural_order(&self, key: &[IndexColumn]) -> bool {
+    /// Whether the key is reliable, and orders each part as the part's own collation does.
+    pub fn is_searchable(&self, key: &[IndexColumn]) -> bool {
+        if self.limits.is_some_and(|limits| limits.is_unreliable) {
+            return false;
+        }
         key.iter().all(|part| match (part.collation, self.type_of(part.column)) {
             (Some(collation), Some(ty)) => sort_alike(Collation::from_oid(collation), ty.collation),
             _ => true,
@@ -101,7 +114,13 @@ impl<'t> Keys<'t> {
         let mut out = Vec::new();
         for (number, condition) in conditions.into_iter().enumerate() {
             self.search(condition, &mut |column, kind, exact| {
-                out.push(Sarg { column, kind, condition: first + number, exact });
+                let needed = match kind {
+                    SargKind::Match(_) => KeyFidelity::Equality,
+                    SargKind::Bound(_) => KeyFidelity::Order,
+                };
+                if self.preserves(column, needed) {
+                    out.push(Sarg { column, kind, condition: first + number, exact });
+                }
             });
         }
         out
@@ -180,7 +199,7 @@ impl<'t> Keys<'t> {
     /// The column that `operand` is, if a value of type `value` equals at most one of its keys.
     pub fn matched(&self, operand: &Expr, value: SqlType) -> Option<ColumnId> {
         let (column, conversion) = self.compared(operand, value)?;
-        (conversion != Conversion::Widened).then_some(column)
+        (conversion != Conversion::Widened && self.preserves(column, KeyFidelity::Equality)).then_some(column)
     }
 
     /// The column that `operand` is, if the order of its keys serves a comparison with a value of type `value`.

@@ -135,9 +135,11 @@ fn push_into_set_operation(plan: &mut Plan, conditions: Vec<Expr>, cx: &mut Pass
 /// Records the values of the partition key that the conditions allow, so that the executor can skip partitions.
 fn restrict_partitions(partitioning: &mut Partitioning, ids: &[usize], conditions: &[Expr]) {
     let (KeyRanges::All, Some(scheme)) = (&partitioning.ranges, partitioning.table.partition_scheme()) else { return };
-    let keys = Keys::new(&partitioning.table, &partitioning.columns, ids).with_expressions(&scheme.expressions);
+    let keys = Keys::new(&partitioning.table, &partitioning.columns, ids)
+        .with_expressions(&scheme.expressions)
+        .with_limits(Some(&partitioning.key_limits));
     let fit = Fit::of(&scheme.columns, keys.sargs(conditions, 0).iter());
-    if !fit.is_whole() && keys.has_natural_order(&scheme.columns) {
+    if !fit.is_whole() && keys.is_searchable(&scheme.columns) {
         partitioning.ranges = KeyRanges::Some(fit.ranges);
     }
 }

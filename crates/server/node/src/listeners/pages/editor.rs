@@ -135,8 +135,13 @@ impl Output for Results {
             if self.rows.len() == ROWS_MAX || self.bytes >= BYTES_MAX {
                 break;
             }
-            let text = |(field, value): (&Field, &Datum)| (!value.is_null()).then(|| value.text_form(field.ty, ctx));
-            let row: Vec<Option<String>> = fields.iter().zip(row).map(text).collect();
+            let text = |(field, value): (&Field, &Datum)| {
+                (!value.is_null()).then(|| value.text_form(field.ty, ctx)).transpose()
+            };
+            let row: Vec<Option<String>> = match fields.iter().zip(row).map(text).collect::<SqlResult<_>>() {
+                Ok(row) => row,
+                Err(error) => return Box::pin(std::future::ready(Err(error))),
+            };
             self.bytes +=
                 row.iter().map(|text| size_of_val(text) + text.as_ref().map_or(0, String::len)).sum::<usize>();
             self.rows.push(row);

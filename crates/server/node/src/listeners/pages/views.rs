@@ -50,6 +50,6 @@ fn to_json(value: &Datum) -> Value {
         Datum::Float8(number) => json!(number),
         Datum::TimestampTz(micros) => json!(micros / 1000 + EPOCH_MS),
         Datum::Array(array) => array.elements.iter().map(to_json).collect(),
-        other => other.text_form(other.natural_type(), &EvalContext::detached()).into(),
+        other => other.describe(other.natural_type(), &EvalContext::detached()).into(),
     }
 }

@@ -178,13 +178,13 @@ impl Writer<'_> {
             CopyFormat::Binary => self.put_binary(out, row, eval),
             _ => {
                 let start = out.len();
-                self.put_line(out, row, eval);
+                self.put_line(out, row, eval)?;
                 Ok(self.options.converter.encode(out, start)?)
             }
         }
     }
 
-    fn put_line(&mut self, out: &mut Vec<u8>, row: &[Datum], eval: &EvalContext<'_>) {
+    fn put_line(&mut self, out: &mut Vec<u8>, row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<()> {
         let form = &mut self.form;
         for (at, (field, value)) in self.fields.iter().zip(row).enumerate() {
             if at > 0 {
@@ -198,7 +198,7 @@ impl Writer<'_> {
                 text.as_bytes()
             } else {
                 form.clear();
-                value.to_text_bytes(field.ty, eval, form);
+                value.to_text_bytes(field.ty, eval, form)?;
                 &form[..]
             };
             match self.options.format {
@@ -207,6 +207,7 @@ impl Writer<'_> {
             }
         }
         out.push(b'\n');
+        Ok(())
     }
 
     fn put_binary(&self, out: &mut Vec<u8>, row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<()> {

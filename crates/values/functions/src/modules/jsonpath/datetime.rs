@@ -46,10 +46,10 @@ impl Datetime {
     }
 
     /// The ISO text, in the value's own time zone.
-    pub fn to_json(&self, ctx: &EvalContext<'_>) -> Jsonb {
+    pub fn to_json(&self, ctx: &EvalContext<'_>) -> SqlResult<Jsonb> {
         let mut text = String::new();
         match self.value {
-            Datum::Time(_) | Datum::TimeTz(..) => self.value.to_text(self.value.natural_type(), ctx, &mut text),
+            Datum::Time(_) | Datum::TimeTz(..) => self.value.to_text(self.value.natural_type(), ctx, &mut text)?,
             _ => {
                 let settings = Settings { time_zone: TimeZone::fixed(self.offset), ..Settings::default() };
                 write_json_moment(&mut text, &self.value, &EvalContext::new(&settings, ctx.environment));
@@ -58,7 +58,7 @@ impl Datetime {
         if matches!(self.value, Datum::TimeTz(..)) && self.offset % 3600 == 0 {
             text.push_str(":00");
         }
-        Jsonb::String(text.into())
+        Ok(Jsonb::String(text.into()))
     }
 
     /// `None` if only one of the two is a time of day. Without `uses_zone`, it is an error if only one has a time zone.

@@ -1,5 +1,6 @@
 //! The items that a path yields: parts of documents, and dates and times.
 
+use sqlstate::SqlResult;
 use types::{EvalContext, Jsonb};
 
 use super::datetime::Datetime;
@@ -55,10 +56,10 @@ impl OwnedItem {
         }
     }
 
-    pub fn into_json(self, ctx: &EvalContext<'_>) -> Jsonb {
-        match self {
+    pub fn into_json(self, ctx: &EvalContext<'_>) -> SqlResult<Jsonb> {
+        Ok(match self {
             OwnedItem::Json(value) => value,
-            OwnedItem::Datetime(value) => value.to_json(ctx),
-        }
+            OwnedItem::Datetime(value) => value.to_json(ctx)?,
+        })
     }
 }

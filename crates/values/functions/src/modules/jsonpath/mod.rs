@@ -53,7 +53,10 @@ fn evaluate(call: &Call<'_>, args: &[&Datum], uses_zone: bool) -> SqlResult<Outc
         Err(error) if is_silent(args) && execute::is_suppressible(&error) => false,
         result => result.map(|()| true)?,
     };
-    Ok(Outcome { items: items.into_iter().map(|item| item.into_json(call.ctx)).collect(), is_complete })
+    Ok(Outcome {
+        items: items.into_iter().map(|item| item.into_json(call.ctx)).collect::<SqlResult<_>>()?,
+        is_complete,
+    })
 }
 
 fn exists<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {

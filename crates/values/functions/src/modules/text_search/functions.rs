@@ -67,7 +67,7 @@ pub(super) const QUERIES: Table = &[
     scalar!("tsq_mcontained", |a: &TsQuery, b: &TsQuery| has_all_lexemes(b, a)),
     scalar!("tsquerytree", |call; query: &TsQuery| match query.0.as_ref().map(Node::indexable).transpose()? {
         Some(None) => "T".to_owned(),
-        indexable => Datum::custom(TsQuery(indexable.flatten())).text_form(SqlType::TSQUERY, call.ctx),
+        indexable => Datum::custom(TsQuery(indexable.flatten())).text_form(SqlType::TSQUERY, call.ctx)?,
     }),
 ];
 
@@ -210,7 +210,7 @@ fn text_headline(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
 fn json_headline(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let (config, args) = configured(call, args)?;
     let options = Options::parse(args.get(2).map_or(Ok(""), |options| FromDatum::from_datum(options))?, call.ctx)?;
-    let (query, source) = (FromDatum::from_datum(args[1])?, args[0].text_form(SqlType::JSON, call.ctx));
+    let (query, source) = (FromDatum::from_datum(args[1])?, args[0].text_form(SqlType::JSON, call.ctx)?);
     let text = map_strings(&types::json::parse(&source)?, &|text| headline(&config, text, query, &options, call.ctx))?;
     Datum::parse(&text, call.result, call.ctx)
 }
@@ -244,7 +244,7 @@ fn json_to_vector(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
         }
         Some(flag) => vec![json_flag(flag)?],
     };
-    let source = args[0].text_form(SqlType::JSON, call.ctx);
+    let source = args[0].text_form(SqlType::JSON, call.ctx)?;
     let (root, mut texts) = (types::json::parse(&source)?, Vec::new());
     collect_texts(&root, &|kind| flags.iter().any(|flag| flag == kind || flag == "all"), &mut texts);
     Ok(Datum::custom(config.vector(texts)))

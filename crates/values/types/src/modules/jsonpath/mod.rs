@@ -36,8 +36,9 @@ impl CustomValue for JsonPath {
         SqlType::JSONPATH
     }
 
-    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) {
+    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
         out.push_str(&self.to_string());
+        Ok(())
     }
 
     fn write_binary(&self, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {

@@ -96,15 +96,19 @@ impl Reader<'_> {
         let upper = self.bound()?;
         let upper_inclusive = self.bracket(']', ')').ok_or_else(|| self.malformed("Too many commas."))?;
         let value = |text: Option<String>| text.map_or(Ok(Datum::Null), |text| Datum::parse(&text, subtype, ctx));
-        Span::checked(ty, Edge::lower(value(lower)?, lower_inclusive), Edge::upper(value(upper)?, upper_inclusive))
+        let bound_type = ctx.bound_type(ty)?;
+        let lower = Edge::lower(value(lower)?, bound_type, lower_inclusive);
+        Span::checked(ty, lower, Edge::upper(value(upper)?, bound_type, upper_inclusive))
     }
 }
 
-pub(super) fn write(ranges: &Ranges, ctx: &EvalContext<'_>, out: &mut String) {
-    let bound = |out: &mut String, edge: &Edge| {
+pub(super) fn write(ranges: &Ranges, ctx: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
+    let (_, subtype) = types_of(ranges.ty, ctx)?;
+    let bound = |out: &mut String, edge: &Edge| -> SqlResult<()> {
         if let Some(value) = edge.value() {
-            quoted::write_field(out, &value.text_form(value.natural_type(), ctx), &['(', ')', '[', ']', ',']);
+            quoted::write_field(out, &value.text_form(subtype, ctx)?, &['(', ')', '[', ']', ',']);
         }
+        Ok(())
     };
     let (open, close) = match ranges.spans[..] {
         _ if ranges.is_multirange() => ("{", "}"),
@@ -114,13 +118,14 @@ pub(super) fn write(ranges: &Ranges, ctx: &EvalContext<'_>, out: &mut String) {
     out.push_str(open);
     for (position, span) in ranges.spans.iter().enumerate() {
         out.push_str(if position > 0 { "," } else { "" });
-        out.push(if matches!(span.lower, Edge::Before(_)) { '[' } else { '(' });
-        bound(out, &span.lower);
+        out.push(if matches!(span.lower, Edge::Before(..)) { '[' } else { '(' });
+        bound(out, &span.lower)?;
         out.push(',');
-        bound(out, &span.upper);
-        out.push(if matches!(span.upper, Edge::After(_)) { ']' } else { ')' });
+        bound(out, &span.upper)?;
+        out.push(if matches!(span.upper, Edge::After(..)) { ']' } else { ')' });
     }
     out.push_str(close);
+    Ok(())
 }
 
 pub(super) fn flags(span: &Span) -> u8 {
@@ -129,17 +134,18 @@ pub(super) fn flags(span: &Span) -> u8 {
 }
 
 /// The edges that `flags` describes; `value` reads each finite bound.
-fn edges<E>(flags: u8, mut value: impl FnMut() -> Result<Datum, E>) -> Result<(Edge, Edge), E> {
+fn edges<E>(flags: u8, ty: SqlType, mut value: impl FnMut() -> Result<Datum, E>) -> Result<(Edge, Edge), E> {
     let mut bound = |infinite| if flags & infinite == 0 { value() } else { Ok(Datum::Null) };
-    let lower = Edge::lower(bound(LOWER_INFINITE)?, flags & LOWER_INCLUSIVE != 0);
-    Ok((lower, Edge::upper(bound(UPPER_INFINITE)?, flags & UPPER_INCLUSIVE != 0)))
+    let lower = Edge::lower(bound(LOWER_INFINITE)?, ty, flags & LOWER_INCLUSIVE != 0);
+    Ok((lower, Edge::upper(bound(UPPER_INFINITE)?, ty, flags & UPPER_INCLUSIVE != 0)))
 }
 
 pub(super) fn send(ranges: &Ranges, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {
+    let (_, subtype) = types_of(ranges.ty, ctx)?;
     let send_span = |out: &mut Vec<u8>, span: Option<&Span>| {
         out.push(span.map_or(EMPTY, flags));
         let mut values = span.into_iter().flat_map(|span| [span.lower.value(), span.upper.value()]).flatten();
-        values.try_for_each(|value| binary::write_sized(out, value, value.natural_type(), ctx))
+        values.try_for_each(|value| binary::write_sized(out, value, subtype, ctx))
     };
     if !ranges.is_multirange() {
         return send_span(out, ranges.spans.first());
@@ -159,7 +165,7 @@ pub(super) fn receive(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>)
     } else if let flags = input.u8()?
         && flags & EMPTY == 0
     {
-        let (lower, upper) = edges(flags, || input.sized(subtype, ctx))?;
+        let (lower, upper) = edges(flags, ctx.bound_type(ty)?, || input.sized(subtype, ctx))?;
         spans.extend(Span::checked(ty, lower, upper)?);
     }
     Ok(Datum::custom(Ranges::new(ty, spans)))
@@ -176,7 +182,7 @@ pub(super) fn store(ranges: &Ranges, out: &mut Vec<u8>) {
 pub(super) fn load(mut bytes: &[u8], ty: SqlType) -> Option<Datum> {
     let mut spans = Vec::with_capacity(1);
     while let Some(flags) = bytes.split_off_first() {
-        let (lower, upper) = edges(*flags, || stored::take(&mut bytes)).ok()?;
+        let (lower, upper) = edges(*flags, SqlType::UNKNOWN, || stored::take(&mut bytes)).ok()?;
         spans.push(Span { lower, upper });
     }
     Some(Datum::custom(Ranges { ty, spans }))

@@ -8,9 +8,10 @@ mod io;
 use std::cmp::Ordering;
 
 use super::CustomType;
+use crate::compare::compare_parts;
 use crate::datetime::arithmetic::date_plus_days;
 use crate::datetime::is_finite_date;
-use crate::{CustomValue, Datum, EvalContext, SqlType, compare, hash, keys, lookup3};
+use crate::{CustomValue, Datum, EvalContext, SqlType, hash, keys, lookup3};
 use sqlstate::{SqlError, SqlResult};
 
 pub(super) const TYPE: CustomType = CustomType {
@@ -21,14 +22,14 @@ pub(super) const TYPE: CustomType = CustomType {
     ordered: true,
 };
 
-/// A position on the line of the subtype's values.
+/// A position on the line of the subtype's values. A finite one carries the [`SqlType::as_part`] of the subtype.
 #[derive(Clone, Debug)]
 pub enum Edge {
     Start,
     /// An inclusive lower bound, or an exclusive upper bound.
-    Before(Datum),
+    Before(Datum, SqlType),
     /// An exclusive lower bound, or an inclusive upper bound.
-    After(Datum),
+    After(Datum, SqlType),
     End,
 }
 
@@ -39,7 +40,7 @@ pub struct Span {
     pub upper: Edge,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Ranges {
     pub ty: SqlType,
     pub spans: Vec<Span>,
@@ -47,25 +48,29 @@ pub struct Ranges {
 
 impl Edge {
     /// A NULL bound is infinite.
-    pub fn lower(value: Datum, inclusive: bool) -> Edge {
+    pub fn lower(value: Datum, ty: SqlType, inclusive: bool) -> Edge {
         match value {
             Datum::Null => Edge::Start,
-            value if inclusive => Edge::Before(value),
-            value => Edge::After(value),
+            value if inclusive => Edge::Before(value, ty),
+            value => Edge::After(value, ty),
         }
     }
 
-    pub fn upper(value: Datum, inclusive: bool) -> Edge {
+    pub fn upper(value: Datum, ty: SqlType, inclusive: bool) -> Edge {
         match value {
             Datum::Null => Edge::End,
-            value if inclusive => Edge::After(value),
-            value => Edge::Before(value),
+            value if inclusive => Edge::After(value, ty),
+            value => Edge::Before(value, ty),
         }
     }
 
     pub fn value(&self) -> Option<&Datum> {
+        self.bound().map(|(value, _)| value)
+    }
+
+    fn bound(&self) -> Option<(&Datum, SqlType)> {
         match self {
-            Edge::Before(value) | Edge::After(value) => Some(value),
+            Edge::Before(value, ty) | Edge::After(value, ty) => Some((value, *ty)),
             Edge::Start | Edge::End => None,
         }
     }
@@ -73,8 +78,8 @@ impl Edge {
     fn rank(&self) -> u8 {
         match self {
             Edge::Start => 0,
-            Edge::Before(_) => 1,
-            Edge::After(_) => 2,
+            Edge::Before(..) => 1,
+            Edge::After(..) => 2,
             Edge::End => 3,
         }
     }
@@ -82,20 +87,23 @@ impl Edge {
     /// In a discrete subtype, the edge after a value is the edge before the next one. That gives the form `[a,b)`.
     fn canonical(self) -> SqlResult<Edge> {
         use crate::numeric::out_of_range;
-        Ok(Edge::Before(match self {
-            Edge::After(Datum::Int4(value)) => {
+        let next = match self {
+            Edge::After(Datum::Int4(value), _) => {
                 Datum::Int4(value.checked_add(1).ok_or_else(|| out_of_range("integer"))?)
             }
-            Edge::After(Datum::Int8(value)) => Datum::Int8(value.checked_add(1).ok_or_else(|| out_of_range("bigint"))?),
-            Edge::After(Datum::Date(day)) if is_finite_date(day) => Datum::Date(date_plus_days(day, 1)?),
+            Edge::After(Datum::Int8(value), _) => {
+                Datum::Int8(value.checked_add(1).ok_or_else(|| out_of_range("bigint"))?)
+            }
+            Edge::After(Datum::Date(day), _) if is_finite_date(day) => Datum::Date(date_plus_days(day, 1)?),
             other => return Ok(other),
-        }))
+        };
+        Ok(Edge::Before(next, SqlType::UNKNOWN))
     }
 }
 
 impl Ord for Edge {
     fn cmp(&self, other: &Edge) -> Ordering {
-        let values = self.value().zip(other.value()).map(|(a, b)| compare(a, b, SqlType::UNKNOWN));
+        let values = self.bound().zip(other.bound()).map(|(a, b)| compare_parts(a, b));
         values.unwrap_or(Ordering::Equal).then(self.rank().cmp(&other.rank()))
     }
 }
@@ -121,13 +129,13 @@ impl Span {
     }
 
     fn hash(&self, seed: i64) -> SqlResult<i64> {
-        let bound = |edge: &Edge| edge.value().map_or(Ok(0), |value| hash::value(value, value.natural_type(), seed));
+        let bound = |edge: &Edge| edge.bound().map_or(Ok(0), |(value, ty)| hash::value(value, ty, seed));
         Ok(hash::rotate(lookup3::integer(io::flags(self).into(), seed) ^ bound(&self.lower)?) ^ bound(&self.upper)?)
     }
 
     /// The span of a range of type `ty` with bounds that a user gave. Only built-in range types have a canonical form.
     pub fn checked(ty: SqlType, lower: Edge, upper: Edge) -> SqlResult<Option<Span>> {
-        if lower.value().zip(upper.value()).is_some_and(|(a, b)| compare(a, b, SqlType::UNKNOWN).is_gt()) {
+        if lower.bound().zip(upper.bound()).is_some_and(|(a, b)| compare_parts(a, b).is_gt()) {
             let message = "range lower bound must be less than or equal to range upper bound";
             return Err(SqlError::new(sqlstate::DATA_EXCEPTION, message));
         }
@@ -166,6 +174,18 @@ impl Ranges {
         self.spans.iter().flat_map(|span| [&span.lower, &span.upper])
     }
 
+    /// The finite bounds, with the type that they carry.
+    pub fn bounds(&self) -> impl Iterator<Item = (&Datum, SqlType)> {
+        self.edges().filter_map(Edge::bound)
+    }
+
+    pub(crate) fn bounds_mut(&mut self) -> impl Iterator<Item = (&mut Datum, &mut SqlType)> {
+        self.spans.iter_mut().flat_map(|span| [&mut span.lower, &mut span.upper]).filter_map(|edge| match edge {
+            Edge::Before(value, ty) | Edge::After(value, ty) => Some((value, ty)),
+            Edge::Start | Edge::End => None,
+        })
+    }
+
     /// The first span that ends above `edge`.
     pub fn span_above(&self, edge: &Edge) -> Option<&Span> {
         self.spans.get(self.spans.partition_point(|span| span.upper <= *edge))
@@ -177,8 +197,8 @@ impl CustomValue for Ranges {
         self.ty
     }
 
-    fn write_text(&self, ctx: &EvalContext<'_>, out: &mut String) {
-        io::write(self, ctx, out);
+    fn write_text(&self, ctx: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
+        io::write(self, ctx, out)
     }
 
     fn write_binary(&self, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {
@@ -192,7 +212,7 @@ impl CustomValue for Ranges {
     fn write_key(&self, out: &mut Vec<u8>) {
         for edge in self.edges() {
             // The key of a value begins above `Start` and below `End`.
-            edge.value().inspect(|value| keys::put_ordered(out, value, SqlType::UNKNOWN));
+            edge.bound().inspect(|(value, ty)| keys::put_ordered(out, value, *ty));
             out.push(if matches!(edge, Edge::End) { u8::MAX } else { edge.rank() });
         }
     }

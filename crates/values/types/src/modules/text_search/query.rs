@@ -237,8 +237,9 @@ impl CustomValue for TsQuery {
         SqlType::TSQUERY
     }
 
-    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) {
+    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
         self.0.iter().for_each(|root| root.write(out, 0));
+        Ok(())
     }
 
     fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {

@@ -139,7 +139,7 @@ impl CustomValue for TsVector {
         SqlType::TSVECTOR
     }
 
-    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) {
+    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
         for (number, entry) in self.0.iter().enumerate() {
             out.push_str(if number > 0 { " " } else { "" });
             lexeme::write(out, &entry.lexeme);
@@ -149,6 +149,7 @@ impl CustomValue for TsVector {
                 out.extend((position.weight > 0).then(|| WEIGHT_LETTERS[usize::from(position.weight)]));
             }
         }
+        Ok(())
     }
 
     fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {

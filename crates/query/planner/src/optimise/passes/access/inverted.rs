@@ -1,7 +1,7 @@
 //! Matches conditions with inverted indexes.
 
 use functions::Expr;
-use types::{FunctionId, SqlType, operators};
+use types::{FunctionId, KeyFidelity, SqlType, operators};
 
 use crate::optimise::analysis::indexes::Candidate;
 use crate::optimise::analysis::sargs::is_scan_constant;
@@ -38,6 +38,9 @@ fn term(indexes: &[Candidate<'_>], function: FunctionId, indexed: &Expr, operand
             Conversion::between(ty, indexed.ty()) == Some(Conversion::None) || ty.base() == indexed.ty().base()
         };
         let column = keys.key_part(indexed).filter(|column| keys.type_of(*column).is_some_and(has_same_entries))?;
+        if !keys.preserves(column, KeyFidelity::Order) {
+            return None;
+        }
         let mut parts = index.columns.iter().zip(classes);
         let part = parts.position(|(part, class)| part.column == column && class.supports(function))?;
         Some(InvertedTerm { index: index.id, part, class: classes[part], function, operand: operand.clone() })
@@ -49,7 +52,6 @@ fn depends_on_collation(function: FunctionId, operands: [&Expr; 2]) -> bool {
     let collations = operands.map(|operand| operand.ty().collation);
     match functions::by_id(function).map_or("", |entry| entry.source) {
         "texticlike" => collations.iter().any(|collation| collation.is_linguistic()),
-        "texteq" => collations.iter().any(|collation| !collation.is_deterministic()),
-        _ => false,
+        _ => collations.iter().any(|collation| !collation.is_deterministic()),
     }
 }

@@ -8,6 +8,7 @@
 use catalog::{ColumnId, IndexDescriptor, SystemColumn};
 use functions::Expr;
 use keyspace::IndexId;
+use types::KeyFidelity;
 
 use super::{Required, inverted};
 use crate::optimise::analysis::cost::{LOOKUP_COST, RangeSize, row_cost, sort_cost};
@@ -273,7 +274,8 @@ impl Search<'_> {
                 keys.is_declared_not_null(column) || implies(self.conditions, &not_null)
             };
             let nulls_agree = (part.nulls_first != key.nulls_first) == is_reversed || is_never_null();
-            if part.column != column || !nulls_agree || *reverse.get_or_insert(is_reversed) != is_reversed {
+            let is_ordered = part.column == column && keys.preserves(column, KeyFidelity::Order);
+            if !is_ordered || !nulls_agree || *reverse.get_or_insert(is_reversed) != is_reversed {
                 return None;
             }
         }

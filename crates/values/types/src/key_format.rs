@@ -1,0 +1,95 @@
+//! The two formats of index keys and partition keys (docs/internals/decisions/0071).
+//!
+//! [`keys`](crate::keys) has one encoder. A [`KeyRule`] turns a value into the one that the encoder must be given.
+
+use std::sync::Arc;
+
+use crate::{Datum, Definitions, PartTypes, SqlType};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum KeyFormat {
+    /// Before cluster version 8. A string in a row or a range is encoded as its bytes, and a `"char"` as its text.
+    Untyped,
+    /// Keys are in the order of their values.
+    Typed,
+}
+
+/// What the keys of a type preserve of its values. Each level includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum KeyFidelity {
+    /// Identical values have equal keys, but equal values may not.
+    Identity,
+    Equality,
+    Order,
+}
+
+/// Prepares the values of one key part. A stored key thereby follows from the catalog, whichever types a value carries.
+#[derive(Clone, Debug)]
+pub enum KeyRule {
+    Untyped(SqlType),
+    Typed(PartTypes),
+}
+
+impl KeyFormat {
+    pub fn fidelity(self, ty: SqlType, definitions: &dyn Definitions) -> KeyFidelity {
+        match self {
+            KeyFormat::Typed => KeyFidelity::Order,
+            KeyFormat::Untyped => untyped_fidelity(ty, PartTypes::of(ty, definitions).as_ref()),
+        }
+    }
+
+    /// `None` if the values of the type are encoded as they are.
+    pub fn rule(self, ty: SqlType, definitions: &dyn Definitions) -> Option<KeyRule> {
+        match self {
+            KeyFormat::Typed => PartTypes::of(ty, definitions).filter(PartTypes::affect_order).map(KeyRule::Typed),
+            KeyFormat::Untyped => (self.fidelity(ty, definitions) < KeyFidelity::Order).then_some(KeyRule::Untyped(ty)),
+        }
+    }
+}
+
+fn untyped_fidelity(ty: SqlType, parts: Option<&PartTypes>) -> KeyFidelity {
+    if matches!(ty.base(), SqlType::CHAR | SqlType::CHAR_ARRAY) {
+        return KeyFidelity::Equality;
+    }
+    let of_part = |(ty, inner): &(SqlType, Option<PartTypes>)| match ty.base() {
+        SqlType::BPCHAR | SqlType::CITEXT => KeyFidelity::Identity,
+        _ if !ty.collation.is_deterministic() => KeyFidelity::Identity,
+        _ if ty.collation.is_linguistic() => KeyFidelity::Equality,
+        _ => untyped_fidelity(*ty, inner.as_ref()),
+    };
+    parts.into_iter().flat_map(|types| &types.parts).map(of_part).min().unwrap_or(KeyFidelity::Order)
+}
+
+impl KeyRule {
+    /// The value to encode or compare in place of `value`. It is good for nothing else.
+    pub fn for_order(&self, value: &Datum) -> Datum {
+        let mut value = value.clone();
+        match self {
+            KeyRule::Typed(types) => types.restore(&mut value),
+            KeyRule::Untyped(ty) if ty.base() == SqlType::CHAR => text_to_bytes(&mut value),
+            KeyRule::Untyped(_) => value.remove_part_types(&|inner| {
+                if let Datum::Array(array) = inner
+                    && array.element.base() == SqlType::CHAR
+                {
+                    Arc::make_mut(array).elements.iter_mut().for_each(text_to_bytes);
+                }
+            }),
+        }
+        value
+    }
+
+    /// The value to [hash](crate::hash) in place of `value`. A `"char"` has the same hash in both formats.
+    pub fn for_hash(&self, value: &Datum) -> Datum {
+        match self {
+            KeyRule::Typed(_) => self.for_order(value),
+            KeyRule::Untyped(_) => value.without_part_types(),
+        }
+    }
+}
+
+/// A bytea has the key of a text with the same bytes, under any type.
+fn text_to_bytes(value: &mut Datum) {
+    if let Datum::Text(text) = value {
+        *value = Datum::Bytea(text.as_bytes().into());
+    }
+}
