@@ -60,6 +60,7 @@ impl Script {
         let path = catalog.search_path(DATABASE, "root", &["public"]);
         let bound = bind::bind(statement, Environment::new(&catalog, &path, source))?;
         let style = ExplainStyle {
+            catalog: catalog::Deparser::new(&catalog, &path),
             costs: context.tags.contains("costs"),
             verbose: context.tags.contains("verbose"),
             timing: false,

@@ -1,22 +1,23 @@
 //! Bound expressions as SQL, for EXPLAIN: columns by name, operators in place, implicit conversions left out.
 
+use catalog::Deparser;
 use functions::{Aggregate, Expr, Quantifier, SortKey};
-use types::{Datum, EvalContext, SqlType, format_type, operators};
+use types::{Datum, Definitions, SqlType, operators};
 
 use super::expression::with_slot_filled;
 
 /// Prints an expression whose columns have these names.
-pub fn expression(expr: &Expr, names: &[String]) -> String {
-    Deparse { names }.expr(expr)
+pub fn expression(catalog: Deparser<'_>, expr: &Expr, names: &[String]) -> String {
+    Deparse { catalog, names }.expr(expr)
 }
 
-pub fn list<'e>(exprs: impl IntoIterator<Item = &'e Expr>, names: &[String]) -> String {
-    exprs.into_iter().map(|expr| expression(expr, names)).collect::<Vec<_>>().join(", ")
+pub fn list<'e>(catalog: Deparser<'_>, exprs: impl IntoIterator<Item = &'e Expr>, names: &[String]) -> String {
+    exprs.into_iter().map(|expr| expression(catalog, expr, names)).collect::<Vec<_>>().join(", ")
 }
 
-pub fn sort_keys(keys: &[SortKey], names: &[String]) -> String {
+pub fn sort_keys(catalog: Deparser<'_>, keys: &[SortKey], names: &[String]) -> String {
     let key = |key: &SortKey| {
-        let mut out = expression(&key.expr, names);
+        let mut out = expression(catalog, &key.expr, names);
         if key.descending {
             out.push_str(" DESC");
         }
@@ -31,49 +32,56 @@ pub fn sort_keys(keys: &[SortKey], names: &[String]) -> String {
     keys.iter().map(key).collect::<Vec<_>>().join(", ")
 }
 
-pub fn aggregate(aggregate: &Aggregate, names: &[String]) -> String {
+pub fn aggregate(catalog: Deparser<'_>, aggregate: &Aggregate, names: &[String]) -> String {
     let name = match &aggregate.user {
         Some(user) => &user.name,
         None => types::aggregates::by_kind(aggregate.function).map_or("?", |entry| entry.function.name),
     };
     let mut args = match aggregate.args.is_empty() {
         true => "*".to_owned(),
-        false => list(&aggregate.args, names),
+        false => list(catalog, &aggregate.args, names),
     };
     if aggregate.distinct {
         args.insert_str(0, "DISTINCT ");
     }
     if !aggregate.order_by.is_empty() {
-        args.push_str(&format!(" ORDER BY {}", sort_keys(&aggregate.order_by, names)));
+        args.push_str(&format!(" ORDER BY {}", sort_keys(catalog, &aggregate.order_by, names)));
     }
-    let filter = aggregate.filter.as_ref().map(|filter| format!(" FILTER (WHERE {})", expression(filter, names)));
+    let filter =
+        aggregate.filter.as_ref().map(|filter| format!(" FILTER (WHERE {})", expression(catalog, filter, names)));
     format!("{name}({args}){}", filter.unwrap_or_default())
 }
 
 struct Deparse<'n> {
+    catalog: Deparser<'n>,
     names: &'n [String],
 }
 
 impl Deparse<'_> {
     fn expr(&self, expr: &Expr) -> String {
         match expr {
-            Expr::Const { value, ty } => constant(value, *ty),
+            Expr::Const { value, ty } => constant(self.catalog, value, *ty),
             Expr::Column { index, .. } => {
                 self.names.get(*index).cloned().unwrap_or_else(|| format!("column{}", index + 1))
             }
             Expr::Param { index, .. } => format!("${}", index + 1),
             Expr::Call { function, args, .. } => self.call(*function, args),
             Expr::Cast { arg, ty, explicit: true, .. } => {
-                format!("({})::{}", self.expr(arg), format_type(ty.oid, Some(ty.typmod)))
+                format!("({})::{}", self.expr(arg), self.catalog.type_name(*ty))
             }
             Expr::Cast { arg, .. } => self.expr(arg),
             Expr::Routine { routine, args, .. } => format!("{}({})", routine.name, self.list(args)),
             Expr::Collate { arg, ty } => {
-                format!("({} COLLATE {})", self.expr(arg), types::quote_identifier(ty.collation.name().unwrap_or("?")))
+                let oid = ty.collation.oid();
+                format!(
+                    "({} COLLATE {})",
+                    self.expr(arg),
+                    self.catalog.collation_name(oid).unwrap_or_else(|| oid.to_string())
+                )
             }
             Expr::CheckDomain { arg, domain, .. } => format!("({})::{}", self.expr(arg), domain.name),
             Expr::SetElement { .. } | Expr::SetSlice { .. } | Expr::SetField { .. } => {
-                format!("ASSIGN({})", list(expr.children(), self.names))
+                format!("ASSIGN({})", list(self.catalog, expr.children(), self.names))
             }
             Expr::And(list) => self.joined(list, " AND "),
             Expr::Or(list) => self.joined(list, " OR "),
@@ -114,7 +122,7 @@ impl Deparse<'_> {
             }
             Expr::Array { elements, .. } => format!("ARRAY[{}]", self.list(elements)),
             Expr::Row { fields, .. } => format!("ROW({})", self.list(fields)),
-            Expr::Field { arg, index, .. } => format!("({}).f{}", self.expr(arg), index + 1),
+            Expr::Field { arg, index, .. } => format!("({}).{}", self.expr(arg), self.field_name(arg.ty(), *index)),
             Expr::Subscript { array, indexes, .. } => {
                 let indexes: String = indexes.iter().map(|index| format!("[{}]", self.expr(index))).collect();
                 format!("{}{indexes}", self.expr(array))
@@ -126,6 +134,13 @@ impl Deparse<'_> {
                 format!("{}{bounds}", self.expr(array))
             }
         }
+    }
+
+    /// The fields of a record without known columns are named like those of `ROW(…)`.
+    fn field_name(&self, row: SqlType, index: usize) -> String {
+        let Deparser { catalog, path, .. } = self.catalog;
+        let columns = catalog.definitions(path).columns(row).unwrap_or_default();
+        columns.get(index).map_or_else(|| format!("f{}", index + 1), |(name, _)| name.to_string())
     }
 
     fn list(&self, exprs: &[Expr]) -> String {
@@ -154,27 +169,18 @@ pub fn symbol(function: types::FunctionId) -> &'static str {
 }
 
 /// Prints a LIMIT or OFFSET, without the type of a constant.
-pub fn count(expr: &Expr) -> String {
+pub fn count(catalog: Deparser<'_>, expr: &Expr) -> String {
     match expr {
         Expr::Const { value: Datum::Int8(n), .. } => n.to_string(),
-        other => expression(other, &[]),
+        other => expression(catalog, other, &[]),
     }
 }
 
-fn constant(value: &Datum, ty: SqlType) -> String {
-    let typed = |text: String| format!("'{}'::{}", text.replace('\'', "''"), format_type(ty.oid, Some(ty.typmod)));
+fn constant(catalog: Deparser<'_>, value: &Datum, ty: SqlType) -> String {
     match value {
-        Datum::Null => format!("NULL::{}", format_type(ty.oid, Some(ty.typmod))),
+        Datum::Null => format!("NULL::{}", catalog.type_name(ty)),
         Datum::Bool(value) => value.to_string(),
         Datum::Int4(n) => n.to_string(),
-        Datum::Int2(n) => typed(n.to_string()),
-        Datum::Int8(n) => typed(n.to_string()),
-        Datum::Oid(n) => typed(n.to_string()),
-        Datum::Text(text) => typed(text.to_string()),
-        other => {
-            let mut text = String::new();
-            other.to_text(ty, &EvalContext::detached(), &mut text);
-            typed(text)
-        }
+        other => format!("'{}'::{}", catalog.value_text(other, ty).replace('\'', "''"), catalog.type_name(ty)),
     }
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catalog::Deparser;
 use env::FastPath;
 use executor::{PlanRef, Profile};
 use planner::plan::explain::explain_json;
@@ -76,7 +77,8 @@ pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_
         summary.reads = Some(reads).filter(|(requests, _)| statement.timing && *requests > 0);
         summary.add_waits(cx, &snapshot, statement.timing);
     }
-    Ok(result(statement, describe(&plan, statement, &profile, &summary)))
+    let path = cx.search_path(&snapshot.catalog);
+    Ok(result(statement, describe(Deparser::new(&snapshot.catalog, &path), &plan, statement, &profile, &summary)))
 }
 
 /// Begins the part of the statement that has a plan, and returns it with its parameters.
@@ -118,9 +120,16 @@ fn ms(time: Duration) -> f64 {
 }
 
 /// The result rows: the plan, with run-time figures if it has run, and the summary.
-fn describe(plan: &Plan, statement: &Explain, profile: &Profile, summary: &Summary) -> Vec<String> {
+fn describe(
+    catalog: Deparser<'_>,
+    plan: &Plan,
+    statement: &Explain,
+    profile: &Profile,
+    summary: &Summary,
+) -> Vec<String> {
     let actual = |plan: &Plan| profile.of(plan);
     let style = ExplainStyle {
+        catalog,
         costs: statement.costs,
         verbose: statement.verbose,
         timing: statement.timing,

@@ -3,6 +3,7 @@
 use std::hash::{BuildHasher, Hash, Hasher};
 use std::mem::discriminant;
 
+use catalog::Deparser;
 use foldhash::fast::FixedState;
 use planner::plan::{ExplainStyle, Node, Plan, Scan, explain};
 
@@ -34,8 +35,8 @@ fn hash_scan(scan: &Scan, hasher: &mut impl Hasher) {
 ///
 /// EXPLAIN does not quote names. If one contains an apostrophe, constants cannot be told from names, and the caller must
 /// pass `with_details: false`, which leaves only the titles of the nodes.
-pub(super) fn text(plan: &Plan, with_details: bool) -> String {
-    let lines = explain(plan, &ExplainStyle { costs: false, verbose: false, timing: false, actual: None });
+pub(super) fn text(catalog: Deparser<'_>, plan: &Plan, with_details: bool) -> String {
+    let lines = explain(plan, &ExplainStyle { catalog, costs: false, verbose: false, timing: false, actual: None });
     let is_title = |line: &str| ["->", "CTE "].iter().any(|start| line.trim_start().starts_with(start));
     let shown = lines.into_iter().enumerate().filter_map(|(number, line)| match number == 0 || is_title(&line) {
         true => Some(line),

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry as Slot;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
-use catalog::{Table, TableUse};
+use catalog::{Catalog, Deparser, SearchPath, Table, TableUse};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use types::Oid;
@@ -48,6 +49,8 @@ pub(crate) struct RunPlan<'a> {
     pub id: u64,
     pub plan: &'a planner::plan::Plan,
     pub tables: &'a [(Table, TableUse)],
+    /// It is called only when the plan is first seen.
+    pub catalog: &'a dyn Fn() -> Arc<Catalog>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -158,7 +161,8 @@ impl RunPlan<'_> {
     fn describe(&self, statement: &str, now: i64) -> Plan {
         let columns = self.tables.iter().flat_map(|(table, _)| table.columns.iter().map(|column| column.name.as_str()));
         let mut names = self.tables.iter().map(|(table, _)| table.name.as_str()).chain(columns).chain([statement]);
-        let text = plans::text(self.plan, !names.any(|name| name.contains('\'')));
+        let (catalog, path) = ((self.catalog)(), SearchPath::default());
+        let text = plans::text(Deparser::new(&catalog, &path), self.plan, !names.any(|name| name.contains('\'')));
         Plan { id: self.id, text, first_seen: now, ..Plan::default() }
     }
 }

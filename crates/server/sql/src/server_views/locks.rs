@@ -104,7 +104,9 @@ pub(super) async fn transactions(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Sql
 pub(super) async fn locks(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     let (waits, transactions) = futures::join!(waits::all(cx.views), peers::all_transactions(cx.views));
     let waits = waits?;
-    let (graph, names, eval) = (WaitGraph::new(&waits, []), KeyNames::new(cx.catalog), EvalContext::detached());
+    let (graph, names, path) = (WaitGraph::new(&waits, []), KeyNames::new(cx.catalog), catalog::SearchPath::default());
+    let definitions = cx.catalog.definitions(&path);
+    let eval = EvalContext { environment: &types::WithDefinitions(&definitions), ..EvalContext::detached() };
     let make = |transaction: &TransactionRow, lock: Lock<'_>| {
         let (table, key, key_name) = match lock.locked {
             Locked::Table(table) => (Some(table), None, None),

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use catalog::Catalog;
 use sqlstate::SqlResult;
 use syntax::ast::Utility;
 
@@ -47,7 +48,8 @@ pub fn statement_end(cx: &StatementContext, request: Request<'_>, is_call: bool,
     if !is_tracked && !is_slow {
         return;
     }
-    let (query_id, plan) = identify(prepared, text, result.as_ref().ok());
+    let catalog = || cx.session().catalog().or_else(|| cx.server().catalogs.newest()).unwrap_or_default();
+    let (query_id, plan) = identify(prepared, text, result.as_ref().ok(), &catalog);
     let outcome = match result {
         Ok(_) if is_call => Outcome::Succeeded,
         Ok(_) => Outcome::Continued,
@@ -106,12 +108,17 @@ fn manages_statements(prepared: &Prepared) -> bool {
 
 /// The query id and the plan. Both ids are computed once, and kept with the plan if there is one: texts that share a
 /// template may differ in constants that are a part of their query id, as in `ORDER BY 1`.
-fn identify<'a>(prepared: &Prepared, text: &str, produced: Option<&'a Produced>) -> (i64, Option<RunPlan<'a>>) {
+fn identify<'a>(
+    prepared: &Prepared,
+    text: &str,
+    produced: Option<&'a Produced>,
+    catalog: &'a dyn Fn() -> Arc<Catalog>,
+) -> (i64, Option<RunPlan<'a>>) {
     let Some(Produced { shape: Some(ResultShape::Planned(planned)), .. }) = produced else {
         return (*prepared.query_id.get_or_init(|| syntax::statement_id(text)), None);
     };
     let (query_id, id) = *planned.identity.get_or_init(|| (syntax::statement_id(text), plans::id(&planned.plan)));
-    (query_id, Some(RunPlan { id, plan: &planned.plan, tables: &planned.tables }))
+    (query_id, Some(RunPlan { id, plan: &planned.plan, tables: &planned.tables, catalog }))
 }
 
 #[cold]

@@ -1,6 +1,6 @@
 //! The key ranges of a scan, written as a condition.
 
-use catalog::{IndexColumn, StoredExpr, Table};
+use catalog::{Deparser, IndexColumn, StoredExpr, Table};
 
 use super::column_name;
 use crate::plan::deparse::{expression, list, symbol};
@@ -10,11 +10,12 @@ use crate::plan::{InvertedSearch, KeyBound, KeyMatch, KeyRange, KeyRanges, Parti
 const SHOWN_MAX: usize = 10;
 
 /// `outer`: the names of the columns that the ranges may refer to.
-pub(super) fn condition(scan: &Scan, outer: &[String]) -> String {
+pub(super) fn condition(catalog: Deparser<'_>, scan: &Scan, outer: &[String]) -> String {
     match (&scan.ranges, scan.table.index(scan.index)) {
         (KeyRanges::Some(ranges), Some(index)) => {
-            let names = part_names(&scan.table, &index.columns, &index.expressions);
-            let mut shown: Vec<String> = ranges.iter().take(SHOWN_MAX).map(|one| range(&names, one, outer)).collect();
+            let names = part_names(catalog, &scan.table, &index.columns, &index.expressions);
+            let mut shown: Vec<String> =
+                ranges.iter().take(SHOWN_MAX).map(|one| range(catalog, &names, one, outer)).collect();
             if ranges.len() > SHOWN_MAX {
                 shown.push(format!("… ({} ranges)", ranges.len()));
             }
@@ -23,59 +24,66 @@ pub(super) fn condition(scan: &Scan, outer: &[String]) -> String {
         (KeyRanges::Union(scans) | KeyRanges::Intersection(scans), _) => {
             let branch = |scan: &Scan| {
                 let name = scan.table.index(scan.index).map_or("?", |index| &index.name);
-                format!("{} using {name}", condition(scan, outer))
+                format!("{} using {name}", condition(catalog, scan, outer))
             };
             let word = if matches!(scan.ranges, KeyRanges::Union(_)) { " OR " } else { " AND " };
             scans.iter().map(branch).collect::<Vec<_>>().join(word)
         }
-        (KeyRanges::Inverted(search), _) => inverted(&scan.table, search),
+        (KeyRanges::Inverted(search), _) => inverted(catalog, &scan.table, search),
         _ => String::new(),
     }
 }
 
-pub(super) fn partition_condition(partitioning: &Partitioning) -> Option<String> {
+pub(super) fn partition_condition(catalog: Deparser<'_>, partitioning: &Partitioning) -> Option<String> {
     let (KeyRanges::Some(ranges), Some(scheme)) = (&partitioning.ranges, partitioning.table.partition_scheme()) else {
         return None;
     };
-    let names = part_names(&partitioning.table, &scheme.columns, &scheme.expressions);
-    Some(ranges.iter().map(|one| range(&names, one, &[])).collect::<Vec<_>>().join(" OR "))
+    let names = part_names(catalog, &partitioning.table, &scheme.columns, &scheme.expressions);
+    Some(ranges.iter().map(|one| range(catalog, &names, one, &[])).collect::<Vec<_>>().join(" OR "))
 }
 
-fn inverted(table: &Table, search: &InvertedSearch) -> String {
+fn inverted(catalog: Deparser<'_>, table: &Table, search: &InvertedSearch) -> String {
     let joined = |parts: &[InvertedSearch], word| {
-        format!("({})", parts.iter().map(|part| inverted(table, part)).collect::<Vec<_>>().join(word))
+        format!("({})", parts.iter().map(|part| inverted(catalog, table, part)).collect::<Vec<_>>().join(word))
     };
     match search {
         InvertedSearch::Intersection(parts) => joined(parts, " AND "),
         InvertedSearch::Union(parts) => joined(parts, " OR "),
         InvertedSearch::Term(term) => table.index(term.index).map_or(String::new(), |index| {
-            let part = &part_names(table, &index.columns, &index.expressions)[term.part];
-            format!("({part} {} {}) using {}", symbol(term.function), expression(&term.operand, &[]), index.name)
+            let part = &part_names(catalog, table, &index.columns, &index.expressions)[term.part];
+            format!(
+                "({part} {} {}) using {}",
+                symbol(term.function),
+                expression(catalog, &term.operand, &[]),
+                index.name
+            )
         }),
     }
 }
 
-fn part_names(table: &Table, key: &[IndexColumn], expressions: &[StoredExpr]) -> Vec<String> {
+fn part_names(catalog: Deparser<'_>, table: &Table, key: &[IndexColumn], expressions: &[StoredExpr]) -> Vec<String> {
     let name = |part: &IndexColumn| {
         let stored = part.column.expression_position().and_then(|position| expressions.get(position));
         match stored.and_then(|stored| stored.over_row(table).ok()) {
-            Some(expr) => expression(&expr, &table.row_columns().map(|column| column.name.clone()).collect::<Vec<_>>()),
+            Some(expr) => {
+                expression(catalog, &expr, &table.row_columns().map(|column| column.name.clone()).collect::<Vec<_>>())
+            }
             None => column_name(table, part.column).to_owned(),
         }
     };
     key.iter().map(name).collect()
 }
 
-fn range(names: &[String], range: &KeyRange, outer: &[String]) -> String {
+fn range(catalog: Deparser<'_>, names: &[String], range: &KeyRange, outer: &[String]) -> String {
     let name = |position: usize| names.get(position).map_or("?", String::as_str);
     let equal = range.equal.iter().enumerate().map(|(position, values)| {
         let test = match values {
-            KeyMatch::Value(value) => format!("= {}", expression(value, outer)),
+            KeyMatch::Value(value) => format!("= {}", expression(catalog, value, outer)),
             KeyMatch::OneOf(values) if values.len() > SHOWN_MAX => {
-                format!("IN ({}, … ({} values))", list(&values[..SHOWN_MAX], outer), values.len())
+                format!("IN ({}, … ({} values))", list(catalog, &values[..SHOWN_MAX], outer), values.len())
             }
-            KeyMatch::OneOf(values) => format!("IN ({})", list(values, outer)),
-            KeyMatch::AnyOf(array) => format!("= ANY ({})", expression(array, outer)),
+            KeyMatch::OneOf(values) => format!("IN ({})", list(catalog, values, outer)),
+            KeyMatch::AnyOf(array) => format!("= ANY ({})", expression(catalog, array, outer)),
             KeyMatch::Null => "IS NULL".to_owned(),
         };
         format!("({} {test})", name(position))
@@ -83,9 +91,13 @@ fn range(names: &[String], range: &KeyRange, outer: &[String]) -> String {
     let or_equal = |inclusive: bool| if inclusive { "=" } else { "" };
     let bounds = range.bounds.iter().map(|bound| {
         let test = match bound {
-            KeyBound::Lower { value, inclusive } => format!(">{} {}", or_equal(*inclusive), expression(value, outer)),
-            KeyBound::Upper { value, inclusive } => format!("<{} {}", or_equal(*inclusive), expression(value, outer)),
-            KeyBound::Like(pattern) => format!("~~ {}", expression(pattern, outer)),
+            KeyBound::Lower { value, inclusive } => {
+                format!(">{} {}", or_equal(*inclusive), expression(catalog, value, outer))
+            }
+            KeyBound::Upper { value, inclusive } => {
+                format!("<{} {}", or_equal(*inclusive), expression(catalog, value, outer))
+            }
+            KeyBound::Like(pattern) => format!("~~ {}", expression(catalog, pattern, outer)),
             KeyBound::NotNull => "IS NOT NULL".to_owned(),
         };
         format!("({} {test})", name(range.equal.len()))

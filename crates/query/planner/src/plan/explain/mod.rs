@@ -17,10 +17,12 @@ use self::aliases::Aliases;
 use self::title::{JoinMethod, Title};
 use super::deparse::{aggregate, count, expression, list, sort_keys, symbol};
 use super::*;
-use catalog::SystemColumn;
+use catalog::{Deparser, SystemColumn};
 
 /// The options of EXPLAIN.
 pub struct ExplainStyle<'a> {
+    /// Names the types, fields and labels that the plan refers to.
+    pub catalog: Deparser<'a>,
     pub costs: bool,
     /// The output of each node.
     pub verbose: bool,
@@ -87,14 +89,22 @@ fn show<'p>(plan: &'p Plan, style: &ExplainStyle<'_>) -> Shown<'p> {
     let mut relations = Aliases::default();
     relations.gather(plan);
     let qualified = relations.count > 1 || style.verbose;
-    Viewer { verbose: style.verbose, qualified, relations, ctes: Vec::new(), names: RefCell::default() }
-        .node(plan, Vec::new())
+    Viewer {
+        catalog: style.catalog,
+        verbose: style.verbose,
+        qualified,
+        relations,
+        ctes: Vec::new(),
+        names: RefCell::default(),
+    }
+    .node(plan, Vec::new())
 }
 
 /// A column that is computed by a longer expression is shown by its name.
 const NAME_BYTES_MAX: usize = 4096;
 
-struct Viewer {
+struct Viewer<'a> {
+    catalog: Deparser<'a>,
     verbose: bool,
     /// Columns are shown with their tables' names.
     qualified: bool,
@@ -111,7 +121,7 @@ fn one(text: String) -> Vec<String> {
     vec![text]
 }
 
-impl Viewer {
+impl Viewer<'_> {
     /// `above`: details that nodes which are not shown add to the next one.
     fn node<'p>(&mut self, plan: &'p Plan, mut above: Vec<Detail>) -> Shown<'p> {
         stacker::maybe_grow(64 << 10, 1 << 20, || match &plan.node {
@@ -122,7 +132,7 @@ impl Viewer {
                 self.node(input, above)
             }
             Node::Filter { input, condition } => {
-                above.push(("Filter", one(expression(condition, &self.names(input)))));
+                above.push(("Filter", one(expression(self.catalog, condition, &self.names(input)))));
                 self.node(input, above)
             }
             Node::Barrier { input } => self.node(input, above),
@@ -173,16 +183,17 @@ impl Viewer {
                 let names = self.table_columns(table, columns);
                 if !equal.is_empty() {
                     let key = |(column, value): &(ColumnId, Expr)| {
-                        format!("({} = {})", column_name(table, *column), expression(value, &[]))
+                        format!("({} = {})", column_name(table, *column), expression(self.catalog, value, &[]))
                     };
                     details.push(("Key", one(equal.iter().map(key).collect::<Vec<_>>().join(" AND "))));
                 }
-                details.extend(filter.iter().map(|filter| ("Filter", one(expression(filter, &names)))));
+                details.extend(filter.iter().map(|filter| ("Filter", one(expression(self.catalog, filter, &names)))));
                 Title::of("Catalog Scan").on_table(&table.name, self.relations.name(&table.name, columns))
             }
             Node::FunctionScan { calls, .. } => {
                 if self.verbose {
-                    let call = |call: &SetCall| format!("{}({})", call.function.name(), list(&call.args, &[]));
+                    let call =
+                        |call: &SetCall| format!("{}({})", call.function.name(), list(self.catalog, &call.args, &[]));
                     details.push(("Function Call", one(calls.iter().map(call).collect::<Vec<_>>().join(", "))));
                 }
                 let first = calls.first().map_or("?", |call| call.function.name());
@@ -195,21 +206,28 @@ impl Viewer {
                 let scan_title = self.scan(scan, &outer, &mut details);
                 let mut both = outer;
                 both.extend(self.table_columns(&scan.table, &scan.columns));
-                details.extend(condition.iter().map(|condition| ("Join Filter", one(expression(condition, &both)))));
+                details.extend(
+                    condition.iter().map(|condition| ("Join Filter", one(expression(self.catalog, condition, &both)))),
+                );
                 scan_title.of_lookup(*kind)
             }
             Node::Apply(apply) => self.apply(apply, &mut details),
             Node::Aggregate { input, keys, aggregates, ordered, grouping_sets } => {
                 let names = self.names(input);
                 if !keys.is_empty() {
-                    details.push(("Group Key", keys.iter().map(|key| expression(key, &names)).collect()));
+                    details.push(("Group Key", keys.iter().map(|key| expression(self.catalog, key, &names)).collect()));
                 }
                 if let Some(sets) = grouping_sets {
-                    let set = |set: &Vec<usize>| format!("({})", list(set.iter().map(|key| &keys[*key]), &names));
+                    let set = |set: &Vec<usize>| {
+                        format!("({})", list(self.catalog, set.iter().map(|key| &keys[*key]), &names))
+                    };
                     details.push(("Grouping Sets", sets.iter().map(set).collect()));
                 }
                 if self.verbose && !aggregates.is_empty() {
-                    details.push(("Aggregates", aggregates.iter().map(|one| aggregate(one, &names)).collect()));
+                    details.push((
+                        "Aggregates",
+                        aggregates.iter().map(|one| aggregate(self.catalog, one, &names)).collect(),
+                    ));
                 }
                 let (text, strategy) = match (keys.is_empty(), ordered) {
                     (true, _) => ("Aggregate", "Plain"),
@@ -221,19 +239,19 @@ impl Viewer {
             Node::Window { .. } => Title::of("WindowAgg"),
             Node::Sort { input, keys, limit } => {
                 let names = self.names(input);
-                let key = |key| sort_keys(std::slice::from_ref(key), &names);
+                let key = |key| sort_keys(self.catalog, std::slice::from_ref(key), &names);
                 details.push(("Sort Key", keys.iter().map(key).collect()));
-                details.extend(limit.iter().map(|limit| ("Top-N", one(count(limit)))));
+                details.extend(limit.iter().map(|limit| ("Top-N", one(count(self.catalog, limit)))));
                 Title::of("Sort")
             }
             Node::Limit { limit, offset, with_ties, .. } => {
-                details.extend(limit.iter().map(|limit| ("Count", one(count(limit)))));
-                details.extend(offset.iter().map(|offset| ("Offset", one(count(offset)))));
+                details.extend(limit.iter().map(|limit| ("Count", one(count(self.catalog, limit)))));
+                details.extend(offset.iter().map(|offset| ("Offset", one(count(self.catalog, offset)))));
                 Title::of("Limit").written(if with_ties.is_some() { "Limit with Ties" } else { "Limit" })
             }
             Node::Distinct { input, on } => {
                 let names = self.names(input);
-                let columns = |on: &Vec<Expr>| on.iter().map(|expr| expression(expr, &names)).collect();
+                let columns = |on: &Vec<Expr>| on.iter().map(|expr| expression(self.catalog, expr, &names)).collect();
                 details.extend(on.iter().map(|on| ("On", columns(on))));
                 Title::of("Distinct")
             }
@@ -249,14 +267,20 @@ impl Viewer {
                 title.with("Strategy", "Hashed").with("Command", command)
             }
             Node::Append(append) => {
-                let condition = append.partitioning.as_deref().and_then(key_ranges::partition_condition);
+                let condition =
+                    append.partitioning.as_deref().and_then(|it| key_ranges::partition_condition(self.catalog, it));
                 details.extend(condition.map(|condition| ("Partition Cond", one(condition))));
                 Title::of("Append")
             }
             Node::Sample { sample, .. } => {
                 let method = if sample.method == SampleMethod::System { "system" } else { "bernoulli" };
-                let seed = sample.seed.iter().map(|seed| format!(" REPEATABLE ({})", expression(seed, &[])));
-                let sampling = format!("{method} ({}){}", expression(&sample.percent, &[]), seed.collect::<String>());
+                let seed =
+                    sample.seed.iter().map(|seed| format!(" REPEATABLE ({})", expression(self.catalog, seed, &[])));
+                let sampling = format!(
+                    "{method} ({}){}",
+                    expression(self.catalog, &sample.percent, &[]),
+                    seed.collect::<String>()
+                );
                 details.push(("Sampling", one(sampling)));
                 Title::of("Sample Scan")
             }
@@ -289,9 +313,9 @@ impl Viewer {
         let names = self.table_columns(&scan.table, &scan.columns);
         let index = scan.table.index(scan.index);
         if index.is_some() && !matches!(scan.ranges, KeyRanges::All | KeyRanges::Ctids(_)) {
-            details.push(("Index Cond", one(key_ranges::condition(scan, outer))));
+            details.push(("Index Cond", one(key_ranges::condition(self.catalog, scan, outer))));
         }
-        details.extend(scan.filter.iter().map(|filter| ("Filter", one(expression(filter, &names)))));
+        details.extend(scan.filter.iter().map(|filter| ("Filter", one(expression(self.catalog, filter, &names)))));
         if let Some(limit) = scan.limit_hint {
             details.push(("Limit Hint", one(limit.to_string())));
         }
@@ -323,19 +347,27 @@ impl Viewer {
         if !join.equal.is_empty() {
             let label = if method == JoinMethod::Merge { "Merge Cond" } else { "Hash Cond" };
             let key = |key: &JoinKey| {
-                format!("({} {} {})", expression(&key.left, &left), symbol(key.equals), expression(&key.right, &right))
+                format!(
+                    "({} {} {})",
+                    expression(self.catalog, &key.left, &left),
+                    symbol(key.equals),
+                    expression(self.catalog, &key.right, &right)
+                )
             };
             details.push((label, one(join.equal.iter().map(key).collect::<Vec<_>>().join(" AND "))));
         }
         let both: Vec<String> = left.into_iter().chain(right).collect();
-        details.extend(join.condition.iter().map(|condition| ("Join Filter", one(expression(condition, &both)))));
+        details.extend(
+            join.condition.iter().map(|condition| ("Join Filter", one(expression(self.catalog, condition, &both)))),
+        );
         Title::of_join(method, join.kind)
     }
 
     fn apply(&self, apply: &Apply, details: &mut Vec<Detail>) -> Title {
         let outer = self.names(&apply.outer);
         if !apply.bindings.is_empty() {
-            let binding = |(slot, expr): &(usize, Expr)| format!("${} = {}", slot + 1, expression(expr, &outer));
+            let binding =
+                |(slot, expr): &(usize, Expr)| format!("${} = {}", slot + 1, expression(self.catalog, expr, &outer));
             details.push(("For Each", apply.bindings.iter().map(binding).collect()));
         }
         let what = match &apply.kind {
@@ -345,16 +377,21 @@ impl Viewer {
             ApplyKind::Compare { left, operators, all } => {
                 let word = if *all { "ALL" } else { "ANY" };
                 let symbols: Vec<&str> = operators.iter().map(|operator| symbol(*operator)).collect();
-                details.push(("Compare", one(format!("({}) {} {word}", list(left, &outer), symbols.join(", ")))));
+                details.push((
+                    "Compare",
+                    one(format!("({}) {} {word}", list(self.catalog, left, &outer), symbols.join(", "))),
+                ));
                 "compare"
             }
             ApplyKind::Lateral { left_join, condition } => {
                 let both: Vec<String> = outer.iter().cloned().chain(self.names(&apply.inner)).collect();
-                details.extend(condition.iter().map(|condition| ("Join Filter", one(expression(condition, &both)))));
+                details.extend(
+                    condition.iter().map(|condition| ("Join Filter", one(expression(self.catalog, condition, &both)))),
+                );
                 if *left_join { "lateral left join" } else { "lateral" }
             }
         };
-        details.extend(apply.guard.iter().map(|guard| ("Only If", one(expression(guard, &outer)))));
+        details.extend(apply.guard.iter().map(|guard| ("Only If", one(expression(self.catalog, guard, &outer)))));
         Title::of("Subquery").written(format!("Subquery ({what})")).with("Strategy", what)
     }
 
@@ -392,7 +429,7 @@ impl Viewer {
             Node::Project { input, exprs } => {
                 let names = self.names(input);
                 // Expressions over expressions could double in length at each level.
-                let name = |(expr, field): (&Expr, &Field)| match expression(expr, &names) {
+                let name = |(expr, field): (&Expr, &Field)| match expression(self.catalog, expr, &names) {
                     text if text.len() > NAME_BYTES_MAX => field.name.clone(),
                     text => text,
                 };
@@ -419,14 +456,14 @@ impl Viewer {
             }
             Node::Aggregate { input, keys, aggregates, .. } => {
                 let names = self.names(input);
-                let mut out: Vec<String> = keys.iter().map(|key| expression(key, &names)).collect();
-                out.extend(aggregates.iter().map(|one| aggregate(one, &names)));
+                let mut out: Vec<String> = keys.iter().map(|key| expression(self.catalog, key, &names)).collect();
+                out.extend(aggregates.iter().map(|one| aggregate(self.catalog, one, &names)));
                 out.extend(plan.fields.iter().skip(out.len()).map(|_| "GROUPING SET".to_owned()));
                 out
             }
             Node::Window { input, calls } => {
                 let mut names = self.names(input);
-                let calls: Vec<String> = calls.iter().map(|call| window_name(call, &names)).collect();
+                let calls: Vec<String> = calls.iter().map(|call| window_name(self.catalog, call, &names)).collect();
                 names.extend(calls);
                 names
             }
@@ -438,12 +475,12 @@ impl Viewer {
     }
 }
 
-fn window_name(call: &WindowCall, names: &[String]) -> String {
+fn window_name(catalog: Deparser<'_>, call: &WindowCall, names: &[String]) -> String {
     match &call.function {
-        WindowFunction::Aggregate(one) => format!("{} OVER (?)", aggregate(one, names)),
+        WindowFunction::Aggregate(one) => format!("{} OVER (?)", aggregate(catalog, one, names)),
         WindowFunction::Builtin(function) => {
             let name = functions::by_id(*function).map_or("?", |entry| entry.name);
-            format!("{name}({}) OVER (?)", list(&call.args, names))
+            format!("{name}({}) OVER (?)", list(catalog, &call.args, names))
         }
     }
 }
