@@ -69,17 +69,18 @@ impl Cluster {
 
     /// As [`Cluster::start`], with the clock, tasks and randomness of `host`.
     pub async fn start_on(host: Arc<dyn Host>, options: ClusterOptions) -> Result<Cluster, NodeError> {
+        Cluster::start_with_versions(host, options, VERSIONS).await
+    }
+
+    pub(crate) async fn start_with_versions(
+        host: Arc<dyn Host>,
+        options: ClusterOptions,
+        versions: Versions,
+    ) -> Result<Cluster, NodeError> {
         let env = Env::new(host.clone(), options.knobs.clone());
         let network = InProcessNetwork::new(scheduler(&env));
-        let mut cluster = Cluster {
-            options,
-            host,
-            env,
-            network,
-            seats: Vec::new(),
-            versions: VERSIONS,
-            locality: Locality::default(),
-        };
+        let mut cluster =
+            Cluster { options, host, env, network, seats: Vec::new(), versions, locality: Locality::default() };
         for _ in 0..cluster.options.nodes {
             cluster.grow().await?;
         }

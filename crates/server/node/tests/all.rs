@@ -11,6 +11,7 @@ mod healing;
 #[path = "../../../kv/ranges/tests/cluster/host.rs"]
 #[expect(dead_code, reason = "these tests do not crash nodes")]
 mod host;
+mod key_formats;
 mod local_cluster;
 mod on_disk;
 mod processes;

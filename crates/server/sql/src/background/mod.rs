@@ -1,5 +1,6 @@
 //! The kinds of jobs, and the start of their runner.
 
+mod index_upgrade;
 mod session;
 mod subscription;
 mod ttl;
@@ -10,6 +11,7 @@ use changes::feed::{self, FeedJobs};
 use jobs::{JobKind, Runner};
 use tokio::sync::watch;
 
+use self::index_upgrade::IndexUpgrades;
 use self::ttl::TtlJobs;
 use crate::services::Server;
 use crate::services::job::JobsConfig;
@@ -25,10 +27,13 @@ impl Server {
         let kinds = kinds.chain(subscription::start(self, service, stopping.clone()));
         let feeds: Arc<dyn JobKind> = Arc::new(FeedJobs(service.changes.clone()));
         let kinds = kinds.chain([(feed::JOB_KIND, feeds)]);
+        let upgrades = Arc::new(IndexUpgrades { server: self.clone(), jobs: service.jobs.clone() });
+        let kinds = kinds.chain([(index_upgrade::KIND, upgrades.clone() as Arc<dyn JobKind>)]);
         let runner = Runner::new(service.jobs.clone(), self.config.node, kinds);
         self.config.env.spawn("jobs", runner.run(stopping.clone()));
         self.spawn_until("replication slots", stopping.clone(), changes::publish::maintain(service.changes.clone()));
         self.spawn_until("stale protections", stopping.clone(), self.clone().keep_releasing_stale_protections());
+        self.spawn_until("index upgrades", stopping.clone(), async move { upgrades.maintain().await });
         self.spawn_until("row ttl", stopping, async move { ttl.maintain().await });
     }
 

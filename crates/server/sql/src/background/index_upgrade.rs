@@ -1,0 +1,98 @@
+//! Rebuilds the indexes whose key format limits them, once all nodes know the typed one (docs/internals/decisions/0071).
+//!
+//! Each index gets one job, which runs REINDEX as the table's owner. If that fails, as for duplicates that the old format
+//! has let in, the index stays as it is and the job shows the error.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use catalog::{Catalog, Descriptor, IndexDescriptor, IndexState, Table};
+use jobs::{Job, JobKind, Jobs, NewJob};
+use keyspace::cluster_version::V8;
+use sqlstate::SqlResult;
+use types::KeyFormat;
+
+use super::session::{JobSession, login};
+use crate::services::Server;
+
+pub const KIND: &str = "index upgrade";
+
+/// How often a node looks whether the catalog has changed. A restore can bring such indexes at any time.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+pub struct IndexUpgrades {
+    pub server: Arc<Server>,
+    pub jobs: Jobs,
+}
+
+impl IndexUpgrades {
+    /// The leader of the system range always has the newest catalog loaded.
+    pub async fn maintain(&self) {
+        let mut checked = None;
+        loop {
+            self.server.config.env.sleep(CHECK_INTERVAL).await;
+            let Some(catalog) = self.server.catalogs.newest() else { continue };
+            if checked != Some(catalog.base()) && self.server.is_version_active(V8).await {
+                match self.create_jobs(&catalog).await {
+                    Ok(()) => checked = Some(catalog.base()),
+                    Err(error) => tracing::debug!(%error, "could not create the jobs that upgrade indexes"),
+                }
+            }
+        }
+    }
+
+    async fn create_jobs(&self, catalog: &Catalog) -> SqlResult<()> {
+        let indexes = outdated_indexes(catalog);
+        let jobs = if indexes.is_empty() { Vec::new() } else { self.jobs.list().await? };
+        for (table, index) in indexes {
+            let subject = subject_of(index);
+            if !jobs.iter().any(|job| job.kind == KIND && job.subject == subject) {
+                let (user, database) = login(catalog, table)?;
+                let description = format!("of {database}.{}", catalog.qualified_name(table.schema, &index.name));
+                self.jobs.create(&NewJob { kind: KIND, description, user, subject, ..NewJob::default() }).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl JobKind for IndexUpgrades {
+    async fn run(&self, job: &Job, _details: Bytes) -> SqlResult<()> {
+        // The runner's node may learn of the version later than the node that created the job.
+        while !self.server.is_version_active(V8).await {
+            self.server.config.env.sleep(CHECK_INTERVAL).await;
+        }
+        let catalog = self.server.catalogs.latest(None).await?;
+        let found = outdated_indexes(&catalog).into_iter().find(|(_, index)| subject_of(index) == job.subject);
+        if let Some((table, index)) = found {
+            let mut session = JobSession::of_owner(&self.server, &catalog, table).await?;
+            session.run("SET statement_timeout = 0").await?;
+            session.run(&format!("REINDEX INDEX {}", catalog.qualified_name(table.schema, &index.name))).await?;
+        }
+        self.jobs.update(job.lease(), |update| update.succeed("the index is up to date")).await.map(drop)
+    }
+}
+
+fn subject_of(index: &IndexDescriptor) -> Option<u64> {
+    Some(u64::from(index.oid.0))
+}
+
+fn outdated_indexes(catalog: &Catalog) -> Vec<(&Table, &IndexDescriptor)> {
+    let mut found = Vec::new();
+    for descriptor in catalog.descriptors() {
+        let Descriptor::Relation(table) = descriptor else { continue };
+        let is_outdated = |index: &IndexDescriptor| {
+            table.stores_rows()
+                && index.key_format == KeyFormat::Untyped
+                && index.state == IndexState::Public
+                && !catalog.index_limits(table, index).is_empty()
+        };
+        // A new primary index comes with new secondary ones.
+        let count = if table.primary().is_some_and(is_outdated) { 1 } else { table.indexes.len() };
+        found.extend(table.indexes[..count].iter().filter(|index| is_outdated(index)).map(|index| (table, index)));
+    }
+    found
+}
