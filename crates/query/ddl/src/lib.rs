@@ -68,10 +68,7 @@ use self::user_type::{composite, domain, enumeration};
 /// Runs a statement. The caller holds the table locks of [`locks_needed`].
 pub fn execute<'a>(context: DdlContext<'a>, statement: &'a Ddl) -> BoxFuture<'a, SqlResult<DdlOutcome>> {
     Box::pin(async move {
-        let mut editor = Editor::new(context);
-        if editor.cx.host.is_version_active(keyspace::cluster_version::V8).await {
-            editor.key_format = types::KeyFormat::Typed;
-        }
+        let mut editor = Editor::with_newest_format(context).await;
         run(&mut editor, statement).await?;
         table::alter::restore_primary_indexes(&mut editor).await?;
         options::ttl::check_tables(&editor).await?;
@@ -84,7 +81,7 @@ pub fn execute<'a>(context: DdlContext<'a>, statement: &'a Ddl) -> BoxFuture<'a,
 /// Runs one step of a CONCURRENTLY statement. The caller holds the table locks of [`IndexStep::locks`].
 pub fn index_step(context: DdlContext<'_>, step: IndexStep) -> BoxFuture<'_, SqlResult<DdlOutcome>> {
     Box::pin(async move {
-        let mut editor = Editor::new(context);
+        let mut editor = Editor::with_newest_format(context).await;
         step.run(&mut editor).await?;
         editor.finish(String::new()).await
     })

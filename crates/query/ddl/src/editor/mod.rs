@@ -94,6 +94,12 @@ impl<'a> Editor<'a> {
         }
     }
 
+    /// An editor for a statement that may define indexes or partitions.
+    pub async fn with_newest_format(cx: DdlContext<'a>) -> Editor<'a> {
+        let is_typed = cx.host.is_version_active(keyspace::cluster_version::V8).await;
+        Editor { key_format: if is_typed { KeyFormat::Typed } else { KeyFormat::Untyped }, ..Editor::new(cx) }
+    }
+
     /// A shared copy of the catalog as changed so far.
     pub fn snapshot(&self) -> Arc<Catalog> {
         Arc::new(self.catalog.clone())

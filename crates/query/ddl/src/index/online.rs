@@ -4,7 +4,7 @@ use catalog::{Catalog, IndexDescriptor, IndexState, ObjectId, Table, TableDescri
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::DropBehavior;
 use txn::LockMode;
-use types::Oid;
+use types::{KeyFormat, Oid};
 
 use crate::relation::index::define;
 use crate::removal::cascade;
@@ -123,7 +123,9 @@ fn entries_of(index: &IndexDescriptor) -> IndexDescriptor {
         parent: None,
         clustered: false,
         options: Vec::new(),
+        // Saving the table records these.
         collation_version: None,
+        key_format: KeyFormat::Untyped,
         ..index.clone()
     }
 }

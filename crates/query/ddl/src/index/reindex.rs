@@ -72,12 +72,7 @@ async fn rebuild(editor: &mut Editor<'_>, old: &Table, only: Option<Oid>, concur
     }
     let _as_owner = editor.cx.host.restrict_to(old.owner);
     let mut table = TableDescriptor::clone(old);
-    let gains_format = |primary: &IndexDescriptor| {
-        only.is_none_or(|only| only == primary.oid)
-            && primary.key_format < editor.key_format
-            && !editor.catalog.index_limits(old, primary).is_empty()
-    };
-    if old.primary().is_some_and(|primary| old.is_outdated(primary) || gains_format(primary)) {
+    if rebuilds_primary(editor, old, only) {
         rewrite::keep_rows(editor, old);
         editor.replace_storage(&mut table).await?;
         let table = editor.save_table(table);
@@ -106,7 +101,7 @@ async fn rebuild(editor: &mut Editor<'_>, old: &Table, only: Option<Oid>, concur
 
 /// Reports the indexes that REINDEX CONCURRENTLY rebuilds as unfinished. It skips the same ones as PostgreSQL.
 fn select(editor: &mut Editor<'_>, table: &Table, only: Option<Oid>) -> SqlResult<()> {
-    if table.primary().is_some_and(|primary| table.is_outdated(primary)) {
+    if rebuilds_primary(editor, table, only) {
         let message = format!("cannot rebuild the primary key of table \"{}\" concurrently", table.name);
         return Err(
             SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint("Run REINDEX without CONCURRENTLY.")
@@ -130,6 +125,15 @@ fn select(editor: &mut Editor<'_>, table: &Table, only: Option<Oid>) -> SqlResul
         editor.warning(sqlstate::FEATURE_NOT_SUPPORTED, message);
     }
     Ok(())
+}
+
+fn rebuilds_primary(editor: &Editor<'_>, table: &Table, only: Option<Oid>) -> bool {
+    let gains_format = |primary: &IndexDescriptor| {
+        only.is_none_or(|only| only == primary.oid)
+            && primary.key_format < editor.key_format
+            && !editor.catalog.index_limits(table, primary).is_empty()
+    };
+    table.primary().is_some_and(|primary| table.is_outdated(primary) || gains_format(primary))
 }
 
 fn wrong_kind(editor: &Editor<'_>, name: &ObjectName, wanted: &str) -> SqlError {

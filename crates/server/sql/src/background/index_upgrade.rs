@@ -70,7 +70,10 @@ impl JobKind for IndexUpgrades {
         if let Some((table, index)) = found {
             let mut session = JobSession::of_owner(&self.server, &catalog, table).await?;
             session.run("SET statement_timeout = 0").await?;
-            session.run(&format!("REINDEX INDEX {}", catalog.qualified_name(table.schema, &index.name))).await?;
+            // Only the blocking form rewrites a table, and checks an exclusion constraint or a deferrable one.
+            let must_block = table.primary() == Some(index) || !index.exclusion.is_empty() || index.deferrable;
+            let command = if must_block { "REINDEX INDEX" } else { "REINDEX INDEX CONCURRENTLY" };
+            session.run(&format!("{command} {}", catalog.qualified_name(table.schema, &index.name))).await?;
         }
         self.jobs.update(job.lease(), |update| update.succeed("the index is up to date")).await.map(drop)
     }
