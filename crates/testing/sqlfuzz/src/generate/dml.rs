@@ -4,7 +4,10 @@ use super::query::{Ordering, Output};
 use super::schema::{Column, Relation, Table};
 use super::scope::{Field, Scope};
 use super::types::{Family, INTEGER_DOMAIN, holds};
-use super::{CARDINALITY_VIOLATION, CHECK_VIOLATION, Generator, OUT_OF_RANGE, STRING_TOO_LONG, UNIQUE_VIOLATION};
+use super::{
+    CARDINALITY_VIOLATION, CHECK_VIOLATION, Generator, INSUFFICIENT_PRIVILEGE, OUT_OF_RANGE, STRING_TOO_LONG,
+    UNIQUE_VIOLATION,
+};
 use crate::sql::{Sql, sql};
 use crate::statement::{Kind, Statement};
 
@@ -269,7 +272,13 @@ impl Generator<'_> {
         let mut scope = target_scope(table, &Scope::default());
         scope.local.extend(Field::all_of("excluded", &table.relation().columns));
         let assignments = self.assignments(table, &scope);
-        let condition = self.maybe(30, |this| sql!(" WHERE {}", this.predicate(&scope, 1)));
+        let condition = self.maybe(30, |this| {
+            // Cairn checks the policies on the existing row before this condition, and PostgreSQL after it.
+            if table.has_policies {
+                this.may_raise(INSUFFICIENT_PRIVILEGE);
+            }
+            sql!(" WHERE {}", this.predicate(&scope, 1))
+        });
         sql!(" ON CONFLICT {} DO UPDATE SET {}{}", target, assignments, condition)
     }
 

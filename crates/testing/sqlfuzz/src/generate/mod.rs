@@ -42,6 +42,7 @@ const DATA_EXCEPTION: &str = "22000";
 const ARRAY_SUBSCRIPT_ERROR: &str = "2202E";
 const CHECK_VIOLATION: &str = "23514";
 const UNIQUE_VIOLATION: &str = "23505";
+const INSUFFICIENT_PRIVILEGE: &str = "42501";
 
 /// The state of one statement under construction.
 struct Generator<'a> {
