@@ -25,6 +25,7 @@ use rpc::cluster::Versions;
 /// | 8 | the request that lets a wait bypass its lock queue |
 /// | 8 | implicit locks: their requests, and insert intentions in a transferred lock table |
 /// | 8 | typed keys in indexes and partitions; linguistic collations in composite and range types |
+/// | 8 | requests for the wall clocks of nodes, and for the voters that lag |
 pub const VERSIONS: Versions = Versions { min: 1, max: V8 };
 
 /// The version from which on protected timestamps are honoured by every possible leader of the system range.
