@@ -26,6 +26,7 @@ use rpc::cluster::Versions;
 /// | 8 | implicit locks: their requests, and insert intentions in a transferred lock table |
 /// | 8 | typed keys in indexes and partitions; linguistic collations in composite and range types |
 /// | 8 | requests for the wall clocks of nodes, and for the voters that lag |
+/// | 8 | columns with an enum default or a time zone that older rows lack; the request that waits for the users of a table |
 pub const VERSIONS: Versions = Versions { min: 1, max: V8 };
 
 /// The version from which on protected timestamps are honoured by every possible leader of the system range.

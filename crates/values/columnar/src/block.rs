@@ -110,6 +110,7 @@ impl ColumnSource {
             let mut bytes = vec![IN_VALUE];
             stored::put_uint(&mut bytes, u64::from(*id));
             stored::put(&mut bytes, default);
+            bytes.push(u8::from(layout.zoned.contains(id)));
             let composites = layout.composites.iter().filter(|(column, _)| column == id);
             composites.for_each(|(_, fields)| fields.put(&mut bytes));
             sources[*position] = ColumnSource(bytes.into());

@@ -19,7 +19,9 @@ const ORIGINAL: u8 = 1;
 /// Adds composite layouts, collations, further types and further kinds of expression.
 const WITH_USER_TYPES: u8 = 2;
 /// Has the same layout. Nodes that know it have linguistic collations and all of [`FUNCTIONS`].
-const VERSION: u8 = 3;
+const WITH_FUNCTIONS: u8 = 3;
+/// Adds [`Layout::zoned`].
+const VERSION: u8 = 4;
 
 /// Filters rows and sends some of their columns, as a tuple ([`rows::take_tuple`]).
 #[derive(Clone, Debug)]
@@ -195,7 +197,8 @@ impl Program {
                 || matches!(node, Expr::Call { function, .. } if operators::by_function(*function).is_none())
         };
         match &self.filter {
-            Some(filter) if filter.any(&mut is_new) => VERSION,
+            _ if !self.layout.zoned.is_empty() => VERSION,
+            Some(filter) if filter.any(&mut is_new) => WITH_FUNCTIONS,
             _ if is_original => ORIGINAL,
             _ => WITH_USER_TYPES,
         }
@@ -211,6 +214,10 @@ impl Program {
                 stored::put_uint(&mut out, u64::from(*column));
                 layout.put(&mut out);
             }
+        }
+        if version > WITH_FUNCTIONS {
+            stored::put_uint(&mut out, self.layout.zoned.len() as u64);
+            self.layout.zoned.iter().for_each(|column| stored::put_uint(&mut out, u64::from(*column)));
         }
         out.push(u8::from(self.filter.is_some()));
         if let Some(filter) = &self.filter {
@@ -238,6 +245,11 @@ impl Program {
             for _ in 0..take_count(input)? {
                 let column = u32::try_from(stored::take_uint(input)?).map_err(|_| Malformed)?;
                 layout.composites.push((column, CompositeLayout::take(input, 0)?));
+            }
+        }
+        if *version > WITH_FUNCTIONS {
+            for _ in 0..take_count(input)? {
+                layout.zoned.push(u32::try_from(stored::take_uint(input)?).map_err(|_| Malformed)?);
             }
         }
         let filter = match take_u8(input)? {

@@ -52,6 +52,8 @@ pub struct Layout {
     pub composites: Vec<(u32, CompositeLayout)>,
     /// The columns of `value` that hold rows or user-defined ranges, by column id. Push-down programs do not carry them.
     pub part_types: Vec<(u32, PartTypes)>,
+    /// The `timestamptz` columns of `value` whose older rows hold a `timestamp` in UTC, by column id.
+    pub zoned: Vec<u32>,
     /// The number of columns in the output row.
     pub width: usize,
 }
@@ -122,6 +124,11 @@ impl Layout {
                 || of_column(&self.part_types, *wanted_id).is_some()
             {
                 row.set(*position, self.take_with_parts(*wanted_id, &mut rest)?);
+            } else if self.zoned.contains(wanted_id) {
+                match stored::take(&mut rest)? {
+                    Datum::Timestamp(utc) => row.set(*position, Datum::TimestampTz(utc)),
+                    value => row.set(*position, value),
+                }
             } else {
                 row.take(*position, &mut rest)?;
             }

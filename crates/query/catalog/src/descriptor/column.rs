@@ -23,6 +23,8 @@ pub struct ColumnDescriptor {
     /// The value in rows that were written before the column was added, in text form. For an enum it is the label's key as a
     /// `bytea`, because the label can be renamed.
     pub missing: Option<String>,
+    /// The type became `timestamptz` without a rewrite, so older rows hold a `timestamp` in UTC.
+    pub was_timestamp: bool,
     pub identity: Option<Identity>,
     pub hidden: bool,
     pub dropped: bool,
@@ -65,6 +67,7 @@ impl ColumnDescriptor {
             default: None,
             generated: None,
             missing: None,
+            was_timestamp: false,
             identity: None,
             hidden: false,
             dropped: false,

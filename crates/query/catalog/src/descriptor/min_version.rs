@@ -57,7 +57,7 @@ impl TableDescriptor {
     }
 
     fn required_version(&self) -> Option<u32> {
-        if self.columns.iter().any(|column| column.missing.is_some() && column.ty.is_enum()) {
+        if self.columns.iter().any(|column| column.was_timestamp || column.missing.is_some() && column.ty.is_enum()) {
             return Some(V8);
         }
         if self.row_security || !self.policies.is_empty() || self.is_security_barrier() || self.is_security_invoker() {

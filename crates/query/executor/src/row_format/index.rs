@@ -287,7 +287,9 @@ impl IndexFormat {
         let is_read = |id: &u32| value.iter().any(|(read, ..)| read == id);
         let composites = self.composites.iter().filter(|(id, _)| is_read(id)).cloned().collect();
         let part_types = self.part_types.iter().filter(|(id, _)| is_read(id)).cloned().collect();
-        Ok(Layout { key, value, composites, part_types, width: columns.len() })
+        let zoned = table.columns.iter().filter(|column| column.was_timestamp).map(|column| column.id.0);
+        let zoned = zoned.filter(is_read).collect();
+        Ok(Layout { key, value, composites, part_types, zoned, width: columns.len() })
     }
 }
 

@@ -176,6 +176,7 @@ impl Stages {
             statistics_target: _,
             dimensions: _,
             hints: _,
+            was_timestamp: _,
         } = column;
         let is_visible = !hidden && !dropped;
         Stage::NotNull.when(is_visible && *not_null) | Stage::Generated.when(is_visible && generated.is_some())

@@ -120,6 +120,15 @@ impl TimeZone {
         &self.name
     }
 
+    /// True if the zone's offset is zero at all times.
+    pub fn is_utc(&self) -> bool {
+        match &self.rules {
+            Rules::Fixed(seconds, _) => *seconds == 0,
+            Rules::Jiff(zone) => self.offset_at(0) == 0 && zone.following(jiff::Timestamp::MIN).next().is_none(),
+            Rules::Abbreviation(..) => false,
+        }
+    }
+
     /// Seconds east of UTC at a finite timestamp of UTC.
     pub fn offset_at(&self, utc: i64) -> i32 {
         match &self.rules {

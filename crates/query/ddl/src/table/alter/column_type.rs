@@ -1,5 +1,6 @@
 //! ALTER COLUMN … TYPE.
 
+use catalog::cluster_version::V8;
 use catalog::quote::quote_ident;
 use catalog::{ColumnDescriptor, ColumnId, StoredExpr, TableDescriptor};
 use functions::Expr;
@@ -62,8 +63,12 @@ impl Alteration {
         convert_expressions(editor, changed)?;
         options::column::reset_storage(changed);
         self.retyped.insert(id);
-        if using.is_some() || !keeps_values(column, changed) {
-            changed.missing = None;
+        if using.is_none() && gains_time_zone(column, changed) && reads_as_utc(editor, &before, id).await? {
+            changed.was_timestamp = true;
+            // Another subcommand may rewrite the table.
+            self.values.insert(id, value);
+        } else if using.is_some() || !keeps_values(column, changed) {
+            (changed.missing, changed.was_timestamp) = (None, false);
             self.rewrite_column(id, value);
         }
         whole_row::retype_column(&editor.catalog, table, id);
@@ -143,6 +148,25 @@ fn keeps_values(old: &ColumnDescriptor, new: &ColumnDescriptor) -> bool {
     let is_text = |ty: SqlType| matches!(ty.base(), SqlType::TEXT | SqlType::VARCHAR);
     let is_wider = is_text(from) && is_text(to) && (to.typmod < 0 || (from.typmod >= 0 && to.typmod >= from.typmod));
     new.domain.is_none() && from.collation == to.collation && (from == to || is_wider || is_wider_numeric(from, to))
+}
+
+/// True for a change from `timestamp` to a `timestamptz` that rounds no value.
+fn gains_time_zone(old: &ColumnDescriptor, new: &ColumnDescriptor) -> bool {
+    let digits = |ty: SqlType| if ty.typmod < 0 { 6 } else { ty.typmod };
+    (old.ty.base(), new.ty.base()) == (SqlType::TIMESTAMP, SqlType::TIMESTAMPTZ)
+        && digits(old.ty) <= digits(new.ty)
+        && new.domain.is_none()
+        && new.generated.is_none()
+}
+
+/// True if the stored values of a `timestamp` column can be converted when they are read. Keys need no conversion, but the
+/// value of an index entry must stay equal to the one that its row would get.
+async fn reads_as_utc(editor: &Editor<'_>, table: &TableDescriptor, column: ColumnId) -> SqlResult<bool> {
+    let is_in_primary_key = table.primary().is_some_and(|primary| primary.used_columns().contains(&column));
+    let is_copied =
+        table.indexes.iter().skip(1).any(|index| index.include.contains(&column) || is_in_primary_key && index.unique);
+    let is_utc = editor.cx.host.executor_context(editor.cx.catalog)?.shared.host.settings().time_zone.is_utc();
+    Ok(is_utc && !is_copied && editor.cx.host.is_version_active(V8).await)
 }
 
 fn is_wider_numeric(from: SqlType, to: SqlType) -> bool {

@@ -32,7 +32,7 @@ impl Alteration {
         self.must_rewrite = (self.must_rewrite || has_new_key) && !self.is_empty;
         if self.must_rewrite || has_new_key {
             editor.replace_storage(&mut table).await?;
-            table.columns.iter_mut().for_each(|column| column.missing = None);
+            table.columns.iter_mut().for_each(|column| (column.missing, column.was_timestamp) = (None, false));
         }
         let table = if table == *editor.table(table.oid) { editor.table(table.oid) } else { editor.save_table(table) };
         let foreign_keys = self.foreign_keys_to_validate(editor, &table)?;
