@@ -13,6 +13,7 @@ setup
     UPDATE account SET n = n + (SELECT note('within')) WHERE id = which;
     RETURN currval('ticket');
   END $$;
+  CREATE FUNCTION rewind(n int) RETURNS int LANGUAGE plpgsql AS $$ BEGIN RETURN setval('ticket', n); END $$;
   CREATE FUNCTION settle() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN UPDATE account SET n = n + 1; RETURN NULL; END $$;
   CREATE CONSTRAINT TRIGGER settle AFTER INSERT ON audit INITIALLY DEFERRED FOR EACH ROW WHEN (NEW.what = 'deferred')
     EXECUTE FUNCTION settle();
@@ -26,7 +27,7 @@ setup
   END $$;
 }
 
-teardown { DROP TABLE account, audit; DROP SEQUENCE ticket; DROP ROUTINE note, credit, settle, after_commit; }
+teardown { DROP TABLE account, audit; DROP SEQUENCE ticket; DROP ROUTINE note, credit, rewind, settle, after_commit; }
 
 session holder
 step hold	{ BEGIN; UPDATE account SET n = n + 100 WHERE id = 2; }
@@ -41,6 +42,7 @@ step into	{ DO $$ DECLARE m int; BEGIN COMMIT; SELECT n INTO m FROM account WHER
 step deferred	{ CALL after_commit('SELECT note(''deferred'')'); }
 step handler	{ DO $$ BEGIN COMMIT; BEGIN UPDATE account SET n = n + 1; PERFORM 1 / 0; EXCEPTION WHEN division_by_zero OR serialization_failure THEN PERFORM note(SQLSTATE); END; END $$; }
 step function	{ INSERT INTO audit SELECT credit(g) FROM generate_series(1, 2) g; }
+step condition	{ UPDATE account SET n = n + 1 WHERE rewind(id) > 0; }
 step result	{ SELECT (SELECT array_agg(n ORDER BY id) FROM account) AS n, string_agg(what, ' ' ORDER BY what) AS audit FROM audit; }
 
 permutation hold update commit result
@@ -51,3 +53,4 @@ permutation hold into commit result
 permutation hold deferred commit result
 permutation hold handler commit result
 permutation hold function commit result
+permutation hold condition commit result

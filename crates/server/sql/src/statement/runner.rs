@@ -102,7 +102,16 @@ pub async fn open(
         _ => (false, 0),
     };
     let restarts = cx.session.transaction().retries.restarts;
-    let on_newer = if rechecks { OnNewer::Recheck } else { OnNewer::after(restarts, isolation) };
+    let on_newer = match OnNewer::after(restarts, isolation) {
+        _ if rechecks => OnNewer::Recheck,
+        // The function may rule out a restart. Rows must then be rechecked, which a scan that locks them cannot do.
+        OnNewer::Restart
+            if planned.writes && planned.calls_volatile_routine && isolation == Isolation::ReadCommitted =>
+        {
+            OnNewer::LockTheRest
+        }
+        on_newer => on_newer,
+    };
     let scope = match consumer {
         Consumer::Profiling(profile) => Scope::profiled(profile),
         _ => Scope::default(),
