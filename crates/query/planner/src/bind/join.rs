@@ -8,7 +8,6 @@ use super::join_subquery::Condition;
 use super::scope::{Clause, Column, Relation, Scope};
 use super::{Binder, literal};
 use crate::plan::expression::conjunction;
-use crate::plan::failure::sort_alike;
 use crate::plan::{Apply, ApplyKind, Join, JoinKind, Node, Plan};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, JoinConstraint, JoinType, TableRef};
@@ -186,9 +185,11 @@ impl Binder<'_> {
         let takes_right =
             kind == JoinKind::Right || kind == JoinKind::Inner && is_converted(left) && !is_converted(right);
         let source = if takes_right { right } else { left };
+        // Only a full join combines the two values, and thereby their collations.
+        let ty = if kind == JoinKind::Full { ty } else { ty.with_collation(source.ty.collation) };
         let value = match kind {
             JoinKind::Full => Expr::Coalesce { args: values, ty },
-            _ if source.ty.oid == ty.oid && sort_alike(source.ty.collation, ty.collation) => {
+            _ if source.ty.oid == ty.oid => {
                 return Ok(Column { ty, ..source.clone() });
             }
             _ => under_collation(values.swap_remove(usize::from(takes_right)), ty.collation),
