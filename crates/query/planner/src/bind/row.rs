@@ -214,8 +214,11 @@ impl Binder<'_> {
 }
 
 pub(super) fn field_of(row: &Expr, index: usize, ty: SqlType) -> Expr {
+    // A field of a named type has its declared collation, whatever the value that the row was made from.
+    let stands_for_field =
+        |given: SqlType| given.oid == ty.oid && (given.collation == ty.collation || is_record(row.ty()));
     match row {
-        Expr::Row { fields, .. } if fields[index].ty().oid == ty.oid => fields[index].clone(),
+        Expr::Row { fields, .. } if stands_for_field(fields[index].ty()) => fields[index].clone(),
         _ => Expr::Field { arg: Box::new(row.clone()), index, ty },
     }
 }
