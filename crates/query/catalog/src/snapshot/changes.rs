@@ -192,7 +192,7 @@ impl Catalog {
                 old.labels().iter().all(|old| new.labels().iter().any(|new| new.oid == old.oid && new.name == old.name))
             };
             if old.labels() != new.labels() && (follows_renames || keeps_names()) {
-                let ty = TypeDescriptor { kind: new.kind.clone(), ..TypeDescriptor::clone(old) };
+                let ty = TypeDescriptor { schema: old.schema, name: old.name.clone(), ..TypeDescriptor::clone(&new) };
                 catalog.get_or_insert_with(|| self.clone()).put_newer(committed, ty.into());
             }
         }

@@ -13,8 +13,9 @@
 
 use std::time::Duration;
 
-use catalog::TableUse;
-use ddl::{IndexStep, as_build_error};
+use catalog::cluster_version::V8;
+use catalog::{Catalog, TableUse};
+use ddl::{IndexStep, Locking, as_build_error};
 use executor::write::{BackfillBatch, backfill};
 use keyspace::{Key, TableId};
 use sqlstate::{Retry, SqlError, SqlResult};
@@ -85,9 +86,14 @@ async fn build(cx: &StatementContext, index: Oid, last: IndexStep) -> SqlResult<
 /// Drops a write-only index once the transactions that may have read it have ended.
 async fn drop_when_unused(cx: &StatementContext, index: Oid) -> SqlResult<()> {
     let wait = async {
-        let snapshot = snapshot::begin_statement(cx).await?;
-        let users = snapshot.catalog.index(index).map(|(table, _)| (table.clone(), LockMode::AccessExclusive));
-        schema_locks::wait_for_users(cx, &snapshot.open, users.as_slice()).await
+        let mut snapshot = snapshot::begin_statement(cx).await?;
+        let Some(table) = snapshot.catalog.index(index).map(|(table, _)| table.clone()) else { return Ok(()) };
+        if cx.server().is_version_active(V8).await {
+            return schema_locks::wait_for_users(cx, &snapshot.open, &[(table, LockMode::AccessExclusive)]).await;
+        }
+        // Only a table lock finds the writers on older nodes.
+        let needed = |_: &Catalog| vec![(table.clone(), LockMode::Exclusive)];
+        schema_locks::acquire(cx, &mut snapshot, Locking::Concurrently, needed).await
     };
     Box::pin(in_transaction(cx, wait)).await?;
     commit_step(cx, IndexStep::Drop(index)).await.map(drop)
