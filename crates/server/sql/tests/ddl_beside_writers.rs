@@ -175,6 +175,16 @@ fn a_change_of_partitions_does_not_deadlock_with_a_writer() {
 }
 
 #[test]
+fn writers_do_not_fail_a_change_of_options() {
+    block_on(async {
+        let [mut admin, mut writer, _] = sessions().await;
+        must(&mut admin, "BEGIN; ALTER TABLE parcel SET (fillfactor = 70)").await;
+        must(&mut writer, WRITE).await;
+        assert_eq!(outcome(&mut admin, "COMMIT").await, "ok");
+    });
+}
+
+#[test]
 fn nextval_waits_for_a_restart() {
     for restart in ["ALTER SEQUENCE parcel_id_seq RESTART", "TRUNCATE parcel RESTART IDENTITY"] {
         block_on(async {

@@ -98,7 +98,7 @@ async fn alter_one(
 ) -> SqlResult<()> {
     let lost = editor.lost_primary_key.iter().position(|lost| lost.oid == table);
     let original = lost.map(|position| editor.lost_primary_key.remove(position)).unwrap_or_else(|| editor.table(table));
-    let must_keep_rows = !only_validates(editor, &original, actions).await?;
+    let must_keep_rows = !allows_writers(editor, &original, actions).await?;
     let txn = editor.cx.txn;
     let reads = (!must_keep_rows).then(|| txn.snapshot_reads());
     Box::pin(run_steps(editor, original, actions, scope, added, must_keep_rows)).await?;
@@ -146,10 +146,12 @@ async fn run_steps(
     alteration.finish(editor).await
 }
 
-/// True if the statement only validates committed constraints. Concurrent writers enforce those themselves, so they need
-/// not conflict with it.
-async fn only_validates(editor: &Editor<'_>, table: &TableDescriptor, actions: &[AlterTableAction]) -> SqlResult<bool> {
-    if actions.is_empty() || !actions.iter().all(|action| matches!(action, AlterTableAction::ValidateConstraint { .. }))
+/// True if the statement only sets options and validates committed constraints. Concurrent writers enforce those themselves,
+/// so they need not conflict with it.
+async fn allows_writers(editor: &Editor<'_>, table: &TableDescriptor, actions: &[AlterTableAction]) -> SqlResult<bool> {
+    use AlterTableAction::{ResetOptions, SetOptions, ValidateConstraint};
+    if actions.is_empty()
+        || !actions.iter().all(|it| matches!(it, ValidateConstraint { .. } | SetOptions(_) | ResetOptions(_)))
     {
         return Ok(false);
     }
