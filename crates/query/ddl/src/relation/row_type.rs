@@ -6,7 +6,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::{Catalog, Descriptor, DescriptorId, ObjectId, RelationKind, StoredExpr, TableDescriptor, TypeDefinition};
+use catalog::{
+    Catalog, Descriptor, DescriptorId, ObjectId, Referent, RelationKind, StoredExpr, StoredQuery, TableDescriptor,
+    TypeDefinition,
+};
 use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Oid, SqlType};
@@ -143,7 +146,11 @@ fn expressions_of(descriptor: &mut Descriptor) -> Vec<Use<'_>> {
             }
         }
         Descriptor::Routine(routine) => {
-            for parameter in &mut Arc::make_mut(routine).parameters {
+            let routine = Arc::make_mut(routine);
+            for query in routine.standard_body.iter_mut().flat_map(|body| &mut body.statements) {
+                uses.extend(literals_of(ObjectId::Routine(oid), query));
+            }
+            for parameter in &mut routine.parameters {
                 uses.extend(parameter.default.as_mut().map(|default| (ObjectId::Routine(oid), false, default)));
             }
         }
@@ -171,10 +178,29 @@ fn expressions_of_table(relation: &mut TableDescriptor) -> Vec<Use<'_>> {
         let user = ObjectId::Trigger { table, trigger: trigger.oid };
         uses.extend(trigger.condition.as_mut().map(|condition| (user, false, condition)));
     }
-    if let RelationKind::Partitioned(scheme) = &mut relation.kind {
-        uses.extend(scheme.expressions.iter_mut().map(|key| (ObjectId::Relation(table), true, key)));
+    for policy in &mut relation.policies {
+        let user = ObjectId::Policy { table, policy: policy.oid };
+        for query in policy.using.iter_mut().chain(&mut policy.with_check) {
+            uses.extend(literals_of(user, query));
+        }
+    }
+    match &mut relation.kind {
+        RelationKind::Partitioned(scheme) => {
+            uses.extend(scheme.expressions.iter_mut().map(|key| (ObjectId::Relation(table), true, key)));
+        }
+        RelationKind::View { query } | RelationKind::MaterializedView { query, .. } => {
+            uses.extend(literals_of(ObjectId::Relation(table), query));
+        }
+        _ => {}
     }
     uses
+}
+
+fn literals_of(user: ObjectId, query: &mut Arc<StoredQuery>) -> impl Iterator<Item = Use<'_>> {
+    Arc::make_mut(query).references.iter_mut().filter_map(move |reference| match &mut reference.target {
+        Referent::Literal(constant) => Some((user, false, constant)),
+        _ => None,
+    })
 }
 
 /// A change of the fields of the type `ty`.

@@ -44,8 +44,23 @@ pub fn names_column(catalog: &Catalog, table: &TableDescriptor, stored: &StoredE
 
 /// True if a check or an index reads the whole row.
 pub fn is_checked_or_indexed(catalog: &Catalog, table: &TableDescriptor) -> bool {
-    let of_indexes = table.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate));
-    let mut expressions = table.checks.iter().map(|check| &check.condition).chain(of_indexes);
+    is_indexed(catalog, table) || is_read_by(catalog, table, table.checks.iter().map(|check| &check.condition))
+}
+
+/// True if the entries of an index depend on which columns the table has, and those differ in `after`.
+pub fn changes_entries(catalog: &Catalog, before: &TableDescriptor, after: &TableDescriptor) -> bool {
+    visible_ids(before) != visible_ids(after) && is_indexed(catalog, before)
+}
+
+fn is_indexed(catalog: &Catalog, table: &TableDescriptor) -> bool {
+    is_read_by(catalog, table, table.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate)))
+}
+
+fn is_read_by<'t>(
+    catalog: &Catalog,
+    table: &TableDescriptor,
+    mut expressions: impl Iterator<Item = &'t StoredExpr>,
+) -> bool {
     let (types, columns) = (row_types(catalog, table), visible_ids(table));
     expressions
         .any(|stored| stored.to_expr().is_ok_and(|mut expr| for_each_row(&mut expr, &types, &columns, |_, _| {})))

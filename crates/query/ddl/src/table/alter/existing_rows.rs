@@ -8,7 +8,7 @@ use sqlstate::SqlResult;
 use types::Oid;
 
 use crate::Editor;
-use crate::relation::{foreign_keys, proof, rewrite};
+use crate::relation::{foreign_keys, proof, rewrite, whole_row};
 use crate::table::alter::alteration::Alteration;
 use crate::table::derived_keys;
 
@@ -29,6 +29,7 @@ impl Alteration {
             table.primary().map(|index| (index.columns.clone(), index.shards, index.include.clone()))
         };
         let has_new_key = key_format(&self.original) != key_format(&table);
+        self.must_rewrite |= whole_row::changes_entries(&editor.catalog, &self.original, &table);
         self.must_rewrite = (self.must_rewrite || has_new_key) && !self.is_empty;
         if self.must_rewrite || has_new_key {
             editor.replace_storage(&mut table).await?;
