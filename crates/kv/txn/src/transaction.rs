@@ -87,6 +87,11 @@ impl Transaction {
         self.core.keeps_snapshot()
     }
 
+    /// The cluster version as far as this node knows it.
+    pub fn cluster_version(&self) -> u32 {
+        self.core.client.router.cluster_version()
+    }
+
     pub fn isolation(&self) -> Isolation {
         self.core.isolation
     }

@@ -1,13 +1,13 @@
 //! The programs and fragments with which ranges filter and reduce a scan's rows before they send them.
 
 use bytes::Bytes;
-use catalog::cluster_version::V5;
 use columnar::fragment::{Fragment, Reduction};
 use columnar::program::{Program, can_push_down};
 use functions::{Aggregate, Expr};
+use keyspace::cluster_version::{V5, V8};
 use planner::plan::expression::columns;
-use types::Datum;
 use types::rows::Layout;
+use types::{Datum, SqlType};
 
 use crate::Context;
 use crate::expressions::fold_constants;
@@ -70,6 +70,9 @@ pub fn self_contained(expr: &Expr, layout: &Layout, ctx: &Context) -> Option<Exp
     columns(expr, &mut |column| is_readable &= column < layout.width);
     let mut expr = is_readable.then(|| expr.clone())?;
     fold_constants(&mut expr, ctx);
+    if expr.any(&mut may_hold_char) && ctx.txn().cluster_version() < V8 {
+        return None;
+    }
     (can_push_down(&expr) && !expr.any(&mut is_long_list)).then_some(expr)
 }
 
@@ -80,6 +83,12 @@ fn needs_catalog(call: &Aggregate) -> bool {
     // An array names the columns of its records by a number that only its own process knows.
     let has_records = call.args.iter().any(|arg| arg.ty().record_columns().is_some());
     has_records || !reads_only_values && call.args.iter().any(|arg| arg.ty().capabilities().needs_catalog)
+}
+
+/// Nodes of an earlier release order a `"char"` by its text.
+fn may_hold_char(expr: &Expr) -> bool {
+    let ty = expr.ty();
+    matches!(ty.base(), SqlType::CHAR | SqlType::CHAR_ARRAY) || ty.user_id().is_some() && ty.has_parts()
 }
 
 fn is_long_list(expr: &Expr) -> bool {
