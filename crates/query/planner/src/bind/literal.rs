@@ -79,7 +79,11 @@ impl Binder<'_> {
                 context,
             ));
         };
-        let constant = Expr::Const { value, ty };
+        let mut constant = Expr::Const { value, ty };
+        if ty.has_parts() {
+            // It may come from a stored query.
+            constant.restore_part_types(&self.definitions());
+        }
         if let Some(at) = own_position.filter(|_| self.recorder.is_some()) {
             let stored = StoredExpr::new(constant.clone());
             self.depend_on(stored.objects());

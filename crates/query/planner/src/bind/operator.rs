@@ -51,7 +51,7 @@ impl Binder<'_> {
             && self.find_operator(name, Some(declared[0]), declared[1], at).is_ok_and(is_user_defined);
         let [left_type, right_type] = if sees_domains { declared } else { erased };
         let found = self.use_operator(name, Some(left_type), right_type, at)?;
-        self.align_records(&mut left, &mut right, at)?;
+        self.align_records(&mut left, &mut right, found.operator.function, at)?;
         let left_type = found.left.map_or_else(|| left.ty(), SqlType::from);
         let (mut left, mut right) =
             (self.implicit(left, left_type, at)?, self.implicit(right, found.right.into(), at)?);

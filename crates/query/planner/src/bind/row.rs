@@ -1,7 +1,7 @@
 //! Rows as values: row constructors, whole rows of relations, and their fields.
 
 use functions::Expr;
-use types::{Definitions, SqlType};
+use types::{Definitions, FunctionId, SqlType, operators};
 
 use super::Binder;
 use super::collation::{indeterminate_collation, under_collation};
@@ -180,7 +180,13 @@ impl Binder<'_> {
 
     /// Prepares two records for an operator that compares them as values. The types and collations of their fields must
     /// agree; a literal in a row constructor takes the type of its counterpart.
-    pub(super) fn align_records(&mut self, left: &mut Expr, right: &mut Expr, at: ast::At) -> SqlResult<()> {
+    pub(super) fn align_records(
+        &mut self,
+        left: &mut Expr,
+        right: &mut Expr,
+        function: FunctionId,
+        at: ast::At,
+    ) -> SqlResult<()> {
         let (Some(a), Some(b)) = (self.row_columns_of(left.ty()), self.row_columns_of(right.ty())) else {
             return Ok(());
         };
@@ -191,9 +197,11 @@ impl Binder<'_> {
                 "cannot compare record types with different numbers of columns",
             ));
         }
+        // `*=` and its relatives compare bytes.
+        let uses_collations = operators::by_function(function).is_some_and(|it| !it.name.starts_with('*'));
         for (index, ((_, a), (_, b))) in a.iter().zip(b.iter()).enumerate() {
             match (&mut *left, &mut *right) {
-                _ if a.oid == b.oid && sort_alike(a.collation, b.collation) => {}
+                _ if a.oid == b.oid && (!uses_collations || sort_alike(a.collation, b.collation)) => {}
                 _ if a.oid == b.oid => return Err(indeterminate_collation()),
                 (Expr::Row { fields, .. }, _) if *a == SqlType::UNKNOWN => {
                     fields[index] = under_collation(self.implicit(fields[index].clone(), b.base(), at)?, b.collation);
