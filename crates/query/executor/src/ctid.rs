@@ -61,7 +61,7 @@ impl Ctids {
         Ok(keys.map(|key| Datum::Int8(numbering.assign(table, key))).collect())
     }
 
-    /// The primary keys that a `tid`, or an array of them, stands for. NULL stands for none.
+    /// The primary keys that a `tid`, or an array of them, stands for. NULL and the invalid offset 0 stand for none.
     ///
     /// Fails with 55000 for a value that this transaction has not assigned, or whose table has new storage since.
     pub fn resolve(&self, value: &Datum, catalog: &Catalog) -> SqlResult<Vec<Key>> {
@@ -72,6 +72,9 @@ impl Ctids {
         let (numbering, mut keys) = (self.0.lock(), Vec::with_capacity(values.len()));
         for value in values {
             let Datum::Int8(tid) = *value else { continue };
+            if tid & 0xffff == 0 {
+                continue;
+            }
             let (key, table) = numbering.row(tid).ok_or_else(|| stale(tid, "This transaction has not read it."))?;
             let storage = catalog.table(*table).and_then(|table| table.storage());
             if !storage.is_some_and(|storage| table_span(storage).contains(key)) {

@@ -29,7 +29,7 @@ impl Binder<'_> {
     pub(super) fn checked_ctid_from(&self, origin: Option<(Oid, i16)>, operand: Expr, symbol: &str) -> Expr {
         let ty = operand.ty();
         let needs_check = self.system_columns.contains(&SystemColumn::Ctid)
-            && matches!(symbol, "=" | "<>")
+            && matches!(symbol, "=" | "<>" | "<@" | "@>" | "&&")
             && ty.element().unwrap_or(ty).base() == SqlType::TID
             && origin.is_none_or(|(_, attnum)| attnum != SystemColumn::Ctid.attnum());
         if needs_check { Expr::Call { function: CHECKED_CTID, args: vec![operand], ty } } else { operand }
