@@ -5,7 +5,7 @@
 
 use functions::Expr;
 use sqlstate::SqlResult;
-use types::Datum;
+use types::{Datum, operators};
 
 use crate::optimise::analysis::fit::Fit;
 use crate::optimise::analysis::nulls::rejects_nulls;
@@ -71,7 +71,9 @@ fn push_into_node(plan: &mut Plan, conditions: Vec<Expr>, cx: &mut PassContext<'
         }
         Node::Window { input, calls } => {
             let partitions_by = |id| calls.iter().all(|call| call.partition_by.iter().any(|key| forwards(key, id)));
-            push_through(input, conditions, &Definitions::new(&[], []), partitions_by, cx)
+            let is_constant = |it: &Expr| !refers_to(it, |id| !partitions_by(id)) && !may_tell_equals_apart(it);
+            let (pushed, remaining) = split(conditions, is_constant);
+            push(input, pushed, cx).map(|()| remaining)
         }
         Node::Sort { input, limit: None, .. } | Node::Distinct { input, on: None } => {
             push_through(input, conditions, &Definitions::new(&[], []), |_| true, cx)
@@ -93,6 +95,19 @@ fn push_into_node(plan: &mut Plan, conditions: Vec<Expr>, cx: &mut PassContext<'
         }
         _ => cx.each_input(plan, push_filters).map(|()| conditions),
     }
+}
+
+/// Whether the result may differ for rows whose columns are equal but not identical, like 1.0 and 1.00.
+fn may_tell_equals_apart(expr: &Expr) -> bool {
+    if let Expr::Column { ty, .. } = expr {
+        return !types::keys::restores(*ty);
+    }
+    let operator = expr.builtin_function().and_then(operators::by_function);
+    let compares = matches!(expr, Expr::IsNull { .. })
+        || expr.ty() == types::SqlType::BOOL
+            && operator.is_some_and(|it| matches!(it.name, "=" | "<>" | "<" | "<=" | ">" | ">="));
+    let is_compared = |operand: &Expr| compares && matches!(operand, Expr::Column { .. });
+    expr.children().into_iter().any(|operand| !is_compared(operand) && may_tell_equals_apart(operand))
 }
 
 /// Pushes the conditions that read only `available` columns into `input`, with `definitions` substituted.
