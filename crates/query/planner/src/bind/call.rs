@@ -241,7 +241,7 @@ impl Binder<'_> {
             let arg = arg.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a function argument has no value"))?;
             args.push(match SqlType::from(*ty) {
                 SqlType::ANY | SqlType::UNKNOWN => self.settle(arg, at)?,
-                wanted => self.implicit(arg, wanted, at)?,
+                wanted => self.argument(arg, wanted, at)?,
             });
         }
         if let Some(first) = found.variadic_from {

@@ -34,6 +34,18 @@ impl Binder<'_> {
         self.coerce(expr, to, CastContext::Implicit, at)
     }
 
+    /// Converts an argument of a call. A value that has the parameter's domain already is not checked again: it may be a NULL
+    /// of an outer join, or older than a constraint.
+    pub(super) fn argument(&mut self, expr: Expr, to: SqlType, at: ast::At) -> SqlResult<Expr> {
+        let has_domain = to.element().unwrap_or(to).is_domain() && self.declared_type(&expr).oid == to.oid;
+        let mut converted = self.implicit(expr, to, at)?;
+        if has_domain && let Expr::CheckDomain { domain, .. } = &mut converted {
+            let domain = Arc::make_mut(domain);
+            (domain.not_null, domain.checks) = (false, Vec::new());
+        }
+        Ok(converted)
+    }
+
     pub(super) fn try_coerce(
         &mut self,
         expr: Expr,
