@@ -53,7 +53,7 @@ pub(crate) struct State {
     pub buffer: Buffer,
     pub reads: ReadSet,
     pub copies: Copies,
-    /// Spans that must not change after a timestamp at any isolation level, each with the statement that pinned it.
+    /// Spans that must not change after a timestamp at any isolation level, each with the command that pinned it.
     pub pins: Vec<(CommandId, Timestamp, Span)>,
     /// Spans that no other transaction reads or writes; see [`Transaction::own`].
     pub owned: Owned,

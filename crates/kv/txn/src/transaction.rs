@@ -148,7 +148,7 @@ impl Transaction {
             state.restarts += 1;
             state.buffer.undo(from, to);
             state.reads.restart_statement();
-            state.pins.retain(|(statement, ..)| *statement < from);
+            state.pins.retain(|(command, ..)| *command < from);
             state.copies.restart(from);
             state.locks.restart(from);
             state.boundaries.savepoints.split_off(&from);
@@ -290,13 +290,14 @@ impl Transaction {
     }
 
     /// Makes the commit fail, at every isolation level, if another transaction writes to `span` above the top-level
-    /// statement's timestamp. For schema changes that read rows, such as an index backfill.
+    /// statement's timestamp. For schema changes that read rows, such as an index backfill. A rollback to an earlier
+    /// savepoint removes the pin.
     pub fn pin(&self, span: Span) {
         let state = &mut *self.core.state.lock();
         // The only other writers of an owned span are the transactions that write it ahead for this commit.
         if !state.owned.contains_span(&span) {
             state.reads.keep_provisional();
-            state.pins.push((state.boundaries.statement, state.timestamp.at, span));
+            state.pins.push((state.command, state.timestamp.at, span));
         }
     }
 
@@ -388,6 +389,7 @@ impl Transaction {
                 state.boundaries.savepoints.insert(savepoint.0);
                 let to = state.command;
                 state.buffer.undo(savepoint.0, to);
+                state.pins.retain(|(command, ..)| *command < savepoint.0);
                 let round = state.next_command().0;
                 let undone = state.locks.undo(savepoint.0);
                 state.charge_locks();
