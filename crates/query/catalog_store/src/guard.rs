@@ -24,8 +24,6 @@ pub struct UsedTables {
     cache: Arc<CatalogCache>,
     /// The weakest use that is checked when the commit timestamp moves.
     from: TableUse,
-    /// Statements may run under a catalog that was outdated before they began.
-    keeps_snapshot: bool,
     /// The uses of each version of a table.
     used: Mutex<BTreeMap<Oid, SmallVec<[Used; 1]>>>,
     /// The tables whose descriptors the transaction has written, numbered in that order. Their row locks guard them.
@@ -66,9 +64,8 @@ pub struct TableModes {
 impl UsedTables {
     pub fn new(cache: Arc<CatalogCache>, isolation: Isolation) -> Arc<UsedTables> {
         let from = if isolation == Isolation::Serializable { TableUse::Read } else { TableUse::Lock };
-        let keeps_snapshot = isolation != Isolation::ReadCommitted;
         let (used, defined, locks) = Default::default();
-        Arc::new(UsedTables { cache, from, keeps_snapshot, used, defined, locks })
+        Arc::new(UsedTables { cache, from, used, defined, locks })
     }
 
     /// Records the tables of a plan before it runs. The result allows an undo if the statement has to be planned again.
@@ -141,8 +138,7 @@ impl UsedTables {
             if let Some(name) = child_with_new_key(&it.table, then, now, &is_own) {
                 return Some(conflict_on("Table", &name));
             }
-            // ALTER TYPE does not wait for writers. One with a current catalog has locked its rows before the change.
-            let types = self.keeps_snapshot.then(|| then.types_stored_in(&it.table))?.into_iter();
+            let types = then.types_stored_in(&it.table).into_iter();
             let mut row_types = types.filter(|(kind, oid)| *kind == DescriptorKind::Relation && !is_own(*oid));
             row_types.find_map(|id| changed_definition(then, now, id))
         };

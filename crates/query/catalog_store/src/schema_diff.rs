@@ -1,7 +1,7 @@
 //! Decides whether a schema change affects a transaction that has used the earlier version of a descriptor.
 //!
 //! Every new version does, unless the two are equal once the parts that are known to be harmless are erased from both. A field
-//! that this file does not name is therefore guarded. DDL takes its table locks by the same rule ([`lock_for_change`]), so it
+//! that this file does not name is therefore guarded. DDL takes its table locks by the same rule ([`locks_for_change`]), so it
 //! waits for exactly the open writers that it would otherwise fail.
 
 use std::sync::Arc;
@@ -18,8 +18,21 @@ pub fn is_unchanged(then: &Table, now: &Table, how: TableUse) -> bool {
     Arc::ptr_eq(then, now) || has_same_rules(then, now, how) && has_same_indexes(then, now, how)
 }
 
-/// The table lock that excludes the writers and row lockers which a change affects. `now` is `None` for a dropped relation.
-pub fn lock_for_change(then: &Table, now: Option<&Table>) -> Option<LockMode> {
+/// The table locks that exclude the writers and row lockers which the change of a relation affects. `catalog` has the change.
+pub fn locks_for_change(then: &Table, catalog: &Catalog) -> Vec<(Table, LockMode)> {
+    let now = catalog.table(then.oid);
+    let mut locks = Vec::from_iter(lock_on_relation(then, now).map(|mode| (then.clone(), mode)));
+    let row_type = |table: &Table| erase_definition(Descriptor::Relation(table.clone()));
+    // A writer would erase a new field from the rows that it updates.
+    if now.is_some_and(|now| row_type(then) != row_type(now)) {
+        let tables = catalog.tables_storing(then.oid).into_iter().filter(|table| !table.is_temporary());
+        locks.extend(tables.map(|table| (table.clone(), LockMode::TableShare)));
+    }
+    locks
+}
+
+/// `now` is `None` for a dropped relation.
+fn lock_on_relation(then: &Table, now: Option<&Table>) -> Option<LockMode> {
     let affects = |how| now.is_none_or(|now| !is_unchanged(then, now, how));
     if affects(TableUse::Lock) && !matches!(then.kind, RelationKind::Sequence(_)) {
         return Some(LockMode::Exclusive);

@@ -221,3 +221,28 @@ fn the_temporary_objects_of_another_session_keep_what_they_depend_on() {
         must(&mut admin, "DROP TYPE crate").await;
     });
 }
+
+#[test]
+fn a_running_cascade_keeps_new_fields_and_labels() {
+    let setup = "CREATE TYPE box_size AS (width int); INSERT INTO parcel (code) VALUES (1);
+        CREATE TABLE tag (code int REFERENCES parcel (code) ON UPDATE CASCADE, s box_size, c colour CHECK (c::text <> ''));
+        INSERT INTO tag VALUES (1, '(1)', 'red')";
+    for (change, update, expected) in [
+        ("ALTER TYPE box_size ADD ATTRIBUTE height int", "UPDATE tag SET s.height = 7", "2 (1,7) red"),
+        ("ALTER TYPE colour ADD VALUE 'blue'", "UPDATE tag SET c = 'blue'", "2 (1) blue"),
+    ] {
+        block_on(async {
+            let [mut admin, mut writer, _] = sessions().await;
+            must(&mut admin, setup).await;
+            let slow =
+                "BEGIN ISOLATION LEVEL READ COMMITTED; UPDATE parcel SET code = 2 WHERE pg_sleep(2)::text = ''; COMMIT";
+            let meanwhile = async {
+                for text in ["SELECT pg_sleep(1)", change, update] {
+                    must(&mut admin, text).await;
+                }
+            };
+            tokio::join!(must(&mut writer, slow), meanwhile);
+            assert_eq!(outcome(&mut admin, "SELECT concat_ws(' ', code, s, c) FROM tag").await, expected);
+        });
+    }
+}

@@ -81,6 +81,21 @@ impl Catalog {
         self.reachable_from(table, |edge, _| is_type_of_values(edge))
     }
 
+    /// The tables whose rows contain values of a relation's row type, at any depth.
+    pub fn tables_storing(&self, relation: Oid) -> Vec<&Table> {
+        let (mut found, mut pending) = (BTreeSet::new(), vec![ObjectId::Relation(relation)]);
+        while let Some(ty) = pending.pop() {
+            for edge in self.edges_to(ty, ty).into_iter().filter(is_type_of_values) {
+                let container = match edge.dependent {
+                    ObjectId::Column { table, .. } => ObjectId::Relation(table),
+                    other => other,
+                };
+                pending.extend(found.insert(container).then_some(container));
+            }
+        }
+        found.into_iter().filter_map(|container| self.table(container.oid())).filter(|table| table.is_table()).collect()
+    }
+
     /// `follows` is told whether an edge starts in another relation than `table`.
     fn reachable_from(&self, table: &Table, follows: impl Fn(&Dependency, bool) -> bool) -> BTreeSet<DescriptorId> {
         let (mut found, mut pending) = (BTreeSet::new(), vec![Descriptor::Relation(table.clone())]);

@@ -421,7 +421,7 @@ impl<'a> Editor<'a> {
         let (mut locks, mut replaces_definitions) = (Vec::new(), false);
         for old in self.replaced() {
             if let Descriptor::Relation(old) = old {
-                locks.extend(schema_diff::lock_for_change(&old, self.catalog.table(old.oid)).map(|mode| (old, mode)));
+                locks.extend(schema_diff::locks_for_change(&old, &self.catalog));
             } else {
                 replaces_definitions = true;
             }

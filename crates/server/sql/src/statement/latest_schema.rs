@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use catalog::{Catalog, DescriptorKind, Table, TableUse};
 use catalog_store::schema_diff::{changed_definition, is_unchanged, missed_by_use};
-use sqlstate::SqlResult;
+use sqlstate::{Retry, SqlError, SqlResult};
 use txn::{Isolation, TxnError};
 use types::Oid;
 
@@ -97,4 +97,12 @@ pub(super) fn check_commit(cx: &StatementContext) -> SqlResult<()> {
         block.schema.missed.take().filter(|_| block.open().is_some_and(|open| open.txn.is_writer()))
     };
     cx.session.block(missed).flatten().map_or(Ok(()), |what| Err(TxnError::SchemaChanged { what }.into()))
+}
+
+/// Lets a statement restart if its invalid value may be a new enum label, which a cascade or a recheck finds in a newer row.
+pub(super) async fn restart_for_labels(cx: &StatementContext, error: SqlError) -> SqlError {
+    match cx.guard(cx.server().catalogs.latest(None)).await {
+        Ok(latest) if cx.catalog().with_labels_of(&latest, false).is_some() => error.retryable(Retry::Statement),
+        _ => error,
+    }
 }

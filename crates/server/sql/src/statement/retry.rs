@@ -10,7 +10,7 @@ use std::time::Duration;
 use sqlstate::{Notice, Retry, SqlError, SqlResult};
 use txn::TxnError;
 
-use super::{StatementContext, snapshot, transaction};
+use super::{StatementContext, latest_schema, snapshot, transaction};
 
 /// Retries of each kind before the client gets the error.
 const RETRIES_MAX: u32 = 100;
@@ -81,6 +81,10 @@ pub async fn retry<A: Attempt>(cx: &StatementContext, unit: Unit, attempt: &mut 
         let is_new_duplicate = error.state() == sqlstate::UNIQUE_VIOLATION && duplicate.as_ref() != Some(&error);
         let error = if unit == Unit::Statement && is_new_duplicate {
             Box::pin(as_conflict(cx, duplicate.insert(error))).await
+        } else if error.state() == sqlstate::INVALID_BINARY_REPRESENTATION
+            && cx.session.open().is_some_and(|open| open.txn.is_writer())
+        {
+            Box::pin(latest_schema::restart_for_labels(cx, error)).await
         } else {
             error
         };
