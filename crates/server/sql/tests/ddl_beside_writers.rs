@@ -205,11 +205,15 @@ fn the_temporary_objects_of_another_session_keep_what_they_depend_on() {
         let [mut admin, mut owner, _] = sessions().await;
         must(&mut admin, "CREATE DOMAIN side AS int; CREATE TYPE crate AS (width side)").await;
         must(&mut owner, "CREATE TEMP TABLE stack (c crate[]); CREATE TEMP VIEW peek AS TABLE unrelated").await;
+        must(&mut owner, "CREATE TEMP TABLE load (n int CHECK ((ROW(0, n)::trip_3)::text <> ''))").await;
         for (change, expected) in [
             ("DROP TYPE crate", "2BP01"),
             ("DROP TABLE unrelated", "2BP01"),
             ("DROP TYPE crate CASCADE", "0A000"),
             ("ALTER TYPE crate ALTER ATTRIBUTE width TYPE text", "0A000"),
+            ("ALTER TABLE unrelated ALTER n TYPE text", "0A000"),
+            ("ALTER TABLE unrelated ADD m int", "ok"),
+            ("ALTER TABLE trip_3 DROP day", "0A000"),
             ("ALTER DOMAIN side SET NOT NULL", "0A000"),
             ("ALTER TYPE crate ADD ATTRIBUTE height int", "ok"),
         ] {

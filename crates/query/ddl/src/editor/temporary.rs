@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use catalog::{
-    Deparser, Descriptor, DescriptorId, DescriptorKind, DomainDefinition, FIRST_USER_OID, ObjectId, Table,
-    TableDescriptor,
+    Catalog, Deparser, Descriptor, DescriptorId, DescriptorKind, DomainDefinition, FIRST_USER_OID, ObjectId, Referent,
+    StoredExpr, Table, TableDescriptor,
 };
 use catalog_store::temporary::{Dependent, dependent_key, dependents};
 use sqlstate::{SqlError, SqlResult};
@@ -73,13 +73,23 @@ impl Editor<'_> {
         }
         let Descriptor::Relation(table) = dependent else { return None };
         let stored = self.cx.catalog.types_stored_in(table);
+        let computed: Vec<ObjectId> = expressions_of(table).flat_map(StoredExpr::objects).collect();
         let is_affected = |(id, impact): &&(DescriptorId, Impact)| {
+            let has_other_fields = id.0 == DescriptorKind::Relation && self.descriptor(*id).is_some();
             stored.contains(id) && (*impact == Impact::Values || computes_with_user_types(table))
+                || has_other_fields && computed.contains(&ObjectId::Relation(id.1))
+                || edges.iter().any(|edge| edge.referenced.descriptor() == *id && self.is_retyped(edge.referenced))
         };
         let &((kind, oid), _) = changed.iter().find(is_affected)?;
         let ty = describe(if kind == DescriptorKind::Type { ObjectId::Type(oid) } else { ObjectId::Relation(oid) });
-        let message = format!("cannot alter or drop {ty} because a temporary table of another session uses it");
+        let message = format!("cannot alter or drop {ty} because a temporary relation of another session uses it");
         Some(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_detail(detail))
+    }
+
+    fn is_retyped(&self, object: ObjectId) -> bool {
+        let ObjectId::Column { table, column } = object else { return false };
+        let type_in = |catalog: &Catalog| catalog.table(table)?.column(column).map(|column| column.ty);
+        type_in(self.cx.catalog).zip(type_in(&self.catalog)).is_some_and(|(old, new)| old != new)
     }
 
     fn impact_on_users(&self, old: &Descriptor) -> Option<Impact> {
@@ -92,6 +102,19 @@ impl Editor<'_> {
             _ => None,
         }
     }
+}
+
+fn expressions_of(table: &TableDescriptor) -> impl Iterator<Item = &StoredExpr> {
+    let of_columns = table.columns.iter().flat_map(|column| column.default.iter().chain(&column.generated));
+    let of_indexes = table.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate));
+    let of_partitions = table.partition_scheme().into_iter().flat_map(|scheme| &scheme.expressions);
+    let of_checks = table.checks.iter().map(|check| &check.condition);
+    let of_triggers = table.triggers.iter().filter_map(|trigger| trigger.condition.as_ref());
+    let literals = table.query().into_iter().flat_map(|query| &query.references).filter_map(|it| match &it.target {
+        Referent::Literal(constant) => Some(constant),
+        _ => None,
+    });
+    of_columns.chain(of_indexes).chain(of_partitions).chain(of_checks).chain(of_triggers).chain(literals)
 }
 
 fn is_stricter(old: &DomainDefinition, new: &DomainDefinition) -> bool {

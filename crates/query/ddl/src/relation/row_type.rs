@@ -48,6 +48,35 @@ pub fn follow_dropped_fields(editor: &mut Editor<'_>, objects: &[ObjectId]) -> S
     Ok(())
 }
 
+/// Fails if a field of the relation cannot get another type, because a stored expression has a value of its row type.
+pub fn check_not_computed(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlResult<()> {
+    let Some(ty) = relation.row_type() else { return Ok(()) };
+    let (containers, users) = users_of(&editor.catalog, relation.oid);
+    for mut descriptor in users.into_iter().filter_map(|id| editor.descriptor(id)) {
+        let is_own_row = has_row_type(&editor.catalog, &descriptor, ty);
+        let mut is_affected = |node: &Expr| match node {
+            Expr::Const { value: Datum::Null, .. } => false,
+            // `whole_row` adjusts it.
+            Expr::Row { fields, .. } if is_own_row && fields.iter().all(|it| matches!(it, Expr::Column { .. })) => {
+                false
+            }
+            _ => ObjectId::of_type(node.ty().oid).is_some_and(|it| containers.contains(&it)),
+        };
+        for (user, _, stored) in expressions_of(&mut descriptor) {
+            if stored.to_expr().is_ok_and(|expr| expr.any(&mut is_affected)) {
+                let message = format!("cannot alter \"{}\" because {} uses it", relation.name, editor.describe(user));
+                return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// True for the relation of a row type, and for its partitions.
+fn has_row_type(catalog: &Catalog, descriptor: &Descriptor, ty: Oid) -> bool {
+    matches!(descriptor, Descriptor::Relation(table) if whole_row::row_types(catalog, table).contains(&ty))
+}
+
 fn follow(
     editor: &mut Editor<'_>,
     relation: Oid,
@@ -60,10 +89,7 @@ fn follow(
     let (containers, users) = users_of(&editor.catalog, relation.oid);
     for id in users {
         let Some(mut descriptor) = editor.descriptor(id) else { continue };
-        let is_own_row = match &descriptor {
-            Descriptor::Relation(table) => whole_row::row_types(&editor.catalog, table).contains(&ty),
-            _ => false,
-        };
+        let is_own_row = has_row_type(&editor.catalog, &descriptor, ty);
         let change = Change { catalog: &editor.catalog, ty, fields, removed, is_own_row };
         let mut is_changed = false;
         for (user, is_key, stored) in expressions_of(&mut descriptor) {

@@ -57,6 +57,7 @@ pub fn alter(editor: &mut Editor<'_>, name: &ObjectName, changes: &[AttributeCha
                 columns::check_unused(editor, &relation, &column)?;
                 check_not_stored(editor, &relation)?;
                 check_retypable(editor, &relation)?;
+                row_type::check_not_computed(editor, &relation)?;
                 ty.assign_to(editor, columns::column_mut(&mut relation, column.id));
                 editor.save_table(relation);
             }

@@ -12,7 +12,7 @@ use types::{Definitions, SqlType, numeric_precision_and_scale};
 
 use crate::relation::columns::{ColumnType, check_unused};
 use crate::relation::index::define;
-use crate::relation::{columns, partitions, whole_row};
+use crate::relation::{columns, partitions, row_type, whole_row};
 use crate::table::alter::alteration::Alteration;
 use crate::user_type::composite;
 use crate::{Editor, options};
@@ -60,6 +60,7 @@ impl Alteration {
         if whole_row::is_checked_or_indexed(&editor.catalog, &before) {
             return Err(SqlError::not_supported("changing a column's type while a check or index uses the whole row"));
         }
+        row_type::check_not_computed(editor, &before)?;
         convert_expressions(editor, changed)?;
         options::column::reset_storage(changed);
         self.retyped.insert(id);
