@@ -169,7 +169,8 @@ impl Binder<'_> {
     pub(super) fn is_null(&mut self, written: &ast::Expr, negated: bool) -> SqlResult<Expr> {
         let mut tests = Vec::new();
         match self.expr(written)? {
-            Expr::Row { fields, .. } => {
+            // A stored expression keeps the row, which follows the columns that its type gains or loses.
+            Expr::Row { fields, ty } if !(self.is_definition && ty.is_composite()) => {
                 for field in fields {
                     tests.push(self.is_null_value(field, negated, written.at)?);
                 }
