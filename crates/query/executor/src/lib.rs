@@ -30,6 +30,7 @@ mod plan_ref;
 pub mod plpgsql;
 mod point;
 mod profile;
+mod representation;
 mod row_format;
 mod row_locks;
 mod scan;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use catalog::Catalog;
+use catalog::{Catalog, SearchPath};
 use sqlstate::SqlResult;
 use syntax::plpgsql::ast::VariableId;
-use types::{Datum, SqlType};
+use types::{CompositeLayout, Datum, PartTypes, SqlType};
 
 use super::convert::Evaluator;
 use super::program::Layout;
@@ -91,7 +91,7 @@ impl Frame {
     }
 
     /// Moves to the catalog that a statement has left. A row whose type was altered becomes a `record` of its former
-    /// columns, so that its fields keep their meaning.
+    /// columns, so that its fields keep their meaning. Rows in an array or in another row take the new definition.
     pub fn follow(&mut self, catalog: Arc<Catalog>) {
         if Arc::ptr_eq(&catalog, &self.catalog) {
             return;
@@ -104,6 +104,9 @@ impl Frame {
             self.types.iter_mut().zip(&self.values).filter(|(ty, value)| ty.is_composite() && !value.is_null())
         {
             *ty = columns(&self.catalog, *ty).filter(|former| Some(*former) != columns(&catalog, *ty)).unwrap_or(*ty);
+        }
+        for (ty, value) in self.types.iter().zip(&mut self.values).filter(|(ty, _)| ty.has_parts()) {
+            adjust_rows(value, *ty, &self.catalog, &catalog);
         }
         self.catalog = catalog;
     }
@@ -119,5 +122,24 @@ impl Frame {
 
     pub fn invalidate(&mut self) {
         self.epoch += 1;
+    }
+}
+
+/// Converts the composite values in `value` as if they had been stored under `then`, and were read under `now`.
+fn adjust_rows(value: &mut Datum, ty: SqlType, then: &Catalog, now: &Catalog) {
+    if let Some(columns) = ty.record_columns() {
+        let Datum::Record(row) = value else { return };
+        for (field, (_, ty)) in Arc::make_mut(row).fields.iter_mut().zip(columns.iter()) {
+            adjust_rows(field, *ty, then, now);
+        }
+        return;
+    }
+    let path = SearchPath::default();
+    let layout = |catalog: &Catalog| CompositeLayout::of(ty, &catalog.definitions(&path));
+    if let Some((old, new)) = layout(then).zip(layout(now)).filter(|(old, new)| old != new)
+        && let Some(types) = PartTypes::of(ty, &now.definitions(&path))
+    {
+        *value = new.restore(&old.to_stored(value));
+        types.restore(value);
     }
 }

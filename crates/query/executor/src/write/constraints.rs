@@ -5,6 +5,7 @@ use types::{Datum, Row};
 
 use super::plan::WritePlan;
 use crate::Context;
+use crate::representation::has_representation;
 
 /// PostgreSQL truncates each value in "Failing row contains (…)" to this many bytes.
 const SHOWN_BYTES_MAX: usize = 64;
@@ -19,13 +20,31 @@ impl WritePlan {
 
     /// The position of the first NULL that a NOT NULL constraint forbids.
     #[inline]
-    pub(super) fn forbidden_null(&self, row: &[Datum]) -> Option<usize> {
+    fn forbidden_null(&self, row: &[Datum]) -> Option<usize> {
         self.not_null.iter().copied().find(|position| row[*position].is_null())
     }
 
-    /// 23502 or 23514. A table rewrite passes `only_validated`, because existing rows may violate a NOT VALID constraint.
+    /// The position of the first row value that was made before its type was altered, as in a variable or a cursor.
+    #[inline]
+    fn outdated_value(&self, ctx: &Context, row: &[Datum]) -> Option<usize> {
+        let found = self.composites.iter().find(|(at, ty)| !has_representation(&ctx.shared.catalog, &row[*at], *ty));
+        found.map(|(position, _)| *position)
+    }
+
+    /// Whether [`WritePlan::check_row`] accepts the row, apart from CHECK constraints.
+    #[inline]
+    pub(super) fn fits_columns(&self, ctx: &Context, row: &[Datum]) -> bool {
+        self.forbidden_null(row).is_none() && self.outdated_value(ctx, row).is_none()
+    }
+
+    /// 42804, 23502 or 23514. A table rewrite passes `only_validated`, because existing rows may violate a NOT VALID constraint.
     pub(super) async fn check_row(&self, ctx: &Context, row: &Row, only_validated: bool) -> SqlResult<()> {
         let table = &self.table.name;
+        if let Some(position) = self.outdated_value(ctx, row) {
+            let column = &self.column(position).name;
+            let message = format!("value for column \"{column}\" does not match the current definition of its type");
+            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message).on_column(column));
+        }
         if let Some(position) = self.forbidden_null(row) {
             let column = &self.column(position).name;
             let message =

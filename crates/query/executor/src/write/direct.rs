@@ -62,7 +62,7 @@ pub(super) async fn try_write(ctx: &Context, node: &Modify, writer: &Writer, row
 /// Returns the rows if one is invalid, or if their unique keys are taken or need locks.
 async fn try_insert(ctx: &Context, writer: &Writer, mut rows: Batch) -> SqlResult<Option<Batch>> {
     let (plan, txn, count) = (&*writer.root, ctx.txn(), rows.len());
-    if rows.width() != plan.visible || rows.iter().any(|row| plan.forbidden_null(row).is_some()) {
+    if rows.width() != plan.visible || rows.iter().any(|row| !plan.fits_columns(ctx, row)) {
         return Ok(Some(rows));
     }
     let has_row_id = plan.width > plan.visible;

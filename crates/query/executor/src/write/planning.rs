@@ -44,11 +44,13 @@ impl WritePlan {
             || triggers.0.iter().flatten().any(may_run_statements)
             || checks.iter().any(|check| may_run_statements(&check.condition));
         let not_null = table.visible_columns().enumerate().filter(|(_, column)| column.not_null);
+        let types = table.visible_columns().map(|column| column.ty).enumerate();
         Ok(WritePlan {
             table: table.clone(),
             visible: table.visible_columns().count(),
             width: table.row_columns().count(),
             not_null: not_null.map(|(position, _)| position).collect(),
+            composites: types.filter(|(_, ty)| ty.element().unwrap_or(*ty).is_composite()).collect(),
             checks,
             generated,
             format,

@@ -200,6 +200,7 @@ impl Stages {
             nulls_not_distinct: _,
             include: _,
             shards: _,
+            key_format: _,
             // These do not affect how a row is written.
             oid: _,
             name: _,
@@ -209,7 +210,6 @@ impl Stages {
             parent: _,
             clustered: _,
             collation_version: _,
-            key_format: _,
         } = index;
         if table.primary().is_some_and(|primary| primary.id == *id) {
             return Stage::PrimaryKey.into();

@@ -96,7 +96,7 @@ impl Writer {
     pub fn prepare_plain(&self, ctx: &Context, change: &mut Change) -> bool {
         let plan = &*change.plan;
         let is_plain = plan.stages.permit(FastPath::PlainRow)
-            && change.new.as_ref().is_none_or(|row| plan.forbidden_null(row).is_none())
+            && change.new.as_ref().is_none_or(|row| plan.fits_columns(ctx, row))
             && ctx.fast_paths().take(FastPath::PlainRow);
         if is_plain {
             assign_row_id(ctx, change);

@@ -1,0 +1,47 @@
+//! Whether a value has the variant, and the fields, that its type has in a catalog.
+
+use catalog::{Catalog, RelationKind};
+use types::{Datum, SqlType};
+
+/// A row may lack trailing fields, which are then NULL. Modifiers are not checked.
+pub(crate) fn has_representation(catalog: &Catalog, value: &Datum, ty: SqlType) -> bool {
+    match (value, ty.element()) {
+        (Datum::Null, _) => true,
+        (Datum::Array(array), Some(element)) => {
+            array.elements.iter().all(|it| has_representation(catalog, it, element))
+        }
+        (Datum::Record(row), None) if ty.is_composite() => {
+            let relation = catalog.relation_of_type(ty.oid).filter(|relation| relation.kind != RelationKind::Virtual);
+            relation.is_none_or(|relation| {
+                let mut columns = relation.visible_columns();
+                row.iter().all(|field| columns.next().is_some_and(|it| has_representation(catalog, field, it.ty)))
+            })
+        }
+        _ => !ty.is_composite() && has_variant(value, ty),
+    }
+}
+
+fn has_variant(value: &Datum, ty: SqlType) -> bool {
+    match ty.base() {
+        SqlType::TEXT | SqlType::VARCHAR | SqlType::BPCHAR | SqlType::JSON => matches!(value, Datum::Text(_)),
+        SqlType::BOOL
+        | SqlType::INT2
+        | SqlType::INT4
+        | SqlType::INT8
+        | SqlType::FLOAT4
+        | SqlType::FLOAT8
+        | SqlType::NUMERIC
+        | SqlType::BYTEA
+        | SqlType::DATE
+        | SqlType::TIME
+        | SqlType::TIMETZ
+        | SqlType::TIMESTAMP
+        | SqlType::TIMESTAMPTZ
+        | SqlType::INTERVAL
+        | SqlType::UUID
+        | SqlType::OID
+        | SqlType::JSONB => value.natural_type() == ty.base(),
+        // The remaining types, those of the system catalogs, borrow the representation of another type.
+        _ => true,
+    }
+}
