@@ -46,7 +46,10 @@ fn changes_since_the_snapshot_do_not_fail_ddl() {
         assert_eq!(texts(&mut one, "SELECT * FROM t ORDER BY a").await, ["1 10 7 -", "2 20 7 -"]);
         assert_eq!(texts(&mut one, "SELECT a FROM t WHERE b = 20").await, ["2"]);
         assert_eq!(texts(&mut one, "SELECT a FROM t WHERE c = 7 ORDER BY a").await, ["1", "2"]);
-        run(&mut one, "INSERT INTO t VALUES (4, 30) ON CONFLICT (b) DO NOTHING").await.unwrap();
+        // The new index has a row that the snapshot does not show.
+        run(&mut one, "SAVEPOINT s").await.unwrap();
+        assert_eq!(refused(&mut one, "INSERT INTO t VALUES (4, 30) ON CONFLICT (b) DO NOTHING").await, "40001");
+        run(&mut one, "ROLLBACK TO s").await.unwrap();
         run(&mut one, "CREATE TABLE kept AS SELECT a FROM t").await.unwrap();
         assert_eq!(texts(&mut one, "SELECT a FROM kept ORDER BY a").await, ["1", "2"]);
         run(&mut one, "COMMIT").await.unwrap();
