@@ -44,10 +44,10 @@ impl Copies {
         self.0.len() >= COPIES_MAX
     }
 
-    pub fn add(&mut self, command: CommandId, read_at: Timestamp, sources: Vec<Span>, target: Span) {
+    pub fn add(&mut self, command: CommandId, read_at: Timestamp, sources: Vec<Span>, target: Span, was_read: bool) {
         if !sources.is_empty() {
             let sources = sources.into_iter().map(|source| (source, false)).collect();
-            self.0.push(QueryCopy { command, read_at, sources, target, was_read: false });
+            self.0.push(QueryCopy { command, read_at, sources, target, was_read });
         }
     }
 

@@ -38,19 +38,20 @@ impl SnapshotReads<'_> {
         self.finish(None);
     }
 
-    /// The result of the reads is stored in `target`, which the transaction owns.
-    pub fn copied_to(self, target: Span) {
-        self.finish(Some(target));
+    /// The result of the reads is stored in `target`, which the transaction owns. A query that `has_effects` may have passed it
+    /// on by other means, such as a setting, so its copy counts as read.
+    pub fn copied_to(self, target: Span, has_effects: bool) {
+        self.finish(Some((target, has_effects)));
     }
 
-    fn finish(self, target: Option<Span>) {
+    fn finish(self, copy: Option<(Span, bool)>) {
         let Some(core) = self.0 else { return };
         let (state, system) = (&mut *core.state.lock(), system_span());
         let (catalog, rows): (Vec<Span>, Vec<Span>) =
             state.reads.take_provisional().into_iter().partition(|span| span.overlaps(&system));
         catalog.into_iter().for_each(|span| state.reads.add_span(span));
-        if let Some(target) = target {
-            state.copies.add(state.command, state.timestamp.at, rows, target);
+        if let Some((target, was_read)) = copy {
+            state.copies.add(state.command, state.timestamp.at, rows, target, was_read);
         }
     }
 }

@@ -56,6 +56,9 @@ fn writes_that_may_depend_on_a_copy_stay_serializable() {
         (COPY, "TRUNCATE source; COMMIT"),
         (COPY, "DROP TABLE source CASCADE; COMMIT"),
         ("CREATE TABLE copied AS SELECT logged(n) FROM source", "COMMIT"),
+("CREATE TABLE copied AS SELECT set_config('app.n', n::text, true) FROM source WHERE id = 1", "INSERT INTO log VALUES (current_setting('app.n')::int); COMMIT"),
+("CREATE TABLE staged (n int);
+            CREATE TABLE copied AS WITH i AS (INSERT INTO staged SELECT n FROM source RETURNING 1 AS n) SELECT n FROM i", "INSERT INTO log SELECT n FROM staged; COMMIT"),
         ("TABLE source; CREATE TABLE copied AS TABLE source", "COMMIT"),
     ];
     for (before, after) in cases {

@@ -93,13 +93,14 @@ pub async fn load_query(editor: &mut Editor<'_>, table: &Table, mut query: Bound
         statistics.insert(source.oid, editor.cx.host.statistics(source).await?);
     }
     query.plan.attach_statistics(&mut |source| statistics.get(&source.oid)?.clone());
+    let has_effects = query.plan.nodes().any(|node| node.is_volatile() || matches!(node, Node::Modify(_)));
     let plan = bind::load_rows(table, query.plan, None);
     let plan =
         optimise(plan, &mut Planning { slots: query.slots, cancellation: &|| editor.cx.host.check_cancellation() })?;
     let txn = editor.cx.txn;
     let reads = txn.snapshot_reads();
     let rows = load(editor, table, &plan).await?;
-    reads.copied_to(table_span(table.storage().expect("a query is stored in a relation with rows")));
+    reads.copied_to(table_span(table.storage().expect("a query is stored in a relation with rows")), has_effects);
     Ok(rows)
 }
 
