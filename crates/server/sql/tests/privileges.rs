@@ -110,6 +110,34 @@ fn an_open_transaction_uses_todays_views_and_functions() {
 }
 
 #[test]
+fn an_old_snapshot_gains_nothing_from_later_changes() {
+    const OBJECTS: &str = "CREATE TABLE hidden AS TABLE t;
+        CREATE TABLE child (id int REFERENCES t ON DELETE CASCADE); INSERT INTO child VALUES (1); ALTER TABLE child OWNER TO ann;
+        CREATE FUNCTION tell() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE '%', current_user; END $$;
+        CREATE TRIGGER tell BEFORE DELETE ON child FOR EACH ROW EXECUTE FUNCTION tell();
+        CREATE FUNCTION f() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 1; END'";
+    const NEW_BODY: &str = "CREATE FUNCTION g() RETURNS int RETURN 2;
+        CREATE OR REPLACE FUNCTION f() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN g(); END'";
+    for (change, statement, expected) in [
+        ("DROP FUNCTION tell CASCADE; ALTER TABLE child OWNER TO root", "DELETE FROM t", "40001"),
+        ("TRUNCATE hidden; GRANT SELECT ON hidden TO ann", "TABLE hidden", "42501"),
+        ("ALTER FUNCTION f SECURITY DEFINER", "SELECT f()", "40001"),
+        (NEW_BODY, "SELECT f()", "40001"),
+    ] {
+        block_on(async move {
+            let server = server(Vec::new()).await;
+            let mut root = connect(&server).await;
+            execute(&mut root, SETUP).await;
+            execute(&mut root, OBJECTS).await;
+            let mut ann = log_in(&server, "ann").await;
+            execute(&mut ann, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM t").await;
+            execute(&mut root, change).await;
+            assert_eq!(outcome(&mut ann, statement).await, expected, "{change}");
+        });
+    }
+}
+
+#[test]
 fn operating_the_cluster_needs_privileges() {
     block_on(async {
         let server = server(Vec::new()).await;

@@ -9,6 +9,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use sqlstate::{SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
 use types::Oid;
 
 use super::{Catalog, Protection};
@@ -30,9 +31,18 @@ impl Catalog {
                     let mut descriptor = with_privileges(&old.descriptor, &entry.descriptor);
                     if let (Descriptor::Relation(shown), Descriptor::Relation(then), Descriptor::Relation(present)) =
                         (&mut descriptor, &old.descriptor, &entry.descriptor)
-                        && (is_historic || has_lost_column(then, present))
+                        && (is_historic || has_lost_data(then, present))
                     {
                         now.keep_common_grants(Arc::make_mut(shown), then);
+                    }
+                    if is_reassigned(&old.descriptor, &entry.descriptor) {
+                        catalog.reassigned.insert(id.1);
+                    }
+                    if let (Descriptor::Routine(then), Descriptor::Routine(present)) =
+                        (&old.descriptor, &entry.descriptor)
+                        && then.source != present.source
+                    {
+                        catalog.redefined.insert(id.1);
                     }
                     catalog.put(old.committed, descriptor);
                 }
@@ -44,9 +54,9 @@ impl Catalog {
                 continue;
             }
             match &entry.descriptor {
-                dropped if self.lends_privileges(dropped) => catalog.remove(id.0, id.1),
+                dropped if self.lends_privileges(dropped) && !self.is_column_type(id.1) => catalog.remove(id.0, id.1),
                 // Any of its grants may have been revoked before it was dropped.
-                Descriptor::Relation(table) if is_historic => {
+                Descriptor::Relation(table) if is_historic || self.lends_privileges(&entry.descriptor) => {
                     let table = TableDescriptor {
                         acl: Acl::default(),
                         column_acls: Vec::new(),
@@ -58,6 +68,41 @@ impl Catalog {
             }
         }
         Some(catalog)
+    }
+
+    /// The role as which a referential action runs the table's code. Fails with 40001 if that code is older than the owner.
+    pub fn owner_of_code(&self, table: &TableDescriptor) -> SqlResult<Oid> {
+        if self.reassigned.contains(&table.oid) {
+            return Err(schema_changed(format!("Table \"{}\" has a new owner.", table.name)));
+        }
+        Ok(table.owner)
+    }
+
+    /// The same for a SECURITY DEFINER routine, which could reach functions and triggers that were dropped since the snapshot.
+    pub fn definer_of(&self, routine: &RoutineDescriptor) -> SqlResult<Oid> {
+        if self.reassigned.contains(&routine.oid) || self.newer.contains(&routine.oid) {
+            return Err(schema_changed(format!("Function \"{}\" has a new definer.", routine.name)));
+        }
+        Ok(routine.owner)
+    }
+
+    /// The error that a failed call of a routine reports. A body that is newer than the snapshot may need objects that the
+    /// snapshot lacks, and a retry finds them.
+    pub fn error_of_call(&self, routine: Oid, error: SqlError) -> SqlError {
+        use sqlstate::{UNDEFINED_COLUMN, UNDEFINED_FUNCTION, UNDEFINED_OBJECT, UNDEFINED_TABLE};
+        let is_undefined =
+            matches!(error.state(), UNDEFINED_COLUMN | UNDEFINED_FUNCTION | UNDEFINED_OBJECT | UNDEFINED_TABLE);
+        if is_undefined && self.redefined.contains(&routine) {
+            return schema_changed(format!("In the transaction's snapshot, {}.", error.0.message));
+        }
+        error
+    }
+
+    /// True if a column has the relation's row type, so that its values cannot be read without the relation.
+    fn is_column_type(&self, relation: Oid) -> bool {
+        self.dependents(ObjectId::Relation(relation))
+            .iter()
+            .any(|edge| matches!(edge.dependent, ObjectId::Column { table, .. } if table != relation))
     }
 
     /// True for an object whose use gives a role the privileges of another. A trigger function does not count: the old
@@ -120,8 +165,25 @@ impl Catalog {
     }
 }
 
-fn has_lost_column(then: &TableDescriptor, now: &TableDescriptor) -> bool {
-    then.visible_columns().any(|column| now.column(column.id).is_none_or(|column| column.dropped))
+fn schema_changed(detail: String) -> SqlError {
+    SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED).with_detail(detail).with_hint(TRY_AGAIN)
+}
+
+fn is_reassigned(then: &Descriptor, now: &Descriptor) -> bool {
+    match (then, now) {
+        (Descriptor::Relation(then), Descriptor::Relation(now)) => then.owner != now.owner,
+        (Descriptor::Routine(then), Descriptor::Routine(now)) => {
+            (then.owner, then.security_definer) != (now.owner, now.security_definer)
+        }
+        _ => false,
+    }
+}
+
+/// True if a schema change has removed a column, or has replaced the storage or the partitions.
+fn has_lost_data(then: &TableDescriptor, now: &TableDescriptor) -> bool {
+    then.storage() != now.storage()
+        || then.partition_scheme() != now.partition_scheme()
+        || then.visible_columns().any(|column| now.column(column.id).is_none_or(|column| column.dropped))
 }
 
 /// Names stay as they were, because another object may have had today's name then.

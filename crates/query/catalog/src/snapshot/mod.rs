@@ -68,6 +68,10 @@ pub struct Catalog {
     newer: OrdSet<Oid>,
     /// The later version whose privileges [`Catalog::with_privileges_of`] has applied.
     privileges_version: Option<Timestamp>,
+    /// The routines to which it has given a later body.
+    redefined: OrdSet<Oid>,
+    /// The tables and routines whose code it has made run as another role.
+    reassigned: OrdSet<Oid>,
     recorder: Option<Arc<Mutex<Lookups>>>,
 }
 

@@ -138,7 +138,8 @@ impl Host for SessionHost {
         Box::pin(async move {
             self.authorize_call(routine)?;
             let cx = self.caller(ctx, None);
-            cx.session.dispatch.call(&cx, RoutineCall { routine: routine.oid, args, arg_types, ty }).await
+            let result = cx.session.dispatch.call(&cx, RoutineCall { routine: routine.oid, args, arg_types, ty }).await;
+            result.map_err(|error| cx.catalog().error_of_call(routine.oid, error))
         })
     }
 
@@ -153,7 +154,9 @@ impl Host for SessionHost {
         Box::pin(async move {
             self.authorize_call(routine)?;
             let cx = self.caller(ctx, None);
-            cx.session.dispatch.call_set(&cx, RoutineCall { routine: routine.oid, args, arg_types, ty }).await
+            let result =
+                cx.session.dispatch.call_set(&cx, RoutineCall { routine: routine.oid, args, arg_types, ty }).await;
+            result.map_err(|error| cx.catalog().error_of_call(routine.oid, error))
         })
     }
 
@@ -164,7 +167,8 @@ impl Host for SessionHost {
     ) -> BoxFuture<'a, SqlResult<Option<Row>>> {
         Box::pin(async move {
             let cx = self.caller(ctx, Some(call.table.oid));
-            cx.session.dispatch.call_trigger(&cx, call).await
+            let result = cx.session.dispatch.call_trigger(&cx, call).await;
+            result.map_err(|error| cx.catalog().error_of_call(call.function, error))
         })
     }
 

@@ -46,7 +46,8 @@ impl StatementContext {
         if !routine.security_definer {
             return (!routine.settings.is_empty()).then(|| self.override_settings(&routine.settings)).transpose();
         }
-        let (catalog, mut guard) = (self.catalog(), self.act_as(routine.owner));
+        let catalog = self.catalog();
+        let mut guard = self.act_as(catalog.definer_of(routine)?);
         for (name, text) in &routine.settings {
             guard.overridden.push(self.state().settings(|settings| settings.override_with(&catalog, name, text))?);
         }
