@@ -67,6 +67,11 @@ pub trait Host: Send + Sync {
         None
     }
 
+    /// Restores the session's present settings when the result is dropped.
+    fn preserve_settings(&self) -> Option<Box<dyn Send>> {
+        None
+    }
+
     /// The rows of a built-in set-returning function that needs the session.
     fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<Row>>;
 

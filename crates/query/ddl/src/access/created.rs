@@ -69,7 +69,9 @@ fn check_partition(editor: &Editor<'_>, statement: &Ddl, before: &Table, after: 
         Ddl::CreateTrigger(_) if before.triggers != after.triggers => {
             editor.principal().require(&Securable::Relation(before.oid), Privileges::TRIGGER)
         }
-        Ddl::AlterTable(_) | Ddl::Rename(_) if before.columns != after.columns || before.checks != after.checks => {
+        Ddl::AlterTable(_) | Ddl::Rename(_)
+            if before.visible_columns().ne(after.visible_columns()) || before.checks != after.checks =>
+        {
             editor.require_owner(before.owner, || format!("table {}", before.name))
         }
         _ => Ok(()),

@@ -13,6 +13,7 @@ use functions::Expr;
 use keyspace::{IndexId, index_span, table_span};
 use planner::bind::{self, Bound};
 use planner::optimise::{Planning, optimise};
+use planner::plan::write::{Modify, Operation};
 use planner::plan::{Field, Node, Plan, Scan};
 use sqlstate::{SqlError, SqlResult};
 use txn::ScanSpec;
@@ -62,7 +63,9 @@ pub async fn copy_rows(
     let exprs = new.visible_columns().map(value).collect();
     let input = Box::new(whole_scan(editor, old, old.visible_columns().collect()).await?);
     let rows = Plan::new(Node::Project { input, exprs }, new.visible_columns().map(field).collect());
-    let copied = load(editor, new, &bind::load_rows(new, rows, None)).await?;
+    // USING and a new default belong to the statement. Only the table's stored expressions run as its owner.
+    let modify = Modify { input_role: Some(editor.cx.user), ..Modify::new(new.clone(), rows, Operation::Load) };
+    let copied = load(editor, new, &Plan::new(Node::Modify(Box::new(modify)), Vec::new())).await?;
     editor.cx.host.inherit_statistics(old, new, copied, values.keys().copied().collect()).await
 }
 

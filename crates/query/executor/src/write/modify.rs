@@ -78,7 +78,12 @@ impl Operator for Modify {
                 self.state = State::Running(modification);
             }
             let State::Running(modification) = &mut self.state else { return Ok(None) };
-            while let Some(mut batch) = self.input.next(ctx).await? {
+            loop {
+                let as_role = self.node.input_role.and_then(|role| ctx.shared.host.run_as(role));
+                let Some(mut batch) = self.input.next(ctx).await? else { break };
+                drop(as_role);
+                // The table's functions must not choose the search path under which that role computes the next rows.
+                let _settings = self.node.input_role.and_then(|_| ctx.shared.host.preserve_settings());
                 if self.input.is_final() && !modification.is_last_write {
                     let Some(declined) = modification.write_directly(ctx, batch).await? else { continue };
                     batch = declined;

@@ -228,7 +228,8 @@ impl Stages {
 
     /// The stages of a statement, given those of its table.
     pub fn for_statement(self, node: &Modify) -> Stages {
-        let Modify { operation, view_checks, policy_checks, returning, table: _, input: _, location: _ } = node;
+        let Modify { operation, view_checks, policy_checks, returning, table: _, input: _, location: _, input_role: _ } =
+            node;
         let mut stages = self
             | Stage::ViewChecks.when(!view_checks.is_empty())
             | Stage::Policies.when(!policy_checks.is_empty())

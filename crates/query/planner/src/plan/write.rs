@@ -28,6 +28,8 @@ pub struct Modify {
     /// boolean, true if the row was updated.
     pub returning: Vec<Expr>,
     pub location: LocationColumns,
+    /// The role that computes the input, if it is not the one that stores the rows.
+    pub input_role: Option<types::Oid>,
 }
 
 /// The positions, in the row that RETURNING reads, of the system columns that are known only once the row is stored.
@@ -195,6 +197,7 @@ impl Modify {
             policy_checks: Vec::new(),
             returning: Vec::new(),
             location: LocationColumns::default(),
+            input_role: None,
         }
     }
 

@@ -179,6 +179,10 @@ impl Host for SessionHost {
         Some(Box::new(self.cx.act_as(role)))
     }
 
+    fn preserve_settings(&self) -> Option<Box<dyn Send>> {
+        Some(Box::new(self.cx.preserve_settings()))
+    }
+
     fn expect_evaluations(&self, exprs: &mut dyn Iterator<Item = &Expr>, times: usize, ctx: &EvalContext<'_>) {
         self.functions.expect_evaluations(exprs, times, ctx);
     }

@@ -19,18 +19,35 @@ use crate::settings::Layers;
 #[must_use]
 pub struct Restriction {
     session: Arc<SessionContext>,
-    settings: Layers,
+    _settings: PreservedSettings,
     portals: u64,
     was_restricted: bool,
     _role: SettingsGuard,
 }
 
+/// Restores the session's settings when dropped.
+#[must_use]
+pub(super) struct PreservedSettings {
+    session: Arc<SessionContext>,
+    settings: Layers,
+}
+
+impl Drop for PreservedSettings {
+    fn drop(&mut self) {
+        self.session.state.settings(|settings| settings.restore(std::mem::take(&mut self.settings)));
+    }
+}
+
 impl StatementContext {
+    pub(super) fn preserve_settings(&self) -> PreservedSettings {
+        PreservedSettings { session: self.session.clone(), settings: self.state().settings(|settings| settings.mark()) }
+    }
+
     /// Makes `owner` the current role and restricts the session. Returns `None` if it is the current role already.
     pub fn restrict_to(&self, owner: Oid) -> Option<Restriction> {
         (owner != self.state().role().oid).then(|| Restriction {
             session: self.session.clone(),
-            settings: self.state().settings(|settings| settings.mark()),
+            _settings: self.preserve_settings(),
             portals: self.session.portals.mark(),
             was_restricted: self.session.is_restricted.swap(true, Ordering::Relaxed),
             _role: self.act_as(owner),
@@ -41,7 +58,6 @@ impl StatementContext {
 impl Drop for Restriction {
     fn drop(&mut self) {
         self.session.portals.close_since(self.portals);
-        self.session.state.settings(|settings| settings.restore(std::mem::take(&mut self.settings)));
         self.session.is_restricted.store(self.was_restricted, Ordering::Relaxed);
     }
 }

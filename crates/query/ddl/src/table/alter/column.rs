@@ -67,7 +67,7 @@ impl Alteration {
             return Ok(());
         }
         let value = if default.calls_routine() {
-            evaluate_as(editor, self.original.owner, default).await?
+            evaluate(editor, default).await?
         } else {
             editor.cx.host.evaluate(&default)?
         };
@@ -164,9 +164,8 @@ impl Alteration {
     }
 }
 
-/// Evaluates an expression that has no column references, and runs its user functions as `owner`.
-async fn evaluate_as(editor: &Editor<'_>, owner: Oid, expr: Expr) -> SqlResult<Datum> {
-    let _as_owner = editor.cx.host.restrict_to(owner);
+/// Evaluates an expression that has no column references, and may call user functions.
+async fn evaluate(editor: &Editor<'_>, expr: Expr) -> SqlResult<Datum> {
     let plan = Plan::new(Node::Values { rows: vec![Vec::new()] }, Vec::new()).project(vec![expr]);
     let (catalog, mut rows) = (editor.snapshot(), Vec::new());
     let mut keep = |batch: Vec<Row>| -> SqlResult<()> {
