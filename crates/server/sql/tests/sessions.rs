@@ -404,10 +404,9 @@ fn a_new_table_is_there_as_a_whole() {
     });
 }
 
-/// Others draw the old numbers of a sequence that is being restarted until that has committed, and the new ones from then
-/// on, whatever their transactions read.
+/// A restart waits for the transactions that use the sequence. Others get the new values, whatever their snapshots are.
 #[test]
-fn a_restarted_sequence_is_the_old_one_to_others_until_the_commit() {
+fn a_restart_of_a_sequence_waits_for_its_users() {
     block_on(async {
         let server = server(Vec::new()).await;
         let (mut one, mut two) = (connect(&server).await, connect(&server).await);
@@ -418,9 +417,15 @@ fn a_restarted_sequence_is_the_old_one_to_others_until_the_commit() {
         run(&mut one, "CREATE SEQUENCE s").await.unwrap();
         run(&mut two, "BEGIN ISOLATION LEVEL SERIALIZABLE").await.unwrap();
         assert_eq!(draw(&mut two).await, "1");
-        run(&mut one, "BEGIN; ALTER SEQUENCE s RESTART WITH 70").await.unwrap();
-        assert_eq!((draw(&mut one).await, draw(&mut two).await), ("70".to_owned(), "2".to_owned()));
-        assert_eq!((draw(&mut one).await, draw(&mut two).await), ("71".to_owned(), "3".to_owned()));
+        let finish = async {
+            run(&mut two, "SELECT pg_sleep(1)").await.unwrap();
+            assert_eq!(draw(&mut two).await, "2");
+            run(&mut two, "COMMIT").await.unwrap();
+        };
+        let (restarted, ()) = tokio::join!(run(&mut one, "BEGIN; ALTER SEQUENCE s RESTART WITH 70"), finish);
+        restarted.unwrap();
+        run(&mut two, "BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT 1").await.unwrap();
+        assert_eq!((draw(&mut one).await, draw(&mut one).await), ("70".to_owned(), "71".to_owned()));
         run(&mut one, "COMMIT").await.unwrap();
         assert_eq!((draw(&mut one).await, draw(&mut two).await), ("72".to_owned(), "73".to_owned()));
         run(&mut two, "COMMIT").await.unwrap();
