@@ -23,7 +23,10 @@ impl Editor<'_> {
             let built = || new.into_iter().flat_map(|new| &new.indexes).filter(|index| old.index(index.id).is_none());
             let is_replaced = new.is_some_and(|new| new.storage() != old.storage())
                 || built().any(|index| old.indexes.iter().any(|before| before.oid == index.oid));
-            let is_changed = is_replaced || new.is_none() || built().next().is_some();
+            // A default partition has narrower bounds once it gets a sibling.
+            let has_new_bounds =
+                old.partition_of.is_some() && new.is_some_and(|new| new.constraint_epoch != old.constraint_epoch);
+            let is_changed = is_replaced || has_new_bounds || new.is_none() || built().next().is_some();
             if (is_changed && host.is_in_use(old.oid)) || (is_replaced && host.is_being_checked(old.oid)) {
                 let message =
                     format!("cannot {tag} \"{}\" because it is being used by active queries in this session", old.name);
