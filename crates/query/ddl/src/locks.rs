@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 
 use catalog::{Catalog, RelationKind, SearchPath, Table};
 use syntax::ast::{
-    AlterTableAction, ColumnChange, ColumnConstraintKind, ColumnDefinition, Ddl, DomainChange, DropBehavior,
-    ObjectKind, ObjectName, ReindexKind, TableConstraint, TableConstraintKind, TableElement,
+    AlterTableAction, ColumnChange, ColumnConstraintKind, ColumnDefinition, ColumnHint, Ddl, DomainChange,
+    DropBehavior, ObjectKind, ObjectName, ReindexKind, TableConstraint, TableConstraintKind, TableElement,
 };
 use txn::LockMode;
 use types::Oid;
@@ -200,6 +200,9 @@ fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
                 }
             }
         }
+        Ddl::Rename(rename) if rename.object.kind == ObjectKind::Index => {
+            found(&rename.object.name, LockMode::ShareUpdateExclusive)
+        }
         Ddl::Rename(rename) if is_of_table(rename.object.kind) => found(&rename.object.name, ACCESS_EXCLUSIVE),
         Ddl::SetSchema { object, .. } | Ddl::OwnerTo { object, .. } if is_of_table(object.kind) => {
             found(&object.name, ACCESS_EXCLUSIVE);
@@ -222,6 +225,10 @@ fn mode_of(action: &AlterTableAction) -> LockMode {
     match action {
         AlterTableAction::ValidateConstraint { .. }
         | AlterTableAction::AttachPartition { .. }
+        | AlterTableAction::AlterColumn {
+            change: ColumnChange::Hint(ColumnHint::Statistics(_) | ColumnHint::Options(_) | ColumnHint::ResetOptions(_)),
+            ..
+        }
         | AlterTableAction::SetOptions(_)
         | AlterTableAction::ResetOptions(_) => LockMode::ShareUpdateExclusive,
         AlterTableAction::SetTriggerState { .. }

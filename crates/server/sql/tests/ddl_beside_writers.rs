@@ -178,7 +178,9 @@ fn a_change_of_partitions_does_not_deadlock_with_a_writer() {
 fn writers_do_not_fail_a_change_of_options() {
     block_on(async {
         let [mut admin, mut writer, _] = sessions().await;
-        must(&mut admin, "BEGIN; ALTER TABLE parcel SET (fillfactor = 70)").await;
+        must(&mut admin, "BEGIN; ALTER TABLE parcel SET (fillfactor = 70), ALTER size SET STATISTICS 5").await;
+        must(&mut admin, "ALTER INDEX by_size RENAME TO sizes").await;
+        must(&mut writer, "SET lock_timeout = 1").await;
         must(&mut writer, WRITE).await;
         assert_eq!(outcome(&mut admin, "COMMIT").await, "ok");
     });

@@ -100,7 +100,7 @@ async fn drop_when_unused(cx: &StatementContext, index: Oid) -> SqlResult<()> {
 }
 
 fn left_behind(error: SqlError) -> SqlError {
-    error.with_hint("An invalid index is left behind. DROP INDEX removes it.").retryable(Retry::No)
+    error.with_hint("An invalid index may be left behind. DROP INDEX removes it.").retryable(Retry::No)
 }
 
 /// Returns the indexes that the step has left unfinished.

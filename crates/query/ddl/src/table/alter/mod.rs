@@ -149,9 +149,17 @@ async fn run_steps(
 /// True if the statement only sets options and validates committed constraints. Concurrent writers enforce those themselves,
 /// so they need not conflict with it.
 async fn allows_writers(editor: &Editor<'_>, table: &TableDescriptor, actions: &[AlterTableAction]) -> SqlResult<bool> {
-    use AlterTableAction::{ResetOptions, SetOptions, ValidateConstraint};
+    use AlterTableAction::{AlterColumn, ResetOptions, SetOptions, ValidateConstraint};
     if actions.is_empty()
-        || !actions.iter().all(|it| matches!(it, ValidateConstraint { .. } | SetOptions(_) | ResetOptions(_)))
+        || !actions.iter().all(|it| {
+            matches!(
+                it,
+                ValidateConstraint { .. }
+                    | SetOptions(_)
+                    | ResetOptions(_)
+                    | AlterColumn { change: ColumnChange::Hint(_), .. }
+            )
+        })
     {
         return Ok(false);
     }
