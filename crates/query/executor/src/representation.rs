@@ -13,6 +13,11 @@ pub(crate) fn has_representation(catalog: &Catalog, value: &Datum, ty: SqlType) 
         (Datum::Record(row), None) if ty.is_composite() => {
             let relation = catalog.relation_of_type(ty.oid).filter(|relation| relation.kind != RelationKind::Virtual);
             relation.is_none_or(|relation| {
+                let mut made_under =
+                    row.row_type.attributes_as(ty).unwrap_or_default().iter().zip(relation.visible_columns());
+                if made_under.any(|(attribute, column)| attribute.id != column.id.0) {
+                    return false;
+                }
                 let mut columns = relation.visible_columns();
                 row.iter().all(|field| columns.next().is_some_and(|it| has_representation(catalog, field, it.ty)))
             })

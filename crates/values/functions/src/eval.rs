@@ -140,10 +140,7 @@ impl Expr {
             Expr::Extreme { args, greatest, ty } => extreme(args, *greatest, *ty, row, ctx)?,
             Expr::Array { elements, ty } => Operand::Owned(array(elements, *ty, row, ctx)?),
             Expr::Row { fields, ty } => Operand::Owned(record(fields, *ty, row, ctx)?),
-            Expr::Field { arg, index, .. } => match arg.operand(row, ctx)?.get() {
-                Datum::Record(fields) => Operand::Owned(fields.get(*index).cloned().unwrap_or_default()),
-                _ => Operand::Owned(Datum::Null),
-            },
+            Expr::Field { arg, index, .. } => Operand::Owned(field(arg, *index, row, ctx)?),
             Expr::Subscript { array, indexes, .. } => {
                 Operand::Owned(subscript::element(array.operand(row, ctx)?.get(), &eval_all(indexes, row, ctx)?))
             }
@@ -360,6 +357,15 @@ fn record(fields: &[Expr], ty: SqlType, row: &[Datum], ctx: &EvalContext<'_>) ->
     Ok(Datum::record(row_type, eval_all(fields, row, ctx)?))
 }
 
+fn field(arg: &Expr, index: usize, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Datum> {
+    let value = arg.operand(row, ctx)?;
+    let current = ctx.with_current_fields(value.get(), arg.ty())?;
+    Ok(match current.as_ref().unwrap_or(value.get()) {
+        Datum::Record(fields) => fields.get(index).cloned().unwrap_or_default(),
+        _ => Datum::Null,
+    })
+}
+
 fn eval_all(exprs: &[Expr], row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Vec<Datum>> {
     exprs.iter().map(|expr| expr.eval(row, ctx)).collect()
 }
@@ -380,7 +386,9 @@ fn assignment(expr: &Expr, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Da
             array.eval(row, ctx)?.with_slice(array.ty(), &eval_bounds(bounds, row, ctx)?, &value.eval(row, ctx)?)
         }
         Expr::SetField { row: record, index, width, value } => {
-            Ok(record.eval(row, ctx)?.with_field(ctx.row_type(record.ty())?, *index, *width, value.eval(row, ctx)?))
+            let mut old = record.eval(row, ctx)?;
+            ctx.update_fields(&mut old, record.ty())?;
+            Ok(old.with_field(ctx.row_type(record.ty())?, *index, *width, value.eval(row, ctx)?))
         }
         other => unreachable!("not an assignment: {other:?}"),
     }

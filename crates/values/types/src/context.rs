@@ -6,8 +6,8 @@ use crate::builtin::procs;
 use crate::datetime::{DateStyle, IntervalStyle, TimeZone};
 use crate::encoding::Converter;
 use crate::{
-    BuiltIn, Datum, Definitions, FunctionId, RecordColumns, RecordValue, RowType, SqlType, TypeShape, UserType,
-    identifier,
+    Attribute, BuiltIn, Datum, Definitions, FunctionId, RecordColumns, RecordValue, RowType, SqlType, TypeShape,
+    UserType, identifier,
 };
 use sqlstate::{SqlError, SqlResult};
 
@@ -222,10 +222,42 @@ impl EvalContext<'_> {
     /// The type that a new value of the row type `ty` carries.
     pub fn row_type(&self, ty: SqlType) -> SqlResult<RowType> {
         if ty.is_composite() {
-            return Ok(RowType::new(ty, self.user_type(ty)?.attributes().iter().map(|attribute| attribute.value_type)));
+            return Ok(RowType::of_composite(self.user_type(ty)?));
         }
         let columns = ty.record_columns().unwrap_or_default();
         Ok(RowType::new(ty, columns.iter().map(|(_, ty)| self.erase_domain(*ty).unwrap_or(*ty))))
+    }
+
+    /// A value of type `ty` with the fields that the type has in this context. `None` if the value has them already.
+    ///
+    /// A row in a variable or a cursor can outlive a change of its type, and a routine can see a newer catalog than its caller.
+    pub fn with_current_fields(&self, value: &Datum, ty: SqlType) -> SqlResult<Option<Datum>> {
+        let Datum::Record(row) = value else { return Ok(None) };
+        let Some(then) = row.row_type.attributes_as(ty) else { return Ok(None) };
+        let Some(definition) = self.environment.definitions().user_type(ty.oid) else { return Ok(None) };
+        let (now, identity) = (definition.attributes(), |it: &Attribute| (it.id, it.value_type));
+        if std::ptr::eq(then, now) || then.iter().map(identity).eq(now.iter().map(identity)) {
+            return Ok(None);
+        }
+        let representation = |ty: SqlType| if ty.base() == SqlType::VARCHAR { SqlType::TEXT } else { ty.base() };
+        let mut fields = Vec::with_capacity(now.len());
+        for attribute in now {
+            let old = then.iter().zip(row.iter()).find(|(old, field)| old.id == attribute.id && !field.is_null());
+            if old.is_some_and(|(old, _)| representation(old.value_type) != representation(attribute.value_type)) {
+                let message = format!("attribute {} of type {} has changed its type", attribute.name, definition.name);
+                return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
+            }
+            fields.push(old.map_or(Datum::Null, |(_, field)| field.clone()));
+        }
+        Ok(Some(Datum::record(RowType::of_composite(definition), fields)))
+    }
+
+    /// Applies [`EvalContext::with_current_fields`].
+    pub fn update_fields(&self, value: &mut Datum, ty: SqlType) -> SqlResult<()> {
+        if let Some(current) = self.with_current_fields(value, ty)? {
+            *value = current;
+        }
+        Ok(())
     }
 
     /// The type that the bounds of a new value of a range or multirange type carry.

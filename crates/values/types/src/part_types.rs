@@ -27,7 +27,11 @@ impl PartTypes {
             vec![value_type]
         };
         let parts = types.iter().map(|ty| (*ty, PartTypes::of(*ty, definitions))).collect();
-        Some(PartTypes { own: RowType::new(scalar, types.into_iter()), parts })
+        let own = match scalar.is_composite() {
+            true => RowType::of_composite(definitions.user_type(scalar.oid)?),
+            false => RowType::new(scalar, types.into_iter()),
+        };
+        Some(PartTypes { own, parts })
     }
 
     /// Whether values would compare differently without these types.

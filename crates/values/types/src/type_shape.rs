@@ -76,3 +76,46 @@ impl UserType {
         if let TypeShape::Composite(attributes) = &self.shape { attributes } else { &[] }
     }
 }
+
+/// The type that a row value carries, so that it is compared without the catalog and printed where its static type is
+/// just `record`.
+#[derive(Clone, Debug)]
+pub struct RowType {
+    pub ty: SqlType,
+    /// The [`SqlType::as_part`] of each field. `None` if no field needs one, which is the common case.
+    pub(crate) fields: Option<Arc<[SqlType]>>,
+    /// The version of a composite type under which the value was made, if that is known.
+    definition: Option<Arc<UserType>>,
+}
+
+impl RowType {
+    /// The type of a row in its stored form. Its strings compare by their bytes.
+    pub const UNKNOWN: RowType = RowType { ty: SqlType::RECORD, fields: None, definition: None };
+
+    /// The types of the fields must not be domains.
+    pub fn new(ty: SqlType, fields: impl Iterator<Item = SqlType> + Clone) -> RowType {
+        let fields = fields.map(SqlType::as_part);
+        RowType {
+            ty,
+            fields: fields.clone().any(|ty| ty != SqlType::UNKNOWN).then(|| fields.collect()),
+            definition: None,
+        }
+    }
+
+    pub fn of_composite(definition: Arc<UserType>) -> RowType {
+        let fields = definition.attributes().iter().map(|attribute| attribute.value_type);
+        let row_type = RowType::new(SqlType::from(definition.oid), fields);
+        RowType { definition: Some(definition), ..row_type }
+    }
+
+    /// The attributes that the composite type `ty` had when the value was made.
+    pub fn attributes_as(&self, ty: SqlType) -> Option<&[Attribute]> {
+        self.definition.as_deref().filter(|definition| definition.oid == ty.oid).map(UserType::attributes)
+    }
+
+    /// The type by which a field compares.
+    #[inline]
+    pub(crate) fn field(&self, position: usize) -> SqlType {
+        self.fields.as_ref().and_then(|fields| fields.get(position).copied()).unwrap_or(SqlType::UNKNOWN)
+    }
+}

@@ -276,7 +276,7 @@ impl Change<'_> {
                         self.adjust_value(value, column.ty);
                     }
                 }
-                Arc::make_mut(old).fields = values;
+                *value = Datum::tuple(values);
             }
             Datum::Array(array) => {
                 let Some(element) = ty.element() else { return };

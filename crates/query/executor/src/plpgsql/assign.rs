@@ -151,6 +151,7 @@ impl<R: Runtime> Interpreter<'_, R> {
             steps.push((resolved, ty));
         }
         let mut datum = self.evaluator.convert(value, declared).await?;
+        self.evaluator.context()?.eval().update_fields(self.frame.datum_mut(id), whole)?;
         let has_constraints = self.evaluator.definitions()?.domain(self.frame.declared(id)).is_some();
         if let ([(step, _)], false) = (&steps[..], has_constraints)
             && let Some(place) = place_in(self.frame.datum_mut(id), step)

@@ -112,7 +112,8 @@ impl<'a, R: Runtime> Evaluator<'a, R> {
 
     /// The columns and fields of a row value. A NULL row has NULL fields.
     pub fn fields(&mut self, value: &Value) -> SqlResult<(RecordColumns, Row)> {
-        let (ty, fields) = match &value.datum {
+        let current = self.context()?.eval().with_current_fields(&value.datum, value.ty)?;
+        let (ty, fields) = match current.as_ref().unwrap_or(&value.datum) {
             Datum::Record(row) => (if value.ty == SqlType::RECORD { row.row_type.ty } else { value.ty }, row.to_vec()),
             _ => (value.ty, Vec::new()),
         };

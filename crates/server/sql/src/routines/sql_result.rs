@@ -53,8 +53,11 @@ impl ResultConversion {
             Some(_) if !base.is_row() => return mismatch("Final statement must return exactly one column."),
             Some(columns) => columns,
         };
-        let erased = definitions.columns(base).unwrap_or_default();
-        let row_type = Some(RowType::new(base, erased.iter().map(|(_, ty)| definitions.erase_domain(*ty))));
+        let fields = base.record_columns().unwrap_or_default();
+        let row_type = Some(match definitions.user_type(base.oid) {
+            Some(composite) => RowType::of_composite(composite),
+            None => RowType::new(base, fields.iter().map(|(_, ty)| definitions.erase_domain(*ty))),
+        });
         let Some(declared) = declared_columns(routine, base, &definitions) else {
             return Ok(ResultConversion { casts: Vec::new(), row_type });
         };
@@ -79,7 +82,7 @@ impl ResultConversion {
 
     /// Gives the rows of a function that returns plain `record` the columns of its last statement.
     pub fn with_fields(self: Arc<Self>, fields: &[Field]) -> Arc<ResultConversion> {
-        if self.row_type != Some(RowType::UNKNOWN) {
+        if self.row_type.as_ref().is_none_or(|row_type| row_type.ty != SqlType::RECORD) {
             return self;
         }
         let ty = SqlType::record_of(fields.iter().map(|field| (field.name.as_str().into(), field.ty)));

@@ -139,7 +139,9 @@ impl Host for SessionHost {
             self.authorize_call(routine)?;
             let cx = self.caller(ctx, None);
             let result = cx.session.dispatch.call(&cx, RoutineCall { routine: routine.oid, args, arg_types, ty }).await;
-            result.map_err(|error| cx.catalog().error_of_call(routine.oid, error))
+            let mut value = result.map_err(|error| cx.catalog().error_of_call(routine.oid, error))?;
+            ctx.eval().update_fields(&mut value, ty)?;
+            Ok(value)
         })
     }
 
@@ -156,7 +158,9 @@ impl Host for SessionHost {
             let cx = self.caller(ctx, None);
             let result =
                 cx.session.dispatch.call_set(&cx, RoutineCall { routine: routine.oid, args, arg_types, ty }).await;
-            result.map_err(|error| cx.catalog().error_of_call(routine.oid, error))
+            let mut values = result.map_err(|error| cx.catalog().error_of_call(routine.oid, error))?;
+            values.iter_mut().try_for_each(|value| ctx.eval().update_fields(value, ty))?;
+            Ok(values)
         })
     }
 

@@ -20,7 +20,7 @@ pub use collation_rules::CollationRules;
 pub use format::{format_type, format_type_under, parse_name};
 pub use modifier::{numeric_precision_and_scale, typmod_in, typmod_out};
 pub use range::{RANGE_TYPES, RangeEntry};
-pub use record::{RecordColumns, RowType};
+pub use record::RecordColumns;
 pub use table::{TypeEntry, TypeKind, all, by_name, by_oid};
 pub use user::{OBJECT_OID_MAX, UserTypeId, UserTypeKind, user_type};
 

@@ -1,4 +1,4 @@
-//! The columns of anonymous record types, and the type that a row value carries.
+//! The columns of anonymous record types, and the types that have parts.
 //!
 //! As in PostgreSQL, the modifier of type record is an index into a process-wide registry of column lists. It has no
 //! meaning in another process, so the stored form of an expression spells the columns out.
@@ -10,32 +10,6 @@ use crate::table::StaticMap;
 
 /// `(name, type)` of each column.
 pub type RecordColumns = Arc<[(Arc<str>, SqlType)]>;
-
-/// The type that a row value carries, so that it is compared without the catalog and printed where its static type is
-/// just `record`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RowType {
-    pub ty: SqlType,
-    /// The [`SqlType::as_part`] of each field. `None` if no field needs one, which is the common case.
-    pub(crate) fields: Option<Arc<[SqlType]>>,
-}
-
-impl RowType {
-    /// The type of a row in its stored form. Its strings compare by their bytes.
-    pub const UNKNOWN: RowType = RowType { ty: SqlType::RECORD, fields: None };
-
-    /// The types of the fields must not be domains.
-    pub fn new(ty: SqlType, fields: impl Iterator<Item = SqlType> + Clone) -> RowType {
-        let fields = fields.map(SqlType::as_part);
-        RowType { ty, fields: fields.clone().any(|ty| ty != SqlType::UNKNOWN).then(|| fields.collect()) }
-    }
-
-    /// The type by which a field compares.
-    #[inline]
-    pub(crate) fn field(&self, position: usize) -> SqlType {
-        self.fields.as_ref().and_then(|fields| fields.get(position).copied()).unwrap_or(SqlType::UNKNOWN)
-    }
-}
 
 #[derive(Default)]
 struct Seen {
