@@ -19,8 +19,9 @@ use super::ordered_set::is_ordered_set;
 use super::pending::{aggregate_exprs, same_value};
 use super::placeholder::Placeholder;
 use super::scope::Clause;
-use super::stage::{any_column, children};
+use super::stage::{any_column, children, has_subquery};
 use super::subquery::PendingSubquery;
+use crate::plan::expression::is_volatile;
 
 impl Binder<'_> {
     /// Binds a call without OVER whose candidates are aggregates or window functions.
@@ -79,7 +80,7 @@ impl Binder<'_> {
         let sorted_args: Option<Vec<usize>> = order_by.iter().map(position).collect();
         // PostgreSQL removes duplicates by sorting, which shows in aggregates that depend on the order of their input.
         let shows_order = matches!(found.function, Function::User(_)) || found.function.name().ends_with("_agg");
-        let bound = self.function_call(found, args, at)?;
+        let mut bound = self.function_call(found, args, at)?;
         if call.distinct {
             let Some(sorted_args) = sorted_args else {
                 let message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
@@ -93,6 +94,7 @@ impl Binder<'_> {
             }
         }
         let filter = self.aggregate_filter(call)?;
+        guard_subqueries(bound.args.iter_mut().chain(order_by.iter_mut().map(|key| &mut key.expr)), filter.as_ref());
         Ok(Aggregate { distinct: call.distinct, filter, order_by, ..self.plain_aggregate(bound, at)? })
     }
 
@@ -302,4 +304,13 @@ fn fill_slots(expr: &mut Expr, bindings: &[(usize, Expr)]) {
         return;
     }
     children(expr).into_iter().for_each(|child| fill_slots(child, bindings));
+}
+
+/// Keeps the subqueries in an aggregate's inputs from running for the rows that its FILTER rejects. They are evaluated
+/// below the aggregation, where only a CASE can guard them. A volatile filter cannot be copied into one.
+pub(super) fn guard_subqueries<'e>(inputs: impl Iterator<Item = &'e mut Expr>, filter: Option<&Expr>) {
+    let Some(filter) = filter.filter(|filter| !is_volatile(filter)) else { return };
+    for input in inputs.filter(|input| has_subquery(input)) {
+        *input = Expr::Case { whens: vec![(filter.clone(), input.clone())], otherwise: None, ty: input.ty() };
+    }
 }

@@ -6,6 +6,7 @@ use syntax::ast;
 use types::casts::CastContext;
 use types::{AggregateKind, Datum, SqlType, aggregates};
 
+use super::aggregate::guard_subqueries;
 use super::lookup::QualifiedName;
 use super::row::anonymous_row;
 use super::scope::Clause;
@@ -37,6 +38,7 @@ impl Binder<'_> {
             Ok((binder.exprs(&call.args)?, binder.sort_keys(&call.order_by)?))
         })?;
         let filter = self.aggregate_filter(call)?;
+        guard_subqueries(keys.iter_mut().map(|key| &mut key.expr), filter.as_ref());
         let args: Vec<Expr> = direct.iter().chain(keys.iter().map(|key| &key.expr)).cloned().collect();
         let found = self.resolve_call(call, name, overloads, &args, at)?;
         if !is_ordered_set(&found.function) {
