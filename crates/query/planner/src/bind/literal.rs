@@ -122,7 +122,9 @@ impl Binder<'_> {
         } else {
             match read(usual) {
                 Ok(value) => Ok((self.is_definition && !ty.element().is_some_and(is_time)).then_some(value)),
-                Err(error) if is_malformed(&error, ty) && others.iter().all(|settings| read(settings).is_err()) => {
+                Err(error)
+                    if is_malformed(&error, text, ty) && others.iter().all(|settings| read(settings).is_err()) =>
+                {
                     Err(error)
                 }
                 Err(_) => Ok(None),
@@ -158,14 +160,19 @@ impl Binder<'_> {
 
 /// Whether an input function has refused the text itself. Other errors may come from the lack of a session: a field may
 /// name a table, and the order of a range's bounds may depend on the time zone or on the current time.
-fn is_malformed(error: &SqlError, ty: SqlType) -> bool {
+fn is_malformed(error: &SqlError, text: &str, ty: SqlType) -> bool {
     match error.state() {
         sqlstate::INVALID_TEXT_REPRESENTATION
         | sqlstate::INVALID_DATETIME_FORMAT
         | sqlstate::DATETIME_FIELD_OVERFLOW
         | sqlstate::NUMERIC_VALUE_OUT_OF_RANGE => true,
         sqlstate::DATA_EXCEPTION => {
-            ty.entry().is_some_and(|entry| matches!(entry.name, "int4range" | "int8range" | "numrange"))
+            ty.element().unwrap_or(ty).entry().is_some_and(|entry| match entry.name {
+                "int4range" | "int8range" | "numrange" | "int4multirange" | "int8multirange" | "nummultirange" => true,
+                // Only a word, such as `today`, makes one of these bounds depend on the session.
+                "daterange" | "tsrange" | "datemultirange" | "tsmultirange" => !text.contains(char::is_alphabetic),
+                _ => false,
+            })
         }
         _ => false,
     }
