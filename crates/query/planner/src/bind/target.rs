@@ -169,6 +169,10 @@ impl Binder<'_> {
                     }
                     symbol == "~>~"
                 }
+                symbol @ ("*<" | "*>") => {
+                    let message = format!("ordering rows by their binary images with {symbol} is not supported");
+                    return Err(self.error_at(item.expr.at, sqlstate::FEATURE_NOT_SUPPORTED, message));
+                }
                 symbol => {
                     let message = format!("operator {symbol} is not a valid ordering operator");
                     let hint = "Ordering operators must be \"<\" or \">\" members of btree operator families.";
