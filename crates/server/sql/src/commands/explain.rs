@@ -93,7 +93,7 @@ async fn explained(
         let named = prepare::find(cx, name.as_str(), args)?;
         let snapshot = history::begin_prepared(cx, &named.prepared).await?;
         let params = prepare::evaluate(cx, &snapshot, args, named.param_types(), command).await?;
-        return Ok(Some((named.prepared, params, snapshot)));
+        return Ok(Some((named.prepared.declaring(named.param_types()), params, snapshot)));
     }
     let Some(part) = planned_part(statement) else { return Ok(None) };
     let prepared = Arc::new(command.prepared.part(part));

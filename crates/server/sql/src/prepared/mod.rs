@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use planner::bind::{Environment, NamedRelation, Variables};
 use syntax::ParsedStatement;
 use syntax::ast::{At, Ddl, Query, Statement, Utility};
-use types::Oid;
+use types::{Oid, SqlType};
 
 pub use self::cache::{Lookup, StatementCache};
 pub use self::literals::Literals;
@@ -46,6 +46,8 @@ pub struct Prepared {
     /// The `queryid` of `pg_stat_statements`, once it has been needed.
     pub query_id: OnceLock<i64>,
     cursor: OnceLock<Arc<Prepared>>,
+    /// The last result of [`Prepared::declaring`].
+    redeclared: Mutex<Option<Arc<Prepared>>>,
     /// The newest is last.
     plans: Mutex<Vec<Arc<Planned>>>,
 }
@@ -70,6 +72,7 @@ impl Prepared {
             is_cursor: false,
             query_id: OnceLock::new(),
             cursor: OnceLock::new(),
+            redeclared: Mutex::default(),
             statement: None,
             declared: Vec::new(),
             parameter: None,
@@ -102,6 +105,22 @@ impl Prepared {
     pub fn part(&self, statement: Statement) -> Prepared {
         let (variables, relations) = (self.variables.clone(), self.relations.clone());
         Prepared { variables, relations, ..Prepared::new(self.source.clone(), statement, self.declared.clone()) }
+    }
+
+    /// The same statement with these parameter types, which a later catalog or search path then cannot change.
+    pub fn declaring(self: &Arc<Self>, types: &[SqlType]) -> Arc<Prepared> {
+        let declared: Vec<Oid> = types.iter().map(|ty| ty.oid).collect();
+        let Some(statement) = self.statement.as_ref().filter(|_| self.declared != declared) else {
+            return self.clone();
+        };
+        let mut kept = self.redeclared.lock();
+        if let Some(copy) = kept.as_ref().filter(|copy| copy.declared == declared) {
+            return copy.clone();
+        }
+        let (range, parameter) = (self.range.clone(), self.parameter);
+        let copy = Arc::new(Prepared { declared, range, parameter, ..self.part(statement.clone()) });
+        *kept = Some(copy.clone());
+        copy
     }
 
     pub fn query(&self, query: Query) -> Arc<Prepared> {
@@ -152,6 +171,7 @@ impl Prepared {
 
     pub fn forget_plans(&self) {
         self.plans.lock().clear();
+        *self.redeclared.lock() = None;
     }
 
     /// True if its newest plan is a point read. The plan under the current catalog is then very likely one too.

@@ -44,6 +44,9 @@ impl Session {
         let mut statement = NamedStatement::new(&cx, prepared, self.execute_follows).await?;
         if statement.described.is_none() && statement.prepared.parameter.is_some() {
             statement.inner_params = Box::pin(commands::parameter_types(&cx, &statement.prepared)).await?;
+            if let Some(types) = &statement.inner_params {
+                statement.prepared = statement.prepared.declaring(types);
+            }
         }
         self.context.statements.insert(name, statement);
         Ok(())

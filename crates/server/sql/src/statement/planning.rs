@@ -17,7 +17,7 @@ use crate::prepared::{Literals, PlanSettings, PlanStatistics, Planned, Prepared}
 pub struct Request<'a> {
     pub prepared: &'a Arc<Prepared>,
     pub params: &'a [Datum],
-    /// The plan that Parse made. The client may have been told its result columns.
+    /// The plan that Parse made. `params` have its types, and the client may have been told its result columns.
     pub described: Option<&'a Planned>,
     /// Set if `prepared` is a template, which differs from the client's text in its literals.
     pub literals: Option<&'a Literals<'a>>,
@@ -38,7 +38,15 @@ impl<'a> Request<'a> {
         if let Some(literals) = self.literals {
             return plan_with_literals(cx, self.prepared, literals, catalog);
         }
-        specialise(cx, self.prepared, catalog, Invocation::new(plan(cx, self.prepared, catalog)?, self.params))
+        let generic = plan(cx, self.prepared, catalog);
+        // After a schema change the binder may infer other types than those that the values have.
+        if let Some(described) = self.described.filter(|described| !described.params.is_empty())
+            && !generic.as_ref().is_ok_and(|planned| planned.params == described.params)
+        {
+            let prepared = self.prepared.declaring(&described.params);
+            return specialise(cx, &prepared, catalog, Invocation::new(plan(cx, &prepared, catalog)?, self.params));
+        }
+        specialise(cx, self.prepared, catalog, Invocation::new(generic?, self.params))
     }
 
     /// Fails if the result columns are no longer those that the client was told.
