@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use catalog::TriggerEvent;
+use functions::Expr;
 use planner::plan::expression::is_volatile;
 use planner::plan::write::{Assignment, CheckedRow, MergeAction, Operation, ViewCheck};
 use planner::plan::{self, Node};
 use sqlstate::{SqlError, SqlResult};
 use txn::WrittenBy;
-use types::{Datum, Row};
+use types::{Datum, FunctionId, Row};
 
 use super::after::SharedQueue;
 use super::backfill::{Build, add_to_index};
@@ -31,10 +32,14 @@ pub fn open_modify(plan: &PlanRef, subplans: Subplans) -> SqlResult<BoxOperator>
     let node = node_part!(plan, Node::Modify(node) => &**node);
     // A volatile function in the input must see the rows that were written before it is called.
     let input_runs_statements = node.input.any_expr(may_run_statements);
-    let may_fire_triggers = !node.table.triggers.is_empty() || node.table.partition_scheme().is_some();
+    let table = &node.table;
+    let may_observe_input = !table.triggers.is_empty()
+        || !table.checks.is_empty()
+        || table.partition_scheme().is_some()
+        || statement_observes_input(&node);
     let demand = if input_runs_statements {
         Demand::at_most(1)
-    } else if may_fire_triggers && has_volatile_insert_input(&node) {
+    } else if may_observe_input && has_volatile_insert_input(&node) {
         // The triggers of partitions are known only when the statement runs.
         Demand::adjustable()
     } else {
@@ -46,6 +51,22 @@ pub fn open_modify(plan: &PlanRef, subplans: Subplans) -> SqlResult<BoxOperator>
 
 fn has_volatile_insert_input(node: &plan::Modify) -> bool {
     matches!(node.operation, Operation::Insert(_)) && node.input.any_expr(is_volatile)
+}
+
+/// Whether the expression can tell how far a sequence has advanced.
+fn observes_sequences(expr: &Expr) -> bool {
+    const NEXTVAL: FunctionId = FunctionId(1574);
+    const CURRVAL: FunctionId = FunctionId(1575);
+    const LASTVAL: FunctionId = FunctionId(2559);
+    may_run_statements(expr)
+        || expr.any(&mut |part| part.builtin_function().is_some_and(|id| [NEXTVAL, CURRVAL, LASTVAL].contains(&id)))
+}
+
+/// Whether RETURNING, ON CONFLICT, a policy or a view's condition observes sequences.
+fn statement_observes_input(node: &plan::Modify) -> bool {
+    let mut observes = node.inputs().skip(1).any(|subplan| subplan.any_expr(observes_sequences));
+    node.exprs(&mut |expr| observes |= observes_sequences(expr));
+    observes
 }
 
 struct Modify {
@@ -72,7 +93,7 @@ impl Operator for Modify {
                 modification.is_last_write = !self.input_runs_statements
                     && !self.subplans.scope.writes.is_shared()
                     && direct::may_check_at_commit(ctx, &self.node, modification.stages);
-                if modification.triggers_observe_input(ctx) {
+                if modification.observes_input(ctx) {
                     self.demand.set(1);
                 }
                 self.state = State::Running(modification);
@@ -139,14 +160,18 @@ impl Modification {
 
     /// Whether each input row must be written before the next one is computed.
     pub fn needs_single_rows(&self, ctx: &Context) -> bool {
-        self.node.input.any_expr(may_run_statements) || self.triggers_observe_input(ctx)
+        self.node.input.any_expr(may_run_statements) || self.observes_input(ctx)
     }
 
-    /// Whether a trigger could see the side effects of computing later rows, for example through `currval`.
-    fn triggers_observe_input(&self, ctx: &Context) -> bool {
-        self.is_row_at_a_time()
-            && has_volatile_insert_input(&self.node)
-            && has_before_row_trigger(&ctx.shared.catalog, &self.writer.root.table, TriggerEvent::Insert)
+    /// Whether the stages of a row could see the side effects of computing later rows, for example through `currval`.
+    fn observes_input(&self, ctx: &Context) -> bool {
+        let root = &self.writer.root;
+        let mut conditions = root.checks.iter().map(|check| &check.condition).chain(root.triggers.0.iter().flatten());
+        let has_observer = statement_observes_input(&self.node)
+            || conditions.any(observes_sequences)
+            || self.is_row_at_a_time()
+                && has_before_row_trigger(&ctx.shared.catalog, &root.table, TriggerEvent::Insert);
+        has_observer && has_volatile_insert_input(&self.node)
     }
 
     /// Inserts rows that have the layout of the node's input.
