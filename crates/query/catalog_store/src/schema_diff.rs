@@ -48,9 +48,16 @@ pub fn missed_by_use(then: &Catalog, now: &Catalog, table: &Table, how: TableUse
     let decides_rows = how == TableUse::Write || matches!(table.kind, RelationKind::View { .. });
     if decides_rows
         && now.supersedes(then, (DescriptorKind::Relation, table.oid))
-        && now.table(table.oid).is_none_or(|now| !has_same_rules(table, now, how))
+        && now.table(table.oid).is_none_or(|now| !has_same_rules(table, now, how) || !has_same_names(table, now))
     {
         return Some(conflict_on("Table", &table.name));
+    }
+    let schema = then.schema_name(table.schema);
+    if decides_rows
+        && now.supersedes(then, (DescriptorKind::Schema, table.schema))
+        && now.schema_name(table.schema) != schema
+    {
+        return Some(conflict_on("Schema", schema));
     }
     let used = (how == TableUse::Write).then(|| then.definitions_used_by(table))?;
     used.into_iter().find_map(|id| changed_definition(then, now, id))
@@ -73,6 +80,12 @@ pub fn changed_definition(then: &Catalog, now: &Catalog, id: DescriptorId) -> Op
 /// The DETAIL of the serialization failure.
 pub(crate) fn conflict_on(kind: &str, name: &str) -> String {
     format!("{kind} \"{name}\" was changed by a concurrent transaction.")
+}
+
+/// A rename is harmless after a statement. Before it, the name may have been given to another table or column.
+fn has_same_names(then: &TableDescriptor, now: &TableDescriptor) -> bool {
+    (then.schema, &then.name) == (now.schema, &now.name)
+        && then.columns.iter().zip(&now.columns).all(|(then, now)| then.name == now.name)
 }
 
 /// Compares everything but the indexes.

@@ -403,12 +403,12 @@ impl<'a> Editor<'a> {
             .retryable(Retry::Statement))
     }
 
-    /// The earlier versions of the permanent descriptors that the statement has changed or dropped in the current database's
-    /// schemas.
+    /// The earlier versions of the permanent descriptors that the statement has changed or dropped in the current database:
+    /// schemas and their objects.
     fn replaced(&self) -> impl Iterator<Item = Descriptor> {
         let before = self.cx.catalog;
         let is_local = |old: &Descriptor| {
-            let schema = old.schema().and_then(|schema| before.schema_by_oid(schema));
+            let schema = before.schema_by_oid(old.schema().unwrap_or_else(|| old.oid()));
             schema.is_some_and(|schema| schema.database == self.database()) && !before.is_temporary(old)
         };
         self.edited.iter().filter_map(|id| before.get(id.0, id.1)).map(|(_, old)| old).filter(is_local)
