@@ -176,7 +176,8 @@ impl FillStep {
                 Err(as_build_error(error, table))
             }
             Err(error)
-                if !locks && matches!(error.state(), sqlstate::LOCK_NOT_AVAILABLE | sqlstate::DEADLOCK_DETECTED) =>
+                if error.state() == sqlstate::DEADLOCK_DETECTED
+                    || !locks && error.state() == sqlstate::LOCK_NOT_AVAILABLE =>
             {
                 Err(error.retryable(Retry::Transaction))
             }
