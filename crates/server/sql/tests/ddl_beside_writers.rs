@@ -255,3 +255,14 @@ fn a_running_cascade_keeps_new_fields_and_labels() {
         });
     }
 }
+
+#[test]
+fn the_query_of_create_table_as_waits_for_table_locks() {
+    block_on(async {
+        let [mut admin, mut copier, _] = sessions().await;
+        must(&mut admin, "BEGIN; LOCK unrelated; INSERT INTO unrelated VALUES (1)").await;
+        let copy = must(&mut copier, "CREATE TABLE copied AS TABLE unrelated");
+        tokio::join!(copy, must(&mut admin, "SELECT pg_sleep(1); COMMIT"));
+        assert_eq!(outcome(&mut copier, "TABLE copied").await, "1");
+    });
+}

@@ -91,8 +91,8 @@ pub async fn build_index(editor: &mut Editor<'_>, table: &Table, index: IndexId)
 pub async fn load_query(editor: &mut Editor<'_>, table: &Table, mut query: Bound) -> SqlResult<u64> {
     editor.catalog.authorize(&editor.path, &query.privileges)?;
     let mut statistics = BTreeMap::new();
-    for (source, how) in &query.tables {
-        editor.cx.used.record(source, *how);
+    editor.cx.host.lock_for_query(&query.tables).await?;
+    for (source, _) in &query.tables {
         statistics.insert(source.oid, editor.cx.host.statistics(source).await?);
     }
     query.plan.attach_statistics(&mut |source| statistics.get(&source.oid)?.clone());

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, Lsn, Principal, Table};
+use catalog::{Catalog, Lsn, Principal, Table, TableUse};
 use catalog::{RoutineDescriptor, SearchPath, StandardBody, TriggerTiming};
 use changes::subscribe;
 use changes::subscribe::Progress;
@@ -21,6 +21,7 @@ use txn::{Isolation, Transaction};
 use types::{Datum, EvalContext, Oid, Row, SqlType};
 
 use super::{constraints, placement_warning, schema_locks, variable};
+use crate::statement::locks::lock_for_query;
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::snapshot::{self, StatementSnapshot};
 use crate::statement::{Command, Prepared, StatementContext, audit, transaction};
@@ -232,6 +233,10 @@ impl DdlHost for Host<'_> {
             }
             Ok(root.changed().unwrap_or(rows))
         })
+    }
+
+    fn lock_for_query<'a>(&'a self, tables: &'a [(Table, TableUse)]) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(lock_for_query(self.cx, &self.ctx.shared.catalog, tables))
     }
 
     fn statistics<'a>(&'a self, table: &'a Table) -> BoxFuture<'a, SqlResult<Option<Arc<TableStatistics>>>> {

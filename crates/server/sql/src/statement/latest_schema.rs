@@ -65,9 +65,9 @@ pub(super) fn misses_online_change(planned: &Planned, catalog: &Catalog, latest:
 }
 
 /// Notes it if a plan that is about to run under `catalog` writes by an outdated definition.
-pub(super) fn check_write(cx: &StatementContext, planned: &Planned, catalog: &Catalog, latest: &Catalog) {
-    if planned.writes {
-        note(cx, planned.tables.iter().find_map(|(table, how)| missed_by_use(catalog, latest, table, *how)));
+pub(super) fn check_write(cx: &StatementContext, tables: &[(Table, TableUse)], catalog: &Catalog, latest: &Catalog) {
+    if tables.iter().any(|(_, how)| *how == TableUse::Write) {
+        note(cx, tables.iter().find_map(|(table, how)| missed_by_use(catalog, latest, table, *how)));
     }
 }
 

@@ -1,8 +1,9 @@
 //! Takes a statement's table locks. [`crate::services::table_locks`] explains the protocol.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use catalog::Table;
+use catalog::{Catalog, Table, TableUse};
 use catalog_store::rows::table_lock_key;
 use keyspace::{Span, table_span};
 use sqlstate::{Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
@@ -48,7 +49,7 @@ pub async fn lock_for_plan(
         return Ok(true);
     }
     let (open, table_locks) = (&snapshot.open, &cx.server().table_locks);
-    let wanted = || weak_locks_of(planned);
+    let wanted = || weak_locks_of(&planned.tables);
     // A statement that has to wait records nothing. The lock's holder would otherwise wait for it at its next table.
     if table_locks.were_announced() && !contested(cx, open, &wanted()).is_empty() {
         Box::pin(wait_for_plan(cx, &wanted(), snapshot)).await?;
@@ -78,15 +79,39 @@ pub async fn lock_for_plan(
             Box::pin(catch_up(cx, snapshot, false)).await?;
             return Ok(false);
         }
-        latest_schema::check_write(cx, planned, &snapshot.catalog, &latest);
+        latest_schema::check_write(cx, &planned.tables, &snapshot.catalog, &latest);
         latest_schema::check_routines(cx, &planned.routines);
     }
     cx.session.block(|block| block.has_queried = true);
     Ok(true)
 }
 
-fn weak_locks_of(planned: &Planned) -> Vec<(Oid, LockMode)> {
-    planned.tables.iter().flat_map(|(table, how)| modes_of(table, *how)).collect()
+/// Like [`lock_for_plan`], for the query in a schema change, which can be planned again only by a restart.
+pub async fn lock_for_query(
+    cx: &StatementContext,
+    catalog: &Arc<Catalog>,
+    tables: &[(Table, TableUse)],
+) -> SqlResult<()> {
+    let open = snapshot::open_transaction(cx).await?;
+    let recorded = open.used.record_all(catalog, tables);
+    let mut has_waited = false;
+    for (table, mode) in contested(cx, &open, &weak_locks_of(tables)) {
+        has_waited |= take(cx, &open, table, mode, BLOCK).await?;
+    }
+    if has_waited && !open.txn.keeps_snapshot() {
+        open.used.take_back(recorded);
+        let error = SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED).with_hint(TRY_AGAIN);
+        return Err(error.retryable(Retry::Statement));
+    }
+    latest_schema::refresh(cx, has_waited).await?;
+    if let Some(latest) = latest_schema::known(cx) {
+        latest_schema::check_write(cx, tables, catalog, &latest);
+    }
+    Ok(())
+}
+
+fn weak_locks_of(tables: &[(Table, TableUse)]) -> Vec<(Oid, LockMode)> {
+    tables.iter().flat_map(|(table, how)| modes_of(table, *how)).collect()
 }
 
 /// Takes the weak locks that conflict with an announced one. While it waits for one, it holds none of the others.
