@@ -14,6 +14,7 @@ step update	{ UPDATE item SET n = 1; }
 step one	{ INSERT INTO item VALUES (2000, 2000, 1); }
 step load	{ INSERT INTO item SELECT g, g, 1 FROM generate_series(2, 2200, 2) g; }
 step row	{ UPDATE item SET n = 1 WHERE id = -1; }
+step attempt	{ SAVEPOINT s; UPDATE item SET code = -5 WHERE id = 2000; ROLLBACK TO s; }
 step commit	{ COMMIT; }
 step rollback	{ ROLLBACK; }
 
@@ -39,3 +40,4 @@ permutation load between upsert commit count
 permutation load overlap commit count
 permutation begin same load undo commit count
 permutation load begin lock row same undo commit count
+permutation load if_missing attempt commit count

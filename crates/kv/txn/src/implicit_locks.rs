@@ -9,9 +9,10 @@ use std::sync::Arc;
 use env::BoxFuture;
 use keyspace::cluster_version::V8;
 use keyspace::{Key, TxnId, index_prefix};
-use rpc::range::{RangeBody, RangeReply};
+use rpc::range::{LockMode, RangeBody, RangeReply};
 
 use crate::error::unexpected;
+use crate::lock_set::Undone;
 use crate::read::hull;
 use crate::state::{Phase, State};
 use crate::{CommandId, Transaction, TxnClient, TxnResult};
@@ -76,8 +77,10 @@ impl TxnClient {
         let Some(span) = hull(keys.iter()) else { return Some(keys) };
         state.inserts.note_contended(&span.start);
         let may_be_written = state.buffer.may_show(&span, CommandId::MAX);
-        keys.retain(|key| may_be_written && state.may_have_written(key) && !state.locks.holds(key));
+        keys.retain(|key| may_be_written && state.may_have_written(key));
+        // An explicit lock counts too, because a rollback may leave only the implicit one.
         state.inserts.made_explicit.extend(keys.iter().map(|key| Key::from(&key[..])));
+        keys.retain(|key| !state.locks.holds(key));
         Some(keys)
     }
 }
@@ -99,6 +102,13 @@ impl State {
     /// An unreadable spill file fails the commit, so its error need not be reported here.
     fn may_have_written(&self, key: &Key) -> bool {
         self.buffer.writes(key).unwrap_or(true)
+    }
+
+    /// Exempts from a rollback the locks that stand for inserts which it leaves.
+    pub fn keep_implicit_locks(&self, undone: &mut Undone) {
+        for key in self.inserts.made_explicit.iter().filter(|key| self.may_have_written(key)) {
+            undone.keep(key, LockMode::NoKeyUpdate);
+        }
     }
 
     /// The locks that leaders have made explicit, and whose writes a rollback has discarded. They are in key order.

@@ -11,7 +11,7 @@ pub(crate) struct Inserts {
     pub locked: usize,
     /// True if leaders can ask for its implicit locks.
     pub is_registered: bool,
-    /// The implicit locks that were reported to a leader.
+    /// The written keys about which a leader has asked.
     pub made_explicit: BTreeSet<Key>,
     /// The starts and ends of spans in which it has an intention and no other transaction inserts.
     free: BTreeMap<Key, Key>,

@@ -92,6 +92,13 @@ impl Undone {
         self.0.with_values(Option::is_some).filter_map(|(key, mode)| Some((key.into(), (*mode)?)))
     }
 
+    /// Keeps `key` locked in `mode` if it would be released.
+    pub fn keep(&mut self, key: &[u8], mode: LockMode) {
+        if self.0.get(key).is_some_and(Option::is_none) {
+            self.0.insert(key, &Some(mode));
+        }
+    }
+
     /// Notes what becomes of a lock without the grants made at or after `from`.
     fn add(&mut self, key: &[u8], grants: &[Grant], from: CommandId) {
         let left = grants.iter().filter(|grant| grant.since < from).map(|grant| grant.mode).reduce(LockMode::with);

@@ -391,7 +391,8 @@ impl Transaction {
                 state.buffer.undo(savepoint.0, to);
                 state.pins.retain(|(command, ..)| *command < savepoint.0);
                 let round = state.next_command().0;
-                let undone = state.locks.undo(savepoint.0);
+                let mut undone = state.locks.undo(savepoint.0);
+                state.keep_implicit_locks(&mut undone);
                 state.charge_locks();
                 (undone, state.take_undone_inserts(), state.locks.take_unanswered(), round)
             };

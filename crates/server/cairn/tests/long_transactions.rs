@@ -89,11 +89,12 @@ fn large_transactions_conflict_only_on_their_keys() {
     ask(&mut small, "commit");
 
     ask(&mut large, "begin; insert into t select 10000 + g, repeat('x', 500) from generate_series(1, 3000) g");
-    ask(&mut small, "insert into t values (10500, 'first')");
-    let failed = large.query("commit");
-    assert!(["23505", "40001"].contains(&failed.state()), "{failed:?}");
+    ask(&mut small, "insert into t values (20000, 'other')");
+    ask(&mut small, "set lock_timeout = '50ms'");
+    assert_eq!(small.query("insert into t values (10500, 'later')").state(), "55P03");
+    ask(&mut large, "commit");
     let total = ask(&mut small, "select count(*) || ' ' || sum(length(v)) from t");
-    assert_eq!(total.as_deref(), Some("3002 1503012"));
+    assert_eq!(total.as_deref(), Some("6002 3003012"));
 }
 
 #[test]
