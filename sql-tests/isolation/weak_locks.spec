@@ -13,6 +13,7 @@ session one
 setup { BEGIN; }
 step child	{ INSERT INTO child VALUES (1); }
 step update	{ UPDATE parent SET n = n + 1; }
+step insert	{ INSERT INTO parent VALUES (3, 30, 0); }
 step c1		{ COMMIT; }
 
 session two
@@ -21,6 +22,7 @@ step new_id	{ UPDATE parent SET id = 2, n = n + 10; }
 step new_code	{ UPDATE parent SET code = 20, n = n + 10; }
 step by_id	{ INSERT INTO parent VALUES (1, 11, 0) ON CONFLICT DO NOTHING; }
 step by_code	{ INSERT INTO parent VALUES (2, 10, 0) ON CONFLICT DO NOTHING; }
+step race	{ INSERT INTO parent VALUES (3, 30, 0) ON CONFLICT DO NOTHING; }
 step c2		{ COMMIT; }
 step result	{ SELECT * FROM parent LEFT JOIN child ON true; }
 
@@ -30,3 +32,4 @@ permutation begin child new_code c1 c2 result
 permutation begin update c1 by_id c2
 permutation begin update c1 by_code c2
 permutation begin by_id update c1 c2
+permutation begin insert race c1 update c2

@@ -5,7 +5,7 @@ use env::BoxFuture;
 use keyspace::{Key, Span};
 use rpc::range::{LockSpec, LockWait};
 
-use crate::{Conflict, Snapshot, Transaction, TxnError, TxnResult};
+use crate::{Conflict, Snapshot, Transaction, TxnError, TxnResult, release};
 
 impl Transaction {
     /// [`Transaction::get_latest`] for keys that include rows which the statement with `snapshot` has locked more weakly.
@@ -19,6 +19,7 @@ impl Transaction {
     ) -> BoxFuture<'a, TxnResult<Vec<Option<Bytes>>>> {
         Box::pin(async move {
             let (latest, at_once) = (snapshot.with_own_writes(), LockSpec { wait: LockWait::NoWait, ..lock });
+            let unlocked = self.unlocked_among(keys);
             loop {
                 let busy = match self.get_latest(latest, keys, Some(at_once)).await {
                     Err(TxnError::LockNotAvailable { key, .. }) => key,
@@ -31,10 +32,24 @@ impl Transaction {
                 if !may_release {
                     return self.get_latest(latest, keys, Some(lock)).await;
                 }
-                self.release_awaited(vec![busy.clone()]).await?;
+                // Other ranges may have granted their keys, even if their responses were not awaited.
+                self.release_unwritten(unlocked.iter().chain([&busy]).cloned().collect()).await?;
                 self.get(snapshot, &[busy], Some(lock)).await?;
             }
         })
+    }
+
+    async fn release_unwritten(&self, mut keys: Vec<Key>) -> TxnResult<()> {
+        let core = self.core();
+        keys.sort_unstable();
+        {
+            let state = &mut *core.state.lock();
+            keys.retain(|key| matches!(state.buffer.writes(key), Ok(false)));
+            keys.iter().for_each(|key| state.locks.forget(key));
+            state.reread = None;
+            state.charge_locks();
+        }
+        release::keys(&core.client, core.id, keys).await
     }
 
     /// Fails with `Serialization` if another transaction has changed one of `keys`, which ascend, since `snapshot`.

@@ -332,7 +332,15 @@ async fn claim_absent(ctx: &Context, keys: &[Key]) -> SqlResult<Vec<Option<bytes
     released?;
     let absent: Vec<Key> =
         keys.iter().zip(&found).filter(|(_, value)| value.is_none()).map(|(key, _)| key.clone()).collect();
-    let mut claimed = txn.get(snapshot, &absent, Some(WEAK_CLAIM)).await?.into_iter();
+    let unlocked = txn.unlocked_among(&absent);
+    let claimed = txn.get(snapshot, &absent, Some(WEAK_CLAIM)).await;
+    if matches!(claimed, Err(txn::TxnError::StatementRestart { .. })) {
+        // A restart keeps its locks, but needs none on the rows that others have inserted meanwhile.
+        let latest = txn.get_latest(snapshot, &unlocked, None).await?;
+        let taken: Vec<Key> = unlocked.into_iter().zip(latest).filter_map(|(key, value)| value.map(|_| key)).collect();
+        txn.release_awaited(taken).await?;
+    }
+    let mut claimed = claimed?.into_iter();
     Ok(found.into_iter().map(|value| value.or_else(|| claimed.next().flatten())).collect())
 }
 
