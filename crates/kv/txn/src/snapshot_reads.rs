@@ -25,6 +25,14 @@ impl Transaction {
         SnapshotReads(Some(core))
     }
 
+    /// Counts the replacement of a table's storage as a write to that table, although the new storage is owned.
+    pub fn note_replaced_table(&self, storage: Span) {
+        let state = &mut *self.core().state.lock();
+        if !state.owned.contains_span(&storage) {
+            state.replaced_tables.push(storage);
+        }
+    }
+
     /// Makes the commit fail if what was copied from `table` has changed. The transaction is about to lock that table, and
     /// may then discard its rows.
     pub fn require_current_copies(&self, table: &Span) {

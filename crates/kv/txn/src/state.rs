@@ -53,6 +53,8 @@ pub(crate) struct State {
     pub buffer: Buffer,
     pub reads: ReadSet,
     pub copies: Copies,
+    /// The former storage of the existing tables that were truncated or rewritten.
+    pub replaced_tables: Vec<Span>,
     /// Spans that must not change after a timestamp at any isolation level, each with the command that pinned it.
     pub pins: Vec<(CommandId, Timestamp, Span)>,
     /// Spans that no other transaction reads or writes; see [`Transaction::own`].
@@ -122,6 +124,7 @@ impl State {
             buffer,
             reads: ReadSet::default(),
             copies: Copies::default(),
+            replaced_tables: Vec::new(),
             pins: Vec::new(),
             owned: Owned::default(),
             locks: LockSet::default(),

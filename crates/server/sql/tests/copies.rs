@@ -53,6 +53,7 @@ fn writes_that_may_depend_on_a_copy_stay_serializable() {
         ("CREATE TEMP TABLE copied AS TABLE source", "INSERT INTO log SELECT sum(n) FROM copied; COMMIT"),
         ("REFRESH MATERIALIZED VIEW total", "INSERT INTO log SELECT n FROM total WHERE n = 3; COMMIT"),
         (COPY, "DELETE FROM source WHERE id = 1; COMMIT"),
+(COPY, "TRUNCATE log; INSERT INTO log SELECT n FROM copied; COMMIT"),
         (COPY, "TRUNCATE source; COMMIT"),
         (COPY, "DROP TABLE source CASCADE; COMMIT"),
         ("CREATE TABLE copied AS SELECT logged(n) FROM source", "COMMIT"),

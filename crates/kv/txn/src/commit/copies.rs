@@ -32,10 +32,10 @@ impl Commit<'_> {
         Ok(())
     }
 
-    /// The user tables with writes outside the owned spans.
+    /// The user tables that were replaced, or have writes outside the owned spans.
     fn written_tables(&self) -> TxnResult<Vec<Span>> {
         let state = self.core.state.lock();
-        let (mut tables, mut from) = (Vec::new(), system_span().end);
+        let (mut tables, mut from) = (state.replaced_tables.clone(), system_span().end);
         while let Some(key) = self.first_write_from(&state.buffer, from)? {
             let Some((table, index)) = encoding::take_uint(&mut &key[..]).zip(index_prefix(&key)) else {
                 return Ok(vec![Span::all()]);

@@ -292,6 +292,9 @@ impl<'a> Editor<'a> {
 
     /// Gives a table or materialized view new, empty storage.
     pub async fn replace_storage(&mut self, table: &mut TableDescriptor) -> SqlResult<()> {
+        if let RelationKind::Table { storage } = &table.kind {
+            self.cx.txn.note_replaced_table(table_span(*storage));
+        }
         if let RelationKind::Table { storage } | RelationKind::MaterializedView { storage, .. } = &mut table.kind {
             self.drop_storage(*storage);
             *storage = self.table_storage().await?;
