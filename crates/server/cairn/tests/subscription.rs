@@ -127,3 +127,20 @@ fn a_subscription_logs_in_with_an_md5_password() {
     psql(to, &create("secret"));
     wait_for(to, "TABLE t", "1\n");
 }
+
+#[test]
+fn the_code_of_a_table_runs_as_its_owner() {
+    let (publisher, subscriber) = (Operator::new(), Operator::new());
+    let (from, to) = (&publisher.node.url, &subscriber.node.url);
+    psql(from, "CREATE TABLE t (n int); INSERT INTO t VALUES (1); CREATE PUBLICATION p FOR TABLE t");
+    let objects = "CREATE FUNCTION caller() RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN current_user; END';
+        CREATE FUNCTION sign_row() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.b := current_user; RETURN NEW; END';
+        CREATE TABLE t (n int, a text DEFAULT caller(), b text);
+        CREATE TRIGGER sign_row BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION sign_row();
+        ALTER TABLE t ENABLE ALWAYS TRIGGER sign_row; CREATE ROLE ann; ALTER TABLE t OWNER TO ann";
+    psql(to, objects);
+    psql(to, &format!("CREATE SUBSCRIPTION s CONNECTION '{from}' PUBLICATION p"));
+    wait_for(to, "TABLE t", "1|ann|ann\n");
+    psql(from, "INSERT INTO t VALUES (2)");
+    wait_for(to, "SELECT * FROM t WHERE n = 2", "2|ann|ann\n");
+}

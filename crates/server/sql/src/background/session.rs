@@ -59,6 +59,11 @@ impl JobSession {
         Ok(session)
     }
 
+    /// See [`Session::run_code_as_owners`].
+    pub fn run_code_as_owners(&self) {
+        self.0.run_code_as_owners();
+    }
+
     pub async fn run(&mut self, statement: &str) -> SqlResult<Outcome> {
         let mut client = Client::default();
         self.0.simple(statement, &mut client).await.map(|()| client.outcome)

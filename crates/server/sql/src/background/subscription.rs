@@ -140,6 +140,7 @@ impl SubscriptionJobs {
         let catalog = &*self.catalog().await?;
         let mut session = self.session(catalog, subscription).await?;
         session.run(SETTINGS).await?;
+        session.run_code_as_owners();
         let (env, txn, external_dir) = (self.env(), &self.server.config.txn, self.external_dir.as_ref());
         let outcome = Worker { env, txn, external_dir, catalog, subscription, status }.run(&mut session).await;
         session.close().await;

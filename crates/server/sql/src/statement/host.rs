@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, IndexDescriptor, IndexState, Privileges, Securable, TableDescriptor};
+use catalog::{Catalog, ColumnId, IndexDescriptor, IndexState, Privileges, Securable, TableDescriptor, TableUse};
 use env::BoxFuture;
 use executor::shuffle::Shuffling;
 use executor::write::TriggerCall;
@@ -82,6 +82,14 @@ impl SessionHost {
         catalog.principal(state.database.oid, role).require(&Securable::Routine(routine.oid), Privileges::EXECUTE)
     }
 
+    /// The owner of the tables that the statement writes, or else of the routine.
+    fn owner_of_call(&self, routine: &Routine) -> Option<Oid> {
+        let tables = self.functions.planned.iter().flat_map(|planned| &planned.tables);
+        let mut owners = tables.filter(|(_, how)| *how == TableUse::Write).map(|(table, _)| table.owner);
+        let common = owners.next().filter(|first| owners.all(|other| other == *first));
+        common.or_else(|| Some(self.functions.catalog.routine(routine.oid)?.owner))
+    }
+
     /// The context that a routine gets as its caller's.
     fn caller(&self, ctx: &Context, trigger_table: Option<Oid>) -> StatementContext {
         let mut cx = self.cx.clone();
@@ -136,6 +144,7 @@ impl Host for SessionHost {
         ty: SqlType,
     ) -> BoxFuture<'a, SqlResult<Datum>> {
         Box::pin(async move {
+            let _as_owner = self.cx.restrict_call(|| self.owner_of_call(routine));
             self.authorize_call(routine)?;
             let cx = self.caller(ctx, None);
             let result = cx.session.dispatch.call(&cx, RoutineCall { routine: routine.oid, args, arg_types, ty }).await;
@@ -154,6 +163,7 @@ impl Host for SessionHost {
         ty: SqlType,
     ) -> BoxFuture<'a, SqlResult<Vec<Datum>>> {
         Box::pin(async move {
+            let _as_owner = self.cx.restrict_call(|| self.owner_of_call(routine));
             self.authorize_call(routine)?;
             let cx = self.caller(ctx, None);
             let result =
@@ -170,6 +180,7 @@ impl Host for SessionHost {
         call: &'a TriggerCall<'a>,
     ) -> BoxFuture<'a, SqlResult<Option<Row>>> {
         Box::pin(async move {
+            let _as_owner = self.cx.restrict_call(|| Some(call.table.owner));
             let cx = self.caller(ctx, Some(call.table.oid));
             let result = cx.session.dispatch.call_trigger(&cx, call).await;
             result.map_err(|error| cx.catalog().error_of_call(call.function, error))

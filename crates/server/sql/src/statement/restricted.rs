@@ -43,6 +43,14 @@ impl StatementContext {
         PreservedSettings { session: self.session.clone(), settings: self.state().settings(|settings| settings.mark()) }
     }
 
+    /// Restricts a call of user code to `owner` after [`SessionContext::run_code_as_owners`].
+    pub(super) fn restrict_call(&self, owner: impl FnOnce() -> Option<Oid>) -> Option<Restriction> {
+        if self.is_nested() || !self.session.runs_code_as_owners.load(Ordering::Relaxed) {
+            return None;
+        }
+        self.restrict_to(owner().filter(|_| self.catalog().is_superuser(self.state().role().oid))?)
+    }
+
     /// Makes `owner` the current role and restricts the session. Returns `None` if it is the current role already.
     pub fn restrict_to(&self, owner: Oid) -> Option<Restriction> {
         (owner != self.state().role().oid).then(|| Restriction {
@@ -63,6 +71,11 @@ impl Drop for Restriction {
 }
 
 impl SessionContext {
+    /// For a session that writes to the tables of other roles as a superuser, and must not lend them its privileges.
+    pub(crate) fn run_code_as_owners(&self) {
+        self.runs_code_as_owners.store(true, Ordering::Relaxed);
+    }
+
     pub(super) fn is_restricted(&self) -> bool {
         self.is_restricted.load(Ordering::Relaxed)
     }

@@ -30,6 +30,8 @@ pub struct SessionContext {
     pub(super) plan_settings: Mutex<Option<(u64, Arc<PlanSettings>)>>,
     /// See [`restricted`](super::restricted).
     pub(super) is_restricted: AtomicBool,
+    /// The functions and triggers that the session's writes call run as the owners of their tables.
+    pub(super) runs_code_as_owners: AtomicBool,
     transaction: Mutex<TransactionState>,
     caches: Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
 }
@@ -79,6 +81,7 @@ impl SessionContext {
             server,
             state,
             is_restricted: AtomicBool::new(false),
+            runs_code_as_owners: AtomicBool::new(false),
             portals: Portals::default(),
             statements: NamedStatements::default(),
             dispatch,
