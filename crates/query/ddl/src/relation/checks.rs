@@ -2,7 +2,8 @@
 
 use catalog::cluster_version::V8;
 use catalog::{CheckDescriptor, StoredExpr, SystemColumn, TableDescriptor};
-use planner::bind::Definition;
+use functions::Expr;
+use planner::bind::{Definition, Environment, bind_definition};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ColumnConstraint, ColumnConstraintKind, Name, SourceExpr};
 
@@ -18,7 +19,7 @@ pub async fn add<'t>(
     no_inherit: bool,
 ) -> SqlResult<&'t mut CheckDescriptor> {
     check_inheritable(table, no_inherit)?;
-    let condition = StoredExpr::of_row(table, editor.bind_expr(&condition.expr, Definition::Check(table))?);
+    let condition = StoredExpr::of_row(table, bind(editor, table, condition)?);
     if condition.columns().contains(&SystemColumn::TableOid.id()) && !editor.cx.host.is_version_active(V8).await {
         return Err(SqlError::not_supported("tableoid in a check constraint").with_hint("Upgrade all nodes first."));
     }
@@ -41,6 +42,22 @@ pub async fn add<'t>(
     };
     table.checks.push(CheckDescriptor { no_inherit, ..CheckDescriptor::new(editor.oid().await?, &name, condition) });
     Ok(table.checks.last_mut().expect("it was just pushed"))
+}
+
+/// A `regclass` literal in the condition may name the table, even if that is not saved yet.
+fn bind(editor: &Editor<'_>, table: &TableDescriptor, condition: &SourceExpr) -> SqlResult<Expr> {
+    let (written, usage) = (&condition.expr, Definition::Check(table));
+    match editor.bind_expr(written, usage) {
+        Err(error) if error.state() == sqlstate::UNDEFINED_TABLE && editor.catalog.table(table.oid).is_none() => {
+            let mut catalog = editor.catalog.clone();
+            catalog.put_own(columns::stand_in(table));
+            let catalog = std::sync::Arc::new(catalog);
+            let session = editor.cx.host.executor_context(&catalog)?;
+            let environment = Environment::new(&catalog, &editor.path, editor.cx.source);
+            bind_definition(written, usage, environment.read_literals_in(session.eval()))
+        }
+        bound => bound,
+    }
 }
 
 /// Adds the CHECK constraints among those of a column.

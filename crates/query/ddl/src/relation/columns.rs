@@ -247,7 +247,7 @@ pub async fn apply_constraints(
 
 /// A relation with the name and OID of a table that is not saved yet, so that a `regclass` literal can name the table. It is
 /// a sequence because a sequence has no row type, and the table's row type is still incomplete.
-fn stand_in(table: &TableDescriptor) -> Descriptor {
+pub(super) fn stand_in(table: &TableDescriptor) -> Descriptor {
     let kind = RelationKind::Sequence(SequenceSpec::new(SqlType::INT8).into_descriptor(TableId(0)));
     Descriptor::Relation(Arc::new(TableDescriptor::empty(table.oid, table.database, table.schema, &table.name, kind)))
 }

@@ -318,10 +318,9 @@ impl Binder<'_> {
         let origin = relation.table.map(|oid| (oid, column.attnum()));
         let found = relation.columns.iter().find(|other| origin.is_some() && other.origin == origin);
         // A table that is being created is not in the catalog yet.
-        let Some(table) = table else { return Ok(found) };
-        if !table.has_system_columns() {
-            return Ok(None);
-        }
+        let Some(table) = table.filter(|table| table.has_system_columns()) else {
+            return Ok(found.filter(|_| self.is_definition));
+        };
         let is_known = column != SystemColumn::Ctid || table.storage().is_some() || table.partition_scheme().is_some();
         if found.is_none() || !is_known {
             let message = format!("system column \"{}\" of \"{}\" is not supported here", column.name(), relation.name);
