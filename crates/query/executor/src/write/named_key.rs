@@ -29,8 +29,10 @@ impl<'t> NamedKey<'t> {
             let ty = table.column(part.column)?.ty;
             let column = keys::KeyColumn { ty, descending: part.descending, nulls_first: part.nulls_first };
             let value = keys::take(&mut rest, &column)?;
-            (value.is_null() || keys::restores(ty) || value.natural_type() == ty.base())
-                .then(|| value.text_form(ty, eval).ok())?
+            if value.is_null() {
+                return Some("null".to_owned());
+            }
+            (keys::restores(ty) || value.natural_type() == ty.base()).then(|| value.text_form(ty, eval).ok())?
         };
         let is_decodable = index.exclusion.is_empty() && inverted_classes(table, index).is_empty();
         let values = index.columns.iter().map(decode).collect::<Option<Vec<_>>>().filter(|_| is_decodable);
