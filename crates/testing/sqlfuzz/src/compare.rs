@@ -75,6 +75,11 @@ impl Outcome {
         }
     }
 
+    /// Whether PostgreSQL's PL/pgSQL has kept a plan after the type of a column changed.
+    pub fn is_stale_plan(&self) -> bool {
+        matches!(self, Outcome::Error { message, .. } if message.contains("does not match that when preparing the plan"))
+    }
+
     /// The verdict for an error that the other server need not raise.
     pub fn excuse(&self, statement: &Statement) -> Option<Verdict> {
         let Outcome::Error { code, message } = self else { return None };

@@ -106,6 +106,7 @@ impl Pair {
         let verdict = match reference.fault() {
             Some(symptom) if self.reference_is_cairn => Verdict::Differs(symptom),
             Some(_) => Verdict::Inconclusive,
+            None if !self.reference_is_cairn && reference.is_stale_plan() => Verdict::Inconclusive,
             None => reference.excuse(statement).unwrap_or_else(|| compare(statement, &subject, &reference)),
         };
         Comparison { verdict, subject, reference: Some(reference) }
