@@ -1,0 +1,1 @@
+//! Checkpoints at which a computation is cancelled, limited or moved off its worker.
