@@ -11,15 +11,28 @@ use object_store::aws::AmazonS3Builder;
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::path::Path;
-use object_store::{ObjectStore, RetryConfig};
-use sqlstate::SqlResult;
+use object_store::{BackoffConfig, Error, ObjectStore, RetryConfig};
+use sqlstate::{SqlError, SqlResult};
 use url::Url;
 
+use crate::directory::ExternalDir;
+use crate::failure;
+use crate::private_ca::PrivateCas;
 use crate::store::{Store, invalid_url};
 
-/// How long a failing request is retried before the job fails.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
-const RETRIES_MAX: usize = 100;
+/// How long a failing request is retried before its caller sees the error. Jobs then try again by themselves.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
+const BACKOFF_MAX: Duration = Duration::from_secs(3);
+const RETRIES_MAX: usize = if cfg!(test) { 0 } else { 100 };
+
+/// The parameters of S3's server-side encryption.
+const ENCRYPTION: &str = "server_side_encryption";
+const KMS_KEY: &str = "sse_kms_key_id";
+const BUCKET_KEY: &str = "sse_bucket_key_enabled";
+const CUSTOMER_KEY: &str = "sse_customer_key_base64";
+
+/// The parameters that all providers have, besides `auth`.
+const OF_CONNECTIONS: &[&str] = &["ca_file", "timeout"];
 
 #[derive(Clone, Copy)]
 enum Provider {
@@ -29,10 +42,13 @@ enum Provider {
 }
 
 impl Provider {
-    /// The parameters besides `auth`: the public ones, and the secret ones.
+    /// Its own parameters: the public ones, and the secret ones.
     fn parameters(self) -> (&'static [&'static str], &'static [&'static str]) {
         match self {
-            Provider::S3 => (&["region", "endpoint"], &["access_key_id", "secret_access_key", "session_token"]),
+            Provider::S3 => (
+                &["region", "endpoint", "checksum_algorithm", ENCRYPTION, KMS_KEY, BUCKET_KEY],
+                &["access_key_id", "secret_access_key", "session_token", CUSTOMER_KEY],
+            ),
             Provider::Gcs => (&[], &["service_account_key"]),
             Provider::Azure => (&["account_name", "endpoint"], &["access_key", "sas_token"]),
         }
@@ -61,7 +77,7 @@ pub(crate) fn asks_for_node_credentials(url: &str) -> bool {
 }
 
 /// Opens a URL that begins with `s3://`, `gs://` or `az://`.
-pub(crate) fn open(url: &str) -> SqlResult<Store> {
+pub(crate) fn open(url: &str, external_dir: Option<&ExternalDir>) -> SqlResult<Store> {
     let provider = match url.split_once("://") {
         Some(("s3", _)) => Provider::S3,
         Some(("gs", _)) => Provider::Gcs,
@@ -78,10 +94,27 @@ pub(crate) fn open(url: &str) -> SqlResult<Store> {
     let is_implicit = check_parameters(provider, &mut parameters)?;
     let secrets = secrets(provider, &parameters);
     let name = format!("{}://{bucket}/{prefix}", url.scheme());
-    // The library's message may quote a malformed key.
-    let objects = connect(provider, bucket, &parameters, is_implicit)
-        .map_err(|_| invalid_url(format_args!("the parameters for \"{name}\" are incomplete or malformed")))?;
+    let cas = parameters.remove("ca_file").map(|file| PrivateCas::read(&file, external_dir)).transpose()?;
+    let objects = connect(provider, bucket, &parameters, is_implicit, cas.unwrap_or_default())
+        .map_err(|error| cannot_connect(&name, &error, &secrets))?;
     Ok(Store::new(objects, prefix, name, secrets))
+}
+
+fn cannot_connect(name: &str, error: &Error, secrets: &[String]) -> SqlError {
+    let cause = failure::without_secrets(failure::cause(error), secrets);
+    match error {
+        Error::Generic { store: "HTTP client", .. } => {
+            SqlError::new(sqlstate::IO_ERROR, format!("could not set up a connection to \"{name}\": {cause}"))
+                .with_hint(
+                    "The node needs trusted CAs: install the package ca-certificates, or add ca_file to the URL.",
+                )
+        }
+        // The JSON parser's message may quote a part of the key.
+        Error::Generic { store: "GCS", .. } => {
+            invalid_url(format_args!("the service account key for \"{name}\" is incomplete or malformed"))
+        }
+        _ => invalid_url(format_args!("the parameters for \"{name}\" are incomplete or malformed: {cause}")),
+    }
 }
 
 /// Removes `auth`, and returns true if it asks for the node's own credentials.
@@ -96,7 +129,7 @@ fn check_parameters(provider: Provider, parameters: &mut BTreeMap<String, String
             .with_hint("Add the credentials as parameters, or set the endpoint in the environment of the nodes."));
     }
     let (public, secret) = provider.parameters();
-    let known = [public, secret].concat();
+    let known = [public, secret, OF_CONNECTIONS].concat();
     if parameters.iter().any(|(name, value)| !known.contains(&name.as_str()) || value.is_empty()) {
         return Err(invalid_url("it has an unknown or empty parameter")
             .with_hint(format!("The parameters are auth, {}. Percent-encode their values.", known.join(", "))));
@@ -107,7 +140,7 @@ fn check_parameters(provider: Provider, parameters: &mut BTreeMap<String, String
         parsed.is_some_and(|url| matches!(url.scheme(), "http" | "https"))
     };
     let is_malformed = |(name, value): (&String, &String)| match name.as_str() {
-        "service_account_key" => false,
+        "service_account_key" | "ca_file" => false,
         "region" | "account_name" => !value.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-'),
         _ => !value.bytes().all(|byte| byte.is_ascii_graphic()) || (name == "endpoint" && !is_http(value)),
     };
@@ -118,7 +151,33 @@ fn check_parameters(provider: Provider, parameters: &mut BTreeMap<String, String
         return Err(invalid_url(format_args!("it has no {}", provider.credentials().join(" or ")))
             .with_hint("Add the credentials as parameters, or auth=implicit to use those of the nodes."));
     }
+    if is_plain_http(parameters) && parameters.contains_key("ca_file") {
+        return Err(invalid_url("ca_file needs an endpoint with https"));
+    }
+    check_encryption(parameters)?;
     Ok(is_implicit)
+}
+
+/// The library would ignore a key that does not belong to the kind of encryption.
+fn check_encryption(parameters: &BTreeMap<String, String>) -> SqlResult<()> {
+    let allowed: &[&str] = match parameters.get(ENCRYPTION).map(String::as_str) {
+        None | Some("AES256") => &[],
+        Some("aws:kms" | "aws:kms:dsse") => &[KMS_KEY, BUCKET_KEY],
+        Some("sse-c") => &[CUSTOMER_KEY],
+        Some(_) => {
+            return Err(invalid_url(format_args!("{ENCRYPTION} must be AES256, aws:kms, aws:kms:dsse or sse-c")));
+        }
+    };
+    for (name, kind) in [(KMS_KEY, "aws:kms"), (BUCKET_KEY, "aws:kms"), (CUSTOMER_KEY, "sse-c")] {
+        if parameters.contains_key(name) && !allowed.contains(&name) {
+            return Err(invalid_url(format_args!("{name} needs {ENCRYPTION}={kind}")));
+        }
+    }
+    Ok(())
+}
+
+fn is_plain_http(parameters: &BTreeMap<String, String>) -> bool {
+    parameters.get("endpoint").is_some_and(|endpoint| endpoint.starts_with("http://"))
 }
 
 /// The secret values, plain and percent-encoded. A SAS token is a query string whose secret is its signature.
@@ -136,9 +195,9 @@ fn connect(
     bucket: &str,
     parameters: &BTreeMap<String, String>,
     is_implicit: bool,
+    cas: PrivateCas,
 ) -> object_store::Result<Arc<dyn ObjectStore>> {
     let _already_installed = rustls::crypto::ring::default_provider().install_default();
-    let is_plain_http = parameters.get("endpoint").is_some_and(|endpoint| endpoint.starts_with("http://"));
     // The three builders have the same methods, but no common trait.
     macro_rules! build {
         ($builder:ty, $with_bucket:ident) => {{
@@ -146,12 +205,13 @@ fn connect(
             for (name, value) in parameters {
                 builder = builder.with_config(name.parse()?, value);
             }
-            if is_plain_http {
+            if is_plain_http(parameters) {
                 builder = builder.with_config("allow_http".parse()?, "true");
+                builder = builder.with_config("disable_system_certificates".parse()?, "true");
             }
-            let retry =
-                RetryConfig { retry_timeout: RETRY_TIMEOUT, max_retries: RETRIES_MAX, ..RetryConfig::default() };
-            Ok(Arc::new(builder.$with_bucket(bucket).with_retry(retry).build()?))
+            let backoff = BackoffConfig { max_backoff: BACKOFF_MAX, ..BackoffConfig::default() };
+            let retry = RetryConfig { retry_timeout: RETRY_TIMEOUT, max_retries: RETRIES_MAX, backoff };
+            Ok(Arc::new(builder.$with_bucket(bucket).with_retry(retry).with_http_connector(cas).build()?))
         }};
     }
     match provider {
@@ -163,9 +223,71 @@ fn connect(
 
 #[cfg(test)]
 mod tests {
+    use std::io::{BufRead, BufReader, Write};
+
     use super::*;
 
     const LOOPBACK: &str = "endpoint=http://127.0.0.1:1";
+
+    fn open_s3(parameters: &str) -> SqlResult<Store> {
+        open(&format!("s3://bucket?access_key_id=tester&secret_access_key=SECRET&{parameters}"), None)
+    }
+
+    /// Writes an empty file to a server that responds with `status`. Returns the outcome and the request's headers.
+    #[expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "the test is the server")]
+    async fn put(parameters: &str, status: u16) -> (SqlResult<()>, Vec<String>) {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let store = open_s3(&format!("endpoint=http://{}&{parameters}", listener.local_addr().unwrap())).unwrap();
+        let server = std::thread::spawn(move || {
+            let (mut stream, _) = listener.accept().unwrap();
+            let lines = BufReader::new(&stream).lines().map(Result::unwrap);
+            let headers: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+            write!(stream, "HTTP/1.1 {status} X\r\nETag: 1\r\nContent-Length: 0\r\n\r\n").unwrap();
+            headers
+        });
+        (store.put("file", bytes::Bytes::new()).await, server.join().unwrap())
+    }
+
+    #[tokio::test]
+    async fn an_upload_asks_for_encryption_and_has_a_checksum() {
+        let parameters = "server_side_encryption=aws:kms&sse_kms_key_id=alias/a&checksum_algorithm=sha256&timeout=5m";
+        let (written, headers) = put(parameters, 200).await;
+        written.unwrap();
+        for expected in [
+            "x-amz-server-side-encryption: aws:kms",
+            "x-amz-server-side-encryption-aws-kms-key-id: alias/a",
+            "x-amz-checksum-sha256: ",
+        ] {
+            assert!(headers.iter().any(|header| header.starts_with(expected)), "{expected}: {headers:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn an_outage_is_told_from_a_refusal() {
+        for (status, is_outage) in [(400, false), (403, false), (429, true), (500, true), (501, false), (503, true)] {
+            let error = put("timeout=5m", status).await.0.unwrap_err();
+            assert_eq!(failure::is_outage(&error), is_outage, "{error}");
+        }
+        let unreachable = open_s3(LOOPBACK).unwrap();
+        assert!(failure::is_outage(&unreachable.folders().await.unwrap_err()));
+        assert!(failure::is_outage(&unreachable.exists("file").await.unwrap_err()));
+        assert!(failure::is_outage(&unreachable.delete("file").await.unwrap_err()));
+    }
+
+    #[test]
+    fn the_error_of_a_bad_parameter_has_its_cause() {
+        for (parameters, cause) in [
+            ("timeout=soon", "soon"),
+            ("checksum_algorithm=md4", "md4"),
+            ("server_side_encryption=yes", "must be AES256"),
+            ("server_side_encryption=sse-c", "Missing customer key"),
+            ("sse_kms_key_id=a", "needs server_side_encryption=aws:kms"),
+            ("ca_file=ca.crt", "needs an endpoint with https"),
+        ] {
+            let error = open_s3(&format!("{LOOPBACK}&{parameters}")).err().unwrap();
+            assert!(error.0.message.contains(cause), "{error}");
+        }
+    }
 
     #[test]
     fn the_name_of_a_destination_has_no_parameters() {

@@ -3,8 +3,9 @@
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-use object_store::memory::InMemory;
 use sqlstate::{SqlError, SqlResult};
+
+use crate::memory::MemoryFiles;
 
 /// What `file:` URLs refer to.
 #[derive(Clone, Debug)]
@@ -12,7 +13,7 @@ pub enum ExternalDir {
     /// The folder of `--external-dir`.
     Folder(PathBuf),
     /// A store that the nodes of a simulation share.
-    Memory(Arc<InMemory>),
+    Memory(Arc<MemoryFiles>),
 }
 
 impl ExternalDir {

@@ -6,9 +6,15 @@
 #[cfg(feature = "cloud")]
 mod cloud;
 mod directory;
+mod failure;
 mod location;
+mod memory;
+#[cfg(feature = "cloud")]
+mod private_ca;
 mod store;
 
 pub use directory::ExternalDir;
+pub use failure::is_outage;
 pub use location::{is_url, uses_node_credentials};
+pub use memory::MemoryFiles;
 pub use store::Store;

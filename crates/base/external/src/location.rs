@@ -1,6 +1,5 @@
 //! Chooses the store that a URL names.
 
-use object_store::path::Path;
 use sqlstate::{SqlError, SqlResult};
 
 #[cfg(feature = "cloud")]
@@ -25,7 +24,7 @@ impl Store {
             return Store::of_file_url(path.strip_prefix("//").unwrap_or(path), external_dir, create);
         }
         match url.split_once("://") {
-            Some(("s3" | "gs" | "az", _)) => open_bucket(url),
+            Some(("s3" | "gs" | "az", _)) => open_bucket(url, external_dir),
             _ => Err(invalid_url("it must begin with s3://, gs://, az:// or file:")
                 .with_hint("For a folder on the client's machine, use cairn backup or cairn restore.")),
         }
@@ -36,7 +35,7 @@ impl Store {
         match external_dir {
             _ if path.contains('?') => Err(invalid_url("a file: URL takes no parameters")),
             Some(ExternalDir::Folder(root)) => Store::of_named_folder(&resolve_below(root, path)?, name, create),
-            Some(ExternalDir::Memory(objects)) => Ok(Store::new(objects.clone(), Path::from(path), name, Vec::new())),
+            Some(ExternalDir::Memory(files)) => Ok(Store::in_memory(files, path, name)),
             None => Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, "this node does not accept file: URLs")
                 .with_hint("Start every node with --external-dir, on storage that they share.")),
         }
@@ -44,7 +43,7 @@ impl Store {
 }
 
 #[cfg(not(feature = "cloud"))]
-fn open_bucket(_url: &str) -> SqlResult<Store> {
+fn open_bucket(_url: &str, _external_dir: Option<&ExternalDir>) -> SqlResult<Store> {
     Err(SqlError::missing_feature("cloud"))
 }
 
