@@ -48,6 +48,12 @@ impl Block {
         block.ok_or_else(|| SqlError::new(sqlstate::DATA_CORRUPTED, "a block of the backup cannot be decoded"))
     }
 
+    /// A compressed block without the versions that a reader at `at` does not see.
+    pub fn reduce_to(compressed: &[u8], at: Timestamp) -> SqlResult<Bytes> {
+        let versions = Block::decompress(compressed)?.visible_at(at).cloned().collect();
+        Block::compress(&Block { versions, superseded_at: None }.encode_to_vec())
+    }
+
     /// The versions that a reader at `at` sees. Each key has at most one among all blocks of a layer, so the blocks can
     /// be applied in any order.
     pub fn visible_at(&self, at: Timestamp) -> impl Iterator<Item = &Version> {

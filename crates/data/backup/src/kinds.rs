@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -22,6 +23,10 @@ const SCHEDULE: &str = "backup schedule";
 
 /// The files that all nodes together write at once.
 const PARALLEL_FILES: usize = 6;
+
+/// A job fails when its store has been unavailable for this long.
+const OUTAGE_MAX: Duration = Duration::from_secs(24 * 3600);
+const OUTAGE_PAUSE: Duration = Duration::from_secs(5);
 
 /// The arguments of a backup, or of a schedule if the options have an interval.
 #[derive(Clone, PartialEq, Message)]
@@ -74,8 +79,8 @@ struct BackupJob(Arc<Service>);
 impl JobKind for BackupJob {
     async fn run(&self, job: &Job, details: Bytes) -> SqlResult<()> {
         let BackupDetails { access, options } = protocol::decode(details)?;
-        let nodes = Nodes::open(&self.0, access).await?;
-        nodes.driver(job).back_up(&options).await.map(drop)
+        let attempt = || async { Nodes::open(&self.0, access.clone()).await?.driver(job).back_up(&options).await };
+        outlast_outages(&self.0, job, attempt).await
     }
 
     async fn revert(&self, job: &Job, details: Bytes) -> SqlResult<()> {
@@ -94,12 +99,36 @@ struct RestoreJob(Arc<Service>);
 impl JobKind for RestoreJob {
     async fn run(&self, job: &Job, details: Bytes) -> SqlResult<()> {
         let RestoreDetails { access, point, scope } = protocol::decode(details)?;
-        let nodes = Nodes::open(&self.0, access).await?;
-        nodes.driver(job).restore(&point, &scope).await.map(drop)
+        let attempt =
+            || async { Nodes::open(&self.0, access.clone()).await?.driver(job).restore(&point, &scope).await };
+        outlast_outages(&self.0, job, attempt).await
     }
 
     async fn revert(&self, job: &Job, _details: Bytes) -> SqlResult<()> {
         self.0.drop_restored_storage(job).await
+    }
+}
+
+/// Repeats `attempt`, which continues from the last checkpoint, while the store is unavailable. The job shows the error until
+/// it makes progress again.
+async fn outlast_outages<F>(service: &Service, job: &Job, attempt: impl Fn() -> F) -> SqlResult<()>
+where
+    F: Future<Output = SqlResult<Job>>,
+{
+    let (mut progress, mut stalled_since) = (job.progress, service.env.now());
+    loop {
+        let error = match attempt().await {
+            Err(error) if external::is_outage(&error) => error,
+            outcome => return outcome.map(drop),
+        };
+        let shown = service.jobs.update(job.lease(), |update| update.job.error = Some((&error).into())).await?;
+        if shown.progress > progress {
+            (progress, stalled_since) = (shown.progress, service.env.now());
+        } else if service.env.now().since(stalled_since) >= OUTAGE_MAX {
+            return Err(error);
+        }
+        tracing::warn!(job = job.id, %error, "a job waits for its storage");
+        service.env.sleep(OUTAGE_PAUSE).await;
     }
 }
 
@@ -157,7 +186,7 @@ impl Service {
         let WriteFile { access, backup, pack } = protocol::decode(request)?;
         let archive = Archive::reopen(&self.env, &access, self.external_dir.as_ref()).await?;
         // Nodes whose external directories are not shared would otherwise scatter the files.
-        if !archive.is_in_progress(&backup).await {
+        if !archive.is_in_progress(&backup).await? {
             let message = format!("backup \"{backup}\" is not in progress in this node's \"{}\"", archive.name());
             return Err(SqlError::new(sqlstate::UNDEFINED_FILE, message));
         }

@@ -27,6 +27,9 @@ pub struct BackupOptions {
     /// The interval of a schedule.
     #[prost(uint64, optional, tag = "6")]
     pub every_ms: Option<u64>,
+    /// Writes to the destination although it belongs to another cluster.
+    #[prost(bool, tag = "7")]
+    pub take_over: bool,
 }
 
 impl BackupOptions {

@@ -108,6 +108,21 @@ pub struct ActiveJobs {
     pub jobs: Vec<u64>,
     #[prost(uint64, tag = "3")]
     pub now_ms: u64,
+    #[prost(message, optional, tag = "4")]
+    pub origin: Option<Origin>,
+    /// One of the jobs is a restore.
+    #[prost(bool, tag = "5")]
+    pub is_restoring: bool,
+}
+
+/// The cluster whose backup this cluster was restored from, as a whole.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct Origin {
+    #[prost(fixed64, tag = "1")]
+    pub cluster: u64,
+    /// The timestamp at which the restore ended.
+    #[prost(fixed64, tag = "2")]
+    pub restored_at: u64,
 }
 
 // ---- backup ----
@@ -207,6 +222,9 @@ pub struct FinishBackup {
     pub previous_job: Option<u64>,
     #[prost(string, tag = "4")]
     pub result: String,
+    /// The jobs of all earlier backups. If backups have overlapped, several of them may still have a protection.
+    #[prost(uint64, repeated, tag = "5")]
+    pub earlier_jobs: Vec<u64>,
 }
 
 // ---- restore ----
@@ -224,6 +242,9 @@ pub struct Selection {
     /// [`Manifest::cluster_version`].
     #[prost(uint32, tag = "4")]
     pub cluster_version: u32,
+    /// [`Manifest::cluster`].
+    #[prost(fixed64, tag = "5")]
+    pub cluster: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]

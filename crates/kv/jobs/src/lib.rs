@@ -34,3 +34,6 @@ pub use store::{Control, JobUpdate, Jobs};
 
 /// The cluster version from which on jobs may be created.
 pub const CLUSTER_VERSION: u32 = 5;
+
+/// The kind of the jobs that delete expired rows, which restores create too. The subject is the OID of a table.
+pub const ROW_TTL: &str = "row ttl";

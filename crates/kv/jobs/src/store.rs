@@ -1,5 +1,6 @@
 //! The transactions on the jobs table.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -93,16 +94,7 @@ impl Jobs {
             let outdated = Span::new(Index::Finished.key(0), Index::Finished.key(id - HISTORY_MAX));
             scan(&txn, outdated).await?.into_iter().try_for_each(|row| txn.put(row.key, None, true))?;
         }
-        let job = Job {
-            id,
-            kind: new.kind.to_owned(),
-            description: new.description.clone(),
-            user: new.user.clone(),
-            created_ms: txn.timestamp().at.unix_ms(),
-            is_client_driven: new.is_client_driven,
-            subject: new.subject,
-            ..Job::default()
-        };
+        let job = first_record(&txn, id, new);
         let mut update = JobUpdate { txn, job, wake: self.wake.clone() };
         if new.is_client_driven {
             update.extend_lease(CLIENT_LEASE);
@@ -243,8 +235,22 @@ impl JobUpdate {
     }
 
     pub fn succeed(&mut self, result: &str) {
-        (self.job.result, self.job.progress) = (Some(result.to_owned()), 1.0);
+        (self.job.result, self.job.error, self.job.progress) = (Some(result.to_owned()), None, 1.0);
         self.finish(JobState::Succeeded);
+    }
+
+    /// Creates other jobs in this transaction, paused, and returns their ids. It does not look for jobs with the same subjects,
+    /// because that read would conflict with every renewal of a lease.
+    pub async fn create_paused(&self, jobs: &[NewJob]) -> SqlResult<RangeInclusive<u64>> {
+        let last = lock(&self.txn, Index::LastId.key(0)).await?.map(decode::<u64>).transpose()?.unwrap_or(0);
+        let ids = last + 1..=last + jobs.len() as u64;
+        for (id, new) in ids.clone().zip(jobs) {
+            let job = Job { state: JobState::Paused.into(), ..first_record(&self.txn, id, new) };
+            self.txn.put(Index::Active.key(id), Some(job.encode_to_vec().into()), false)?;
+            self.txn.put(Index::Details.key(id), Some(new.details.clone()), false)?;
+        }
+        self.txn.put(Index::LastId.key(0), Some(ids.end().encode_to_vec().into()), false)?;
+        Ok(ids)
     }
 
     /// Ends one run of a recurring job.
@@ -283,6 +289,19 @@ impl JobUpdate {
             self.wake.notify_one();
         }
         Ok(self.job)
+    }
+}
+
+fn first_record(txn: &Transaction, id: u64, new: &NewJob) -> Job {
+    Job {
+        id,
+        kind: new.kind.to_owned(),
+        description: new.description.clone(),
+        user: new.user.clone(),
+        created_ms: txn.timestamp().at.unix_ms(),
+        is_client_driven: new.is_client_driven,
+        subject: new.subject,
+        ..Job::default()
     }
 }
 

@@ -20,6 +20,7 @@
 //! | 30 jobs | see `jobs` | background jobs |
 //! | 31 slots | name | a replication slot (`changes::publish`) |
 //! | 35 subscription | subscription, table or 0 | how far a subscription has applied (`changes::subscribe`) |
+//! | 40 origin | `0` | the cluster that this one was restored from (`backup`) |
 //!
 //! Table ids below 100 belong to the catalog, and those from 100 to `placement`.
 
@@ -214,6 +215,11 @@ pub fn setting_key(name: &str) -> Key {
     let mut key = prefix(SETTING);
     put_bytes(&mut key, name.as_bytes());
     key.into()
+}
+
+/// The keys of all settings.
+pub fn setting_span() -> Span {
+    index_span(SETTING, IndexId::PRIMARY)
 }
 
 pub fn setting_value(text: &str) -> Bytes {

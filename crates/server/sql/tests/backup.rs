@@ -217,7 +217,7 @@ fn a_table_is_restored_beside_the_original_or_into_another_cluster() {
         let expected = source.run("SELECT * FROM items ORDER BY id").await;
         assert!(source.fails("RESTORE TABLE items FROM 'file:a'").await.starts_with("42P07"));
         let result = source.run("RESTORE TABLE items AS stock.old FROM 'file:a'").await;
-        assert!(result.ends_with("without foreign key \"items_maker_fkey\""), "{result}");
+        assert!(result.ends_with("without foreign key \"items_maker_fkey\", view public.large"), "{result}");
         source.run("RESTORE TABLE sales AS sales2 FROM 'file:a'").await;
         source.run("DROP TABLE items, sales CASCADE").await;
         assert_eq!(source.run("SELECT * FROM stock.old ORDER BY id").await, expected);
@@ -338,6 +338,7 @@ fn the_statements_need_a_superuser_and_valid_options() {
         for (statement, state) in [
             ("BACKUP TO 'file:a' WITH (keep = 7)", "22023"),
             ("BACKUP TO 'file:a' WITH (colour)", "42601"),
+            ("BACKUP TO 'file:a' WITH (take_over, every = '1h')", "22023"),
             ("BACKUP TO '/tmp/a'", "22023"),
             ("RESTORE FROM 'file:a'", "58P01"),
             ("SELECT 1; BACKUP TO 'file:a'", "25001"),
@@ -352,5 +353,109 @@ fn the_statements_need_a_superuser_and_valid_options() {
             assert!(cluster.fails(statement).await.starts_with("42501"), "{statement}");
         }
         assert!(cluster.fails("TABLE cairn.jobs").await.starts_with("42501"));
+    });
+}
+
+#[test]
+fn a_destination_passes_only_to_the_cluster_that_replaces_its_owner() {
+    support::block_on(async {
+        let (mut first, mut second) = two_clusters().await;
+        let refusal = "55006: the backups in \"file:a\" belong to another cluster";
+        first.run("BACKUP TO 'file:a'").await;
+        second.sleep(10).await;
+        assert_eq!(second.fails("BACKUP TO 'file:a' WITH (every = '1h')").await, refusal);
+        second.run("RESTORE FROM 'file:a'").await;
+        second.run("BACKUP TO 'file:a'").await;
+        assert_eq!(first.fails("BACKUP TO 'file:a'").await, refusal);
+        assert!(first.fails("BACKUP TO 'file:a' WITH (take_over)").await.contains("a later one of another cluster"));
+        first.sleep(20).await;
+        first.run("BACKUP TO 'file:a' WITH (take_over)").await;
+        assert_eq!(second.fails("BACKUP TO 'file:a'").await, refusal, "the original is still in use");
+        let listed = first.run("LIST BACKUPS IN 'file:a'").await;
+        let clusters: Vec<&str> = listed.lines().filter_map(|line| line.rsplit('|').next()).collect();
+        assert_eq!(clusters, ["0000000000000001", "0000000000000002", "0000000000000001"]);
+    });
+}
+
+#[test]
+fn jobs_outlast_an_hour_without_their_storage() {
+    support::block_on(async {
+        let files = Arc::new(external::MemoryFiles::default());
+        let mut cluster = Cluster::start(1, &ExternalDir::Memory(files.clone())).await;
+        cluster.run("CREATE TABLE t AS SELECT 7 AS n").await;
+        let job = "SELECT state, error FROM cairn.jobs ORDER BY job_id DESC LIMIT 1";
+        for (statement, seconds) in [("BACKUP TO", 3700), ("RESTORE TABLE t AS u FROM", 100)] {
+            cluster.run(&format!("{statement} 'file:a' WITH (detached)")).await;
+            files.set_outage("a", true);
+            cluster.sleep(seconds).await;
+            assert_eq!(cluster.run(job).await, "running|could not reach \"file:a\". The storage is unavailable.");
+            files.set_outage("a", false);
+            cluster.sleep(20).await;
+            assert_eq!(cluster.run(job).await, "succeeded|");
+        }
+        assert_eq!(cluster.run("TABLE u").await, "7");
+    });
+}
+
+#[test]
+fn settings_and_statistics_come_back_as_they_were_at_the_restored_time() {
+    support::block_on(async {
+        let (mut source, mut target) = two_clusters().await;
+        source.run("CREATE TYPE size AS ENUM ('small', 'large')").await;
+        source.run("CREATE TABLE t AS SELECT generate_series(1, 9) AS n, 'large'::size, '{small}'::size[] AS a").await;
+        source.run("ALTER SYSTEM SET lock_timeout = '7s'").await;
+        source.run("BACKUP TO 'file:a'").await;
+        source.run("ALTER SYSTEM SET statement_timeout = '77s'").await;
+        source.run("ANALYZE t").await;
+        let statistics =
+            "SELECT attname, most_common_vals, histogram_bounds FROM pg_stats WHERE tablename = 't' ORDER BY 1";
+        let (expected, then) = (source.run(statistics).await, source.now().await);
+        assert!(expected.contains("size|{large}"), "{expected}");
+        source.run("ALTER SYSTEM RESET ALL").await;
+        source.run("UPDATE t SET size = 'small'; ANALYZE t").await;
+        source.run("BACKUP TO 'file:a'").await;
+
+        let from = format!("FROM 'file:a' AS OF SYSTEM TIME '{}'", then.0);
+        target.sleep(10).await;
+        target.run("ALTER SYSTEM SET lock_timeout = '9s'").await;
+        let result = target.run(&format!("RESTORE {from}")).await;
+        assert!(result.contains("setting lock_timeout = '7s'"), "{result}");
+        target.sleep(1).await;
+        target.connect("root", "cairn").await;
+        assert_eq!(target.run("SHOW statement_timeout; SHOW lock_timeout").await, "77s\n9s");
+        assert_eq!(target.run(statistics).await, expected);
+
+        source.run(&format!("RESTORE DATABASE cairn AS copy {from}")).await;
+        source.connect("root", "copy").await;
+        source.run("DROP DATABASE cairn").await;
+        assert_eq!(source.run(statistics).await, expected);
+    });
+}
+
+#[test]
+fn the_restore_of_a_table_names_what_was_linked_to_it() {
+    support::block_on(async {
+        let (mut cluster, _) = two_clusters().await;
+        let schema = "
+            CREATE TABLE sales (id serial PRIMARY KEY) PARTITION BY RANGE (id);
+            CREATE TABLE orders PARTITION OF sales DEFAULT;
+            CREATE TABLE lines (o int REFERENCES orders);
+            CREATE VIEW recent AS TABLE orders;
+            CREATE VIEW report AS TABLE recent;
+            CREATE FUNCTION total(orders) RETURNS int RETURN 1;
+            CREATE PUBLICATION feed FOR TABLE sales";
+        cluster.run(schema).await;
+        cluster.run("BACKUP TO 'file:a'").await;
+        let result = cluster.run("RESTORE TABLE orders AS copy FROM 'file:a'").await;
+        let omissions: Vec<&str> = result.split_once("without ").unwrap().1.split(", ").collect();
+        let expected = [
+            "view public.recent",
+            "view public.report",
+            "constraint lines_o_fkey on table public.lines",
+            "function public.total(public.orders)",
+            "its place in table public.sales",
+            "its subscribers through publication feed",
+        ];
+        assert_eq!(omissions, expected);
     });
 }

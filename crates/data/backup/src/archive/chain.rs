@@ -24,7 +24,7 @@ pub(crate) enum Backup {
 
 /// All backups of an archive.
 pub(crate) struct Backups {
-    store: Store,
+    pub(super) store: Store,
     /// By name, which is oldest first.
     pub all: BTreeMap<String, Backup>,
 }

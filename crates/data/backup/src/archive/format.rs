@@ -83,6 +83,7 @@ pub struct DataFile {
 /// A base layer has the rows that are visible at `since`, and a history layer all versions in `(since, at]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 pub enum Layer {
+    /// The descriptors, and from cluster version 8 on the settings and the statistics.
     CatalogBase = 0,
     CatalogHistory = 1,
     /// In an increment it has only the indexes that the catalog gained after `since`. Their rows may be older than
@@ -98,6 +99,11 @@ impl Manifest {
 
     pub(crate) fn files_of(&self, layer: Layer) -> impl Iterator<Item = &DataFile> {
         self.files.iter().filter(move |file| file.layer() == layer)
+    }
+
+    /// The cluster's id, as its nodes record it in their data directories.
+    pub(crate) fn cluster_name(&self) -> String {
+        format!("{:016x}", self.cluster)
     }
 
     pub(crate) fn kind(&self) -> &'static str {

@@ -3,12 +3,10 @@
 use std::collections::BTreeSet;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use keyspace::Timestamp;
 use sqlstate::{SqlError, SqlResult};
 
-use super::Archive;
-use super::chain::Backups;
 use super::format::{MANIFEST, Manifest, PROGRESS};
+use super::{Archive, missing};
 use crate::protocol::{BackupPlan, Packed, Written};
 
 const PARALLEL_DELETES: usize = 8;
@@ -36,14 +34,22 @@ impl Archive {
         self.store.put(&file, self.encode_metadata(&file, plan)?).await
     }
 
-    pub(crate) async fn is_in_progress(&self, name: &str) -> bool {
+    pub(crate) async fn is_in_progress(&self, name: &str) -> SqlResult<bool> {
         self.store.exists(&format!("{name}/{PROGRESS}")).await
+    }
+
+    /// Fails if the backup was deleted. The file of a delayed writer would make its folder reappear, and look damaged.
+    pub(super) async fn require_folder(&self, name: &str) -> SqlResult<()> {
+        match self.is_in_progress(name).await? || self.store.exists(&format!("{name}/{MANIFEST}")).await? {
+            true => Ok(()),
+            false => Err(missing(&self.store, &format!("{name}/{PROGRESS}"))),
+        }
     }
 
     /// Makes the backup complete. If two runs of one job get here, the first manifest stays, and is returned.
     pub(crate) async fn complete(&self, name: &str, manifest: &Manifest) -> SqlResult<Manifest> {
         let file = format!("{name}/{MANIFEST}");
-        if !self.store.exists(&file).await {
+        if !self.store.exists(&file).await? {
             self.check_files(name, manifest).await?;
             self.store.put_once(&file, self.encode_metadata(&file, manifest)?).await?;
         }
@@ -66,7 +72,7 @@ impl Archive {
 
     /// Deletes a backup. After an interruption it counts as incomplete.
     pub(crate) async fn delete(&self, name: &str) -> SqlResult<()> {
-        if !self.is_in_progress(name).await {
+        if !self.is_in_progress(name).await? {
             self.save_progress(name, &BackupPlan::default()).await?;
         }
         self.store.delete(&format!("{name}/{MANIFEST}")).await?;
@@ -82,20 +88,9 @@ impl Archive {
     }
 }
 
-impl Backups {
-    /// The backups that no restore to `cutoff_ms` or later needs, newest first.
-    pub fn expired(&self, cutoff_ms: u64) -> Vec<String> {
-        let starts_in_time = |manifest: &Manifest| Timestamp(manifest.since).unix_ms() <= cutoff_ms;
-        let full = self.complete().rfind(|(_, manifest)| manifest.parent.is_none() && starts_in_time(manifest));
-        let Some((first_kept, _)) = full else { return Vec::new() };
-        let (mut needed, mut expired) = (BTreeSet::new(), Vec::new());
-        for (name, manifest) in self.complete().rev() {
-            if name >= first_kept || needed.contains(name) {
-                needed.extend(manifest.parent.as_deref());
-            } else {
-                expired.push(name.to_owned());
-            }
-        }
-        expired
+impl BackupPlan {
+    /// True for the progress file that [`Archive::delete`] writes.
+    pub(super) fn is_deletion(&self) -> bool {
+        self.manifest.at == 0
     }
 }

@@ -4,6 +4,8 @@ mod chain;
 mod cipher;
 mod format;
 mod lifecycle;
+mod ownership;
+mod retention;
 #[cfg(test)]
 mod tests;
 mod verify;
@@ -136,6 +138,7 @@ impl Archive {
         let seal = move || archive.seal(&name, block).map(|sealed| (checksum(&sealed), sealed));
         let (sha256, sealed) = self.env.blocking(seal).await?;
         (entry.sha256, entry.bytes) = (sha256, sealed.len() as u64);
+        self.require_folder(backup).await?;
         self.store.put(&file, sealed).await?;
         Ok(entry)
     }

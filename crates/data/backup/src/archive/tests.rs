@@ -7,7 +7,7 @@ use prost::Message;
 use super::format::{HEADER, VERSION, frame};
 use super::{Archive, DataFile, Manifest};
 use crate::block::Block;
-use crate::protocol::BackupPlan;
+use crate::protocol::{ActiveJobs, BackupPlan};
 use crate::time::backup_name;
 
 fn second(number: u64) -> Timestamp {
@@ -84,7 +84,11 @@ async fn retention_keeps_what_a_restore_within_the_period_needs() {
         add(&archive, since, at, is_increment).await;
     }
     let backups = archive.backups().await.unwrap();
-    assert!(backups.expired(second(19).unix_ms()).is_empty());
-    assert_eq!(backups.expired(second(20).unix_ms()), [name(20), name(10)]);
-    assert_eq!(backups.expired(second(99).unix_ms()), [name(20), name(10)]);
+    let expired = |cutoff: u64| {
+        let (first_kept, _) = backups.first_kept(0, second(cutoff).unix_ms()).unwrap();
+        backups.expired(first_kept, &ActiveJobs::default())
+    };
+    assert!(expired(19).is_empty());
+    assert_eq!(expired(20), [name(20), name(10)]);
+    assert_eq!(expired(99), [name(20), name(10)]);
 }

@@ -24,10 +24,13 @@ pub struct BackupSummary {
     pub bytes: Option<u64>,
     /// Why it cannot be restored.
     pub problem: Option<String>,
+    /// The id of the cluster that made it.
+    pub cluster: Option<String>,
 }
 
 impl BackupSummary {
-    pub const COLUMNS: [&str; 6] = ["backup", "kind", "restorable_from", "restorable_to", "bytes", "problem"];
+    pub const COLUMNS: [&str; 7] =
+        ["backup", "kind", "restorable_from", "restorable_to", "bytes", "problem", "cluster"];
 }
 
 impl Archive {
@@ -71,17 +74,20 @@ impl Archive {
 fn summaries(backups: &Backups) -> Vec<BackupSummary> {
     let summary = |(name, backup): (&String, &Backup)| {
         let problem = backups.chain(name).err().map(|error| error.0.message);
-        let unreadable = BackupSummary { name: name.clone(), kind: "unreadable", covers: None, bytes: None, problem };
+        let unreadable =
+            BackupSummary { name: name.clone(), kind: "unreadable", covers: None, bytes: None, problem, cluster: None };
         match backup {
             Backup::Complete(manifest) => BackupSummary {
                 kind: manifest.kind(),
                 covers: Some((Timestamp(manifest.since), Timestamp(manifest.at))),
                 bytes: Some(manifest.bytes()),
+                cluster: Some(manifest.cluster_name()),
                 ..unreadable
             },
-            Backup::Incomplete(_) => {
+            Backup::Incomplete(plan) => {
+                let cluster = (!plan.is_deletion()).then(|| plan.manifest.cluster_name());
                 let problem = Some("it is still running, or has failed".to_owned());
-                BackupSummary { kind: "incomplete", problem, ..unreadable }
+                BackupSummary { kind: "incomplete", problem, cluster, ..unreadable }
             }
             Backup::Unreadable(_) => unreadable,
         }

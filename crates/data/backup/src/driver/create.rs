@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::stream::{FuturesUnordered, StreamExt};
 use jobs::Job;
 use keyspace::Timestamp;
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 
 use super::Driver;
 use crate::archive::{Backups, Manifest};
@@ -42,25 +42,53 @@ impl Driver<'_> {
 
     async fn run_backup(&self, options: &BackupOptions) -> SqlResult<Job> {
         // In this order, a backup that has just started is not taken for abandoned.
-        let backups = self.archive.backups().await?;
+        let mut backups = self.archive.backups().await?;
         let active: ActiveJobs = self.call(Call::ListJobs(())).await?;
         let completed = backups.complete().find(|(_, manifest)| self.is_own(manifest, &active));
         let manifest = match completed {
             Some((_, manifest)) => manifest.clone(),
             None => {
+                check_owner(&backups, &active, options)?;
                 self.delete_abandoned(&backups, &active).await?;
-                let plan = self.plan(&backups, &active, options).await?;
+                let plan = self.plan(backups, &active, options).await?;
                 let name = backup_name(Timestamp(plan.manifest.at));
-                self.archive.complete(&name, &self.write_files(&name, plan).await?).await?
+                let manifest = self.write_files(&name, plan).await?;
+                backups = self.archive.backups().await?;
+                check_owner(&backups, &active, options)?;
+                self.check_chain(&backups, &manifest).await?;
+                self.archive.complete(&name, &manifest).await?
             }
         };
-        let deleted = self.delete_expired(options, active.now_ms).await?;
-        let previous = backups.complete().map(|(_, previous)| previous).find(|previous| {
-            (previous.cluster, previous.at) == (manifest.cluster, manifest.since) && previous.job != manifest.job
-        });
-        let (previous_job, result) = (previous.map(|previous| previous.job), describe(&manifest, deleted));
-        self.call(Call::FinishBackup(FinishBackup { at: manifest.at, hold_ms: options.hold(), previous_job, result }))
-            .await
+        let retention = self.delete_expired(options, &active).await?;
+        let is_earlier =
+            |it: &Manifest| it.cluster == manifest.cluster && it.at < manifest.at && it.job != manifest.job;
+        let earlier_jobs: Vec<u64> =
+            backups.complete().filter(|(_, it)| is_earlier(it)).map(|(_, it)| it.job).collect();
+        let finish = FinishBackup {
+            at: manifest.at,
+            hold_ms: options.hold(),
+            previous_job: earlier_jobs.last().copied(),
+            earlier_jobs,
+            result: describe(&manifest, retention),
+        };
+        self.call(Call::FinishBackup(finish)).await
+    }
+
+    /// Fails unless a restore will find the new backup, and every file of those that it continues.
+    async fn check_chain(&self, backups: &Backups, new: &Manifest) -> SqlResult<()> {
+        backups.check_order(new)?;
+        let Some(parent) = &new.parent else { return Ok(()) };
+        let chain =
+            self.archive.whole_chain(backups, parent).await.map_err(|error| match is_store_failure(&error) {
+                true => error,
+                false => error.with_hint("This increment could not be restored without it. Make a full backup."),
+            })?;
+        assert_eq!(
+            chain.last().map(|(_, parent)| parent.at),
+            Some(new.since),
+            "an increment begins where its parent ends"
+        );
+        Ok(())
     }
 
     async fn delete_abandoned(&self, backups: &Backups, active: &ActiveJobs) -> SqlResult<()> {
@@ -75,31 +103,65 @@ impl Driver<'_> {
         Ok(())
     }
 
-    async fn delete_expired(&self, options: &BackupOptions, now_ms: u64) -> SqlResult<usize> {
-        let Some(keep_ms) = options.keep_ms else { return Ok(0) };
-        let expired = self.archive.backups().await?.expired(now_ms.saturating_sub(keep_ms));
+    /// Returns a remark for the job's result. `archive::retention` explains the order of the steps.
+    async fn delete_expired(&self, options: &BackupOptions, began: &ActiveJobs) -> SqlResult<Option<String>> {
+        let Some(keep_ms) = options.keep_ms else { return Ok(None) };
+        let before = self.archive.backups().await?;
+        let first_kept = before.first_kept(began.cluster, began.now_ms.saturating_sub(keep_ms));
+        let Some((first_kept, full)) = first_kept else { return Ok(None) };
+        let backups = self.archive.backups().await?;
+        let active: ActiveJobs = self.call(Call::ListJobs(())).await?;
+        let expired = backups.expired(first_kept, &active);
+        if expired.is_empty() {
+            return Ok(None);
+        }
+        if active.is_restoring {
+            return Ok(Some("expired backups are kept while a restore is running".to_owned()));
+        }
+        match self.archive.check_files(first_kept, full).await {
+            Err(error) if is_store_failure(&error) => return Err(error),
+            Err(error) => return Ok(Some(format!("expired backups are kept, because {}", error.0.message))),
+            Ok(()) => {}
+        }
         for name in &expired {
             self.archive.delete(name).await?;
         }
-        Ok(expired.len())
+        Ok(Some(format!("expired backups deleted: {}", expired.len())))
     }
 
-    /// The plan that an earlier run of the job has saved, or a new one.
-    async fn plan(&self, backups: &Backups, active: &ActiveJobs, options: &BackupOptions) -> SqlResult<BackupPlan> {
-        if let Some((_, saved)) = backups.incomplete().find(|(_, plan)| self.is_own(&plan.manifest, active)) {
-            return Ok(saved.clone());
+    /// The plan that an earlier run of the job has saved, or a new one. Its parent is safe from retention.
+    async fn plan(&self, mut backups: Backups, active: &ActiveJobs, options: &BackupOptions) -> SqlResult<BackupPlan> {
+        let own = backups.incomplete().filter(|(_, plan)| self.is_own(&plan.manifest, active)).last();
+        let mut saved = own.map(|(_, plan)| plan.clone());
+        loop {
+            // A plan that has files has passed this test before.
+            let is_safe = |it: &Manifest| !it.files.is_empty() || !backups.has_superseded_parent(it);
+            if let Some(plan) = saved.take_if(|plan| is_safe(&plan.manifest)) {
+                return Ok(plan);
+            }
+            let plan = self.new_plan(&backups, active, options).await?;
+            let name = backup_name(Timestamp(plan.manifest.at));
+            match saved.is_some_and(|replaced| replaced.manifest.at == plan.manifest.at) {
+                true => self.archive.save_progress(&name, &plan).await?,
+                false => self.archive.begin(&name, &plan).await?,
+            }
+            (saved, backups) = (Some(plan), self.archive.backups().await?);
         }
+    }
+
+    async fn new_plan(&self, backups: &Backups, active: &ActiveJobs, options: &BackupOptions) -> SqlResult<BackupPlan> {
         let mut request = PlanBackup { as_of: options.as_of, ..PlanBackup::default() };
         if let Some((name, previous)) = backups.latest().ok().filter(|(_, latest)| latest.cluster == active.cluster) {
             // An increment on a chain that has lost a file could not be restored.
-            let chain = self.archive.whole_chain(backups, name).await.unwrap_or_default();
+            let chain = match self.archive.whole_chain(backups, name).await {
+                Err(error) if is_store_failure(&error) => return Err(error),
+                chain => chain.unwrap_or_default(),
+            };
             let full_at_ms = chain.first().map(|(_, full)| Timestamp(full.at).unix_ms());
             let extends_chain = !options.full && full_at_ms.is_some_and(|ms| active.now_ms < ms + options.full_every());
             (request.previous_at, request.parent) = (Some(previous.at), extends_chain.then(|| name.to_owned()));
         }
-        let plan: BackupPlan = self.call(Call::PlanBackup(request)).await?;
-        self.archive.begin(&backup_name(Timestamp(plan.manifest.at)), &plan).await?;
-        Ok(plan)
+        self.call(Call::PlanBackup(request)).await
     }
 
     async fn write_files(&self, name: &str, plan: BackupPlan) -> SqlResult<Manifest> {
@@ -114,7 +176,10 @@ impl Driver<'_> {
                 let pack = Pack { task, since: manifest.since, at: manifest.at };
                 running.push(async move { (id, self.write_anywhere(name, pack).await) });
             }
-            let Some((id, written)) = running.next().await else { return Ok(manifest) };
+            let Some((id, written)) = running.next().await else {
+                assert!(unfinished.is_empty(), "a backup has the keys of all its tasks");
+                return Ok(manifest);
+            };
             let Written { file, rest } = written?;
             manifest.files.extend(file);
             unfinished.remove(&id);
@@ -142,6 +207,15 @@ impl Driver<'_> {
     }
 }
 
+fn check_owner(backups: &Backups, active: &ActiveJobs, options: &BackupOptions) -> SqlResult<()> {
+    if options.take_over { Ok(()) } else { backups.check_owner(active) }
+}
+
+/// True if the store has failed, which says nothing about the files in it.
+fn is_store_failure(error: &SqlError) -> bool {
+    error.state() == sqlstate::IO_ERROR
+}
+
 /// Orders the tasks so that those which run at the same time are on different nodes.
 fn interleave_nodes(tasks: Vec<Task>) -> Vec<Task> {
     let mut counts: BTreeMap<Option<u64>, usize> = BTreeMap::new();
@@ -151,8 +225,8 @@ fn interleave_nodes(tasks: Vec<Task>) -> Vec<Task> {
     tasks.into_iter().map(|(_, task)| task).collect()
 }
 
-fn describe(manifest: &Manifest, deleted: usize) -> String {
+fn describe(manifest: &Manifest, remark: Option<String>) -> String {
     let (kind, at, bytes) = (manifest.kind(), Timestamp(manifest.at), manifest.bytes());
     let made = format!("{kind} backup {} as of {}, {bytes} bytes", backup_name(at), format_timestamp(at));
-    if deleted == 0 { made } else { format!("{made}; expired backups deleted: {deleted}") }
+    remark.into_iter().fold(made, |made, remark| format!("{made}; {remark}"))
 }

@@ -3,6 +3,8 @@
 
 mod create;
 mod restore;
+#[cfg(test)]
+mod tests;
 
 use std::time::Duration;
 

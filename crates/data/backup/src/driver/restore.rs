@@ -2,10 +2,12 @@
 
 use futures::stream::{self, StreamExt};
 use jobs::Job;
+use keyspace::Timestamp;
 use sqlstate::SqlResult;
 
 use super::{Driver, REPORT_INTERVAL};
 use crate::archive::{DataFile, Layer, Manifest, RestorePoint};
+use crate::block::Block;
 use crate::protocol::{Call, Load, Position, Relocation, RestorePlan, Selection};
 use crate::selection::scope::Scope;
 
@@ -46,9 +48,17 @@ impl Driver<'_> {
         let files = manifest.files_of(Layer::CatalogBase).chain(manifest.files_of(Layer::CatalogHistory));
         let mut catalog = Vec::new();
         for file in files.collect::<Vec<_>>() {
-            catalog.push(self.archive.read_block(&point.backup, file).await?);
+            // The history of statistics can be long, and the request needs only one version of each row.
+            let (block, at) = (self.archive.read_block(&point.backup, file).await?, Timestamp(point.at));
+            catalog.push(self.env.blocking(move || Block::reduce_to(&block, at)).await?);
         }
-        Ok(Selection { catalog, at: point.at, scope: scope.clone(), cluster_version: manifest.cluster_version })
+        Ok(Selection {
+            catalog,
+            at: point.at,
+            scope: scope.clone(),
+            cluster_version: manifest.cluster_version,
+            cluster: manifest.cluster,
+        })
     }
 
     /// Calls `on_loaded` for each file, including those that an earlier run has loaded.

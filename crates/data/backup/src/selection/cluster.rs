@@ -18,17 +18,20 @@ pub(super) fn select(source: &Catalog, target: &Catalog) -> SqlResult<Restored> 
             .with_hint("Restore into a new cluster, or restore one database or table under a new name."));
     }
     let mut descriptors: Vec<Descriptor> = source.descriptors().cloned().collect();
+    let mut omissions = vec!["any backup schedules, change feeds and replication slots".to_owned()];
     // The operator has set this password for the new cluster, and would be locked out by the old one.
     if let Some(current) = target.role_by_oid(ROOT).filter(|root| root.password.is_some()) {
         for descriptor in &mut descriptors {
             if let Descriptor::Role(role) = descriptor
                 && role.oid == ROOT
+                && role.password != current.password
             {
+                omissions.push(format!("the password of role \"{}\" (this cluster has its own)", role.name));
                 Arc::make_mut(role).password.clone_from(&current.password);
             }
         }
     }
-    Ok(Restored { descriptors, replaced: target.descriptors().cloned().collect(), ..Restored::default() })
+    Ok(Restored { descriptors, omissions, replaced: target.descriptors().cloned().collect(), ..Restored::default() })
 }
 
 fn is_initial(descriptor: &Descriptor) -> bool {

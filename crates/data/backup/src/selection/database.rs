@@ -39,5 +39,6 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &DatabaseScope) -> SqlRes
             Arc::make_mut(database).name.clone_from(&scope.target);
         }
     }
-    Ok(oids.finish(&members))
+    let omissions = vec!["any change feeds and replication slots".to_owned()];
+    Ok(Restored { omissions, ..oids.finish(&members) })
 }

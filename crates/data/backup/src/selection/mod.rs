@@ -8,6 +8,7 @@ mod database;
 mod dependencies;
 mod lookup;
 mod oids;
+mod omissions;
 mod restored;
 pub(crate) mod scope;
 mod table;

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalog::{Descriptor, DescriptorId};
+use catalog::{Descriptor, DescriptorId, Table};
+use keyspace::TableId;
 
 #[derive(Default)]
 pub(crate) struct Restored {
@@ -18,4 +19,15 @@ pub(crate) struct Restored {
     pub oid_count: u32,
     /// What was left out, for the job's result.
     pub omissions: Vec<String>,
+}
+
+impl Restored {
+    /// The relations that have storage, by its id.
+    pub fn stored_relations(&self) -> BTreeMap<TableId, &Table> {
+        let stored = self.descriptors.iter().filter_map(|descriptor| match descriptor {
+            Descriptor::Relation(table) => Some((table.storage()?, table)),
+            _ => None,
+        });
+        stored.collect()
+    }
 }

@@ -47,6 +47,10 @@ impl Scope {
         Scope::default()
     }
 
+    pub(crate) fn is_cluster(&self) -> bool {
+        self.database.is_none() && self.table.is_none()
+    }
+
     pub fn database(name: &str, new_name: Option<&str>) -> SqlResult<Scope> {
         let target = checked(new_name.unwrap_or(name))?;
         Ok(Scope { database: Some(DatabaseScope { source: name.to_owned(), target }), table: None })

@@ -10,13 +10,14 @@ use types::Oid;
 use super::lookup::{EARLIER_TIME, source_database};
 use super::oids::{Renumbering, mentions};
 use super::scope::{NAME_BYTES_MAX, TableName, TableScope};
-use super::{Restored, dependencies};
+use super::{Restored, dependencies, omissions};
 
 pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult<Restored> {
     let schema = target_schema(oids.target, &scope.target)?;
     let mut tables = members(oids.source, source_table(oids.source, &scope.source)?);
     let own: BTreeSet<Oid> = tables.iter().map(|table| table.oid).collect();
-    let omissions = tables.iter_mut().flat_map(|table| detach(table, &own)).collect();
+    let links = omissions::links_to(oids.source, &tables[0], &own);
+    let omissions = tables.iter_mut().flat_map(|table| detach(table, &own)).chain(links).collect();
     rename(&mut tables, scope, &|name| is_taken(oids.target, schema.oid, name));
     let members: Vec<Descriptor> = tables.into_iter().map(Descriptor::from).collect();
     renumber(&mut oids, &members, &own, schema.database)?;

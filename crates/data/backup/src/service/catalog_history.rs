@@ -1,17 +1,39 @@
-//! The catalog within a backup: the rows of the descriptor table, exported like any others.
+//! The catalog within a backup: the rows of descriptors, settings and statistics, exported like any others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use catalog::{Catalog, Descriptor, RelationKind, TableDescriptor};
-use catalog_store::rows::descriptor_span;
-use keyspace::{IndexId, TableId, Timestamp};
+use catalog_store::rows::{descriptor_span, parse_setting, setting_span};
+use keyspace::cluster_version::V8;
+use keyspace::{IndexId, Span, TableId, Timestamp};
+use planner::statistics;
 use sqlstate::{SqlError, SqlResult};
 use txn::ExportRequest;
 
 use super::Service;
 use crate::block::Block;
 use crate::protocol::Selection;
+
+/// The cluster version from which on backups have settings and statistics. Older releases would take them for descriptors.
+pub(super) const SETTINGS_SINCE: u32 = V8;
+
+/// The catalog layers of a backup at the restored time.
+pub(super) struct Source {
+    pub catalog: Catalog,
+    /// Names and texts.
+    pub settings: Vec<(String, String)>,
+    /// Encoded, by storage id.
+    pub statistics: BTreeMap<TableId, Bytes>,
+}
+
+/// The spans of the catalog layers, in order.
+pub(super) fn catalog_spans(cluster_version: u32) -> Vec<Span> {
+    match cluster_version >= SETTINGS_SINCE {
+        true => vec![descriptor_span(), setting_span(), statistics::span()],
+        false => vec![descriptor_span()],
+    }
+}
 
 /// The indexes under which a relation stores keys. A sequence keeps its value under the primary one.
 pub(super) fn stored_indexes(table: &TableDescriptor) -> Vec<IndexId> {
@@ -43,8 +65,7 @@ impl Service {
         Ok(indexes)
     }
 
-    /// The backup's catalog at the restored time.
-    pub(super) async fn source_catalog(&self, selection: &Selection) -> SqlResult<Catalog> {
+    pub(super) async fn source(&self, selection: &Selection) -> SqlResult<Source> {
         let (needed, active) = (selection.cluster_version, self.peers.cluster_version());
         if needed > active {
             let message = format!("the backup is too new: it needs cluster version {needed}, and this is {active}");
@@ -56,8 +77,17 @@ impl Service {
             for block in &blocks {
                 rows.extend(Block::decompress(block)?.visible_at(at).map(|row| (row.key.clone(), row.value.clone())));
             }
-            let descriptors = rows.into_values().flatten().map(|value| Ok((at, decode(&value)?)));
-            Ok(catalogs.assemble(descriptors.collect::<SqlResult<_>>()?))
+            let (mut descriptors, mut settings, mut by_storage) = (Vec::new(), Vec::new(), BTreeMap::new());
+            for (key, value) in rows.into_iter().filter_map(|(key, value)| Some((key, value?))) {
+                if let Some(storage) = statistics::parse_key(&key) {
+                    by_storage.insert(storage, value);
+                } else if let Some(setting) = parse_setting(&key, &value) {
+                    settings.push(setting);
+                } else {
+                    descriptors.push((at, decode(&value)?));
+                }
+            }
+            Ok(Source { catalog: catalogs.assemble(descriptors), settings, statistics: by_storage })
         };
         self.env.blocking(assemble).await
     }

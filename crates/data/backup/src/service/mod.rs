@@ -2,17 +2,22 @@
 
 mod catalog_history;
 mod load;
+mod origin;
 mod pack;
 mod plan;
 mod publish;
+mod row_ttl;
+mod settings;
+mod statistics;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use catalog_store::CatalogCache;
-use env::Env;
+use env::{BoxFuture, Env};
 use external::ExternalDir;
 use jobs::{Job, JobState, Jobs, Lease, NewJob, ProtectedTimestamps, lasting_protection_owner, protection_owner};
 use keyspace::{Key, NodeId, Timestamp};
@@ -21,6 +26,7 @@ use sqlstate::{SqlError, SqlResult};
 use txn::TxnClient;
 
 pub(crate) use self::pack::pack;
+use crate::archive::Archive;
 use crate::protocol::{self, ActiveJobs, Call, FinishBackup, Request, Start, Started};
 
 /// The kinds of jobs.
@@ -48,6 +54,9 @@ pub trait Peers: Send + Sync {
     /// It only divides the work, so it may be stale or incomplete.
     async fn ranges(&self) -> SqlResult<Vec<RangeInfo>>;
 
+    /// Lets all nodes read the stored cluster settings now. They also do that every few seconds.
+    async fn reload_settings(&self);
+
     /// Calls [`Service::serve_peer`] on another node.
     async fn ask(&self, node: NodeId, request: Bytes) -> SqlResult<Bytes>;
 }
@@ -74,11 +83,23 @@ impl Service {
         }
     }
 
+    /// Fails if the archive belongs to another cluster.
+    pub fn check_owner<'a>(&'a self, archive: &'a Archive) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let backups = archive.backups().await?;
+            backups.check_owner(&self.active_jobs().await?)
+        })
+    }
+
     pub(crate) async fn serve(&self, request: &Request) -> SqlResult<Bytes> {
         let lease = request.lease;
         match &request.call {
             Some(Call::Report(progress)) => {
-                let reported = self.jobs.update(lease, |update| update.job.progress = progress.clamp(0.0, 1.0));
+                let reported = self.jobs.update(lease, |update| {
+                    if *progress > update.job.progress {
+                        (update.job.progress, update.job.error) = (progress.min(1.0), None);
+                    }
+                });
                 self.unless_succeeded(lease, reported.await).await
             }
             Some(Call::Abort(error)) => {
@@ -118,7 +139,15 @@ impl Service {
 
     async fn active_jobs(&self) -> SqlResult<ActiveJobs> {
         let (jobs, now_ms) = self.jobs.active().await?;
-        Ok(ActiveJobs { cluster: self.cluster, jobs: jobs.iter().map(|job| job.id).collect(), now_ms })
+        let origin = self.jobs.retry(|| origin::read(&self.txn)).await?;
+        let is_restoring = jobs.iter().any(|job| job.kind == RESTORE);
+        Ok(ActiveJobs {
+            cluster: self.cluster,
+            jobs: jobs.iter().map(|job| job.id).collect(),
+            now_ms,
+            origin,
+            is_restoring,
+        })
     }
 
     async fn finish(&self, lease: Lease, finish: &FinishBackup) -> SqlResult<Job> {
@@ -128,8 +157,12 @@ impl Service {
             self.try_protect(&lasting_protection_owner(lease.job), Timestamp(finish.at), hold).await?;
         }
         self.protections.release(&protection_owner(lease.job)).await?;
-        if let Some(previous) = finish.previous_job {
-            self.protections.release(&lasting_protection_owner(previous)).await?;
+        let earlier: BTreeSet<String> =
+            finish.earlier_jobs.iter().chain(&finish.previous_job).map(|job| lasting_protection_owner(*job)).collect();
+        for protection in self.protections.list().await? {
+            if earlier.contains(&protection.owner) {
+                self.protections.release(&protection.owner).await?;
+            }
         }
         self.jobs.update(lease, |update| update.succeed(&finish.result)).await
     }

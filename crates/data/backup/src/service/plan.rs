@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use catalog_store::rows::descriptor_span;
 use jobs::{Job, JobUpdate, Lease, protection_owner};
 use keyspace::{IndexId, Span, TableId, Timestamp, index_span};
 use prost::Message;
 use sqlstate::SqlResult;
 
+use super::catalog_history::catalog_spans;
 use super::{RangeInfo, Service};
 use crate::archive::{Layer, Manifest};
 use crate::protocol::{self, BackupPlan, KeySpan, PlanBackup, Task};
@@ -21,7 +21,8 @@ impl Service {
         let protect = || self.protect_interval(lease, request);
         let (since, at) = if request.as_of.is_some() { protect().await? } else { self.jobs.retry(protect).await? };
         let parent = request.parent.clone().filter(|_| since < at);
-        let layers = self.layers(since, at, parent.is_some()).await?;
+        let cluster_version = self.peers.cluster_version();
+        let layers = self.layers(catalog_spans(cluster_version), since, at, parent.is_some()).await?;
         let mut ranges = self.peers.ranges().await?;
         ranges.sort_by(|a, b| a.start.cmp(&b.start));
         let tasks: Vec<Task> = layers.into_iter().flat_map(|(layer, spans)| divide(layer, spans, &ranges)).collect();
@@ -30,7 +31,7 @@ impl Service {
             at: at.0,
             parent,
             cluster: self.cluster,
-            cluster_version: self.peers.cluster_version(),
+            cluster_version,
             job: lease.job,
             files: Vec::new(),
         };
@@ -72,18 +73,24 @@ impl Service {
         floor_of(&self.jobs.update(lease, record).await?)
     }
 
-    async fn layers(&self, since: Timestamp, at: Timestamp, is_increment: bool) -> SqlResult<Vec<(Layer, Vec<Span>)>> {
+    async fn layers(
+        &self,
+        catalog: Vec<Span>,
+        since: Timestamp,
+        at: Timestamp,
+        is_increment: bool,
+    ) -> SqlResult<Vec<(Layer, Vec<Span>)>> {
         let spans = |indexes: BTreeSet<(TableId, IndexId)>| -> Vec<Span> {
             indexes.into_iter().map(|(storage, index)| index_span(storage, index)).collect()
         };
         let existing = self.indexes_in_catalog(None, since).await?;
         if since == at {
-            return Ok(vec![(Layer::CatalogBase, vec![descriptor_span()]), (Layer::Base, spans(existing))]);
+            return Ok(vec![(Layer::CatalogBase, catalog), (Layer::Base, spans(existing))]);
         }
         let all = &existing | &self.indexes_in_catalog(Some(since), at).await?;
         Ok(vec![
-            (Layer::CatalogBase, vec![descriptor_span()]),
-            (Layer::CatalogHistory, vec![descriptor_span()]),
+            (Layer::CatalogBase, catalog.clone()),
+            (Layer::CatalogHistory, catalog),
             (Layer::Base, spans(if is_increment { &all - &existing } else { all.clone() })),
             (Layer::History, spans(all)),
         ])
@@ -93,7 +100,7 @@ impl Service {
 /// One task for each range that the spans overlap. Both lists are sorted.
 fn divide(layer: Layer, spans: Vec<Span>, ranges: &[RangeInfo]) -> Vec<Task> {
     let mut tasks: BTreeMap<usize, Task> = BTreeMap::new();
-    for mut span in spans {
+    for mut span in spans.iter().cloned() {
         while !span.is_empty() {
             let next = ranges.partition_point(|range| range.start <= span.start);
             let range = ranges[..next].last();
@@ -108,5 +115,22 @@ fn divide(layer: Layer, spans: Vec<Span>, ranges: &[RangeInfo]) -> Vec<Task> {
             span.start = end;
         }
     }
-    tasks.into_values().collect()
+    let tasks: Vec<Task> = tasks.into_values().collect();
+    assert_tiling(&spans, &tasks);
+    tasks
+}
+
+/// Each key of a layer is in exactly one task.
+fn assert_tiling(spans: &[Span], tasks: &[Task]) {
+    assert!(spans.windows(2).all(|pair| pair[0].end <= pair[1].start), "the spans of a layer are sorted and disjoint");
+    let mut parts = tasks.iter().flat_map(|task| &task.spans);
+    for span in spans {
+        let mut covered_to = span.start.to_bytes();
+        while covered_to != span.end.to_bytes() {
+            let part = parts.next().expect("the tasks cover the layer");
+            assert_eq!(part.start, covered_to, "the tasks have no gap or overlap");
+            covered_to = part.end.clone();
+        }
+    }
+    assert!(parts.next().is_none(), "the tasks stay within the layer");
 }

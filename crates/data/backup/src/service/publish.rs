@@ -14,8 +14,8 @@ use sqlstate::{SCHEMA_CHANGED, SqlError, SqlResult};
 use txn::{IdKind, LockMode, LockSpec, LockWait, Transaction};
 use types::OBJECT_OID_MAX;
 
-use super::Service;
-use super::catalog_history::stored_indexes;
+use super::catalog_history::{SETTINGS_SINCE, Source, stored_indexes};
+use super::{Service, origin, row_ttl, settings, statistics};
 use crate::protocol::{self, Position, Relocation, RestorePlan, Selection};
 use crate::selection::{Restored, highest_oid, select};
 use crate::time::format_timestamp;
@@ -45,7 +45,7 @@ impl Checkpoint {
     /// What the restore creates, under the ids that it has allocated.
     fn select(&self, source: &Catalog, target: &Catalog, selection: &Selection) -> SqlResult<Restored> {
         let restored = select(source, target, &selection.scope, self.first_oid)?;
-        if types_checksum(&restored) != self.types || stored_relations(&restored).len() != self.storage_count as usize {
+        if types_checksum(&restored) != self.types || restored.stored_relations().len() != self.storage_count as usize {
             let message = "a type that the restored table uses was replaced during the restore";
             return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
         }
@@ -59,16 +59,8 @@ impl Checkpoint {
             indexes: stored_indexes(table).into_iter().map(|index| index.0).collect(),
             has_user_types: table.stores_rows() && has_user_types(table),
         };
-        stored_relations(restored).into_iter().zip(self.first_storage..).map(relocation).collect()
+        restored.stored_relations().into_iter().zip(self.first_storage..).map(relocation).collect()
     }
-}
-
-fn stored_relations(restored: &Restored) -> BTreeMap<TableId, &Table> {
-    let stored = restored.descriptors.iter().filter_map(|descriptor| match descriptor {
-        Descriptor::Relation(table) => Some((table.storage()?, table)),
-        _ => None,
-    });
-    stored.collect()
 }
 
 /// An index may store the value of a key expression, which can have a type that no column has.
@@ -84,7 +76,7 @@ fn types_checksum(restored: &Restored) -> u32 {
 
 impl Service {
     pub(super) async fn plan_restore(&self, lease: Lease, selection: &Selection) -> SqlResult<RestorePlan> {
-        let source = &self.source_catalog(selection).await?;
+        let source = &self.source(selection).await?.catalog;
         let plan = || async move {
             let mut update = self.jobs.begin_update(lease).await?;
             let target = self.catalogs.at(update.txn.timestamp(), None).await?;
@@ -102,7 +94,7 @@ impl Service {
 
     async fn allocate(&self, source: &Catalog, target: &Catalog, selection: &Selection) -> SqlResult<Checkpoint> {
         let trial = select(source, target, &selection.scope, FIRST_USER_OID)?;
-        let storage_count = stored_relations(&trial).len() as u32;
+        let storage_count = trial.stored_relations().len() as u32;
         let first_storage = self.txn.oracle().allocate_ids(IdKind::Storage, storage_count).await?;
         let first_oid = self.txn.oracle().allocate_ids(IdKind::Oid, trial.oid_count).await?;
         if first_oid + u64::from(trial.oid_count) > u64::from(OBJECT_OID_MAX.0) {
@@ -114,26 +106,31 @@ impl Service {
     }
 
     pub(super) async fn publish(&self, lease: Lease, selection: &Selection) -> SqlResult<Job> {
-        let source = self.source_catalog(selection).await?;
-        self.jobs.retry(|| self.try_publish(lease, &source, selection)).await
+        let source = self.source(selection).await?;
+        let job = self.jobs.retry(|| self.try_publish(lease, &source, selection)).await?;
+        if selection.scope.is_cluster() {
+            self.peers.reload_settings().await;
+        }
+        Ok(job)
     }
 
-    async fn try_publish(&self, lease: Lease, source: &Catalog, selection: &Selection) -> SqlResult<Job> {
+    async fn try_publish(&self, lease: Lease, source: &Source, selection: &Selection) -> SqlResult<Job> {
         let mut update = self.jobs.begin_update(lease).await?;
         let target = self.catalogs.at(update.txn.timestamp(), None).await?;
         let checkpoint = Checkpoint::of(&update.job)?;
-        let mut restored = checkpoint.select(source, &target, selection)?;
+        let mut restored = checkpoint.select(&source.catalog, &target, selection)?;
+        let mut omissions = std::mem::take(&mut restored.omissions);
+        omissions.extend(statistics::restore(&update.txn, source, &restored, checkpoint.first_storage)?);
         let relocations = checkpoint.relocations(&restored);
         move_storage(&mut restored.descriptors, &relocations);
         write_catalog(&update.txn, &restored).await?;
-        if !restored.replaced.is_empty() {
+        if selection.scope.is_cluster() {
             self.take_over(&target, &restored).await?;
+            omissions.extend(settings::restore(&update.txn, &source.settings).await?);
+            origin::write(&update.txn, selection)?;
         }
-        let mut result = format!("restored {} as of {}", selection.scope, format_timestamp(Timestamp(selection.at)));
-        if !restored.omissions.is_empty() {
-            result += &format!(", without {}", restored.omissions.join(", "));
-        }
-        update.succeed(&result);
+        let remark = row_ttl::pause(&update, &target, &restored).await?;
+        update.succeed(&describe(selection, omissions, remark));
         update.commit().await
     }
 
@@ -161,6 +158,18 @@ impl Service {
         };
         self.jobs.retry(drop_all).await
     }
+}
+
+fn describe(selection: &Selection, mut omissions: Vec<String>, remark: Option<String>) -> String {
+    if selection.cluster_version < SETTINGS_SINCE {
+        let lacking = if selection.scope.is_cluster() { "cluster settings and statistics" } else { "statistics" };
+        omissions.push(format!("{lacking} (the backup is of an older version)"));
+    }
+    let mut result = format!("restored {} as of {}", selection.scope, format_timestamp(Timestamp(selection.at)));
+    if !omissions.is_empty() {
+        result += &format!(", without {}", omissions.join(", "));
+    }
+    remark.into_iter().fold(result, |result, remark| format!("{result}; {remark}"))
 }
 
 fn move_storage(descriptors: &mut [Descriptor], relocations: &[Relocation]) {

@@ -54,7 +54,7 @@ pub async fn list(destination: &Destination, verify: bool) -> SqlResult<Vec<Cell
     let cells = |backup: BackupSummary| {
         let (from, to) = backup.covers.map(|(from, to)| (format_timestamp(from), format_timestamp(to))).unzip();
         let bytes = backup.bytes.map(|bytes| bytes.to_string());
-        vec![Some(backup.name), Some(backup.kind.to_owned()), from, to, bytes, backup.problem]
+        vec![Some(backup.name), Some(backup.kind.to_owned()), from, to, bytes, backup.problem, backup.cluster]
     };
     Ok(backups.into_iter().map(cells).collect())
 }

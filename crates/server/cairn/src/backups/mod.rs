@@ -68,6 +68,9 @@ struct CreateArguments {
     /// Let the cluster repeat the backup at this interval; DEST must be a URL
     #[arg(long, value_name = "DURATION", value_parser = duration, conflicts_with = "as_of")]
     every: Option<u64>,
+    /// Write to a destination that belongs to another cluster; restores then get this cluster's data
+    #[arg(long, conflicts_with = "every")]
+    take_over: bool,
     /// Return once the job has started; DEST must be a URL
     #[arg(long)]
     detach: bool,
@@ -140,6 +143,7 @@ impl CreateArguments {
             hold_ms: self.hold,
             as_of: None,
             every_ms: self.every,
+            take_over: self.take_over,
         }
     }
 }

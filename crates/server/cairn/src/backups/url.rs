@@ -27,6 +27,7 @@ const AWS_VARIABLES: [(&str, &str); 5] = [
 pub async fn create(arguments: &CreateArguments) -> SqlResult<()> {
     let CreateArguments { destination, full, full_every, keep, hold, every, .. } = arguments;
     let mut options = vec!["detached".to_owned(), format!("full = {full}")];
+    options.extend(arguments.take_over.then(|| "take_over".to_owned()));
     for (name, millis) in [("full_every", full_every), ("keep", keep), ("hold", hold), ("every", every)] {
         options.extend(millis.map(|millis| format!("{name} = '{millis} ms'")));
     }
@@ -96,7 +97,7 @@ async fn run_job(remote: &Remote, statement: &str, detach: bool) -> SqlResult<()
 /// Returns the job's result or its error.
 async fn wait(remote: &Remote, id: &str) -> SqlResult<Result<String, String>> {
     let query = format!("SELECT state, (progress * 100)::int, result, error FROM cairn.jobs WHERE job_id = {id}");
-    let (bar, mut responded) = (progress_bar(), Instant::now());
+    let (bar, mut responded, mut was_failing) = (progress_bar(), Instant::now(), false);
     loop {
         tokio::time::sleep(POLL).await;
         let row = match remote.query(&query).await {
@@ -112,6 +113,10 @@ async fn wait(remote: &Remote, id: &str) -> SqlResult<Result<String, String>> {
             "failed" | "canceled" => return Ok(Err(error.clone().unwrap_or_else(|| format!("job {id} was canceled")))),
             _ => bar.set_message(format!("job {id} is {state}")),
         }
+        if let Some(error) = error.as_ref().filter(|_| state == "running" && !was_failing) {
+            bar.suspend(|| eprintln!("job {id} will try again: {error}"));
+        }
+        was_failing = error.is_some();
         bar.set_position(percent.parse().unwrap_or(0));
     }
 }

@@ -1,6 +1,6 @@
 //! Connects jobs, backups and change streams to the server and to the other nodes.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use external::ExternalDir;
 use jobs::{Jobs, ProtectedTimestamps};
 use keyspace::NodeId;
-use keyspace::cluster_version::V6;
+use keyspace::cluster_version::{V6, V8};
 use sqlstate::{SqlError, SqlResult};
 
 use super::Server;
@@ -55,7 +55,7 @@ impl JobService {
             catalogs: server.catalogs.clone(),
             jobs: jobs.clone(),
             protections: config.protections.clone(),
-            peers: Arc::new(OtherNodes(server.views().cluster.clone())),
+            peers: Arc::new(OtherNodes { cluster: server.views().cluster.clone(), server: Arc::downgrade(server) }),
             external_dir: config.external_dir,
         };
         JobService { jobs, backup: Arc::new(backup), changes: Arc::new(changes), protections: config.protections }
@@ -108,25 +108,37 @@ impl Server {
 }
 
 /// Without a cluster, this node does all the work.
-struct OtherNodes(Option<Arc<dyn ClusterView>>);
+struct OtherNodes {
+    cluster: Option<Arc<dyn ClusterView>>,
+    server: Weak<Server>,
+}
 
 #[async_trait]
 impl Peers for OtherNodes {
     fn cluster_version(&self) -> u32 {
-        self.0.as_ref().and_then(|cluster| cluster.version()).unwrap_or(jobs::CLUSTER_VERSION)
+        self.cluster.as_ref().map_or(V8, |cluster| cluster.version().unwrap_or(jobs::CLUSTER_VERSION))
     }
 
     async fn ranges(&self) -> SqlResult<Vec<RangeInfo>> {
-        let Some(cluster) = &self.0 else { return Ok(Vec::new()) };
+        let Some(cluster) = &self.cluster else { return Ok(Vec::new()) };
         let ranges = cluster.ranges().await?.into_iter();
         Ok(ranges
             .map(|it| RangeInfo { start: it.start, leader: it.leader.map(NodeId), bytes: it.size_bytes })
             .collect())
     }
 
+    async fn reload_settings(&self) {
+        if let Some(server) = self.server.upgrade()
+            && server.is_version_active(V6).await
+            && let Err(error) = server.reload_settings_everywhere().await
+        {
+            tracing::debug!(%error, "could not load the restored settings");
+        }
+    }
+
     async fn ask(&self, node: NodeId, request: Bytes) -> SqlResult<Bytes> {
         let cluster =
-            self.0.as_ref().ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "there is no other node"))?;
+            self.cluster.as_ref().ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "there is no other node"))?;
         cluster.ask_sessions(node, [&[FORMAT], &request[..]].concat().into()).await
     }
 }

@@ -26,8 +26,15 @@ pub async fn back_up(
     if is_schedule && as_of.is_some() {
         return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "a schedule cannot have AS OF SYSTEM TIME"));
     }
+    if is_schedule && options.take_over {
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "a schedule cannot take over a destination")
+            .with_hint("Take it over with a single backup first."));
+    }
     let store = Store::of_url(url, service.backup.external_dir.as_ref(), true)?;
     let archive = cx.guard(Archive::create(cx.env(), store, passphrase.as_deref())).await?;
+    if !options.take_over {
+        cx.guard(service.backup.check_owner(&archive)).await?;
+    }
     let details = BackupDetails { access: archive.access(url), options };
     run_job(cx, service, details.to_job(&archive, user(cx)), detached || is_schedule).await
 }
@@ -97,5 +104,6 @@ fn summary_row(backup: BackupSummary) -> Row {
     let (from, to) = backup.covers.map_or((Datum::Null, Datum::Null), |(from, to)| (time(from), time(to)));
     let bytes = backup.bytes.map_or(Datum::Null, |bytes| Datum::Int8(bytes as i64));
     let problem = backup.problem.map_or(Datum::Null, Datum::text);
-    vec![Datum::text(backup.name), Datum::text(backup.kind), from, to, bytes, problem]
+    let cluster = backup.cluster.map_or(Datum::Null, Datum::text);
+    vec![Datum::text(backup.name), Datum::text(backup.kind), from, to, bytes, problem, cluster]
 }

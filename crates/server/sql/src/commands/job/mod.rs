@@ -84,7 +84,7 @@ pub fn fields(statement: &JobStatement) -> Option<Vec<Field>> {
     let columns: Vec<(&str, SqlType)> = match statement {
         JobStatement::Backup { .. } | JobStatement::Restore { .. } => vec![("job_id", T::INT8), ("result", T::TEXT)],
         JobStatement::ListBackups { .. } => {
-            let types = [T::TEXT, T::TEXT, T::TIMESTAMPTZ, T::TIMESTAMPTZ, T::INT8, T::TEXT];
+            let types = [T::TEXT, T::TEXT, T::TIMESTAMPTZ, T::TIMESTAMPTZ, T::INT8, T::TEXT, T::TEXT];
             backup::BackupSummary::COLUMNS.into_iter().zip(types).collect()
         }
         JobStatement::BackupProtocol { .. } => vec![("response", T::BYTEA)],

@@ -10,7 +10,7 @@ use types::{Datum, EvalContext, SqlType};
 
 pub const OF_LIST: &[&str] = &["passphrase"];
 pub const OF_RESTORE: &[&str] = &["passphrase", "detached"];
-pub const OF_BACKUP: &[&str] = &["passphrase", "detached", "full", "full_every", "keep", "hold", "every"];
+pub const OF_BACKUP: &[&str] = &["passphrase", "detached", "full", "full_every", "keep", "hold", "every", "take_over"];
 
 const SHORTEST_INTERVAL_MS: u64 = 1000;
 
@@ -32,6 +32,7 @@ impl Options {
                 "passphrase" => options.passphrase = Some(secret(option)?),
                 "detached" => options.detached = flag(option)?,
                 "full" => options.backup.full = flag(option)?,
+                "take_over" => options.backup.take_over = flag(option)?,
                 "full_every" => options.backup.full_every_ms = duration()?,
                 "keep" => options.backup.keep_ms = duration()?,
                 "hold" => options.backup.hold_ms = duration()?,

@@ -1,0 +1,41 @@
+//! Names what was linked to a table in the backup, and is not linked to the restored table.
+
+use std::collections::BTreeSet;
+
+use catalog::{Catalog, Deparser, ObjectId, SearchPath, TableDescriptor};
+use types::Oid;
+
+/// `own` are the relations that are restored with `root`.
+pub(super) fn links_to(source: &Catalog, root: &TableDescriptor, own: &BTreeSet<Oid>) -> Vec<String> {
+    let path = SearchPath::empty(root.database);
+    let describe = |object: ObjectId| Deparser::new(source, &path).describe(object);
+    let mut links: Vec<String> = dependents(source, own).into_iter().map(describe).collect();
+    links.extend(root.partition_of.map(|parent| format!("its place in {}", describe(ObjectId::Relation(parent)))));
+    // A publication may also include a table through its schema or its parent.
+    for publication in source.publications(root.database) {
+        if own.iter().filter_map(|oid| source.table(*oid)).any(|table| source.published(publication, table).is_some()) {
+            links.push(format!("its subscribers through publication {}", publication.name));
+        }
+    }
+    for subscription in source.subscriptions(root.database) {
+        if subscription.tables.iter().any(|subscribed| own.contains(&subscribed.table)) {
+            links.push(format!("its place in subscription {}", subscription.name));
+        }
+    }
+    links
+}
+
+/// The other objects that DROP … CASCADE would remove with the relations, except entries of publications.
+fn dependents(source: &Catalog, own: &BTreeSet<Oid>) -> BTreeSet<ObjectId> {
+    let mut pending: Vec<ObjectId> = own.iter().copied().map(ObjectId::Relation).collect();
+    let mut found = BTreeSet::new();
+    while let Some(object) = pending.pop() {
+        for dependent in source.dependents(object).into_iter().map(|edge| edge.dependent) {
+            let is_entry = matches!(dependent, ObjectId::PublicationMember { .. });
+            if !is_entry && !own.contains(&dependent.descriptor().1) && found.insert(dependent) {
+                pending.push(dependent);
+            }
+        }
+    }
+    found
+}

@@ -1,0 +1,49 @@
+//! Restores the results of ANALYZE, under the new storage ids and OIDs.
+
+use catalog::{Catalog, Table};
+use keyspace::TableId;
+use planner::statistics::{TableStatistics, key_of};
+use sqlstate::SqlResult;
+use txn::Transaction;
+
+use super::catalog_history::Source;
+use crate::selection::{Restored, translate};
+
+/// Bounds the transaction that publishes a restore. A table without statistics is analysed when it is first used.
+const BYTES_MAX: usize = 32 << 20;
+
+/// The relations must still have their old storage ids. Returns what was left out.
+pub(super) fn restore(
+    txn: &Transaction,
+    source: &Source,
+    restored: &Restored,
+    first_storage: u64,
+) -> SqlResult<Option<String>> {
+    let (mut bytes, mut omitted) = (0, 0);
+    for ((old, table), new) in restored.stored_relations().into_iter().zip(first_storage..) {
+        let Some(stored) = source.statistics.get(&old) else { continue };
+        let decoded = if bytes < BYTES_MAX { TableStatistics::decode(stored) } else { None };
+        let Some(mut statistics) = decoded.and_then(|it| translated(&it, &source.catalog, table, restored)) else {
+            omitted += 1;
+            continue;
+        };
+        // The next ANALYZE must count as newer, whatever the clock of the other cluster was.
+        statistics.read_at = txn.timestamp().at;
+        txn.put(key_of(TableId(new)), Some(statistics.encode().into()), false)?;
+        bytes += stored.len();
+    }
+    Ok((omitted > 0).then(|| format!("the statistics of {omitted} of the tables")))
+}
+
+fn translated(old: &TableStatistics, source: &Catalog, table: &Table, restored: &Restored) -> Option<TableStatistics> {
+    let mut columns = Vec::new();
+    for known in source.table(old.table)?.visible_columns().filter_map(|column| old.column(column)) {
+        let mut column = known.clone();
+        column.ty = table.column(column.column)?.ty;
+        for value in column.common.iter_mut().map(|(value, _)| value).chain(&mut column.histogram) {
+            value.remap(known.ty, &mut |oid| translate(&restored.types, oid));
+        }
+        columns.push(column);
+    }
+    Some(TableStatistics { table: table.oid, columns, ..*old })
+}
