@@ -139,3 +139,53 @@ fn the_job_reports_policies_that_hide_rows_from_it() {
         assert_eq!(cluster.run("SELECT count(*) FROM tokens").await, "0");
     });
 }
+
+#[test]
+fn rows_that_cannot_be_deleted_keep_no_others() {
+    support::block_on(async {
+        let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+        let schema = "
+            CREATE TABLE carts (id int UNIQUE, expires date) WITH (ttl_column = expires);
+            CREATE TABLE orders (cart int REFERENCES carts (id), later int REFERENCES carts (id) INITIALLY DEFERRED);
+            CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'on hold'; END $$;
+            CREATE TRIGGER hold BEFORE DELETE ON carts FOR EACH ROW WHEN (OLD.id = 40) EXECUTE FUNCTION refuse();
+            INSERT INTO carts SELECT generate_series(1, 50), '2001-01-01';
+            INSERT INTO carts VALUES (51, 'infinity');
+            INSERT INTO orders VALUES (7, 23)";
+        cluster.run(schema).await;
+        cluster.sleep(30).await;
+        assert_eq!(cluster.run("SELECT id FROM carts ORDER BY id").await, "7\n23\n40\n51");
+        let job = "SELECT result, error IS NOT NULL FROM cairn.jobs";
+        assert_eq!(cluster.run(job).await, "rows deleted by the last run: 47|t");
+    });
+}
+
+#[test]
+fn a_restore_pauses_the_ttl() {
+    support::block_on(async {
+        let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+        cluster.run("CREATE TABLE t (at date) WITH (ttl_column = at, ttl_job_interval = '1s')").await;
+        cluster.sleep(10).await;
+        cluster.run("PAUSE JOB 1").await;
+        cluster.sleep(5).await;
+        cluster.run("INSERT INTO t VALUES ('2001-01-01')").await;
+        cluster.run("BACKUP TO 'file:a'").await;
+        cluster.run("DROP TABLE t").await;
+        let result = cluster.run("RESTORE FROM 'file:a'").await;
+        assert!(result.ends_with("the row TTL of cairn.public.t (job 4) is paused until RESUME JOB"), "{result}");
+        // The job of the dropped table has the same subject.
+        cluster.run("RESUME JOB 1").await;
+        cluster.run("RESTORE TABLE t AS u FROM 'file:a'").await;
+        cluster.run("RESTORE DATABASE cairn AS copy FROM 'file:a'").await;
+        cluster.sleep(30).await;
+        let counts = "SELECT (SELECT count(*) FROM t), (SELECT count(*) FROM u)";
+        let paused = "SELECT description FROM cairn.jobs WHERE state = 'paused' ORDER BY job_id";
+        assert_eq!(cluster.run(counts).await, "1|1");
+        assert_eq!(cluster.run(paused).await, "of cairn.public.t\nof cairn.public.u\nof copy.public.t");
+        cluster.run("RESUME JOB 4").await;
+        cluster.run("DROP DATABASE copy").await;
+        cluster.sleep(30).await;
+        assert_eq!(cluster.run(counts).await, "0|1");
+        assert_eq!(cluster.run(paused).await, "of cairn.public.u");
+    });
+}
