@@ -3,6 +3,11 @@
 //! Each write moves an amount between two rows of a ledger and records the new digest of the ledger in a table of its
 //! own. A restore to any time must give a database in which the two agree, and which passes `CHECK TABLE`. A job may be
 //! delayed by any fault, but must not fail.
+//!
+//! Two [`schedules`] write to another destination, which has outages. No chain there may ever be broken, and each backup that
+//! is listed at the end is restored.
+
+mod schedules;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,6 +57,9 @@ pub(super) struct Backups {
 struct State {
     gateways: Option<Gateways>,
     has_schema: bool,
+    /// The options of the schedules that no client has created or is creating.
+    unscheduled: Vec<&'static str>,
+    schedules_created: usize,
     /// Timestamps after acknowledged writes, which later increments may cover.
     moments: Vec<Timestamp>,
     restores_begun: u64,
@@ -82,7 +90,8 @@ async fn execute(server: Arc<Server>, database: String, text: String) -> SqlResu
 
 impl Backups {
     pub fn boxed(world: &World) -> Box<dyn Recorded> {
-        Box::new(Backups { world: world.clone(), state: Arc::default() })
+        let state = State { unscheduled: schedules::OPTIONS.into(), ..State::default() };
+        Box::new(Backups { world: world.clone(), state: Arc::new(Mutex::new(state)) })
     }
 
     /// `None` if the node is down, or crashes.
@@ -92,8 +101,6 @@ impl Backups {
         match &result {
             Ok(()) => self.state.lock().acknowledged += 1,
             Err(error) if is_injected_damage(&self.world, &error.to_string()) => {}
-            // Only the history of a job is protected. A fault can delay any other statement beyond the GC TTL.
-            Err(error) if error.state() == "72000" && text != BACKUP && !text.starts_with("RESTORE") => {}
             Err(error) if VIOLATIONS.iter().any(|class| error.state().starts_with(class)) => {
                 self.world.violation("backups", format!("{error} in: {text}"));
             }
@@ -128,16 +135,70 @@ impl Backups {
 
     /// A time that no backup covers is refused, which is not a violation.
     async fn restore(&self, gateways: &Gateways, node: usize, random: &mut Random) {
-        let (name, moment) = {
+        let moment = random.pick(&self.state.lock().moments).copied().filter(|_| random.chance(0.7));
+        self.restore_from(gateways, node, "file:sim", moment).await;
+    }
+
+    /// `None` unless it has succeeded.
+    async fn restore_from(&self, gateways: &Gateways, node: usize, url: &str, at: Option<Timestamp>) -> Option<()> {
+        let name = {
             let mut state = self.state.lock();
             state.restores_begun += 1;
-            (format!("copy{}", state.restores_begun), random.pick(&state.moments).copied())
+            format!("copy{}", state.restores_begun)
         };
-        let as_of = moment.filter(|_| random.chance(0.7)).map(|at| format!("AS OF SYSTEM TIME '{}'", at.0));
-        let text = format!("RESTORE DATABASE books AS {name} FROM 'file:sim' {}", as_of.unwrap_or_default());
-        if self.succeeds(gateways, node, "cairn", &text).await {
-            self.state.lock().unaudited.push(name);
+        let as_of = at.map(|at| format!("AS OF SYSTEM TIME '{}'", at.0)).unwrap_or_default();
+        let text = format!("RESTORE DATABASE books AS {name} FROM '{url}' {as_of}");
+        self.run(gateways, node, "cairn", &text).await?.ok()?;
+        self.state.lock().unaudited.push(name);
+        Some(())
+    }
+
+    /// Creates a schedule that is missing. Once both exist, it checks their destination, and at times takes it down.
+    async fn tend_schedules(&self, gateways: &Gateways, node: usize, random: &mut Random) {
+        let (missing, created) = {
+            let mut state = self.state.lock();
+            (state.unscheduled.pop(), state.schedules_created)
+        };
+        if let Some(options) = missing {
+            let text = format!("BACKUP TO '{}' WITH ({options})", schedules::URL);
+            match self.succeeds(gateways, node, "cairn", &text).await {
+                true => self.state.lock().schedules_created += 1,
+                false => self.state.lock().unscheduled.push(options),
+            }
+        } else if created == schedules::OPTIONS.len() {
+            self.scheduled_backups(gateways, node).await;
+            if random.chance(0.02) {
+                schedules::outage(gateways, node, self.world.sleep(Duration::from_secs(2))).await;
+            }
         }
+    }
+
+    /// The timestamps of the complete backups of the schedules. A broken chain is a violation.
+    async fn scheduled_backups(&self, gateways: &Gateways, node: usize) -> Option<Vec<Timestamp>> {
+        let listed = schedules::list(gateways, node).await?;
+        for backup in listed.iter().filter(|backup| backup.kind != "incomplete") {
+            if let Some(problem) = &backup.problem {
+                self.world.violation("backups", format!("backup {} cannot be restored: {problem}", backup.name));
+            }
+        }
+        Some(listed.iter().filter_map(|backup| backup.covers).map(|(_, at)| at).collect())
+    }
+
+    /// Ends the schedules, and restores each of their backups. `None` if it has to be tried again.
+    async fn restore_scheduled(&self, gateways: &Gateways, node: usize) -> Option<()> {
+        let jobs = schedules::stop(gateways, node).await?;
+        if jobs.is_empty() {
+            return Some(());
+        }
+        for job in jobs {
+            if let Some(error) = job.error.filter(|error| !is_injected_damage(&self.world, &error.message)) {
+                self.world.violation("backups", format!("job {} has failed: {}", job.id, error.to_text()));
+            }
+        }
+        for at in self.scheduled_backups(gateways, node).await? {
+            self.restore_from(gateways, node, schedules::URL, Some(at)).await?;
+        }
+        Some(())
     }
 
     /// Returns false if a database remains to be audited.
@@ -163,6 +224,9 @@ impl Backups {
             } else if self.succeeds(&gateways, node, "cairn", BACKUP).await && random.chance(0.5) {
                 self.restore(&gateways, node, &mut random).await;
                 self.audit(&gateways, node).await;
+            }
+            if has_schema {
+                self.tend_schedules(&gateways, node, &mut random).await;
             }
             shift.turn().await;
             self.world.sleep(Duration::from_millis(random.between(100, 800))).await;
@@ -197,7 +261,7 @@ impl Recorded for Backups {
         Box::pin(async move {
             let Some(gateways) = self.state.lock().gateways.clone() else { return true };
             for node in 0..gateways.len() {
-                if self.audit(&gateways, node).await {
+                if self.restore_scheduled(&gateways, node).await.is_some() && self.audit(&gateways, node).await {
                     return true;
                 }
             }
