@@ -8,7 +8,8 @@ use mvcc::{ChangePage, Interval};
 use rpc::KvResult;
 use rpc::range::{ChangesReply, ChangesRequest, KeyChange};
 
-use super::export::{PAGE_INTENTS_MAX, close_spans};
+use super::export::PAGE_INTENTS_MAX;
+use super::fence::Fenced;
 use super::{Evaluation, engine_error};
 
 /// The most keys that one page takes from the recent writes.
@@ -26,10 +27,13 @@ pub async fn changes(request: &Evaluation<'_>, wanted: ChangesRequest) -> KvResu
         let hull = replica.intents.limit_span(hull, false, PAGE_INTENTS_MAX);
         let mut spans = within(&wanted.spans, &hull);
         replica.recent_writes.follow(wanted.stream, wanted.after, wanted.at);
-        if let Some(obstacle) = close_spans(request, &spans, wanted.at) {
-            request.wait_out(obstacle, None).await?;
-            continue;
-        }
+        let fenced = match request.fence_history(&spans, wanted.at) {
+            Ok(fenced) => fenced,
+            Err(obstacle) => {
+                request.wait_out(*obstacle, None).await?;
+                continue;
+            }
+        };
         let mut end = hull.end;
         if let Some((keys, is_complete)) =
             replica.recent_writes.keys_changed(&spans, wanted.after, wanted.at, PAGE_KEYS_MAX)
@@ -37,17 +41,16 @@ pub async fn changes(request: &Evaluation<'_>, wanted: ChangesRequest) -> KvResu
             end = keys.last().filter(|_| !is_complete).map_or(end, Key::successor);
             spans = keys.into_iter().map(Span::point).collect();
         }
-        let page = read(request, spans, interval, (first.start.clone(), wanted.first_key_at)).await?;
+        let page = read(&fenced, spans, interval, (first.start.clone(), wanted.first_key_at)).await?;
         // Garbage collection keeps the versions above the threshold, and the one that is visible at it.
-        replica.check_gc_threshold(Timestamp(wanted.after.0.saturating_add(1)))?;
-        if request.confirm(&ticket).await {
+        if fenced.confirm(&ticket, Timestamp(wanted.after.0.saturating_add(1))).await? {
             return Ok(reply(&wanted, end, page));
         }
     }
 }
 
 async fn read(
-    request: &Evaluation<'_>,
+    fenced: &Fenced<'_>,
     spans: Vec<Span>,
     interval: Interval,
     from: (Key, Timestamp),
@@ -55,7 +58,7 @@ async fn read(
     if spans.is_empty() {
         return Ok(ChangePage::default());
     }
-    let (env, snapshot) = (&request.shared.env, request.shared.engine.snapshot());
+    let (env, snapshot) = (&fenced.request().shared.env, fenced.snapshot());
     let bytes_max = env.knobs().scan_page_bytes;
     let page = env.blocking(move || mvcc::read_changes(&*snapshot, &spans, interval, (&from.0, from.1), bytes_max));
     page.await.map_err(engine_error)

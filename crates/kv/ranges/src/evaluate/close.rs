@@ -6,10 +6,12 @@ use keyspace::Timestamp;
 use rpc::range::{CloseRequest, RangeReply};
 use rpc::{KvError, KvResult};
 
+use super::fence::{Covered, unless};
 use super::lock::BRIEF_WAIT;
 use super::{Evaluation, Obstacle, engine_error};
 use crate::format::state;
 use crate::input::Input;
+use crate::replica::timestamp_cache::Read;
 
 /// It uses the handshake of a reader of the whole range (rule 12), without reading.
 ///
@@ -23,19 +25,16 @@ pub async fn close(request: &Evaluation<'_>, close: CloseRequest) -> KvResult<Ra
         let ticket = request.admit().await?;
         let span = replica.descriptor().span.clone();
         let conflicting = |at: Timestamp| request.obstacle(&span, at, None);
-        // A transaction that is committing below the timestamp goes first and is not pushed.
-        if let Some(obstacle) = conflicting(at) {
-            wait_out(request, obstacle, until).await?;
-            continue;
-        }
         let up_to = if conflicting(further).is_none() { at.max(further) } else { at };
-        replica.cache.raise_low_water(up_to);
-        if let Some(obstacle) = conflicting(up_to) {
-            wait_out(request, obstacle, until).await?;
-            continue;
-        }
-        // Taken after the check for in-flight writes and intents, so it includes their results.
-        let applied = state::applied(&*request.shared.engine.snapshot(), replica.range).map_err(engine_error)?;
+        let fenced = request.fence(Read { at: up_to, reader: None }, [Covered::Range], || unless(conflicting(up_to)));
+        let fenced = match fenced {
+            Ok((fenced, ())) => fenced,
+            Err(obstacle) => {
+                wait_out(request, *obstacle, until).await?;
+                continue;
+            }
+        };
+        let applied = state::applied(&*fenced.snapshot(), replica.range).map_err(engine_error)?;
         if request.confirm(&ticket).await {
             request.shared.send(Input::BroadcastCommit(replica.range))?;
             return Ok(RangeReply::Closed { at: up_to, index: applied.index });

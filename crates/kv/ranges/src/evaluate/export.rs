@@ -8,8 +8,7 @@ use mvcc::{History, HistoryPage};
 use rpc::KvResult;
 use rpc::range::{ExportReply, ExportRequest, ExportedVersion};
 
-use super::{Evaluation, Obstacle, engine_error};
-use crate::replica::timestamp_cache::Read;
+use super::{Evaluation, engine_error};
 
 /// The most intents in the span of one page, so that a large unresolved transaction does not make the request time out.
 pub(super) const PAGE_INTENTS_MAX: usize = 4000;
@@ -24,33 +23,23 @@ pub async fn export(request: &Evaluation<'_>, export: ExportRequest) -> KvResult
         request.check_keys_inside([&export.span.start])?;
         let span = export.span.intersection(&request.replica.descriptor().span);
         let span = request.replica.intents.limit_span(span, false, PAGE_INTENTS_MAX);
-        if let Some(obstacle) = close_spans(request, std::slice::from_ref(&span), at) {
-            request.wait_out(obstacle, None).await?;
-            continue;
-        }
-        let (env, snapshot, within) = (&request.shared.env, request.shared.engine.snapshot(), span.clone());
+        let fenced = match request.fence_history(std::slice::from_ref(&span), at) {
+            Ok(fenced) => fenced,
+            Err(obstacle) => {
+                request.wait_out(*obstacle, None).await?;
+                continue;
+            }
+        };
+        let (env, snapshot, within) = (&request.shared.env, fenced.snapshot(), span.clone());
         let (history, bytes_max) = (History { after, at, first_key_at }, env.knobs().scan_page_bytes);
         let page = env.blocking(move || mvcc::read_history(&*snapshot, &within, history, bytes_max)).await;
         let page = page.map_err(engine_error)?;
         // Garbage collection removes only versions at or below the threshold.
         let oldest = after.map_or(at, |after| Timestamp(after.0.saturating_add(1)));
-        request.replica.check_gc_threshold(oldest)?;
-        if request.confirm(&ticket).await {
+        if fenced.confirm(&ticket, oldest).await? {
             return Ok(reply(&export, span, page));
         }
     }
-}
-
-/// Forbids further commits into the spans at or below `at`, unless it returns a write that must be waited for first.
-pub(super) fn close_spans(request: &Evaluation<'_>, spans: &[Span], at: Timestamp) -> Option<Obstacle> {
-    let obstacle = || spans.iter().find_map(|span| request.obstacle(span, at, None));
-    // A transaction that is already committing goes first and is not pushed (rule 11).
-    obstacle().or_else(|| {
-        for span in spans {
-            request.replica.cache.raise(span, Read { at, reader: None });
-        }
-        obstacle()
-    })
 }
 
 /// `covered` is the part of the request's span that the page was read from.

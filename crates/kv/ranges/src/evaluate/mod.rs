@@ -20,6 +20,7 @@ mod commit_one_range;
 pub mod consistency;
 mod context;
 mod export;
+mod fence;
 mod follower;
 pub mod garbage;
 mod implicit_locks;

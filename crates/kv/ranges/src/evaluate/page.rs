@@ -15,9 +15,11 @@ use rpc::{KvError, KvResult};
 use sqlstate::SqlError;
 use storage::Snapshot;
 
+use super::fence::Fenced;
 use super::prefetch::read_ahead;
 use super::{Evaluation, engine_error};
 use crate::replica::empty_spans::View;
+use crate::replica::leadership::Ticket;
 
 /// The intents that a reader does not wait for.
 #[derive(Default)]
@@ -51,19 +53,35 @@ pub struct Page<'p> {
     bytes: usize,
 }
 
-impl<'p> Page<'p> {
-    /// `empty` and `intents` must have been determined before `snapshot` was taken.
-    pub fn new(
-        request: &'p Evaluation<'p>,
-        read: &'p ReadRequest,
-        snapshot: &'p dyn Snapshot,
-        empty: View<'p>,
+impl Page<'_> {
+    /// Reads at the leader. `intents` are those that the fence has found.
+    pub fn read_fenced(
+        fenced: &Fenced<'_>,
+        ticket: &Ticket,
+        read: &ReadRequest,
         intents: KnownIntents,
-    ) -> Page<'p> {
-        Page { request, read, snapshot, empty, intents, bytes: 0 }
+        reads: &[Narrowed<'_>],
+        programs: &mut [RowFilter],
+    ) -> KvResult<Vec<ReadResult>> {
+        let scans = reads.iter().any(|read| matches!(read.op, ReadOp::Scan(_)));
+        let empty = if scans { fenced.empty_spans(ticket) } else { View::default() };
+        let latest = fenced.latest();
+        Page { request: fenced.request(), read, snapshot: &latest, empty, intents, bytes: 0 }.fill(reads, programs)
     }
 
-    pub fn fill(mut self, reads: &[Narrowed<'_>], programs: &mut [RowFilter]) -> KvResult<Vec<ReadResult>> {
+    /// Reads at a timestamp that was closed before `snapshot` was taken.
+    pub fn read_closed(
+        request: &Evaluation<'_>,
+        snapshot: &dyn Snapshot,
+        read: &ReadRequest,
+        reads: &[Narrowed<'_>],
+        programs: &mut [RowFilter],
+    ) -> KvResult<Vec<ReadResult>> {
+        let (empty, intents) = (View::default(), KnownIntents::default());
+        Page { request, read, snapshot, empty, intents, bytes: 0 }.fill(reads, programs)
+    }
+
+    fn fill(mut self, reads: &[Narrowed<'_>], programs: &mut [RowFilter]) -> KvResult<Vec<ReadResult>> {
         let mut results = Vec::with_capacity(reads.len());
         for (Narrowed { op, span }, program) in reads.iter().zip(programs) {
             if self.is_full() {

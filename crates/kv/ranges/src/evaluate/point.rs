@@ -9,29 +9,29 @@ use rpc::range::{
 };
 use rpc::{KvError, KvResult};
 
+use super::fence::Covered;
 use super::lock::BRIEF_WAIT;
 use super::page::ROW_OVERHEAD;
 use super::{Evaluation, engine_error, read};
 use crate::replica::timestamp_cache::Read;
 
-/// Serves uncontended gets at a sole voter or under a lease, in the order of [`read::read`]. `None` means that the general
-/// path is needed.
+/// Serves uncontended gets at a sole voter or under a lease. `None` means that the general path is needed.
 pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> KvResult<Option<ReadReply>> {
-    let (replica, now) = (&request.replica, || request.shared.env.now());
+    let replica = &request.replica;
     let leadership = &replica.leadership;
     let Some(ticket) = leadership.ticket().filter(|ticket| ticket.epoch == request.epoch) else { return Ok(None) };
     if !(ticket.sole_voter || leadership.may_be_leased()) || !needs_no_wait(request, read) {
         return Ok(None);
     }
+    let keys = || read.reads.iter().filter_map(plain_key);
+    let look = || keys().find(|key| has_writer(request, read, key)).map_or(Ok(()), Err);
+    let Ok((fenced, ())) = request.fence(Read { at: read.at, reader: read.txn }, keys().map(Covered::Key), look) else {
+        return Ok(None);
+    };
     let mut reply = ReadReply { results: Vec::with_capacity(read.reads.len()), ..ReadReply::default() };
     let mut bytes = 0;
-    for key in read.reads.iter().filter_map(plain_key) {
-        replica.cache.raise_point(key, Read { at: read.at, reader: read.txn });
-        if has_writer(request, read, key) {
-            return Ok(None);
-        }
-        // Read after the check for in-flight writes and intents, so it includes their results.
-        let version = mvcc::get(&request.latest(), key, read.at).map_err(engine_error)?;
+    for key in keys() {
+        let version = mvcc::get(&fenced.latest(), key, read.at).map_err(engine_error)?;
         let row = version.map(|version| KeyValue { key: key.clone(), value: version.value, at: version.at });
         if let (Some(lock), Some(txn)) = (read.lock, read.txn) {
             reply.lock_table = replica.locks.table();
@@ -45,9 +45,7 @@ pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> KvResult<Option<
             break;
         }
     }
-    replica.check_gc_threshold(read.at)?;
-    let is_certain = ticket.sole_voter || leadership.is_leased(now);
-    Ok((is_certain && leadership.holds(&ticket)).then_some(reply))
+    Ok(fenced.confirm_at_once(&ticket, read.at)?.then_some(reply))
 }
 
 fn plain_key(op: &ReadOp) -> Option<&Key> {
@@ -63,7 +61,7 @@ fn blocking_lock(read: &ReadRequest) -> Option<(&Key, TxnId, LockSpec)> {
     Some((plain_key(op)?, read.txn?, read.lock.filter(|lock| matches!(lock.wait, LockWait::Block { .. }))?))
 }
 
-/// True if the request has only gets within the range, and neither the disk nor another transaction is in their way.
+/// True if the request has only gets within the range, and neither the disk nor a lock is in their way.
 fn needs_no_wait(request: &Evaluation<'_>, read: &ReadRequest) -> bool {
     let (replica, engine) = (&request.replica, &request.shared.engine);
     let is_lockable = |(key, txn, lock): (&Key, TxnId, LockSpec)| {
@@ -71,11 +69,7 @@ fn needs_no_wait(request: &Evaluation<'_>, read: &ReadRequest) -> bool {
             && !buggify!(&request.shared.env, "fast_path_declined", 0.3)
     };
     let reads_from_disk = engine.reads_from_disk();
-    let is_ready = |key: &Key| {
-        replica.contains(key)
-            && (!reads_from_disk || engine.has_cached(key))
-            && (env::sabotage("raise_before_waiting") || !has_writer(request, read, key))
-    };
+    let is_ready = |key: &Key| replica.contains(key) && (!reads_from_disk || engine.has_cached(key));
     read.reads.iter().all(|op| plain_key(op).is_some_and(is_ready))
         && (read.lock.is_none() || blocking_lock(read).is_some_and(is_lockable))
 }

@@ -1,25 +1,20 @@
 //! Gets and scans at one timestamp, with or without locks (rules 12, 17, 20 and 23).
-//!
-//! Correctness depends on the order: raise the timestamp cache over the spans, check for in-flight writes and intents,
-//! read, check the GC threshold, and confirm the ticket.
-//!
-//! An additional check for writers comes first, only for liveness. A reader that raised the cache and then waited would
-//! push the next timestamp of the writer that it waits for (rule 11).
+//! The order of the steps is that of `fence.rs`.
 
 use env::{Mono, probe};
-use keyspace::{Span, Timestamp, TxnId};
+use keyspace::{Span, TxnId};
 use mvcc::{Limits, Row, Visit};
 use rpc::range::{LockSpec, LockTableId, LockWait, ReadOp, ReadReply, ReadRequest, ReadResult, ScanOp, Waits};
 use rpc::{KvError, KvResult};
 use storage::Snapshot;
 
+use super::fence::Covered;
 use super::lock::BRIEF_WAIT;
 use super::locking_read::Locking;
 use super::page::{KnownIntents, Narrowed, Page, ROW_OVERHEAD, RowFilter, direction, scan_occupied};
 use super::prefetch::prefetch;
 use super::resolve::resolve_in_background;
 use super::{Evaluation, Obstacle};
-use crate::replica::empty_spans::View;
 use crate::replica::leadership::Ticket;
 use crate::replica::timestamp_cache::Read;
 
@@ -45,13 +40,19 @@ pub async fn read(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadR
         let reads = within_range(request, &ticket, &read, &mut programs)?;
         // Taken before the first lock, so that the commit notices if the table is lost meanwhile.
         let lock_table = read.lock.map_or(LockTableId::NONE, |_| request.replica.locks.table());
-        match attempt(request, &ticket, &read, &reads, &mut programs, &passed_over)? {
-            Attempt::Obstacle(obstacle) => {
+        let fenced = request.fence(
+            Read { at: read.at, reader: read.txn },
+            reads.iter().map(|read| Covered::Span(&read.span)),
+            || look(request, &read, &reads, &passed_over),
+        );
+        match fenced {
+            Err(obstacle) => {
                 let began = env.now();
-                passed_over.extend(wait_out(request, &read, obstacle, at_once).await?);
+                passed_over.extend(wait_out(request, &read, *obstacle, at_once).await?);
                 waits.writers += env.now().since(began);
             }
-            Attempt::Done(mut results) => {
+            Ok((fenced, intents)) => {
+                let mut results = Page::read_fenced(&fenced, &ticket, &read, intents, &reads, &mut programs)?;
                 let mut newer = None;
                 if let (Some(lock), Some(txn)) = (read.lock, read.txn) {
                     let mut locking = Locking::new(request, &read, lock, txn);
@@ -60,7 +61,7 @@ pub async fn read(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadR
                     waits += locking.waits;
                     newer = locking.newer;
                 }
-                if finish(request, &ticket, read.at).await? {
+                if fenced.confirm(&ticket, read.at).await? {
                     return Ok(ReadReply { results, newer, waited, waits, lock_table });
                 }
                 probe!("read_reevaluated");
@@ -93,11 +94,6 @@ async fn wait_out(
         }
         None => Err(KvError::LockNotAvailable { key, holder, timed_out: false }),
     }
-}
-
-async fn finish(request: &Evaluation<'_>, ticket: &Ticket, at: Timestamp) -> KvResult<bool> {
-    request.replica.check_gc_threshold(at)?;
-    Ok(request.confirm(ticket).await)
 }
 
 /// Checks that the reads are within the range. A scan with a row limit is narrowed to where it will end, so that it
@@ -177,38 +173,6 @@ fn narrow(
     })
 }
 
-enum Attempt {
-    Done(Vec<ReadResult>),
-    Obstacle(Obstacle),
-}
-
-fn attempt(
-    request: &Evaluation<'_>,
-    ticket: &Ticket,
-    read: &ReadRequest,
-    reads: &[Narrowed<'_>],
-    programs: &mut [RowFilter],
-    passed_over: &[TxnId],
-) -> KvResult<Attempt> {
-    if !env::sabotage("raise_before_waiting")
-        && let Err(obstacle) = look(request, read, reads, passed_over)
-    {
-        return Ok(Attempt::Obstacle(*obstacle));
-    }
-    for Narrowed { span, .. } in reads {
-        request.replica.cache.raise(span, Read { at: read.at, reader: read.txn });
-    }
-    let intents = match look(request, read, reads, passed_over) {
-        Ok(intents) => intents,
-        Err(obstacle) => return Ok(Attempt::Obstacle(*obstacle)),
-    };
-    let scans = reads.iter().any(|read| matches!(read.op, ReadOp::Scan(_)));
-    let empty = if scans { request.replica.empty_spans.view(ticket) } else { View::default() };
-    let latest = request.latest();
-    let page = Page::new(request, read, &latest, empty, intents);
-    Ok(Attempt::Done(page.fill(reads, programs)?))
-}
-
 /// Returns the first writer that the read must wait for, or else the intents that it can deal with by itself.
 fn look(
     request: &Evaluation<'_>,
@@ -249,6 +213,6 @@ fn look(
 pub fn read_final(request: &Evaluation<'_>, read: &ReadRequest, snapshot: &dyn Snapshot) -> KvResult<ReadReply> {
     let mut programs = read.reads.iter().map(RowFilter::of).collect::<KvResult<Vec<RowFilter>>>()?;
     let reads: Vec<Narrowed<'_>> = read.reads.iter().map(|op| Narrowed { op, span: span_of(op) }).collect();
-    let page = Page::new(request, read, snapshot, View::default(), KnownIntents::default());
-    Ok(ReadReply { results: page.fill(&reads, &mut programs)?, ..ReadReply::default() })
+    let results = Page::read_closed(request, snapshot, read, &reads, &mut programs)?;
+    Ok(ReadReply { results, ..ReadReply::default() })
 }

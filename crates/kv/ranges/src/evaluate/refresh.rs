@@ -7,6 +7,7 @@ use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::range::RefreshRequest;
 use rpc::{KvError, KvResult};
 
+use super::fence::{Covered, Fenced, unless};
 use super::{Evaluation, Obstacle, WaitPolicy, engine_error, recovery};
 use crate::replica::leadership::Ticket;
 use crate::replica::timestamp_cache::Read;
@@ -15,31 +16,27 @@ use crate::replica::timestamp_cache::Read;
 /// may in turn be waiting for us, for longer under READ COMMITTED.
 const WAIT_MAX: Duration = Duration::from_millis(500);
 
-/// Raises the timestamp cache, waits for in-flight writes and intents, and then looks for newer versions (rule 14).
-/// Like a reader, it also waits for known writers before it raises the cache (rule 11).
+/// Fences the spans at the new timestamp, and then looks for newer versions (rule 14).
 pub async fn refresh(request: &Evaluation<'_>, refresh: RefreshRequest) -> KvResult<()> {
     let RefreshRequest { txn, spans, from, to } = refresh;
     loop {
         let ticket = request.admit().await?;
         check_inside(request, &spans)?;
-        let look = || spans.iter().find_map(|span| request.obstacle_to_refresh(span, to, txn));
-        let mut obstacle = look().filter(|_| !env::sabotage("raise_before_waiting"));
-        if obstacle.is_none() {
-            for span in spans.iter().filter(|_| !env::sabotage("refresh_without_raising")) {
-                request.replica.cache.raise(span, Read { at: to, reader: Some(txn) });
+        let raised = if env::sabotage("refresh_without_raising") { &[][..] } else { &spans[..] };
+        let look = || unless(spans.iter().find_map(|span| request.obstacle_to_refresh(span, to, txn)));
+        let fenced = request.fence(Read { at: to, reader: Some(txn) }, raised.iter().map(Covered::Span), look);
+        let fenced = match fenced {
+            Ok((fenced, ())) => fenced,
+            Err(obstacle) => {
+                probe!("refresh_met_writer");
+                wait_or_die(request, *obstacle, txn).await?;
+                continue;
             }
-            hesitate!(&request.shared.env, "hesitated_in_refresh", 0.01);
-            obstacle = look();
-        }
-        if let Some(obstacle) = obstacle {
-            probe!("refresh_met_writer");
-            wait_or_die(request, obstacle, txn).await?;
-            continue;
-        }
+        };
+        hesitate!(&request.shared.env, "hesitated_in_refresh", 0.01);
         let changed =
-            if env::sabotage("refresh_nothing") { None } else { find_change(request, &ticket, &spans, from, to)? };
-        request.replica.check_gc_threshold(from)?;
-        if !request.confirm(&ticket).await {
+            if env::sabotage("refresh_nothing") { None } else { find_change(&fenced, &ticket, &spans, from, to)? };
+        if !fenced.confirm(&ticket, from).await? {
             continue;
         }
         return match changed {
@@ -54,18 +51,18 @@ pub async fn refresh(request: &Evaluation<'_>, refresh: RefreshRequest) -> KvRes
 
 /// Asks the engine only if the recent writes do not reach back to `from`. A span that has been empty since `from` has not changed.
 fn find_change(
-    request: &Evaluation<'_>,
+    fenced: &Fenced<'_>,
     ticket: &Ticket,
     spans: &[Span],
     from: Timestamp,
     to: Timestamp,
 ) -> KvResult<Option<(Key, mvcc::VersionHead)>> {
-    if let Some(changed) = request.replica.recent_writes.changed_in(spans, from, to) {
+    if let Some(changed) = fenced.request().replica.recent_writes.changed_in(spans, from, to) {
         probe!("refreshed_from_recent_writes");
         return Ok(changed);
     }
-    let empty = request.replica.empty_spans.view(ticket);
-    let latest = request.latest();
+    let empty = fenced.empty_spans(ticket);
+    let latest = fenced.latest();
     let mut parts = spans.iter().flat_map(|span| empty.occupied_parts(span, from));
     parts.find_map(|part| mvcc::changed_in(&latest, &part, from, to).transpose()).transpose().map_err(engine_error)
 }

@@ -9,6 +9,7 @@ use mvcc::{Limits, Row, Visit};
 use rpc::KvResult;
 use rpc::range::{Candidates, KeyValue, ReadReply, ReadResult, ScanOp, SkipLockedRequest};
 
+use super::fence::Covered;
 use super::lock::BRIEF_WAIT;
 use super::page::{Failure, ROW_OVERHEAD, RowFilter, VISITED_BYTES_MAX, direction, scan_occupied};
 use super::{Evaluation, Obstacle, engine_error};
@@ -131,8 +132,9 @@ impl Locker<'_> {
         if !taken.is_ok() {
             return Ok(false);
         }
-        replica.cache.raise_point(key, Read { at: *at, reader: Some(*txn) });
-        let is_unchanged = !self.is_being_written(key) && self.newest_version(key)? == Some(version);
+        let look = || if self.is_being_written(key) { Err(()) } else { Ok(()) };
+        let fenced = self.request.fence(Read { at: *at, reader: Some(*txn) }, [Covered::Key(key)], look);
+        let is_unchanged = fenced.is_ok() && self.newest_version(key)? == Some(version);
         if !is_unchanged && taken == Taken::New {
             replica.locks.release(*txn, std::slice::from_ref(key));
         }
