@@ -101,6 +101,9 @@ pub struct Knobs {
     pub column_cache_bytes: usize,
     /// False turns off the span cache, the row cache and the cache of empty spans.
     pub caches_rows: bool,
+    /// True also checks the invariants that cost time, and compares some hits of each cache with the engine. It is set in debug
+    /// builds and in the simulator.
+    pub checks_invariants: bool,
     /// The spans that one range's timestamp cache holds before it evicts.
     pub timestamp_cache_spans: usize,
     /// The age of a transaction's last heartbeat after which others may abort it.
@@ -196,6 +199,7 @@ impl Default for Knobs {
             scan_tasks: 4,
             column_cache_bytes: 64 << 20,
             caches_rows: true,
+            checks_invariants: cfg!(debug_assertions),
             timestamp_cache_spans: 4096,
             txn_expiry: Duration::from_secs(5),
             txn_heartbeat: Duration::from_secs(1),

@@ -69,6 +69,24 @@ pub enum Lookup {
     Miss { next_start: Option<Key> },
 }
 
+impl ColumnCache {
+    pub fn check_invariants(&self) {
+        let State { blocks, uses, bytes } = &*self.0.lock();
+        for (((range, _), block), (next_range, next_start)) in blocks.iter().zip(blocks.keys().skip(1)) {
+            assert!(range != next_range || block.end <= *next_start, "the blocks of a range are disjoint");
+        }
+        for block in blocks.values() {
+            assert!(
+                block.columns.iter().all(|column| column.last_use < block.last_use),
+                "a block outlives its columns"
+            );
+        }
+        let columns = || blocks.values().flat_map(|block| &block.columns);
+        assert_eq!(uses.by_number.len(), blocks.len() + columns().count(), "everything can be evicted");
+        assert_eq!(*bytes, blocks.len() * OVERHEAD_BYTES + columns().map(CachedColumn::bytes).sum::<usize>());
+    }
+}
+
 impl CacheReader<'_> {
     /// The block with which `span` begins. A small block serves only at the end of the span; elsewhere it is read again, and
     /// so joins its neighbour.
@@ -215,5 +233,24 @@ mod tests {
         insert("f", "h", 5);
         assert_eq!(["e", "f", "g"].map(|start| rows_at(&reader, start, "z")), [None, Some(5), None]);
         assert_eq!(rows_at(&self::reader(&cache, &|_, _| false), "a", "z"), None, "the span has changed");
+    }
+
+    /// The spans gain a row at every tenth timestamp. Each thread reads at its own pace, so old loads meet new ones.
+    #[test]
+    fn readers_on_other_threads_get_the_rows_of_their_timestamps() {
+        let (cache, rows_then) = (ColumnCache::default(), |at: Timestamp| at.0 as usize / 10);
+        let read = || {
+            for at in (0..2_000).map(|step| Timestamp(step % 40)) {
+                let is_unchanged = |_: &Span, other: Timestamp| rows_then(other) == rows_then(at);
+                let reader = CacheReader { at, ..reader(&cache, &is_unchanged) };
+                let (start, end) = if at.0.is_multiple_of(7) { ("b", "d") } else { ("a", "c") };
+                match rows_at(&reader, start, end) {
+                    Some(rows) => assert_eq!(rows, rows_then(at)),
+                    None => reader.insert(&span(start, end), &Block { len: rows_then(at), columns: Vec::new() }, false),
+                }
+                cache.check_invariants();
+            }
+        };
+        std::thread::scope(|scope| (0..4).for_each(|_| drop(scope.spawn(read))));
     }
 }

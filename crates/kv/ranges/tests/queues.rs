@@ -41,7 +41,8 @@ async fn produce_and_consume(client: &Client, job: u64) {
 
 #[tokio::test(start_paused = true)]
 async fn the_work_per_job_does_not_grow() {
-    let cluster = Cluster::new(1, 1, |_| {});
+    // The checks read the spans that a scan jumps over.
+    let cluster = Cluster::new(1, 1, |knobs| knobs.checks_invariants = false);
     cluster.bootstrap(1).await;
     let (client, next_job) = (cluster.client(), Cell::new(0));
     let mut reads = Vec::new();

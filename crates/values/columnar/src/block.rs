@@ -29,6 +29,19 @@ impl Block {
         builder.finish()
     }
 
+    /// True if both blocks have the same values, bit for bit.
+    pub fn has_rows_of(&self, other: &Block) -> bool {
+        self.len == other.len && self.stored_values() == other.stored_values()
+    }
+
+    fn stored_values(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        for column in &self.columns {
+            (0..self.len as RowIndex).for_each(|row| column.put(row, &mut bytes));
+        }
+        bytes
+    }
+
     pub(crate) fn all_rows(&self) -> Vec<RowIndex> {
         (0..self.len as RowIndex).collect()
     }

@@ -1,6 +1,7 @@
 //! Filling the response to a read from a snapshot of the engine, once no writer is in the way.
 
 mod fragment;
+mod invariants;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -104,6 +105,7 @@ impl Page<'_> {
         if scan.span.is_empty() {
             return Ok(ReadResult::default());
         }
+        self.check_empty_spans(narrowed)?;
         let bytes_left = if self.read.bytes_max == 0 { 0 } else { (self.read.bytes_max - self.bytes).max(1) };
         let (narrowed, from_intents) = self.rows_with_intents(scan, narrowed, bytes_left)?;
         if let Some(Pushed::Fragment(fragment)) = &program.pushed {

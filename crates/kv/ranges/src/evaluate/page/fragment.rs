@@ -87,7 +87,8 @@ impl Page<'_> {
             let is_forward = unread.direction == Direction::Forward;
             let block = match if is_forward { cache.get(&unread.span) } else { Lookup::Miss { next_start: None } } {
                 Lookup::Hit { block, end } => {
-                    unread.span.start = end;
+                    let span = Span::new(std::mem::replace(&mut unread.span.start, end.clone()), end);
+                    self.check_cached_block(&span, layout, &block)?;
                     block
                 }
                 Lookup::Miss { next_start } => {

@@ -146,7 +146,27 @@ impl State {
 impl View<'_> {
     /// The parts of `span` that may hold a row at or above `at`, in key order.
     pub fn occupied_parts(&self, span: &Span, at: Timestamp) -> Vec<Span> {
-        uncovered(self.registration.as_ref().map_or(&[][..], |view| &view.segments[..]), span, at)
+        uncovered(self.segments(), span, at)
+    }
+
+    /// The other parts of `span`.
+    pub fn empty_parts(&self, span: &Span, at: Timestamp) -> Vec<Span> {
+        let runs = self.segments().iter().map(|segment| &segment.run);
+        runs.filter(|run| run.since <= at && run.span.overlaps(span)).map(|run| run.span.intersection(span)).collect()
+    }
+
+    pub fn check_invariants(&self) {
+        let segments = self.segments();
+        assert!(segments.len() <= SEGMENTS_MAX, "the segments are bounded");
+        assert!(segments.iter().all(|segment| segment.oldest <= segment.run.since), "`oldest` is the lowest `since`");
+        assert!(
+            segments.is_sorted_by(|a, b| a.run.span.end <= b.run.span.start),
+            "the segments are disjoint and in order"
+        );
+    }
+
+    fn segments(&self) -> &[Segment] {
+        self.registration.as_ref().map_or(&[][..], |view| &view.segments[..])
     }
 
     /// Adds runs that were found in a snapshot taken after this view.
@@ -160,7 +180,7 @@ impl View<'_> {
         runs.iter().for_each(|run| insert(segments, run));
         merge_neighbours(segments);
         evict(segments);
-        for keys in &state.scans[&view.id] {
+        for keys in state.scans[&view.id].iter().filter(|_| !env::sabotage("cache_overtaken_empty_spans")) {
             keys.remove_from(&mut state.segments);
         }
     }

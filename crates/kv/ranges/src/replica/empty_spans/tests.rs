@@ -1,6 +1,8 @@
 //! Scans through the cache of empty spans, over an engine in memory.
 
-use std::cell::Cell;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::SeqCst;
+use std::thread;
 
 use keyspace::TxnId;
 use mvcc::{Direction, Limits, Visit};
@@ -19,21 +21,21 @@ fn key(number: u16) -> Key {
 struct Table {
     engine: MemoryEngine,
     cache: Arc<EmptySpans>,
-    clock: Cell<u64>,
+    clock: AtomicU64,
 }
 
 impl Table {
     fn new() -> Table {
-        Table { engine: MemoryEngine::open(&MemoryDisk::new()), cache: Arc::default(), clock: Cell::new(0) }
+        Table { engine: MemoryEngine::open(&MemoryDisk::new()), cache: Arc::default(), clock: AtomicU64::new(0) }
     }
 
     fn now(&self) -> Timestamp {
-        Timestamp(self.clock.get())
+        Timestamp(self.clock.load(SeqCst))
     }
 
     /// Inserts or deletes the keys.
     fn propose(&self, keys: std::ops::Range<u16>, is_insert: bool) -> (Batch, PendingWrite) {
-        self.clock.set(self.clock.get() + 1);
+        self.clock.fetch_add(1, SeqCst);
         let (mut batch, value) = (Batch::new(), is_insert.then_some(&b"row"[..]));
         keys.for_each(|number| mvcc::put_version(&mut batch, &key(number), self.now(), TxnId(1), value, false));
         let pending = self.cache.begin_write(mvcc::written_rows(&batch));
@@ -116,6 +118,36 @@ fn a_write_that_the_snapshot_lacks_is_not_covered() {
     assert!(scan_through(&view, &*snapshot, Timestamp::MAX, Direction::Forward, 0).is_empty());
     assert_eq!(table.keys_to_visit(0..100, Timestamp::MAX), 2);
     assert_eq!(table.scan(Timestamp::MAX, Direction::Forward, 0), [key(10), key(20)]);
+}
+
+#[test]
+fn scans_on_other_threads_never_hide_a_new_row() {
+    let table = Table::new();
+    table.write(0..100, false);
+    let write = || {
+        for row in (0..100).cycle().take(200) {
+            let proposed = table.propose(row..row + 1, true);
+            thread::yield_now();
+            table.apply(proposed);
+            assert_eq!(table.scan(Timestamp::MAX, Direction::Forward, 0), [key(row)]);
+            table.write(row..row + 1, false);
+            table.cache.clear();
+        }
+    };
+    thread::scope(|scope| {
+        let (writer, table) = (Arc::new(scope.spawn(write)), &table);
+        for direction in [Direction::Forward, Direction::Reverse] {
+            let writer = writer.clone();
+            scope.spawn(move || {
+                while !writer.is_finished() {
+                    let (view, snapshot) = (table.cache.view_for(TERM), table.engine.snapshot());
+                    thread::yield_now();
+                    scan_through(&view, &*snapshot, Timestamp::MAX, direction, 0);
+                    view.check_invariants();
+                }
+            });
+        }
+    });
 }
 
 #[test]

@@ -1,0 +1,65 @@
+//! Compares some of what a page takes from the leader's caches with the engine, if [`env::Knobs::checks_invariants`] is set.
+
+use columnar::{BLOCK_ROWS_MAX, Block, BlockBuilder};
+use keyspace::Span;
+use mvcc::{Direction, Limits, Row, Visit};
+use rpc::KvResult;
+use types::rows::Layout;
+
+use super::{Failure, Page, evaluation_error};
+use crate::replica::leadership::Ticket;
+
+/// One use of a cache in this many is compared.
+const USES_PER_CHECK: u64 = 16;
+
+impl Page<'_> {
+    /// The parts of `span` that a scan jumps over have no row.
+    pub(super) fn check_empty_spans(&self, span: &Span) -> KvResult<()> {
+        let Some(ticket) = self.sample() else { return Ok(()) };
+        self.empty.check_invariants();
+        for part in self.empty.empty_parts(span, self.read.at) {
+            let is_empty = self.scan_engine(&part, |_| Ok(Visit::StopBefore))?;
+            assert!(is_empty || !self.is_valid(&ticket), "{part:?} is cached as empty, but has a row");
+        }
+        Ok(())
+    }
+
+    /// A block of the column cache has the rows of its span.
+    pub(super) fn check_cached_block(&self, span: &Span, layout: &Layout, cached: &Block) -> KvResult<()> {
+        let Some(ticket) = self.sample() else { return Ok(()) };
+        self.request.shared.column_cache.check_invariants();
+        let mut builder = BlockBuilder::new(layout);
+        let fits = self.scan_engine(span, |row| {
+            if builder.rows() == BLOCK_ROWS_MAX {
+                return Ok(Visit::StopBefore);
+            }
+            builder.push(row.key, row.value).map_err(|error| Failure(evaluation_error(error.into())))?;
+            Ok(Visit::Drop)
+        })?;
+        let is_equal = fits && builder.finish().is_ok_and(|stored| stored.has_rows_of(cached));
+        assert!(is_equal || !self.is_valid(&ticket), "the cached columns of {span:?} differ from its rows");
+        Ok(())
+    }
+
+    /// The current ticket, if a comparison is due.
+    fn sample(&self) -> Option<Ticket> {
+        let env = &self.request.shared.env;
+        if !env.knobs().checks_invariants || env.random_below(USES_PER_CHECK) != 0 {
+            return None;
+        }
+        self.request.replica.leadership.ticket()
+    }
+
+    /// False if the rows may have changed under the read, whose result is then discarded.
+    fn is_valid(&self, ticket: &Ticket) -> bool {
+        let replica = &self.request.replica;
+        replica.check_gc_threshold(self.read.at).is_ok() && replica.leadership.holds(ticket)
+    }
+
+    /// Scans without any cache. Returns true if it has reached the end of the span.
+    fn scan_engine(&self, span: &Span, visit: impl FnMut(Row<'_>) -> Result<Visit, Failure>) -> KvResult<bool> {
+        let snapshot = self.request.shared.engine.snapshot();
+        let rest = mvcc::scan(&*snapshot, span, self.read.at, Direction::Forward, Limits::default(), visit);
+        Ok(rest.map_err(|failure| failure.0)?.is_none())
+    }
+}
