@@ -27,6 +27,11 @@ impl<'e> Latest<'e> {
         self.snapshot().0
     }
 
+    /// False if the engine has no cache, or has given it up after a failed write.
+    pub(crate) fn is_cached(&self) -> bool {
+        self.engine.span_cache().is_some()
+    }
+
     fn snapshot(&self) -> &(u64, Box<dyn Snapshot>) {
         let engine = self.engine;
         self.snapshot.get_or_init(|| (engine.span_cache().map_or(0, SpanCache::writes_ended), engine.snapshot()))

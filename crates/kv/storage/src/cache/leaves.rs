@@ -93,7 +93,25 @@ impl Leaves {
         self.capacity / PROBATION_DIVISOR / 4 / LEAF_BYTES
     }
 
+    pub fn check_invariants(&self) {
+        let (mut bytes, mut previous_end) = ([0; 2], None);
+        for (start, Cached { leaf, queue, ticket, .. }) in &self.by_start {
+            assert!(*start == leaf.span.start && *start < leaf.span.end, "a leaf is filed under its span");
+            assert!(previous_end.replace(&leaf.span.end) <= Some(start), "leaves do not overlap");
+            assert_eq!(self.queues.get(&(*queue, *ticket)), Some(start), "every leaf can be evicted");
+            bytes[*queue as usize] += weight(leaf);
+        }
+        assert_eq!(self.queues.len(), self.by_start.len(), "only cached leaves are queued");
+        assert_eq!(self.bytes, bytes, "the memory is accounted for");
+        assert!(self.bytes() <= self.capacity, "the memory is bounded");
+    }
+
     // ---- reading ----
+
+    /// Like [`Leaves::at`], but the leaf does not count as read.
+    pub fn peek(&self, key: &[u8]) -> Option<Arc<Leaf>> {
+        self.covering(key).map(|cached| cached.leaf.clone())
+    }
 
     /// The leaf whose span contains `key`.
     pub fn at(&self, key: &[u8]) -> Option<&Arc<Leaf>> {
@@ -207,6 +225,7 @@ impl Leaves {
     }
 
     fn enqueue(&mut self, leaf: Arc<Leaf>, queue: Queue, load: Load) {
+        debug_assert!(self.last_overlapping(&leaf.span).is_none(), "leaves do not overlap");
         self.last_ticket += 1;
         self.bytes[queue as usize] += weight(&leaf);
         let (start, ticket) = (leaf.span.start.clone(), self.last_ticket);

@@ -12,7 +12,7 @@ mod rows;
 mod spans;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use keyspace::{Key, Span, index_prefix};
@@ -68,6 +68,27 @@ impl CachedEngine {
         CachedEngine { engine, spans, rows, failed: AtomicBool::new(false), row_misses: AtomicU32::new(0) }
     }
 
+    /// Sets whether the caches check their invariants, and compare some of their hits with the engine.
+    #[must_use]
+    pub fn with_checks(mut self, are_on: bool) -> CachedEngine {
+        self.spans.checked_reads = are_on.then(AtomicU64::default);
+        self
+    }
+
+    /// Each cache that knows `key` agrees with the engine, unless a write is on its way there.
+    fn check_row(&self, key: &[u8]) -> Result<()> {
+        let (writes_seen, newest) = (self.spans.writes_ended(), [0; SUFFIX_LEN]);
+        let leaf = self.spans.leaves().peek(key);
+        let cached =
+            [leaf.map_or(Lookup::Miss, |leaf| Lookup::in_leaf(&leaf, key, newest)), self.rows.get(key, newest)];
+        let stored = self.engine.seek_suffix(key, newest)?;
+        if self.spans.is_unwritten(&Span::point(Key::from(key)), writes_seen) && self.span_cache().is_some() {
+            let is_stale = |lookup: &Lookup| matches!(lookup, Lookup::Hit(found) if *found != stored);
+            assert!(!cached.iter().any(is_stale), "the cached row {key:x?} is stale");
+        }
+        Ok(())
+    }
+
     /// Caches a key that neither cache has.
     fn load(&self, key: &[u8], suffix: [u8; SUFFIX_LEN]) -> Result<Lookup> {
         let is_row = self.row_misses.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
@@ -110,6 +131,9 @@ impl Engine for CachedEngine {
 
     fn seek_suffix(&self, prefix: &[u8], suffix: [u8; SUFFIX_LEN]) -> Result<Found> {
         let Some(spans) = self.span_cache() else { return self.engine.seek_suffix(prefix, suffix) };
+        if spans.is_check_due() {
+            self.check_row(prefix)?;
+        }
         let in_leaf = spans.leaves().at(prefix).map(|leaf| Lookup::in_leaf(leaf, prefix, suffix));
         let lookup = match in_leaf.unwrap_or_else(|| self.rows.get(prefix, suffix)) {
             Lookup::Miss => self.load(prefix, suffix)?,
@@ -126,6 +150,9 @@ impl Engine for CachedEngine {
     }
 
     fn release_stale(&self) {
+        if self.spans.checked_reads.is_some() {
+            self.spans.leaves().check_invariants();
+        }
         self.rows.sweep();
         self.engine.release_stale();
     }

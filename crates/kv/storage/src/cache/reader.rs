@@ -53,6 +53,9 @@ impl<'l> LeafReader<'l> {
 
     /// The leaf that contains `key`, which must be in the span.
     pub fn at(&mut self, key: &[u8]) -> Result<Arc<Leaf>> {
+        if self.cache.is_check_due() {
+            self.check_leaf(key)?;
+        }
         let end = {
             let leaves = self.cache.leaves();
             if let Some(leaf) = leaves.at(key) {
@@ -61,6 +64,26 @@ impl<'l> LeafReader<'l> {
             self.end_of_gap(&leaves, key)
         };
         self.load(key, &end, LEAF_BYTES, Load::OnDemand)
+    }
+
+    /// The cached leaf at `key` has the newest versions of its span, unless a write is on its way to the engine.
+    fn check_leaf(&self, key: &[u8]) -> Result<()> {
+        let writes_seen = self.latest.writes_seen();
+        let Some(leaf) = self.cache.leaves().peek(key) else { return Ok(()) };
+        if !self.cache.is_unwritten(&leaf.span, writes_seen) || !self.latest.is_cached() {
+            return Ok(());
+        }
+        let (span, mut cached) = (&leaf.span, leaf.entries());
+        let mut iter = self.latest.iter(Family::Data, &span.start, &entries_end(&span.end));
+        iter.seek(&span.start)?;
+        while iter.valid() {
+            let stored = newest(&*iter)?;
+            assert!(!span.contains(stored.key) || cached.next() == Some(stored), "the leaf {span:?} is stale");
+            let passed = stored.key.to_vec();
+            skip_versions(&mut *iter, &passed)?;
+        }
+        assert!(cached.next().is_none(), "the leaf {span:?} is stale");
+        Ok(())
     }
 
     /// Loads the missing ones among the next `count` leaves from `key` on, until one cannot be cached. Returns how many it

@@ -20,11 +20,15 @@ use crate::{Batch, Family, Operation, SUFFIX_LEN, SortedBatch};
 const GROUPS: usize = 64;
 /// A write excludes readers for at most this many operations at a time.
 const LOCKED_OPERATIONS_MAX: usize = 64;
+/// One read in this many is compared with the engine. It is prime, so that no cycle of reads escapes.
+const READS_PER_CHECK: u64 = 127;
 
 pub struct SpanCache {
     leaves: RwLock<Leaves>,
     writes: [Writes; GROUPS],
     writes_ended: AtomicU64,
+    /// The count of reads, if some are to be compared with the engine.
+    pub(super) checked_reads: Option<AtomicU64>,
 }
 
 /// The writes to one group.
@@ -85,7 +89,12 @@ impl Drop for OpenWrite<'_> {
 impl SpanCache {
     pub(super) fn new(bytes: usize) -> SpanCache {
         let writes = std::array::from_fn(|_| Writes::default());
-        SpanCache { leaves: RwLock::new(Leaves::new(bytes)), writes, writes_ended: AtomicU64::new(0) }
+        SpanCache {
+            leaves: RwLock::new(Leaves::new(bytes)),
+            writes,
+            writes_ended: AtomicU64::new(0),
+            checked_reads: None,
+        }
     }
 
     /// The memory in use.
@@ -104,10 +113,28 @@ impl SpanCache {
 
     /// Caches a leaf from a snapshot that includes `writes_seen`. Returns false if it may be stale, or is not wanted.
     pub(super) fn insert(&self, leaf: Arc<Leaf>, load: Load, writes_seen: u64) -> bool {
-        let mut writes = Groups::of_span(&leaf.span).numbers().map(|group| &self.writes[group]);
+        let groups = Groups::of_span(&leaf.span);
         let mut leaves = self.leaves.write();
-        writes.all(|it| it.open.load(SeqCst) == 0 && it.last_end.load(SeqCst) <= writes_seen)
+        (self.are_unwritten(groups, writes_seen) || env::sabotage("cache_overtaken_leaves"))
             && leaves.insert(leaf, load)
+    }
+
+    /// True if every write to `span` that has begun is among the first `writes_seen`.
+    pub(super) fn is_unwritten(&self, span: &Span, writes_seen: u64) -> bool {
+        self.are_unwritten(Groups::of_span(span), writes_seen)
+    }
+
+    fn are_unwritten(&self, groups: Groups, writes_seen: u64) -> bool {
+        let mut writes = groups.numbers().map(|group| &self.writes[group]);
+        writes.all(|it| it.open.load(SeqCst) == 0 && it.last_end.load(SeqCst) <= writes_seen)
+    }
+
+    /// Counts a read. Returns true if it is to be compared with the engine.
+    #[inline]
+    pub(super) fn is_check_due(&self) -> bool {
+        self.checked_reads
+            .as_ref()
+            .is_some_and(|reads| (reads.fetch_add(1, SeqCst) + 1).is_multiple_of(READS_PER_CHECK))
     }
 
     /// Applies a batch that is about to be written to the engine.

@@ -1,5 +1,7 @@
 //! The cached engine against the engine behind it, and what each cache keeps.
 
+mod races;
+
 use proptest::prelude::*;
 
 use super::*;
@@ -111,6 +113,7 @@ proptest! {
                     prop_assert!(newest.filter(|(_, found)| found.is_some()).eq(scan(&cache, &span, is_forward)));
                 }
             }
+            cache.spans.leaves().check_invariants();
             prop_assert!(cache.spans.bytes() <= sizes.0);
         }
         prop_assert!((0..ROWS).all(|row| seek(&cache, row, 0) == seek(&*cache.engine, row, 0)));
@@ -133,6 +136,26 @@ fn a_cached_row_follows_its_writes_without_another_lookup() {
         assert_eq!(seek(&cache, 1, 0), Some((30_u64.to_be_bytes(), vec![7; 7].into())));
         assert_eq!(disk.reads(), reads, "{sizes:?}");
     }
+}
+
+fn read_after_a_write_past_the_cache(sizes: (usize, usize), read: impl Fn(&CachedEngine)) {
+    let cache = cached(&MemoryDisk::new(), sizes).with_checks(true);
+    write(&cache, &put([1], u64::MAX, 5));
+    (0..2).for_each(|_| read(&cache));
+    write(&*cache.engine, &put([1], u64::MAX - 1, 5));
+    (0..200).for_each(|_| read(&cache));
+}
+
+#[test]
+#[should_panic(expected = "is stale")]
+fn the_checks_find_a_stale_row() {
+    read_after_a_write_past_the_cache(SIZES[1], |cache| drop(seek(cache, 1, 0)));
+}
+
+#[test]
+#[should_panic(expected = "is stale")]
+fn the_checks_find_a_stale_leaf() {
+    read_after_a_write_past_the_cache(SIZES[0], |cache| drop(scan(cache, &Span::all(), true)));
 }
 
 #[test]

@@ -66,7 +66,10 @@ impl Node {
         transport: Arc<dyn Transport>,
     ) -> Result<Node, NodeError> {
         let engine: Arc<dyn Engine> = match env.knobs().caches_rows {
-            true => Arc::new(CachedEngine::new(engine, config.cache_bytes / 2, config.cache_bytes / 16)),
+            true => Arc::new(
+                CachedEngine::new(engine, config.cache_bytes / 2, config.cache_bytes / 16)
+                    .with_checks(env.knobs().checks_invariants),
+            ),
             false => engine,
         };
         let version = load_version(&*engine)?;
