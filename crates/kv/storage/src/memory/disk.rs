@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use super::files::MemoryDirectory;
 use crate::log::{LogOptions, Position, Recovered, SegmentedLog};
 use crate::log_store::copy_log;
-use crate::{Batch, Error, Family, FreeSpace, LogChange, Result};
+use crate::{Batch, Error, Family, FreeSpace, LogChange, Operation, Result};
 
 /// Entries of all families; index is [`family_index`].
 pub(super) type Entries = [BTreeMap<Bytes, Bytes>; Family::ALL.len()];
@@ -43,8 +43,8 @@ pub struct Faults {
 struct DiskState {
     files: MemoryDirectory,
     base: Flushed,
-    /// The batches since the last flush. A logged one has its position in the log.
-    tail: Vec<(Batch, Option<Position>)>,
+    /// The batches since the last flush.
+    tail: Vec<(Batch, Origin)>,
     /// Raised by each crash and each opening: older handles are dead.
     generation: u64,
     faults: Faults,
@@ -53,6 +53,14 @@ struct DiskState {
     /// The changes of logs that the observer has not seen. `None` if it needs the complete logs.
     unseen: Option<Vec<(u64, LogChange)>>,
     free_space: Option<FreeSpace>,
+}
+
+/// How a batch has reached the column families.
+#[derive(Clone, Copy)]
+pub(super) enum Origin {
+    Logged(Position),
+    Unlogged,
+    Ingested,
 }
 
 #[derive(Clone, Default)]
@@ -80,7 +88,15 @@ impl MemoryDisk {
         let state = &mut *self.state.lock();
         // In half of the crashes no background flush has happened. Otherwise unlogged batches would rarely be lost.
         let flush_cut = if random_below(2) == 0 { 0 } else { random_below(state.tail.len() as u64 + 1) };
-        state.tail.truncate(flush_cut as usize);
+        let mut lost: Vec<Batch> = Vec::new();
+        for (batch, origin) in state.tail.split_off(flush_cut as usize) {
+            let may_be_a_file = matches!(origin, Origin::Ingested) && !lost.iter().any(|lost| overlaps(&batch, lost));
+            if may_be_a_file && random_below(4) > 0 {
+                state.tail.push((batch, origin));
+            } else {
+                lost.push(batch);
+            }
+        }
         state.fold_tail();
         state.files = state.files.after_crash(random_below);
         state.generation += 1;
@@ -165,10 +181,10 @@ impl MemoryDisk {
     }
 
     /// Writes to the column families.
-    pub(super) fn write(&self, generation: u64, batch: &Batch, position: Option<Position>) -> Result<()> {
+    pub(super) fn write(&self, generation: u64, batch: &Batch, origin: Origin) -> Result<()> {
         let mut state = self.state.lock();
         state.check(generation)?;
-        state.tail.push((batch.clone(), position));
+        state.tail.push((batch.clone(), origin));
         Ok(())
     }
 
@@ -213,18 +229,35 @@ impl DiskState {
     }
 
     fn fold_tail(&mut self) {
-        for (batch, position) in std::mem::take(&mut self.tail) {
-            self.base.apply(&batch, position);
+        for (batch, origin) in std::mem::take(&mut self.tail) {
+            self.base.apply(&batch, origin);
         }
     }
 }
 
 impl Flushed {
-    fn apply(&mut self, batch: &Batch, position: Option<Position>) {
+    fn apply(&mut self, batch: &Batch, origin: Origin) {
         for operation in batch.operations() {
             operation.apply(&mut self.entries[family_index(operation.family())]);
         }
-        self.applied = position.unwrap_or(self.applied);
+        if let Origin::Logged(position) = origin {
+            self.applied = position;
+        }
+    }
+}
+
+/// True if `other` writes between the first and the last key of `sorted`. RocksDB takes no file that overlaps a memtable.
+fn overlaps(sorted: &Batch, other: &Batch) -> bool {
+    let Some((first, last)) = sorted.operations().first().zip(sorted.operations().last()) else { return false };
+    let (first, last) = (bounds(first).0, bounds(last).1);
+    let data = other.operations().iter().filter(|operation| operation.family() == Family::Data);
+    data.map(bounds).any(|(low, high)| low <= last && first <= high)
+}
+
+fn bounds(operation: &Operation) -> (&Bytes, &Bytes) {
+    match operation {
+        Operation::Put { key, .. } | Operation::Delete { key, .. } => (key, key),
+        Operation::DeleteRange { start, end, .. } => (start, end),
     }
 }
 
@@ -233,7 +266,7 @@ fn open_log(files: MemoryDirectory, base: &mut Flushed) -> Result<SegmentedLog> 
     let recovered = Recovered::read(Box::new(files))?;
     recovered.loss(base.applied).map_or(Ok(()), |why| Err(Error::Corrupt(why)))?;
     SegmentedLog::open(recovered, LOG_OPTIONS, base.applied, |batch, position| {
-        base.apply(batch, Some(position));
+        base.apply(batch, Origin::Logged(position));
         Ok(())
     })
 }

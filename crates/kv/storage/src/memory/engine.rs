@@ -7,12 +7,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
-use super::disk::MemoryDisk;
+use super::disk::{MemoryDisk, Origin};
 use super::versioned::Versioned;
-use crate::log::{Position, SegmentedLog};
+use crate::log::SegmentedLog;
 use crate::{
     Batch, Durability, Engine, Error, Family, FreeSpace, Iter, LogEntry, LogState, LogStore, Result, SUFFIX_LEN,
-    Snapshot,
+    Snapshot, SortedBatch,
 };
 
 /// Opening a disk again makes older handles useless: one engine at a time.
@@ -61,6 +61,13 @@ impl Engine for MemoryEngine {
 
     fn write(&self, batch: &Batch, durability: Durability) -> Result<()> {
         self.inner.change(|inner| inner.write(batch, durability))
+    }
+
+    fn ingest(&self, sorted: &SortedBatch) -> Result<()> {
+        self.inner.change(|inner| {
+            inner.disk.begin_write(inner.generation, &[])?;
+            inner.apply(&sorted.to_batch(), Origin::Ingested)
+        })
     }
 
     fn sync(&self) -> Result<()> {
@@ -126,17 +133,17 @@ impl Inner {
         self.disk.begin_write(self.generation, batch.log_changes())?;
         if durability == Durability::Unlogged {
             assert!(batch.log_changes().is_empty(), "changes of a raft log are logged");
-            return self.apply(batch, None);
+            return self.apply(batch, Origin::Unlogged);
         }
-        self.log.write(batch, |position| self.apply(batch, Some(position)))?;
+        self.log.write(batch, |position| self.apply(batch, Origin::Logged(position)))?;
         // Any part of an unsynced batch may survive a crash, as it may while a real sync is running.
         self.log.write_out()
     }
 
-    fn apply(&self, batch: &Batch, position: Option<Position>) -> Result<()> {
+    fn apply(&self, batch: &Batch, origin: Origin) -> Result<()> {
         // Disk and live state must see batches in one order: the lock of the live state is held over both.
         let mut live = self.live.write();
-        self.disk.write(self.generation, batch, position)?;
+        self.disk.write(self.generation, batch, origin)?;
         live.apply(batch);
         Ok(())
     }

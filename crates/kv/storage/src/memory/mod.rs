@@ -9,6 +9,7 @@
 //!
 //! Of the column families, the disk keeps the state at the last explicit flush and the batches written since. A crash keeps
 //! any prefix of those, because RocksDB may have flushed by itself. The logged ones among the rest come back from the log.
+//! An ingested batch of any size may have become a file, and survive by itself, unless it overlaps an earlier one that is lost.
 //!
 //! Every call on a handle from before the crash fails.
 //!
@@ -64,6 +65,25 @@ mod tests {
             let has_vote = engine.logs().state(7).unwrap().hard_state.is_some();
             assert_eq!([has("synced"), has("memory"), has_vote], left, "{choices:?}");
         }
+    }
+
+    #[test]
+    fn an_ingested_batch_survives_earlier_writes_unless_it_overlaps_them() {
+        let batch = |keys: &[&'static str]| {
+            let mut batch = Batch::new();
+            keys.iter().for_each(|key| batch.put(Family::Data, *key, "value"));
+            batch
+        };
+        let disk = MemoryDisk::new();
+        let engine = MemoryEngine::open(&disk);
+        engine.write(&batch(&["b"]), Durability::Unlogged).unwrap();
+        engine.ingest(&batch(&["a", "c"]).into()).unwrap();
+        engine.ingest(&batch(&["d"]).into()).unwrap();
+        let mut no_flush = Some(0);
+        disk.crash(&mut |bound| no_flush.take().unwrap_or(bound - 1));
+        let engine = MemoryEngine::open(&disk);
+        let left = [b"a", b"b", b"d"].map(|key| engine.get(Family::Data, key).unwrap().is_some());
+        assert_eq!(left, [false, false, true]);
     }
 
     #[test]
