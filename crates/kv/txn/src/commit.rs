@@ -61,6 +61,7 @@ pub(crate) fn commit(core: &Arc<Core>) -> BoxFuture<'_, TxnResult<Timestamp>> {
         let mut commit = {
             let mut state = core.state.lock();
             state.buffer.sort_backlog()?;
+            core.check_invariants(&state);
             state.phase = Phase::Committing;
             if let Some(version_key) = state.catalog_change.clone() {
                 let write = Write { value: Some(Bytes::new()), changes_key: false, must_be_absent: false };

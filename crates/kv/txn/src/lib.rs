@@ -39,6 +39,7 @@
 //! | `fake/` | an in-process cluster for tests (feature `fake`) |
 
 mod client;
+mod invariants;
 mod options;
 mod registered_snapshot;
 mod shared;

@@ -116,6 +116,7 @@ impl Transaction {
             let mut state = self.core.state.lock();
             state.set_restart_point();
             state.statements_begun += 1;
+            self.core.check_invariants(&state);
             self.core.isolation == Isolation::ReadCommitted && state.statements_begun > 1 && !self.core.historic
         };
         if moves { self.core.move_statement().await } else { Ok(()) }
@@ -153,6 +154,7 @@ impl Transaction {
             state.locks.restart(from);
             state.boundaries.savepoints.split_off(&from);
             state.boundaries.statement = state.next_command();
+            self.core.check_invariants(&state);
         }
         if self.core.keeps_snapshot() {
             return Err(TxnError::serialization(Conflict::Overwritten, None, None));
