@@ -3,12 +3,14 @@
 //! Addresses normally come with the response to a heartbeat. That fails if the leader has joined while this node was down, or
 //! if so many nodes have new addresses that no leader can be elected. This node then greets every address that it has heard
 //! of. What other nodes say may be stale, so an address is adopted only when the node there confirms it.
+//!
+//! A node whose peers have all moved knows no address to greet. So nodes also greet their dead peers now and then.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use env::Env;
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use keyspace::NodeId;
 use parking_lot::Mutex;
 use placement::Peers;
@@ -39,18 +41,33 @@ pub struct Rediscovery {
 
 impl Rediscovery {
     pub async fn run(self, mut stopping: watch::Receiver<bool>) {
+        if env::sabotage("learn_addresses_from_the_leader") {
+            return;
+        }
+        tokio::select! {
+            biased;
+            _stopped = stopping.wait_for(|stopping| *stopping) => {}
+            _never = join(self.search_while_lost(), self.greet_the_dead()) => {}
+        }
+    }
+
+    async fn search_while_lost(&self) {
         loop {
-            let round = async {
-                self.env.sleep(2 * self.env.knobs().node_heartbeat).await;
-                if self.contact.is_overdue(&self.env) {
-                    self.search().await;
-                }
-            };
-            tokio::select! {
-                biased;
-                _stopped = stopping.wait_for(|stopping| *stopping) => return,
-                () = round => {}
+            self.env.sleep(2 * self.env.knobs().node_heartbeat).await;
+            if self.contact.is_overdue(&self.env) {
+                self.search().await;
             }
+        }
+    }
+
+    async fn greet_the_dead(&self) {
+        loop {
+            self.env.sleep(self.env.knobs().node_expiry).await;
+            let mut dead = self.peers.list();
+            dead.retain(|info| {
+                !info.live && info.rpc_address != self.own.rpc_address && !self.lost_nodes.contains(&info.node)
+            });
+            join_all(dead.iter().map(|info| self.greet(&info.rpc_address))).await;
         }
     }
 
