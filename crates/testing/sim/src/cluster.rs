@@ -1,10 +1,10 @@
 //! The nodes of a run: production code on simulated hosts, disks and network.
 //!
-//! A *seat* is what survives a process: an address, a disk, a wrong clock. A *process* is one life of a
+//! A *seat* is what survives a process: a machine, a disk, a wrong clock. A *process* is one life of a
 //! node on it.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::time::Duration;
 
 use env::{Knobs, Metrics, Mono};
@@ -23,6 +23,8 @@ use crate::{ClockFaults, Random, SimHost, SimNetwork, World};
 
 /// The size that a disk reports.
 pub const DISK_BYTES: u64 = 1 << 30;
+
+const FIRST_PORT: u16 = 1;
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -46,10 +48,15 @@ struct Inner {
 }
 
 struct Seat {
+    /// The name of the machine.
     address: String,
+    /// The port on which the next process listens.
+    port: AtomicU16,
+    /// The time that each poll of a task takes.
+    step_time: Mutex<Duration>,
     disk: MemoryDisk,
     home: Mutex<MemoryHome>,
-    /// No process has been started here yet.
+    /// No process has been started here yet, or the machine is gone.
     is_vacant: AtomicBool,
     clocks: ClockFaults,
     process: Mutex<Option<Process>>,
@@ -67,6 +74,8 @@ impl SimCluster {
     pub fn new(world: &World, knobs: Knobs, clocks: &[ClockFaults]) -> SimCluster {
         let seat = |(number, clocks): (usize, &ClockFaults)| Seat {
             address: format!("node{}", number + 1),
+            port: AtomicU16::new(FIRST_PORT),
+            step_time: Mutex::default(),
             disk: MemoryDisk::new(),
             home: Mutex::default(),
             is_vacant: AtomicBool::new(true),
@@ -76,7 +85,7 @@ impl SimCluster {
         let inner = Inner {
             world: world.clone(),
             network: SimNetwork::new(world),
-            knobs,
+            knobs: Knobs { checks_invariants: true, ..knobs },
             gateways: Gateways::default(),
             seats: clocks.iter().enumerate().map(seat).collect(),
             metrics: Mutex::default(),
@@ -116,6 +125,7 @@ impl SimCluster {
     pub fn start(&self, node: usize) {
         let seat = &self.inner.seats[node];
         let host = SimHost::start(&self.inner.world, &seat.address, seat.clocks);
+        host.set_step_time(*seat.step_time.lock());
         let running = Arc::new(Mutex::new(None));
         seat.is_vacant.store(false, Ordering::Relaxed);
         let engine = Arc::new(MemoryEngine::open(&seat.disk));
@@ -124,8 +134,8 @@ impl SimCluster {
         assert!(before.is_none_or(|process| !process.host.is_running()), "a seat has one process at a time");
         let env = host.env(self.inner.knobs.clone());
         self.inner.metrics.lock().push(env.metrics().clone());
-        let transport = self.inner.network.endpoint(&seat.address, &host);
         let (config, home) = (self.config(node), Arc::new(seat.home.lock().clone()));
+        let transport = self.inner.network.endpoint(&config.addresses.rpc, &host);
         let (cluster, life) = (self.clone(), host.clone());
         let work = async move {
             match Node::start(config, env, engine, home, transport).await {
@@ -158,10 +168,15 @@ impl SimCluster {
 
     fn config(&self, node: usize) -> NodeConfig {
         let address = |number: usize, part: &str| format!("{}{part}", self.inner.seats[number].address);
-        let addresses = Addresses { rpc: address(node, ""), sql: address(node, "-sql"), http: address(node, "-http") };
+        let port = self.inner.seats[node].port.load(Ordering::Relaxed);
+        let rpc = address(node, &format!(":{port}"));
+        let addresses = Addresses { rpc, sql: address(node, "-sql"), http: address(node, "-http") };
+        // A member that has not moved keeps its first list of peers, however stale. Other nodes get names that stay valid.
+        let is_unmoved = port == FIRST_PORT;
+        let peer_port = if is_unmoved && self.id(node).is_some() { format!(":{FIRST_PORT}") } else { String::new() };
         let formation = match node {
-            0 if self.lost().is_empty() => Formation::Alone,
-            _ => Formation::Join((0..self.len()).map(|other| address(other, "")).collect()),
+            0 if is_unmoved && self.lost().is_empty() => Formation::Alone,
+            _ => Formation::Join((0..self.len()).map(|other| address(other, &peer_port)).collect()),
         };
         // Five nodes are in three zones, so that some placements are better than others.
         let zone = (self.len() == 5).then(|| format!("zone=z{}", node % 3).parse().expect("it is a locality"));
@@ -198,6 +213,30 @@ impl SimCluster {
         let seat = &self.inner.seats[node];
         seat.disk.wipe();
         *seat.home.lock() = MemoryHome::default();
+    }
+
+    /// Removes a machine permanently, with its disk.
+    pub fn scrap(&self, node: usize) {
+        self.wipe(node);
+        self.inner.seats[node].is_vacant.store(true, Ordering::Relaxed);
+    }
+
+    /// The next process listens at a new address, and the old one refuses connections.
+    pub fn change_address(&self, node: usize) {
+        let port = self.inner.seats[node].port.fetch_add(1, Ordering::Relaxed) + 1;
+        self.inner.world.milestone(format!("{} moves to port {port}", self.address(node)));
+    }
+
+    /// Sets the time that each poll of a task takes, from the next process on.
+    pub fn set_step_time(&self, node: usize, step: Duration) {
+        *self.inner.seats[node].step_time.lock() = step;
+    }
+
+    /// See [`SimHost::set_long_steps`].
+    pub fn set_long_steps(&self, node: usize, long_steps: Option<(f64, Duration)>) {
+        if let Some(host) = self.host(node) {
+            host.set_long_steps(long_steps);
+        }
     }
 
     /// Nodes whose disks are gone.

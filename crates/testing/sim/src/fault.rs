@@ -42,6 +42,10 @@ pub enum Fault {
     ForgottenVote,
     /// A process gets a processor now and then only.
     Starve,
+    /// Some tasks of a process compute for up to seconds, while the others go on.
+    LongSteps,
+    /// One node or all lose power, and come back at new addresses.
+    NewAddress,
     /// A disk is nearly full for a while.
     LowDisk,
     /// SIGTERM, which hands leaders over, and a start.
@@ -65,11 +69,14 @@ impl Fault {
         use Fault::*;
         let is_of_the_disk = matches!(self, SlowDisk | StalledDisk | FailedSync | FullDisk | LowDisk);
         is_of_the_disk
-            || matches!(self, Crash | CrashAll | Pause | ClockStep | Split | Merge | Ambush | Starve | Restart)
+            || matches!(
+                self,
+                Crash | CrashAll | Pause | ClockStep | Split | Merge | Ambush | Starve | LongSteps | Restart
+            )
     }
 
     /// From which the next one is drawn.
-    pub const ALL: [Fault; 36] = [
+    pub const ALL: [Fault; 38] = [
         Fault::Crash,
         Fault::CrashAll,
         Fault::Pause,
@@ -101,6 +108,8 @@ impl Fault {
         Fault::ForgottenVote,
         Fault::ForgottenVote,
         Fault::Starve,
+        Fault::LongSteps,
+        Fault::NewAddress,
         Fault::LowDisk,
         Fault::Restart,
         Fault::Drain,

@@ -136,6 +136,7 @@ impl Saboteur {
             self.cluster.set_disk_faults(node, DiskFaults::default());
             self.cluster.set_disk_delay(node, DiskDelay::default());
             self.cluster.set_ambush(node, None);
+            self.cluster.set_long_steps(node, None);
             self.cluster.resume(node);
             self.cluster.revive(node);
             self.cluster.set_free_bytes(node, DISK_BYTES);
@@ -242,6 +243,8 @@ impl Saboteur {
             Fault::LonelyReboot => self.lonely_reboot(node, random).await,
             Fault::ForgottenVote => self.forgotten_vote(node, random).await,
             Fault::Starve => self.starve(node, random).await,
+            Fault::LongSteps => self.long_steps(node, random).await,
+            Fault::NewAddress => self.new_address(node, random).await,
             Fault::LowDisk => self.low_disk(node, random).await,
             Fault::Restart => self.restart(node, random).await,
             Fault::Drain => self.drain(node, random).await,

@@ -11,13 +11,14 @@ use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use env::{BoxFuture, Env, Host, Knobs, Mono};
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 
+use crate::processor::Processor;
 use crate::world::{sleep, spawn};
 use crate::{Happening, Random, World};
 
@@ -64,6 +65,7 @@ struct State {
     random: Random,
     clocks: ClockFaults,
     disk: DiskDelay,
+    processor: Processor,
     life: Life,
     tasks: Vec<AbortHandle>,
     /// Tasks that were woken while the process was paused.
@@ -94,6 +96,7 @@ impl SimHost {
             random: world.split_random(),
             clocks,
             disk: DiskDelay::default(),
+            processor: Processor::default(),
             life: Life::Running,
             tasks: Vec::new(),
             parked: Vec::new(),
@@ -117,6 +120,16 @@ impl SimHost {
 
     pub fn set_disk_delay(&self, disk: DiskDelay) {
         self.state.lock().disk = disk;
+    }
+
+    /// Sets the time that each poll of a task takes.
+    pub fn set_step_time(&self, step: Duration) {
+        self.state.lock().processor.set_step(step);
+    }
+
+    /// Makes a share of the polls take up to the given time.
+    pub fn set_long_steps(&self, long_steps: Option<(f64, Duration)>) {
+        self.state.lock().processor.set_long_steps(long_steps);
     }
 
     pub fn step_wall_clock(&self, by_ms: i64) {
@@ -190,6 +203,10 @@ impl SimHost {
 
     /// Runs `task` as a part of this process; drops it if the process is gone.
     pub fn spawn(self: &Arc<SimHost>, name: &'static str, task: BoxFuture<'static, ()>) {
+        self.spawn_on(Thread::Worker, name, task);
+    }
+
+    fn spawn_on(self: &Arc<SimHost>, thread: Thread, name: &'static str, task: BoxFuture<'static, ()>) {
         let mut state = self.state.lock();
         if state.life == Life::Crashed {
             drop(state); // dropping the task may call back
@@ -198,7 +215,7 @@ impl SimHost {
         if state.tasks.len() == state.tasks.capacity() {
             state.tasks.retain(|task| !task.is_finished());
         }
-        let task = spawn(Task { host: self.clone(), name, work: Some(task) });
+        let task = spawn(Task { host: self.clone(), name, thread, computing: None, work: Some(task) });
         state.tasks.push(task);
     }
 
@@ -234,7 +251,33 @@ impl SimHost {
 struct Task {
     host: Arc<SimHost>,
     name: &'static str,
+    thread: Thread,
+    /// The time that the next step takes.
+    computing: Option<BoxFuture<'static, ()>>,
     work: Option<BoxFuture<'static, ()>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Thread {
+    Worker,
+    Dedicated,
+}
+
+impl Task {
+    /// Waits for the time of one step.
+    fn compute(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if self.thread == Thread::Worker && self.computing.is_none() {
+            let State { processor, random, .. } = &mut *self.host.state.lock();
+            if let Some(delay) = processor.admit(|| self.host.elapsed(), random) {
+                self.computing = Some(Box::pin(sleep(delay)));
+            }
+        }
+        if let Some(computing) = &mut self.computing {
+            ready!(computing.as_mut().poll(cx));
+            self.computing = None;
+        }
+        Poll::Ready(())
+    }
 }
 
 impl Future for Task {
@@ -256,6 +299,7 @@ impl Future for Task {
                 }
             }
         }
+        ready!(self.compute(cx));
         let Some(work) = self.work.as_mut() else { return Poll::Ready(()) };
         match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(cx))) {
             Ok(Poll::Pending) => Poll::Pending,
@@ -299,7 +343,7 @@ impl Host for Handle {
     }
 
     fn spawn_thread(&self, name: &'static str, task: BoxFuture<'static, ()>) {
-        self.0.spawn(name, task);
+        self.0.spawn_on(Thread::Dedicated, name, task);
     }
 
     fn blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {

@@ -6,6 +6,9 @@
 //!
 //! A partition is a set of directed links that deliver nothing. A process may also lose only its incoming or outgoing
 //! raft messages, because those use separate connections.
+//!
+//! Links and their faults are between *machines*. An address is `machine:port`, and reaches a process only while it listens on
+//! that port. A bare machine name reaches its current process, as a name in the DNS would.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future;
@@ -73,6 +76,10 @@ struct State {
     random: Random,
     faults: LinkFaults,
     endpoints: BTreeMap<Arc<str>, Weak<SimEndpoint>>,
+    /// The least time that a message to or from a machine takes.
+    distances: BTreeMap<Arc<str>, Duration>,
+    /// If set, messages arrive only at multiples of this.
+    burst_interval: Option<Duration>,
     /// Directed links that carry nothing.
     cut: BTreeSet<(Arc<str>, Arc<str>)>,
     /// Until when raft's messages to, and from, a process are lost.
@@ -84,6 +91,19 @@ struct State {
     sent: u64,
     /// When the delivery task wakes next; `None` if only on a notification.
     courier_wakes: Option<Duration>,
+}
+
+#[derive(Clone)]
+struct Address {
+    machine: Arc<str>,
+    port: Option<u16>,
+}
+
+impl Address {
+    fn parse(address: &str) -> Address {
+        let (machine, port) = address.split_once(':').unwrap_or((address, ""));
+        Address { machine: machine.into(), port: port.parse().ok() }
+    }
 }
 
 /// A scheduled event.
@@ -102,6 +122,7 @@ enum Delivery {
 #[derive(Clone)]
 struct Parcel {
     label: Label,
+    port: Option<u16>,
     from_node: NodeId,
     cluster: u64,
     /// The intended node, or `None` for any listener.
@@ -142,6 +163,8 @@ impl SimNetwork {
             random: world.split_random(),
             faults: LinkFaults::default(),
             endpoints: BTreeMap::new(),
+            distances: BTreeMap::new(),
+            burst_interval: None,
             cut: BTreeSet::new(),
             deaf: BTreeMap::new(),
             mute: BTreeMap::new(),
@@ -157,23 +180,34 @@ impl SimNetwork {
         network
     }
 
-    /// A process's side of the wires. It takes the place of an earlier process at this address.
+    /// A process's side of the wires. It takes the place of an earlier process on its machine.
     pub fn endpoint(&self, address: &str, host: &Arc<SimHost>) -> Arc<SimEndpoint> {
         let endpoint = Arc::new(SimEndpoint {
             wires: self.wires.clone(),
             host: host.clone(),
-            address: address.into(),
+            address: Address::parse(address),
             cluster: AtomicU64::new(0),
             node: AtomicU64::new(0),
             service: Mutex::default(),
             addresses: Mutex::default(),
         });
-        self.wires.state.lock().endpoints.insert(address.into(), Arc::downgrade(&endpoint));
+        self.wires.state.lock().endpoints.insert(endpoint.address.machine.clone(), Arc::downgrade(&endpoint));
         endpoint
     }
 
     pub fn set_faults(&self, faults: LinkFaults) {
         self.wires.state.lock().faults = faults;
+    }
+
+    /// Delays every message to and from `machine`. Healing does not end it.
+    pub fn set_distance(&self, machine: &str, one_way: Duration) {
+        self.wires.world.milestone(format!("{machine} is {} ms away", one_way.as_millis()));
+        self.wires.state.lock().distances.insert(machine.into(), one_way);
+    }
+
+    /// Collects messages, and delivers them together and in order at each multiple of `interval`.
+    pub fn set_bursts(&self, interval: Option<Duration>) {
+        self.wires.state.lock().burst_interval = interval;
     }
 
     /// From now on nothing gets from `from` to `to`; the other way is another link.
@@ -239,7 +273,8 @@ impl Wires {
             return [None, None];
         }
         let is_doubled = state.random.chance(faults.duplicate);
-        [Some(state.delay()), is_doubled.then(|| state.delay())]
+        let distance = state.distances.get(from).max(state.distances.get(to)).copied().unwrap_or_default();
+        [Some(distance + state.delay()), is_doubled.then(|| distance + state.delay())]
     }
 
     fn is_cut(&self, from: &str, to: &str) -> bool {
@@ -314,6 +349,8 @@ impl Wires {
     fn later(&self, delay: Duration, delivery: Delivery) {
         let at = self.world.elapsed() + delay;
         let mut state = self.state.lock();
+        let at =
+            state.burst_interval.map_or(at, |interval| interval * at.as_nanos().div_ceil(interval.as_nanos()) as u32);
         state.sent += 1;
         let place = (at, state.sent);
         state.under_way.insert(place, delivery);
@@ -483,7 +520,7 @@ fn deliver(wires: &Arc<Wires>, parcel: Parcel, answer: Option<AnswerTo>) {
 
 /// The receiver of the message, if it is the intended node.
 fn receiver(wires: &Wires, parcel: &Parcel) -> Option<(Arc<SimEndpoint>, Arc<dyn Service>)> {
-    let endpoint = wires.at(&parcel.label.to)?;
+    let endpoint = wires.at(&parcel.label.to).filter(|it| parcel.port.is_none() || parcel.port == it.address.port)?;
     let is_meant = match parcel.expected {
         Some(node) => endpoint.node() == node && endpoint.cluster.load(Ordering::Acquire) == parcel.cluster,
         None => true,
@@ -556,29 +593,30 @@ impl Drop for ClosesOnDrop {
 pub struct SimEndpoint {
     wires: Arc<Wires>,
     host: Arc<SimHost>,
-    address: Arc<str>,
+    address: Address,
     cluster: AtomicU64,
     node: AtomicU64,
     service: Mutex<Option<Arc<dyn Service>>>,
-    addresses: Mutex<BTreeMap<NodeId, Arc<str>>>,
+    addresses: Mutex<BTreeMap<NodeId, Address>>,
 }
 
 impl SimEndpoint {
     pub fn address(&self) -> &str {
-        &self.address
+        &self.address.machine
     }
 
     fn node(&self) -> NodeId {
         NodeId(self.node.load(Ordering::Acquire))
     }
 
-    fn parcel(&self, to: Arc<str>, expected: Option<NodeId>, what: &'static str, content: Content) -> Parcel {
+    fn parcel(&self, to: Address, expected: Option<NodeId>, what: &'static str, content: Content) -> Parcel {
         let kind = match content {
             Content::Request(_) => MessageKind::Request,
             Content::Raft(_) => MessageKind::Raft,
         };
         Parcel {
-            label: Label { kind, what, from: self.address.clone(), to, content: content.hash() },
+            label: Label { kind, what, from: self.address.machine.clone(), to: to.machine, content: content.hash() },
+            port: to.port,
             from_node: self.node(),
             cluster: self.cluster.load(Ordering::Acquire),
             expected,
@@ -586,12 +624,12 @@ impl SimEndpoint {
         }
     }
 
-    async fn exchange(&self, to: Arc<str>, expected: Option<NodeId>, request: Request) -> Result<Response, Lost> {
+    async fn exchange(&self, to: Address, expected: Option<NodeId>, request: Request) -> Result<Response, Lost> {
         let (answer, answered) = oneshot::channel();
         if !self.host.is_running() {
             return Err(Lost::Refused);
         }
-        tracing::trace!(target: "sim::requests", from = &*self.address, to = &*to, ?request);
+        tracing::trace!(target: "sim::requests", from = self.address(), to = &*to.machine, ?request);
         let content = Content::Request(codec::encode_request(&request));
         let parcel = self.parcel(to, expected, name_of(&request), content);
         self.wires.send(parcel, Some(Arc::new(Mutex::new(Some(answer)))));
@@ -605,10 +643,10 @@ impl Network for SimEndpoint {
             let Some(service) = self.service.lock().clone() else {
                 return Box::pin(future::ready(Err(NetworkError::Unreachable(to))));
             };
-            tracing::trace!(target: "sim::requests", at = &*self.address, ?request);
+            tracing::trace!(target: "sim::requests", at = self.address(), ?request);
             let called = async move {
                 let response = service.call(to, request).await;
-                tracing::trace!(target: "sim::requests", at = &*self.address, ?response);
+                tracing::trace!(target: "sim::requests", at = self.address(), ?response);
                 Ok(response)
             };
             return Box::pin(called);
@@ -626,7 +664,7 @@ impl Network for SimEndpoint {
             if to == self.node() { Some(self.address.clone()) } else { self.addresses.lock().get(&to).cloned() };
         let Some(address) = address.filter(|_| self.host.is_running()) else { return };
         for envelope in &envelopes {
-            self.wires.votes.look(&self.wires.world, &self.address, &address, envelope);
+            self.wires.votes.look(&self.wires.world, &self.address.machine, &address.machine, envelope);
         }
         let content = Content::Raft(envelopes.iter().map(codec::encode_raft).collect());
         self.wires.send(self.parcel(address, Some(to), "", content), None);
@@ -646,14 +684,14 @@ impl Transport for SimEndpoint {
     fn learn(&self, nodes: &[NodeInfo]) {
         let mut addresses = self.addresses.lock();
         for info in nodes {
-            addresses.insert(info.node, info.rpc_address.as_str().into());
+            addresses.insert(info.node, Address::parse(&info.rpc_address));
         }
     }
 
     fn ask(&self, address: &str, request: ClusterRequest) -> BoxFuture<'_, Result<ClusterResponse, AskError>> {
         let address = address.to_owned();
         Box::pin(async move {
-            match self.exchange(address.as_str().into(), None, Request::Cluster(request)).await {
+            match self.exchange(Address::parse(&address), None, Request::Cluster(request)).await {
                 Ok(Response::Cluster(response)) => Ok(response),
                 Ok(Response::Range(_)) => {
                     Err(AskError::Refused { address, why: "the answer is of another kind".into() })
@@ -668,8 +706,8 @@ impl Transport for SimEndpoint {
         *self.service.lock() = None;
         let mut state = self.wires.state.lock();
         // A restarted process may have taken the address already.
-        if state.endpoints.get(&self.address).is_some_and(|there| std::ptr::eq(there.as_ptr(), self)) {
-            state.endpoints.remove(&self.address);
+        if state.endpoints.get(self.address()).is_some_and(|there| std::ptr::eq(there.as_ptr(), self)) {
+            state.endpoints.remove(self.address());
         }
     }
 }

@@ -1,10 +1,9 @@
-//! One seed from start to end: form a cluster, run clients under faults, heal, and check.
+//! One seed from start to end: form a cluster, run clients under faults, heal, check, and survive an outage.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use env::Knobs;
 use keyspace::Timestamp;
 use txn::TxnOptions;
 
@@ -13,10 +12,12 @@ use crate::faults::{FaultNumber, Saboteur};
 use crate::invariant::{
     Agreement, LogMatching, OneLeader, OneLease, check_majority_serves, check_tiling, compare_replicas, gap,
 };
+use crate::outage::Outage;
 use crate::report::Counts;
 use crate::rhythm::Rhythm;
-use crate::workload::{Bank, Catalog, Dropped, Kind, OnCall, OracleWatch, Recorded, Shift};
-use crate::{ClockFaults, Fault, Gateway, Outcome, Random, SimReport, Violation, World};
+use crate::setting::{draw_clocks, draw_knobs, draw_machines};
+use crate::workload::{Bank, Catalog, Dropped, Kind, OnCall, OracleWatch, Recorded, Shift, audit_jobs};
+use crate::{Fault, Gateway, Outcome, SimReport, Violation, World};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SimOptions {
@@ -105,6 +106,8 @@ fn set_sabotage(name: Option<&'static str>) {
 const FORMATION: Duration = Duration::from_secs(120);
 const HEALING: Duration = Duration::from_secs(120);
 const SETTLING: Duration = Duration::from_secs(20);
+/// A sync that began under the faults may stall for 20 s, and an interrupted merge keeps a range frozen until it times out.
+const SERVING: Duration = Duration::from_secs(60);
 
 /// Leases are short, so they are checked this many times as often.
 const LOOKS_AT_LEASES: u32 = 20;
@@ -139,11 +142,7 @@ struct Run {
 impl Run {
     fn new(world: &World, options: &SimOptions) -> Run {
         let mut random = world.split_random();
-        let mut clocks: Vec<ClockFaults> = (0..options.nodes).map(|_| draw_clocks(&mut random)).collect();
-        // Not the founder, which sets the cluster's time alone.
-        if let Some(third) = clocks.get_mut(2) {
-            third.wall_offset_ms += [0, WRONG_CLOCK_MS, -WRONG_CLOCK_MS][options.seed as usize / 2 % 3];
-        }
+        let clocks = draw_clocks(options.seed, options.nodes, &mut random);
         let (knobs, drawn) = (draw_knobs(&mut random), Kind::draw(&mut random));
         let kinds = options.workloads.as_ref().unwrap_or(&drawn);
         if kinds.contains(&Kind::Bulk) {
@@ -153,6 +152,7 @@ impl Run {
             knobs.snapshot_rate.set(knobs.snapshot_rate.get().max(4 << 20));
         }
         let cluster = SimCluster::new(world, knobs, &clocks);
+        draw_machines(options.seed, &cluster, &mut random);
         let (bank, on_call) = (Bank::new(world, 9), OnCall::new(world, 3));
         let recorded: Vec<_> = kinds.iter().map(|kind| kind.prepare(world, &mut random)).collect();
         let mut split_keys = [bank.more_split_keys(), on_call.more_split_keys()].concat();
@@ -212,6 +212,7 @@ impl Run {
         breaking.end();
         self.world.set_wild(false);
         self.heal(&clients).await;
+        self.survive_an_outage().await;
         // Also after another violation: what the clients saw may say more.
         self.recorded.iter().for_each(|recorded| recorded.judge());
     }
@@ -330,16 +331,34 @@ impl Run {
         self.compare().await;
     }
 
-    /// Keeps one node down until the others have served every range, unless a range may need that node for its majority.
+    /// A node that does not return is replaced if there is a spare one. No row may be lost either way.
+    async fn survive_an_outage(&self) {
+        if self.options.nodes < 3 || !self.world.violations().is_empty() {
+            return;
+        }
+        let Run { world, cluster, saboteur, oracle, .. } = self;
+        let outage = Outage { world, cluster, saboteur, oracle, random: world.split_random() };
+        if outage.run().await.is_none() {
+            return;
+        }
+        if cluster.nodes().count() >= 3 && !self.until_repaired().await {
+            return world.violation("healing", format!("the outage is not repaired: {}", cluster.describe()));
+        }
+        self.read_everything(async |_, gateway| self.bank.audit(gateway).await).await;
+        self.look();
+        self.check_defects();
+        self.compare().await;
+    }
+
+    /// Keeps one node down until the others have served every range. If a replica is lost or damaged, that is the failure.
     async fn serve_without(&self, node: usize) {
         let has_lost_data =
             !self.cluster.lost().is_empty() || self.world.had(Fault::BadBlock) || self.world.had(Fault::StrayRow);
         let has_defects = self.cluster.nodes().any(|(_, node)| !node.store().defects().is_empty());
-        if self.options.first_nodes < 3 || has_lost_data || has_defects {
-            return;
+        if self.options.first_nodes >= 3 && !has_lost_data && !has_defects {
+            self.cluster.crash(node);
         }
-        self.cluster.crash(node);
-        check_majority_serves(&self.world, &self.cluster).await;
+        check_majority_serves(&self.world, &self.cluster, SERVING).await;
         self.cluster.revive(node);
     }
 
@@ -372,9 +391,20 @@ impl Run {
     }
 
     async fn audit(&self) {
+        self.read_everything(async |node, gateway| {
+            self.bank.audit(gateway).await
+                && self.on_call.audit(gateway).await
+                && self.read_all(gateway).await
+                && audit_jobs(&self.world, self.cluster.gateways(), node).await
+        })
+        .await;
+    }
+
+    /// Tries the nodes in turn until `read` succeeds.
+    async fn read_everything(&self, read: impl AsyncFn(usize, &Gateway) -> bool) {
         for node in (0..self.cluster.len()).cycle().take(30) {
             let Some(gateway) = self.cluster.gateways().get(node) else { continue };
-            if self.bank.audit(&gateway).await && self.on_call.audit(&gateway).await && self.read_all(&gateway).await {
+            if read(node, &gateway).await {
                 return;
             }
             self.world.sleep(Duration::from_secs(1)).await;
@@ -500,74 +530,4 @@ impl Run {
             pushes: counted("txn_retries_pushed") + counted("txn_retries_newer_version"),
         }
     }
-}
-
-const WRONG_CLOCK_MS: i64 = 30 * 24 * 3_600_000;
-
-/// More than two clocks of a simulation differ in their rates.
-const DRIFT_PERMILLE: u32 = 11;
-
-/// Drift of up to half a percent, wall clocks up to a minute apart.
-fn draw_clocks(random: &mut Random) -> ClockFaults {
-    ClockFaults {
-        rate: 1.0 + (random.below(101) as f64 - 50.0) / 10_000.0,
-        wall_offset_ms: random.between(0, 120_000) as i64 - 60_000,
-    }
-}
-
-/// Rare sizes and timings made common.
-fn draw_knobs(random: &mut Random) -> Knobs {
-    let defaults = Knobs::default();
-    let mut knobs = defaults.clone();
-    if random.chance(0.5) {
-        knobs.scan_page_rows = random.between(1, 5) as usize;
-    }
-    if random.chance(0.5) {
-        knobs.timestamp_cache_spans = random.between(1, 8) as usize;
-    }
-    if random.chance(0.5) {
-        // Logs are truncated early, so that a node that was down needs a snapshot.
-        knobs.log_keep_bytes = random.between(0, 20_000);
-        knobs.flush_bytes = random.between(1_000, 50_000);
-    }
-    if random.chance(0.5) {
-        knobs.txn_expiry = Duration::from_millis(random.between(800, 5_000));
-        knobs.txn_heartbeat = knobs.txn_expiry / 4;
-    }
-    if random.chance(0.3) {
-        knobs.repair_after = Duration::from_secs(random.between(6, 40));
-    }
-    if random.chance(0.4) {
-        knobs.gc_ttl = Duration::from_millis(random.between(500, 10_000));
-    }
-    knobs.election_ticks = random.between(5, 12);
-    knobs.sleep_ticks = random.between(0, 30);
-    knobs.leader_lease = random.chance(0.8);
-    if random.chance(0.7) {
-        knobs.lease_spare_ticks = random.between(0, 2);
-        knobs.clock_drift_permille = DRIFT_PERMILLE + random.between(0, 400) as u32 * random.below(2) as u32;
-    }
-    if random.chance(0.4) {
-        // Ranges are split all the time, until each is a few rows.
-        knobs.range_bytes_max.set(random.between(8_000, 80_000));
-    }
-    if random.chance(0.3) {
-        knobs.range_load_max.set(random.between(20, 200));
-        knobs.range_load_seconds = random.between(1, 5) as usize;
-    }
-    knobs.compare_every = Duration::from_millis(random.between(3_000, 60_000));
-    // Either close to the writers or well behind them.
-    knobs.follower_read_age = Duration::from_millis(random.between(0, 3_000));
-    if random.chance(0.5) {
-        knobs.snapshot_part_bytes = random.between(1_000, 20_000) as usize;
-        knobs.snapshot_rate.set(random.between(100_000, 2_000_000));
-    }
-    if random.chance(0.1) {
-        knobs.merge_after = Duration::from_millis(random.between(2_000, 6_000));
-    }
-    knobs.lock_part_bytes = random.between(0, 200) as usize;
-    knobs.column_cache_bytes = [0, 4 << 10, 64 << 20][random.below(3) as usize];
-    knobs.scan_tasks = random.between(1, 4) as usize;
-    knobs.inline_sync_entries = [0, 16][random.below(2) as usize];
-    knobs
 }

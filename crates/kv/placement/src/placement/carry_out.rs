@@ -46,7 +46,7 @@ impl Shared {
 
     /// Tells a node of removals that it has missed. The peers that its replicas know may all have moved since.
     pub(super) fn notify_removed(self: &Arc<Self>, node: NodeId, replicas: Vec<(ReplicaId, RangeDescriptor)>) {
-        if replicas.is_empty() {
+        if replicas.is_empty() || env::sabotage("learn_removals_from_old_peers") {
             return;
         }
         let shared = self.clone();

@@ -65,7 +65,7 @@ impl Shared {
     }
 
     fn compares_clocks(&self) -> bool {
-        self.cluster_version().is_ok_and(|version| version >= V8)
+        self.cluster_version().is_ok_and(|version| version >= V8) && !env::sabotage("trust_the_own_wall_clock")
     }
 
     /// The nodes whose clocks count, and the readings of all live nodes.

@@ -101,6 +101,20 @@ impl Saboteur {
         }
     }
 
+    pub(super) async fn long_steps(&self, node: usize, random: &mut Random) {
+        let (share, longest) =
+            (random.between(1, 30) as f64 / 1_000.0, Duration::from_millis(random.between(50, 3_000)));
+        self.cluster.set_long_steps(node, Some((share, longest)));
+        self.last(random, 1_000, 8_000).await;
+        self.cluster.set_long_steps(node, None);
+    }
+
+    pub(super) async fn new_address(&self, node: usize, random: &mut Random) {
+        let nodes = if random.chance(0.25) { (0..self.cluster.len()).collect() } else { vec![node] };
+        nodes.iter().for_each(|node| self.cluster.change_address(*node));
+        self.crash(&nodes, random).await;
+    }
+
     /// True if a permanent loss is still allowed, which happens only once.
     pub(super) fn take_the_loss(&self) -> bool {
         self.may_lose.swap(false, Ordering::Relaxed)
@@ -126,7 +140,7 @@ impl Saboteur {
     }
 
     /// Asks the leader of the system range through any node that takes clients.
-    async fn ask(&self, request: ClusterRequest) -> Option<ClusterReply> {
+    pub(crate) async fn ask(&self, request: ClusterRequest) -> Option<ClusterReply> {
         let (node, running) = self.cluster.nodes().find(|(node, _)| self.cluster.gateways().get(*node).is_some())?;
         let leader = running.placement().leader().clone();
         self.cluster.run_on(node, async move { leader.ask(|| request.clone()).await.ok() }).await?

@@ -8,21 +8,22 @@ use keyspace::Key;
 use crate::World;
 use crate::cluster::SimCluster;
 
-/// A sync that began under the faults may stall for 20 s, and an interrupted merge keeps a range frozen until it times out.
-const LIMIT: Duration = Duration::from_secs(60);
+/// The time after which a write is tried at another leader.
+const ATTEMPT: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Every range must have a majority of intact voters on the running nodes.
-pub async fn check_majority_serves(world: &World, cluster: &SimCluster) {
-    let (mut key, deadline) = (keyspace::system_span().start, world.elapsed() + LIMIT);
+/// Every range must have a majority of intact voters on the running nodes. `limit` bounds the time lost to failed writes.
+pub async fn check_majority_serves(world: &World, cluster: &SimCluster, limit: Duration) {
+    let (mut key, mut deadline) = (keyspace::system_span().start, world.elapsed() + limit);
     while key < Key::MAX {
+        let began = world.elapsed();
         let written = tokio::select! {
             biased;
             written = write_to_range(cluster, &key) => written,
-            () = world.sleep(LIMIT / 10) => None,
+            () = world.sleep(ATTEMPT) => None,
         };
         match written {
-            Some(end) => key = end,
+            Some(end) => (key, deadline) = (end, deadline + (world.elapsed() - began)),
             None if world.elapsed() < deadline => world.sleep(PAUSE).await,
             None => {
                 return world.violation(
@@ -36,7 +37,7 @@ pub async fn check_majority_serves(world: &World, cluster: &SimCluster) {
 }
 
 /// Writes a metadata key, which no workload sees, through a leader that serves clients. Returns the end of its range.
-async fn write_to_range(cluster: &SimCluster, key: &Key) -> Option<Key> {
+pub async fn write_to_range(cluster: &SimCluster, key: &Key) -> Option<Key> {
     let (node, store, descriptor, term) = cluster.nodes().find_map(|(number, node)| {
         let (descriptor, _) = node.store().lookup(key)?;
         let view = node.store().leader_view(descriptor.id).filter(|view| view.serves)?;

@@ -13,7 +13,7 @@ mod tiling;
 
 pub use catalog_cache::check_catalog_cache;
 pub use log_matching::LogMatching;
-pub use majority_serves::check_majority_serves;
+pub use majority_serves::{check_majority_serves, write_to_range};
 pub use one_leader::OneLeader;
 pub use one_lease::OneLease;
 pub use one_vote::OneVote;

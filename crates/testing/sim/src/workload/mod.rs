@@ -6,6 +6,7 @@
 mod bank;
 mod catalog;
 mod dropped;
+mod jobs;
 mod on_call;
 mod oracle;
 
@@ -42,6 +43,7 @@ use std::time::Duration;
 pub use bank::Bank;
 pub use catalog::Catalog;
 pub use dropped::Dropped;
+pub use jobs::audit_jobs;
 pub use kind::Kind;
 pub use on_call::OnCall;
 pub use oracle::OracleWatch;

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::{RETRY, Shift};
 use crate::World;
-use crate::gateway::Gateways;
+use crate::gateway::{Gateway, Gateways};
 use crate::host::EPOCH_MS;
 use crate::world::spawn;
 
@@ -50,12 +50,7 @@ impl OracleWatch {
                 match gateways.get(node) {
                     None => watch.world.sleep(RETRY).await,
                     Some(gateway) => {
-                        let before = watch.highest();
-                        let client = gateway.txn.clone();
-                        let answer = gateway.run(async move { client.oracle().fresh().await });
-                        if let Some(Ok(timestamp)) = answer.await {
-                            watch.check(node, before, timestamp.at);
-                        }
+                        watch.fetch(node, &gateway).await;
                     }
                 }
                 shift.turn().await;
@@ -63,6 +58,14 @@ impl OracleWatch {
             }
             drop(working);
         });
+    }
+
+    /// Fetches and checks one timestamp. Returns false if there was none.
+    pub async fn fetch(&self, node: usize, gateway: &Gateway) -> bool {
+        let (before, client) = (self.highest(), gateway.txn.clone());
+        let Some(Ok(timestamp)) = gateway.run(async move { client.oracle().fresh().await }).await else { return false };
+        self.check(node, before, timestamp.at);
+        true
     }
 
     fn check(&self, node: usize, before: Timestamp, received: Timestamp) {

@@ -1,0 +1,105 @@
+//! What a seed fixes for its whole run: the clocks, distances and processors of the machines, and the nodes' knobs.
+
+use std::time::Duration;
+
+use env::Knobs;
+
+use crate::{ClockFaults, Random, SimCluster};
+
+const WRONG_CLOCK_MS: i64 = 30 * 24 * 3_600_000;
+
+/// More than two clocks of a simulation differ in their rates.
+const DRIFT_PERMILLE: u32 = 11;
+
+/// In two seeds of three, one wall clock is wrong by days.
+pub fn draw_clocks(seed: u64, nodes: usize, random: &mut Random) -> Vec<ClockFaults> {
+    let mut clocks: Vec<ClockFaults> = (0..nodes).map(|_| draw_clock(random)).collect();
+    // Not the founder, which sets the cluster's time alone.
+    if let Some(third) = clocks.get_mut(2) {
+        third.wall_offset_ms += [0, WRONG_CLOCK_MS, -WRONG_CLOCK_MS][seed as usize / 2 % 3];
+    }
+    clocks
+}
+
+/// Of ten seeds, one has a node in another region, and one has all nodes apart. One machine in four is slow.
+pub fn draw_machines(seed: u64, cluster: &SimCluster, random: &mut Random) {
+    let remote = random.below(cluster.len() as u64) as usize;
+    for node in 0..cluster.len() {
+        let one_way_ms = match seed % 10 {
+            5 if node == remote => Some(random.between(15, 40)),
+            9 => Some(random.between(3, 12)),
+            _ => None,
+        };
+        if let Some(one_way_ms) = one_way_ms {
+            cluster.network().set_distance(cluster.address(node), Duration::from_millis(one_way_ms));
+        }
+        if random.chance(0.25) {
+            cluster.set_step_time(node, Duration::from_micros(random.between(10, 150)));
+        }
+    }
+}
+
+/// Drift of up to half a percent, wall clocks up to a minute apart.
+fn draw_clock(random: &mut Random) -> ClockFaults {
+    ClockFaults {
+        rate: 1.0 + (random.below(101) as f64 - 50.0) / 10_000.0,
+        wall_offset_ms: random.between(0, 120_000) as i64 - 60_000,
+    }
+}
+
+/// Rare sizes and timings made common.
+pub fn draw_knobs(random: &mut Random) -> Knobs {
+    let defaults = Knobs::default();
+    let mut knobs = defaults.clone();
+    if random.chance(0.5) {
+        knobs.scan_page_rows = random.between(1, 5) as usize;
+    }
+    if random.chance(0.5) {
+        knobs.timestamp_cache_spans = random.between(1, 8) as usize;
+    }
+    if random.chance(0.5) {
+        // Logs are truncated early, so that a node that was down needs a snapshot.
+        knobs.log_keep_bytes = random.between(0, 20_000);
+        knobs.flush_bytes = random.between(1_000, 50_000);
+    }
+    if random.chance(0.5) {
+        knobs.txn_expiry = Duration::from_millis(random.between(800, 5_000));
+        knobs.txn_heartbeat = knobs.txn_expiry / 4;
+    }
+    if random.chance(0.3) {
+        knobs.repair_after = Duration::from_secs(random.between(6, 40));
+    }
+    if random.chance(0.4) {
+        knobs.gc_ttl = Duration::from_millis(random.between(500, 10_000));
+    }
+    knobs.election_ticks = random.between(5, 12);
+    knobs.sleep_ticks = random.between(0, 30);
+    knobs.leader_lease = random.chance(0.8);
+    if random.chance(0.7) {
+        knobs.lease_spare_ticks = random.between(0, 2);
+        knobs.clock_drift_permille = DRIFT_PERMILLE + random.between(0, 400) as u32 * random.below(2) as u32;
+    }
+    if random.chance(0.4) {
+        // Ranges are split all the time, until each is a few rows.
+        knobs.range_bytes_max.set(random.between(8_000, 80_000));
+    }
+    if random.chance(0.3) {
+        knobs.range_load_max.set(random.between(20, 200));
+        knobs.range_load_seconds = random.between(1, 5) as usize;
+    }
+    knobs.compare_every = Duration::from_millis(random.between(3_000, 60_000));
+    // Either close to the writers or well behind them.
+    knobs.follower_read_age = Duration::from_millis(random.between(0, 3_000));
+    if random.chance(0.5) {
+        knobs.snapshot_part_bytes = random.between(1_000, 20_000) as usize;
+        knobs.snapshot_rate.set(random.between(100_000, 2_000_000));
+    }
+    if random.chance(0.1) {
+        knobs.merge_after = Duration::from_millis(random.between(2_000, 6_000));
+    }
+    knobs.lock_part_bytes = random.between(0, 200) as usize;
+    knobs.column_cache_bytes = [0, 4 << 10, 64 << 20][random.below(3) as usize];
+    knobs.scan_tasks = random.between(1, 4) as usize;
+    knobs.inline_sync_entries = [0, 16][random.below(2) as usize];
+    knobs
+}
