@@ -1,13 +1,14 @@
 //! Runs sql-tests/isolation against a real process: every step of every session must say what is expected, at each level,
 //! over one range and over several.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::isolation_runner;
 use crate::process;
 
-/// After a spec's setup: its tables cut between the first keys.
-const SEVERAL_RANGES: [(&str, &str); 13] = [
+/// Every spec, with the statements that split its tables after its setup.
+const SEVERAL_RANGES: [(&str, &str); 17] = [
     ("hermitage", "ALTER TABLE test SPLIT AT VALUES (2), (3), (4)"),
     ("foreign_keys", "ALTER TABLE parent SPLIT AT VALUES (2); ALTER TABLE child SPLIT AT VALUES (1)"),
     ("partition_keys", ""),
@@ -21,6 +22,10 @@ const SEVERAL_RANGES: [(&str, &str); 13] = [
     ("routine_waits", "ALTER TABLE account SPLIT AT VALUES (2)"),
     ("weak_locks", "ALTER TABLE parent SPLIT AT VALUES (2)"),
     ("savepoints", "ALTER TABLE job SPLIT AT VALUES (2)"),
+    ("undone_ddl", "ALTER TABLE item SPLIT AT VALUES (2)"),
+    ("validate", ""),
+    ("routine_ddl", "ALTER TABLE item SPLIT AT VALUES (2)"),
+    ("retried_transactions", ""),
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -35,12 +40,12 @@ async fn sessions_see_what_their_level_allows() {
         for level in ["read committed", "repeatable read", "serializable"] {
             let path = tests.join(format!("expected/{name}.{}.out", level.replace(' ', "-")));
             let Ok(expected) = std::fs::read_to_string(&path) else { continue };
-            for cut in ["", cut] {
+            runs += 1;
+            for cut in BTreeSet::from(["", cut]) {
                 let spec = tests.join(format!("{name}.spec"));
                 let run = isolation_runner::run_file(&node.url, &spec, level, cut)
                     .await
                     .unwrap_or_else(|why| panic!("{name}: {why}"));
-                runs += 1;
                 let output = run.output + &run.stopped.unwrap_or_default();
                 if update && cut.is_empty() {
                     std::fs::write(&path, &output).expect("it can be written");
@@ -50,7 +55,8 @@ async fn sessions_see_what_their_level_allows() {
             }
         }
     }
-    assert!(runs >= 12, "{runs} runs");
+    let outputs = std::fs::read_dir(tests.join("expected")).expect("there are tests").count();
+    assert_eq!(runs, outputs, "a spec is not listed");
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
