@@ -174,7 +174,7 @@ impl SessionState {
     /// Permits retries again, of work that begins after the irreversible effects. Returns the notices so far, which such a
     /// retry must not discard.
     pub fn begin_retry_scope(&self) -> Vec<Notice> {
-        self.begin_attempt();
+        self.begin_transaction_attempt();
         self.inner.lock().is_irreversible = false;
         self.take_notices()
     }
@@ -190,6 +190,18 @@ impl SessionState {
         let mut inner = self.inner.lock();
         inner.settings_before = None;
         inner.sequences.begin_attempt();
+    }
+
+    /// Like [`SessionState::begin_attempt`], and for [`SessionState::undo_transaction_attempt`] too.
+    pub fn begin_transaction_attempt(&self) {
+        let mut inner = self.inner.lock();
+        inner.settings_before = None;
+        inner.sequences.begin_transaction_attempt();
+    }
+
+    /// Restores `currval` and `lastval`. The rollback restores the settings.
+    pub fn undo_transaction_attempt(&self) {
+        self.inner.lock().sequences.undo_transaction_attempt();
     }
 
     /// Called before a function may change the settings.

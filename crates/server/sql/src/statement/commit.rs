@@ -80,7 +80,7 @@ pub async fn check_deferred(cx: &StatementContext, at_commit: bool) -> SqlResult
     // A deferred trigger may queue further events.
     while let Some(due) = cx.session.block(|block| block.deferred.take_due(at_commit)).filter(|due| !due.is_empty()) {
         if !cx.is_nested() {
-            cx.session.transaction().retries.restart_point = None;
+            cx.session.transaction().pass_restart_point();
             cx.state().begin_attempt();
         }
         // Boxed, because every statement's future contains a commit.

@@ -70,8 +70,15 @@ impl StatementContext {
             Some(deadline) => state.cancel.set_deadline(deadline, env),
             None => state.cancel.clear_deadline(),
         }
-        state.begin_attempt();
         let mut transaction = session.transaction();
+        // Only the statements of one message can be retried together.
+        if placement.in_message && transaction.block.as_ref().is_some_and(|block| block.has_begun) {
+            state.begin_attempt();
+            transaction.pass_restart_point();
+        } else {
+            state.begin_transaction_attempt();
+            transaction.passed_points.clear();
+        }
         transaction.retries = Default::default();
         let in_block = transaction.block.as_ref().is_some_and(|block| block.explicit);
         StatementContext {

@@ -172,7 +172,7 @@ async fn restart_transaction(cx: &StatementContext, origin: Origin, aborts: u32)
     cx.state().take_notices();
     cx.state().take_notifies();
     cx.state().advisory.end_statement(cx.server(), true).await?;
-    snapshot::undo_nested_statements(cx);
+    snapshot::undo_transaction_attempt(cx);
     let (waits, restarts) = session.open().map(|open| open.txn.waits()).unwrap_or_default();
     {
         let retries = &mut session.transaction().retries;

@@ -43,8 +43,17 @@ pub struct TransactionState {
     pub catalog: Option<Arc<Catalog>>,
     pub prefetched: Option<Prefetched>,
     pub retries: Retries,
+    /// The restart points of finished steps and statements, oldest first, for as long as the transaction may be retried.
+    pub(super) passed_points: Vec<RestartPoint>,
     /// The size of all commits of the session that have failed.
     pub failed_commit_bytes: usize,
+}
+
+impl TransactionState {
+    /// Leaves the changes since the restart point to a retry of the whole transaction.
+    pub(super) fn pass_restart_point(&mut self) {
+        self.passed_points.extend(self.retries.restart_point.take());
+    }
 }
 
 /// A timestamp that Parse has fetched, and that also serves the Execute which had already arrived.

@@ -188,17 +188,31 @@ pub(super) async fn restart_statement(cx: &StatementContext, open: &Open) -> Sql
     Ok(())
 }
 
-pub(super) fn undo_nested_statements(cx: &StatementContext) {
-    // A failed commit has closed the block, and has restored the settings from before it.
+fn undo_nested_statements(cx: &StatementContext) {
+    // A failed commit has closed the block, and has restored the settings and the catalog from before it.
     cx.state().undo_attempt(cx.session.has_block());
     let Some(point) = cx.session.transaction().retries.restart_point.take() else { return };
     cx.state().take_notices();
+    if cx.session.has_block() {
+        cx.session.set_catalog(point.catalog.clone());
+    }
+    return_to(cx, point);
+}
+
+/// Undoes what a rollback would leave in the session, so that the transaction can be retried.
+pub(super) fn undo_transaction_attempt(cx: &StatementContext) {
+    undo_nested_statements(cx);
+    cx.state().undo_transaction_attempt();
+    let passed = std::mem::take(&mut cx.session.transaction().passed_points);
+    passed.into_iter().rev().for_each(|point| return_to(cx, point));
+}
+
+fn return_to(cx: &StatementContext, point: RestartPoint) {
     cx.session.portals.close_since(point.portals);
     cx.session.portals.undo(point.portal_changes);
     if let Some(statements) = point.statements {
         cx.session.statements.restore(statements);
     }
-    cx.session.set_catalog(point.catalog);
     if let Some(mark) = point.block {
         cx.session.block(|block| block.rewind(mark));
     }

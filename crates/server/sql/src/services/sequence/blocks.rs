@@ -14,10 +14,16 @@ pub(crate) struct SessionSequences {
     current: BTreeMap<Oid, i64>,
     /// The sequence of the last `nextval`.
     last: Option<Oid>,
-    /// The earlier `currval` of each sequence that the running attempt of a statement has advanced.
-    current_before: Vec<(Oid, Option<i64>)>,
-    /// `last` before the first of those.
-    last_before: Option<Oid>,
+    /// The undo log of `nextval`, with one entry for each sequence and statement.
+    undo: Vec<BeforeNextval>,
+    /// The position in `undo` at which the running statement began.
+    statement: usize,
+}
+
+struct BeforeNextval {
+    sequence: Oid,
+    current: Option<i64>,
+    last: Option<Oid>,
 }
 
 impl SessionSequences {
@@ -32,29 +38,35 @@ impl SessionSequences {
     }
 
     pub(crate) fn note_nextval(&mut self, sequence: Oid, value: i64) {
-        if self.current_before.is_empty() {
-            self.last_before = self.last;
+        let (current, last) = (self.current.insert(sequence, value), self.last.replace(sequence));
+        if self.undo[self.statement..].iter().all(|before| before.sequence != sequence) {
+            self.undo.push(BeforeNextval { sequence, current, last });
         }
-        let before = self.current.insert(sequence, value);
-        if self.current_before.iter().all(|(advanced, _)| *advanced != sequence) {
-            self.current_before.push((sequence, before));
-        }
-        self.last = Some(sequence);
     }
 
     pub(crate) fn begin_attempt(&mut self) {
-        self.current_before.clear();
+        self.statement = self.undo.len();
     }
 
     /// Restores `currval` and `lastval`. The values that the attempt has used are not used again.
     pub(crate) fn undo_attempt(&mut self) {
-        for (sequence, before) in self.current_before.drain(..) {
-            self.last = self.last_before;
-            match before {
-                Some(value) => self.current.insert(sequence, value),
-                None => self.current.remove(&sequence),
+        for before in self.undo.drain(self.statement..).rev() {
+            self.last = before.last;
+            match before.current {
+                Some(value) => self.current.insert(before.sequence, value),
+                None => self.current.remove(&before.sequence),
             };
         }
+    }
+
+    pub(crate) fn begin_transaction_attempt(&mut self) {
+        self.undo.clear();
+        self.statement = 0;
+    }
+
+    pub(crate) fn undo_transaction_attempt(&mut self) {
+        self.statement = 0;
+        self.undo_attempt();
     }
 
     pub(crate) fn note_setval(&mut self, sequence: Oid, state: SequenceState) {
