@@ -6,7 +6,7 @@ use catalog::{Catalog, Table};
 use catalog_store::rows::barrier_key;
 use ddl::{DdlOutcome, Locking};
 use sqlstate::SqlResult;
-use txn::{Keep, LockMode, LockWait};
+use txn::{Isolation, Keep, LockMode, LockWait};
 
 use crate::statement::StatementContext;
 use crate::statement::block::{Block, Open};
@@ -33,11 +33,20 @@ pub async fn acquire(
     locking: Locking,
     needed: impl Fn(&Catalog) -> Vec<Lock>,
 ) -> SqlResult<()> {
+    // A nested statement has a snapshot of its own, but the rows that it validates are pinned at the transaction's timestamp.
+    let is_ahead = cx.is_nested() && snapshot.open.txn.isolation() == Isolation::ReadCommitted;
+    let mut must_advance = is_ahead;
     loop {
         let (open, mut missing) = (&snapshot.open, needed(&snapshot.catalog));
+        let freezes = |(table, mode): &Lock| locks::frozen_rows(open, table, *mode).is_some();
+        must_advance &= missing.iter().any(freezes);
         missing.iter().for_each(|(table, mode)| locks::require_current_copies(open, table, *mode));
         missing.retain(|(table, mode)| !open.used.lock_held(table.oid).is_some_and(|held| held.includes(*mode)));
         if missing.is_empty() {
+            if std::mem::take(&mut must_advance) && cx.guard(open.txn.try_advance()).await? {
+                reload(cx, snapshot).await?;
+                continue;
+            }
             break;
         }
         let has_waited = match locking {
@@ -46,9 +55,12 @@ pub async fn acquire(
             Locking::Concurrently => together(cx, open, &missing, true).await?,
         };
         // Even without a wait, a writer may have committed between the snapshot and the lock.
-        let stops_writers = missing.iter().any(|(table, mode)| locks::frozen_rows(open, table, *mode).is_some());
+        let stops_writers = missing.iter().any(freezes);
+        must_advance = is_ahead;
         if has_waited || !cx.is_nested() && cx.session().block_is(Block::may_advance) {
             locks::after_wait(cx, snapshot).await?;
+        } else if is_ahead {
+            continue;
         } else if stops_writers && cx.guard(open.txn.try_advance()).await? {
             reload(cx, snapshot).await?;
         } else {
