@@ -16,6 +16,9 @@ pub enum Symptom {
     LostUpdate,
     /// The acknowledged writes do not explain the rows that a statement has read or written.
     WrongRows,
+    /// The rows are explained only if a transaction is ordered before its COMMIT was sent. That is strictly serializable, but
+    /// PostgreSQL never does it.
+    CommitOrder,
     /// A sequence has repeated a value, or a cursor has skipped or repeated a row.
     WrongCounter,
     /// 40001 at READ COMMITTED. Timeouts and elections on an overloaded machine can cause it too.

@@ -77,6 +77,19 @@ fn a_query_reads_the_snapshot_of_its_level() {
 }
 
 #[test]
+fn a_snapshot_with_a_later_commit_and_without_an_earlier_one_is_reported() {
+    let other = |access| statement(Effect::Rows(access, Target::all(1)));
+    let case = |begun: Case| {
+        let written = begun.step(2, other(Access::Write(Vec::new())), "id=2 v=0").step(2, Request::Commit, "");
+        let read = written.step(1, read(), OLD).step(1, other(Access::Read), "id=2 v=0").step(1, Request::Commit, "");
+        read.step(CONTROL, statement(Effect::Contents(1)), "id=2 v=0").ends_with(NEW)
+    };
+    let reader = || Case::at(RepeatableRead).step(1, Request::Begin, "");
+    assert_eq!(case(reader().step(2, Request::Begin, "").step(CONTROL, update(), NEW)), Some(Symptom::CommitOrder));
+    assert_eq!(case(reader().step(CONTROL, update(), NEW).step(2, Request::Begin, "")), Some(WrongRows));
+}
+
+#[test]
 fn a_routine_sees_what_was_committed_during_its_pause() {
     let case = |first, row| {
         let body = vec![Statement::new("", first), read().statements()[0].clone()];

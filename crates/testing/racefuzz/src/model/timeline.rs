@@ -27,7 +27,15 @@ impl Transaction<'_> {
     }
 }
 
+/// The earliest time at which a transaction can take its place in the serial order.
+#[derive(Clone, Copy)]
+pub enum Order {
+    AtCommit,
+    AtStart,
+}
+
 pub struct Timeline<'h> {
+    order: Order,
     /// The transactions of each session, in order.
     sessions: Vec<Vec<Transaction<'h>>>,
     /// All schema changes that were sent, with their times. One that has failed may have been visible for a while.
@@ -35,7 +43,7 @@ pub struct Timeline<'h> {
 }
 
 impl<'h> Timeline<'h> {
-    pub fn of(history: &'h History) -> Timeline<'h> {
+    pub fn of(history: &'h History, order: Order) -> Timeline<'h> {
         let mut builders: Vec<Builder> = history.levels.iter().copied().enumerate().map(Builder::new).collect();
         let mut attempts = Vec::new();
         for (position, event) in history.events.iter().enumerate() {
@@ -46,7 +54,7 @@ impl<'h> Timeline<'h> {
                 }
             }
         }
-        Timeline { sessions: builders.into_iter().map(|builder| builder.ended).collect(), attempts }
+        Timeline { order, sessions: builders.into_iter().map(|builder| builder.ended).collect(), attempts }
     }
 
     pub fn transactions(&self) -> impl Iterator<Item = &Transaction<'h>> {
@@ -60,6 +68,11 @@ impl<'h> Timeline<'h> {
     /// The sets of committed transactions that a snapshot can contain if `reader` takes it within `window`. Each has a
     /// prefix of every session's commits, and respects the order in which commits were acknowledged and requested.
     pub fn cuts(&self, reader: &Transaction, window: Interval) -> Vec<Vec<&Transaction<'h>>> {
+        let earliest = |transaction: &Transaction, commit: &Interval| match self.order {
+            // In either order, writes are invisible until their COMMIT is sent.
+            Order::AtStart if commit.start <= window.end => transaction.start,
+            Order::AtStart | Order::AtCommit => commit.start,
+        };
         // Each partial cut narrows the window to the times at which it is possible.
         let mut cuts = vec![(Vec::new(), window)];
         for (session, transactions) in self.sessions.iter().enumerate() {
@@ -69,7 +82,8 @@ impl<'h> Timeline<'h> {
             let shortest = if is_own { commits.len() } else { 0 };
             for (cut, window) in std::mem::take(&mut cuts) {
                 for (inside, outside) in (shortest..=commits.len()).map(|length| commits.split_at(length)) {
-                    let start = inside.last().map_or(window.start, |(_, commit)| commit.start.max(window.start));
+                    let start =
+                        inside.last().map_or(window.start, |(it, commit)| earliest(it, commit).max(window.start));
                     let end = outside.first().map_or(window.end, |(_, commit)| commit.end.min(window.end));
                     if start <= end {
                         let longer = cut.iter().copied().chain(inside.iter().map(|(it, _)| *it)).collect();
