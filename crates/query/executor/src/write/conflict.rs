@@ -56,6 +56,8 @@ struct Keys {
     holders: BTreeMap<Key, Key>,
     /// The keys that were free before the batch, sorted.
     absent: Vec<Key>,
+    /// The keys that the transaction had not locked before a DO NOTHING, sorted.
+    unlocked: Vec<Key>,
     /// The primary keys of rows that the statement has inserted or updated.
     written: BTreeSet<Key>,
 }
@@ -63,6 +65,12 @@ struct Keys {
 impl Keys {
     fn holder(&self, keys: &ArbiterKeys) -> Option<&Key> {
         keys.iter().find_map(|(key, _)| self.holders.get(key))
+    }
+
+    /// Removes the free keys that were locked only for rows that are skipped, and returns them.
+    fn take_unused(&mut self) -> Vec<Key> {
+        let is_unused = |key: &mut Key| !self.holders.contains_key(key) && self.unlocked.binary_search(key).is_ok();
+        self.absent.extract_if(.., is_unused).collect()
     }
 
     fn claim(&mut self, keys: ArbiterKeys, row_key: Key) {
@@ -108,6 +116,7 @@ impl Upsert<'_> {
         let mut keys = look_up(ctx, &proposed, !matches!(self.clause.action, ConflictAction::DoNothing)).await?;
         let mut changes = Vec::with_capacity(proposed.len());
         let decided = self.decide(ctx, proposed, &mut keys, &mut changes).await;
+        ctx.txn().release_awaited(keys.take_unused()).await?;
         // A unique violation in an earlier row takes precedence over a row that is affected twice.
         if decided.as_ref().err().is_none_or(|error| error.state() == sqlstate::CARDINALITY_VIOLATION) {
             // A nested statement, or a CTE that a subquery reads, may have inserted a key that was absent.
@@ -299,12 +308,13 @@ async fn look_up(ctx: &Context, proposed: &[Proposed], updates: bool) -> SqlResu
         indexes.extend(keys.iter().map(|(key, index)| (key, &change.plan.indexes[*index])));
     }
     let wanted: Vec<Key> = indexes.keys().copied().cloned().collect();
+    let unlocked = if updates { Vec::new() } else { ctx.txn().unlocked_among(&wanted) };
     let found = if updates {
         ctx.txn().get(ctx.snapshot().with_own_writes(), &wanted, Some(WEAK_CLAIM)).await?
     } else {
-        claim_absent(ctx, &wanted).await?
+        claim_absent(ctx, &wanted, unlocked.clone()).await?
     };
-    let mut keys = Keys::default();
+    let mut keys = Keys { unlocked, ..Keys::default() };
     for ((key, index), value) in indexes.into_iter().zip(found) {
         match value {
             None => keys.absent.push(key.clone()),
@@ -323,9 +333,8 @@ async fn look_up(ctx: &Context, proposed: &[Proposed], updates: bool) -> SqlResu
 }
 
 /// Reads sorted keys and locks those that are absent. For the others it only waits for a transaction that may free them.
-async fn claim_absent(ctx: &Context, keys: &[Key]) -> SqlResult<Vec<Option<bytes::Bytes>>> {
+async fn claim_absent(ctx: &Context, keys: &[Key], unlocked: Vec<Key>) -> SqlResult<Vec<Option<bytes::Bytes>>> {
     let (txn, snapshot) = (ctx.txn(), ctx.snapshot().with_own_writes());
-    let unlocked = txn.unlocked_among(keys);
     let found = txn.get(snapshot, keys, Some(row_lock(LockMode::KeyShare))).await;
     let released = txn.release_awaited(unlocked).await;
     let found = found?;

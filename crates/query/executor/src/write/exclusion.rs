@@ -126,6 +126,13 @@ pub(super) async fn find_conflict(
                 wait_for_writer(ctx, &row_key).await?;
                 awaited = Some(row_key);
             }
+            // The row is skipped. At the higher levels, the guard must order the transaction after the row's writer.
+            Some((_, other))
+                if read == ExclusionRead::BeforeInsert && txn.isolation() == txn::Isolation::ReadCommitted =>
+            {
+                txn.release_awaited(new_guard).await?;
+                return Ok(Some(other));
+            }
             conflict => {
                 if let Some(guard) = guard {
                     txn.put(guard, None, false)?;

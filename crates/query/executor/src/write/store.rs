@@ -16,6 +16,7 @@ use super::change::{Change, differ};
 use super::encoded::{Encoded, EncodedEntry, Extent};
 use super::index::Entries;
 use super::latest::{self, CLAIM};
+use super::plan::IndexPlan;
 use super::stages::Stage;
 use crate::Context;
 
@@ -157,6 +158,13 @@ impl Writes {
             let is_referenceable = index.format().unique && index.is_plain();
             moves_key |= self.add_entries(number, position, old, new) && is_referenceable;
         }
+        // A key that changes to an equal value, like 1.0 to 1.00, keeps its entry but cascades.
+        for write in self.written[first_written..].iter().filter(|write| !write.is_unique) {
+            if change.pair().is_some_and(|(old, new)| changes_unique_key(&change.plan.indexes[write.index], old, new)) {
+                self.upgrades.push(self.bytes.get(&write.key).into());
+                moves_key = true;
+            }
+        }
         if moves_key && change.pair().is_some() {
             for write in &mut self.written[first_written..] {
                 write.changes_key = change.plan.indexes[write.index].format().unique;
@@ -294,4 +302,9 @@ impl Writes {
         unique.sort_by(|a, b| self.key(a).cmp(self.key(b)));
         unique
     }
+}
+
+fn changes_unique_key(index: &IndexPlan, old: &Row, new: &Row) -> bool {
+    let format = index.format();
+    format.unique && index.is_plain() && format.key.iter().any(|(_, position)| differ(old, new, &[*position]))
 }
