@@ -1,7 +1,7 @@
 //! SQL told as scripts (sql-tests/slt): each file runs in a cluster of its own, in one process.
 //!
-//! `CAIRN_SLT=path` runs one file, or all files below a folder, instead: the suites that others wrote. Each file runs in one
-//! range and, where it is ours, also over many.
+//! `CAIRN_SLT=path` runs one file, or all files below a folder, instead: the suites that others wrote. Those run in one
+//! range. Ours run over many here, and without splits in the tests of `cairn`.
 
 use std::path::{Path, PathBuf};
 
@@ -146,12 +146,9 @@ fn scripts_hold() {
     let paths: Vec<PathBuf> = scripts(&given.unwrap_or(own)).into_iter().filter(suits_fake).collect();
     assert!(!paths.is_empty(), "no script was found that can run without real ranges");
     for path in paths {
-        let shapes = if is_own { vec![Vec::new(), many_ranges()] } else { vec![Vec::new()] };
-        for split_keys in shapes {
-            let ranges = split_keys.len() + 1;
-            if let Err(failure) = run_file(&path, split_keys, if is_own { EPILOGUE } else { "" }) {
-                failures.push(format!("{} over {ranges} ranges:\n{failure}", path.display()));
-            }
+        let (split_keys, epilogue) = if is_own { (many_ranges(), EPILOGUE) } else { (Vec::new(), "") };
+        if let Err(failure) = run_file(&path, split_keys, epilogue) {
+            failures.push(format!("{}:\n{failure}", path.display()));
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
