@@ -1,4 +1,4 @@
-//! Dates in the common spellings, optionally with a time. The year must have four digits.
+//! Dates in the common spellings, optionally with a time.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DateOrder {
@@ -32,28 +32,68 @@ pub(crate) enum Precision {
 pub(crate) struct Date {
     /// The value in ISO form under [`DateOrder::DayFirst`] and under [`DateOrder::MonthFirst`]. At least one exists.
     pub readings: [Option<String>; 2],
-    pub precision: Precision,
+    /// `None` if the spelling is too unusual to give a new column its type.
+    pub precision: Option<Precision>,
+    /// The year has two digits. As in PostgreSQL, it is between 1970 and 2069.
+    pub has_short_year: bool,
 }
 
 pub(crate) fn parse(text: &str) -> Option<Date> {
     let (date, time) = split_time(text);
-    let precision = if time.is_empty() { Precision::Day } else { time_precision(time)? };
+    let precision = if time.is_empty() { Some(Precision::Day) } else { time_precision(time) };
     let mut parts = date.split(['-', '/', '.', ' ', ',']).filter(|part| !part.is_empty());
     let (Some(a), Some(b), Some(c), None) = (parts.next(), parts.next(), parts.next(), parts.next()) else {
         return None;
     };
     let is_named = |month: &str| month.starts_with(char::is_alphabetic);
+    let has_short_year = c.len() == 2 && (a.len() <= 2 || is_named(a));
+    let long_year = has_short_year.then(|| format!("{}{c}", if c < "70" { 20 } else { 19 }));
+    let (c, precision) = (long_year.as_deref().unwrap_or(c), precision.filter(|_| !has_short_year));
     let [day_first, month_first] = match () {
         () if !date.starts_with(char::is_alphanumeric) => return None,
         () if a.len() == 4 && !is_named(a) => [(a, b, c); 2],
         () if is_named(a) => [(c, a, b); 2],
-        // No country writes the month first with points.
-        () if is_named(b) || date.contains('.') => [(c, b, a); 2],
+        () if is_named(b) => [(c, b, a); 2],
         () => [(c, b, a), (c, a, b)],
     };
     let with_time = |date: String| if time.is_empty() { date } else { format!("{date} {time}") };
     let readings = [day_first, month_first].map(|(year, month, day)| iso(year, month, day).map(with_time));
-    readings.iter().any(Option::is_some).then_some(Date { readings, precision })
+    readings.iter().any(Option::is_some).then_some(Date { readings, precision, has_short_year })
+}
+
+/// `None` unless the text is a date in a common spelling.
+pub(crate) fn precision(text: &str) -> Option<Precision> {
+    parse(text)?.precision
+}
+
+/// True if the text can be left to the server, because its reading depends neither on `DateStyle` nor on today's date.
+pub(crate) fn has_one_reading(text: &str) -> bool {
+    let rest = text.trim_start_matches(|letter: char| letter.is_ascii_digit());
+    let has_year = text.split(|letter: char| !letter.is_ascii_digit()).any(|digits| digits.len() >= 4);
+    match text.len() - rest.len() {
+        _ if names_month(text) => has_year,
+        0 if text.starts_with('J') => has_year,
+        0 => ["infinity", "+infinity", "-infinity", "epoch"].iter().any(|word| text.eq_ignore_ascii_case(word)),
+        // The server would also take other runs of digits, such as a Unix time, for a year, a month and a day.
+        8 => true,
+        // An ordinary date that `parse` has refused does not exist.
+        4 => rest.starts_with(['-', '/', '.', ' ']) && rest.len() != "-02-30".len(),
+        digits => digits > 4 && rest.starts_with('-'),
+    }
+}
+
+pub(crate) fn names_month(text: &str) -> bool {
+    text.split(|letter: char| !letter.is_alphabetic()).any(|word| month_named(word).is_some())
+}
+
+pub(crate) fn has_points(text: &str) -> bool {
+    split_time(text).0.contains('.')
+}
+
+fn month_named(word: &str) -> Option<u32> {
+    let is_named =
+        |full: &str| word.len() >= 3 && full.get(..word.len()).is_some_and(|it| it.eq_ignore_ascii_case(word));
+    (1..).zip(MONTHS).find(|(_, full)| is_named(full)).map(|(number, _)| number)
 }
 
 /// The time begins with the digits before the first colon.
@@ -82,8 +122,7 @@ fn iso(year: &str, month: &str, day: &str) -> Option<String> {
         let is_plain = digits.contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
         text.parse::<u32>().ok().filter(|_| is_plain)
     };
-    let name = month.to_ascii_lowercase();
-    let by_name = || (1..).zip(MONTHS).find(|(_, full)| name.len() >= 3 && full.starts_with(&name)).map(|it| it.0);
+    let by_name = || month_named(month);
     let (year, month, day) = (number(year, 4..=4)?, number(month, 1..=2).or_else(by_name)?, number(day, 1..=2)?);
     let is_leap = year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
     let days = match month {

@@ -1,7 +1,8 @@
-//! Splits CSV and TSV into records, by RFC 4180. Spaces around a value are dropped unless they are within its quotes.
+//! Splits CSV and TSV into records, by RFC 4180 or as COPY does. Spaces around a value are dropped unless they are
+//! within its quotes, or the file has the format of COPY.
 
 use crate::source::{Lines, RECORD_BYTES_MAX};
-use crate::{Cell, Error, Origin, Record};
+use crate::{Cell, Error, Origin, Quoting, Record};
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Position {
@@ -13,45 +14,62 @@ enum Position {
     AfterQuote,
     /// After the closing quote and a space.
     AfterValue,
+    AfterBackslash,
+    /// After `\N`, which is NULL if it is the whole value.
+    AfterNull,
 }
 
 #[derive(Default)]
 struct Splitter {
+    quoting: Quoting,
     record: Record,
     cell: Cell,
     position: Position,
 }
 
-/// The next record that has a value. Empty rows are skipped.
-pub(crate) fn next_record(lines: &mut Lines, separator: char) -> Result<Option<Record>, Error> {
-    let mut splitter = Splitter::default();
-    splitter.record.line = lines.number + 1;
-    while let Some(line) = lines.next()? {
+pub(crate) fn next_record(lines: &mut Lines, separator: char, quoting: Quoting) -> Result<Option<Record>, Error> {
+    let (mut splitter, number) = (Splitter { quoting, ..Splitter::default() }, lines.number + 1);
+    let push = if quoting == Quoting::Backslash { Splitter::push_escaped } else { Splitter::push };
+    while let Some(line) = lines.next()?.filter(|_| splitter.record.raw.len() <= RECORD_BYTES_MAX) {
         let content = line.trim_end_matches(['\r', '\n']);
-        content.chars().for_each(|letter| splitter.push(letter, separator));
-        if splitter.position == Position::InQuotes {
-            splitter.cell.text.push_str(&line[content.len()..]);
-            splitter.record.raw.push_str(line);
-            if splitter.record.raw.len() > RECORD_BYTES_MAX {
-                break;
-            }
-            continue;
+        content.chars().for_each(|letter| push(&mut splitter, letter, separator));
+        if !matches!(splitter.position, Position::InQuotes | Position::AfterBackslash) {
+            splitter.record.raw.push_str(content);
+            splitter.end_cell();
+            return Ok(Some(Record { line: number, ..splitter.record }));
         }
-        splitter.record.raw.push_str(content);
-        splitter.end_cell();
-        if !splitter.record.cells.iter().all(|cell| cell.text.is_empty()) {
-            return Ok(Some(splitter.record));
-        }
-        splitter = Splitter::default();
-        splitter.record.line = lines.number + 1;
+        line[content.len()..].chars().for_each(|letter| push(&mut splitter, letter, separator));
+        splitter.record.raw.push_str(line);
     }
     match splitter.position {
-        Position::InQuotes => Err(Error::Unreadable(format!("a quote on line {} is not closed", splitter.record.line))),
-        _ => Ok(None),
+        Position::BeforeValue => Ok(None),
+        Position::InQuotes => Err(Error::Unreadable(format!("a quote on line {number} is not closed (see --quoting)"))),
+        _ => Err(Error::Unreadable(format!("the row on line {number} ends with a backslash (see --quoting)"))),
     }
 }
 
+/// True for a record without any value. `\N` counts as one.
+pub(crate) fn is_empty(record: &Record) -> bool {
+    record.cells.iter().all(|cell| cell.text.is_empty()) && !record.raw.contains('N')
+}
+
 impl Splitter {
+    fn push_escaped(&mut self, letter: char, separator: char) {
+        use Position::*;
+        self.position = match (self.position, letter) {
+            (AfterBackslash, _) => {
+                self.cell.text.push(unescape(letter));
+                if self.cell.text == "N" { AfterNull } else { InValue }
+            }
+            _ if letter == separator => return self.end_cell(),
+            (_, '\\') => AfterBackslash,
+            _ => {
+                self.cell.text.push(letter);
+                InValue
+            }
+        };
+    }
+
     fn push(&mut self, letter: char, separator: char) {
         use Position::*;
         self.position = match (self.position, letter) {
@@ -61,7 +79,7 @@ impl Splitter {
                 InQuotes
             }
             _ if letter == separator => return self.end_cell(),
-            (BeforeValue, '"') => {
+            (BeforeValue, '"') if self.quoting == Quoting::Csv => {
                 self.cell.origin = Origin::Quoted;
                 InQuotes
             }
@@ -69,10 +87,10 @@ impl Splitter {
             (AfterQuote | AfterValue, ' ' | '\t') => AfterValue,
             (AfterQuote | AfterValue, _) => {
                 let field = self.record.cells.len() + 1;
-                self.record.problem = Some(format!("field {field} continues after its closing quote"));
+                self.record.problem = Some(format!("field {field} continues after its closing quote (see --quoting)"));
                 InValue
             }
-            (BeforeValue | InValue, _) => {
+            (BeforeValue | InValue | AfterBackslash | AfterNull, _) => {
                 self.cell.text.push(letter);
                 InValue
             }
@@ -80,10 +98,27 @@ impl Splitter {
     }
 
     fn end_cell(&mut self) {
-        if self.cell.origin == Origin::Unquoted {
+        if self.position == Position::AfterNull {
+            self.cell = Cell::default();
+        } else if self.quoting == Quoting::Backslash {
+            self.cell.origin = Origin::Quoted;
+        } else if self.cell.origin == Origin::Unquoted {
             self.cell.text.truncate(self.cell.text.trim_end_matches([' ', '\t']).len());
         }
         self.record.cells.push(std::mem::take(&mut self.cell));
         self.position = Position::BeforeValue;
+    }
+}
+
+fn unescape(letter: char) -> char {
+    match letter {
+        '0' => '\0',
+        'b' => '\x08',
+        'f' => '\x0c',
+        'n' => '\n',
+        'r' => '\r',
+        't' => '\t',
+        'v' => '\x0b',
+        other => other,
     }
 }

@@ -1,11 +1,20 @@
-//! Splits JSON Lines into records: one object on each line, whose keys are the columns.
+//! JSON Lines: one object on each line, whose keys are the columns.
+//!
+//! JSON cannot express every value: the document `null` looks like NULL, and an array has no bounds. An exported row with
+//! such a value gets one more key, which pairs the JSON value with PostgreSQL's text form:
+//!
+//! ```text
+//! {"id":1,"slots":[7,8],"cairn.exact":{"slots":[[7,8],"[0:1]={7,8}"]}}
+//! ```
+//!
+//! The text form counts only while the column still has that JSON value, so the file can be edited.
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
-
 use crate::source::Lines;
-use crate::{Cell, Error, Origin, Record};
+use crate::{Cell, Error, Origin, Record, Shape, json};
+
+const EXACT_KEY: &str = "cairn.exact";
 
 /// PostgreSQL's limit on the columns of a table.
 const KEYS_MAX: usize = 1600;
@@ -20,45 +29,101 @@ impl Keys {
         by_position.into_values().cloned().collect()
     }
 
-    pub fn next_record(&mut self, lines: &mut Lines) -> Result<Option<Record>, Error> {
-        let raw = loop {
-            match lines.next()?.map(str::trim) {
-                Some("") => {}
-                Some(line) => break line.to_owned(),
-                None => return Ok(None),
-            }
-        };
-        let (mut cells, mut problem) = (Vec::new(), None);
-        match serde_json::from_str(&raw) {
-            Ok(Value::Object(object)) => object.into_iter().for_each(|(key, value)| self.place(key, value, &mut cells)),
-            Ok(_) => problem = Some("it is not a JSON object".to_owned()),
-            Err(error) => problem = Some(format!("it is not a complete JSON object (at character {})", error.column())),
-        }
+    pub fn record(&mut self, line: u64, raw: String) -> Result<Record, Error> {
+        let mut cells = Vec::new();
+        let problem = self.split(&raw, &mut cells).is_none().then(|| match json::validate(&raw) {
+            Ok(()) if raw.starts_with('{') => "it has a string that is not valid Unicode".to_owned(),
+            Ok(()) => "it is not a JSON object".to_owned(),
+            Err(error) => format!("it is not a complete JSON object (at character {})", error.column()),
+        });
         if self.0.len() > KEYS_MAX {
             return Err(Error::Unreadable(format!("its objects have more than {KEYS_MAX} different keys")));
         }
-        Ok(Some(Record { line: lines.number, raw, cells, problem }))
+        Ok(Record { line, raw, cells, problem })
     }
 
-    fn place(&mut self, key: String, value: Value, cells: &mut Vec<Cell>) {
-        let next = self.0.len();
-        let position = *self.0.entry(key).or_insert(next);
-        cells.resize(cells.len().max(position + 1), Cell::default());
-        cells[position] = match value {
-            Value::Null => Cell::default(),
-            Value::String(text) => Cell { text, origin: Origin::JsonString },
-            other => Cell { text: other.to_string(), origin: Origin::Json },
-        };
+    fn split(&mut self, object: &str, cells: &mut Vec<Cell>) -> Option<()> {
+        let mut members = json::members(object)?;
+        let mut exact = take_exact(&mut members).unwrap_or_default();
+        for (key, value) in members {
+            let exact = exact.remove(&key).filter(|(written, _)| json::are_equal(written, value)).map(|(_, text)| text);
+            let cell = cell_of(value).or_else(|| exact.is_some().then(|| Cell::new(value.to_owned(), Origin::Json)))?;
+            let next = self.0.len();
+            let position = *self.0.entry(key).or_insert(next);
+            cells.resize(self.0.len(), Cell::new(String::new(), Origin::Absent));
+            cells[position] = Cell { exact, ..cell };
+        }
+        Some(())
     }
 }
 
-/// A JSON array as a PostgreSQL array literal.
-pub(crate) fn array_literal(value: &Value) -> String {
-    let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
-    match value {
-        Value::Array(elements) => format!("{{{}}}", elements.iter().map(array_literal).collect::<Vec<_>>().join(",")),
-        Value::Null => "NULL".to_owned(),
-        Value::String(text) => quoted(text),
-        other => quoted(&other.to_string()),
+/// Removes the member [`EXACT_KEY`], and returns its pairs by column.
+fn take_exact<'a>(members: &mut Vec<(String, &'a str)>) -> Option<BTreeMap<String, (&'a str, String)>> {
+    let position = members.iter().rposition(|(key, _)| key == EXACT_KEY)?;
+    let mut pairs = BTreeMap::new();
+    for (column, pair) in json::members(members[position].1)? {
+        let [value, text] = json::elements(pair)?[..] else { return None };
+        pairs.insert(column, (value, json::string(text)?));
     }
+    members.remove(position);
+    Some(pairs)
+}
+
+fn cell_of(value: &str) -> Option<Cell> {
+    Some(match value {
+        "null" => Cell::default(),
+        _ if value.starts_with('"') => Cell::new(json::string(value)?, Origin::JsonString),
+        _ => Cell::new(value.to_owned(), Origin::Json),
+    })
+}
+
+/// The text form of a cell of JSON, for a column of a nested type.
+pub(crate) fn nested_text(cell: &Cell, shape: &Shape) -> Option<String> {
+    match cell.origin {
+        Origin::JsonString => shape.text_of(&json::quoted(&cell.text)),
+        Origin::Json => shape.text_of(&cell.text),
+        Origin::Unquoted | Origin::Quoted | Origin::Typed | Origin::Absent => None,
+    }
+}
+
+/// The line of an exported row. `object` is its `row_to_json`, and `columns` has the text forms of its values.
+pub fn json_line<'a>(object: &str, columns: impl ExactSizeIterator<Item = (&'a Shape, Option<&'a str>)>) -> String {
+    // A value of type json keeps the line breaks between its tokens.
+    let object = object.replace(['\r', '\n'], " ");
+    let members = (columns.len() > 0).then(|| json::members(&object)).flatten().unwrap_or_default();
+    let mut pairs = Vec::new();
+    for ((key, value), (shape, text)) in members.into_iter().zip(columns) {
+        if let Some(text) = text.filter(|_| shape.is_nested())
+            && cell_of(value).and_then(|cell| nested_text(&cell, shape)).as_deref() != Some(text)
+        {
+            pairs.push(format!("{}:[{value},{}]", json::quoted(&key), json::quoted(text)));
+        }
+    }
+    match object.strip_suffix('}').filter(|_| !pairs.is_empty()) {
+        Some(open) => format!("{open},\"{EXACT_KEY}\":{{{}}}}}\n", pairs.join(",")),
+        None => object + "\n",
+    }
+}
+
+/// True for a comment, and for the code fence of Markdown.
+pub(crate) fn is_comment(line: &str) -> bool {
+    ["#", "//", "--", "```"].iter().any(|mark| line.starts_with(mark))
+}
+
+/// True if an object begins the file, or stands below a few other lines of which none `is_header`.
+pub(crate) fn is_json_lines(mut lines: Lines, is_header: impl Fn(&str) -> bool) -> Result<bool, Error> {
+    const TITLES_MAX: usize = 20;
+    let mut titles = 0;
+    while let Some(line) = lines.next()?.map(str::trim).filter(|_| titles <= TITLES_MAX) {
+        if titles == 0 && (matches!(line, "{" | "[") || line.starts_with("[{")) {
+            let advice = "it is one JSON document; write one object on each line, as `jq -c '.[]'` does";
+            return Err(Error::Unreadable(advice.to_owned()));
+        } else if titles == 0 && line.starts_with('{') || json::members(line).is_some_and(|it| !it.is_empty()) {
+            return Ok(true);
+        } else if !line.is_empty() && is_header(line) {
+            break;
+        }
+        titles += usize::from(!line.is_empty() && !is_comment(line));
+    }
+    Ok(false)
 }

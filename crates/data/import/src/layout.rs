@@ -6,21 +6,12 @@ use encoding_rs::Encoding;
 
 use crate::column::{TableColumn, identifier};
 use crate::error::shown;
-use crate::{Cell, Error, Record, Source, date, delimited, number};
+use crate::quoting::{self, SEPARATORS};
+use crate::{Cell, Error, Header, NO_SEPARATOR, Options, Origin, Quoting, Record, Source, date, delimited, number};
 
-const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 const SAMPLE_RECORDS: usize = 200;
 
-/// Where the column names are.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Header {
-    #[default]
-    Find,
-    OnLine(u64),
-    Absent,
-}
-
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Layout {
     pub separator: char,
     /// Empty for a column without a name.
@@ -28,36 +19,85 @@ pub(crate) struct Layout {
     /// The records up to this line are titles or the header.
     pub last_skipped_line: u64,
     pub titles: usize,
+    pub quoting: Quoting,
+    /// The file's writer quotes all text, so quotes say nothing about a value.
+    pub quotes_everything: bool,
+    pub keeps_empty_rows: bool,
+    /// The file has a byte order mark, like an export for spreadsheets.
+    is_for_spreadsheet: bool,
 }
 
 impl Layout {
     pub fn find(
         source: &Source,
         encoding: &'static Encoding,
-        separator: Option<char>,
-        header: Header,
+        options: &Options,
         table: Option<&[TableColumn]>,
     ) -> Result<Layout, Error> {
-        let declared = declared_separator(source, encoding)?;
-        let first_line = match header {
+        let (declared, quoting) = (declared_separator(source, encoding)?, options.quoting.unwrap_or_default());
+        let first_line = match options.header {
             Header::OnLine(line) => line,
             Header::Find | Header::Absent => 1 + u64::from(declared.is_some()),
         };
-        let sample = |separator| sample(source, encoding, separator, first_line);
-        let separator = separator.or(declared).map_or_else(|| likeliest_separator(sample), Ok)?;
+        let sample = |separator| sample(source, encoding, separator, quoting, first_line);
+        let known = options.separator.or(declared).or_else(|| separator_of_header(sample, options.header, table));
+        let separator = known.map_or_else(|| likeliest_separator(sample), Ok)?;
         let records = sample(separator)?;
         let Some(first) = records.first() else { return Err(Error::Unreadable("it has no rows".to_owned())) };
-        let titles = match (header, table) {
+        let keeps_empty_rows = options.keeps_empty_rows || quoting == Quoting::Backslash;
+        let is_for_spreadsheet = quoting == Quoting::Csv && source.has_utf8_mark()?;
+        let mut layout = Layout { separator, quoting, keeps_empty_rows, is_for_spreadsheet, ..Layout::default() };
+        layout.titles = match (options.header, table) {
             (Header::Absent, _) => {
                 let names = positional_names(first.cells.len(), table);
-                return Ok(Layout { separator, names, last_skipped_line: first_line - 1, titles: 0 });
+                let quotes_everything = first.cells.len() > 1 && first.raw.contains('"');
+                return Ok(Layout { names, last_skipped_line: first_line - 1, quotes_everything, ..layout });
             }
             (Header::OnLine(_), _) => 0,
             (Header::Find, Some(table)) => header_for_table(&records, table)?,
             (Header::Find, None) => header_for_new_table(&records)?,
         };
-        let names = records[titles].cells.iter().map(|cell| cell.text.trim().to_owned()).collect();
-        Ok(Layout { separator, names, last_skipped_line: records[titles].line, titles })
+        if known.is_none() && records[layout.titles].cells.len() == 1 {
+            layout.separator = NO_SEPARATOR;
+        } else if known.is_none() && table.is_none() {
+            check_titles(&records, layout.titles)?;
+        }
+        layout.read_header(&records[layout.titles]);
+        Ok(layout)
+    }
+
+    fn read_header(&mut self, header: &Record) {
+        let quoted: Vec<_> = header.cells.iter().map(|it| (it.text.as_str(), it.origin == Origin::Quoted)).collect();
+        self.quotes_everything = quoting::quotes_everything(&quoted);
+        self.keeps_empty_rows |= quoting::marks_null_rows(&quoted);
+        let name = |cell: &Cell| match cell.is_blank() {
+            true => String::new(),
+            false => cell.text[usize::from(self.is_protected(cell))..].to_owned(),
+        };
+        self.names = header.cells.iter().map(name).collect();
+        self.last_skipped_line = header.line;
+    }
+
+    /// True if the value begins with the apostrophe that an export for spreadsheets adds.
+    pub fn is_protected(&self, cell: &Cell) -> bool {
+        self.is_for_spreadsheet
+            && cell.origin == Origin::Quoted
+            && cell.text.strip_prefix('\'').is_some_and(quoting::is_formula)
+    }
+
+    /// True if the value's quotes show that it is meant as data.
+    pub fn is_deliberate(&self, cell: &Cell) -> bool {
+        cell.origin == Origin::Quoted && !self.quotes_everything
+    }
+
+    pub fn looks_like_totals(&self, record: &Record) -> bool {
+        let mut cells = record.cells.iter().filter(|cell| !cell.is_blank());
+        let is_label = |cell: &Cell| !self.is_deliberate(cell) && quoting::is_label_of_totals(&cell.text);
+        record.cells.len() > 1 && cells.next().is_some_and(is_label)
+    }
+
+    pub fn repeats_header(&self, record: &Record) -> bool {
+        record.cells.iter().map(|cell| &cell.text).eq(&self.names)
     }
 }
 
@@ -72,11 +112,28 @@ fn sample(
     source: &Source,
     encoding: &'static Encoding,
     separator: char,
+    quoting: Quoting,
     first_line: u64,
 ) -> Result<Vec<Record>, Error> {
     let mut lines = source.lines(encoding)?;
     while lines.number + 1 < first_line && lines.next()?.is_some() {}
-    std::iter::from_fn(|| delimited::next_record(&mut lines, separator).transpose()).take(SAMPLE_RECORDS).collect()
+    let records = std::iter::from_fn(|| delimited::next_record(&mut lines, separator, quoting).transpose());
+    records.filter(|record| !record.as_ref().is_ok_and(delimited::is_empty)).take(SAMPLE_RECORDS).collect()
+}
+
+/// The separator, if the first line settles it: that line lists the table's columns, or is a header without a separator.
+fn separator_of_header(
+    sample: impl Fn(char) -> Result<Vec<Record>, Error>,
+    header: Header,
+    table: Option<&[TableColumn]>,
+) -> Option<char> {
+    let first = |separator| sample(separator).ok()?.into_iter().next();
+    if matches!(header, Header::OnLine(_)) && first(NO_SEPARATOR).is_some_and(|it| !it.raw.contains(SEPARATORS)) {
+        return Some(NO_SEPARATOR);
+    }
+    let table = table?;
+    let lists_columns = |record: Record| record.cells.iter().map(|it| &it.text).eq(table.iter().map(|it| &it.name));
+    [NO_SEPARATOR].into_iter().chain(SEPARATORS).find(|separator| first(*separator).is_some_and(lists_columns))
 }
 
 /// The separator under which the most records have the same number of fields. A file may also have only one column.
@@ -98,8 +155,7 @@ fn likeliest_separator(sample: impl Fn(char) -> Result<Vec<Record>, Error>) -> R
             "both {first:?} and {second:?} could separate its fields; choose with --separator"
         ))),
         [(.., separator), ..] => Ok(separator),
-        // No value can hold this character.
-        [] => failure.map_or(Ok('\0'), Err),
+        [] => failure.map_or(Ok(NO_SEPARATOR), Err),
     }
 }
 
@@ -149,6 +205,24 @@ fn header_for_new_table(records: &[Record]) -> Result<usize, Error> {
     unnamed.map_or(Ok(position), |column| Err(unclear(format!("field {} is empty", column + 1))))
 }
 
+/// Fails if the first title could be the header of one column, whose values contain the separator.
+fn check_titles(records: &[Record], header: usize) -> Result<(), Error> {
+    let (titles, rows) = (&records[..header], &records[header + 1..]);
+    let (first, line) = (records[0].line, records[header].line);
+    let are_set_apart =
+        line - first > header as u64 || titles.iter().any(|it| it.cells.len() > 1 || it.raw.starts_with('#'));
+    let has_typed_values = |column: usize| {
+        let values = rows.iter().filter_map(|row| row.cells.get(column)).filter(|cell| !cell.is_blank());
+        values.clone().filter(|cell| is_typed(cell)).count() * 2 > values.count()
+    };
+    if titles.is_empty() || are_set_apart || (0..records[header].cells.len()).any(has_typed_values) {
+        return Ok(());
+    }
+    Err(Error::Unreadable(format!(
+        "line {first} may be a title, or the header of a single column; choose with --header {line} or --header {first}"
+    )))
+}
+
 fn is_data(record: &Record, records: &[Record]) -> bool {
     record.cells.len() > 2 && fills_most_columns(record, records) && record.cells.iter().any(is_typed)
 }
@@ -163,5 +237,5 @@ fn is_used(column: usize, records: &[Record]) -> bool {
 }
 
 fn is_typed(cell: &Cell) -> bool {
-    number::readings(cell.text.trim()).iter().any(Option::is_some) || date::parse(cell.text.trim()).is_some()
+    number::readings(cell.text.trim()).iter().any(Option::is_some) || date::precision(cell.text.trim()).is_some()
 }

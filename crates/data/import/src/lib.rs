@@ -3,7 +3,9 @@
 //!
 //! A file is read twice. [`Plan::of`] finds its encoding, separator and header, and the type and spelling of each column.
 //! [`Plan::rows`] then converts the rows. Where a file can be read in two ways, the error names the flag of `cairn import`
-//! that decides.
+//! that decides, or a note names the column and an example.
+//!
+//! The writers of `cairn export` are here too, because they must write only what the readers read back unchanged.
 
 // Some of the shared code serves only the optional formats.
 #![cfg_attr(not(all(feature = "dumps", feature = "parquet")), allow(dead_code))]
@@ -13,17 +15,27 @@ mod column;
 mod columnar;
 mod date;
 mod delimited;
+mod delimited_writer;
 mod dialect;
+mod doubts;
 #[cfg(feature = "dumps")]
 mod dump;
 mod error;
+mod json;
 mod json_lines;
 mod layout;
 #[cfg(not(feature = "parquet"))]
 mod no_parquet;
 mod number;
+mod options;
 mod plan;
+mod profile;
+mod quoting;
+mod records;
+mod shape;
 mod source;
+mod spelling;
+mod targets;
 #[cfg(test)]
 mod tests;
 
@@ -31,13 +43,16 @@ pub use column::{Column, Kind, TableColumn, identifier};
 #[cfg(feature = "parquet")]
 pub use columnar::{ExportColumn, ExportType, ParquetWriter};
 pub use date::DateOrder;
+pub use delimited_writer::DelimitedWriter;
 pub use dialect::Dialect;
 #[cfg(feature = "dumps")]
 pub use dump::{Dump, DumpRows, DumpTable, RowShape, Step};
 pub use error::{BadRow, Error};
-pub use layout::Header;
+pub use json_lines::json_line;
 pub use number::DecimalMark;
-pub use plan::{Options, Plan, Row, Rows};
+pub use options::{Header, NO_SEPARATOR, Options, Quoting, Totals};
+pub use plan::{Plan, Row, Rows};
+pub use shape::Shape;
 pub use source::{Contents, Source};
 
 /// One row of a file, before its values are interpreted.
@@ -56,6 +71,8 @@ struct Record {
 struct Cell {
     text: String,
     origin: Origin,
+    /// PostgreSQL's text form of a JSON value, if the file has that too.
+    exact: Option<String>,
 }
 
 /// How a value was written.
@@ -70,9 +87,15 @@ enum Origin {
     Json,
     /// A Parquet value other than a string, in PostgreSQL's text form.
     Typed,
+    /// A JSON object lacks the key.
+    Absent,
 }
 
 impl Cell {
+    fn new(text: String, origin: Origin) -> Cell {
+        Cell { text, origin, exact: None }
+    }
+
     fn is_blank(&self) -> bool {
         self.text.trim().is_empty()
     }

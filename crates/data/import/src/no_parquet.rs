@@ -1,11 +1,11 @@
 //! The stand-in for the Parquet reader while the feature `parquet` is off. It cannot be opened.
 
-use crate::{Error, Kind, Record, Source};
+use crate::{Error, Kind, Record, Shape, Source};
 
 pub(crate) enum ParquetRecords {}
 
 impl ParquetRecords {
-    pub fn open(_: &Source) -> Result<ParquetRecords, Error> {
+    pub fn open(_: &Source, _: &[Option<Shape>]) -> Result<ParquetRecords, Error> {
         Err(Error::MissingFeature("parquet"))
     }
 

@@ -62,7 +62,14 @@ fn ungrouped(whole: &str, other_mark: char) -> Option<String> {
 pub(crate) fn is_code(text: &str) -> bool {
     let has_fraction = text.contains(['.', ',']);
     let has_leading_zero = matches!(text.as_bytes(), [b'0', b'0'..=b'9', ..]);
-    has_leading_zero || !has_fraction && (text.starts_with('+') || text.contains([' ', 'e', 'E', '(']))
+    // Domain registries write +49.301234567.
+    let is_telephone =
+        text.starts_with('+') && text.split_once('.').is_some_and(|(_, rest)| rest.len() >= 7 && is_digits(rest));
+    let is_address = text.parse::<std::net::Ipv4Addr>().is_ok();
+    has_leading_zero
+        || is_telephone
+        || is_address
+        || !has_fraction && (text.starts_with('+') || text.contains([' ', 'e', 'E', '(']))
 }
 
 pub(crate) fn is_special(text: &str) -> bool {

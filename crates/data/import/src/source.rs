@@ -80,6 +80,15 @@ impl Source {
         Ok(stored != PARQUET_MAGIC && self.start(4)? == PARQUET_MAGIC)
     }
 
+    pub(crate) fn has_utf8_mark(&self) -> Result<bool, Error> {
+        Ok(self.start(3)? == "\u{feff}".as_bytes())
+    }
+
+    /// True for the export of an empty table as JSON Lines. Other empty files are more likely the result of a failure.
+    pub(crate) fn is_empty_json_lines(&self) -> bool {
+        self.path.extension().is_some_and(|it| it == "jsonl" || it == "ndjson") && self.length() == 0
+    }
+
     pub(crate) fn open(&self) -> Result<File, Error> {
         Ok(File::open(&self.path)?)
     }

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use crate::{DateOrder, DecimalMark, Header, Kind, Options, Plan, Source, TableColumn};
+use crate::{DateOrder, DecimalMark, Header, Kind, Options, Plan, Quoting, Shape, Source, TableColumn, Totals};
 
 const CLEAN: &str = "no,guest,paid,arrived\n7,Åse Brønn,1250.75,2025-02-17\n8,\"Roy, Amélie\",-3.50,2025-03-04\n";
 const READ: &str = "no bigint|guest text|paid numeric|arrived date\n\
@@ -14,8 +14,23 @@ pub fn with_source<T>(bytes: &[u8], read: impl FnOnce(&Source) -> T) -> T {
     read(&Source::new(file.path().to_owned()))
 }
 
+pub fn column(name: &str, kind: Kind) -> TableColumn {
+    TableColumn {
+        name: name.into(),
+        kind,
+        shape: kind.shape(),
+        has_default: false,
+        sequence: None,
+        is_generated: false,
+    }
+}
+
+fn notes(text: &str, table: Option<&[TableColumn]>) -> String {
+    with_source(text.as_bytes(), |source| Plan::of(source, &Options::default(), table).unwrap().notes.join("\n"))
+}
+
 /// The columns and the rows, or the first problem.
-fn read_with(bytes: &[u8], options: &Options, table: Option<&[TableColumn]>) -> String {
+pub fn read_with(bytes: &[u8], options: &Options, table: Option<&[TableColumn]>) -> String {
     let read = |source: &Source| -> Result<String, Box<dyn std::error::Error>> {
         let plan = Plan::of(source, options, table)?;
         let columns: Vec<_> = plan.columns.iter().map(|it| format!("{} {}", it.name, it.sql_type)).collect();
@@ -74,6 +89,9 @@ fn encodings_and_compression_are_found() {
 #[test]
 fn an_ambiguous_file_names_the_flag_that_decides() {
     let none = Options::default;
+    let comma = || Options { decimal_mark: Some(DecimalMark::Comma), ..none() };
+    let text = |name: &str| Options { text_columns: vec![name.to_owned()], ..none() };
+    let quoting = |style| Options { quoting: Some(style), ..none() };
     for (text, flag, options, expected) in [
         ("a;b\nx;1.250\n", "--decimal-mark", Options { decimal_mark: Some(DecimalMark::Comma), ..none() }, "x|1250"),
         (
@@ -85,7 +103,19 @@ fn an_ambiguous_file_names_the_flag_that_decides() {
         ("a,b;c\nx,y;z\n", "--separator", Options { separator: Some(';'), ..none() }, "x,y|z"),
         ("x,1\ny,2\n", "--no-header", Options { header: Header::Absent, ..none() }, "x|1\ny|2"),
         ("land,2024\nx,1\n", "--header", Options { header: Header::OnLine(1), ..none() }, "x|1"),
-        ("a\n192.168.100.200\n", "--text", Options { text_columns: vec!["A".into()], ..none() }, "192.168.100.200"),
+        ("a\n1.250.000\n", "--text", Options { text_columns: vec!["A".into()], ..none() }, "1.250.000"),
+        ("a,b\nx,1.250\ny,\"0,5\"\n", "--decimal-mark", comma(), "x|1250\ny|0.5"),
+        ("a\n1.250\n2.500\n\"1.000,5\"\n", "--decimal-mark", comma(), "1250\n2500\n1000.5"),
+        ("a;b\nx;1,250\ny;2,500\nz;0.5\n", "--text", text("b"), "x|1,250\ny|2,500\nz|0.5"),
+        ("price;lat\n1,50;52.520\n", "--text", text("lat"), "1.50|52.520"),
+        ("tags,kg\n\"1,2\",1.250\n", "--text", text("tags"), "1,2|1.250"),
+        ("a\n13/01/2025\n01/13/2025\n01/02/2025\n", "--date-order", text("a"), "13/01/2025\n01/13/2025\n01/02/2025"),
+        ("name\nRoy, Al\nLi, Bo\n", "--header 1", Options { header: Header::OnLine(1), ..none() }, "Roy, Al\nLi, Bo"),
+        ("a\tb\n1\t\"x\n2\t12\"\n", "--quoting", quoting(Quoting::None), "1|\"x\n2|12\""),
+        ("a\tb\n1\t\"x\n2\t12\"\n", "--quoting", quoting(Quoting::Csv), "1|x\n2\t12"),
+        ("a\tb\n\\N\t\\\\N\\t \n\\N\t\\N\n", "--quoting", quoting(Quoting::Backslash), "NULL|\\N\t \nNULL|NULL"),
+        ("a,b\nx,1\nTotal,2\n", "--totals", Options { totals: Some(Totals::Load), ..none() }, "x|1\nTotal|2"),
+        ("\"a\",\"b\"\n7,1\n\"Sum\",1\n", "--totals", Options { totals: Some(Totals::Skip), ..none() }, "7|1"),
     ] {
         assert!(read(text).contains(flag), "{text}: {}", read(text));
         assert_eq!(read_with(text.as_bytes(), &options, None).split_once('\n').unwrap().1, expected);
@@ -94,6 +124,7 @@ fn an_ambiguous_file_names_the_flag_that_decides() {
 
 #[test]
 fn a_bad_row_is_named() {
+    let read = |text: String| read_with(text.as_bytes(), &Options { skips_bad_rows: true, ..Options::default() }, None);
     for (row, problem) in [
         ("9,Bo,n/a,2025-01-01", "line 4, column paid: \"n/a\" is not a number like 1234.5"),
         ("9,Bo,1,2025-02-30", "line 4, column arrived: \"2025-02-30\" is not a date like"),
@@ -115,7 +146,6 @@ fn text_stays_as_it_is_written() {
 
 #[test]
 fn columns_of_a_table_are_matched_by_name() {
-    let column = |name: &str, kind| TableColumn { name: name.into(), kind, has_default: false, is_generated: false };
     let table = [column("id", Kind::Integer), column("Tag list", Kind::Array)];
     let read = |text: &str| read_with(text.as_bytes(), &Options::default(), Some(&table));
     assert_eq!(read("TAG_LIST,extra,ID\n{a},x,12.0\n"), "Tag list text[]|id bigint\n{a}|12");
@@ -125,7 +155,7 @@ fn columns_of_a_table_are_matched_by_name() {
 
 #[test]
 fn a_field_without_a_column_is_reported() {
-    let table = [TableColumn { name: "id".into(), kind: Kind::Integer, has_default: false, is_generated: false }];
+    let table = [column("id", Kind::Integer)];
     let options = Options { header: Header::Absent, ..Options::default() };
     assert!(read_with(b"1,a\n2,b\n", &options, Some(&table)).starts_with("field 2 has values"));
     assert_eq!(read_with(b"1,\n2,\n", &options, Some(&table)), "id bigint\n1\n2");
@@ -135,9 +165,114 @@ fn a_field_without_a_column_is_reported() {
 
 #[test]
 fn money_is_read_with_the_decimal_mark_of_the_file() {
-    let column = |name: &str, kind| TableColumn { name: name.into(), kind, has_default: false, is_generated: false };
     let table = [column("id", Kind::Integer), column("paid", Kind::Money)];
     let read = |text: &str| read_with(text.as_bytes(), &Options::default(), Some(&table));
     assert_eq!(read("id;paid\n1;1,50\n"), "id bigint|paid money\n1|1.50");
     assert_eq!(read("id,paid\n1,\"-$1,250.75\"\n"), "id bigint|paid money\n1|-$1,250.75");
+}
+
+#[test]
+fn a_guess_names_its_column_and_an_example() {
+    for (text, note) in [
+        ("a;b\nx;1.250,75\n", "column b: \"1.250,75\" was read as 1250.75"),
+        ("a;b\n1.000,5;52.520\n", "column b: \"52.520\" was read as 52520"),
+        ("a,b\n0.5,\"101,102\"\n", "column b: \"101,102\" was read as 101102"),
+        ("a,b\nx,\"1,2\"\n", "column b: \"1,2\" was read as 1.2"),
+        ("a\tb\nx\t1.250\n", "column b: \"1.250\" was read as 1.250"),
+        ("a,b\n17/02/2025,03/04/2025\n", "column b: \"03/04/2025\" was read as 2025-04-03"),
+        ("b\n01/02/2025\n03/04/2025\n01/13/2025\n", "column b: \"01/02/2025\" was read as 2025-01-02"),
+        ("b\n02.03.2025\n", "column b: \"02.03.2025\" was read as 2025-03-02"),
+        ("b\n14.2.2020\n", "column b: \"14.2.2020\" was read as 2020-02-14"),
+        ("b\n123-\n", "column b: \"123-\" was read as -123"),
+        ("b\n1\n2\nthree\n", "line 4, column b: \"three\" makes the column text"),
+        ("a\tb\nx\tC:\\\\temp\n", "keeps its backslashes"),
+        ("a\tb\nx\t\"Heroes\"\n", "column b: \"Heroes\" was read without its quotes"),
+        ("a,b\nx,\\N\n", "was not read as NULL"),
+        ("b\n\"Rock\n12\"\n", "not as several rows"),
+        ("a,b\n1,2\n,\n", "empty rows skipped: 1"),
+        ("# Monday\n{\"a\":1}\n", "skipped comments"),
+    ] {
+        assert!(notes(text, None).contains(note), "{text}: {}", notes(text, None));
+    }
+    assert_eq!(notes(CLEAN, None), "");
+}
+
+#[test]
+fn a_new_table_keeps_every_value() {
+    for (text, expected) in [
+        ("a;b\n1,50;192.168.100.200\n", "a numeric|b text\n1.50|192.168.100.200"),
+        ("a\n+49.301234567\n", "a text\n+49.301234567"),
+        ("a\n1\n2\nthree\n", "a text\n1\n2\nthree"),
+        ("Up ($),Up (%),n,n\n1,2,3,4\n", "Up ($) bigint|Up (%) bigint|n bigint|n_2 bigint\n1|2|3|4"),
+        ("```json\n{\"a\": 1, \"b\": 2}\n```\n", "a bigint|b bigint\n1|2"),
+        ("Monday\n{\"a\": 1}\n", "line 1: it is not a complete JSON object (at character 1): \"Monday\""),
+    ] {
+        assert_eq!(read(text), expected);
+    }
+}
+
+#[test]
+fn a_date_column_takes_every_spelling_that_has_one_reading() {
+    let table = [column("at", Kind::TimestampTz)];
+    let read = |value: &str, date_order| {
+        let options = Options { date_order, ..Options::default() };
+        read_with(format!("at\n{value}\n").as_bytes(), &options, Some(&table)).replace("at timestamptz\n", "")
+    };
+    for value in ["20250217", "2025-02-17 10:00 Europe/Berlin", "Mon, 17 Feb 2025 10:00:00 +0100", "10000-01-01"] {
+        assert_eq!(read(value, None), value);
+    }
+    assert_eq!(read("17-FEB-25", None), "2025-02-17");
+    for value in ["02.03.2025", "2/3/25"] {
+        assert_eq!(read(value, Some(DateOrder::MonthFirst)), "2025-02-03");
+    }
+    for value in ["25-02-17", "02/03/2025 10:00 CET"] {
+        assert!(read(value, None).contains("--date-order"), "{value}");
+    }
+    for value in ["today", "020325", "1739781201", "Mon 02/03/2025"] {
+        assert!(read(value, None).contains("is not a date"), "{value}");
+    }
+}
+
+#[test]
+fn a_default_does_not_hide_a_misnamed_column() {
+    let table = [column("id", Kind::Integer), TableColumn { has_default: true, ..column("quantity", Kind::Integer) }];
+    assert!(read_with(b"id,qty\n1,5\n", &Options::default(), Some(&table)).contains("--skip-column"));
+    let options = Options { skipped_columns: vec!["qty".to_owned()], ..Options::default() };
+    assert_eq!(read_with(b"id,qty\n1,5\n", &options, Some(&table)), "id bigint\n1");
+}
+
+#[test]
+fn an_exact_form_counts_only_while_its_value_is_unchanged() {
+    let table = [column("v", Kind::Array)];
+    let read = |line: &str| read_with(line.as_bytes(), &Options::default(), Some(&table));
+    let line = |text| crate::json_line("{\"v\":[7]}", [(&table[0].shape, Some(text))].into_iter());
+    assert_eq!(line("{7}"), "{\"v\":[7]}\n");
+    assert_eq!(read(&line("[0:0]={7}")), "v text[]\n[0:0]={7}");
+    assert_eq!(read(&line("[0:0]={7}").replacen('7', "8", 1)), "v text[]\n{8}");
+}
+
+#[test]
+fn objects_become_rows_and_maps() {
+    let shape = Shape::Composite(vec![("n".to_owned(), Shape::Scalar), ("map".to_owned(), Shape::Hstore)]);
+    assert_eq!(shape.text_of(r#"{"map": {"k": null}, "n": 1}"#).unwrap(), r#"(1,"""k""=>NULL")"#);
+    assert_eq!(shape.text_of(r#"{"unknown": 1}"#), None);
+}
+
+#[test]
+fn any_two_written_texts_are_read_back() {
+    let texts = ["", " ", "a", "Total", "x;y|z,", "\"", "\\N", "\\t", "x\ny\tz", "\r", "=1", "'=1", "{\"a\":1}", "1"];
+    let values: Vec<Option<&str>> = texts.into_iter().map(Some).chain([None]).collect();
+    let pairs = values.iter().flat_map(|a| values.iter().map(move |b| vec![*a, *b]));
+    for row in pairs.chain(values.iter().map(|value| vec![*value])) {
+        let names = &["a".to_owned(), "b".to_owned()][..row.len()];
+        let table: Vec<_> = names.iter().map(|name| column(name, Kind::Text)).collect();
+        for (separator, is_for_spreadsheet) in [(',', false), ('\t', false), (',', true)] {
+            let writer = crate::DelimitedWriter { separator, is_for_spreadsheet };
+            let marked = writer.header_for_null_rows(names).filter(|_| row.iter().all(Option::is_none));
+            let file = marked.unwrap_or_else(|| writer.header(names)) + &writer.row(&row);
+            let read = read_with(file.as_bytes(), &Options::default(), Some(&table));
+            let expected = row.iter().map(|value| value.unwrap_or("NULL")).collect::<Vec<_>>().join("|");
+            assert_eq!(read.split_once('\n').map(|it| it.1), Some(expected.as_str()), "{file:?}: {read}");
+        }
+    }
 }

@@ -4,6 +4,7 @@
 //! truncates `INT96` timestamps.
 
 mod cursor;
+mod padding;
 mod reader;
 mod scalar;
 mod schema;

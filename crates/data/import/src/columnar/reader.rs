@@ -8,6 +8,7 @@ use parquet::file::reader::{FileReader, SerializedFileReader};
 use serde_json::Value;
 
 use super::cursor::Cursor;
+use super::padding::Padding;
 use super::scalar::Scalar;
 use super::schema::{self, Node, Shape};
 use crate::{Cell, Error, Kind, Origin, Record, Source};
@@ -19,6 +20,8 @@ pub(crate) struct ParquetRecords {
     file: SerializedFileReader<File>,
     fields: Vec<(String, Node)>,
     cursors: Vec<Cursor>,
+    /// For each cursor.
+    paddings: Vec<Option<Padding>>,
     next_group: usize,
     /// The records of the current row group that the cursors have not loaded.
     unloaded: usize,
@@ -28,12 +31,16 @@ pub(crate) struct ParquetRecords {
 }
 
 impl ParquetRecords {
-    pub fn open(source: &Source) -> Result<ParquetRecords, Error> {
+    /// `targets` has the shapes of the columns that take the fields, as far as they are known.
+    pub fn open(source: &Source, targets: &[Option<crate::Shape>]) -> Result<ParquetRecords, Error> {
         let file = source.open()?;
         let file = guarded(|| SerializedFileReader::new(file))?;
-        let fields = schema::fields(file.metadata().file_metadata().schema()).map_err(Error::Unreadable)?;
-        let (source, cursors) = (source.clone(), Vec::new());
-        Ok(ParquetRecords { source, file, fields, cursors, next_group: 0, unloaded: 0, loaded: 0, number: 0 })
+        let mut fields = schema::fields(file.metadata().file_metadata().schema()).map_err(Error::Unreadable)?;
+        for ((_, node), target) in fields.iter_mut().zip(targets) {
+            target.iter().for_each(|target| node.adapt_to(target));
+        }
+        let (source, cursors, paddings) = (source.clone(), Vec::new(), Vec::new());
+        Ok(ParquetRecords { source, file, fields, cursors, paddings, next_group: 0, unloaded: 0, loaded: 0, number: 0 })
     }
 
     pub fn names(&self) -> Vec<String> {
@@ -59,6 +66,8 @@ impl ParquetRecords {
             let columns = group.metadata().schema_descr().columns().iter().enumerate();
             let cursors = columns.map(|(index, column)| Ok(Cursor::new(group.get_column_reader(index)?, column)));
             self.cursors = cursors.collect::<Result<_, ParquetError>>()?;
+            let padding = |column| Padding::find(self.file.metadata().file_metadata(), self.next_group, column);
+            self.paddings = (0..self.cursors.len()).map(padding).collect();
             (self.unloaded, self.next_group) = (group.metadata().num_rows().try_into()?, self.next_group + 1);
         }
         self.loaded = self.unloaded.min(BATCH_RECORDS);
@@ -71,7 +80,8 @@ impl ParquetRecords {
         (self.number, self.loaded) = (self.number + 1, self.loaded - 1);
         let mut record = Record { line: self.number, ..Record::default() };
         for (name, node) in &self.fields {
-            let mut assembler = Assembler { cursors: &mut self.cursors, has_invalid_value: false };
+            let mut assembler =
+                Assembler { cursors: &mut self.cursors, paddings: &mut self.paddings, has_invalid_value: false };
             record.cells.push(assembler.cell(node)?);
             if assembler.has_invalid_value {
                 record.problem = Some(format!("the value of {name} is invalid or out of range"));
@@ -94,6 +104,7 @@ fn guarded<T>(read: impl FnOnce() -> Result<T, ParquetError>) -> Result<T, Error
 
 struct Assembler<'a> {
     cursors: &'a mut [Cursor],
+    paddings: &'a mut [Option<Padding>],
     has_invalid_value: bool,
 }
 
@@ -101,16 +112,25 @@ impl Assembler<'_> {
     fn cell(&mut self, node: &Node) -> Result<Cell, ParquetError> {
         let Shape::Scalar(scalar) = node.shape else {
             let value = Some(self.value(node)?).filter(|value| !value.is_null());
-            return Ok(value.map(|it| Cell { text: it.to_string(), origin: Origin::Json }).unwrap_or_default());
+            let Some(text) = value.map(|value| value.to_string()) else { return Ok(Cell::default()) };
+            // The strings of a list are the text forms of an array's elements, even if those are JSON.
+            let has_strings = matches!(&node.shape, Shape::List { element, .. }
+                if matches!(element.shape, Shape::Scalar(Scalar::Text | Scalar::Json)));
+            let exact = (has_strings && text != "[]").then(|| Kind::Array.shape().text_of(&text)).flatten();
+            return Ok(Cell { text, origin: Origin::Json, exact });
         };
         let origin = if matches!(scalar, Scalar::Text | Scalar::Json) { Origin::Quoted } else { Origin::Typed };
-        Ok(self.text(scalar, node.columns.start)?.map(|text| Cell { text, origin }).unwrap_or_default())
+        Ok(self.text(scalar, node.columns.start)?.map(|text| Cell::new(text, origin)).unwrap_or_default())
     }
 
     fn text(&mut self, scalar: Scalar, column: usize) -> Result<Option<String>, ParquetError> {
         let text = self.cursors[column].advance()?.map(|(values, index)| scalar.text(values, index));
         self.has_invalid_value |= text == Some(None);
-        Ok(text.flatten())
+        let mut text = text.flatten();
+        if let (Scalar::Decimal { .. }, Some(text), Some(padding)) = (scalar, &mut text, &mut self.paddings[column]) {
+            padding.remove(text);
+        }
+        Ok(text)
     }
 
     fn value(&mut self, node: &Node) -> Result<Value, ParquetError> {

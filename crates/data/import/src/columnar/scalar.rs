@@ -14,6 +14,10 @@ const NANOS: i64 = 1_000_000_000;
 
 pub const EPOCH: DateTime = civil::datetime(1970, 1, 1, 0, 0, 0, 0);
 
+/// The calendar repeats itself after this many years and days. That extends `jiff`, whose years end at 9999.
+pub const CYCLE_YEARS: i64 = 400;
+pub const CYCLE_DAYS: i64 = 146_097;
+
 /// The precision of `numeric(p, s)` is at most this.
 const PRECISION_MAX: i32 = 1000;
 
@@ -114,7 +118,7 @@ impl Scalar {
         }
     }
 
-    /// `None` if the value is not valid for the type, or is a date outside the years -9999 to 9999.
+    /// `None` if the value is not valid for the type.
     pub fn text(self, values: &Values, index: usize) -> Option<String> {
         match values {
             Values::Boolean(values) => Some(values.get(index)?.to_string()),
@@ -181,8 +185,10 @@ fn half_to_single(bits: u16) -> f32 {
 }
 
 fn moment_text(since_epoch: SignedDuration, time_text: impl Fn(civil::Time) -> String) -> Option<String> {
-    let moment = EPOCH.checked_add(since_epoch).ok()?;
-    let (year, era) = if moment.year() > 0 { (moment.year(), "") } else { (1 - moment.year(), " BC") };
+    let cycles = since_epoch.as_hours() / (24 * CYCLE_DAYS);
+    let moment = EPOCH.checked_add(since_epoch - SignedDuration::from_hours(cycles * 24 * CYCLE_DAYS)).ok()?;
+    let year = i64::from(moment.year()) + cycles * CYCLE_YEARS;
+    let (year, era) = if year > 0 { (year, "") } else { (1 - year, " BC") };
     Some(format!("{year:04}-{:02}-{:02}{}{era}", moment.month(), moment.day(), time_text(moment.time())))
 }
 

@@ -113,6 +113,27 @@ fn wrapped_element<'a>(list: &Type, repeated: &'a Type) -> Option<&'a Type> {
 }
 
 impl Node {
+    /// Reads bytes as text unless they go to a `bytea`. Impala and old versions of Hive do not mark their strings.
+    pub fn adapt_to(&mut self, target: &crate::Shape) {
+        use crate::Shape as Target;
+        match (&mut self.shape, target) {
+            (_, Target::Bytes) => {}
+            (Shape::Scalar(scalar), _) if *scalar == Scalar::Binary => *scalar = Scalar::Text,
+            (Shape::List { element, .. }, Target::Array(inner)) => {
+                let is_dimension = matches!(element.shape, Shape::List { is_map: false, .. });
+                element.adapt_to(if is_dimension { target } else { inner });
+            }
+            (Shape::List { element, .. }, Target::Hstore) => element.adapt_to(target),
+            (Shape::Struct(entry), Target::Hstore) => entry.iter_mut().for_each(|(_, node)| node.adapt_to(target)),
+            (Shape::Struct(fields), Target::Composite(targets)) => {
+                for (name, node) in fields {
+                    targets.iter().filter(|(field, _)| *field == *name).for_each(|(_, target)| node.adapt_to(target));
+                }
+            }
+            _ => {}
+        }
+    }
+
     /// The type of a new column. Only a list of scalars is an array, because the rows of an array have equal lengths.
     pub fn column_type(&self) -> (Kind, String) {
         match &self.shape {

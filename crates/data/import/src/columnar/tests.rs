@@ -7,7 +7,7 @@ use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::parser::parse_message_type;
 
 use super::{ExportColumn, ExportType, ParquetWriter};
-use crate::tests::read;
+use crate::tests::{column, read, read_with};
 
 fn written(ty: ExportType, is_array: bool, values: &[Option<&str>]) -> Result<Vec<u8>, crate::Error> {
     let mut file = Vec::new();
@@ -23,8 +23,12 @@ fn values_are_read_back_unchanged() {
         (Int2, "smallint", &["-32768"]),
         (Int8, "bigint", &["-9223372036854775808"]),
         (Float4, "real", &["0.1", "NaN", "-Infinity"]),
-        (Decimal { precision: 38, scale: 2 }, "numeric(38,2)", &["-0.05", "999999999999999999999999999999999999.99"]),
-        (Date, "date", &["1969-12-31", "0044-03-15 BC", "infinity"]),
+        (
+            Decimal { precision: 38, scale: 2 },
+            "numeric(38,2)",
+            &["-0.05", "10", "1.5", "1.50", "999999999999999999999999999999999999.99"],
+        ),
+        (Date, "date", &["1969-12-31", "0044-03-15 BC", "5874897-12-31", "infinity"]),
         (Time, "time", &["23:59:59.000001", "24:00:00"]),
         (TimestampTz, "timestamptz", &["1969-12-31 23:59:59.5+00", "0001-01-01 01:00:00+00 BC", "-infinity"]),
         (Uuid, "uuid", &["a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"]),
@@ -36,9 +40,21 @@ fn values_are_read_back_unchanged() {
         assert_eq!(read(file.unwrap()), format!("v {name}\n{}\nNULL", values.join("\n")));
     }
     let arrays = written(Text, true, &[Some(r#"{a,NULL,"NULL","b,\"c"}"#), Some("{}"), None]).unwrap();
-    assert_eq!(read(&arrays), "v text[]\n{\"a\",NULL,\"NULL\",\"b,\\\"c\"}\n{}\nNULL");
+    assert_eq!(read(&arrays), "v text[]\n{a,NULL,\"NULL\",\"b,\\\"c\"}\n{}\nNULL");
     assert!(read(&arrays[..arrays.len() - 20]).contains("damaged"));
     assert!(written(Int4, true, &[Some("{{1},{2}}")]).unwrap_err().to_string().contains("cast the column to text"));
+}
+
+#[test]
+fn bytes_are_text_unless_their_column_is_binary() {
+    let read = |is_array, value, kind| {
+        let file = written(ExportType::Bytes, is_array, &[Some(value)]).unwrap();
+        read_with(&file, &crate::Options::default(), Some(&[column("v", kind)]))
+    };
+    assert_eq!(read(false, "\\x416c", crate::Kind::Text), "v text\nAl");
+    assert_eq!(read(true, r#"{"\\x416c"}"#, crate::Kind::Array), "v text[]\n{Al}");
+    assert_eq!(read(false, "\\x416c", crate::Kind::Binary), "v bytea\n\\x416c");
+    assert!(read(false, "\\xff", crate::Kind::Text).contains("invalid"));
 }
 
 /// Each column is given by its values, its definition levels and its repetition levels.
@@ -63,5 +79,5 @@ fn nested_values_become_json_and_old_lists_become_arrays() {
     let columns: [(&[i32], &[i16], &[i16]); 2] =
         [(&[1, 2], &[2, 2, 1, 0], &[0, 1, 0, 0]), (&[7, 8], &[4, 4, 2, 1, 0], &[0, 2, 1, 0, 0])];
     assert_eq!(nested(map, &columns), "m jsonb\n{\"1\":[7,8],\"2\":null}\n{}\nNULL");
-    assert_eq!(nested("repeated int32 n;", &[(&[1, 2], &[1, 1, 0], &[0, 1, 0])]), "n integer[]\n{\"1\",\"2\"}\n{}");
+    assert_eq!(nested("repeated int32 n;", &[(&[1, 2], &[1, 1, 0], &[0, 1, 0])]), "n integer[]\n{1,2}\n{}");
 }

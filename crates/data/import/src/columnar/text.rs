@@ -5,7 +5,7 @@ use parquet::basic::{LogicalType, TimeUnit, Type as Physical};
 use parquet::data_type::ByteArray;
 
 use super::Values;
-use super::scalar::EPOCH;
+use super::scalar::{CYCLE_DAYS, CYCLE_YEARS, EPOCH};
 use crate::unhex;
 
 /// The length of a decimal and of a UUID.
@@ -68,7 +68,7 @@ impl ExportType {
         match (values, self) {
             (Values::Boolean(values), _) => values.push(text == "t"),
             (Values::Int32(values), ExportType::Date) => {
-                values.push(infinite(i32::MAX.into()).or_else(|| Some(moment_micros(text)? / DAY_MICROS))? as i32);
+                values.push(infinite(i32::MAX.into()).or_else(|| Some(moment(text)?.0))? as i32);
             }
             (Values::Int32(values), _) => values.push(text.parse().ok()?),
             (Values::Int64(values), ExportType::Time) => values.push(time_micros(text)?),
@@ -102,14 +102,20 @@ fn time_micros(text: &str) -> Option<i64> {
     Some(text.parse::<civil::Time>().ok()?.duration_since(civil::Time::MIN).as_micros() as i64)
 }
 
-/// A date or a timestamp, in microseconds since 1970.
+/// A timestamp, in microseconds since 1970.
 fn moment_micros(text: &str) -> Option<i64> {
+    let (days, micros) = moment(text)?;
+    days.checked_mul(DAY_MICROS)?.checked_add(micros)
+}
+
+/// A date or a timestamp, in days since 1970 and microseconds since midnight.
+fn moment(text: &str) -> Option<(i64, i64)> {
     let (text, is_bc) = text.strip_suffix(" BC").map_or((text, false), |text| (text, true));
     let (date, time) = text.trim_end_matches("+00").split_once(' ').unwrap_or((text, "00:00:00"));
     let (year, (month, day)) = date.split_once('-').and_then(|(year, rest)| Some((year, rest.split_once('-')?)))?;
-    let year: i16 = year.parse().ok()?;
-    let date = civil::Date::new(if is_bc { 1 - year } else { year }, month.parse().ok()?, day.parse().ok()?).ok()?;
-    Some(date.duration_since(EPOCH.date()).as_micros() as i64 + time_micros(time)?)
+    let year = year.parse::<i32>().ok().map(|year| i64::from(if is_bc { 1 - year } else { year }))?;
+    let date = civil::Date::new((year % CYCLE_YEARS) as i16, month.parse().ok()?, day.parse().ok()?).ok()?;
+    Some((date.duration_since(EPOCH.date()).as_hours() / 24 + year / CYCLE_YEARS * CYCLE_DAYS, time_micros(time)?))
 }
 
 /// The elements of an array with one dimension that starts at 1.

@@ -11,6 +11,7 @@ use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::{Type, TypePtr};
 
 use super::Values;
+use super::padding::Padding;
 use super::text::{ExportType, FIXED_BYTES, array_elements};
 use crate::Error;
 use crate::error::shown;
@@ -42,6 +43,8 @@ struct Buffer {
     /// Empty unless the column is an array.
     repetitions: Vec<i16>,
     values: Values,
+    /// For each decimal, the zeros that the column's scale has added.
+    padding: Vec<u8>,
 }
 
 impl<W: Write + Send> ParquetWriter<W> {
@@ -73,6 +76,12 @@ impl<W: Write + Send> ParquetWriter<W> {
     }
 
     fn write_group(&mut self) -> Result<(), Error> {
+        for (column, buffer) in self.buffers.iter().enumerate() {
+            if buffer.padding.iter().any(|zeros| *zeros > 0) {
+                let entry = Padding::encode(self.file.flushed_row_groups().len(), column, &buffer.padding)?;
+                self.file.append_key_value_metadata(entry);
+            }
+        }
         let (mut group, mut buffers) = (self.file.next_row_group()?, self.buffers.iter_mut());
         while let Some((mut column, buffer)) = group.next_column()?.zip(buffers.next()) {
             std::mem::replace(buffer, Buffer::new(buffer.column.clone())).write_to(column.untyped())?;
@@ -106,7 +115,7 @@ fn field(column: &ExportColumn) -> Result<TypePtr, ParquetError> {
 impl Buffer {
     fn new(column: ExportColumn) -> Buffer {
         let values = Values::new(column.ty.parquet_types().0);
-        Buffer { column, definitions: Vec::new(), repetitions: Vec::new(), values }
+        Buffer { column, definitions: Vec::new(), repetitions: Vec::new(), values, padding: Vec::new() }
     }
 
     /// The definition levels of an array are 0 for NULL, 1 if it is empty, 2 for a NULL element and 3 for a value.
@@ -124,6 +133,10 @@ impl Buffer {
 
     fn push_scalar(&mut self, text: Option<&str>, level_of_null: i16) -> Option<()> {
         self.definitions.push(level_of_null + i16::from(text.is_some()));
+        if let (ExportType::Decimal { scale, .. }, Some(text)) = (self.column.ty, text) {
+            let digits = text.split_once('.').map_or(0, |(_, fraction)| fraction.len());
+            self.padding.push((scale as usize).checked_sub(digits)? as u8);
+        }
         text.map_or(Some(()), |text| self.column.ty.push(text, &mut self.values))
     }
 

@@ -72,6 +72,17 @@ impl Definition {
     pub fn tokenize(text: &str, dialect: Dialect) -> Result<Definition, String> {
         let mut tokens = Tokenizer::new(grammar(dialect), text).tokenize().map_err(|error| error.message)?;
         tokens.retain(|token| !matches!(token, Token::Whitespace(_)));
+        // Under MySQL's mode ANSI_QUOTES, double quotes enclose names. The name of the object shows the mode.
+        let has_ansi_quotes = tokens.windows(2).any(|pair| {
+            is_word(&pair[0], &["table", "exists", "index"]) && matches!(pair[1], Token::DoubleQuotedString(_))
+        });
+        for token in &mut tokens {
+            *token = match &*token {
+                Token::DoubleQuotedString(name) if has_ansi_quotes => Token::make_word(name, Some('`')),
+                Token::NationalStringLiteral(text) => Token::SingleQuotedString(text.clone()),
+                _ => continue,
+            };
+        }
         Ok(Definition { dialect, tokens })
     }
 
@@ -161,11 +172,16 @@ impl Definition {
     fn column(&self, tokens: &[Token], table: &mut TableDefinition) -> Option<ColumnDefinition> {
         let (name, rest) = tokens.split_first()?;
         let is_option = |at: &usize| {
-            let names_character_set = is_word(&rest[*at], &["character"]) && *at > 0 && self.dialect == Dialect::MySql;
+            let names_character_set =
+                is_word(&rest[*at], &["character"]) && rest.get(*at + 1).is_some_and(|it| is_word(it, &["set"]));
             names_character_set || is_word(&rest[*at], &OPTION_WORDS) || is_word(&rest[*at], &CONSTRAINT_WORDS)
         };
         let (ty, mut options) = rest.split_at((0..rest.len()).find(is_option).unwrap_or(rest.len()));
         let mut column = ColumnDefinition { name: name_of(name)?, ty: declared_type(ty), ..Default::default() };
+        if self.dialect == Dialect::MySql && column.ty.name == "serial" {
+            (column.auto_increment, column.not_null) = (true, true);
+            table.rules.push(Rule::index(true, vec![Ident::new(&column.name).into()]));
+        }
         let (subject, mut unknown) = (format!("column {}", column.name), Vec::new());
         while let [first, tail @ ..] = options {
             let mut parser = self.parser(options);

@@ -1,4 +1,9 @@
 //! Translates the expressions that mean the same in MySQL, SQLite and PostgreSQL. Division and LIKE, for example, do not.
+//!
+//! Both systems have no boolean type: a condition is the number 0 or 1. So each operand is translated either as a value or
+//! as a condition, with a conversion where it is the other.
+
+use std::collections::BTreeMap;
 
 use sqlparser::ast::{
     BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, InTarget, UnaryOperator, Value,
@@ -41,33 +46,91 @@ pub fn constant(expr: &Expr) -> Option<Literal> {
     })
 }
 
-pub fn translate(expr: &Expr, dialect: Dialect) -> Option<String> {
+/// The columns that an expression may name.
+pub struct Scope {
+    pub dialect: Dialect,
+    /// By name. A name that is missing has no translation.
+    pub columns: BTreeMap<String, Operand>,
+}
+
+pub struct Operand {
+    pub sql: String,
+    pub sql_type: String,
+}
+
+impl Scope {
+    pub fn value(&self, expr: &Expr) -> Option<String> {
+        translate(expr, self).map(|sql| if self.is_boolean(expr) { format!("{sql}::integer") } else { sql })
+    }
+
+    pub fn condition(&self, expr: &Expr) -> Option<String> {
+        translate(expr, self).map(|sql| if self.is_boolean(expr) { sql } else { format!("({sql} <> 0)") })
+    }
+
+    /// The expression as the value of a column of that type.
+    pub fn assigned(&self, expr: &Expr, sql_type: &str) -> Option<String> {
+        if sql_type == "boolean" { self.condition(expr) } else { self.value(expr) }
+    }
+
+    fn is_boolean(&self, expr: &Expr) -> bool {
+        self.type_of(expr) == Some("boolean")
+    }
+
+    /// Known only for columns and conditions.
+    fn type_of(&self, expr: &Expr) -> Option<&str> {
+        use BinaryOperator::*;
+        match expr {
+            Expr::Nested(inner) => self.type_of(inner),
+            Expr::Identifier(name) => Some(&self.columns.get(&name.value.to_lowercase())?.sql_type),
+            Expr::BinaryOp { op: Eq | NotEq | Lt | LtEq | Gt | GtEq | And | Or, .. }
+            | Expr::UnaryOp { op: UnaryOperator::Not, .. }
+            | Expr::IsNull(_)
+            | Expr::IsNotNull(_)
+            | Expr::IsTrue(_)
+            | Expr::IsFalse(_)
+            | Expr::Between { .. }
+            | Expr::In { .. } => Some("boolean"),
+            _ => None,
+        }
+    }
+
+    /// An operand of arithmetic. MySQL computes with 64 bits, whatever the type of the column.
+    fn widened(&self, expr: &Expr) -> Option<String> {
+        let is_narrow = matches!(self.type_of(expr), Some("smallint" | "integer"));
+        self.value(expr).map(|sql| if is_narrow { format!("{sql}::bigint") } else { sql })
+    }
+}
+
+fn translate(expr: &Expr, scope: &Scope) -> Option<String> {
     use BinaryOperator::*;
-    let inner = |expr: &Expr| translate(expr, dialect);
+    let inner = |expr: &Expr| scope.value(expr);
     let not = |negated: &bool| if *negated { "NOT " } else { "" };
     Some(match expr {
-        Expr::Identifier(name) => quote_name(&name.value.to_lowercase()),
+        Expr::Identifier(name) => scope.columns.get(&name.value.to_lowercase())?.sql.clone(),
         Expr::Value(_) => match constant(expr)? {
             Literal::Null => "NULL".to_owned(),
             Literal::Number(digits) => digits,
             Literal::Text(text) => quote_text(std::str::from_utf8(&text).ok()?),
-            Literal::Blob(_) => return None,
+            Literal::Blob(_) | Literal::Default => return None,
         },
         // MySQL 8 writes _utf8mb4'text'.
-        Expr::Prefixed { value: expr, .. } | Expr::Nested(expr) => inner(expr)?,
-        Expr::UnaryOp { op: op @ (UnaryOperator::Minus | UnaryOperator::Not), expr } => {
-            format!("({op} {})", inner(expr)?)
+        Expr::Prefixed { value: expr, .. } | Expr::Nested(expr) => translate(expr, scope)?,
+        Expr::UnaryOp { op: UnaryOperator::Minus, expr } => format!("(- {})", inner(expr)?),
+        Expr::UnaryOp { op: UnaryOperator::Not, expr } => format!("(NOT {})", scope.condition(expr)?),
+        Expr::BinaryOp { left, op: op @ (And | Or), right } => {
+            format!("({} {op} {})", scope.condition(left)?, scope.condition(right)?)
         }
-        Expr::BinaryOp { left, op: StringConcat, right } if dialect == Dialect::Sqlite => {
+        Expr::BinaryOp { left, op: op @ (Plus | Minus | Multiply), right } => {
+            format!("({} {op} {})", scope.widened(left)?, scope.widened(right)?)
+        }
+        Expr::BinaryOp { left, op: StringConcat, right } if scope.dialect == Dialect::Sqlite => {
             concatenation(&[inner(left)?, inner(right)?])
         }
-        Expr::BinaryOp {
-            left,
-            op: op @ (Plus | Minus | Multiply | Eq | NotEq | Lt | LtEq | Gt | GtEq | And | Or),
-            right,
-        } => {
+        Expr::BinaryOp { left, op: op @ (Eq | NotEq | Lt | LtEq | Gt | GtEq), right } => {
             format!("({} {op} {})", inner(left)?, inner(right)?)
         }
+        Expr::IsTrue(expr) => format!("({} IS TRUE)", scope.condition(expr)?),
+        Expr::IsFalse(expr) => format!("({} IS FALSE)", scope.condition(expr)?),
         Expr::IsNull(expr) => format!("({} IS NULL)", inner(expr)?),
         Expr::IsNotNull(expr) => format!("({} IS NOT NULL)", inner(expr)?),
         Expr::Between { expr, negated, low, high } => {
@@ -77,14 +140,14 @@ pub fn translate(expr: &Expr, dialect: Dialect) -> Option<String> {
             let list: Vec<String> = list.iter().map(inner).collect::<Option<_>>()?;
             format!("({} {}IN ({}))", inner(expr)?, not(negated), list.join(", "))
         }
-        Expr::Function(function) => call(function, dialect)?,
+        Expr::Function(function) => call(function, scope)?,
         _ => return None,
     })
 }
 
-fn call(function: &Function, dialect: Dialect) -> Option<String> {
+fn call(function: &Function, scope: &Scope) -> Option<String> {
     let argument = |argument: &FunctionArg| match argument {
-        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => translate(expr, dialect),
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => scope.value(expr),
         _ => None,
     };
     let arguments: Vec<String> = match &function.args {
@@ -93,11 +156,14 @@ fn call(function: &Function, dialect: Dialect) -> Option<String> {
         FunctionArguments::Subquery(_) => return None,
     };
     let (name, is_now) = (last_name(&function.name), arguments == [quote_text("now")]);
-    let name = match (name.as_str(), dialect) {
+    let name = match (name.as_str(), scope.dialect) {
         ("current_timestamp" | "now", _) => return Some("CURRENT_TIMESTAMP".to_owned()),
         ("datetime", Dialect::Sqlite) if is_now => return Some("CURRENT_TIMESTAMP".to_owned()),
         ("current_date" | "curdate", _) => return Some("CURRENT_DATE".to_owned()),
         ("concat", Dialect::MySql) => return Some(concatenation(&arguments)),
+        ("if" | "iif", _) if let [condition, then, otherwise] = &arguments[..] => {
+            return Some(format!("(CASE WHEN {condition} <> 0 THEN {then} ELSE {otherwise} END)"));
+        }
         ("uuid", Dialect::MySql) => "gen_random_uuid",
         ("lower" | "lcase", _) => "lower",
         ("upper" | "ucase", _) => "upper",

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use encoding_rs::Encoding;
 
+use super::counter::Counter;
 use super::definition::Definition;
 use super::insert::{Insert, InsertedRow, Literal};
 use super::statements::Statement;
@@ -23,14 +24,16 @@ pub struct FirstPass<'a> {
     unfinished: BTreeSet<&'static str>,
     /// The position of each table in the dump's list.
     positions: BTreeMap<(Option<String>, String), usize>,
+    /// By the position of the table.
+    counters: BTreeMap<usize, Counter>,
     has_time_zone: bool,
 }
 
 impl FirstPass<'_> {
     pub fn run(dump: &mut Dump) -> Result<(), Error> {
         let mut statements = dump.statements()?;
-        let (unfinished, positions) = Default::default();
-        let mut pass = FirstPass { dump, database: None, unfinished, positions, has_time_zone: false };
+        let (unfinished, positions, counters) = Default::default();
+        let mut pass = FirstPass { dump, database: None, unfinished, positions, counters, has_time_zone: false };
         while let Some(statement) = statements.next()? {
             pass.add(statement)?;
         }
@@ -45,6 +48,10 @@ impl FirstPass<'_> {
             ["SET", ..] => self.set(&words[1..]),
             _ if is_system_database(self.database.as_deref()) => Some(()),
             ["INSERT" | "REPLACE", ..] => return self.add_rows(Insert::parse(statement, self.dump.dialect)?),
+            // These set up a replica of the dumped server.
+            ["CHANGE" | "START" | "STOP" | "RESET", "MASTER" | "SLAVE" | "REPLICA" | "REPLICATION" | "ALL", ..] => {
+                Some(())
+            }
             ["BEGIN" | "START", ..] => self.track("COMMIT", true),
             ["COMMIT", ..] => self.track("COMMIT", false),
             ["ROLLBACK", ..] => {
@@ -119,6 +126,8 @@ impl FirstPass<'_> {
         let position = self.position(&name);
         let table = &mut self.dump.tables[position];
         table.contents = vec![Contents::default(); definition.columns.len()];
+        table.counter = Counter::of(&definition);
+        self.counters.extend(table.counter.clone().map(|counter| (position, counter)));
         // Two tables of MySQL may differ only in the case of their names.
         table.definition.replace(definition).is_none().then_some(())
     }
@@ -147,6 +156,8 @@ impl FirstPass<'_> {
                 definition: None,
                 contents,
                 existing: None,
+                counter: None,
+                not_generated: BTreeSet::new(),
             });
             tables.len() - 1
         })
@@ -154,8 +165,8 @@ impl FirstPass<'_> {
 
     fn add_rows(&mut self, mut insert: Insert) -> Result<(), Error> {
         let position = (!is_system_table(self.dump.dialect, &insert.table)).then(|| self.position(&insert.table));
-        let mut columns: Option<Vec<Option<usize>>> = None;
-        while let Some(InsertedRow { values, .. }) = insert.next_row()? {
+        let (mut columns, mut automatic) = (None::<Vec<Option<usize>>>, None);
+        while let Some(InsertedRow { mut values, .. }) = insert.next_row()? {
             let Some(position) = position else {
                 self.add_internal_row(&insert.table, &values);
                 continue;
@@ -163,9 +174,13 @@ impl FirstPass<'_> {
             let table = &mut self.dump.tables[position];
             let Some(definition) = &table.definition else { continue };
             let columns = columns.get_or_insert_with(|| {
-                let names = insert.columns.clone().unwrap_or_else(|| table.implied_columns(values.len()));
+                let mut names = insert.columns.clone().unwrap_or_else(|| table.implied_columns(values.len()));
+                automatic = table.counter.as_ref().map(|counter| counter.position_in(&mut names));
                 names.iter().map(|name| definition.columns.iter().position(|column| column.name == *name)).collect()
             });
+            if let Some((counter, automatic)) = self.counters.get_mut(&position).zip(automatic) {
+                counter.fill(&mut values, automatic);
+            }
             for (column, value) in columns.iter().zip(&values).filter_map(|(column, value)| Some(((*column)?, value))) {
                 let value = if super::is_null(value, &self.dump.nulls) { &Literal::Null } else { value };
                 table.contents[column].note(value, &definition.columns[column].ty, table.dialect);

@@ -12,6 +12,8 @@ const CALL_DEPTH_MAX: u32 = 8;
 #[derive(Clone, Debug, PartialEq)]
 pub enum Literal {
     Null,
+    /// The keyword DEFAULT.
+    Default,
     Number(String),
     /// In the encoding of the dump, or binary data.
     Text(Vec<u8>),
@@ -119,7 +121,7 @@ impl Scanner {
         let table = self.name()?;
         self.skip_spaces();
         let columns = if self.rest().starts_with(b"(") { Some(self.list(Scanner::name)?) } else { None };
-        (self.word() == "values").then_some((table, columns))
+        matches!(self.word().as_str(), "values" | "value").then_some((table, columns))
     }
 
     fn name(&mut self) -> Option<String> {
@@ -165,11 +167,12 @@ impl Scanner {
         let start = self.position;
         let literal = match self.word().as_str() {
             "null" => Some(Literal::Null),
+            "default" => Some(Literal::Default),
             "true" => Some(Literal::Number("1".to_owned())),
             "false" => Some(Literal::Number("0".to_owned())),
             "x" => unhex(self.string()?).map(Literal::Blob),
             "b" => bits(&self.string()?).map(Literal::Blob),
-            "_binary" => self.string().map(Literal::Text),
+            "n" | "_binary" | "_ascii" | "_utf8" | "_utf8mb3" | "_utf8mb4" if depth == 0 => self.literal(depth + 1),
             name if self.dialect == Dialect::Sqlite && depth < CALL_DEPTH_MAX => {
                 self.list(|scanner| scanner.literal(depth + 1)).and_then(|arguments| call(name, &arguments))
             }

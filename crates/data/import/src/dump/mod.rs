@@ -3,6 +3,7 @@
 //! No statement of a dump is run. [`Dump::of`] reads the definitions and profiles the values, and the tables are created
 //! from that. [`Dump::rows`] then converts the rows for COPY, and [`Dump::steps`] adds indexes and constraints.
 
+mod counter;
 mod definition;
 mod expression;
 mod first_pass;
@@ -56,6 +57,11 @@ impl Dump {
         Ok(self.tables.iter().filter_map(DumpTable::create_statement).collect())
     }
 
+    /// What precedes the rows, since a row may leave out a column.
+    pub fn defaults(&self) -> Vec<Step> {
+        self.tables.iter().flat_map(DumpTable::defaults).collect()
+    }
+
     /// Values of the type `timestamptz` that have no zone are in UTC.
     pub fn rows(&self) -> Result<DumpRows<'_>, Error> {
         DumpRows::new(self)
@@ -87,7 +93,8 @@ impl Dump {
 /// The database of a USE statement.
 fn database_of(statement: &Statement) -> Option<String> {
     let name = std::str::from_utf8(statement.text.get("USE".len()..)?).ok()?;
-    Some(name.trim().trim_matches('`').replace("``", "`").to_lowercase())
+    let quote = if name.trim().starts_with('"') { "\"" } else { "`" };
+    Some(name.trim().trim_start_matches(quote).trim_end_matches(quote).replace(&quote.repeat(2), quote).to_lowercase())
 }
 
 /// True for a database in which MySQL keeps its own state.

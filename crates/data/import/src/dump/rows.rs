@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::counter::Counter;
 use super::insert::{Insert, InsertedRow, Literal};
 use super::statements::Statements;
 use super::table::{Destination, DumpTable};
@@ -16,6 +17,10 @@ pub struct RowShape {
     pub table: String,
     /// For each value of the INSERT. The values of computed columns have none.
     destinations: Vec<Option<Destination>>,
+    /// The number of values that the INSERT has.
+    width: usize,
+    /// The position of the value that the table's counter fills. It may follow those of the INSERT.
+    automatic: Option<usize>,
 }
 
 impl RowShape {
@@ -33,12 +38,23 @@ pub struct DumpRows<'a> {
     database: Option<String>,
     /// The shapes of the current database. A dump of SQLite has a statement for each row.
     shapes: BTreeMap<ShapeKey, Arc<RowShape>>,
+    /// The counters of the new tables, by [`RowShape::table`].
+    counters: BTreeMap<String, Counter>,
     insert: Option<(Insert, Option<Arc<RowShape>>)>,
 }
 
 impl<'a> DumpRows<'a> {
     pub(super) fn new(dump: &'a Dump) -> Result<DumpRows<'a>, Error> {
-        Ok(DumpRows { dump, statements: dump.statements()?, database: None, shapes: BTreeMap::new(), insert: None })
+        let new_tables = dump.tables.iter().filter(|table| table.existing.is_none());
+        let counters = new_tables.filter_map(|table| Some((table.sql_name(), table.counter.clone()?))).collect();
+        Ok(DumpRows {
+            dump,
+            counters,
+            statements: dump.statements()?,
+            database: None,
+            shapes: BTreeMap::new(),
+            insert: None,
+        })
     }
 
     /// The outer error ends the dump, and the inner one concerns only its row.
@@ -73,14 +89,21 @@ impl<'a> DumpRows<'a> {
         let unreadable = |why: String| Error::Unreadable(format!("line {}: {why}", first.line));
         let is_named = |table: &&DumpTable| table.name == insert.table && table.database == self.database;
         let table = self.dump.tables.iter().find(is_named).ok_or_else(|| unreadable("it names no table".to_owned()))?;
-        let names = key.1.clone().unwrap_or_else(|width| table.implied_columns(width));
+        let mut names = key.1.clone().unwrap_or_else(|width| table.implied_columns(width));
+        let width = names.len();
+        let automatic = self.counters.get(&table.sql_name()).map(|counter| counter.position_in(&mut names));
         let destinations = names.iter().map(|name| table.destination(name)).collect::<Result<_, _>>();
-        let shape = Arc::new(RowShape { table: table.sql_name(), destinations: destinations.map_err(unreadable)? });
+        let shape = Arc::new(RowShape {
+            table: table.sql_name(),
+            destinations: destinations.map_err(unreadable)?,
+            width,
+            automatic,
+        });
         Ok(self.shapes.entry(key).or_insert(shape).clone())
     }
 
-    fn convert(&self, shape: &RowShape, row: InsertedRow, raw: String) -> Result<Row, BadRow> {
-        let (line, expected, found) = (row.line, shape.destinations.len(), row.values.len());
+    fn convert(&mut self, shape: &RowShape, mut row: InsertedRow, raw: String) -> Result<Row, BadRow> {
+        let (line, expected, found) = (row.line, shape.width, row.values.len());
         if expected != found {
             return Err(BadRow {
                 line,
@@ -89,15 +112,20 @@ impl<'a> DumpRows<'a> {
                 raw,
             });
         }
-        let mut values = Vec::with_capacity(found);
+        if let Some((counter, position)) = self.counters.get_mut(&shape.table).zip(shape.automatic) {
+            counter.fill(&mut row.values, position);
+        }
+        let (mut values, mut defaults) = (Vec::with_capacity(found), Vec::new());
         for (destination, value) in shape.destinations.iter().zip(row.values) {
-            let Some(Destination { name, form }) = destination else { continue };
+            let Some(Destination { name, form, has_sequence }) = destination else { continue };
             let value = if is_null(&value, &self.dump.nulls) { Literal::Null } else { value };
+            defaults
+                .extend((value == Literal::Default || value == Literal::Null && *has_sequence).then_some(values.len()));
             match form.convert(value, self.dump.dialect, self.dump.encoding()) {
                 Ok(value) => values.push(value),
                 Err(problem) => return Err(BadRow { line, column: Some(name.clone()), problem, raw }),
             }
         }
-        Ok(Row { line, raw, values })
+        Ok(Row { line, raw, values, defaults })
     }
 }

@@ -1,13 +1,19 @@
 //! A table of a dump, and the statements that create it.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use encoding_rs::UTF_8;
 use sqlparser::ast::{Expr, ForeignKeyConstraint, Ident, IndexColumn, OrderBySort};
 
+use super::counter::Counter;
 use super::definition::{ColumnDefinition, Rule, TableDefinition, key_column, last_name};
-use super::expression::{constant, quote_name, quote_text, translate};
+use super::expression::{Operand, Scope, constant, quote_name, quote_text};
 use super::insert::Literal;
 use super::types::{ColumnType, Contents, Form};
 use crate::{Dialect, Kind, TableColumn};
+
+/// Bounds the expression of a generated column, which can double with each column that it uses.
+const EXPRESSION_BYTES_MAX: usize = 64 << 10;
 
 pub struct DumpTable {
     pub name: String,
@@ -22,9 +28,13 @@ pub struct DumpTable {
     pub(super) contents: Vec<Contents>,
     /// The columns of the table, if it exists already.
     pub(super) existing: Option<Vec<TableColumn>>,
+    /// As it is before the first row.
+    pub(super) counter: Option<Counter>,
+    /// The generated columns whose expression the server refuses.
+    pub(super) not_generated: BTreeSet<String>,
 }
 
-/// A statement that completes a table after its rows are loaded. The rows are usable without it.
+/// A statement that completes a table. The rows are usable without it.
 pub struct Step {
     /// For a message.
     pub subject: String,
@@ -37,6 +47,8 @@ pub struct Step {
 pub(super) struct Destination {
     pub name: String,
     pub form: Form,
+    /// NULL stands for the next value of the column's sequence.
+    pub has_sequence: bool,
 }
 
 impl DumpTable {
@@ -47,6 +59,18 @@ impl DumpTable {
     /// Loads the rows into a table that exists, and leaves its definition as it is.
     pub fn use_existing(&mut self, columns: Vec<TableColumn>) {
         self.existing = Some(columns);
+    }
+
+    /// The name of each generated column, and a statement that fails if the server cannot generate it. Roll that back.
+    pub fn generation_probes(&self) -> Vec<(String, String)> {
+        let probe =
+            |(name, sql): (&str, String)| Some((name.to_owned(), self.create_with(&BTreeMap::from([(name, sql)]))?));
+        self.expressions().into_iter().filter_map(probe).collect()
+    }
+
+    /// Makes a generated column an ordinary one.
+    pub fn do_not_generate(&mut self, column: String) {
+        self.not_generated.insert(column);
     }
 
     fn qualified(&self, name: &str) -> String {
@@ -70,7 +94,12 @@ impl DumpTable {
         let declared = self.columns().find(|(column, ..)| column.name == name);
         let Some(existing) = &self.existing else {
             let (column, _, ty) = declared.ok_or_else(missing)?;
-            return Ok(self.generation(column).is_none().then(|| Destination { name: name.to_owned(), form: ty.form }));
+            let is_generated = column.generated.is_some() && self.generations().contains_key(name);
+            return Ok((!is_generated).then(|| Destination {
+                name: name.to_owned(),
+                form: ty.form,
+                has_sequence: false,
+            }));
         };
         let column = existing.iter().find(|column| column.name.to_lowercase() == name).ok_or_else(missing)?;
         let form = match declared.map(|(.., ty)| ty.form) {
@@ -81,7 +110,11 @@ impl DumpTable {
             None if column.kind == Kind::Boolean && self.dialect == Dialect::MySql => Form::Bits(1),
             _ => Form::Text,
         };
-        Ok((!column.is_generated).then(|| Destination { name: column.name.clone(), form }))
+        Ok((!column.is_generated).then(|| Destination {
+            name: column.name.clone(),
+            form,
+            has_sequence: column.sequence.is_some(),
+        }))
     }
 
     fn columns(&self) -> impl Iterator<Item = (&ColumnDefinition, &Contents, ColumnType)> {
@@ -94,16 +127,45 @@ impl DumpTable {
         self.definition.as_ref().filter(|_| self.existing.is_none())
     }
 
-    /// A generated column without a type has no values that would reveal one.
-    fn generation(&self, column: &ColumnDefinition) -> Option<String> {
-        translate(column.generated.as_ref().filter(|_| !column.ty.name.is_empty())?, self.dialect)
+    fn scope(&self) -> Scope {
+        let columns = self
+            .columns()
+            .map(|(it, _, ty)| (it.name.clone(), Operand { sql: quote_name(&it.name), sql_type: ty.sql }));
+        Scope { dialect: self.dialect, columns: columns.collect() }
+    }
+
+    /// The translations of the generated columns. One may not name another, so it gets the other's expression instead.
+    fn expressions(&self) -> BTreeMap<&str, String> {
+        let (mut scope, mut expressions) = (self.scope(), BTreeMap::new());
+        let mut pending: Vec<_> =
+            self.columns().filter_map(|(it, _, ty)| Some((it, it.generated.as_ref()?, ty.sql))).collect();
+        scope.columns.retain(|name, _| pending.iter().all(|(column, ..)| column.name != *name));
+        // A generated column without a type has no values that would reveal one.
+        pending.retain(|(column, ..)| !column.ty.name.is_empty());
+        while let Some((position, sql)) = pending.iter().enumerate().find_map(|(position, (_, expr, ty))| {
+            Some((position, scope.assigned(expr, ty).filter(|sql| sql.len() <= EXPRESSION_BYTES_MAX)?))
+        }) {
+            let (column, _, sql_type) = pending.remove(position);
+            scope.columns.insert(column.name.clone(), Operand { sql: format!("{sql}::{sql_type}"), sql_type });
+            expressions.insert(column.name.as_str(), sql);
+        }
+        expressions
+    }
+
+    /// The expressions of the columns that the server generates.
+    fn generations(&self) -> BTreeMap<&str, String> {
+        self.expressions().into_iter().filter(|(name, _)| !self.not_generated.contains(*name)).collect()
     }
 
     pub(super) fn create_statement(&self) -> Option<String> {
+        self.create_with(&self.generations())
+    }
+
+    fn create_with(&self, generations: &BTreeMap<&str, String>) -> Option<String> {
         let table = self.new_table()?;
         let column = |(column, contents, ty): (&ColumnDefinition, &Contents, ColumnType)| {
             let mut sql = format!("{} {}", quote_name(&column.name), ty.sql);
-            if let Some(expr) = self.generation(column) {
+            if let Some(expr) = generations.get(column.name.as_str()) {
                 sql += &format!(" GENERATED ALWAYS AS ({expr}) STORED");
             } else if let Some(start) = first_id(table, column, contents, &ty) {
                 sql += &format!(" GENERATED BY DEFAULT AS IDENTITY (START WITH {start})");
@@ -121,17 +183,25 @@ impl DumpTable {
         let Some(table) = self.new_table() else {
             return vec![format!("table {} exists, and only its rows were loaded", self.name)];
         };
-        let mut notes = Vec::new();
+        let (mut notes, generations) = (Vec::new(), self.generations());
         for (column, contents, ty) in self.columns() {
             let mut note = |what: String| notes.push(format!("column {}.{} {what}", self.name, column.name));
             if ty.is_fallback {
                 note(format!("is declared as {}, but its values need the type {}", column.ty.name, ty.sql));
             }
+            if ty.is_unknown {
+                note(format!("has the unknown type {}, and became {}", column.ty.name, ty.sql));
+            }
             if column.not_null && contents.has_null {
                 note("is declared NOT NULL, but has NULL values".to_owned());
             }
-            if let Some(expr) = column.generated.as_ref().filter(|_| self.generation(column).is_none()) {
-                note(format!("is not computed, and has only the values that the dump has: {expr}"));
+            if let Some(expr) = column.generated.as_ref().filter(|_| !generations.contains_key(column.name.as_str())) {
+                let values = match self.not_generated.contains(&column.name) {
+                    _ if contents.is_given => "has only the values that the dump has",
+                    true => "stays NULL in new rows",
+                    false => "is NULL in every row",
+                };
+                note(format!("is not computed automatically, and {values}: {expr}"));
             }
             if column.auto_increment && first_id(table, column, contents, &ty).is_none() {
                 note("is not filled automatically, because its type has no larger value".to_owned());
@@ -140,15 +210,29 @@ impl DumpTable {
         notes
     }
 
+    pub(super) fn defaults(&self) -> Vec<Step> {
+        let scope = self.scope();
+        let step = |(column, _, ty): (&ColumnDefinition, &Contents, ColumnType)| {
+            let default = column.default.as_ref().filter(|expr| constant(expr) != Some(Literal::Null))?;
+            let value = match constant(default) {
+                Some(value) => ty.form.convert(value, self.dialect, UTF_8).ok().flatten().map(|it| quote_text(&it)),
+                None => scope.assigned(default, &ty.sql),
+            };
+            let sql = value.map(|value| self.alter(&format!("ALTER {} SET DEFAULT {value}", quote_name(&column.name))));
+            Some(self.step(&format!("DEFAULT {default} of column {}", column.name), sql))
+        };
+        self.columns().filter(|_| self.existing.is_none()).filter_map(step).collect()
+    }
+
     /// All but the foreign keys, which need the unique indexes of other tables.
     pub(super) fn steps(&self) -> Vec<Step> {
         let Some(table) = self.new_table() else { return Vec::new() };
         let mut steps: Vec<Step> = table.left_out.iter().map(|clause| self.step(clause, None)).collect();
-        self.columns().for_each(|(column, _, ty)| self.add_column_steps(column, &ty, &mut steps));
+        self.columns().for_each(|(column, contents, _)| self.add_column_steps(column, contents, &mut steps));
         for rule in &table.rules {
             match rule {
                 Rule::Check(expr) => {
-                    let add = translate(expr, self.dialect).map(|it| self.alter(&format!("ADD CHECK ({it})")));
+                    let add = self.scope().condition(expr).map(|it| self.alter(&format!("ADD CHECK ({it})")));
                     steps.push(self.step(&format!("CHECK ({expr})"), add));
                 }
                 Rule::Index { name, unique, columns, predicate } => {
@@ -176,16 +260,13 @@ impl DumpTable {
         format!("ALTER TABLE {} {action}", self.sql_name())
     }
 
-    fn add_column_steps(&self, column: &ColumnDefinition, ty: &ColumnType, steps: &mut Vec<Step>) {
+    fn add_column_steps(&self, column: &ColumnDefinition, contents: &Contents, steps: &mut Vec<Step>) {
         let (name, mut add) = (quote_name(&column.name), |what: &str, sql: Option<String>| {
             steps.push(self.step(&format!("{what} of column {}", column.name), sql));
         });
-        if let Some(default) = column.default.as_ref().filter(|expr| constant(expr) != Some(Literal::Null)) {
-            let value = match constant(default) {
-                Some(value) => ty.form.convert(value, self.dialect, UTF_8).ok().flatten().map(|it| quote_text(&it)),
-                None => translate(default, self.dialect),
-            };
-            add(&format!("DEFAULT {default}"), value.map(|it| self.alter(&format!("ALTER {name} SET DEFAULT {it}"))));
+        if self.not_generated.contains(&column.name) && !contents.is_given {
+            let value = self.expressions().remove(column.name.as_str());
+            add("the values", value.map(|value| format!("UPDATE {} SET {name} = {value}", self.sql_name())));
         }
         if column.ty.name == "enum" {
             let labels = column.ty.arguments.iter().map(|label| quote_text(label)).collect::<Vec<_>>().join(", ");
@@ -208,13 +289,13 @@ impl DumpTable {
             let sql = match &key.column.expr {
                 Expr::Function(_) if self.dialect == Dialect::MySql => quote_name(&key_column(key)),
                 Expr::Identifier(_) | Expr::Value(_) => quote_name(&key_column(key)),
-                expr => format!("({})", translate(expr, self.dialect)?),
+                expr => format!("({})", self.scope().value(expr)?),
             };
             Some(sql + order)
         };
         let keys = keys.iter().map(key).collect::<Option<Vec<_>>>()?.join(", ");
         let condition =
-            predicate.map_or(Some(String::new()), |it| Some(format!(" WHERE {}", translate(it, self.dialect)?)))?;
+            predicate.map_or(Some(String::new()), |it| Some(format!(" WHERE {}", self.scope().condition(it)?)))?;
         let (unique, name) = (if unique { "UNIQUE " } else { "" }, name.map(quote_name).unwrap_or_default());
         Some(format!("CREATE {unique}INDEX {name} ON {} ({keys}){condition}", self.sql_name()))
     }

@@ -22,6 +22,8 @@ pub struct DeclaredType {
 #[derive(Clone, Debug, Default)]
 pub struct Contents {
     pub has_null: bool,
+    /// The dump gives the column a value or NULL in some row.
+    pub is_given: bool,
     /// The smallest and the largest integer.
     pub integers: Option<(i128, i128)>,
     has_fraction: bool,
@@ -48,11 +50,15 @@ pub struct ColumnType {
     pub form: Form,
     /// The values have ruled out the type that the declaration suggests.
     pub is_fallback: bool,
+    /// The declared type has no translation.
+    pub is_unknown: bool,
 }
 
 impl Contents {
     pub fn note(&mut self, value: &Literal, declared: &DeclaredType, dialect: Dialect) {
+        self.is_given |= *value != Literal::Default;
         match value {
+            Literal::Default => {}
             Literal::Null => self.has_null = true,
             Literal::Blob(_) => self.has_binary = true,
             Literal::Number(text) => match text.parse::<i128>() {
@@ -63,7 +69,7 @@ impl Contents {
             Literal::Text(text) if declared.name == "time" => {
                 self.has_duration |= !matches!(text[..], [b'0' | b'1', _, b':', ..] | [b'2', b'0'..=b'3', b':', ..]);
             }
-            Literal::Text(_) => {}
+            Literal::Text(text) => self.has_binary |= text.contains(&0),
         }
     }
 
@@ -71,8 +77,8 @@ impl Contents {
         let Ok(text) = std::str::from_utf8(bytes) else { return self.has_binary = true };
         self.has_text = true;
         let is_iso = !self.has_other_text && matches!(bytes, [b'0'..=b'9', _, _, _, b'-', _, _, b'-', ..]);
-        match is_iso.then(|| date::parse(text)).flatten() {
-            Some(date) => self.dates = self.dates.max(date.precision),
+        match is_iso.then(|| date::precision(text)).flatten() {
+            Some(precision) => self.dates = self.dates.max(precision),
             None => self.has_other_text = true,
         }
     }
@@ -85,15 +91,20 @@ impl Contents {
 
 impl ColumnType {
     pub fn of(declared: &DeclaredType, contents: &Contents, dialect: Dialect) -> ColumnType {
-        let choose = if dialect == Dialect::MySql { mysql_type } else { sqlite_type };
-        let sql = choose(declared, contents);
-        let is_fallback = !declared.name.is_empty() && sql != choose(declared, &Contents::default());
+        let choose = |contents: &Contents| match dialect {
+            Dialect::MySql => mysql_type(declared, contents),
+            Dialect::Sqlite => Some(sqlite_type(declared, contents)),
+        };
+        let sql = choose(contents);
+        let (is_fallback, is_unknown) =
+            (!declared.name.is_empty() && sql != choose(&Contents::default()), sql.is_none());
+        let sql = sql.unwrap_or_else(|| if contents.has_binary { "bytea" } else { "text" }.to_owned());
         let form = match sql.as_str() {
             "bytea" => Form::Binary,
             _ if dialect == Dialect::MySql && declared.name == "bit" => Form::Bits(bit_count(declared)),
             _ => Form::Text,
         };
-        ColumnType { sql, form, is_fallback }
+        ColumnType { sql, form, is_fallback, is_unknown }
     }
 }
 
@@ -101,13 +112,31 @@ fn bit_count(declared: &DeclaredType) -> usize {
     declared.arguments.first().and_then(|count| count.parse().ok()).unwrap_or(1).min(64)
 }
 
-fn mysql_type(declared: &DeclaredType, contents: &Contents) -> String {
+/// The usual name of a type of MySQL or MariaDB.
+fn without_synonym(name: &str) -> &str {
+    let mut words = name.split(' ');
+    match (words.next().unwrap_or_default(), words.next()) {
+        ("long", Some("varbinary")) | ("char", Some("byte")) | ("raw", _) => "blob",
+        ("long" | "clob", _) => "text",
+        ("national" | "nchar" | "nvarchar" | "character" | "varcharacter" | "varchar2", _) => "varchar",
+        ("int1", _) => "tinyint",
+        ("int2", _) => "smallint",
+        ("int3" | "middleint", _) => "mediumint",
+        ("int4", _) => "int",
+        ("int8", _) => "bigint",
+        ("float4" | "float8", _) => "double",
+        ("fixed" | "number", _) => "decimal",
+        (first, _) => first,
+    }
+}
+
+fn mysql_type(declared: &DeclaredType, contents: &Contents) -> Option<String> {
     let DeclaredType { name, arguments, is_unsigned } = declared;
     let sized =
         |name: &str| if arguments.is_empty() { name.to_owned() } else { format!("{name}({})", arguments.join(",")) };
     let has_sizes = arguments.iter().all(|argument| argument.parse::<u32>().is_ok_and(|size| size < 1 << 20));
     let is_flag = name.starts_with("bool") || name == "tinyint" && arguments[..] == ["1"];
-    let sql = match name.split(' ').next().unwrap_or_default() {
+    let sql = match without_synonym(name) {
         _ if is_flag && contents.has_only_integers_within(0, 1) => "boolean",
         "smallint" if *is_unsigned => "integer",
         "int" | "integer" if *is_unsigned => "bigint",
@@ -115,12 +144,12 @@ fn mysql_type(declared: &DeclaredType, contents: &Contents) -> String {
         "mediumint" | "int" | "integer" => "integer",
         "bigint" | "serial" if contents.integers.is_some_and(|(_, max)| max > i64::MAX.into()) => "numeric(20)",
         "bigint" | "serial" => "bigint",
-        "decimal" | "numeric" | "dec" if has_sizes => return sized("numeric"),
+        "decimal" | "numeric" | "dec" if has_sizes => return Some(sized("numeric")),
         // A dump has the decimal digits that MySQL shows, and `real` would round some of them.
         "float" | "double" | "real" => "double precision",
         "bit" if bit_count(declared) == 1 => "boolean",
-        "bit" => return format!("bit({})", bit_count(declared)),
-        "char" | "varchar" if has_sizes && arguments[..] != ["0"] => return sized("varchar"),
+        "bit" => return Some(format!("bit({})", bit_count(declared))),
+        "char" | "varchar" if has_sizes && arguments[..] != ["0"] => return Some(sized("varchar")),
         "char" | "varchar" | "tinytext" | "text" | "mediumtext" | "longtext" | "enum" | "set" => "text",
         "time" if contents.has_duration => "interval",
         "datetime" => "timestamp",
@@ -128,10 +157,12 @@ fn mysql_type(declared: &DeclaredType, contents: &Contents) -> String {
         "json" => "jsonb",
         "inet4" | "inet6" => "inet",
         same @ ("date" | "time" | "uuid") => same,
-        // The blobs, and the spatial and vector types.
-        _ => "bytea",
+        "binary" | "varbinary" | "tinyblob" | "blob" | "mediumblob" | "longblob" | "vector" => "bytea",
+        "geometry" | "point" | "linestring" | "polygon" | "geometrycollection" | "geomcollection" => "bytea",
+        "multipoint" | "multilinestring" | "multipolygon" => "bytea",
+        _ => return None,
     };
-    sql.to_owned()
+    Some(sql.to_owned())
 }
 
 /// The declaration is read by the rules of SQLite's type affinity.
@@ -164,7 +195,7 @@ impl Form {
         encoding: &'static Encoding,
     ) -> Result<Option<String>, String> {
         let bytes = match value {
-            Literal::Null => return Ok(None),
+            Literal::Null | Literal::Default => return Ok(None),
             Literal::Number(text) if dialect == Dialect::Sqlite => shortest(text).into_bytes(),
             Literal::Number(text) => match (self, text.parse::<u64>()) {
                 (Form::Bits(_), Ok(number)) => number.to_be_bytes().to_vec(),

@@ -4,9 +4,8 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use import::BadRow;
+use import::{BadRow, DelimitedWriter};
 
-use super::export::csv_line;
 use crate::verb::Failure;
 
 pub struct BadRows {
@@ -26,7 +25,9 @@ impl BadRows {
         self.count += 1;
         let line = row.line.to_string();
         let fields = [Some(line.as_str()), row.column.as_deref(), Some(&row.problem), Some(&row.raw)];
-        self.file.write_all(csv_line(fields, ',').as_bytes()).map_err(|error| unwritable(&self.path, &error))
+        self.file
+            .write_all(DelimitedWriter::CSV.row(&fields).as_bytes())
+            .map_err(|error| unwritable(&self.path, &error))
     }
 
     /// Returns a note for the user if any row was skipped.

@@ -6,45 +6,66 @@ use import::{Dump, RowShape, Step};
 use tokio_postgres::Client;
 
 use super::load::Loader;
-use super::table;
+use super::table::{self, Table};
 use crate::connect;
 use crate::verb::Failure;
 
-/// Runs within the import's transaction. Returns the notes for the user.
-pub async fn load(client: &Client, mut dump: Dump, loader: &mut Loader<'_>) -> Result<Vec<String>, Failure> {
+/// Runs within the import's transaction. Returns the notes for the user, and the tables that existed before.
+pub async fn load(
+    client: &Client,
+    mut dump: Dump,
+    loader: &mut Loader<'_>,
+) -> Result<(Vec<String>, Vec<Table>), Failure> {
     let describe = |error| connect::describe(&error);
     client
-        .batch_execute("SET LOCAL TIME ZONE 'UTC'; SET LOCAL client_min_messages = warning")
+        .batch_execute("SET LOCAL TIME ZONE 'UTC'; SET LOCAL DateStyle = ISO; SET LOCAL client_min_messages = warning")
         .await
         .map_err(describe)?;
+    let mut existing = Vec::new();
     for table in &mut dump.tables {
-        if let Some(columns) = table::columns(client, &table.sql_name()).await.map_err(describe)? {
-            table.use_existing(columns);
+        if let Some(found) = table::find(client, &table.sql_name()).await.map_err(describe)? {
+            table.use_existing(found.columns.clone());
+            existing.push(found);
+        }
+        for (column, probe) in table.generation_probes() {
+            if attempt(client, &format!("{probe}; ROLLBACK TO step")).await?.is_some() {
+                table.do_not_generate(column);
+            }
         }
     }
     for statement in dump.create_statements().map_err(|error| loader.unreadable(error))? {
         let failed = |error| loader.unreadable(format_args!("{}: {statement}", describe(error).0));
         client.batch_execute(&statement).await.map_err(failed)?;
     }
+    let mut notes = dump.notes();
+    run_steps(client, dump.defaults(), &mut notes).await?;
     let (mut rows, mut current) = (dump.rows().map_err(|error| loader.unreadable(error))?, None::<Arc<RowShape>>);
     while let Some((shape, row)) = rows.next_row().map_err(|error| loader.unreadable(error))? {
         if current.as_ref().is_none_or(|current| !Arc::ptr_eq(current, &shape)) {
-            loader.switch_to(table::copy_statement(&shape.table, shape.columns())).await?;
+            loader.switch_to(table::destination(&shape.table, shape.columns())).await?;
             current = Some(shape);
         }
         loader.add(row).await?;
     }
     loader.flush().await?;
-    let mut notes = dump.notes();
-    for step in dump.steps() {
-        notes.extend(attempt(client, &step).await?.map(|why| format!("left out {}: {why}", step.subject)));
-    }
-    Ok(notes)
+    run_steps(client, dump.steps(), &mut notes).await?;
+    Ok((notes, existing))
 }
 
-/// Returns why the step was left out, if it was. Old data often violates constraints that its system did not check.
-async fn attempt(client: &Client, step: &Step) -> Result<Option<String>, Failure> {
-    let Some(sql) = &step.sql else { return Ok(Some("it has no translation".to_owned())) };
+/// A step that fails costs only a note. Old data often violates constraints that its system did not check.
+async fn run_steps(client: &Client, steps: Vec<Step>, notes: &mut Vec<String>) -> Result<(), Failure> {
+    for Step { subject, sql } in steps {
+        let refusal = match sql {
+            Some(sql) => attempt(client, &sql).await?,
+            None => Some("it has no translation".to_owned()),
+        };
+        notes.extend(refusal.map(|why| format!("left out {subject}: {why}")));
+    }
+    Ok(())
+}
+
+/// Runs statements under the savepoint `step`. Returns why the server has refused them, if it has.
+async fn attempt(client: &Client, sql: &str) -> Result<Option<String>, Failure> {
     let Err(error) = client.batch_execute(&format!("SAVEPOINT step; {sql}; RELEASE step")).await else {
         return Ok(None);
     };

@@ -1,13 +1,14 @@
 //! `cairn export`: the rows of a table or a query, streamed to a file.
 
 use std::fs::File;
-use std::io::{BufWriter, Write};
+use std::io::{BufWriter, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use futures::TryStreamExt;
+use import::{DelimitedWriter, Shape};
 use tokio_postgres::{Client, SimpleQueryMessage};
 
-use super::{counted, quoted_name};
+use super::{counted, quoted_name, table};
 use crate::connect::{self, Target};
 use crate::verb::Failure;
 
@@ -16,6 +17,8 @@ use crate::verb::Failure;
 const SESSION: &str = "SET DateStyle = ISO; SET IntervalStyle = postgres; SET extra_float_digits = 1; \
     SET bytea_output = hex; \
     SET default_transaction_read_only = on; SET client_min_messages = error";
+
+const NULL_ROWS: &str = "note: some rows have only NULLs; to import them, use --keep-empty-rows";
 
 /// Write a table or the result of a query to a CSV, TSV, JSON Lines or Parquet file
 #[derive(clap::Args)]
@@ -32,6 +35,9 @@ pub struct Arguments {
     /// The file's format [default: by its extension, and csv for -]
     #[arg(long, value_enum)]
     format: Option<Format>,
+    /// Make CSV or TSV safe for spreadsheets: add a byte order mark, and an apostrophe before text that looks like a formula
+    #[arg(long)]
+    spreadsheet: bool,
     #[command(flatten)]
     target: Target,
 }
@@ -45,6 +51,19 @@ enum Format {
     Parquet,
 }
 
+#[derive(Clone, Copy)]
+enum Writer {
+    Delimited(DelimitedWriter),
+    JsonLines,
+    Parquet,
+}
+
+struct Written {
+    rows: u64,
+    /// The names of the columns, if a row of CSV or TSV has only NULLs. An import keeps it only under a special header.
+    null_rows_under: Option<Vec<String>>,
+}
+
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let (path, is_stdout) = (&arguments.file, arguments.file == Path::new("-"));
     let by_extension = || clap::ValueEnum::from_str(path.extension()?.to_str()?, true).ok();
@@ -54,6 +73,14 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             path.display()
         ))
     })?;
+    let delimited = |separator| DelimitedWriter { separator, is_for_spreadsheet: arguments.spreadsheet };
+    let writer = match format {
+        Format::Csv => Writer::Delimited(delimited(',')),
+        Format::Tsv => Writer::Delimited(delimited('\t')),
+        _ if arguments.spreadsheet => return Err(Failure::new("--spreadsheet applies only to CSV and TSV")),
+        Format::Jsonl => Writer::JsonLines,
+        Format::Parquet => Writer::Parquet,
+    };
     let query = match &arguments.table {
         Some(table) => format!("SELECT * FROM {}", quoted_name(table)),
         None => arguments.query.as_deref().unwrap_or_default().trim_end_matches([';', ' ', '\n']).to_owned(),
@@ -63,23 +90,32 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
         if is_stdout || path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
             let stream: Box<dyn Write + Send> =
                 if is_stdout { Box::new(std::io::stdout()) } else { Box::new(File::create(path)?) };
-            return write_rows(client, &query, format, stream).await.map(drop);
+            if write_rows(client, &query, writer, stream).await?.null_rows_under.is_some() {
+                eprintln!("{NULL_ROWS}");
+            }
+            return Ok(());
         }
-        let count = write_file(client, &query, format, path).await?;
+        let count = write_file(client, &query, writer, path).await?;
         println!("exported {} to {}", counted(count, "row"), path.display());
         Ok(())
     })
 }
 
 /// The file appears only when it is complete.
-async fn write_file(client: &Client, query: &str, format: Format, path: &Path) -> Result<u64, Failure> {
+async fn write_file(client: &Client, query: &str, writer: Writer, path: &Path) -> Result<u64, Failure> {
     let partial = path.with_added_extension("partial");
     let write = async {
-        let file = File::create(&partial)?;
-        let count = write_rows(client, query, format, &file).await?;
+        let mut file = File::create(&partial)?;
+        let Written { rows, null_rows_under } = write_rows(client, query, writer, &file).await?;
+        if let (Writer::Delimited(writer), Some(names)) = (writer, null_rows_under) {
+            match writer.header_for_null_rows(&names) {
+                Some(header) => file = replace_header(&partial, &writer.header(&names), &header)?,
+                None => eprintln!("{NULL_ROWS}"),
+            }
+        }
         file.sync_all()?;
         std::fs::rename(&partial, path)?;
-        Ok(count)
+        Ok(rows)
     };
     write.await.map_err(|Failure(why)| {
         let _may_not_exist = std::fs::remove_file(&partial);
@@ -87,46 +123,75 @@ async fn write_file(client: &Client, query: &str, format: Format, path: &Path) -
     })
 }
 
-async fn write_rows(client: &Client, query: &str, format: Format, out: impl Write + Send) -> Result<u64, Failure> {
-    let describe = |error| connect::describe(&error);
-    client.batch_execute(SESSION).await.map_err(describe)?;
+fn replace_header(path: &Path, old: &str, new: &str) -> std::io::Result<File> {
+    let mut rows = File::open(path)?;
+    rows.seek(SeekFrom::Start(old.len() as u64))?;
+    std::fs::remove_file(path)?;
+    let mut file = File::create_new(path)?;
+    file.write_all(new.as_bytes())?;
+    std::io::copy(&mut rows, &mut file).map(|_| file)
+}
+
+async fn write_rows(client: &Client, query: &str, writer: Writer, out: impl Write + Send) -> Result<Written, Failure> {
+    client.batch_execute(SESSION).await.map_err(|error| connect::describe(&error))?;
     // The subquery admits exactly one statement. The line break ends a comment in it.
-    let output = if format == Format::Jsonl { "row_to_json(exported.*)" } else { "*" };
-    let query = format!("SELECT {output} FROM ({query}\n) AS exported");
-    if format == Format::Parquet {
+    let (from, out) = (format!("FROM ({query}\n) AS exported"), BufWriter::new(out));
+    let rows = match writer {
+        Writer::Delimited(writer) => return write_delimited(client, &from, writer, out).await,
+        Writer::JsonLines => write_json_lines(client, &from, out).await?,
         #[cfg(feature = "parquet")]
-        return super::parquet::write(client, &query, BufWriter::new(out)).await;
+        Writer::Parquet => super::parquet::write(client, &format!("SELECT * {from}"), out).await?,
         #[cfg(not(feature = "parquet"))]
-        return Err(import::Error::MissingFeature("parquet").into());
-    }
-    let mut messages = std::pin::pin!(client.simple_query_raw(&query).await.map_err(describe)?);
-    let (mut out, separator, mut count) = (BufWriter::new(out), if format == Format::Tsv { '\t' } else { ',' }, 0);
+        Writer::Parquet => return Err(import::Error::MissingFeature("parquet").into()),
+    };
+    Ok(Written { rows, null_rows_under: None })
+}
+
+async fn write_delimited(
+    client: &Client,
+    from: &str,
+    writer: DelimitedWriter,
+    mut out: impl Write,
+) -> Result<Written, Failure> {
+    let describe = |error| connect::describe(&error);
+    let mut messages = std::pin::pin!(client.simple_query_raw(&format!("SELECT * {from}")).await.map_err(describe)?);
+    let (mut names, mut rows, mut has_null_row) = (Vec::new(), 0, false);
     while let Some(message) = messages.try_next().await.map_err(describe)? {
-        count += u64::from(matches!(message, SimpleQueryMessage::Row(_)));
-        let line = match (message, format) {
-            // A value of type json keeps the line breaks between its tokens.
-            (SimpleQueryMessage::Row(row), Format::Jsonl) => {
-                row.get(0).unwrap_or_default().replace(['\r', '\n'], " ") + "\n"
+        let line = match message {
+            SimpleQueryMessage::RowDescription(columns) => {
+                names = columns.iter().map(|column| column.name().to_owned()).collect();
+                writer.header(&names)
             }
-            (SimpleQueryMessage::Row(row), _) => csv_line((0..row.len()).map(|at| row.get(at)), separator),
-            (SimpleQueryMessage::RowDescription(columns), Format::Csv | Format::Tsv) => {
-                csv_line(columns.iter().map(|column| Some(column.name())), separator)
+            SimpleQueryMessage::Row(row) => {
+                let values: Vec<Option<&str>> = (0..row.len()).map(|at| row.get(at)).collect();
+                has_null_row |= values.iter().all(Option::is_none);
+                rows += 1;
+                writer.row(&values)
             }
             _ => continue,
         };
         out.write_all(line.as_bytes())?;
     }
     out.flush()?;
-    Ok(count)
+    Ok(Written { rows, null_rows_under: has_null_row.then_some(names) })
 }
 
-/// NULL is an empty field, and the empty string is quoted. So are outer spaces, which `cairn import` would drop.
-pub(super) fn csv_line<'a>(fields: impl IntoIterator<Item = Option<&'a str>>, separator: char) -> String {
-    let field = |value: Option<&str>| match value {
-        Some(text) if text.is_empty() || text.trim() != text || text.contains([separator, '"', '\r', '\n']) => {
-            format!("\"{}\"", text.replace('"', "\"\""))
+async fn write_json_lines(client: &Client, from: &str, mut out: impl Write) -> Result<u64, Failure> {
+    let describe = |error| connect::describe(&error);
+    let statement = client.prepare(&format!("SELECT * {from}")).await.map_err(describe)?;
+    let shapes: Vec<Shape> = statement.columns().iter().map(|column| table::shape_of(column.type_())).collect();
+    // The text forms show whether the JSON of a nested value has lost anything.
+    let texts = if shapes.iter().any(Shape::is_nested) { ", exported.*" } else { "" };
+    let query = format!("SELECT pg_catalog.row_to_json(exported.*){texts} {from}");
+    let mut messages = std::pin::pin!(client.simple_query_raw(&query).await.map_err(describe)?);
+    let mut rows = 0;
+    while let Some(message) = messages.try_next().await.map_err(describe)? {
+        if let SimpleQueryMessage::Row(row) = message {
+            let columns = shapes.iter().zip((1..row.len()).map(|at| row.get(at)));
+            out.write_all(import::json_line(row.get(0).unwrap_or_default(), columns).as_bytes())?;
+            rows += 1;
         }
-        value => value.unwrap_or_default().to_owned(),
-    };
-    fields.into_iter().map(field).collect::<Vec<_>>().join(&separator.to_string()) + "\n"
+    }
+    out.flush()?;
+    Ok(rows)
 }

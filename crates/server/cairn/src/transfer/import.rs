@@ -4,12 +4,13 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use import::{Contents, DateOrder, DecimalMark, Dialect, Header, Options, Plan, Source, identifier};
+use import::{Contents, DateOrder, DecimalMark, Dialect, Header, Options, Plan, Quoting, Source, Totals, identifier};
 use tempfile::NamedTempFile;
 use tokio_postgres::Client;
 
 use super::load::Loader;
-use super::{counted, quoted_name, table, unreadable};
+use super::table::{self, Table};
+use super::{counted, quoted_name, sequences, unreadable};
 use crate::connect::{self, Target};
 use crate::verb::Failure;
 
@@ -30,9 +31,12 @@ pub struct Arguments {
     /// The file's encoding, such as windows-1251 or shift_jis
     #[arg(long, value_name = "NAME")]
     encoding: Option<String>,
-    /// The character between fields, or "tab"
+    /// The character between fields, "tab", or "none" for a file of one column
     #[arg(long, value_name = "CHAR", value_parser = separator)]
     separator: Option<char>,
+    /// How values are protected: by double quotes, by backslashes as COPY and MySQL write them, or not at all
+    #[arg(long, value_name = "STYLE", value_parser = ["csv", "backslash", "none"])]
+    quoting: Option<String>,
     /// The line that has the column names; the lines above it are skipped
     #[arg(long, value_name = "LINE", value_parser = clap::value_parser!(u64).range(1..))]
     header: Option<u64>,
@@ -51,6 +55,15 @@ pub struct Arguments {
     /// Load this column as it is written; may be repeated
     #[arg(long, value_name = "COLUMN")]
     text: Vec<String>,
+    /// Leave out this column of the file; may be repeated
+    #[arg(long, value_name = "COLUMN")]
+    skip_column: Vec<String>,
+    /// What to do with a last row that begins with a word such as Total
+    #[arg(long, value_name = "ACTION", value_parser = ["skip", "load"])]
+    totals: Option<String>,
+    /// Load a row whose fields are all empty as a row of NULLs
+    #[arg(long)]
+    keep_empty_rows: bool,
     /// The system that wrote a dump, if the dump does not say
     #[arg(long, value_name = "SYSTEM", value_parser = ["mysql", "sqlite"])]
     dialect: Option<String>,
@@ -59,8 +72,12 @@ pub struct Arguments {
 }
 
 fn separator(text: &str) -> Result<char, &'static str> {
-    let letter = if matches!(text, "tab" | "\\t") { Some('\t') } else { text.parse().ok() };
-    letter.filter(|letter| !matches!(letter, '"' | '\r' | '\n')).ok_or("it must be one character, or \"tab\"")
+    let letter = match text {
+        "tab" | "\\t" => Some('\t'),
+        "none" => Some(import::NO_SEPARATOR),
+        _ => text.parse().ok(),
+    };
+    letter.filter(|letter| !matches!(letter, '"' | '\r' | '\n')).ok_or("it must be one character, \"tab\" or \"none\"")
 }
 
 impl Arguments {
@@ -75,6 +92,15 @@ impl Arguments {
             date_order: self.date_order.as_deref().map(order),
             nulls: self.null.clone(),
             text_columns: self.text.clone(),
+            skipped_columns: self.skip_column.clone(),
+            quoting: self.quoting.as_deref().map(|style| match style {
+                "csv" => Quoting::Csv,
+                "backslash" => Quoting::Backslash,
+                _ => Quoting::None,
+            }),
+            totals: self.totals.as_deref().map(|action| if action == "skip" { Totals::Skip } else { Totals::Load }),
+            keeps_empty_rows: self.keep_empty_rows,
+            skips_bad_rows: self.skip_bad_rows.is_some(),
         }
     }
 
@@ -94,6 +120,10 @@ impl Arguments {
             ("--separator", self.separator.is_some(), is_text),
             ("--header", self.header.is_some(), is_text),
             ("--no-header", self.no_header, is_text),
+            ("--quoting", self.quoting.is_some(), is_text),
+            ("--totals", self.totals.is_some(), is_text),
+            ("--keep-empty-rows", self.keep_empty_rows, is_text),
+            ("--skip-column", !self.skip_column.is_empty(), !is_dump),
             ("--encoding", self.encoding.is_some(), is_text || is_dump),
             ("--table", self.table.is_some(), !is_dump),
             ("--decimal-mark", self.decimal_mark.is_some(), !is_dump),
@@ -147,20 +177,24 @@ async fn import_table(client: &Client, arguments: &Arguments, source: &Source) -
     let name = Some(arguments.table()).filter(|name| !name.is_empty());
     let name = name.ok_or_else(|| arguments.unreadable("name the table with --table"))?;
     let table = quoted_name(&name);
-    let existing = table::columns(client, &table).await.map_err(|error| connect::describe(&error))?;
-    let plan = Plan::of(source, &arguments.options(), existing.as_deref()).map_err(|it| arguments.unreadable(it))?;
+    let mut existing = table::find(client, &table).await.map_err(|error| connect::describe(&error))?;
+    let columns = existing.as_ref().map(|table| &table.columns[..]);
+    let plan = Plan::of(source, &arguments.options(), columns).map_err(|it| arguments.unreadable(it))?;
     let mut loader = begin(client, arguments, source).await?;
     let create = existing.is_none().then(|| table::create_statement(&table, &plan.columns));
     if let Some(create) = &create {
         execute(client, create).await?;
     }
-    loader.switch_to(table::copy_statement(&table, plan.columns.iter().map(|column| column.name.as_str()))).await?;
+    loader.switch_to(table::destination(&table, plan.columns.iter().map(|column| column.name.as_str()))).await?;
     let mut rows = plan.rows().map_err(|error| arguments.unreadable(error))?;
     while let Some(row) = rows.next_row().map_err(|error| arguments.unreadable(error))? {
         loader.add(row).await?;
     }
     loader.flush().await?;
-    let loaded = commit(client, loader, &plan.notes).await?;
+    if let Some(table) = &mut existing {
+        table.columns.retain(|column| plan.columns.iter().any(|loaded| loaded.name == column.name));
+    }
+    let loaded = commit(client, loader, &plan.notes, existing.as_slice()).await?;
     create.iter().for_each(|create| println!("{create}"));
     println!("imported {} into {name}", counted(loaded, "row"));
     Ok(())
@@ -170,8 +204,8 @@ async fn import_table(client: &Client, arguments: &Arguments, source: &Source) -
 async fn import_dump(client: &Client, arguments: &Arguments, source: &Source, dialect: Dialect) -> Result<(), Failure> {
     let dump = import::Dump::of(source, dialect, &arguments.options()).map_err(|error| arguments.unreadable(error))?;
     let (tables, mut loader) = (dump.tables.len() as u64, begin(client, arguments, source).await?);
-    let notes = super::dump::load(client, dump, &mut loader).await?;
-    let loaded = commit(client, loader, &notes).await?;
+    let (notes, existing) = super::dump::load(client, dump, &mut loader).await?;
+    let loaded = commit(client, loader, &notes, &existing).await?;
     println!("imported {} into {}", counted(loaded, "row"), counted(tables, "table"));
     Ok(())
 }
@@ -182,11 +216,14 @@ async fn begin<'a>(client: &'a Client, arguments: &'a Arguments, source: &'a Sou
     execute(client, "BEGIN ISOLATION LEVEL READ COMMITTED").await.map(|()| loader)
 }
 
-/// Prints the notes, and returns the number of rows.
-async fn commit(client: &Client, loader: Loader<'_>, notes: &[String]) -> Result<u64, Failure> {
+/// Advances the sequences of the tables that existed, prints the notes, and returns the number of rows.
+async fn commit(client: &Client, loader: Loader<'_>, notes: &[String], existing: &[Table]) -> Result<u64, Failure> {
     let (loaded, skipped) = loader.finish()?;
     execute(client, "COMMIT").await?;
     notes.iter().chain(&skipped).for_each(|note| eprintln!("note: {note}"));
+    for table in existing {
+        sequences::advance(client, table).await.iter().for_each(|note| eprintln!("note: {note}"));
+    }
     Ok(loaded)
 }
 

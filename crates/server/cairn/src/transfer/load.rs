@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::SinkExt;
 use import::{BadRow, Row, Source};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use postgres_protocol::escape::escape_literal;
 use tokio_postgres::error::{DbError, SqlState};
 use tokio_postgres::{Client, Error};
 
@@ -17,6 +18,9 @@ use crate::verb::Failure;
 /// The size of the rows that one COPY sends.
 const BATCH_BYTES: usize = 4 << 20;
 
+/// The number of values that one INSERT sends.
+const INSERT_VALUES: usize = 5_000;
+
 /// Loads rows in batches, within an open transaction.
 pub struct Loader<'a> {
     client: &'a Client,
@@ -26,8 +30,8 @@ pub struct Loader<'a> {
     /// Without it, the first bad row fails the import.
     bad_rows: Option<BadRows>,
     bar: ProgressBar,
-    /// The COPY statement of the batch.
-    copy: String,
+    /// The table and the columns of the batch, as SQL.
+    destination: String,
     batch: Vec<Row>,
     batch_bytes: usize,
     /// Rows that reference a missing row of their own table. That row may come later in the file.
@@ -44,14 +48,14 @@ impl<'a> Loader<'a> {
     ) -> Result<Self, Failure> {
         let style = ProgressStyle::with_template("{bar:40} {percent:>3}% {bytes_per_sec} {eta}")?;
         let bar = ProgressBar::new(source.length()).with_style(style).with_finish(ProgressFinish::AndClear);
-        let (bad_rows, copy, batch) = (bad_rows.map(BadRows::create).transpose()?, String::new(), Vec::new());
+        let (bad_rows, destination, batch) = (bad_rows.map(BadRows::create).transpose()?, String::new(), Vec::new());
         Ok(Loader {
             client,
             file,
             source,
             bad_rows,
             bar,
-            copy,
+            destination,
             batch,
             batch_bytes: 0,
             postponed: Vec::new(),
@@ -63,9 +67,9 @@ impl<'a> Loader<'a> {
         unreadable(self.file, error)
     }
 
-    /// Sets the COPY statement for the rows that follow.
-    pub async fn switch_to(&mut self, copy: String) -> Result<(), Failure> {
-        self.flush().await.map(|()| self.copy = copy)
+    /// Sets the table and the columns for the rows that follow.
+    pub async fn switch_to(&mut self, destination: String) -> Result<(), Failure> {
+        self.flush().await.map(|()| self.destination = destination)
     }
 
     pub async fn add(&mut self, row: Result<Row, BadRow>) -> Result<(), Failure> {
@@ -137,10 +141,28 @@ impl<'a> Loader<'a> {
 
     async fn copy_or_roll_back(&self, rows: &[Row]) -> Result<u64, Error> {
         self.client.batch_execute("SAVEPOINT batch").await?;
-        let copied = self.copy(rows).await;
+        let needs_defaults = rows.iter().any(|row| !row.defaults.is_empty());
+        let copied = if needs_defaults { self.insert(rows).await } else { self.copy(rows).await };
         let end = if copied.is_ok() { "RELEASE batch" } else { "ROLLBACK TO batch; RELEASE batch" };
         let ended = self.client.batch_execute(end).await;
         copied.and_then(|count| ended.map(|()| count))
+    }
+
+    /// COPY cannot ask for the default of a column in only some of its rows.
+    async fn insert(&self, rows: &[Row]) -> Result<u64, Error> {
+        let tuple = |row: &Row| {
+            let literal = |value: &Option<String>| value.as_deref().map_or("NULL".to_owned(), escape_literal);
+            let mut values: Vec<String> = row.values.iter().map(literal).collect();
+            row.defaults.iter().for_each(|position| values[*position] = "DEFAULT".to_owned());
+            format!("({})", values.join(","))
+        };
+        let mut count = 0;
+        for rows in rows.chunks(INSERT_VALUES.div_ceil(rows[0].values.len())) {
+            let tuples = rows.iter().map(tuple).collect::<Vec<_>>().join(",");
+            let insert = format!("INSERT INTO {} OVERRIDING SYSTEM VALUE VALUES {tuples}", self.destination);
+            count += self.client.execute(&insert, &[]).await?;
+        }
+        Ok(count)
     }
 
     async fn copy(&self, rows: &[Row]) -> Result<u64, Error> {
@@ -156,7 +178,8 @@ impl<'a> Loader<'a> {
             }
             data.push('\n');
         }
-        let mut sink = std::pin::pin!(self.client.copy_in(&self.copy).await?);
+        let copy = format!("COPY {} FROM STDIN (FORMAT csv)", self.destination);
+        let mut sink = std::pin::pin!(self.client.copy_in(&copy).await?);
         sink.send(Bytes::from(data)).await?;
         sink.finish().await
     }

@@ -8,6 +8,7 @@ mod import;
 mod load;
 #[cfg(feature = "parquet")]
 mod parquet;
+mod sequences;
 mod table;
 
 use std::path::Path;

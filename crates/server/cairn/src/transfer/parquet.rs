@@ -27,10 +27,7 @@ pub async fn write(client: &Client, query: &str, out: impl Write + Send) -> Resu
         }
         columns.push(export_column(column));
     }
-    let is_unbounded =
-        |(it, column): &(&mut ExportColumn, &Column)| it.ty == ExportType::Text && *column.type_() == Type::NUMERIC;
-    let unbounded = columns.iter_mut().zip(statement.columns()).filter(is_unbounded).map(|(column, _)| column);
-    measure_decimals(client, query, unbounded.collect()).await?;
+    fit_to_values(client, query, &mut columns, statement.columns()).await?;
     let (mut writer, mut count) = (ParquetWriter::new(out, columns)?, 0);
     let mut messages = std::pin::pin!(client.simple_query_raw(query).await.map_err(describe)?);
     while let Some(message) = messages.try_next().await.map_err(describe)? {
@@ -77,28 +74,68 @@ fn decimal(precision: i32, scale: i32) -> ExportType {
     if fits { ExportType::Decimal { precision, scale } } else { ExportType::Text }
 }
 
-/// A decimal of Parquet has a fixed scale, which a plain `numeric` gets from its values. It stays text if they do not fit.
-async fn measure_decimals(client: &Client, query: &str, columns: Vec<&mut ExportColumn>) -> Result<(), Failure> {
-    if columns.is_empty() {
+/// Runs the query once more if a column's type in Parquet depends on its values. A column whose values do not fit is text.
+async fn fit_to_values(
+    client: &Client,
+    query: &str,
+    columns: &mut [ExportColumn],
+    described: &[Column],
+) -> Result<(), Failure> {
+    let (mut measures, mut measured) = (Vec::new(), Vec::new());
+    for (column, described) in columns.iter_mut().zip(described) {
+        let is_unbounded = column.ty == ExportType::Text && *described.type_() == Type::NUMERIC;
+        if let Some(measure) = if is_unbounded { Some(scale_measure(column)) } else { fit_measure(column) } {
+            measures.push(measure);
+            measured.push((column, is_unbounded));
+        }
+    }
+    if measures.is_empty() {
         return Ok(());
     }
-    let measures = |column: &&mut ExportColumn| {
-        let name = escape_identifier(&column.name);
-        format!("max(scale({name})), trunc(max(abs({name})))::text")
-    };
-    let list = columns.iter().map(measures).collect::<Vec<_>>().join(", ");
-    let measured = client.query_one(&format!("SELECT {list} FROM ({query}) AS measured"), &[]).await;
-    let measured = measured.map_err(|error| connect::describe(&error))?;
-    for (position, column) in columns.into_iter().enumerate() {
-        let scale = measured.get::<_, Option<i32>>(2 * position).unwrap_or(0);
-        let largest = measured.get::<_, Option<&str>>(2 * position + 1).unwrap_or("0");
-        if largest.bytes().all(|byte| byte.is_ascii_digit())
-            && largest.len() as i32 + scale <= ExportType::PRECISION_MAX
-        {
-            column.ty = decimal(ExportType::PRECISION_MAX, scale);
-        } else {
-            eprintln!("note: column {} is written as text, because a decimal cannot hold its values", column.name);
+    let row = client.query_one(&format!("SELECT {} FROM ({query}) AS measured", measures.join(", ")), &[]).await;
+    let row = row.map_err(|error| connect::describe(&error))?;
+    for (position, (column, is_unbounded)) in measured.into_iter().enumerate() {
+        match row.get::<_, Option<i32>>(position) {
+            Some(scale) if is_unbounded => column.ty = decimal(ExportType::PRECISION_MAX, scale),
+            Some(_) => {}
+            None => {
+                eprintln!(
+                    "note: column {} is written as text, because Parquet has no type for its values",
+                    column.name
+                );
+                (column.ty, column.is_array) = (ExportType::Text, false);
+            }
         }
     }
     Ok(())
+}
+
+/// An aggregate for a plain `numeric`: the scale of a decimal that holds all its values, or NULL if there is none.
+fn scale_measure(column: &ExportColumn) -> String {
+    let (name, digits) = (escape_identifier(&column.name), ExportType::PRECISION_MAX);
+    let scale = format!("coalesce(pg_catalog.max(pg_catalog.scale({name})), 0)");
+    let largest = format!("coalesce(pg_catalog.trunc(pg_catalog.max(pg_catalog.abs({name}))), 0)");
+    format!(
+        "CASE WHEN {largest} < 'Infinity' AND pg_catalog.length({largest}::text) + {scale} <= {digits} THEN {scale} END"
+    )
+}
+
+/// An aggregate that is NULL if a value does not fit the column's type. `None` if every value does.
+fn fit_measure(column: &ExportColumn) -> Option<String> {
+    let name = escape_identifier(&column.name);
+    let of_value = match (column.ty, column.is_array) {
+        (ExportType::Decimal { .. }, false) => Some(format!("{name} = 'NaN'")),
+        (ExportType::Decimal { .. }, true) => Some(format!("'NaN' = ANY ({name})")),
+        // Parquet counts microseconds from 1970, and so ends 30 years before PostgreSQL does.
+        (ExportType::Timestamp | ExportType::TimestampTz, false) => {
+            Some(format!("{name} >= '294200-01-01' AND {name} < 'infinity'"))
+        }
+        (ExportType::Timestamp | ExportType::TimestampTz, true) => Some(format!("{name}::text LIKE '%\"2942__-%'")),
+        _ => None,
+    };
+    let of_array = column
+        .is_array
+        .then(|| format!("pg_catalog.array_ndims({name}) > 1 OR pg_catalog.array_lower({name}, 1) <> 1"));
+    let misfit = of_value.into_iter().chain(of_array).reduce(|first, second| format!("{first} OR {second}"))?;
+    Some(format!("CASE WHEN pg_catalog.bool_or({misfit}) IS NOT TRUE THEN 0 END"))
 }

@@ -1,7 +1,8 @@
 //! The table that a file is imported into.
 
-use import::{Column, Kind, TableColumn};
+use import::{Column, Kind, Shape, TableColumn};
 use postgres_protocol::escape::escape_identifier;
+use tokio_postgres::types::{self, Type};
 use tokio_postgres::{Client, Error};
 
 /// Resolves the user's name under the user's search path, which it also returns.
@@ -13,27 +14,73 @@ const COLUMNS: &str = "
         SELECT attnum, atttypid FROM pg_attribute WHERE attrelid = $1::oid AND attnum > 0 AND NOT attisdropped
         UNION ALL
         SELECT base.attnum, t.typbasetype FROM base JOIN pg_type t ON t.oid = base.ty WHERE t.typtype = 'd')
-    SELECT a.attname::text, t.typname::text, t.typcategory = 'A',
-           a.atthasdef OR a.attidentity <> '', a.attgenerated <> ''
+    SELECT a.attname::text, t.typname::text, t.oid, a.attrelid::regclass::text,
+           a.atthasdef OR a.attidentity <> '' OR own.typdefault IS NOT NULL, a.attgenerated <> '',
+           CASE WHEN a.attidentity <> '' THEN pg_get_serial_sequence(a.attrelid::regclass::text, a.attname::text) END,
+           pg_get_expr(d.adbin, d.adrelid)
     FROM base JOIN pg_type t ON t.oid = base.ty AND t.typtype <> 'd'
     JOIN pg_attribute a ON a.attrelid = $1::oid AND a.attnum = base.attnum
+    JOIN pg_type own ON own.oid = a.atttypid
+    LEFT JOIN pg_attrdef d ON d.adrelid = $1::oid AND d.adnum = a.attnum
     ORDER BY a.attnum";
 
+pub struct Table {
+    /// As SQL, with its schema.
+    pub name: String,
+    pub columns: Vec<TableColumn>,
+}
+
 /// `None` if the table does not exist. `table` is SQL.
-pub async fn columns(client: &Client, table: &str) -> Result<Option<Vec<TableColumn>>, Error> {
-    let column = |row: &tokio_postgres::Row| TableColumn {
-        name: row.get(0),
-        kind: if row.get(2) { Kind::Array } else { kind_of(row.get(1)) },
-        has_default: row.get(3),
-        is_generated: row.get(4),
-    };
+pub async fn find(client: &Client, table: &str) -> Result<Option<Table>, Error> {
     let found = client.query_one(FIND, &[&table]).await?;
     let (oid, path): (Option<u32>, String) = (found.get(0), found.get(1));
     let Some(oid) = oid else { return Ok(None) };
     crate::connect::clear_search_path(client).await?;
-    let columns: Vec<TableColumn> = client.query(COLUMNS, &[&oid]).await?.iter().map(column).collect();
+    let (rows, mut columns) = (client.query(COLUMNS, &[&oid]).await?, Vec::new());
+    for row in &rows {
+        columns.push(column(client, row).await?);
+    }
     client.query_one("SELECT pg_catalog.set_config('search_path', $1, false)", &[&path]).await?;
-    Ok(Some(columns).filter(|columns| !columns.is_empty()))
+    Ok(rows.first().map(|row| Table { name: row.get(3), columns }))
+}
+
+async fn column(client: &Client, row: &tokio_postgres::Row) -> Result<TableColumn, Error> {
+    let (type_name, oid): (&str, u32) = (row.get(1), row.get(2));
+    let shape = match Type::from_oid(oid) {
+        Some(ty) => shape_of(&ty),
+        None => {
+            // The client library looks up the structure of a parameter's type.
+            let ty = Type::new(type_name.to_owned(), oid, types::Kind::Simple, String::new());
+            client.prepare_typed("SELECT $1", &[ty]).await?.params().first().map(shape_of).unwrap_or_default()
+        }
+    };
+    // The text forms of int2vector and oidvector are not those of arrays.
+    let kind =
+        if matches!(shape, Shape::Array(_)) && type_name.starts_with('_') { Kind::Array } else { kind_of(type_name) };
+    let sequence = row.get::<_, Option<String>>(6).or_else(|| sequence_of(row.get::<_, Option<&str>>(7)?));
+    Ok(TableColumn { name: row.get(0), kind, shape, has_default: row.get(4), is_generated: row.get(5), sequence })
+}
+
+/// The sequence of a default that is only a call of `nextval`.
+fn sequence_of(default: &str) -> Option<String> {
+    let name = default.strip_prefix("nextval('")?.strip_suffix("'::regclass)")?;
+    (!name.replace("''", "").contains('\'')).then(|| name.replace("''", "'"))
+}
+
+pub fn shape_of(ty: &Type) -> Shape {
+    match (ty.kind(), ty.name()) {
+        (types::Kind::Domain(base), _) => shape_of(base),
+        (types::Kind::Array(element), _) => Shape::Array(Box::new(shape_of(element))),
+        (types::Kind::Composite(fields), _) => {
+            Shape::Composite(fields.iter().map(|field| (field.name().to_owned(), shape_of(field.type_()))).collect())
+        }
+        (types::Kind::Simple, "bool") => Shape::Boolean,
+        (types::Kind::Simple, "timestamp" | "timestamptz") => Shape::Timestamp,
+        (types::Kind::Simple, "bytea") => Shape::Bytes,
+        (types::Kind::Simple, "json" | "jsonb") => Shape::Json,
+        (types::Kind::Simple, "hstore") => Shape::Hstore,
+        _ => Shape::Scalar,
+    }
 }
 
 fn kind_of(type_name: &str) -> Kind {
@@ -56,7 +103,8 @@ pub fn create_statement(table: &str, columns: &[Column]) -> String {
     format!("CREATE TABLE {table} ({})", columns.iter().map(definition).collect::<Vec<_>>().join(", "))
 }
 
-pub fn copy_statement<'a>(table: &str, columns: impl Iterator<Item = &'a str>) -> String {
+/// The table and its columns, as COPY and INSERT name them.
+pub fn destination<'a>(table: &str, columns: impl Iterator<Item = &'a str>) -> String {
     let names: Vec<String> = columns.map(escape_identifier).collect();
-    format!("COPY {table} ({}) FROM STDIN (FORMAT csv)", names.join(", "))
+    format!("{table} ({})", names.join(", "))
 }

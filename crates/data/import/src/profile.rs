@@ -1,0 +1,166 @@
+//! What the values of a column reveal about its type and spelling.
+
+use crate::date::{self, Date, Precision};
+use crate::number::{self, DecimalMark};
+use crate::{Cell, Kind, Origin};
+
+/// The values that have some property.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Tally {
+    pub count: u64,
+    /// The line and the text of the first.
+    pub first: Option<(u64, String)>,
+}
+
+impl Tally {
+    fn add_if(&mut self, has_property: bool, line: u64, text: &str) {
+        if has_property {
+            self.count += 1;
+            self.first.get_or_insert_with(|| (line, text.to_owned()));
+        }
+    }
+}
+
+/// How many values support each of two readings.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Evidence {
+    /// The values that have only the first reading, and those that have only the second.
+    pub only: [u64; 2],
+    /// The values that the two readings interpret differently.
+    pub ambiguous: Tally,
+}
+
+impl Evidence {
+    fn note(&mut self, readings: &[Option<String>; 2], line: u64, text: &str) {
+        match readings {
+            [Some(_), None] => self.only[0] += 1,
+            [None, Some(_)] => self.only[1] += 1,
+            [first, second] => self.ambiguous.add_if(first != second, line, text),
+        }
+    }
+
+    /// The reading that more values need. The values that need the other one become bad rows.
+    pub fn choose<T: Copy>(&self, choices: [T; 2]) -> Option<T> {
+        (self.only != [0, 0]).then(|| choices[usize::from(self.only[1] > self.only[0])])
+    }
+
+    pub fn is_contradictory(&self) -> bool {
+        !self.only.contains(&0)
+    }
+
+    /// True if more values have one reading than have two.
+    pub fn is_strong(&self) -> bool {
+        self.only[0].max(self.only[1]) > self.ambiguous.count
+    }
+}
+
+/// A summary of the values of one column. Its pairs are indexed by [`DecimalMark`].
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Profile {
+    pub values: u64,
+    not_booleans: Tally,
+    not_numbers: Tally,
+    not_dates: Tally,
+    /// `None` without any date.
+    precision: Option<Precision>,
+    has_document: bool,
+    has_json_string: bool,
+    has_code: bool,
+    /// A number is not a 64-bit integer.
+    needs_numeric: [bool; 2],
+    pub marks: Evidence,
+    /// The numbers in which the other mark can only separate thousands, such as `1.250,75`.
+    pub grouped: [Tally; 2],
+    /// The ambiguous numbers in which the other mark would separate thousands, such as `1.250`.
+    pub maybe_grouped: [Tally; 2],
+    pub with_comma: Tally,
+    pub orders: Evidence,
+    pub short_years: Tally,
+    /// A date such as `25-02-17` may also begin with its year.
+    pub short_numeric_dates: Tally,
+    /// The numbers and dates that may be codes, such as `123-` and `1.2.2020`.
+    pub maybe_codes: Tally,
+}
+
+impl Profile {
+    /// Stands for a column whose values need no interpretation.
+    pub fn of_typed_values() -> Profile {
+        Profile { values: 1, ..Profile::default() }
+    }
+
+    pub fn note(&mut self, cell: &Cell, line: u64) {
+        let text = cell.text.trim();
+        if text.is_empty() || cell.origin == Origin::Typed {
+            return;
+        }
+        self.values += 1;
+        self.has_json_string |= cell.origin == Origin::JsonString;
+        let (mut is_boolean, mut is_number, mut is_date) = (false, false, matches!(text, "infinity" | "-infinity"));
+        if cell.origin == Origin::Json && text.starts_with(['{', '[']) {
+            self.has_document = true;
+        } else if text.eq_ignore_ascii_case("true") || text.eq_ignore_ascii_case("false") {
+            is_boolean = true;
+        } else if let Some(date) = date::parse(text) {
+            is_date = date.precision.is_some();
+            self.note_date(&date, text, line);
+        } else {
+            is_number = self.note_number(text, cell.origin, line);
+        }
+        self.not_booleans.add_if(!is_boolean, line, text);
+        self.not_numbers.add_if(!is_number, line, text);
+        self.not_dates.add_if(!is_date, line, text);
+    }
+
+    fn note_date(&mut self, date: &Date, text: &str, line: u64) {
+        self.precision = self.precision.max(date.precision);
+        self.orders.note(&date.readings, line, text);
+        self.short_years.add_if(date.has_short_year, line, text);
+        self.short_numeric_dates.add_if(date.has_short_year && !date::names_month(text), line, text);
+        let is_like_version = date.precision == Some(Precision::Day) && text.split('.').any(|part| part.len() == 1);
+        self.maybe_codes.add_if(is_like_version, line, text);
+    }
+
+    /// Returns false if the text is not a number.
+    fn note_number(&mut self, text: &str, origin: Origin, line: u64) -> bool {
+        let readings = match () {
+            () if origin == Origin::Json || number::is_special(text) => [Some(text.to_owned()), Some(text.to_owned())],
+            () => number::readings(text),
+        };
+        if readings == [None, None] {
+            return false;
+        }
+        self.has_code |= origin != Origin::Json && number::is_code(text);
+        self.maybe_codes.add_if(text.starts_with(['+', '(']) || text.ends_with('-'), line, text);
+        self.with_comma.add_if(text.contains(','), line, text);
+        let ambiguous_before = self.marks.ambiguous.count;
+        // 1.250.000 may be a code as well as a number.
+        match readings[0].is_none() && !text.contains(',') {
+            true => self.marks.ambiguous.add_if(true, line, text),
+            false => self.marks.note(&readings, line, text),
+        }
+        let grouped =
+            if self.marks.ambiguous.count > ambiguous_before { &mut self.maybe_grouped } else { &mut self.grouped };
+        for (mark, other_mark) in [',', '.'].into_iter().enumerate() {
+            let Some(number) = &readings[mark] else { continue };
+            self.needs_numeric[mark] |= number.parse::<i64>().is_err();
+            grouped[mark].add_if(origin != Origin::Json && text.contains(other_mark), line, text);
+        }
+        true
+    }
+
+    /// The type of most values, and the values that are not of that type.
+    pub fn kind(&self, mark: DecimalMark) -> (Kind, Option<&Tally>) {
+        let are_few = |others: &Tally| others.count * 2 < self.values;
+        let number = if self.needs_numeric[mark as usize] { Kind::Numeric } else { Kind::Integer };
+        match self.precision.filter(|_| are_few(&self.not_dates)) {
+            _ if self.has_document => (Kind::Json, None),
+            Some(Precision::Day) => (Kind::Date, Some(&self.not_dates)),
+            Some(Precision::Time) => (Kind::Timestamp, Some(&self.not_dates)),
+            Some(Precision::TimeWithZone) => (Kind::TimestampTz, Some(&self.not_dates)),
+            None if self.has_json_string || self.has_code => (Kind::Text, None),
+            None if are_few(&self.not_booleans) => (Kind::Boolean, Some(&self.not_booleans)),
+            None if are_few(&self.not_numbers) => (number, Some(&self.not_numbers)),
+            None => (Kind::Text, None),
+        }
+    }
+}

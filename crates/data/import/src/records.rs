@@ -1,0 +1,202 @@
+//! One pass over the records of a file, in any format.
+
+use encoding_rs::Encoding;
+
+#[cfg(feature = "parquet")]
+use crate::columnar::ParquetRecords;
+use crate::error::shown;
+use crate::json_lines::{self, Keys};
+use crate::layout::Layout;
+#[cfg(not(feature = "parquet"))]
+use crate::no_parquet::ParquetRecords;
+use crate::source::Lines;
+use crate::targets::Fields;
+use crate::{Cell, Contents, Error, Header, Kind, Options, Origin, Quoting, Record, Shape, Source, TableColumn};
+use crate::{delimited, identifier};
+
+#[derive(Clone, Debug)]
+pub(crate) enum Format {
+    Delimited(Layout),
+    JsonLines(Keys),
+    Parquet {
+        names: Vec<String>,
+        /// The kind and the SQL type of each field.
+        types: Vec<(Kind, String)>,
+        /// The shape of the column that takes each field, if that is known.
+        targets: Vec<Option<Shape>>,
+    },
+}
+
+impl Format {
+    pub fn find(
+        source: &Source,
+        encoding: &'static Encoding,
+        options: &Options,
+        table: Option<&[TableColumn]>,
+    ) -> Result<Format, Error> {
+        if matches!(source.contents(), Ok(Contents::Parquet)) {
+            let records = ParquetRecords::open(source, &[])?;
+            let fields = Fields::new(records.names());
+            let target = |position| match table {
+                Some(table) => fields.column_in(table, position).map(|column| column.shape.clone()),
+                None => fields.is_among(&options.text_columns, position).then_some(Shape::Scalar),
+            };
+            let (names, types) = (records.names(), records.types());
+            return Ok(Format::Parquet { targets: (0..names.len()).map(target).collect(), names, types });
+        }
+        let is_header = |line: &str| {
+            let name = identifier(line);
+            options.header != Header::Find || table.into_iter().flatten().any(|it| identifier(&it.name) == name)
+        };
+        let is_json = options.separator.is_none()
+            && (source.is_empty_json_lines() || json_lines::is_json_lines(source.lines(encoding)?, is_header)?);
+        if !is_json {
+            return Layout::find(source, encoding, options, table).map(Format::Delimited);
+        }
+        if options.quoting.is_some() || options.totals.is_some() {
+            return Err(Error::Unreadable("--quoting and --totals do not apply to JSON Lines".to_owned()));
+        }
+        Ok(Format::JsonLines(Keys::default()))
+    }
+
+    pub fn headings(&self) -> Vec<String> {
+        match self {
+            Format::Delimited(Layout { names, .. }) | Format::Parquet { names, .. } => names.clone(),
+            Format::JsonLines(keys) => keys.in_order(),
+        }
+    }
+}
+
+pub(crate) struct Records {
+    reader: Reader,
+    nulls: Vec<String>,
+}
+
+enum Reader {
+    Delimited(DelimitedRecords),
+    JsonLines { keys: Keys, lines: Lines, first_comment: Option<u64> },
+    Parquet(ParquetRecords),
+}
+
+impl Records {
+    pub fn open(
+        source: &Source,
+        encoding: &'static Encoding,
+        format: &Format,
+        options: &Options,
+    ) -> Result<Records, Error> {
+        let reader = match format {
+            Format::Delimited(layout) => {
+                Reader::Delimited(DelimitedRecords::new(source.lines(encoding)?, layout.clone(), options)?)
+            }
+            Format::JsonLines(keys) => {
+                Reader::JsonLines { keys: keys.clone(), lines: source.lines(encoding)?, first_comment: None }
+            }
+            Format::Parquet { targets, .. } => Reader::Parquet(ParquetRecords::open(source, targets)?),
+        };
+        Ok(Records { reader, nulls: options.nulls.clone() })
+    }
+
+    pub fn next_record(&mut self) -> Result<Option<Record>, Error> {
+        let record = match &mut self.reader {
+            Reader::Parquet(records) => records.next_record()?,
+            Reader::Delimited(records) => records.next_record()?,
+            Reader::JsonLines { keys, lines, first_comment } => loop {
+                let number = lines.number + 1;
+                match lines.next()?.map(str::trim) {
+                    Some("") => {}
+                    Some(line) if json_lines::is_comment(line) => *first_comment = first_comment.or(Some(number)),
+                    Some(line) => break Some(keys.record(number, line.to_owned())?),
+                    None => break None,
+                }
+            },
+        };
+        let Some(mut record) = record else { return Ok(None) };
+        let is_null =
+            |it: &&mut Cell| !matches!(it.origin, Origin::Json | Origin::Absent) && self.nulls.contains(&it.text);
+        record.cells.iter_mut().filter(is_null).for_each(|cell| *cell = Cell::default());
+        Ok(Some(record))
+    }
+
+    /// Adds the keys that the pass has found to `format`, and returns its notes.
+    pub fn finish(self, format: &mut Format) -> Vec<String> {
+        match self.reader {
+            Reader::Delimited(records) => records.into_notes(),
+            Reader::JsonLines { keys, first_comment, .. } => {
+                *format = Format::JsonLines(keys);
+                Vec::from_iter(first_comment.map(|line| format!("skipped comments, the first on line {line}")))
+            }
+            Reader::Parquet(_) => Vec::new(),
+        }
+    }
+}
+
+struct DelimitedRecords {
+    lines: Lines,
+    layout: Layout,
+    /// For each field: `--text` names it.
+    is_literal: Vec<bool>,
+    /// For each field: the first value that has lost its protecting apostrophe.
+    unprotected: Vec<Option<String>>,
+    empty_rows: u64,
+}
+
+impl DelimitedRecords {
+    fn new(mut lines: Lines, layout: Layout, options: &Options) -> Result<DelimitedRecords, Error> {
+        while lines.number + 1 < layout.last_skipped_line && lines.next()?.is_some() {}
+        let (fields, width) = (Fields::new(layout.names.clone()), layout.names.len());
+        let is_literal = (0..width).map(|position| fields.is_among(&options.text_columns, position)).collect();
+        Ok(DelimitedRecords { lines, layout, is_literal, unprotected: vec![None; width], empty_rows: 0 })
+    }
+
+    fn next_record(&mut self) -> Result<Option<Record>, Error> {
+        let layout = &self.layout;
+        while let Some(record) = delimited::next_record(&mut self.lines, layout.separator, layout.quoting)? {
+            if record.line <= layout.last_skipped_line || layout.quoting == Quoting::Backslash && record.raw == "\\." {
+                continue;
+            }
+            if delimited::is_empty(&record) {
+                let is_row = record.cells.len() == layout.names.len();
+                let has_string = record.cells.iter().any(|cell| layout.is_deliberate(cell));
+                self.empty_rows += u64::from(is_row && !has_string);
+                if !(is_row && (has_string || layout.keeps_empty_rows)) {
+                    continue;
+                }
+            }
+            let mut record = with_width_checked(record, &layout.names);
+            for (position, cell) in record.cells.iter_mut().enumerate() {
+                if layout.is_protected(cell) && !self.is_literal[position] {
+                    self.unprotected[position].get_or_insert_with(|| shown(&cell.text));
+                    cell.text.remove(0);
+                }
+            }
+            return Ok(Some(record));
+        }
+        Ok(None)
+    }
+
+    fn into_notes(self) -> Vec<String> {
+        let (line, count) = (self.layout.last_skipped_line, self.empty_rows);
+        let titles = (self.layout.titles > 0)
+            .then(|| format!("skipped the lines above the header on line {line} (see --header)"));
+        let empty = (count > 0).then(|| match self.layout.keeps_empty_rows {
+            true => format!("empty rows loaded: {count}"),
+            false => format!("empty rows skipped: {count} (see --keep-empty-rows)"),
+        });
+        let unprotected = self.layout.names.iter().zip(self.unprotected).filter_map(|(name, value)| {
+            Some(format!("column {name}: {} was read without its first apostrophe (see --text)", value?))
+        });
+        titles.into_iter().chain(empty).chain(unprotected).collect()
+    }
+}
+
+/// Empty fields at the end of the header or of a row do not count.
+fn with_width_checked(mut record: Record, names: &[String]) -> Record {
+    let named = names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
+    let filled = record.cells.iter().rposition(|cell| !cell.is_blank()).map_or(0, |last| last + 1);
+    if record.cells.len() < named || filled > names.len() {
+        record.problem.get_or_insert_with(|| format!("expected {named} fields, found {}", record.cells.len()));
+    }
+    record.cells.truncate(names.len());
+    record
+}

@@ -1,0 +1,138 @@
+//! Decides how the numbers and dates of each column are read.
+//!
+//! A value such as `1.250` or `03/04/2025` has two readings. The first of these that applies chooses one: a flag, the
+//! column's other values, the file's other columns, the custom of the format. Anything less than a flag or a majority of
+//! the column's own values gets a note, except for the decimal point of CSV and JSON. Reading a mark as a separator of
+//! thousands multiplies the value, so it needs more evidence, and always gets a note.
+
+use crate::error::shown;
+use crate::profile::{Profile, Tally};
+use crate::{Cell, Column, DateOrder, DecimalMark, Error, Kind, Options, Origin, date};
+
+const MARKS: [DecimalMark; 2] = [DecimalMark::Point, DecimalMark::Comma];
+const ORDERS: [DateOrder; 2] = [DateOrder::DayFirst, DateOrder::MonthFirst];
+
+pub(crate) struct Spelling<'a> {
+    options: &'a Options,
+    /// `None` unless the file is delimited.
+    separator: Option<char>,
+    /// The marks and the orders of the columns that have evidence of their own.
+    marks: Vec<DecimalMark>,
+    orders: Vec<DateOrder>,
+    /// Some column certainly has points between thousands.
+    groups_with_points: bool,
+}
+
+impl<'a> Spelling<'a> {
+    pub fn of_file(columns: &[Column], profiles: &[Profile], options: &'a Options, separator: Option<char>) -> Self {
+        let of_kind = |is_kind: fn(Kind) -> bool| {
+            columns.iter().filter(move |column| is_kind(column.kind)).map(|column| &profiles[column.position])
+        };
+        let mut marks: Vec<_> = of_kind(Kind::is_number).filter_map(|profile| profile.marks.choose(MARKS)).collect();
+        let mut orders: Vec<_> = of_kind(Kind::is_date).filter_map(|profile| profile.orders.choose(ORDERS)).collect();
+        marks.dedup();
+        orders.dedup();
+        let groups_with_points = of_kind(Kind::is_number).any(|it| it.grouped[DecimalMark::Comma as usize].count > 0);
+        Spelling { options, separator, marks, orders, groups_with_points }
+    }
+
+    /// Sets the mark or the order of a column. Returns a note if another reading is possible.
+    pub fn decide(&self, column: &mut Column, profile: &Profile, is_new: bool) -> Result<Option<String>, Error> {
+        let note = if column.kind.is_number() {
+            self.decide_mark(column, profile, is_new)?
+        } else if column.kind.is_date() {
+            self.decide_order(column, profile)?
+        } else {
+            return Ok(None);
+        };
+        Ok(note.or_else(|| was_read(&profile.maybe_codes, column, "--text").filter(|_| is_new)))
+    }
+
+    fn decide_mark(&self, column: &mut Column, profile: &Profile, is_new: bool) -> Result<Option<String>, Error> {
+        let (flag, ambiguous) = (self.options.decimal_mark, &profile.marks.ambiguous);
+        let Some(mark) = flag.or_else(|| self.mark(profile, column.kind == Kind::Integer)) else {
+            return Err(refusal(ambiguous, column, "--decimal-mark point, --decimal-mark comma or --text"));
+        };
+        column.mark = mark;
+        let is_customary = self.has_decimal_points() && mark == DecimalMark::Point;
+        let is_guess = flag.is_none() && !profile.marks.is_strong() && !is_customary;
+        let may_be_list = flag.is_none() && is_new && (self.has_decimal_points() || self.marks.len() > 1);
+        let examples = [
+            Some(&profile.maybe_grouped[mark as usize]),
+            Some(&profile.grouped[mark as usize]),
+            is_guess.then_some(ambiguous),
+            may_be_list.then_some(&profile.with_comma),
+        ];
+        Ok(examples.into_iter().flatten().find_map(|values| was_read(values, column, "--decimal-mark and --text")))
+    }
+
+    /// Programs that write decimal commas rarely use such a format.
+    fn has_decimal_points(&self) -> bool {
+        !matches!(self.separator, Some(';' | '\t' | '|'))
+    }
+
+    /// `None` if the evidence is not enough.
+    fn mark(&self, profile: &Profile, is_integer: bool) -> Option<DecimalMark> {
+        use DecimalMark::{Comma, Point};
+        let multiplied = |mark: DecimalMark| profile.maybe_grouped[mark as usize].count;
+        let own = profile.marks.choose(MARKS);
+        let Some((_, example)) = &profile.marks.ambiguous.first else { return own.or(Some(Point)) };
+        match (own, &self.marks[..]) {
+            _ if profile.marks.is_contradictory() => None,
+            (Some(mark), _) => {
+                // A value that has separators itself counts twice.
+                let votes = profile.marks.only[mark as usize] + profile.grouped[mark as usize].count;
+                (votes > multiplied(mark) || profile.grouped[mark as usize].count > 1).then_some(mark)
+            }
+            (None, [Comma]) => (multiplied(Comma) == 0 || self.groups_with_points || is_integer).then_some(Comma),
+            _ if example.matches('.').count() > 1 => None,
+            (None, [Point]) => Some(Point),
+            (None, []) => {
+                // Databases write TSV with decimal points.
+                let is_customary = self.has_decimal_points() || self.separator == Some('\t') && !is_integer;
+                (is_customary && multiplied(Point) == 0).then_some(Point)
+            }
+            (None, _) => None,
+        }
+    }
+
+    fn decide_order(&self, column: &mut Column, profile: &Profile) -> Result<Option<String>, Error> {
+        const FLAGS: &str = "--date-order day-first or --date-order month-first";
+        let (flag, ambiguous) = (self.options.date_order, &profile.orders.ambiguous);
+        if flag.is_none() && profile.short_numeric_dates.count > 0 {
+            return Err(refusal(&profile.short_numeric_dates, column, FLAGS));
+        }
+        column.order = flag.or_else(|| self.order(profile)).ok_or_else(|| refusal(ambiguous, column, FLAGS))?;
+        let is_guess = flag.is_none() && !profile.orders.is_strong();
+        let guess = was_read(ambiguous, column, "--date-order and --text").filter(|_| is_guess);
+        Ok(guess.or_else(|| was_read(&profile.short_years, column, "--text")))
+    }
+
+    /// `None` if the evidence is not enough.
+    fn order(&self, profile: &Profile) -> Option<DateOrder> {
+        let own = profile.orders.choose(ORDERS);
+        let Some((_, example)) = &profile.orders.ambiguous.first else { return own.or(Some(DateOrder::DayFirst)) };
+        match (own, &self.orders[..]) {
+            _ if profile.orders.is_contradictory() => None,
+            // By custom, a date with points begins with the day.
+            (Some(DateOrder::MonthFirst), _) if date::has_points(example) => own.filter(|_| profile.orders.is_strong()),
+            (Some(_), _) => own,
+            (None, _) if date::has_points(example) => Some(DateOrder::DayFirst),
+            (None, [order]) => Some(*order),
+            (None, _) => None,
+        }
+    }
+}
+
+/// A note with the first of the values, and what has become of it.
+fn was_read(values: &Tally, column: &Column, flags: &str) -> Option<String> {
+    let (line, text) = values.first.as_ref()?;
+    let value = column.convert(Cell::new(text.clone(), Origin::Quoted)).ok()??;
+    Some(format!("line {line}, column {}: {} was read as {value} (see {flags})", column.name, shown(text)))
+}
+
+fn refusal(values: &Tally, column: &Column, flags: &str) -> Error {
+    let (line, text) = values.first.clone().unwrap_or_default();
+    let (name, text) = (&column.name, shown(&text));
+    Error::Unreadable(format!("line {line}, column {name}: {text} can be read in two ways; choose with {flags}"))
+}

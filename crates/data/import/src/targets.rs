@@ -1,0 +1,175 @@
+//! Decides which column of the table takes each field of a file.
+
+use std::collections::BTreeSet;
+
+use crate::error::shown;
+use crate::profile::Profile;
+use crate::{Error, Header, Options, TableColumn, identifier};
+
+/// The server truncates longer names.
+const NAME_BYTES_MAX: usize = 63;
+
+/// The fields of a file, by position.
+pub(crate) struct Fields {
+    /// Empty for a field without a name.
+    headings: Vec<String>,
+    /// The name that each gets in a new table. No two are equal.
+    names: Vec<String>,
+}
+
+/// Where the cells at one position go.
+pub(crate) struct Target<'a> {
+    pub position: usize,
+    pub name: String,
+    /// `None` in a new table.
+    pub existing: Option<&'a TableColumn>,
+    /// `--text` names it.
+    pub is_literal: bool,
+}
+
+impl Fields {
+    /// Headings that differ only in case or punctuation stay as they are written. Equal ones are numbered.
+    pub fn new(headings: Vec<String>) -> Fields {
+        let identifiers: Vec<String> = headings.iter().map(|heading| identifier(heading)).collect();
+        let (mut names, mut taken) = (Vec::new(), BTreeSet::new());
+        for (position, (heading, plain)) in headings.iter().zip(&identifiers).enumerate() {
+            let collides = headings.iter().zip(&identifiers).any(|(other, its)| its == plain && other != heading);
+            let stem = match plain.as_str() {
+                "" => format!("column{}", position + 1),
+                _ if collides => heading.clone(),
+                _ => plain.clone(),
+            };
+            let with =
+                |suffix: &str| format!("{}{suffix}", &stem[..stem.floor_char_boundary(NAME_BYTES_MAX - suffix.len())]);
+            let (mut name, mut number) = (with(""), 1);
+            while number > 1 && identifiers.contains(&name) || !taken.insert(name.clone()) {
+                number += 1;
+                name = with(&format!("_{number}"));
+            }
+            names.push(name);
+        }
+        Fields { headings, names }
+    }
+
+    /// The field that a flag names.
+    fn find(&self, name: &str) -> Option<usize> {
+        let exact = |names: &[String]| names.iter().position(|it| it == name);
+        let similar = || self.names.iter().position(|it| identifier(it) == identifier(name));
+        exact(&self.headings).or_else(|| exact(&self.names)).or_else(similar)
+    }
+
+    pub fn is_among(&self, names: &[String], position: usize) -> bool {
+        names.iter().any(|name| self.find(name) == Some(position))
+    }
+
+    /// The only column with the field's name, under the strictest comparison that finds one.
+    pub fn column_in<'a>(&self, table: &'a [TableColumn], position: usize) -> Option<&'a TableColumn> {
+        let heading = &self.headings[position];
+        let only = |is_match: &dyn Fn(&str) -> bool| {
+            let mut matches = table.iter().filter(|column| is_match(&column.name));
+            matches.next().filter(|_| matches.next().is_none())
+        };
+        let (is_repeated, plain) = (self.headings[..position].contains(heading), identifier(heading));
+        only(&|name| name == heading && !is_repeated)
+            .or_else(|| only(&|name| name == self.names[position]))
+            .or_else(|| only(&|name| name.eq_ignore_ascii_case(heading)))
+            .or_else(|| only(&|name| identifier(name) == plain))
+    }
+
+    /// A field without a name is left out if it has no values either.
+    pub fn targets<'a>(
+        &self,
+        profiles: &[Profile],
+        options: &Options,
+        table: Option<&'a [TableColumn]>,
+        notes: &mut Vec<String>,
+    ) -> Result<Vec<Target<'a>>, Error> {
+        for (flag, names) in [("--text", &options.text_columns), ("--skip-column", &options.skipped_columns)] {
+            if let Some(name) = names.iter().find(|name| self.find(name).is_none()) {
+                return Err(Error::Unreadable(format!("it has no column {name}, which {flag} names")));
+            }
+        }
+        let is_used = |position: &usize| !self.headings[*position].is_empty() || profiles[*position].values > 0;
+        let target = |position: usize| {
+            let is_literal = self.is_among(&options.text_columns, position);
+            Target { position, name: self.names[position].clone(), existing: None, is_literal }
+        };
+        let wanted = (0..self.names.len()).filter(|position| !self.is_among(&options.skipped_columns, *position));
+        let targets: Vec<Target<'a>> = wanted.filter(is_used).map(target).collect();
+        let Some(table) = table else {
+            for Target { position, name, .. } in &targets {
+                let heading = &self.headings[*position];
+                if !heading.is_empty() && self.headings[..*position].contains(heading) {
+                    notes.push(format!(
+                        "field {} repeats the name {}, and became {name}",
+                        position + 1,
+                        shown(heading)
+                    ));
+                }
+            }
+            return Ok(targets);
+        };
+        self.match_columns(targets, table, options.header, notes)
+    }
+
+    fn match_columns<'a>(
+        &self,
+        fields: Vec<Target<'a>>,
+        table: &'a [TableColumn],
+        header: Header,
+        notes: &mut Vec<String>,
+    ) -> Result<Vec<Target<'a>>, Error> {
+        let (mut targets, mut unknown) = (Vec::<Target<'a>>::new(), Vec::new());
+        for field in fields {
+            let (heading, number) = (&self.headings[field.position], field.position + 1);
+            match self.column_in(table, field.position) {
+                _ if heading.is_empty() && header == Header::Absent => {
+                    return Err(Error::Unreadable(format!(
+                        "field {number} has values, but the table has fewer columns"
+                    )));
+                }
+                None if heading.is_empty() => {
+                    notes.push(format!("left out field {number}, which has no name in the header"))
+                }
+                None => unknown.push(shown(heading)),
+                Some(column) if column.is_generated => {
+                    notes.push(format!("left out the generated column {}", column.name))
+                }
+                Some(column) if let Some(other) = targets.iter().find(|target| target.name == column.name) => {
+                    let (first, second, name) = (shown(&self.names[other.position]), shown(&field.name), &column.name);
+                    return Err(Error::Unreadable(format!(
+                        "both {first} and {second} match the column {name}; leave one out with --skip-column"
+                    )));
+                }
+                Some(column) => targets.push(Target { name: column.name.clone(), existing: Some(column), ..field }),
+            }
+        }
+        check_unmatched(&unknown.join(", "), &targets, table, notes).map(|()| targets)
+    }
+}
+
+/// Fails if a field that the table lacks may be meant for a column that the file lacks.
+fn check_unmatched(
+    unknown: &str,
+    targets: &[Target<'_>],
+    table: &[TableColumn],
+    notes: &mut Vec<String>,
+) -> Result<(), Error> {
+    let unfilled = |is_listed: fn(&TableColumn) -> bool| {
+        let columns =
+            table.iter().filter(|column| is_listed(column) && !targets.iter().any(|it| it.name == column.name));
+        Some(columns.map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ")).filter(|it| !it.is_empty())
+    };
+    if !unknown.is_empty() {
+        if let Some(unfilled) = unfilled(|column| !column.is_generated && column.sequence.is_none()) {
+            return Err(Error::Unreadable(format!(
+                "the table has no column {unknown}, and the file has no column {unfilled}; \
+                 make the names agree, or use --skip-column"
+            )));
+        }
+        notes.push(format!("left out {unknown}, which the table does not have"));
+        notes.extend(unfilled(|column| column.sequence.is_some()).map(|it| format!("a sequence has filled {it}")));
+    }
+    notes.extend(unfilled(|column| !column.has_default).map(|it| format!("the file has no values for {it}")));
+    Ok(())
+}
