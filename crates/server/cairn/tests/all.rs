@@ -11,6 +11,7 @@ mod console;
 mod contention;
 mod demo;
 mod encodings;
+mod export;
 mod fuzz;
 mod generated;
 mod hostile;

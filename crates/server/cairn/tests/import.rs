@@ -85,3 +85,34 @@ fn a_row_may_reference_a_later_row_of_the_file() {
     operator.fails_with("cairn import t.csv", "Key (parent)=(9)");
     operator.prints("cairn import t.csv --skip-bad-rows bad.csv", "imported 3 rows");
 }
+
+#[test]
+fn an_absent_key_gets_the_default_and_sequences_move_past_the_rows() {
+    let operator = Operator::new();
+    let script = r#"psql -Xq -c "CREATE TABLE t (id serial, down int GENERATED ALWAYS AS IDENTITY (INCREMENT -1), s text DEFAULT 'new')"
+        printf '{"id":7,"down":-5,"s":null}\n{}\n{"s":"a\\\\b"}\n' > t.jsonl; cairn import t.jsonl
+        psql -XAtq -c 'INSERT INTO t DEFAULT VALUES' -c 'TABLE t ORDER BY id'"#;
+    operator.prints(script, "1|-1|new\n2|-2|a\\b\n7|-5|\n8|-6|new\n");
+    let ahead = r#"psql -Xq -c "SELECT setval('t_id_seq', 50)"; printf 'id\n9\n' | cairn import - --table t
+        psql -XAtq -c "SELECT 'next', nextval('t_id_seq')""#;
+    operator.prints(ahead, "next|51");
+}
+
+#[test]
+#[cfg_attr(not(feature = "dumps"), ignore = "needs the feature dumps")]
+fn a_dump_of_mysql_keeps_its_defaults_checks_and_generated_values() {
+    let operator = Operator::new();
+    let import = "cairn import - --dialect mysql 2>&1 <<'END'
+CREATE TABLE t (id int AUTO_INCREMENT PRIMARY KEY, n tinyint unsigned NOT NULL DEFAULT 200, paid tinyint(1), day date,
+  net int AS (n * n * paid), gross int AS (net * 2), big tinyint(1) AS (gross > 9),
+  label varchar(30) AS (concat(id, '/', day)), hash char(40) AS (sha1(id)), CHECK (paid = 1 OR NOT n));
+INSERT INTO t (paid, day) VALUES (1, '2025-02-17');
+END";
+    let printed = operator.shell(import).unwrap();
+    assert!(printed.contains("t.label is not computed automatically, and stays NULL in new rows"), "{printed}");
+    assert!(printed.contains("t.hash is not computed automatically, and is NULL in every row"), "{printed}");
+    let more = "echo 'INSERT INTO t (id, n, paid) VALUES (NULL, 0, 0);' | cairn import - --dialect mysql
+        psql -XAt -c 'SELECT id, net, gross, big, label FROM t ORDER BY id'";
+    operator.prints(more, "1|40000|80000|t|1/2025-02-17\n2|0|0|f|\n");
+    operator.fails_with("cairn sql -c 'INSERT INTO t (paid) VALUES (false)'", "check constraint");
+}
