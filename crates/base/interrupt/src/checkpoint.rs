@@ -1,0 +1,133 @@
+//! Checkpoints, and the scopes to which they unwind.
+
+use std::any::Any;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+
+use sqlstate::{SqlError, SqlResult};
+
+use crate::memory;
+use crate::thread::{Cancellation, THREAD, Thread};
+
+/// A step is about a nanosecond of work, such as reading one byte.
+const STEPS_PER_EXAMINATION: usize = 1 << 16;
+
+/// The stack is thus examined every 256 levels of a recursion.
+const STEPS_PER_CHECKPOINT: usize = 256;
+
+/// The slowest linear functions need some tens of milliseconds for an input of this size.
+const LARGE_INPUT_BYTES: usize = 256 << 10;
+
+/// Marks one iteration of a loop, or one level of a recursion, whose length the user controls.
+#[inline]
+pub fn checkpoint() {
+    advance(STEPS_PER_CHECKPOINT);
+}
+
+/// A checkpoint for about `steps` nanoseconds of work.
+#[inline]
+pub fn advance(steps: usize) {
+    THREAD.with(|thread| match thread.steps_left.get().checked_sub(steps) {
+        Some(left) => thread.steps_left.set(left),
+        None => examine(thread),
+    });
+}
+
+#[cold]
+fn examine(thread: &Thread) {
+    thread.steps_left.set(STEPS_PER_EXAMINATION);
+    let Some(worker) = thread.worker.get() else { return };
+    worker.on_progress();
+    if !thread.may_interrupt() || std::thread::panicking() {
+        return;
+    }
+    let outcome = match thread.scope.get() {
+        // SAFETY: `scope` removes the pointer before its borrow of the callback ends.
+        Some(cancellation) => check().and_then(|()| unsafe { (*cancellation)() }),
+        // These end the session, where going on would end the process.
+        None if thread.used_stack_bytes() > thread.stack_bytes.get() / 4 * 3 => Err(too_deep()),
+        None if memory::is_runaway(thread) => Err(SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory")),
+        None => Ok(()),
+    };
+    if let Err(error) = outcome {
+        resume_unwind(Box::new(error));
+    }
+}
+
+/// Fails if the running statement uses too much stack or memory. Half of the stack is left to recursions without
+/// checkpoints, such as destructors.
+pub fn check() -> SqlResult<()> {
+    THREAD.with(|thread| {
+        if thread.may_interrupt() && thread.used_stack_bytes() > thread.stack_bytes.get() / 2 {
+            return Err(too_deep());
+        }
+        memory::admit(thread, 0, 0)
+    })
+}
+
+fn too_deep() -> SqlError {
+    SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
+}
+
+/// The callback of a scope that only the limits on stack and memory end.
+pub fn never_cancelled() -> SqlResult<()> {
+    Ok(())
+}
+
+/// Runs `work`, which any of its checkpoints may end. Within another scope it only calls `work`, so that code which
+/// tries alternatives cannot mistake an interruption for the failure of one.
+#[inline]
+pub fn scope<T>(cancellation: &dyn Fn() -> SqlResult<()>, work: impl FnOnce() -> SqlResult<T>) -> SqlResult<T> {
+    if THREAD.with(|thread| thread.scope.get().is_some()) {
+        return work();
+    }
+    // SAFETY: only the lifetime changes, and the pointer is removed below on every path.
+    let erased = unsafe { std::mem::transmute::<&Cancellation<'_>, &Cancellation<'static>>(cancellation) };
+    THREAD.with(|thread| thread.scope.set(Some(std::ptr::from_ref(erased))));
+    let outcome = catch_unwind(AssertUnwindSafe(work));
+    THREAD.with(|thread| {
+        thread.scope.set(None);
+        memory::end_reservation(thread);
+    });
+    outcome.unwrap_or_else(|payload| Err(interruption(payload)))
+}
+
+/// A real panic continues to unwind.
+#[cold]
+fn interruption(payload: Box<dyn Any + Send>) -> SqlError {
+    *payload.downcast::<SqlError>().unwrap_or_else(|panic| resume_unwind(panic))
+}
+
+/// A [`scope`] for work on `input_bytes` of data. If that is much, the work runs off the runtime's worker from its start,
+/// and only if the process has memory for two copies. So work of linear cost needs no checkpoints of its own.
+#[inline]
+pub fn process<T>(
+    input_bytes: usize,
+    cancellation: &dyn Fn() -> SqlResult<()>,
+    work: impl FnOnce() -> SqlResult<T>,
+) -> SqlResult<T> {
+    scope(cancellation, || {
+        advance(input_bytes);
+        if input_bytes < LARGE_INPUT_BYTES { work() } else { process_large(input_bytes, work) }
+    })
+}
+
+#[cold]
+fn process_large<T>(input_bytes: usize, work: impl FnOnce() -> SqlResult<T>) -> SqlResult<T> {
+    let Some(worker) = THREAD.with(|thread| thread.worker.get()) else { return work() };
+    THREAD.with(|thread| memory::admit(thread, 0, input_bytes.saturating_mul(2)))?;
+    let (mut work, mut result) = (Some(work), None);
+    worker.run_blocking(&mut || result = work.take().map(|work| work()));
+    result.expect("the worker runs the work once")
+}
+
+/// Runs `work` to its end, whatever its checkpoints find.
+pub fn uninterrupted<T>(work: impl FnOnce() -> T) -> T {
+    struct Restore(bool);
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            THREAD.with(|thread| thread.is_uninterrupted.set(self.0));
+        }
+    }
+    let _restore = Restore(THREAD.with(|thread| thread.is_uninterrupted.replace(true)));
+    work()
+}

@@ -1,0 +1,81 @@
+//! Each limit ends a computation that has none of its own. The large buffers are never touched, so they cost nothing.
+
+use std::alloc::System;
+use std::hint::black_box;
+
+use sqlstate::{SqlError, SqlResult};
+
+use crate::*;
+
+#[global_allocator]
+static ALLOCATOR: MeteredAllocator<System> = MeteredAllocator(System);
+
+struct InPlace;
+
+impl Worker for InPlace {
+    fn on_progress(&self) {}
+
+    fn run_blocking(&self, work: &mut dyn FnMut()) {
+        work();
+    }
+}
+
+fn supervised(test: fn()) {
+    const STACK_BYTES: usize = 4 << 20;
+    let run = move || {
+        supervise_thread(STACK_BYTES, &InPlace);
+        test();
+    };
+    std::thread::Builder::new().stack_size(STACK_BYTES).spawn(run).unwrap().join().unwrap();
+}
+
+fn cancelled() -> SqlResult<()> {
+    Err(SqlError::new(sqlstate::QUERY_CANCELED, "cancelled"))
+}
+
+fn recurse(levels: u64) -> SqlResult<u64> {
+    checkpoint();
+    if levels == 0 { Ok(0) } else { black_box(recurse(levels - 1)) }
+}
+
+fn buffer(mebibytes: usize) -> SqlResult<Vec<u8>> {
+    let buffer = black_box(Vec::with_capacity(mebibytes << 20));
+    checkpoint();
+    Ok(buffer)
+}
+
+#[test]
+fn a_recursion_ends_before_the_stack_does() {
+    supervised(|| {
+        assert_eq!(scope(&never_cancelled, || recurse(u64::MAX)).unwrap_err().state(), "54001");
+        let outside = std::panic::catch_unwind(|| recurse(u64::MAX)).unwrap_err();
+        assert_eq!(outside.downcast::<SqlError>().unwrap().state(), "54001");
+    });
+}
+
+#[test]
+fn only_the_outermost_scope_of_a_supervised_thread_is_cancelled() {
+    assert_eq!(scope(&cancelled, || recurse(1000)), Ok(0));
+    supervised(|| {
+        let ignores_errors = || Ok(scope(&never_cancelled, || recurse(1000)).ok());
+        assert_eq!(scope(&cancelled, ignores_errors).unwrap_err().state(), "57014");
+        assert_eq!(scope(&cancelled, || uninterrupted(|| recurse(1000))), Ok(0));
+        assert_eq!(recurse(1000), Ok(0));
+    });
+}
+
+#[test]
+fn a_statement_is_charged_across_polls_for_what_it_computes_and_keeps() {
+    supervised(|| {
+        let (mut task, mut other) = (Account::default(), Account::default());
+        let compute = || scope(&never_cancelled, || buffer(100));
+        task.charge(|| begin_statement(0));
+        let _cache = task.charge(|| buffer(300)).unwrap();
+        let kept = [task.charge(compute).unwrap(), task.charge(compute).unwrap()];
+        assert!(other.charge(compute).is_ok());
+        assert_eq!(task.charge(compute).unwrap_err().state(), "53200");
+        assert_eq!(task.charge(|| reserve(100 << 20)).unwrap_err().state(), "53200");
+        task.charge(|| drop(kept));
+        assert!(task.charge(compute).is_ok());
+    });
+}
