@@ -12,8 +12,11 @@ use sqlstate::SqlError;
 
 use crate::{Budget, Reservation};
 
-/// Charges are rounded down to this unit, so that small transactions share no mutex and are never refused.
+/// An owner of less is never refused.
 const UNIT_BYTES: usize = 64 << 10;
+
+/// Smaller charges are rounded down to this, so that small transactions share no mutex, and yet many ranges add up.
+const SMALL_UNIT_BYTES: usize = 4 << 10;
 
 /// The pinned memory of a node, which all clones share. The default has no limit.
 #[derive(Clone, Debug)]
@@ -92,10 +95,15 @@ pub struct PinnedCharge {
 }
 
 impl PinnedCharge {
+    /// An empty charge to the same memory.
+    pub fn sibling(&self) -> PinnedCharge {
+        self.memory.charge()
+    }
+
     /// Records what the owner holds now.
     #[inline]
     pub fn set(&mut self, bytes: usize) {
-        let bytes = bytes - bytes % UNIT_BYTES;
+        let bytes = bytes - bytes % if bytes < UNIT_BYTES { SMALL_UNIT_BYTES } else { UNIT_BYTES };
         if bytes != self.bytes {
             self.memory.replace(std::mem::replace(&mut self.bytes, bytes), bytes);
         }
@@ -103,7 +111,7 @@ impl PinnedCharge {
 
     /// Fails if the owner must not grow further.
     pub fn check(&self) -> Result<(), PinnedMemoryExceeded> {
-        if self.bytes == 0 { Ok(()) } else { self.memory.check() }
+        if self.bytes < UNIT_BYTES { Ok(()) } else { self.memory.check() }
     }
 }
 
@@ -118,11 +126,19 @@ mod tests {
     use super::*;
 
     #[test]
+    fn small_owners_add_up() {
+        let memory = PinnedMemory::new(Budget::new(0), UNIT_BYTES);
+        let mut owners = [(); 4].map(|()| memory.charge());
+        owners.iter_mut().for_each(|owner| owner.set(UNIT_BYTES / 2));
+        assert_eq!((memory.used_bytes(), owners[0].check()), (2 * UNIT_BYTES, Ok(())));
+    }
+
+    #[test]
     fn it_takes_half_of_the_budget_and_refuses_only_large_owners() {
         let budget = Budget::new(10 * UNIT_BYTES);
         let memory = PinnedMemory::new(budget.clone(), 20 * UNIT_BYTES);
         let (mut large, mut small) = (memory.charge(), memory.charge());
-        small.set(UNIT_BYTES - 1);
+        small.set(SMALL_UNIT_BYTES - 1);
         for (units, of_budget, may_grow) in [(3, 3, true), (20, 5, true), (21, 5, false), (2, 2, true)] {
             large.set(units * UNIT_BYTES);
             assert_eq!((memory.used_bytes(), budget.used_bytes()), (units * UNIT_BYTES, of_budget * UNIT_BYTES));

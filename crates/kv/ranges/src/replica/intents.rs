@@ -10,8 +10,9 @@ use std::collections::{BTreeMap, btree_map};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use env::PinnedCharge;
 use keyspace::{Key, Span, Timestamp, TxnId};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 
 /// An intent without its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +40,7 @@ pub struct IntentIndex {
     count: AtomicUsize,
     is_cleaning: AtomicBool,
     intents: RwLock<Intents>,
+    memory: Option<Mutex<PinnedCharge>>,
 }
 
 #[derive(Debug, Default)]
@@ -50,6 +52,9 @@ struct Intents {
 
 /// The most runs in the span of one page of a scan, which may have to resolve them first.
 const PAGE_RUNS_MAX: usize = 2;
+
+/// An estimate for an entry with a short key, in a tree whose nodes are half full.
+const INTENT_BYTES: usize = 2 * size_of::<(Key, IntentHead)>() + 32;
 
 impl Intents {
     fn len(&self) -> usize {
@@ -85,6 +90,10 @@ impl RunIntent {
 }
 
 impl IntentIndex {
+    pub fn charged_to(memory: PinnedCharge) -> IntentIndex {
+        IntentIndex { memory: Some(Mutex::new(memory)), ..IntentIndex::default() }
+    }
+
     pub fn is_empty(&self) -> bool {
         self.count.load(Ordering::SeqCst) == 0
     }
@@ -205,6 +214,9 @@ impl IntentIndex {
         let mut intents = self.intents.write();
         let result = change(&mut intents);
         self.count.store(intents.len(), Ordering::SeqCst);
+        if let Some(memory) = &self.memory {
+            memory.lock().set(intents.len() * INTENT_BYTES);
+        }
         result
     }
 }
@@ -237,6 +249,24 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
+
+    #[test]
+    fn intents_count_as_lock_memory() {
+        let memory = env::PinnedMemory::default();
+        let index = IntentIndex::charged_to(memory.charge());
+        let head = IntentHead {
+            txn: TxnId(1),
+            at: Timestamp(1),
+            anchor: "a".into(),
+            attempt: 1,
+            changes_key: false,
+            run_last: None,
+        };
+        (0..1000_u32).for_each(|key| index.insert(&key.to_be_bytes(), head.clone()));
+        assert!(memory.used_bytes() > 100_000);
+        index.replace(BTreeMap::new());
+        assert_eq!(memory.used_bytes(), 0);
+    }
 
     #[test]
     fn the_index_does_not_keep_the_log_entry_alive() {

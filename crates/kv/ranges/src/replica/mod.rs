@@ -106,7 +106,7 @@ impl Replica {
             leadership: Leadership::new(leading),
             cache: TimestampCache::new(env.knobs().timestamp_cache_spans),
             in_flight: Arc::default(),
-            intents: IntentIndex::default(),
+            intents: IntentIndex::charged_to(lock_memory.sibling()),
             locks: Locks::new(env.clone(), range, deadlocks, lock_memory),
             records: Arc::default(),
             empty_spans: Arc::new(EmptySpans::new(env.knobs().caches_rows)),

@@ -22,7 +22,7 @@ pub(super) enum Outcome {
     Deadlock(Vec<TxnId>),
     /// The transaction ended while it waited.
     Ended,
-    /// This replica is no longer the leader, or the key has moved to another range.
+    /// This replica is no longer the leader, the key has moved to another range, or the request has been repeated.
     Gone,
 }
 

@@ -448,6 +448,9 @@ impl Locks {
             Acquired::Waiting { blockers } => {
                 let cycle =
                     self.deadlocks.change(|graph| graph.set(id, txn, self.range, Some((key.clone(), mode)), blockers));
+                if let Some(superseded) = state.table.superseded_wait(txn, key, mode) {
+                    self.deadlocks.end(superseded, Outcome::Gone);
+                }
                 drop(state);
                 match cycle {
                     Some(cycle) => {

@@ -295,6 +295,15 @@ impl LockTable {
         changes
     }
 
+    /// A wait whose caller has most likely timed out and repeated its request. The server is not told of that. The first
+    /// wait is spared because it holds the position in the queue, and the last two because they may have been reordered.
+    pub fn superseded_wait(&self, txn: TxnId, key: &Key, mode: LockMode) -> Option<WaitId> {
+        let same = self.keys.get(key)?.queue.iter().filter(|waiter| waiter.txn == txn && waiter.mode == mode);
+        let mut ids: Vec<WaitId> = same.map(|waiter| waiter.id).collect();
+        ids.sort_unstable();
+        ids.into_iter().skip(1).nth_back(2)
+    }
+
     /// The mode in which `txn` holds `key`.
     pub fn held(&self, txn: TxnId, key: &[u8]) -> Option<LockMode> {
         match self.packed.by_key().get(key) {

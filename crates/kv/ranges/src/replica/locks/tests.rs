@@ -227,6 +227,26 @@ async fn a_table_is_adopted_whole_or_not_at_all() {
 }
 
 #[tokio::test]
+async fn a_repeated_request_leaves_few_waits_and_keeps_its_position() {
+    let locks = Locks::new(Env::os(), RangeId(1), Arc::default(), PinnedMemory::default().charge());
+    let key = Key::from("k");
+    let request =
+        |txn| Box::pin(locks.acquire(TxnId(txn), NodeId(1), &key, LockMode::Update, LockWait::Block { timeout: None }));
+    let mut task = std::task::Context::from_waker(std::task::Waker::noop());
+    let mut waits = Vec::new();
+    for txn in [1, 2, 3].into_iter().chain([2; 20]) {
+        waits.push(request(txn));
+        for _ in 0..2 {
+            waits.retain_mut(|wait| wait.as_mut().poll(&mut task).is_pending());
+        }
+    }
+    assert_eq!(waits.len(), 4, "three of the second transaction, and one of the third");
+    locks.end(TxnId(1));
+    assert!(waits.last_mut().unwrap().as_mut().poll(&mut task).is_ready());
+    assert!(locks.holds(TxnId(2), &key, LockMode::Update));
+}
+
+#[tokio::test]
 async fn memory_is_charged_while_a_table_has_the_locks() {
     let nodes = [(); 3].map(|()| PinnedMemory::default());
     let [left, right, next] = nodes.each_ref().map(|it| Locks::new(Env::os(), RangeId(1), Arc::default(), it.charge()));
