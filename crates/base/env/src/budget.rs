@@ -120,7 +120,9 @@ impl Reservation {
 
     /// Releases all bytes after a spill. The reservation stays usable.
     pub fn clear(&mut self) {
-        self.budget.give_back(std::mem::take(&mut self.bytes));
+        if self.bytes > 0 {
+            self.budget.give_back(std::mem::take(&mut self.bytes));
+        }
     }
 }
 

@@ -19,6 +19,7 @@ mod pinned;
 mod places;
 mod probe;
 mod sabotage;
+mod workers;
 
 pub use budget::{Budget, BudgetExceeded, Reservation};
 pub use buggify::{BUGGIFIED, BuggifyPlace, MOMENTS, MomentPlace, buggified, moments_struck};
@@ -32,6 +33,7 @@ pub use probe::{PROBES, ProbePlace, probe_hits, sabotage_reached};
 pub use sabotage::sabotage;
 #[cfg(feature = "sabotage")]
 pub use sabotage::set_sabotage;
+pub use workers::node_runtime;
 
 use std::fmt;
 use std::future::Future;

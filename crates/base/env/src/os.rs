@@ -11,6 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::sync::Notify;
 
+use crate::workers::supervised;
 use crate::{BoxFuture, Host, Mono, POLL_INTERVAL};
 
 /// Beside one busy thread, this leaves a seventh of the core.
@@ -78,7 +79,7 @@ impl Host for Os {
     }
 
     fn spawn(&self, _name: &'static str, task: BoxFuture<'static, ()>) {
-        self.runtime.spawn(task);
+        self.runtime.spawn(supervised(task));
     }
 
     fn spawn_thread(&self, name: &'static str, task: BoxFuture<'static, ()>) {
@@ -99,7 +100,7 @@ impl Host for Os {
     }
 
     fn blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
-        let job = self.runtime.spawn_blocking(work);
+        let job = self.runtime.spawn_blocking(move || interrupt::Account::default().charge(work));
         Box::pin(async move {
             if let Err(error) = job.await
                 && error.is_panic()
@@ -117,6 +118,7 @@ impl Host for Os {
                 // SAFETY: the call takes only a number. On Linux it concerns only the calling thread.
                 unsafe { libc::nice(BACKGROUND_NICENESS) };
                 work();
+                interrupt::flush_thread();
             });
             thread
                 .expect("the system starts a thread for us")

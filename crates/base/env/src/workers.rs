@@ -1,0 +1,143 @@
+//! The threads of a node's runtime, and how they stay available while a statement computes.
+//!
+//! Statements share tokio's workers with sockets, timers, Raft connections and the oracle, which saves a thread switch
+//! for each request. A task that computes for [`POLL_TIME_MAX`] without yielding keeps its thread, but gives up the role of
+//! worker: another thread takes over its queue and the sockets. The checkpoints of `interrupt` drive this, so no list of
+//! slow functions exists.
+#![expect(clippy::disallowed_methods, reason = "this is where the operating system's threads enter")]
+
+use std::cell::Cell;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use interrupt::{Account, Worker};
+use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::task::block_in_place;
+
+use crate::BoxFuture;
+
+/// Only the pages that a deep recursion touches take memory. Unoptimised code has larger frames.
+const STACK_BYTES: usize = if cfg!(debug_assertions) { 128 << 20 } else { 64 << 20 };
+
+/// Threads for disk access, as in tokio's default.
+const BLOCKING_THREADS: usize = 512;
+
+/// Five of the executor's time slices.
+const POLL_TIME_MAX: Duration = Duration::from_millis(10);
+
+/// The time that another thread gets to take over.
+const HANDOVER_TIME: Duration = Duration::from_millis(1);
+
+/// The longest pause of a computation, which delays its cancellation.
+const PAUSE_MAX: Duration = Duration::from_millis(250);
+
+/// The intervals of [`wake_parked_workers`], with and without a busy worker.
+const WATCH_BUSY: Duration = Duration::from_millis(10);
+const WATCH_IDLE: Duration = Duration::from_millis(100);
+
+/// The polls that are running and have exceeded [`POLL_TIME_MAX`].
+static LONG_POLLS: AtomicU32 = AtomicU32::new(0);
+
+#[derive(Clone, Copy)]
+enum Polling {
+    No,
+    /// Most polls end before the clock is first read.
+    Untimed,
+    /// The poll has computed for `periods` times [`POLL_TIME_MAX`] before `since`.
+    Timed {
+        since: Instant,
+        periods: u32,
+    },
+}
+
+thread_local! {
+    static POLLING: Cell<Polling> = const { Cell::new(Polling::No) };
+}
+
+/// The runtime of a node with up to `sessions` sessions, each of which may occupy a thread.
+pub fn node_runtime(sessions: usize) -> std::io::Result<Runtime> {
+    let runtime = Builder::new_multi_thread()
+        .enable_all()
+        .thread_stack_size(STACK_BYTES)
+        .max_blocking_threads(BLOCKING_THREADS + sessions)
+        .on_thread_start(|| interrupt::supervise_thread(STACK_BYTES, &TokioWorker))
+        .on_thread_stop(interrupt::flush_thread)
+        .build()?;
+    let handle = runtime.handle().clone();
+    std::thread::Builder::new().name("worker watch".to_owned()).spawn(move || wake_parked_workers(&handle))?;
+    Ok(runtime)
+}
+
+/// Gives a task its memory account, and times its polls.
+pub(crate) fn supervised(mut task: BoxFuture<'static, ()>) -> impl Future<Output = ()> + Send {
+    let mut account = Account::default();
+    std::future::poll_fn(move |cx| {
+        POLLING.set(Polling::Untimed);
+        let _end = EndOfPoll;
+        account.charge(|| task.as_mut().poll(cx))
+    })
+}
+
+struct EndOfPoll;
+
+impl Drop for EndOfPoll {
+    fn drop(&mut self) {
+        if let Polling::Timed { periods: 1.., .. } = POLLING.replace(Polling::No) {
+            LONG_POLLS.fetch_sub(1, Relaxed);
+        }
+    }
+}
+
+struct TokioWorker;
+
+impl Worker for TokioWorker {
+    fn on_progress(&self) {
+        let periods = match POLLING.get() {
+            Polling::Untimed => 0,
+            Polling::Timed { since, periods } if since.elapsed() >= POLL_TIME_MAX => {
+                LONG_POLLS.fetch_add(u32::from(periods == 0), Relaxed);
+                step_aside(periods + 1);
+                periods + 1
+            }
+            Polling::No | Polling::Timed { .. } => return,
+        };
+        POLLING.set(Polling::Timed { since: Instant::now(), periods });
+    }
+
+    fn run_blocking(&self, work: &mut dyn FnMut()) {
+        block_in_place(work);
+    }
+}
+
+/// `block_in_place` offers the worker to another thread, and takes it back only if none has accepted. Tokio does not tell
+/// which happened, so the offer is repeated. Long polls also pause in turn, so that together they take
+/// about as many cores as there are workers.
+fn step_aside(periods: u32) {
+    let workers = Handle::current().metrics().num_workers() as u32;
+    let turns_of_others = POLL_TIME_MAX * LONG_POLLS.load(Relaxed).saturating_sub(workers) / workers;
+    let handover = if periods.is_power_of_two() { HANDOVER_TIME } else { Duration::ZERO };
+    block_in_place(|| std::thread::sleep(turns_of_others.clamp(handover, PAUSE_MAX)));
+}
+
+/// Covers a worker that is stuck without checkpoints, as in a disk read. If it was the one that waited for sockets and
+/// timers, the others stay parked and none does (tokio issue 4730). An empty task wakes one. It runs until the process ends.
+fn wake_parked_workers(runtime: &Handle) {
+    let metrics = runtime.metrics();
+    let mut counts = vec![0; metrics.num_workers()];
+    loop {
+        let (mut busy, mut is_any_stuck) = (0, false);
+        for (worker, before) in counts.iter_mut().enumerate() {
+            // The count is odd while the worker is parked.
+            let count = metrics.worker_park_unpark_count(worker);
+            if count.is_multiple_of(2) {
+                busy += 1;
+                is_any_stuck |= count == *before;
+            }
+            *before = count;
+        }
+        if is_any_stuck && busy < counts.len() {
+            runtime.spawn(async {});
+        }
+        std::thread::sleep(if busy > 0 { WATCH_BUSY } else { WATCH_IDLE });
+    }
+}
