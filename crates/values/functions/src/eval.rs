@@ -95,6 +95,7 @@ impl Expr {
     }
 
     fn compute<'a>(&'a self, row: &'a [Datum], ctx: &'a EvalContext<'_>) -> SqlResult<Operand<'a>> {
+        interrupt::checkpoint();
         Ok(match self {
             Expr::Const { .. } | Expr::Column { .. } => return self.operand(row, ctx),
             Expr::Param { index, .. } => Operand::Borrowed(param(*index, ctx)?),
@@ -138,8 +139,8 @@ impl Expr {
                 if truth(&equal)? == Some(true) { Operand::Owned(Datum::Null) } else { left_value }
             }
             Expr::Extreme { args, greatest, ty } => extreme(args, *greatest, *ty, row, ctx)?,
-            Expr::Array { elements, ty } => Operand::Owned(array(elements, *ty, row, ctx)?),
-            Expr::Row { fields, ty } => Operand::Owned(record(fields, *ty, row, ctx)?),
+            Expr::Array { elements, ty } => Operand::Owned(array(elements, *ty, row, ctx)?.within_limits()?),
+            Expr::Row { fields, ty } => Operand::Owned(record(fields, *ty, row, ctx)?.within_limits()?),
             Expr::Field { arg, index, .. } => Operand::Owned(field(arg, *index, row, ctx)?),
             Expr::Subscript { array, indexes, .. } => {
                 Operand::Owned(subscript::element(array.operand(row, ctx)?.get(), &eval_all(indexes, row, ctx)?))
@@ -155,7 +156,7 @@ impl Expr {
             }
             Expr::Routine { routine, .. } => return Err(routine_refused(routine)),
             Expr::SetElement { .. } | Expr::SetSlice { .. } | Expr::SetField { .. } => {
-                Operand::Owned(assignment(self, row, ctx)?)
+                Operand::Owned(assignment(self, row, ctx)?.within_limits()?)
             }
             Expr::And(_)
             | Expr::Or(_)
@@ -201,7 +202,7 @@ fn call(function: FunctionId, args: &[Expr], ty: SqlType, row: &[Datum], ctx: &E
     };
     // The common argument counts avoid building a list.
     match args {
-        [] => (native.run)(&info, &[]),
+        [] => info.invoke(native.run, &[]),
         [a] => {
             let a = a.operand(row, ctx)?;
             run(native, &info, &[a.get()])
@@ -223,7 +224,7 @@ fn run(native: &Native, info: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     if native.strict && args.iter().any(|arg| arg.is_null()) {
         return Ok(Datum::Null);
     }
-    (native.run)(info, args)
+    info.invoke(native.run, args)
 }
 
 /// Calls a binary function on operands.

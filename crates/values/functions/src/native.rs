@@ -33,6 +33,12 @@ impl<'a> Call<'a> {
         Call { ctx, types: ArgTypes::Types(types), result }
     }
 
+    /// Runs the code of a function under the limits of `interrupt`. Every call of a built-in scalar function passes here.
+    #[inline]
+    pub(crate) fn invoke(&self, function: ScalarFn, args: &[&Datum]) -> SqlResult<Datum> {
+        limited(input_bytes(args), self.ctx, || function(self, args))
+    }
+
     /// The order of the two arguments of a comparison.
     pub(crate) fn order(&self, args: &[&Datum]) -> std::cmp::Ordering {
         types::compare(args[0], args[1], self.arg_type(0).with_collation(self.collation()))
@@ -54,6 +60,24 @@ impl<'a> Call<'a> {
             ArgTypes::Types(types) => types.get(at).copied().unwrap_or(SqlType::UNKNOWN),
         }
     }
+}
+
+#[inline]
+pub(crate) fn input_bytes(args: &[&Datum]) -> usize {
+    args.iter().map(|arg| arg.shallow_bytes()).sum()
+}
+
+/// Computes a value from `input_bytes` of arguments. Those of fixed width count as zero: they cannot make a large value.
+#[inline]
+pub(crate) fn limited(
+    input_bytes: usize,
+    ctx: &EvalContext<'_>,
+    compute: impl FnOnce() -> SqlResult<Datum>,
+) -> SqlResult<Datum> {
+    if input_bytes == 0 {
+        return compute();
+    }
+    interrupt::process(input_bytes, &|| ctx.environment.check_cancelled(), || compute()?.within_limits())
 }
 
 /// Arguments are never NULL where the table says that the function is strict.

@@ -79,7 +79,7 @@ pub fn call(function: FunctionId, call: &Call<'_>, args: &[&Datum]) -> SqlResult
     if entry.strict && args.iter().any(|arg| arg.is_null()) {
         return Ok(Box::new(std::iter::empty()));
     }
-    run(call, args)
+    interrupt::process(crate::native::input_bytes(args), &|| call.ctx.environment.check_cancelled(), || run(call, args))
 }
 
 fn wrong_argument() -> SqlError {

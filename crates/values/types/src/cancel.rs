@@ -24,7 +24,7 @@ impl<'a> Progress<'a> {
         if self.steps < STEPS_PER_CHECK {
             return Ok(());
         }
-        self.steps = 0;
+        interrupt::advance(std::mem::take(&mut self.steps));
         self.environment.check_cancelled()
     }
 }

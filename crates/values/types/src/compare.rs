@@ -13,6 +13,7 @@ use crate::{ArrayValue, Collation, Datum, RecordValue, SqlType, keys};
 /// The order of two values of one type (or of two integer or floating-point types).
 #[inline]
 pub fn compare(a: &Datum, b: &Datum, ty: SqlType) -> Ordering {
+    interrupt::advance(16);
     match (a, b) {
         (Datum::Text(a), Datum::Text(b)) if matches!(ty.base(), SqlType::BPCHAR | SqlType::CITEXT | SqlType::CHAR) => {
             compare_special_text(a, b, ty)

@@ -114,16 +114,19 @@ impl Datum {
     }
 
     pub fn text(text: impl Into<Arc<str>>) -> Datum {
+        interrupt::checkpoint();
         Datum::Text(text.into())
     }
 
     /// A one-dimensional array, or the empty array.
     pub fn array(element: SqlType, elements: Vec<Datum>) -> Datum {
+        interrupt::checkpoint();
         let dimensions = if elements.is_empty() { Vec::new() } else { vec![(elements.len() as i32, 1)] };
         Datum::Array(Arc::new(ArrayValue { element, dimensions, elements }))
     }
 
     pub fn record(row_type: RowType, fields: Vec<Datum>) -> Datum {
+        interrupt::checkpoint();
         Datum::Record(Arc::new(RecordValue { row_type, fields }))
     }
 

@@ -24,6 +24,7 @@ pub fn supports(ty: SqlType) -> bool {
 
 /// The 64-bit hash; 0 for NULL. With seed 0, its low half is the 32-bit hash.
 pub fn value(datum: &Datum, ty: SqlType, seed: i64) -> SqlResult<i64> {
+    interrupt::checkpoint();
     Ok(match datum {
         Datum::Null => 0,
         Datum::Bool(value) => integer(i64::from(*value), seed),

@@ -126,6 +126,7 @@ enum Purpose {
 }
 
 fn put_value(out: &mut Vec<u8>, value: &Datum, ty: SqlType, purpose: Purpose) {
+    interrupt::advance(16);
     let mut marked = |write: &dyn Fn(&mut Vec<u8>)| {
         out.push(VALUE);
         write(out);

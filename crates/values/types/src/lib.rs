@@ -46,6 +46,7 @@ mod remap;
 #[cfg(test)]
 mod round_trips;
 pub mod rows;
+pub mod size;
 pub mod spilled;
 mod sql_type;
 pub mod stored;

@@ -31,6 +31,7 @@ pub(crate) fn write_field(out: &mut String, text: &str, special: &[char]) {
     out.push('"');
     for c in text.chars() {
         if matches!(c, '"' | '\\') {
+            interrupt::advance(16);
             out.push(c);
         }
         out.push(c);

@@ -368,6 +368,7 @@ pub(crate) fn put_tagged_int(out: &mut Vec<u8>, tag: u8, value: i64) {
 }
 
 pub(crate) fn put_tagged_bytes(out: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
+    interrupt::checkpoint();
     out.push(tag);
     put_body(out, bytes);
 }
@@ -379,6 +380,7 @@ fn put_tagged_body(out: &mut Vec<u8>, tag: u8, write: impl FnOnce(&mut Vec<u8>))
 }
 
 fn put_list(out: &mut Vec<u8>, list: &[Datum]) {
+    interrupt::checkpoint();
     put_uint(out, list.len() as u64);
     list.iter().for_each(|value| put(out, value));
 }
@@ -447,6 +449,7 @@ fn take_array_value(input: &mut &[u8], depth: u32) -> Result<ArrayValue, Malform
 }
 
 fn put_jsonb(out: &mut Vec<u8>, document: &Jsonb) {
+    interrupt::checkpoint();
     match document {
         Jsonb::Null => out.push(0),
         Jsonb::Bool(value) => out.push(1 + u8::from(*value)),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use sqlstate::{SqlError, SqlResult};
 use types::io::{DIMENSIONS_MAX, ELEMENTS_MAX, check_dimensions, too_large, too_many_dimensions};
+use types::size::check_length;
 use types::{ArrayValue, Datum, SqlType, compare, same_group};
 
 use crate::native::{Call, Table, scalar};
@@ -303,7 +304,7 @@ fn joined(call: &Call<'_>, array: &ArrayValue, separator: &str, null: Option<&st
             Some(null) if element.is_null() => out.push_str(null),
             _ => element.to_text(array.element, call.ctx, &mut out)?,
         }
-        super::text::check_length(out.len())?;
+        check_length(out.len())?;
     }
     Ok(out)
 }

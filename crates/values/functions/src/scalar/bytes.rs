@@ -4,6 +4,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::cancel::Progress;
 use types::encoding::{Encoding, utf8_text};
 use types::io::{char_count, parse_bytea, parse_hex, write_escaped, write_hex};
+use types::size::reserve_length;
 
 use crate::native::{Table, scalar};
 
@@ -11,7 +12,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("byteaoctetlen", |bytes: &[u8]| bytes.len() as i32),
     scalar!("sql1810", |bytes: &[u8]| bytes.len() as i32 * 8),
     scalar!("byteacat", |a: &[u8], b: &[u8]| {
-        super::text::check_length(a.len().saturating_add(b.len()))?;
+        reserve_length(a.len().saturating_add(b.len()))?;
         [a, b].concat()
     }),
     scalar!("bytea_substr", |bytes: &[u8], start: i32, len: i32| substring(bytes, start, Some(len))

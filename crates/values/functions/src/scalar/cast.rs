@@ -10,6 +10,7 @@ use types::io::{apply_length, byte_of_char, char_of_byte};
 use types::numeric::out_of_range;
 use types::{ArrayValue, BuiltIn, CastMethod, Datum, EvalContext, Jsonb, Numeric, SqlType};
 
+use crate::native::limited;
 use crate::resolve::{Coercion, Resolver};
 
 /// Converts a value of type `from` to `to`, then applies the modifier of `to`.
@@ -24,16 +25,18 @@ pub(crate) fn cast(
     if value.is_null() {
         return Ok(Datum::Null);
     }
-    let converted = match method {
-        CastMethod::Relabel => relabel(value, to)?,
-        CastMethod::Function => match module_cast(from, to) {
-            Some(function) => call_cast(function, &value, from, to, explicit, ctx)?,
-            None => convert(value, from, to, ctx)?,
-        },
-        CastMethod::InOut => through_text(&value, from, to, ctx)?,
-        CastMethod::Array => elements(&value, from, to, explicit, ctx)?,
-    };
-    if to.typmod < 0 { Ok(converted) } else { apply_typmod(converted, to, explicit) }
+    limited(value.shallow_bytes(), ctx, || {
+        let converted = match method {
+            CastMethod::Relabel => relabel(value, to)?,
+            CastMethod::Function => match module_cast(from, to) {
+                Some(function) => call_cast(function, &value, from, to, explicit, ctx)?,
+                None => convert(value, from, to, ctx)?,
+            },
+            CastMethod::InOut => through_text(&value, from, to, ctx)?,
+            CastMethod::Array => elements(&value, from, to, explicit, ctx)?,
+        };
+        if to.typmod < 0 { Ok(converted) } else { apply_typmod(converted, to, explicit) }
+    })
 }
 
 /// Applies the length, precision or scale of a type. A value that is too long is truncated if `explicit`, and is

@@ -2,15 +2,15 @@
 
 use sqlstate::{SqlError, SqlResult};
 use types::io::char_count;
+use types::size::{check_length, reserve_length};
 use types::{Datum, SqlType};
 
 use super::Call;
-use super::text::check_length;
 use crate::native::{Table, scalar};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("textcat", |a: &str, b: &str| {
-        check_length(a.len().saturating_add(b.len()))?;
+        reserve_length(a.len().saturating_add(b.len()))?;
         [a, b].concat()
     }),
     scalar!("sql2003", |call; a: &str, b: &Datum| [a, &as_text(call, 1, b)?].concat()),
@@ -133,7 +133,7 @@ fn format(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
             }
             None => {}
         }
-        check_length(width)?;
+        reserve_length(width)?;
         let at = take(directive.position)?;
         let (value, ty) = (args[at], call.arg_type(at));
         let text = match directive.kind {

@@ -74,9 +74,10 @@ pub fn native(function: FunctionId) -> Option<&'static Native> {
 
 /// Calls a function with given values: native, or through the environment.
 pub fn call(function: FunctionId, call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
+    interrupt::checkpoint();
     match native(function) {
         Some(native) if native.strict && args.iter().any(|arg| arg.is_null()) => Ok(Datum::Null),
-        Some(native) => (native.run)(call, args),
+        Some(native) => call.invoke(native.run, args),
         None => call_environment(function, call, args),
     }
 }

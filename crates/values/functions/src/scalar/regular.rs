@@ -6,6 +6,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::convert::FromDatum;
 use types::io::{ELEMENTS_MAX, char_count, char_end, too_large};
 use types::regular::{Captures, Matcher, Options, Regex, Span};
+use types::size::check_length;
 use types::{Datum, SqlType};
 
 use crate::native::{Call, Table, scalar};
@@ -298,9 +299,9 @@ fn expand(out: &mut String, replacement: &str, text: &str, captures: &Captures) 
             _ => ("\\", 0),
         };
         out.extend([before, inserted]);
-        super::text::check_length(out.len())?;
+        check_length(out.len())?;
         rest = &after[skipped..];
     }
     out.push_str(rest);
-    super::text::check_length(out.len())
+    check_length(out.len())
 }

@@ -4,13 +4,10 @@ use sqlstate::{SqlError, SqlResult};
 use types::Datum;
 use types::io::{char_count, char_end, char_of_byte};
 use types::letter_case::{lower_char, lower_under, upper_char, upper_under};
+use types::size::reserve_length;
 use types::table::StaticMap;
 
 use crate::native::{Table, scalar};
-
-/// The limit on a result. It is below PostgreSQL's 1 GB, because several copies of a value can be alive at once and a
-/// node serves many statements.
-const BYTES_MAX: usize = 256 << 20;
 
 pub(super) const FUNCTIONS: &[Table] = &[LENGTHS, PARTS, CASE, PADDING, SEARCH];
 
@@ -80,7 +77,7 @@ const SEARCH: Table = &[
             return Ok(Datum::text(text));
         }
         let grown = text.matches(from).count().saturating_mul(to.len());
-        check_length(text.len().saturating_add(grown))?;
+        reserve_length(text.len().saturating_add(grown))?;
         text.replace(from, to)
     }),
     scalar!("translate", |text: &str, from: &str, to: &str| translate(text, from, to)),
@@ -88,14 +85,6 @@ const SEARCH: Table = &[
     scalar!("chr", |code: i32| chr(code)),
     scalar!("unistr", |text: &str| unistr(text)),
 ];
-
-pub(super) fn check_length(bytes: usize) -> SqlResult<()> {
-    if bytes > BYTES_MAX {
-        Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "requested length too large"))
-    } else {
-        Ok(())
-    }
-}
 
 /// Positions before the first character count towards the length.
 fn substring(text: &str, start: i32, len: Option<i32>) -> SqlResult<&str> {
@@ -136,7 +125,7 @@ fn overlay(text: &str, new: &str, start: i32, len: i32) -> SqlResult<String> {
     let behind = start.checked_add(len).ok_or_else(|| types::numeric::out_of_range("integer"))?;
     let head = substring(text, 1, Some(start - 1))?;
     let tail = substring(text, behind, None)?;
-    check_length(head.len() + new.len() + tail.len())?;
+    reserve_length(head.len() + new.len() + tail.len())?;
     Ok([head, new, tail].concat())
 }
 
@@ -153,14 +142,14 @@ fn pad(text: &str, len: i32, fill: &str, left: bool) -> SqlResult<String> {
     if have >= len || fill.is_empty() {
         return Ok(text[..char_end(text, len)].to_owned());
     }
-    check_length(len)?;
-    let padding = fill.chars().cycle().take(len - have);
+    reserve_length(text.len() + (len - have).saturating_mul(fill.len()) / char_count(fill))?;
+    let padding = fill.chars().cycle().take(len - have).inspect(|_| interrupt::advance(4));
     Ok(if left { padding.chain(text.chars()).collect() } else { text.chars().chain(padding).collect() })
 }
 
 fn repeat(text: &str, n: i32) -> SqlResult<String> {
     let n = usize::try_from(n).unwrap_or(0);
-    check_length(text.len().saturating_mul(n))?;
+    reserve_length(text.len().saturating_mul(n))?;
     Ok(text.repeat(n))
 }
 

@@ -4,6 +4,7 @@
 //! collation of an expression is part of its type.
 
 mod aggregate;
+mod clone;
 pub mod codec;
 mod domain;
 mod equality;
@@ -21,7 +22,7 @@ use types::{CastMethod, Datum, FunctionId, Oid, SqlType, Volatility};
 /// The bounds of a slice in each dimension; an omitted bound is the array's own.
 pub type SliceBounds = Vec<(Option<Expr>, Option<Expr>)>;
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub enum Expr {
     Const {
         value: Datum,

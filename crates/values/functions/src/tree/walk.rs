@@ -60,10 +60,12 @@ macro_rules! visit_children {
 impl Expr {
     /// Visits the direct operands in evaluation order. The constraints of a domain are not operands.
     pub fn for_each_child<'e>(&'e self, visit: &mut dyn FnMut(&'e Expr)) {
+        interrupt::checkpoint();
         visit_children!(self, visit)
     }
 
     pub fn for_each_child_mut<'e>(&'e mut self, visit: &mut dyn FnMut(&'e mut Expr)) {
+        interrupt::checkpoint();
         visit_children!(self, visit, mut)
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::quoted::is_blank;
+use crate::size::check_length;
 use crate::{ArrayValue, Datum, Environment, EvalContext, SqlType};
 use sqlstate::{SqlError, SqlResult};
 
@@ -30,6 +31,7 @@ impl Reader<'_> {
     }
 
     fn peek(&mut self) -> Option<char> {
+        interrupt::advance(16);
         self.rest = self.rest.trim_start_matches(is_blank);
         self.rest.chars().next()
     }
@@ -336,6 +338,7 @@ fn write_array_element(
     out.push('"');
     for c in text.chars() {
         if matches!(c, '"' | '\\') {
+            check_length(out.len())?;
             out.push('\\');
         }
         out.push(c);

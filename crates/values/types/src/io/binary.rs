@@ -17,6 +17,7 @@ const NUMERIC_NEG_INFINITY: u16 = 0xf000;
 impl Datum {
     /// Appends the binary form. Nothing is appended for NULL.
     pub fn to_binary(&self, ty: SqlType, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {
+        interrupt::checkpoint();
         match self {
             Datum::Null => {}
             Datum::Bool(value) => out.push(u8::from(*value)),
@@ -59,7 +60,7 @@ impl Datum {
     /// Reads the binary form of a value that is not NULL. The error is 22P03 or 08P01.
     pub fn from_binary(bytes: &[u8], ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
         let mut input = Input(bytes);
-        let datum = read(&mut input, ty, ctx)?;
+        let datum = interrupt::process(bytes.len(), &interrupt::never_cancelled, || read(&mut input, ty, ctx))?;
         if input.0.is_empty() { Ok(datum) } else { Err(invalid("incorrect binary data format")) }
     }
 }
@@ -100,6 +101,7 @@ fn write_numeric(out: &mut Vec<u8>, value: &Numeric) {
 }
 
 fn read(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
+    interrupt::checkpoint();
     Ok(match ty.base() {
         SqlType::BOOL => Datum::Bool(input.take::<1>()? != [0]),
         SqlType::CHAR => super::char_of_byte(input.take::<1>()?[0]),

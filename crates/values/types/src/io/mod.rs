@@ -26,7 +26,9 @@ pub(crate) use number::{parse_f32, parse_f64, parse_i16, parse_i64};
 
 use crate::datetime::*;
 use crate::error::invalid_syntax;
+use crate::size::check_length;
 use crate::{Datum, EvalContext, Jsonb, SqlType, modules};
+use interrupt::never_cancelled;
 use sqlstate::{SqlError, SqlResult};
 
 pub(crate) fn unsupported_type(ty: SqlType) -> SqlError {
@@ -37,6 +39,11 @@ impl Datum {
     /// PostgreSQL's input function of the type, with the type's modifier applied as on assignment (a text
     /// that is too long for varchar(n) is an error unless only blanks are cut).
     pub fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
+        interrupt::process(text.len(), &never_cancelled, || Datum::read_text(text, ty, ctx))
+    }
+
+    fn read_text(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
+        interrupt::checkpoint();
         Ok(match ty.base() {
             SqlType::TEXT | SqlType::UNKNOWN | SqlType::CSTRING => Datum::text(text),
             SqlType::VARCHAR | SqlType::BPCHAR => return apply_length(text, ty, false).map(Datum::text),
@@ -87,8 +94,16 @@ impl Datum {
     }
 
     /// PostgreSQL's output function: appends the text form. Nothing is appended for NULL. It fails if the context
-    /// does not know a type or a label that the value refers to.
+    /// does not know a type or a label that the value refers to, or if `out` grows beyond the limit on a string.
     pub fn to_text(&self, ty: SqlType, ctx: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
+        match self.shallow_bytes() {
+            0 => self.write_text(ty, ctx, out)?,
+            bytes => interrupt::process(bytes, &never_cancelled, || self.write_text(ty, ctx, out))?,
+        }
+        check_length(out.len())
+    }
+
+    fn write_text(&self, ty: SqlType, ctx: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
         match self {
             Datum::Null => {}
             Datum::Bool(value) => out.push(if *value { 't' } else { 'f' }),

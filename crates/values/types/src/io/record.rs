@@ -2,6 +2,7 @@
 
 use crate::binary::{Input, write_sized};
 use crate::quoted::{self, is_blank};
+use crate::size::check_length;
 use crate::{Datum, EvalContext, Oid, RecordValue, RowType, SqlType};
 use sqlstate::{SqlError, SqlResult};
 
@@ -49,7 +50,10 @@ pub(super) fn write(out: &mut String, fields: &RecordValue, ty: SqlType, ctx: &E
             out.push(',');
         }
         if !field.is_null() {
-            quoted::write_field(out, &field.text_form(ty, ctx)?, &['(', ')', ',']);
+            let text = field.text_form(ty, ctx)?;
+            // Each level of nesting doubles the quotes.
+            check_length(out.len() + text.len() + text.bytes().filter(|byte| matches!(byte, b'"' | b'\\')).count())?;
+            quoted::write_field(out, &text, &['(', ')', ',']);
         }
     }
     out.push(')');

@@ -20,7 +20,7 @@ use crate::Numeric;
 use sqlstate::SqlResult;
 
 /// A jsonb document. The keys of an object are ordered by length, then by their bytes, and occur once.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub enum Jsonb {
     Null,
     String(Arc<str>),
@@ -30,6 +30,21 @@ pub enum Jsonb {
     Object(Vec<(Arc<str>, Jsonb)>),
 }
 
+/// Copying is how documents grow, so it is a checkpoint.
+impl Clone for Jsonb {
+    fn clone(&self) -> Jsonb {
+        interrupt::checkpoint();
+        match self {
+            Jsonb::Null => Jsonb::Null,
+            Jsonb::String(text) => Jsonb::String(text.clone()),
+            Jsonb::Number(number) => Jsonb::Number(number.clone()),
+            Jsonb::Bool(value) => Jsonb::Bool(*value),
+            Jsonb::Array(elements) => Jsonb::Array(elements.clone()),
+            Jsonb::Object(pairs) => Jsonb::Object(pairs.clone()),
+        }
+    }
+}
+
 impl Jsonb {
     /// 22P02 if the text is not JSON.
     pub fn parse(text: &str) -> SqlResult<Jsonb> {
@@ -37,6 +52,7 @@ impl Jsonb {
     }
 
     pub fn from_node(node: &Node<'_>) -> SqlResult<Jsonb> {
+        interrupt::checkpoint();
         Ok(match &node.kind {
             NodeKind::Null => Jsonb::Null,
             NodeKind::Bool(value) => Jsonb::Bool(*value),

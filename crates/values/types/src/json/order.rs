@@ -24,6 +24,7 @@ impl Jsonb {
 
 /// Shorter containers first, then element by element.
 fn within(a: &Jsonb, b: &Jsonb) -> Ordering {
+    interrupt::checkpoint();
     match (a, b) {
         (Jsonb::String(a), Jsonb::String(b)) => a.cmp(b),
         (Jsonb::Number(a), Jsonb::Number(b)) => a.cmp(b),

@@ -110,6 +110,7 @@ impl<'a> Parser<'a> {
     }
 
     fn value(&mut self, depth: usize) -> SqlResult<Node<'a>> {
+        interrupt::checkpoint();
         if depth > DEPTH_MAX {
             return Err(too_deep());
         }

@@ -6,6 +6,7 @@ use super::Jsonb;
 
 /// Appends a string with its quotes.
 pub fn escape_into(out: &mut impl Write, text: &str) -> fmt::Result {
+    interrupt::advance(text.len());
     out.write_char('"')?;
     let mut from = 0;
     for (at, byte) in text.bytes().enumerate() {
@@ -20,6 +21,7 @@ pub fn escape_into(out: &mut impl Write, text: &str) -> fmt::Result {
             0..=0x1f => "",
             _ => continue,
         };
+        interrupt::checkpoint();
         out.write_str(&text[from..at])?;
         if escape.is_empty() {
             write!(out, "\\u{byte:04x}")?
@@ -34,6 +36,7 @@ pub fn escape_into(out: &mut impl Write, text: &str) -> fmt::Result {
 
 impl fmt::Display for Jsonb {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        interrupt::checkpoint();
         match self {
             Jsonb::Null => f.write_str("null"),
             Jsonb::String(text) => escape_into(f, text),
@@ -63,6 +66,7 @@ impl fmt::Display for Jsonb {
 
 /// `jsonb_pretty`: four blanks a level.
 pub fn write_pretty(out: &mut String, value: &Jsonb, level: usize) -> fmt::Result {
+    interrupt::checkpoint();
     let indent = |out: &mut String, level: usize| {
         out.push('\n');
         out.extend(std::iter::repeat_n("    ", level));

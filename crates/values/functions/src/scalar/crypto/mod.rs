@@ -12,6 +12,7 @@ use aes::{Aes128, Aes192, Aes256, Block};
 use md5::{Digest, Md5};
 use sqlstate::{SqlError, SqlResult};
 use types::EvalContext;
+use types::cancel::Progress;
 
 use super::hash::random_bytes;
 use crate::native::{Table, scalar};
@@ -20,7 +21,7 @@ pub(super) const FUNCTIONS: &[Table] = &[
     armor::FUNCTIONS,
     pgp::FUNCTIONS,
     &[
-        scalar!("pg_crypt", |password: &str, salt: &str| crypt(password.as_bytes(), salt)),
+        scalar!("pg_crypt", |call; password: &str, salt: &str| crypt(password.as_bytes(), salt, call.ctx)),
         scalar!("pg_gen_salt", |call; algorithm: &str| generate_salt(algorithm, 0, call.ctx)),
         scalar!("pg_gen_salt_rounds", |call; algorithm: &str, rounds: i32| generate_salt(algorithm, rounds, call.ctx)),
         scalar!("pg_encrypt", |data: &[u8], key: &[u8], cipher: &str| Cipher::new(cipher, key)?.encrypt(data, &[])),
@@ -35,8 +36,6 @@ pub(super) const FUNCTIONS: &[Table] = &[
 const BCRYPT_ALPHABET: &[u8; 64] = b"./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 const CRYPT_ALPHABET: &[u8; 64] = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 const BCRYPT_SALT_CHARS: usize = 22;
-/// A hash cannot be cancelled. At this cost it takes several seconds.
-const BCRYPT_COST_MAX: u32 = 16;
 const BLOCK_BYTES: usize = 16;
 
 fn unsupported(what: String) -> SqlError {
@@ -68,7 +67,7 @@ fn generate_salt(algorithm: &str, rounds: i32, ctx: &EvalContext<'_>) -> SqlResu
     }
 }
 
-fn crypt(password: &[u8], setting: &str) -> SqlResult<String> {
+fn crypt(password: &[u8], setting: &str, ctx: &EvalContext<'_>) -> SqlResult<String> {
     if let Some(salt) = setting.strip_prefix("$1$") {
         let salt = salt.split('$').next().unwrap_or(salt);
         return Ok(md5_crypt(password, &salt[..salt.floor_char_boundary(8)]));
@@ -77,11 +76,37 @@ fn crypt(password: &[u8], setting: &str) -> SqlResult<String> {
         return Err(if setting.len() < 2 { invalid("invalid salt") } else { unsupported("crypt with DES".to_owned()) });
     };
     let (cost, salt) = bcrypt_setting(setting).ok_or_else(|| invalid("invalid salt"))?;
-    if cost > BCRYPT_COST_MAX {
-        return Err(unsupported(format!("a bcrypt cost above {BCRYPT_COST_MAX}")));
+    if !(4..=31).contains(&cost) {
+        return Err(invalid("invalid salt"));
     }
-    let hash = bcrypt::hash_with_salt(password, cost, salt).map_err(|_| invalid("invalid salt"))?;
-    Ok(hash.format_for_version(bcrypt::Version::TwoA))
+    let hash = bcrypt(password, cost, &salt, &mut Progress::new(ctx))?;
+    Ok(format!("$2a${cost:02}${}{}", bcrypt_digits(&salt), bcrypt_digits(&hash[..23])))
+}
+
+/// The hash of Provos and Mazières (1999). The crate `bcrypt` has the same loop, but cannot be cancelled.
+fn bcrypt(password: &[u8], cost: u32, salt: &[u8], progress: &mut Progress<'_>) -> SqlResult<Vec<u8>> {
+    const KEY_BYTES_MAX: usize = 72;
+    const STEPS_PER_ROUND: usize = 1 << 14;
+    let key: Vec<u8> = password.iter().copied().chain([0]).take(KEY_BYTES_MAX).collect();
+    let mut state = blowfish::Blowfish::bc_init_state();
+    state.salted_expand_key(salt, &key);
+    for _ in 0..1_u32 << cost {
+        progress.advance(STEPS_PER_ROUND)?;
+        state.bc_expand_key(&key);
+        state.bc_expand_key(salt);
+    }
+    let blocks = [[*b"Orph", *b"eanB"], [*b"ehol", *b"derS"], [*b"cryD", *b"oubt"]];
+    let encrypt = |block: [[u8; 4]; 2]| (0..64).fold(block.map(u32::from_be_bytes), |block, _| state.bc_encrypt(block));
+    Ok(blocks.into_iter().flat_map(encrypt).flat_map(u32::to_be_bytes).collect())
+}
+
+/// Base 64 in bcrypt's alphabet, without padding.
+fn bcrypt_digits(bytes: &[u8]) -> String {
+    let digits = bytes.chunks(3).flat_map(|group| {
+        let bits = group.iter().fold(0_usize, |bits, byte| bits << 8 | usize::from(*byte)) << (8 * (3 - group.len()));
+        (0..=group.len()).map(move |digit| char::from(BCRYPT_ALPHABET[bits >> (18 - 6 * digit) & 63]))
+    });
+    digits.collect()
 }
 
 /// The cost and the salt in `06$…`.
@@ -101,6 +126,7 @@ fn md5_crypt(password: &[u8], salt: &str) -> String {
     let length_bits = (0..usize::BITS - password.len().leading_zeros()).map(|bit| password.len() >> bit & 1);
     let marks: Vec<u8> = length_bits.map(|bit| if bit == 1 { 0 } else { password[0] }).collect();
     let hash = (0..1000).fold(digest(&[password, b"$1$", salt.as_bytes(), &filler, &marks]), |hash, round| {
+        interrupt::advance(password.len());
         let (first, last) = if round % 2 == 1 { (password, &hash[..]) } else { (&hash[..], password) };
         digest(&[
             first,
@@ -195,5 +221,20 @@ impl Cipher {
         }
         out.truncate(out.len() - padding);
         Ok(out)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bcrypt_agrees_with_the_reference_crate() {
+        for length in [0, 1, 8, 71, 72, 73, 200] {
+            let password: Vec<u8> = (50..=255).take(length).collect();
+            let expected = ::bcrypt::hash_with_salt(&password, 4, [length as u8; 16]).unwrap();
+            let expected = expected.format_for_version(::bcrypt::Version::TwoA);
+            assert_eq!(crypt(&password, &expected, &EvalContext::detached()).unwrap(), expected);
+        }
     }
 }
