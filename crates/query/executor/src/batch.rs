@@ -10,6 +10,9 @@ pub const BATCH_ROWS: usize = 1024;
 /// The size at which an operator stops filling a batch with rows from a temporary file, which nothing is charged for.
 pub const BATCH_BYTES: usize = 1 << 20;
 
+/// The size at which an operator stops filling a batch with values that it computes or is about to encode.
+pub const COMPUTED_BYTES: usize = 8 << 20;
+
 /// A sequence of rows of equal width. All values are in one vector, row after row, so a row needs no allocation.
 #[derive(Clone, Debug, Default)]
 pub struct Batch {

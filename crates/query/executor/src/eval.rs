@@ -52,12 +52,12 @@ impl Context {
 /// Builds an array. Elements that are arrays give it one more dimension.
 pub fn array_of(element: types::SqlType, elements: Vec<Datum>) -> SqlResult<Datum> {
     if let Some(inner) = element.element() {
-        return functions::nest_arrays(inner.base(), elements);
+        return functions::nest_arrays(inner.base(), elements)?.within_limits();
     }
     let dimensions = if elements.is_empty() { Vec::new() } else { vec![(elements.len() as i32, 1)] };
     // The modifier of a record names its columns.
     let element = if element.base() == types::SqlType::RECORD { element } else { element.base() };
-    Ok(Datum::Array(std::sync::Arc::new(types::ArrayValue { element, dimensions, elements })))
+    Datum::Array(std::sync::Arc::new(types::ArrayValue { element, dimensions, elements })).within_limits()
 }
 
 /// True for the `<>` operator of any type. In a row comparison, one differing column decides it.

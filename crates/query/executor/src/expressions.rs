@@ -13,7 +13,7 @@ use sqlstate::SqlResult;
 use types::{Datum, Row};
 
 use self::sorted_lists::with_sorted_lists;
-use crate::batch::Batch;
+use crate::batch::{Batch, COMPUTED_BYTES};
 use crate::context::Context;
 use crate::eval::may_wait;
 use crate::plan_ref::PlanRef;
@@ -78,13 +78,32 @@ impl Evaluator {
         input: &Batch,
         output: &mut Batch,
     ) -> SqlResult<()> {
+        self.extend_until(ctx, exprs, input, output, None).await
+    }
+
+    /// Like [`Evaluator::extend`], but stops after the chunk of rows with which the computed values reach `bytes_max`.
+    async fn extend_until<E: AsExpr>(
+        self,
+        ctx: &Context,
+        exprs: &[E],
+        input: &Batch,
+        output: &mut Batch,
+        bytes_max: Option<usize>,
+    ) -> SqlResult<()> {
         *output = Batch::with_capacity(input.len(), exprs.len());
         if exprs.iter().all(|expr| matches!(expr.as_expr(), Expr::Column { .. } | Expr::Const { .. })) {
             input.iter().for_each(|row| output.push(exprs.iter().map(|expr| copy_of(expr.as_expr(), row))));
             return Ok(());
         }
+        let mut bytes = 0;
         for mut chunk in chunks(input.len()) {
             if chunk.start > 0 {
+                if let Some(bytes_max) = bytes_max {
+                    bytes += computed_bytes(exprs, output, chunk.start - ROWS_PER_CHECK..chunk.start);
+                    if bytes >= bytes_max {
+                        break;
+                    }
+                }
                 ctx.yield_if_due().await?;
             }
             if self == Evaluator::Synchronous {
@@ -99,6 +118,12 @@ impl Evaluator {
         }
         Ok(())
     }
+}
+
+fn computed_bytes<E: AsExpr>(exprs: &[E], output: &Batch, rows: Range<usize>) -> usize {
+    let columns =
+        (0..exprs.len()).filter(|at| !matches!(exprs[*at].as_expr(), Expr::Column { .. } | Expr::Const { .. }));
+    columns.flat_map(|column| rows.clone().map(move |row| output.row(row)[column].heap_bytes())).sum()
 }
 
 #[inline]
@@ -189,13 +214,19 @@ impl Projection {
         &self.exprs
     }
 
-    /// Fills the empty `output` with the result for each input row, up to the first row that fails.
+    /// Fills the empty `output` with the result for each input row, up to the first row that fails. If the results are
+    /// large, it leaves the last rows out.
     pub async fn apply(&mut self, ctx: &Context, input: &Batch, output: &mut Batch) -> SqlResult<()> {
         self.specialise(ctx);
         if self.evaluator == Evaluator::Asynchronous && input.len() > 1 {
             ctx.shared.host.expect_evaluations(&mut self.exprs.iter(), input.len(), &ctx.eval());
         }
-        self.evaluator.extend(ctx, &self.exprs, input, output).await
+        self.resume(ctx, input, output).await
+    }
+
+    /// Continues with the rows that [`Projection::apply`] has left.
+    pub async fn resume(&self, ctx: &Context, input: &Batch, output: &mut Batch) -> SqlResult<()> {
+        self.evaluator.extend_until(ctx, &self.exprs, input, output, Some(COMPUTED_BYTES)).await
     }
 
     /// Parameters are known only once the operator runs.

@@ -1,6 +1,6 @@
 //! Keeps a statement that computes without waiting from holding its thread.
 //!
-//! Until a statement yields, neither its timeout nor a cancel request nor any other task of that thread gets to run.
+//! Yielding lets the other tasks of that thread run, and is cheaper than the handover that `interrupt` would cause.
 //! Operators call `Context::yield_if_due` for each batch, and `Context::step` in loops over rows. Evaluating an
 //! expression is a step too.
 
@@ -39,9 +39,11 @@ fn completes(counter: &AtomicU32, period: u32) -> bool {
 }
 
 impl Pace {
-    /// Fails if the statement was cancelled, and yields if its time slice is over. The next slice begins at the next check.
+    /// Fails if the statement was cancelled or exceeds a limit, and yields if its time slice is over.
+    /// The next slice begins at the next check.
     pub async fn yield_if_due(&self, env: &Env, cancel: &CancelToken) -> SqlResult<()> {
         cancel.check()?;
+        interrupt::check()?;
         let now = env.now();
         let began = Some(self.slice_began.load(Relaxed)).filter(|began| *began != 0).map_or(now, Mono);
         let is_over = completes(&self.checks, CHECKS_PER_SLICE) || now.since(began) >= TIME_SLICE;

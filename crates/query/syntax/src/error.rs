@@ -49,6 +49,20 @@ impl SyntaxError {
     }
 }
 
+/// Runs a parser under the limits of `interrupt`. A tree can be a hundred times as large as its text.
+pub(crate) fn limited<T>(source: &str, parse: impl FnOnce() -> SyntaxResult<T>) -> SyntaxResult<T> {
+    interrupt::process(source.len(), &interrupt::never_cancelled, || Ok(parse())).unwrap_or_else(|error| {
+        let state = if error.state() == sqlstate::OUT_OF_MEMORY {
+            sqlstate::OUT_OF_MEMORY
+        } else {
+            sqlstate::STATEMENT_TOO_COMPLEX
+        };
+        let failure = *error.0;
+        let (message, detail, hint) = (failure.message, failure.detail, failure.hint);
+        Err(SyntaxError(Box::new(SyntaxFailure { state, message, detail, hint, position: None })))
+    })
+}
+
 impl std::fmt::Display for SyntaxError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} (SQLSTATE {})", self.0.message, self.0.state)

@@ -69,7 +69,7 @@ const NAME_BYTES_MAX: usize = 63;
 /// The tokens of `source`, `End` last.
 pub fn tokens(source: &str) -> SyntaxResult<Vec<Token>> {
     let mut lexer = Lexer::new(source);
-    let mut tokens = Vec::with_capacity(source.len() / 4 + 2);
+    let mut tokens = Vec::with_capacity((source.len() / 4 + 2).min(1 << 16));
     loop {
         let token = lexer.next_token()?;
         tokens.push(token);
@@ -236,6 +236,7 @@ impl<'a> Lexer<'a> {
 
     /// The next token, or `End`.
     pub fn next_token(&mut self) -> SyntaxResult<Token> {
+        interrupt::checkpoint();
         self.skip_space()?;
         let start = self.at;
         let Some(byte) = self.peek(0) else {

@@ -44,8 +44,10 @@ pub struct ParsedStatement {
 
 /// The statements of a text; none for an empty one.
 pub fn parse(source: &str) -> SyntaxResult<Vec<ParsedStatement>> {
-    let tokens = lexer::tokens(source)?;
-    Parser::new(source, &tokens).statements()
+    error::limited(source, || {
+        let tokens = lexer::tokens(source)?;
+        Parser::new(source, &tokens).statements()
+    })
 }
 
 /// One expression alone: a default, a check, an index expression from the catalog.

@@ -69,10 +69,13 @@ pub(crate) async fn run<S>(
     backend::ready_for_query(connection.out.buffer(), TransactionStatus::Idle);
     // A statement that panics ends its session, not the node.
     let ended = AssertUnwindSafe(connection.serve()).catch_unwind().await;
-    if ended.is_err() {
-        tracing::error!("a session ended by a panic");
-        let error = SqlError::new(sqlstate::INTERNAL_ERROR, "terminating connection because of an internal error")
-            .with_hint("Please report it. The server log has the details.");
+    if let Err(payload) = ended {
+        // A checkpoint outside every scope unwinds with its error if stack or memory is about to run out.
+        let error = payload.downcast::<SqlError>().map(|error| *error).unwrap_or_else(|_| {
+            tracing::error!("a session ended by a panic");
+            SqlError::new(sqlstate::INTERNAL_ERROR, "terminating connection because of an internal error")
+                .with_hint("Please report it. The server log has the details.")
+        });
         connection.die(error).await;
     }
     connection.session.close().await;
@@ -99,8 +102,8 @@ where
                 Err(error) => self.malformed(kind, error).await,
             };
             match next {
-                Next::Go => {}
-                Next::Write => {
+                Next::Go if !self.out.is_large() => {}
+                Next::Go | Next::Write => {
                     if self.flush().await.is_err() {
                         return;
                     }

@@ -99,7 +99,12 @@ pub(crate) fn take_frame(input: &mut BytesMut, bytes_max: usize) -> Result<Optio
         return Ok(None);
     }
     input.advance(5);
-    Ok(Some(Frame { kind, body: input.split_to(body_len).freeze() }))
+    let body = input.split_to(body_len).freeze();
+    // A large message must not pin its buffer for the life of the connection.
+    if body_len > input.len().max(1 << 20) {
+        *input = BytesMut::from(&input[..]);
+    }
+    Ok(Some(Frame { kind, body }))
 }
 
 /// True if `input` begins with a complete Execute, preceded only by Bind and Describe.

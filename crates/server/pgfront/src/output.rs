@@ -71,8 +71,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
         Ok(())
     }
 
+    pub fn is_large(&self) -> bool {
+        self.buffer.len() >= WRITE_BYTES
+    }
+
     async fn write_if_large(&mut self) -> SqlResult<()> {
-        if self.buffer.len() >= WRITE_BYTES { self.write().await.map_err(client_gone) } else { Ok(()) }
+        if self.is_large() { self.write().await.map_err(client_gone) } else { Ok(()) }
     }
 
     fn put_row(&mut self, fields: &[Field], row: &Row, ctx: &EvalContext<'_>) -> SqlResult<()> {
@@ -85,6 +89,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
                 continue;
             }
             encoded.clear();
+            interrupt::reserve(value.shallow_bytes())?;
             match self.formats.of(position) {
                 0 => {
                     value.to_text_bytes(field.ty, ctx, encoded)?;
@@ -101,6 +106,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
             if data.len() + encoded.len() > ROW_BYTES_MAX {
                 return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "a row is larger than a message can be"));
             }
+            interrupt::reserve(data.len() + encoded.len())?;
             data.put_i32(encoded.len() as i32);
             data.put_slice(encoded);
         }
@@ -131,7 +137,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
     ) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
             for row in rows {
-                self.put_row(fields, row, ctx)?;
+                // A row that fails must not leave its large buffers to the connection.
+                self.put_row(fields, row, ctx).inspect_err(|_| (self.row, self.value) = Default::default())?;
                 self.write_if_large().await?;
             }
             Ok(())

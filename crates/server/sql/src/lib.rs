@@ -26,6 +26,7 @@ mod server_views;
 pub mod services;
 pub mod session;
 mod session_functions;
+mod session_memory;
 mod settings;
 mod statement;
 

@@ -38,7 +38,8 @@ pub fn schemas() -> &'static [Arc<SchemaDescriptor>] {
 
 /// The types and routines of the built-in schemas that are defined like a user's.
 pub fn descriptors() -> &'static [Descriptor] {
-    static DESCRIPTORS: LazyLock<Vec<Descriptor>> = LazyLock::new(information_schema::descriptors);
+    static DESCRIPTORS: LazyLock<Vec<Descriptor>> =
+        LazyLock::new(|| interrupt::uninterrupted(information_schema::descriptors));
     &DESCRIPTORS
 }
 

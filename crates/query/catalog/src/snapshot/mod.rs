@@ -47,11 +47,13 @@ use crate::descriptor::{Descriptor, DescriptorId, DescriptorKind, DescriptorVari
 
 /// Lookups by OID and name also find these. Listings do not.
 static BUILT_IN: LazyLock<Objects> = LazyLock::new(|| {
-    let mut objects = Objects::default();
-    builtin::descriptors()
-        .iter()
-        .for_each(|descriptor| objects.insert(Entry::new(Timestamp::ZERO, descriptor.clone())));
-    objects
+    interrupt::uninterrupted(|| {
+        let mut objects = Objects::default();
+        builtin::descriptors()
+            .iter()
+            .for_each(|descriptor| objects.insert(Entry::new(Timestamp::ZERO, descriptor.clone())));
+        objects
+    })
 });
 
 #[derive(Clone, Debug, Default)]
@@ -114,6 +116,8 @@ impl Catalog {
     // Every lookup goes through one of the following methods, which record it.
 
     fn entry(&self, id: DescriptorId) -> Option<&Entry> {
+        // Each level of a recursion over types, views, partitions or roles passes here.
+        interrupt::checkpoint();
         let entry = self.objects.descriptors.get(&id);
         if entry.is_none()
             && let Some(built_in) = BUILT_IN.descriptors.get(&id)

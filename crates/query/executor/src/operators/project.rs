@@ -3,6 +3,7 @@
 use columnar::fragment::KeyFilter;
 use functions::Expr;
 use planner::plan::Node;
+use sqlstate::SqlResult;
 
 use crate::deferred_error::DeferredError;
 use crate::expressions::Projection;
@@ -14,6 +15,8 @@ pub struct Project {
     input: BufferedInput,
     projection: Projection,
     demand: Demand,
+    /// The input rows whose results did not fit into the last batch.
+    rest: Option<Batch>,
     error: DeferredError,
 }
 
@@ -24,8 +27,14 @@ impl Project {
             input: BufferedInput::new(input),
             demand: demand.for_exprs(&exprs),
             projection: Projection::new(exprs),
+            rest: None,
             error: DeferredError::default(),
         }
+    }
+
+    fn finish(&mut self, mut input: Batch, output: Batch, outcome: SqlResult<()>) -> SqlResult<Option<Batch>> {
+        self.rest = (output.len() < input.len()).then(|| input.split_off(output.len()));
+        self.error.batch(output, outcome)
     }
 }
 
@@ -57,6 +66,12 @@ impl Operator for Project {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             self.error.raise()?;
+            let mut output = Batch::default();
+            if let Some(rest) = self.rest.take() {
+                ctx.yield_if_due().await?;
+                let outcome = self.projection.resume(ctx, &rest, &mut output).await;
+                return self.finish(rest, output, outcome);
+            }
             let Some(input) = self.input.next(ctx, self.demand.rows()).await? else { return Ok(None) };
             ctx.step().await?;
             let exprs = self.projection.exprs();
@@ -68,9 +83,8 @@ impl Operator for Project {
             {
                 return Ok(Some(input.rearrange(&sources)));
             }
-            let mut output = Batch::default();
             let outcome = self.projection.apply(ctx, &input, &mut output).await;
-            self.error.batch(output, outcome)
+            self.finish(input, output, outcome)
         })
     }
 }

@@ -2,9 +2,10 @@
 
 use planner::plan::{Node, SetCall, SetExpr};
 use sqlstate::SqlResult;
-use types::Row;
+use types::{Datum, Row};
 
 use super::set_rows::SetRows;
+use crate::batch::COMPUTED_BYTES;
 use crate::deferred_error::DeferredError;
 use crate::expressions::Evaluator;
 use crate::operator::BufferedInput;
@@ -37,7 +38,8 @@ impl ProjectSet {
     }
 
     async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
-        while !output.is_full() {
+        let mut bytes = 0;
+        while !output.is_full() && bytes < COMPUTED_BYTES {
             ctx.step().await?;
             let may_stop = self.is_volatile || self.current.is_none() && self.input.is_drained();
             if may_stop && output.len() >= self.demand.rows() {
@@ -62,6 +64,7 @@ impl ProjectSet {
                     SetExpr::Set(call) => row.extend(from_sets.by_ref().take(call.columns.len())),
                 }
             }
+            bytes += row.iter().map(Datum::shallow_bytes).sum::<usize>();
             output.push(row);
         }
         Ok(())

@@ -103,7 +103,7 @@ impl<R: Runtime> Interpreter<'_, R> {
         }
         let row = row.unwrap_or_else(|| vec![Datum::Null; shape.columns.len()]);
         if self.is_row_variable(targets) {
-            let datum = Datum::record(shape.row_type(), row);
+            let datum = Datum::record(shape.row_type(), row).within_limits()?;
             return self.assign(targets[0].variable, Value { datum, ty: shape.ty }).await;
         }
         self.assign_columns(targets, &shape.columns, row).await
@@ -154,6 +154,7 @@ impl<R: Runtime> Interpreter<'_, R> {
         self.evaluator.context()?.eval().update_fields(self.frame.datum_mut(id), whole)?;
         let has_constraints = self.evaluator.definitions()?.domain(self.frame.declared(id)).is_some();
         if let ([(step, _)], false) = (&steps[..], has_constraints)
+            && is_small_part(&datum, self.frame.datum_mut(id))
             && let Some(place) = place_in(self.frame.datum_mut(id), step)
         {
             *place = datum;
@@ -255,5 +256,15 @@ fn replace(container: Expr, steps: &[(Step, SqlType)], value: Expr) -> Expr {
             let value = inner(Expr::Slice { array: container.clone(), bounds: bounds.clone(), ty });
             Expr::SetSlice { array: container, bounds: bounds.clone(), value }
         }
+    }
+}
+
+/// True if `whole` would be within the size limit even if all its parts were like `part`. It then need not be measured.
+fn is_small_part(part: &Datum, whole: &Datum) -> bool {
+    match whole {
+        Datum::Array(array) => part.heap_bytes().saturating_mul(array.elements.len()) <= interrupt::VALUE_BYTES_MAX,
+        Datum::Record(_) if matches!(part, Datum::Record(_) | Datum::Array(_)) => false,
+        Datum::Record(fields) => part.heap_bytes().saturating_mul(fields.len()) <= interrupt::VALUE_BYTES_MAX,
+        _ => true,
     }
 }

@@ -158,7 +158,8 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
             };
             let Some(row) = row else { return Ok(self.end_loop(Break(Flow::Next), has_iterated)) };
             has_iterated = true;
-            self.frame.set(record, Value { datum: Datum::record(RowShape::new(ty).row_type(), row), ty });
+            self.frame
+                .set(record, Value { datum: Datum::record(RowShape::new(ty).row_type(), row).within_limits()?, ty });
             if let outcome @ Break(_) = self.iterate(the_loop).await? {
                 return Ok(self.end_loop(outcome, true));
             }

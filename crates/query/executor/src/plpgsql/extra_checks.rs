@@ -45,7 +45,7 @@ impl<R: Runtime> Interpreter<'_, R> {
     }
 
     pub(super) fn report(&self, check: &ExtraCheck, error: SqlError) -> SqlResult<()> {
-        check.report(error).map(|warning| self.runtime.notice(warning))
+        check.report(error).and_then(|warning| self.runtime.notice(warning))
     }
 
     /// Checks that a row of `width` columns has one for each target, or for each field of the only target.

@@ -22,8 +22,7 @@ impl<R: Runtime> Interpreter<'_, R> {
             RaiseLevel::Debug => ("DEBUG", sqlstate::SUCCESSFUL_COMPLETION),
         };
         let error = error_with(fields, default_state)?.in_context(self.context_at(self.position));
-        self.runtime.notice(Notice { severity, error });
-        Ok(())
+        self.runtime.notice(Notice { severity, error })
     }
 
     /// The error that is being handled, as if it had not been caught.
@@ -58,6 +57,7 @@ impl<R: Runtime> Interpreter<'_, R> {
     async fn format_message(&mut self, mut format: &str, arguments: &[FragmentId]) -> SqlResult<String> {
         let (mut message, mut arguments) = (String::new(), arguments.iter());
         while let Some((before, after)) = format.split_once('%') {
+            types::size::reserve_length(message.len())?;
             message.push_str(before);
             format = after;
             if let Some(after) = after.strip_prefix('%') {

@@ -80,7 +80,8 @@ pub trait Runtime: Send + Sync {
     /// Commits or rolls back, and begins the next transaction.
     fn end_transaction(&self, commit: bool, chain: bool) -> BoxFuture<'_, SqlResult<()>>;
 
-    fn notice(&self, notice: Notice);
+    /// Fails if the session has no memory for another notice.
+    fn notice(&self, notice: Notice) -> SqlResult<()>;
 
     fn call_stack(&self) -> &CallStack;
 }

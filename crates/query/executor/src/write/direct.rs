@@ -12,6 +12,7 @@ use super::encoded::Encoded;
 use super::plan::{IndexPlan, WritePlan, missing};
 use super::stages::Stages;
 use super::writer::{Writer, row_id};
+use crate::batch::COMPUTED_BYTES;
 use crate::{Batch, Context};
 
 /// The direct path for a batch of this many rows of a statement that needs `stages`.
@@ -59,10 +60,11 @@ pub(super) async fn try_write(ctx: &Context, node: &Modify, writer: &Writer, row
     Ok(None)
 }
 
-/// Returns the rows if one is invalid, or if their unique keys are taken or need locks.
+/// Returns the rows if they are large, if one is invalid, or if their unique keys are taken or need locks.
 async fn try_insert(ctx: &Context, writer: &Writer, mut rows: Batch) -> SqlResult<Option<Batch>> {
     let (plan, txn, count) = (&*writer.root, ctx.txn(), rows.len());
-    if rows.width() != plan.visible || rows.iter().any(|row| !plan.fits_columns(ctx, row)) {
+    let is_large = rows.iter().flatten().map(types::Datum::heap_bytes).sum::<usize>() > COMPUTED_BYTES;
+    if rows.width() != plan.visible || is_large || rows.iter().any(|row| !plan.fits_columns(ctx, row)) {
         return Ok(Some(rows));
     }
     let has_row_id = plan.width > plan.visible;

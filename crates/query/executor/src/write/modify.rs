@@ -24,6 +24,7 @@ use super::store::StoreOptions;
 use super::subplans::Subplans;
 use super::target::{Input, InputRow, chosen};
 use super::writer::Writer;
+use crate::batch::COMPUTED_BYTES;
 use crate::plan_ref::node_part;
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 
@@ -68,6 +69,8 @@ fn statement_observes_input(node: &plan::Modify) -> bool {
     node.exprs(&mut |expr| observes |= observes_sequences(expr));
     observes
 }
+
+type InputRows = std::vec::IntoIter<InputRow>;
 
 struct Modify {
     node: PlanRef<plan::Modify>,
@@ -209,19 +212,26 @@ impl Modification {
     async fn process(&mut self, ctx: &Context, rows: Vec<InputRow>) -> SqlResult<Batch> {
         let mut returned = Batch::default();
         if !self.is_row_at_a_time() {
-            self.process_together(ctx, rows, &mut returned).await?;
+            let mut rows = rows.into_iter();
+            while !rows.as_slice().is_empty() {
+                self.process_together(ctx, &mut rows, &mut returned).await?;
+                if !rows.as_slice().is_empty() {
+                    ctx.yield_if_due().await?;
+                }
+            }
             return Ok(returned);
         }
         for row in rows {
-            self.process_together(ctx, vec![row], &mut returned).await?;
+            self.process_together(ctx, &mut vec![row].into_iter(), &mut returned).await?;
         }
         Ok(returned)
     }
 
-    async fn process_together(&mut self, ctx: &Context, rows: Vec<InputRow>, returned: &mut Batch) -> SqlResult<()> {
+    /// Writes at least one of the rows, and leaves the last ones if they are large.
+    async fn process_together(&mut self, ctx: &Context, rows: &mut InputRows, returned: &mut Batch) -> SqlResult<()> {
         let changes = match &self.node.operation {
             Operation::BuildIndex(index) => {
-                let rows: Vec<Row> = rows.into_iter().map(|row| row.values).collect();
+                let rows: Vec<Row> = rows.map(|row| row.values).collect();
                 self.count += rows.len() as u64;
                 return Box::pin(add_to_index(ctx, &self.writer.root, *index, &rows, Build::Private)).await;
             }
@@ -254,7 +264,7 @@ impl Modification {
         Ok(())
     }
 
-    async fn change(&self, ctx: &Context, rows: Vec<InputRow>) -> SqlResult<Vec<Change>> {
+    async fn change(&self, ctx: &Context, rows: &mut InputRows) -> SqlResult<Vec<Change>> {
         let mut changes = Vec::with_capacity(rows.len());
         let prepared = self.prepare(ctx, rows, &mut changes).await;
         let allows_swaps = matches!(self.node.operation, Operation::Update(_));
@@ -267,7 +277,7 @@ impl Modification {
         prepared.map(|()| changes)
     }
 
-    async fn upsert(&self, ctx: &Context, rows: Vec<InputRow>) -> SqlResult<Vec<Change>> {
+    async fn upsert(&self, ctx: &Context, rows: &mut InputRows) -> SqlResult<Vec<Change>> {
         let mut proposed = Vec::with_capacity(rows.len());
         self.prepare(ctx, rows, &mut proposed).await?;
         self.check_new_rows(ctx, &proposed).await?;
@@ -286,12 +296,14 @@ impl Modification {
         .await
     }
 
-    async fn prepare(&self, ctx: &Context, rows: Vec<InputRow>, changes: &mut Vec<Change>) -> SqlResult<()> {
+    async fn prepare(&self, ctx: &Context, rows: &mut InputRows, changes: &mut Vec<Change>) -> SqlResult<()> {
         if let (Operation::Merge(actions), Some(policies)) = (&self.node.operation, &self.writer.policies) {
-            Box::pin(self.check_merge_targets(ctx, policies, actions, &rows)).await?;
+            Box::pin(self.check_merge_targets(ctx, policies, actions, rows.as_slice())).await?;
         }
-        let mut reached = BTreeSet::new();
-        for row in rows {
+        let (mut reached, mut bytes) = (BTreeSet::new(), 0);
+        while bytes < COMPUTED_BYTES
+            && let Some(row) = rows.next()
+        {
             // Only the first change to a row counts.
             if let Some(key) = row.key.as_ref().filter(|_| self.may_repeat_rows)
                 && (!reached.insert(key.clone())
@@ -306,6 +318,10 @@ impl Modification {
                 Operation::Insert(_) | Operation::Load => self.insertion(row.values),
                 _ => self.derive(ctx, row).await?,
             };
+            // Rows may share a value in memory, but each is encoded with a copy.
+            let new_bytes = change.new.iter().flatten().map(Datum::heap_bytes).sum::<usize>();
+            interrupt::reserve(new_bytes)?;
+            bytes += new_bytes;
             if self.writer.prepare_plain(ctx, &mut change) {
                 changes.push(change);
             } else {

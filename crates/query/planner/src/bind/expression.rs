@@ -14,6 +14,7 @@ use syntax::ast::{self, ExprKind, SpecialValue};
 
 impl Binder<'_> {
     pub(super) fn expr(&mut self, written: &ast::Expr) -> SqlResult<Expr> {
+        interrupt::checkpoint();
         // A tree is at most `syntax::DEPTH_MAX` high, and each level takes a few frames.
         let bound = stacker::maybe_grow(64 << 10, 2 << 20, || self.expr_here(written))?;
         if matches!(written.kind, ExprKind::Number(_) | ExprKind::Text(_)) {

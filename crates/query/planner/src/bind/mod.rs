@@ -141,7 +141,7 @@ fn bind_until_stable<'a, T>(
     let mut binder = Binder::new(environment);
     loop {
         let known_unread = binder.unread_targets.len();
-        let bound = bind(&mut binder);
+        let bound = interrupt::scope(environment.cancellation, || Ok(bind(&mut binder)))?;
         let lacks_witnesses = binder.missed_witness && !binder.adds_witnesses;
         let is_stable = binder.missed.is_empty() && !lacks_witnesses && binder.unread_targets.len() == known_unread;
         if is_stable && !binder.slots.collided() {

@@ -40,7 +40,8 @@ pub fn optimise(plan: Plan, planning: &mut Planning<'_>) -> SqlResult<Plan> {
 
 /// Like [`optimise`], for a session's settings and parameters.
 pub fn optimise_for(plan: Plan, planning: &mut Planning<'_>, hints: Hints<'_>) -> SqlResult<(Plan, Sensitivity)> {
-    optimise_traced(plan, planning, hints, |_, _, _| Ok(()))
+    let cancellation = planning.cancellation;
+    interrupt::scope(cancellation, || optimise_traced(plan, planning, hints, |_, _, _| Ok(())))
 }
 
 /// Like [`optimise_for`]. `trace` gets the name of each pass and the logical plan after it.

@@ -10,6 +10,7 @@ const DEPTH_MAX: usize = 4000;
 
 /// Runs one step of a recursion over a plan. The reserve is for the recursions within that step whose frames are small.
 pub fn deeper<T>(step: impl FnOnce() -> T) -> T {
+    interrupt::checkpoint();
     stacker::maybe_grow(1 << 20, 16 << 20, step)
 }
 

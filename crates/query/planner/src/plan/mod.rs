@@ -35,7 +35,7 @@ use catalog::{ColumnId, KeyLimits, Table};
 use crate::statistics::TableStatistics;
 
 /// A node and its output columns.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Plan {
     pub node: Node,
     pub fields: Vec<Field>,
@@ -44,6 +44,13 @@ pub struct Plan {
     /// Estimates for EXPLAIN and for choosing joins.
     pub rows: f64,
     pub cost: f64,
+}
+
+/// Copying is recursive and is how plans grow, so it is a checkpoint.
+impl Clone for Plan {
+    fn clone(&self) -> Plan {
+        Plan { node: deeper(|| self.node.clone()), fields: self.fields.clone(), ids: self.ids.clone(), ..*self }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]

@@ -74,6 +74,7 @@ impl<'a> Parser<'a> {
     }
 
     pub(crate) fn token(&self) -> Token {
+        interrupt::advance(16);
         self.tokens[self.next]
     }
 

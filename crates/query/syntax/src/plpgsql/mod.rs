@@ -40,8 +40,10 @@ pub enum ResultKind {
 }
 
 pub fn parse(source: &str, header: &Header) -> SyntaxResult<Function> {
-    let tokens = lexer::tokens(source)?;
-    BodyParser::new(Parser::new(source, &tokens), header).function()
+    crate::error::limited(source, || {
+        let tokens = lexer::tokens(source)?;
+        BodyParser::new(Parser::new(source, &tokens), header).function()
+    })
 }
 
 /// Checks the syntax of the SQL in a function that was parsed from `source`. Error positions refer to `source`.

@@ -117,6 +117,13 @@ impl StatementCache {
         self.template(&lifting.variant_key(literals)?, literals, paths)
     }
 
+    /// Frees the statements and plans that no session holds.
+    pub fn clear(&self) {
+        for shard in &self.shards {
+            let _dropped_without_the_lock = std::mem::take(&mut *shard.lock());
+        }
+    }
+
     fn template(&self, text: &str, literals: &Literals<'_>, paths: &FastPaths) -> Option<Arc<Prepared>> {
         let key = Key { text, declared: &[], is_template: true };
         self.find(key, paths).or_else(|| {

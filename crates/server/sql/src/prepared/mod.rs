@@ -24,6 +24,9 @@ pub use self::planned::{PlanSettings, Planned};
 /// Plans kept for one statement. Sessions share statements, and each role, database and search path needs its own plan.
 const PLANS_MAX: usize = 8;
 
+/// A larger plan mostly consists of a folded constant, which no budget would cover in the cache.
+const PLAN_BYTES_MAX: usize = 32 << 20;
+
 /// One parsed statement.
 pub struct Prepared {
     /// The whole text, in which error positions count.
@@ -138,6 +141,13 @@ impl Prepared {
         self.range.clone().and_then(|range| self.source.get(range)).unwrap_or(&self.source)
     }
 
+    /// An estimate of the memory of the statement and one plan. The syntax tree is taken to be as large as the plan, or
+    /// as the text if that is more.
+    pub fn bytes_with(&self, planned: Option<&Planned>) -> usize {
+        let (text, plan) = (self.text().len(), planned.map_or(0, |planned| planned.bytes));
+        size_of::<Prepared>() + text + plan + text.max(plan)
+    }
+
     /// What the statement is bound against.
     pub fn environment<'a>(&'a self, catalog: &'a Catalog, path: &'a SearchPath) -> Environment<'a> {
         let mut environment = Environment::new(catalog, path, &self.source)
@@ -159,8 +169,11 @@ impl Prepared {
         self.plans.lock().iter().rev().find(|planned| planned.is_valid(catalog, settings)).cloned()
     }
 
-    /// Keeps a plan in place of the one for the same settings.
+    /// Keeps a plan in place of the one for the same settings, unless it is huge.
     pub fn keep_plan(&self, planned: Arc<Planned>) {
+        if planned.bytes > PLAN_BYTES_MAX {
+            return;
+        }
         let mut plans = self.plans.lock();
         plans.retain(|kept| !kept.is_superseded_by(&planned));
         if plans.len() == PLANS_MAX {

@@ -18,6 +18,8 @@ pub struct Planned {
     pub plan: Plan,
     pub params: Vec<SqlType>,
     pub slots: usize,
+    /// The memory that planning left allocated. Zero where the allocator does not measure it.
+    pub bytes: usize,
     pub tables: Vec<(Table, TableUse)>,
     /// The tables among `tables` that only foreign key checks use.
     pub only_checked: Vec<Oid>,
@@ -102,6 +104,7 @@ impl Planned {
         let formats = Arc::<Formats>::default();
         let point_update = PointUpdate::of(&plan, catalog, &formats);
         Planned {
+            bytes: 0,
             tag: tag(prepared.statement.as_ref()),
             changes_rows: !matches!(prepared.statement, Some(Statement::Query(_))),
             writes,

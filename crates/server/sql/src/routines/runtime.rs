@@ -162,8 +162,8 @@ impl Runtime for StatementRuntime {
         if commit { Box::pin(self.cx.commit(chain)) } else { Box::pin(self.cx.rollback(chain)) }
     }
 
-    fn notice(&self, notice: Notice) {
-        self.cx.notice(notice);
+    fn notice(&self, notice: Notice) -> SqlResult<()> {
+        self.cx.state().try_notice(notice)
     }
 
     fn call_stack(&self) -> &CallStack {

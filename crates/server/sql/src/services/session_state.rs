@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
-use env::FastPaths;
+use env::{FastPaths, Reservation};
 use keyspace::TxnId;
 use parking_lot::Mutex;
 use txn::{LockHandle, Transaction};
@@ -18,10 +18,11 @@ use super::shared_snapshot::SharedSnapshot;
 use crate::monitor::Totals;
 use crate::monitor::proto::Progress;
 use crate::services::providers::{CursorRow, PreparedRow};
-use crate::settings::{Active, Identity, Layers, Settings, Tracking};
+use crate::session_memory::{ITEM_BYTES, SessionMemory};
+use crate::settings::{Active, Identity, Layers, Settings, Tracking, rank};
 use catalog_store::UsedTables;
 use executor::CancelToken;
-use sqlstate::Notice;
+use sqlstate::{Notice, SqlResult};
 
 pub(crate) struct SessionState {
     pub id: u32,
@@ -35,6 +36,7 @@ pub(crate) struct SessionState {
     pub cancel: Arc<CancelToken>,
     pub random: SeededRandom,
     pub fast_paths: FastPaths,
+    pub memory: SessionMemory,
     inner: Mutex<Inner>,
     open: Mutex<Option<OpenTransaction>>,
 }
@@ -55,8 +57,11 @@ struct Inner {
     /// The modes of the transaction in which the last statement began.
     modes: Option<Modes>,
     notices: Vec<Notice>,
+    /// Also covers the notices that a retry scope has set aside.
+    notices_charge: Reservation,
     /// The channels and payloads of the running statement's `pg_notify` calls.
     notifies: Vec<(String, String)>,
+    notifies_charge: Reservation,
     activity: Activity,
     totals: Totals,
     lists: Lists,
@@ -92,12 +97,15 @@ impl SessionState {
     ) -> SessionState {
         let mut totals = Totals::default();
         totals.sessions = 1;
+        let memory = settings.memory().clone();
         let inner = Inner {
             settings,
             settings_before: None,
             modes: None,
             notices: Vec::new(),
+            notices_charge: memory.reservation(),
             notifies: Vec::new(),
+            notifies_charge: memory.reservation(),
             activity: Activity::new(started_at),
             totals,
             lists: Lists::default(),
@@ -116,6 +124,7 @@ impl SessionState {
             cancel: CancelToken::new(),
             random: SeededRandom::default(),
             fast_paths: inner.settings.fast_paths().clone(),
+            memory,
             inner: Mutex::new(inner),
             open: Mutex::new(None),
         }
@@ -141,12 +150,24 @@ impl SessionState {
     }
 
     /// Queues a notice, which is sent before the statement's CommandComplete.
+    pub fn try_notice(&self, notice: Notice) -> SqlResult<()> {
+        let inner = &mut *self.inner.lock();
+        if rank(notice.severity) >= inner.settings.active().notice_rank {
+            self.memory.grow(&mut inner.notices_charge, notice_bytes(&notice), "notice")?;
+            inner.notices.push(notice);
+        }
+        Ok(())
+    }
+
+    /// Queues a remark of the server, which is left out if the session has no memory for it.
     pub fn notice(&self, notice: Notice) {
-        self.inner.lock().notices.push(notice);
+        let _left_out = self.try_notice(notice);
     }
 
     pub fn take_notices(&self) -> Vec<Notice> {
-        std::mem::take(&mut self.inner.lock().notices)
+        let inner = &mut *self.inner.lock();
+        inner.notices_charge.shrink(inner.notices.iter().map(notice_bytes).sum());
+        std::mem::take(&mut inner.notices)
     }
 
     /// True if there are notices to send, or the settings are no longer of this generation.
@@ -175,8 +196,9 @@ impl SessionState {
     /// retry must not discard.
     pub fn begin_retry_scope(&self) -> Vec<Notice> {
         self.begin_transaction_attempt();
-        self.inner.lock().is_irreversible = false;
-        self.take_notices()
+        let mut inner = self.inner.lock();
+        inner.is_irreversible = false;
+        std::mem::take(&mut inner.notices)
     }
 
     pub fn end_retry_scope(&self, mut earlier: Vec<Notice>) {
@@ -230,12 +252,21 @@ impl SessionState {
         self.inner.lock().modes?.setting(name)
     }
 
-    pub fn notify(&self, channel: &str, payload: &str) {
-        self.inner.lock().notifies.push((channel.to_owned(), payload.to_owned()));
+    pub fn notify(&self, channel: &str, payload: &str) -> SqlResult<()> {
+        let inner = &mut *self.inner.lock();
+        // A trigger often sends the same one for each row, and a transaction delivers it once.
+        if inner.notifies.last().is_none_or(|last| last.0 != channel || last.1 != payload) {
+            let bytes = size_of::<(String, String)>() + channel.len() + payload.len();
+            self.memory.grow(&mut inner.notifies_charge, bytes, "notification")?;
+            inner.notifies.push((channel.to_owned(), payload.to_owned()));
+        }
+        Ok(())
     }
 
     pub fn take_notifies(&self) -> Vec<(String, String)> {
-        std::mem::take(&mut self.inner.lock().notifies)
+        let mut inner = self.inner.lock();
+        inner.notifies_charge.clear();
+        std::mem::take(&mut inner.notifies)
     }
 
     // ---- visible to other sessions ----
@@ -282,6 +313,12 @@ impl SessionState {
         action(&mut self.inner.lock().totals)
     }
 
+    /// Forgets the cancel requests and the memory of earlier statements, before the text or the values of a message are read.
+    pub fn begin_message(&self) {
+        self.cancel.start_statement();
+        interrupt::begin_statement(self.inner.lock().settings.active().statement_memory);
+    }
+
     /// See [`Activity::begin`].
     pub fn begin_statement(&self, text: &str, source: &Arc<str>, now: i64) {
         let mut inner = self.inner.lock();
@@ -321,4 +358,11 @@ impl SessionState {
     pub fn forget_sequences(&self) {
         self.inner.lock().sequences = SessionSequences::default();
     }
+}
+
+fn notice_bytes(notice: &Notice) -> usize {
+    let it = &*notice.error.0;
+    let optional =
+        [&it.detail, &it.hint, &it.context, &it.schema, &it.table, &it.column, &it.data_type, &it.constraint];
+    ITEM_BYTES + it.message.len() + optional.into_iter().flatten().map(String::len).sum::<usize>()
 }

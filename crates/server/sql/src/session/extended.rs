@@ -36,7 +36,7 @@ impl Session {
     }
 
     async fn prepare(&mut self, name: &str, text: &str, param_types: &[Oid]) -> SqlResult<()> {
-        self.context.state.cancel.start_statement();
+        self.context.state.begin_message();
         let prepared = self.context.server.statements.prepare(text, param_types, &self.context.state.fast_paths)?;
         self.check_block(&prepared)?;
         self.context.statements.check_unused(name)?;
@@ -48,8 +48,7 @@ impl Session {
                 statement.prepared = statement.prepared.declaring(types);
             }
         }
-        self.context.statements.insert(name, statement);
-        Ok(())
+        self.context.statements.insert(name, statement, &self.context.state.memory)
     }
 
     /// Describe for a statement: its parameter types, and its result columns unless it has none.
@@ -82,7 +81,7 @@ impl Session {
         param_formats: &[i16],
     ) -> SqlResult<()> {
         let context = &self.context;
-        context.state.cancel.start_statement();
+        context.state.begin_message();
         let named = context.statements.get(statement)?;
         self.check_block(&named.prepared)?;
         context.portals.check_unused(portal)?;
@@ -97,8 +96,14 @@ impl Session {
             values => values?,
         };
         let depth = context.block(|block| block.depth()).unwrap_or(0);
-        context.portals.create(portal, named.prepared, named.described, depth, Progress::Bound(values));
-        Ok(())
+        context.portals.create(
+            portal,
+            named.prepared,
+            named.described,
+            depth,
+            Progress::Bound(values),
+            &context.state.memory,
+        )
     }
 
     /// Execute: sends rows, then CommandComplete, EmptyQueryResponse or PortalSuspended. `max_rows` 0 means all.

@@ -10,7 +10,7 @@ use sqlstate::{Notice, SqlError, SqlResult};
 use super::{Reported, Session, fatal};
 use crate::commands::Dispatcher;
 use crate::services::{Server, SessionState, peers};
-use crate::settings::{Identity, Settings};
+use crate::settings::{ClusterValues, Identity, Settings};
 use crate::statement::SessionContext;
 
 /// A client's StartupMessage, after authentication.
@@ -72,10 +72,8 @@ impl Server {
             let timestamp = self.config.txn.oracle().fresh().await?;
             let catalog = self.catalogs.at(timestamp, None).await?;
             let (role, found) = identify(&catalog, &startup).map_err(fatal)?;
-            let (mut settings, warnings) = self.settings_of(&startup, &catalog, role, found).map_err(fatal)?;
-            if !startup.is_job {
-                settings.set_cluster(self.cluster_values().await?);
-            }
+            let cluster = if startup.is_job { None } else { Some(self.cluster_values().await?) };
+            let (settings, warnings) = self.settings_of(&startup, &catalog, role, found, cluster).map_err(fatal)?;
             let user = Identity { oid: role.oid, name: role.name.as_str().into() };
             let database = Identity { oid: found.oid, name: found.name.as_str().into() };
             let id = self.sessions.number();
@@ -112,6 +110,7 @@ impl Server {
         catalog: &Catalog,
         role: &RoleDescriptor,
         database: &DatabaseDescriptor,
+        cluster: Option<Arc<ClusterValues>>,
     ) -> SqlResult<(Settings, Vec<SqlError>)> {
         let version = format!("15.0 (Cairn {})", self.config.version);
         let statement_kb = (self.config.env.knobs().statement_bytes >> 10).to_string();
@@ -132,7 +131,7 @@ impl Server {
                 client.push((name.clone(), value.clone()));
             }
         }
-        Settings::at_login(catalog, role, database, &fixed, &client)
+        Settings::at_login(catalog, role, database, &fixed, &client, cluster)
     }
 }
 

@@ -30,7 +30,7 @@ pub use self::inspect::SizeEstimate;
 pub use self::login::{MAX_CONNECTIONS_LIMIT, Startup};
 pub use crate::services::notify::Notification;
 pub use crate::services::{Server, ServerConfig};
-use crate::settings::{self, Settings};
+use crate::settings::Settings;
 pub use crate::statement::{Mark, Output, TransactionStatus};
 use crate::statement::{Placement, SessionContext, StatementContext, audit, transaction};
 
@@ -154,9 +154,7 @@ impl Session {
             return Ok(());
         }
         for notice in state.take_notices() {
-            if settings::rank(notice.severity) >= state.active().notice_rank {
-                out.notice(&notice)?;
-            }
+            out.notice(&notice)?;
         }
         let current: Vec<_> = state.settings(|settings| {
             let has_changed =

@@ -15,6 +15,9 @@ use crate::statement::{Placement, Request, ResultWriter, StatementContext, trans
 /// How long a transaction within one message is retried, unless `statement_timeout` is shorter.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Output beyond this is sent before the next statement of a message runs.
+const BUFFERED_BYTES_MAX: usize = 1 << 20;
+
 const ALONE: Placement = Placement { is_alone: true, commits: true, in_message: false };
 
 impl Session {
@@ -22,7 +25,7 @@ impl Session {
     /// and is returned instead of written to `out`.
     pub fn simple<'a>(&'a mut self, text: &'a str, out: &'a mut dyn Output) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
-            self.context.state.cancel.start_statement();
+            self.context.state.begin_message();
             self.context.statements.remove("");
             self.context.portals.close("");
             let result = self.run_text(text, out).await.map_err(|error| self.failed(error, text));
@@ -93,6 +96,9 @@ impl Attempt for ScriptTransaction<'_> {
             let placement =
                 Placement { is_alone: false, commits: self.started == self.statements.len(), in_message: true };
             self.session.run_simple(Request::new(prepared, &[]), self.out, placement).await?;
+            if self.out.mark().waiting > BUFFERED_BYTES_MAX {
+                self.session.statement_context(Placement::default()).guard(self.out.flush()).await?;
+            }
             if !self.session.context.has_block() {
                 break;
             }

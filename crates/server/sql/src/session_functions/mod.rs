@@ -245,7 +245,7 @@ impl Environment for Functions {
             "lastval" => Datum::Int8(self.lastval().map_err(eval_error)?),
             // Not strict: without a payload it is empty.
             "pg_notify" => {
-                self.state.notify(text(args[0]), text(args[1]));
+                self.state.notify(text(args[0]), text(args[1]))?;
                 Datum::text("")
             }
             "pg_notification_queue_usage" => Datum::Float8(self.server.channels.usage()),

@@ -1,11 +1,14 @@
 //! The settings that a session starts with: those of its database, of its role and of its start-up message.
 
+use std::sync::Arc;
+
 use catalog::{Catalog, DatabaseDescriptor, RoleDescriptor};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::SettingValue;
 
 use super::ids::IDS;
-use super::{Settings, Source, Value, definition, set_text};
+use super::{ClusterValues, Settings, Source, Value, definition, set_text};
+use crate::session_memory::SessionMemory;
 
 impl Settings {
     /// `fixed` are the server's own values, `client` those of the start-up message. An invalid value of the client is an
@@ -16,6 +19,7 @@ impl Settings {
         database: &DatabaseDescriptor,
         fixed: &[(&str, &str)],
         client: &[(String, String)],
+        cluster: Option<Arc<ClusterValues>>,
     ) -> SqlResult<(Settings, Vec<SqlError>)> {
         let locale = [("lc_collate", database.collate()), ("lc_ctype", database.ctype())];
         let mut settings = Settings::new(&[fixed, &locale[..]].concat());
@@ -33,9 +37,14 @@ impl Settings {
                 warnings.extend(settings.set_at_start(catalog, name, text, source).err());
             }
         }
+        // The values of ALTER SYSTEM limit what the client may request.
+        if let Some(cluster) = cluster {
+            settings.set_cluster(cluster);
+        }
         for (name, text) in client {
             settings.set_at_start(catalog, name, text, Source::Client)?;
         }
+        settings.memory = SessionMemory::new(settings.active.statement_memory);
         Ok((settings, warnings))
     }
 }

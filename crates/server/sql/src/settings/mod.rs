@@ -28,11 +28,12 @@ pub(crate) use privileges::{check_may_change, needs_catalog};
 pub(crate) use value::{Identity, Value};
 
 use catalog::Catalog;
-use env::{FastPathMode, FastPaths};
+use env::{FastPathMode, FastPaths, Reservation};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::SettingValue;
 
 use self::ids::IDS;
+use crate::session_memory::{ITEM_BYTES, SessionMemory};
 
 /// The value of `role` while statements run as the session user.
 const NO_ROLE: &str = "none";
@@ -53,6 +54,9 @@ pub(crate) struct Settings {
     login: Option<(types::Oid, types::Oid)>,
     /// The owner of the running SECURITY DEFINER routine.
     definer: Option<Identity>,
+    memory: SessionMemory,
+    /// The charge for the longest value that each custom setting has had, which a rollback may bring back.
+    custom_charges: BTreeMap<String, Reservation>,
     /// Incremented by every change.
     generation: u64,
 }
@@ -107,6 +111,8 @@ impl Settings {
             fast_paths: FastPaths::new(FastPathMode::On),
             login: None,
             definer: None,
+            memory: SessionMemory::new(usize::MAX),
+            custom_charges: BTreeMap::new(),
             generation: 0,
         };
         settings.refresh();
@@ -212,6 +218,7 @@ impl Settings {
     fn put_custom(&mut self, name: &str, text: Option<&str>, local: bool) -> SqlResult<()> {
         check_custom(name)?;
         let name = name.to_ascii_lowercase();
+        self.charge_custom(&name, text.unwrap_or_default())?;
         let start = self.custom_start.entry(name.clone()).or_insert_with(|| "".into());
         let value = text.map_or_else(|| start.clone(), Arc::from);
         if local {
@@ -222,6 +229,25 @@ impl Settings {
         }
         self.generation += 1;
         Ok(())
+    }
+
+    fn charge_custom(&mut self, name: &str, text: &str) -> SqlResult<()> {
+        const WHAT: &str = "custom setting";
+        // Three maps hold the name.
+        let bytes = 3 * name.len() + text.len();
+        match self.custom_charges.get_mut(name) {
+            Some(held) if held.bytes() >= ITEM_BYTES + bytes => {}
+            Some(held) => {
+                let missing = ITEM_BYTES + bytes - held.bytes();
+                self.memory.grow(held, missing, WHAT)?;
+            }
+            None => drop(self.custom_charges.insert(name.to_owned(), self.memory.charge(bytes, WHAT)?)),
+        }
+        Ok(())
+    }
+
+    pub fn memory(&self) -> &SessionMemory {
+        &self.memory
     }
 
     /// `session_user`.

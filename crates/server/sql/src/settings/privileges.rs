@@ -26,6 +26,7 @@ pub(crate) fn needs_catalog(name: &str) -> bool {
 impl SettingId {
     fn is_reserved(self) -> bool {
         matches!(self.definition().context, Context::Superuser | Context::SuperuserBackend)
+            || self == IDS.statement_memory
     }
 
     pub(super) fn is_identity(self) -> bool {
@@ -42,7 +43,7 @@ impl Settings {
         };
         let name = id.definition().name;
         if !id.is_identity() {
-            return if id.is_reserved() {
+            return if id.is_reserved() && !self.is_within_grant(id, value) {
                 check_may_change(&catalog.principal(database, role.oid), name)
             } else {
                 Ok(())
@@ -62,6 +63,15 @@ impl Settings {
             _ => return Ok(()),
         };
         Err(SqlError::permission_denied(message))
+    }
+
+    /// Any role may lower its `statement_memory`, and go back up to the value that it was given.
+    fn is_within_grant(&self, id: SettingId, value: Option<&Value>) -> bool {
+        id == IDS.statement_memory
+            && match (value, self.default_of(id)) {
+                (Some(Value::Integer(wanted)), Value::Integer(given)) => wanted <= given,
+                (value, _) => value.is_none(),
+            }
     }
 
     /// Makes `definer` the current role, whatever SET ROLE has chosen. Returns the previous one, to be restored.

@@ -63,6 +63,7 @@ impl StatementContext {
         let env = &server.config.env;
         let timeout = state.settings(|settings| {
             server.settings.update(settings);
+            interrupt::begin_statement(settings.active().statement_memory);
             settings.active().statement_timeout
         });
         let deadline = timeout.map(|timeout| env.now() + timeout);

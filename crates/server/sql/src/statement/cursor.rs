@@ -48,7 +48,14 @@ pub async fn open(cx: &StatementContext, name: &str, request: Request<'_>, optio
     let seen = scrolls.then(|| HeldRows::charged_to(memory.reservation()));
     let cursor = Cursor { options, declared_at: cx.started_at, fields, seen, current: None, position: 0 };
     let depth = cx.session.block(|block| block.depth()).unwrap_or(0);
-    portals.create(name, request.prepared.clone(), described, depth, Progress::Running(Box::new(execution)));
+    portals.create(
+        name,
+        request.prepared.clone(),
+        described,
+        depth,
+        Progress::Running(Box::new(execution)),
+        &cx.state().memory,
+    )?;
     portals.with(name, |portal| portal.cursor = Some(Box::new(cursor)));
     Ok(())
 }

@@ -54,6 +54,13 @@ impl NamedStatement {
     /// Plans the statement, which reports its errors and fixes its types.
     pub async fn new(cx: &StatementContext, prepared: Arc<Prepared>, prefetches: bool) -> SqlResult<NamedStatement> {
         let described = describe(cx, &prepared, prefetches).await?;
-        Ok(NamedStatement { prepared, described, inner_params: None, from_sql: false, prepared_at: cx.started_at })
+        Ok(NamedStatement {
+            prepared,
+            described,
+            inner_params: None,
+            from_sql: false,
+            prepared_at: cx.started_at,
+            charge: None,
+        })
     }
 }

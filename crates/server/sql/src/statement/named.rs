@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use env::Reservation;
 use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use types::SqlType;
 
 use super::{Planned, Prepared};
 use crate::services::providers::PreparedRow;
+use crate::session_memory::SessionMemory;
 
 #[derive(Default)]
 pub struct NamedStatements(Mutex<BTreeMap<String, NamedStatement>>);
@@ -24,6 +26,8 @@ pub struct NamedStatement {
     pub from_sql: bool,
     /// Microseconds since 2000.
     pub prepared_at: i64,
+    /// Its part of the session's memory, once it has a name.
+    pub charge: Option<Arc<Reservation>>,
 }
 
 impl NamedStatement {
@@ -43,8 +47,13 @@ impl NamedStatements {
         Ok(())
     }
 
-    pub fn insert(&self, name: &str, statement: NamedStatement) {
+    pub(crate) fn insert(&self, name: &str, mut statement: NamedStatement, memory: &SessionMemory) -> SqlResult<()> {
+        if !name.is_empty() {
+            let bytes = name.len() + statement.prepared.bytes_with(statement.described.as_deref());
+            statement.charge = Some(Arc::new(memory.charge(bytes, "prepared statement")?));
+        }
         self.0.lock().insert(name.to_owned(), statement);
+        Ok(())
     }
 
     pub fn get(&self, name: &str) -> SqlResult<NamedStatement> {

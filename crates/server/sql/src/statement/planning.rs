@@ -135,6 +135,25 @@ fn make_plan(
     settings: Arc<PlanSettings>,
     params: &[Datum],
 ) -> SqlResult<Arc<Planned>> {
+    if interrupt::is_memory_scarce() {
+        cx.server().statements.clear();
+    }
+    let cancellation = &|| cx.state().cancel.check();
+    let (planned, bytes) = interrupt::measure(|| {
+        interrupt::scope(cancellation, || bind_and_optimise(cx, prepared, catalog, settings, params))
+    });
+    let mut planned = planned?;
+    planned.bytes = bytes;
+    Ok(Arc::new(planned))
+}
+
+fn bind_and_optimise(
+    cx: &StatementContext,
+    prepared: &Prepared,
+    catalog: &Arc<Catalog>,
+    settings: Arc<PlanSettings>,
+    params: &[Datum],
+) -> SqlResult<Planned> {
     let Some(statement) = &prepared.statement else {
         return Err(SqlError::new(sqlstate::INTERNAL_ERROR, "an empty statement has no plan"));
     };
@@ -152,7 +171,7 @@ fn make_plan(
         let hints = Hints { eval: scope.eval().with_params(params), avoids_seq_scans: settings.avoids_seq_scans };
         statistics = PlanStatistics::optimise(&mut bound, &cx.server().statistics, hints, cancellation)?;
     }
-    Ok(Arc::new(Planned::new(prepared, bound, catalog, settings, statistics, denial)))
+    Ok(Planned::new(prepared, bound, catalog, settings, statistics, denial))
 }
 
 /// The settings that plans depend on. Equal ones are interned, so comparing them is nearly always comparing pointers.

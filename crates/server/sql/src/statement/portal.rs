@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
+use env::Reservation;
 use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Row};
@@ -15,6 +16,7 @@ use super::cursor::state::Cursor;
 use super::results::StoredResult;
 use super::{Execution, Planned, Prepared};
 use crate::services::providers::CursorRow;
+use crate::session_memory::SessionMemory;
 
 pub struct Portal {
     pub prepared: Arc<Prepared>,
@@ -26,6 +28,8 @@ pub struct Portal {
     depth: Option<usize>,
     /// Portals are numbered in the order of their creation.
     pub(super) serial: u64,
+    /// Its part of the session's memory, if it has a name.
+    _charge: Option<Reservation>,
 }
 
 pub enum Progress {
@@ -96,18 +100,26 @@ impl Portals {
     }
 
     /// Creates a portal under `depth` savepoints.
-    pub fn create(
+    pub(crate) fn create(
         &self,
         name: &str,
         prepared: Arc<Prepared>,
         described: Option<Arc<Planned>>,
         depth: usize,
         progress: Progress,
-    ) {
+        memory: &SessionMemory,
+    ) -> SqlResult<()> {
+        let bytes = || {
+            let params = if let Progress::Bound(params) = &progress { executor::row_bytes(params) } else { 0 };
+            name.len() + prepared.bytes_with(described.as_deref()) + params
+        };
+        let _charge = if name.is_empty() { None } else { Some(memory.charge(bytes(), "cursor")?) };
         let table = &mut *self.0.lock();
-        let portal = Portal { prepared, described, progress, cursor: None, depth: Some(depth), serial: table.created };
+        let portal =
+            Portal { prepared, described, progress, cursor: None, depth: Some(depth), serial: table.created, _charge };
         table.created += 1;
         table.by_name.insert(name.to_owned(), portal);
+        Ok(())
     }
 
     pub fn with<T>(&self, name: &str, action: impl FnOnce(&mut Portal) -> T) -> Option<T> {

@@ -108,7 +108,8 @@ pub fn queue_notifications(session: &SessionContext) -> SqlResult<()> {
 
 pub fn notify(session: &SessionContext, channel: &str, payload: &str) -> SqlResult<()> {
     let notification = session.listener.notification(channel, payload)?;
-    session.block(|block| block.notifications.notify(notification));
+    let charge = session.state.memory.charge(channel.len() + payload.len(), "notification")?;
+    session.block(|block| block.notifications.notify(notification, charge));
     Ok(())
 }
 

@@ -7,7 +7,7 @@ use sqlstate::SqlResult;
 use types::Row;
 
 use super::subquery::Subquery;
-use crate::batch::copy_batch;
+use crate::batch::{COMPUTED_BYTES, copy_batch};
 use crate::deferred_error::DeferredError;
 use crate::operator::BufferedInput;
 use crate::operators::join::{JoinCondition, push_left_only};
@@ -61,7 +61,8 @@ impl LateralJoin {
     }
 
     async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
-        while !output.is_full() {
+        let mut bytes = 0;
+        while !output.is_full() && bytes < COMPUTED_BYTES {
             let Some(current) = &mut self.current else {
                 if output.len() >= self.demand.rows() {
                     break;
@@ -85,6 +86,8 @@ impl LateralJoin {
                 ctx.step().await?;
                 if self.condition.holds(ctx, &current.outer, batch.row(index)).await? {
                     current.has_match = true;
+                    bytes +=
+                        current.outer.iter().chain(batch.row(index)).map(types::Datum::shallow_bytes).sum::<usize>();
                     output.push_parts(&[&current.outer, batch.row(index)]);
                 }
             }

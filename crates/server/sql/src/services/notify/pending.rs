@@ -3,13 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use env::Reservation;
+
 use super::Notification;
 
 #[derive(Default)]
 pub(crate) struct Pending {
     /// In the order of sending, without duplicates.
     sent: Vec<Notification>,
-    distinct: BTreeSet<Notification>,
+    /// The same, each with its charge to the session's memory.
+    distinct: BTreeMap<Notification, Reservation>,
     /// LISTEN (true) and UNLISTEN (false); `None` is UNLISTEN *.
     listens: Vec<(Option<Arc<str>>, bool)>,
 }
@@ -41,8 +44,8 @@ impl Pending {
         &self.sent
     }
 
-    pub(crate) fn notify(&mut self, notification: Notification) {
-        if self.distinct.insert(notification.clone()) {
+    pub(crate) fn notify(&mut self, notification: Notification, charge: Reservation) {
+        if self.distinct.insert(notification.clone(), charge).is_none() {
             self.sent.push(notification);
         }
     }
