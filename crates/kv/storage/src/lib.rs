@@ -46,7 +46,7 @@ pub use error::{Error, Result};
 pub use family::{Family, SUFFIX_LEN};
 pub use latest::Latest;
 pub use log_store::{LogChange, LogEntry, LogState, LogStore};
-pub use machine::default_cache_bytes;
+pub use machine::memory_bytes;
 pub use memory::{MemoryDisk, MemoryEngine};
 pub use one_off::OneOff;
 pub use raftlog::RaftLog;

@@ -5,17 +5,15 @@ use std::num::NonZero;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
-/// The cache's share of the memory.
-const MEMORY_DIVISOR: u64 = 4;
 /// The memory that is assumed if it cannot be determined.
 const MEMORY_UNKNOWN: u64 = 2 << 30;
 /// In units of 512 bytes a second: about a hundred of RocksDB's blocks.
 const FREQUENT_READ_BLOCKS: i64 = 2048;
 
-/// A quarter of the memory that this process may use. A cache takes memory only as it fills.
-pub fn default_cache_bytes() -> usize {
+/// The memory that this process may use: the machine's, or the limit of its container or service if that is lower.
+pub fn memory_bytes() -> usize {
     let memory = physical_memory().into_iter().chain(cgroup_memory()).min().unwrap_or(MEMORY_UNKNOWN);
-    usize::try_from(memory / MEMORY_DIVISOR).unwrap_or(usize::MAX)
+    usize::try_from(memory).unwrap_or(usize::MAX)
 }
 
 pub(crate) fn cores() -> usize {
@@ -61,12 +59,15 @@ fn physical_memory() -> Option<u64> {
     u64::try_from(pages).ok()?.checked_mul(u64::try_from(page_bytes).ok()?)
 }
 
-/// The lowest limit of this process's control group and its ancestors, or that of a container under cgroup v1.
+/// The lowest limit of this process's control group and its ancestors, under cgroup v2 or v1.
 fn cgroup_memory() -> Option<u64> {
     let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
     let own = groups.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default();
     let root = Path::new("/sys/fs/cgroup");
     let files = Path::new(own).ancestors().map(|group| root.join(group).join("memory.max"));
     let limit = |file| fs::read_to_string(file).ok()?.trim().parse::<u64>().ok();
-    files.chain([root.join("memory/memory.limit_in_bytes")]).filter_map(limit).min()
+    let own_v1 = groups.lines().find_map(|line| Some(line.split_once(":memory:/")?.1)).unwrap_or_default();
+    let files_v1 =
+        Path::new(own_v1).ancestors().map(|group| root.join("memory").join(group).join("memory.limit_in_bytes"));
+    files.chain(files_v1).filter_map(limit).min()
 }

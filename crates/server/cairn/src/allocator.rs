@@ -1,13 +1,21 @@
-//! jemalloc and its settings.
+//! The allocator, which measures the memory of statements, and the settings of jemalloc.
+
+use interrupt::MeteredAllocator;
 
 // One allocator for Rust and for RocksDB's C++.
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+static ALLOCATOR: MeteredAllocator<tikv_jemallocator::Jemalloc> = MeteredAllocator(tikv_jemallocator::Jemalloc);
+
+#[cfg(not(feature = "jemalloc"))]
+#[global_allocator]
+static ALLOCATOR: MeteredAllocator<std::alloc::System> = MeteredAllocator(std::alloc::System);
 
 /// Returns freed memory to the system within a second. By default jemalloc keeps it for ten, so that two large statements
 /// on different threads would need twice as much. Thread caches are trimmed once per MiB allocated, not several times in
 /// each transaction. Four cores share an arena, because a statement moves between threads and leaves free pages in the arena
 /// of each. jemalloc reads this symbol; MALLOC_CONF in the environment overrides it.
 // SAFETY: jemalloc declares it as `const char *malloc_conf`: a thin pointer to a text that ends with a zero.
+#[cfg(feature = "jemalloc")]
 #[unsafe(export_name = "malloc_conf")]
 pub static MALLOC_CONF: &[u8; 68] = b"dirty_decay_ms:1000,tcache_gc_incr_bytes:1048576,narenas_ratio:0.25\0";

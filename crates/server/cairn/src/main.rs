@@ -3,7 +3,6 @@
 //! Exit codes: 0 success, 1 failure (one sentence on stderr), 2 wrong usage.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "the binary is where the outside world is")]
 
-#[cfg(feature = "jemalloc")]
 mod allocator;
 mod backups;
 mod cert;

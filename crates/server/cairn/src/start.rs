@@ -9,7 +9,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use env::{Env, Os};
-use node::{Addresses, Formation, Listeners, Node, NodeConfig};
+use node::{Addresses, Formation, Listeners, MemoryPlan, Node, NodeConfig};
 use sd_notify::NotifyState;
 use security::join::Token;
 use security::{CertsDir, Security};
@@ -26,9 +26,21 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let mut settings = Settings::resolve(arguments.clone(), file.clone())?;
     let audit_log = logs::init(settings.audit_log.as_deref())?;
     settings.listeners.max_connections = file_limit::raise_for(settings.listeners.max_connections);
-    // Deep expressions are bound and evaluated recursively.
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().thread_stack_size(8 << 20).build()?;
+    limit_memory(settings.memory);
+    let runtime = env::node_runtime(settings.listeners.max_connections)?;
     runtime.block_on(serve(settings, Reload { arguments, at_start: file, audit_log }))
+}
+
+fn limit_memory(plan: MemoryPlan) {
+    interrupt::set_heap_limit(plan.heap_bytes_max());
+    let (budgeted_bytes, memory_bytes) = (plan.budgeted_bytes(), plan.total_bytes);
+    if budgeted_bytes > memory_bytes {
+        tracing::warn!(
+            budgeted_bytes,
+            memory_bytes,
+            "--cache, --sql-memory and --lock-memory exceed the node's memory"
+        );
+    }
 }
 
 async fn serve(settings: Settings, reload: Reload) -> Result<(), Failure> {

@@ -18,6 +18,7 @@ mod hostile;
 mod import;
 mod isolation;
 mod isolation_runner;
+mod limits;
 mod logins;
 mod long_transactions;
 mod manual;

@@ -7,6 +7,8 @@ use keyspace::Locality;
 use placement::version::VERSIONS;
 use rpc::cluster::{NodeInfo, Versions};
 
+use crate::memory::MemoryPlan;
+
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
     /// Where others reach this node.
@@ -70,14 +72,15 @@ impl Formation {
 
 impl Default for NodeConfig {
     fn default() -> NodeConfig {
+        let memory = MemoryPlan::new(None, None);
         NodeConfig {
             addresses: Addresses::default(),
             locality: Locality::default(),
             formation: Formation::Alone,
             join_timeout: Duration::from_secs(60),
-            cache_bytes: storage::default_cache_bytes(),
-            sql_memory_bytes: 1536 << 20,
-            pinned_memory_bytes: storage::default_cache_bytes(),
+            cache_bytes: memory.cache_bytes,
+            sql_memory_bytes: memory.sql_bytes,
+            pinned_memory_bytes: memory.lock_bytes,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             versions: VERSIONS,
             external_dir: None,

@@ -25,7 +25,7 @@ impl RocksOptions {
     pub fn with_cache(cache_bytes: usize) -> RocksOptions {
         RocksOptions {
             cache_bytes,
-            memtable_bytes: (cache_bytes / 3 * 2).clamp(4 << 20, 128 << 20),
+            memtable_bytes: (cache_bytes / 3 * 2).clamp(4 << 20, 1 << 30),
             background_jobs: (machine::cores() / 2).clamp(3, 16) as i32,
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use env::Knobs;
 use external::ExternalDir;
-use node::{Disk, Formation, ListenersConfig, Locality, MAX_CONNECTIONS_LIMIT, NodeConfig};
+use node::{Disk, Formation, ListenersConfig, Locality, MAX_CONNECTIONS_LIMIT, MemoryPlan, NodeConfig, SQL_MEMORY_MIN};
 use security::join::Token;
 use security::{CertsDir, SecurityConfig};
 use serde::{Deserialize, Serialize};
@@ -91,15 +91,18 @@ pub struct Arguments {
     /// SQL sessions that this node accepts at once [default: 5000]
     #[arg(long, env = "CAIRN_MAX_CONNECTIONS", value_name = "SESSIONS")]
     max_connections: Option<usize>,
-    /// Size of the data cache, as in 4GiB; 0 turns it off. Set it where several nodes share a machine [default: a
-    /// quarter of the memory, or of the container's limit]
+    /// Memory that the node may use in all, as in 16GiB. Set it where several nodes share a machine [default: the
+    /// machine's memory, or the container's limit]
+    #[arg(long, env = "CAIRN_MEMORY", value_name = "SIZE", value_parser = parse_size)]
+    memory: Option<u64>,
+    /// Size of the data cache; 0 turns it off [default: a quarter of --memory]
     #[arg(long, env = "CAIRN_CACHE", value_name = "SIZE", value_parser = parse_size_or_zero)]
     cache: Option<u64>,
-    /// Memory for all statements and uncommitted writes together, beyond which they use temporary files [default: 1536MiB]
+    /// Memory for all statements and uncommitted writes together, beyond which they use temporary files [default: a third
+    /// of what the cache leaves]
     #[arg(long, env = "CAIRN_SQL_MEMORY", value_name = "SIZE", value_parser = parse_size)]
     sql_memory: Option<u64>,
-    /// Memory for row locks, beyond which large transactions fail [default: a quarter of the memory, or of the
-    /// container's limit]
+    /// Memory for row locks, beyond which large transactions fail [default: a sixth of what the cache leaves]
     #[arg(long, env = "CAIRN_LOCK_MEMORY", value_name = "SIZE", value_parser = parse_size)]
     lock_memory: Option<u64>,
     /// Below this much free disk space (at most a sixteenth of the disk) the node sheds leadership, and new rows are
@@ -163,6 +166,7 @@ pub struct File {
     authentication_timeout: Option<u64>,
     max_connections: Option<usize>,
     join_timeout: Option<u64>,
+    memory: Option<String>,
     cache: Option<String>,
     sql_memory: Option<String>,
     lock_memory: Option<String>,
@@ -183,12 +187,13 @@ impl File {
 }
 
 /// With less, ordinary statements would fail.
-const SQL_MEMORY_MIN: u64 = 16 << 20;
+const MEMORY_MIN: usize = 128 << 20;
 
 pub struct Settings {
     pub disk: Disk,
     pub listeners: ListenersConfig,
     pub config: NodeConfig,
+    pub memory: MemoryPlan,
     pub knobs: Knobs,
     pub security: SecurityConfig,
     pub join_token: Option<Token>,
@@ -197,6 +202,7 @@ pub struct Settings {
 
 impl Settings {
     pub fn resolve(arguments: Arguments, file: File) -> Result<Settings, Failure> {
+        let memory = memory_plan(&arguments, &file)?;
         let disk = match (arguments.data.or(file.data), arguments.in_memory || file.in_memory) {
             (Some(data), false) => Disk::Folder(data),
             (None, true) => Disk::Memory,
@@ -230,23 +236,14 @@ impl Settings {
         let in_file: Option<Locality> =
             file.locality.as_deref().map(str::parse::<Locality>).transpose().map_err(Failure::new)?;
         let locality = arguments.locality.or(in_file).unwrap_or_default();
-        let in_file = file.cache.as_deref().map(parse_size_or_zero).transpose().map_err(Failure::new)?;
-        let cache = arguments.cache.or(in_file);
-        let in_file = file.sql_memory.as_deref().map(parse_size).transpose().map_err(Failure::new)?;
-        let sql_memory = arguments.sql_memory.or(in_file).unwrap_or(defaults.sql_memory_bytes as u64);
-        if sql_memory < SQL_MEMORY_MIN {
-            return Err(Failure::new(format!("--sql-memory must be at least {}MiB", SQL_MEMORY_MIN >> 20)));
-        }
-        let in_file = file.lock_memory.as_deref().map(parse_size).transpose().map_err(Failure::new)?;
-        let lock_memory = arguments.lock_memory.or(in_file).unwrap_or(defaults.pinned_memory_bytes as u64);
         let config = NodeConfig {
-            pinned_memory_bytes: usize::try_from(lock_memory).unwrap_or(usize::MAX),
-            sql_memory_bytes: usize::try_from(sql_memory).unwrap_or(usize::MAX),
+            pinned_memory_bytes: memory.lock_bytes,
+            sql_memory_bytes: memory.sql_bytes,
             locality,
             formation,
             join_timeout: (arguments.join_timeout.or(file.join_timeout))
                 .map_or(defaults.join_timeout, Duration::from_secs),
-            cache_bytes: cache.map_or(defaults.cache_bytes, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX)),
+            cache_bytes: memory.cache_bytes,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             external_dir: arguments.external_dir.or(file.external_dir).map(ExternalDir::Folder),
             ..defaults
@@ -285,8 +282,26 @@ impl Settings {
             return Err(Failure::new("--join-token needs --certs-dir, where the node stores its certificate"));
         }
         let audit_log = arguments.audit_log.or(file.audit_log);
-        Ok(Settings { disk, listeners, config, knobs, security, join_token, audit_log })
+        Ok(Settings { disk, listeners, config, memory, knobs, security, join_token, audit_log })
     }
+}
+
+fn memory_plan(arguments: &Arguments, file: &File) -> Result<MemoryPlan, Failure> {
+    let size = |flag: Option<u64>, in_file: &Option<String>, parse: fn(&str) -> Result<u64, String>| {
+        let in_file = in_file.as_deref().map(parse).transpose().map_err(Failure::new)?;
+        Ok::<_, Failure>(flag.or(in_file).map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX)))
+    };
+    let total = size(arguments.memory, &file.memory, parse_size)?;
+    if total.is_some_and(|total| total < MEMORY_MIN) {
+        return Err(Failure::new(format!("--memory must be at least {}MiB", MEMORY_MIN >> 20)));
+    }
+    let mut plan = MemoryPlan::new(total, size(arguments.cache, &file.cache, parse_size_or_zero)?);
+    plan.sql_bytes = size(arguments.sql_memory, &file.sql_memory, parse_size)?.unwrap_or(plan.sql_bytes);
+    plan.lock_bytes = size(arguments.lock_memory, &file.lock_memory, parse_size)?.unwrap_or(plan.lock_bytes);
+    if plan.sql_bytes < SQL_MEMORY_MIN {
+        return Err(Failure::new(format!("--sql-memory must be at least {}MiB", SQL_MEMORY_MIN >> 20)));
+    }
+    Ok(plan)
 }
 
 /// `64MiB`, `64MB`, `65536`: powers of 1024, as PostgreSQL's settings have them.

@@ -10,16 +10,11 @@ pub fn expose(out: &mut Exposition) {
     if let Some(kib) = number_after(&status, "VmRSS:") {
         out.gauge("process_resident_memory_bytes", "Memory of the process that is in RAM", kib << 10);
     }
-    let machine = fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let of_container = fs::read_to_string("/sys/fs/cgroup/memory.max").ok().and_then(|text| text.trim().parse().ok());
-    if let Some(bytes) = number_after(&machine, "MemTotal:").map(|kib| kib << 10).into_iter().chain(of_container).min()
-    {
-        out.gauge(
-            "process_memory_limit_bytes",
-            "Memory of the machine, or the container's limit if it is lower",
-            bytes,
-        );
-    }
+    out.gauge(
+        "process_memory_limit_bytes",
+        "Memory of the machine, or the container's limit if it is lower",
+        storage::memory_bytes(),
+    );
     if let Some(seconds) = cpu_seconds() {
         out.counter("process_cpu_seconds", "Processor time of the process, in user and kernel mode", seconds);
     }

@@ -1,0 +1,125 @@
+//! No statement ends or stalls a node. These tests need a real process, whose allocator and threads are supervised.
+
+use std::time::Duration;
+
+use crate::process::Node;
+use crate::wire::Wire;
+
+/// A small node reaches its limits quickly.
+fn small_node() -> (tempfile::TempDir, Node) {
+    let folder = tempfile::tempdir().unwrap();
+    let node = Node::start(&folder.path().join("node"), &["--memory", "128MiB"]);
+    (folder, node)
+}
+
+/// An empty `state` is success.
+#[track_caller]
+fn check(wire: &mut Wire, state: &str, statement: &str) {
+    let said = wire.query(statement);
+    assert_eq!((said.state(), said.closed), (state, false), "{statement:.200}: {:?}", said.errors);
+}
+
+fn repeated(variables: &str, times: u32, body: &str) -> String {
+    format!("DO $$ DECLARE {variables} BEGIN FOR i IN 1..{times} LOOP {body}; END LOOP; END $$")
+}
+
+fn nested(before: &str, inner: &str, after: &str, levels: usize) -> String {
+    format!("SELECT {}{inner}{}", before.repeat(levels), after.repeat(levels))
+}
+
+#[test]
+fn what_grows_without_bound_gets_an_error() {
+    let (_folder, node) = small_node();
+    let wire = &mut Wire::session(&node.sql);
+    for (state, statement) in [
+        ("54000", "SELECT array_fill(repeat('x', 100000), ARRAY[100000])::text".to_owned()),
+        (
+            "54000",
+            repeated("a text[] := array_fill(''::text, '{999}'); x text := repeat('x', 1000000);", 999, "a[i] := x"),
+        ),
+        ("54000", repeated("j jsonb := to_jsonb(repeat('x', 1000000));", 12, "j := jsonb_build_array(j, j)")),
+        ("54000", repeated("r record := ROW(repeat('x', 1000000));", 12, "r := ROW(r, r)")),
+        ("54001", repeated("r record := ROW(1);", 2000, "r := ROW(r)")),
+        ("53200", repeated("j jsonb := '[0]';", 24, "j := j || j")),
+        ("53200", nested("(", "true", " BETWEEN SYMMETRIC false AND true)", 11)),
+        ("53200", "SELECT length(repeat('x', 200000000))".to_owned()),
+        ("53200", "SELECT cardinality(string_to_array(repeat('x', 8000000), NULL))".to_owned()),
+        ("53200", "SELECT g FROM generate_series(1, 500) g ORDER BY repeat('x', 1000000 + g)".to_owned()),
+    ] {
+        check(wire, state, &statement);
+    }
+}
+
+#[test]
+fn batches_of_large_values_end_early() {
+    let (_folder, node) = small_node();
+    let wire = &mut Wire::session(&node.sql);
+    let rows = "SELECT repeat('x', 200000 + g) a FROM generate_series(1, 1000) g OFFSET 0";
+    let said = wire.query(&format!("SELECT sum(octet_length(a)) FROM ({rows}) q"));
+    assert_eq!(said.first.as_deref(), Some("200500500"), "{said:?}");
+    check(wire, "", "CREATE TABLE t (k int PRIMARY KEY, v text); BEGIN");
+    check(wire, "", "INSERT INTO t SELECT g, repeat('x', 100000) FROM generate_series(1, 1000) g");
+    assert_eq!(wire.query("SELECT sum(k) FROM t").first.as_deref(), Some("500500"));
+}
+
+#[test]
+fn what_a_session_keeps_is_limited() {
+    let (_folder, node) = small_node();
+    check(&mut Wire::session(&node.sql), "", "ALTER ROLE root SET statement_memory = '16MB'");
+    for (what, body, release) in [
+        ("notice", "RAISE NOTICE '%', x", ""),
+        ("notification", "PERFORM pg_notify('c', i || '.' || g || left(x, 7000)) FROM generate_series(1, 30) g", ""),
+        ("prepared statement", "EXECUTE format('PREPARE p%s AS SELECT repeat(''x'', 200000)', i)", "DEALLOCATE ALL"),
+        ("cursor", "c := NULL; OPEN c FOR SELECT repeat('x', 200000)", ""),
+        ("custom setting", "PERFORM set_config('my.s' || i, x, false)", ""),
+    ] {
+        let wire = &mut Wire::session(&node.sql);
+        let variables = "x text := repeat('x', 200000); c refcursor;";
+        assert_eq!(wire.query(&repeated(variables, 100, body)).state(), "53200", "{what}");
+        check(wire, "", release);
+        check(wire, "", &repeated(variables, 10, body));
+    }
+}
+
+#[test]
+fn a_role_cannot_raise_its_memory() {
+    let (_folder, node) = small_node();
+    let root = &mut Wire::session(&node.sql);
+    check(root, "", "CREATE ROLE plain LOGIN");
+    check(root, "", "ALTER SYSTEM SET statement_memory = '32MB'");
+    let plain = &mut Wire::session(&node.sql);
+    check(plain, "", "SET SESSION AUTHORIZATION plain");
+    check(plain, "", "SET statement_memory = '1MB'; SET statement_memory = '32MB'; RESET statement_memory");
+    for statement in [
+        "SET statement_memory = '33MB'",
+        "SELECT set_config('statement_memory', '1TB', true)",
+        "ALTER ROLE plain SET statement_memory = '1TB'",
+        "ALTER ROLE plain RESET statement_memory",
+        "CREATE FUNCTION pg_temp.f() RETURNS int LANGUAGE sql SET statement_memory = '1TB' AS 'SELECT 1'",
+    ] {
+        check(plain, "42501", statement);
+    }
+    let mut login = Wire::connect(&node.sql);
+    login.send(&crate::wire::startup(b"user\0plain\0database\0cairn\0statement_memory\x0033MB\0\0"));
+    assert_eq!(login.until_ready().state(), "42501");
+    check(root, "", "GRANT SET ON PARAMETER statement_memory TO plain");
+    check(plain, "", "SET statement_memory = '1GB'");
+}
+
+/// Each call would take days, so the test ends only if other sessions run beside them, and if they can be cancelled.
+#[test]
+fn more_endless_calls_than_workers_leave_the_node_available() {
+    let (_folder, node) = small_node();
+    let other = &mut Wire::session(&node.sql);
+    check(other, "", "CREATE EXTENSION pgcrypto; CREATE TABLE t (k int)");
+    let count = std::thread::available_parallelism().unwrap().get() + 1;
+    let mut busy: Vec<Wire> = (0..count).map(|_| Wire::session(&node.sql)).collect();
+    busy.iter_mut().for_each(|wire| wire.send(&crate::wire::query("SELECT crypt('x', gen_salt('bf', 31))")));
+    let running = "FROM pg_stat_activity WHERE query LIKE 'SELECT crypt%'";
+    while other.query(&format!("SELECT pid {running}")).rows < count {
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    check(other, "", "INSERT INTO t VALUES (1)");
+    check(other, "", &format!("SELECT pg_cancel_backend(pid) {running}"));
+    busy.iter_mut().for_each(|wire| assert_eq!(wire.until_ready().state(), "57014"));
+}
