@@ -135,5 +135,7 @@ fn dimensions_of(spans: &[Span]) -> SqlResult<(Vec<(i32, i32)>, usize)> {
     let dimensions: Vec<_> = spans.iter().map(dimension).collect::<Option<_>>().ok_or_else(too_large)?;
     check_dimensions(&dimensions)?;
     let count = dimensions.iter().try_fold(1_i64, |count, (length, _)| count.checked_mul(i64::from(*length)));
-    Ok((dimensions, count.filter(|count| *count <= ELEMENTS_MAX).ok_or_else(too_large)? as usize))
+    let count = count.filter(|count| *count <= ELEMENTS_MAX).ok_or_else(too_large)? as usize;
+    interrupt::reserve(count * size_of::<Datum>())?;
+    Ok((dimensions, count))
 }

@@ -25,6 +25,11 @@ pub trait CustomValue: Any + Debug + Send + Sync {
     /// An estimate, for memory accounting.
     fn heap_bytes(&self) -> usize;
 
+    /// See [`Datum::shallow_bytes`]. A type that can be searched faster than measured overrides it.
+    fn shallow_bytes(&self) -> usize {
+        self.heap_bytes()
+    }
+
     /// PostgreSQL's hash, for the types that [`crate::hash::supports`].
     fn hash(&self, seed: i64) -> SqlResult<i64> {
         let _ = seed;

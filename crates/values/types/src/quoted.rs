@@ -7,6 +7,7 @@ pub(crate) fn is_blank(c: char) -> bool {
 
 /// Reads up to the next of `delimiters` outside quotes. The outer `None` is an unexpected end; the inner one is an empty field.
 pub(crate) fn take_field(rest: &mut &str, delimiters: &[char]) -> Option<Option<String>> {
+    interrupt::checkpoint();
     if rest.starts_with(delimiters) {
         return Some(None);
     }

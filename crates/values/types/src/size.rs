@@ -43,7 +43,8 @@ impl Datum {
             Datum::Record(record) => PART_BYTES + size_of_val(&record.fields[..]),
             Datum::Jsonb(_) => size_of::<Jsonb>(),
             Datum::Text(text) => PART_BYTES + text.len(),
-            Datum::Bytea(_) | Datum::Numeric(_) | Datum::Custom(_) => self.heap_bytes(),
+            Datum::Custom(value) => PART_BYTES + value.shallow_bytes(),
+            Datum::Bytea(_) | Datum::Numeric(_) => self.heap_bytes(),
             _ => 0,
         }
     }
@@ -77,6 +78,7 @@ fn add_value(total: &mut usize, value: &Datum, depth: u32) -> SqlResult<()> {
         Datum::Array(array) => &array.elements,
         Datum::Record(record) => &record.fields,
         Datum::Jsonb(document) => return add_document(total, document),
+        Datum::Custom(value) => return add(total, value.heap_bytes()),
         other => return add(total, other.shallow_bytes()),
     };
     if depth >= DEPTH_MAX {

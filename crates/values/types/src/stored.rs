@@ -488,6 +488,7 @@ fn take_jsonb(input: &mut &[u8]) -> Result<Jsonb, Malformed> {
     // The enclosing containers, each with the number of members that it still lacks.
     let mut open: Vec<(Container, usize)> = Vec::new();
     loop {
+        interrupt::checkpoint();
         if open.len() > DOCUMENT_DEPTH_MAX {
             return Err(Malformed);
         }

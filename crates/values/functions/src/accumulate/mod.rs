@@ -213,6 +213,7 @@ impl Accumulator {
                             text.push_str(separator);
                         }
                         text.push_str(new);
+                        types::size::check_length(text.len())?;
                     }
                 }
             }
@@ -225,6 +226,7 @@ impl Accumulator {
                             bytes.extend_from_slice(separator);
                         }
                         bytes.extend_from_slice(new);
+                        types::size::check_length(bytes.len())?;
                     }
                 }
             }

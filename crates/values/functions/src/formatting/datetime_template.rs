@@ -183,6 +183,7 @@ fn parse_with(template: &str, separates: fn(u8) -> bool) -> Vec<Node<'_>> {
 }
 
 fn field(rest: &str) -> Option<(Field<'_>, &str)> {
+    interrupt::checkpoint();
     let first = rest.as_bytes().first()?.to_ascii_uppercase();
     let mut candidates = PATTERNS.iter().filter(|(name, _)| name.as_bytes()[0] == first);
     let (name, pattern, case) = candidates.find_map(|(name, pattern)| {

@@ -119,6 +119,7 @@ pub(super) fn parse(template: &str) -> SqlResult<Template<'_>> {
 }
 
 fn pattern(rest: &str) -> Option<(Pattern, &str)> {
+    interrupt::checkpoint();
     PATTERNS.iter().find_map(|(name, pattern)| {
         let head = rest.get(..name.len())?;
         let is_lower = head.bytes().all(|byte| !byte.is_ascii_uppercase()) && head.eq_ignore_ascii_case(name);

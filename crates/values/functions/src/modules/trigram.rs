@@ -91,8 +91,8 @@ fn words(text: &str) -> impl Iterator<Item = Vec<Trigram>> {
 
 /// The trigrams of the characters as they are, in lower case.
 pub(crate) fn windows(text: &str) -> Vec<Trigram> {
-    let chars: Vec<char> = text.chars().map(lower_char).collect();
-    chars.windows(3).map(|window| [window[0], window[1], window[2]]).collect()
+    let chars: Vec<char> = text.chars().inspect(|_| interrupt::advance(16)).map(lower_char).collect();
+    chars.windows(3).inspect(|_| interrupt::advance(16)).map(|window| [window[0], window[1], window[2]]).collect()
 }
 
 /// Sorted and distinct.

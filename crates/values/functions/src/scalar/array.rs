@@ -243,6 +243,7 @@ fn fill(call: &Call<'_>, value: &Datum, lengths: Option<&ArrayValue>, lowers: Op
     }
     let dimensions: Vec<_> = lengths.into_iter().zip(lowers).collect();
     check_dimensions(&dimensions)?;
+    interrupt::reserve(total * size_of::<Datum>())?;
     Ok(shaped(element, dimensions, vec![value.clone(); total]))
 }
 
@@ -340,7 +341,7 @@ pub fn nest_arrays(element: SqlType, values: Vec<Datum>) -> SqlResult<Datum> {
         )
     };
     let mut inner: Option<Vec<(i32, i32)>> = None;
-    let (mut elements, mut count, given) = (Vec::new(), 0, values.len());
+    let (mut elements, mut count, given) = (Vec::<Datum>::new(), 0, values.len());
     for value in values {
         // A NULL counts as an empty array.
         let Datum::Array(array) = value else { continue };
@@ -352,6 +353,10 @@ pub fn nest_arrays(element: SqlType, values: Vec<Datum>) -> SqlResult<Datum> {
             Some(first) if *first != array.dimensions => return Err(mismatch()),
             Some(_) => {}
         }
+        if (elements.len() + array.elements.len()) as i64 > ELEMENTS_MAX {
+            return Err(too_large());
+        }
+        interrupt::reserve(size_of_val(&array.elements[..]))?;
         count += 1;
         elements.extend(array.elements.iter().cloned());
     }

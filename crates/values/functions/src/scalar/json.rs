@@ -85,7 +85,10 @@ const STEPS: Table = &[
 fn exists(json: &Jsonb, key: &str) -> bool {
     match json {
         Jsonb::Object(_) => json.field(key).is_some(),
-        Jsonb::Array(elements) => elements.iter().any(|e| matches!(e, Jsonb::String(text) if **text == *key)),
+        Jsonb::Array(elements) => {
+            interrupt::advance(elements.len());
+            elements.iter().any(|e| matches!(e, Jsonb::String(text) if **text == *key))
+        }
         Jsonb::String(text) => **text == *key,
         _ => false,
     }

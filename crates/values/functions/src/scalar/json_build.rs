@@ -69,6 +69,7 @@ pub(crate) fn write_json(out: &mut String, value: &Datum, ty: SqlType, ctx: &Eva
 
 /// With `lines`, each element of the outermost array or record gets its own line.
 fn write_json_lines(out: &mut String, value: &Datum, ty: SqlType, ctx: &EvalContext<'_>, lines: bool) -> SqlResult<()> {
+    interrupt::checkpoint();
     let separator = if lines { ",\n " } else { "," };
     match value {
         Datum::Null => out.push_str("null"),
@@ -132,6 +133,7 @@ fn lines_of(call: &Call<'_>, value: &Datum, pretty: bool) -> SqlResult<String> {
 
 /// Converts a SQL value to jsonb.
 pub(crate) fn jsonb_of(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Jsonb> {
+    interrupt::checkpoint();
     Ok(match value {
         Datum::Null => Jsonb::Null,
         Datum::Bool(value) => Jsonb::Bool(*value),

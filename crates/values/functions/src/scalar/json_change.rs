@@ -232,6 +232,7 @@ fn change_element(
 
 /// Fields that are null are dropped, elements of arrays are not.
 fn strip(json: &Jsonb) -> Jsonb {
+    interrupt::checkpoint();
     match json {
         Jsonb::Object(pairs) => {
             let kept = pairs.iter().filter(|(_, value)| !matches!(value, Jsonb::Null));

@@ -82,6 +82,7 @@ fn parse(text: &str) -> SqlResult<Hstore> {
 
 /// Reads a quoted word, or a bare one up to a blank or `delimiter`, and the blanks after it.
 fn take_word(rest: &mut &str, delimiter: char) -> Option<String> {
+    interrupt::checkpoint();
     let is_quoted = rest.starts_with('"');
     let (mut chars, mut word) = (rest[usize::from(is_quoted)..].chars(), String::new());
     while is_quoted || chars.as_str().starts_with(|c| c != delimiter && !is_blank(c)) {
@@ -135,6 +136,10 @@ impl CustomValue for Hstore {
         let mut key = Vec::new();
         self.write_key(&mut key);
         Ok(lookup3::bytes(&key, seed))
+    }
+
+    fn shallow_bytes(&self) -> usize {
+        size_of_val(&self.0[..])
     }
 
     fn heap_bytes(&self) -> usize {

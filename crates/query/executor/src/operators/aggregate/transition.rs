@@ -41,7 +41,11 @@ impl Transition {
 
     pub async fn finish(self, ctx: &Context) -> SqlResult<Datum> {
         match self {
-            Transition::Builtin(accumulator) => Ok(accumulator.finish()?),
+            Transition::Builtin(accumulator) => {
+                let finish =
+                    interrupt::process(accumulator.bytes(), &|| ctx.shared.cancel.check(), || accumulator.finish());
+                finish?.within_limits()
+            }
             Transition::User { definition, state } => match &definition.finish {
                 Some(finish) => ctx.value(finish, &[state.unwrap_or_default()]).await,
                 None => Ok(state.unwrap_or_default()),

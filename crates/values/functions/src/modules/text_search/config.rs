@@ -76,6 +76,7 @@ impl Config {
 
     /// The outer `None` is a token that takes no position; the inner one is a stop word, which does.
     pub fn lexeme(&self, token: Token<'_>) -> Option<Option<String>> {
+        interrupt::checkpoint();
         match token.kind {
             _ if token.kind.is_ignored() || token.text.len() > lexeme::BYTES_MAX => None,
             _ if self.takes_as_english(token) => Some(Config::new(self.dictionary(token)?).stem(token.text)),

@@ -246,7 +246,11 @@ fn json_to_vector(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     };
     let source = args[0].text_form(SqlType::JSON, call.ctx)?;
     let (root, mut texts) = (types::json::parse(&source)?, Vec::new());
-    collect_texts(&root, &|kind| flags.iter().any(|flag| flag == kind || flag == "all"), &mut texts);
+    collect_texts(
+        &root,
+        &|kind| flags.iter().inspect(|_| interrupt::advance(4)).any(|flag| flag == kind || flag == "all"),
+        &mut texts,
+    );
     Ok(Datum::custom(config.vector(texts)))
 }
 
@@ -329,6 +333,7 @@ fn delete(vector: &TsVector, unwanted: &TsVector) -> TsVector {
 fn filter(vector: &TsVector, letters: &ArrayValue) -> SqlResult<TsVector> {
     let (weights, mut vector) = (letters.elements.iter().map(weight).collect::<SqlResult<Vec<_>>>()?, vector.clone());
     vector.0.retain_mut(|entry| {
+        interrupt::advance(weights.len());
         entry.positions.retain(|position| weights.contains(&position.weight));
         !entry.positions.is_empty()
     });

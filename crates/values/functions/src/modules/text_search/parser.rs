@@ -92,6 +92,7 @@ pub(super) fn tokenize(text: &str) -> Vec<Token<'_>> {
     // If a run of labels does not begin an address, no later part of it does. Each run is therefore scanned only once.
     let mut scanned_to = 0;
     while !rest.is_empty() {
+        interrupt::checkpoint();
         let follows_compound =
             tokens.last().is_some_and(|last: &Token| matches!(last.kind, Kind::NumPart | Kind::Part | Kind::AsciiPart));
         let (window, offset) = (&rest[..rest.floor_char_boundary(LOOKAHEAD_BYTES)], text.len() - rest.len());

@@ -112,6 +112,7 @@ impl Rule {
 
 impl Tree {
     fn of(node: &Node) -> Tree {
+        interrupt::checkpoint();
         match node {
             Node::Term(term) => Tree::Term(term.clone()),
             Node::Not { operand, .. } => Tree::Operation(None, vec![Tree::of(operand)]),
@@ -171,6 +172,7 @@ impl Tree {
 
     /// PostgreSQL's order, which ignores weights and prefix marks.
     fn order(&self, other: &Tree) -> Ordering {
+        interrupt::checkpoint();
         let rank = |operator: &Option<Operator>| match operator {
             None => (0, 0),
             Some(Operator::And) => (1, 0),

@@ -44,6 +44,7 @@ pub(super) fn tokenize(text: &str) -> SqlResult<Vec<(Token, &str)>> {
 }
 
 fn take_token(rest: &mut &str) -> SqlResult<Token> {
+    interrupt::checkpoint();
     let is_name = |text: &str| text.starts_with(|c| c == '"' || is_word_char(c));
     if rest.strip_prefix('.').unwrap_or(rest).starts_with(|c: char| c.is_ascii_digit()) {
         return take_number(rest).map(Token::Number);

@@ -225,6 +225,10 @@ impl CustomValue for Ranges {
         }
     }
 
+    fn shallow_bytes(&self) -> usize {
+        size_of_val(&self.spans[..])
+    }
+
     fn heap_bytes(&self) -> usize {
         self.edges().map(|edge| size_of::<Edge>() + edge.value().map_or(0, Datum::heap_bytes)).sum()
     }

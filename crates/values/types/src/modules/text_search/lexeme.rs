@@ -14,6 +14,7 @@ pub fn weight_of(letter: char) -> Option<u8> {
 
 /// Reads a quoted lexeme, or a bare one up to a blank, a colon or one of `delimiters`. `None` is a syntax error.
 pub(super) fn take(rest: &mut &str, delimiters: &[char]) -> Option<String> {
+    interrupt::checkpoint();
     let is_quoted = rest.starts_with('\'');
     let mut chars = rest[usize::from(is_quoted)..].chars();
     let mut lexeme = String::new();
@@ -49,6 +50,7 @@ pub(super) fn check_length(lexeme: &str) -> SqlResult<()> {
 }
 
 pub(super) fn write(out: &mut String, lexeme: &str) {
+    interrupt::checkpoint();
     out.push('\'');
     for c in lexeme.chars() {
         out.extend(std::iter::repeat_n(c, if matches!(c, '\'' | '\\') { 2 } else { 1 }));

@@ -29,6 +29,7 @@ impl TsQuery {
     pub fn matches(&self, vector: &TsVector) -> bool {
         self.matches_with(&|term| {
             let entries = vector.find(&term.lexeme, term.is_prefix);
+            interrupt::advance(16 * entries.len());
             if entries.iter().any(|entry| entry.positions.is_empty()) {
                 return Occurrences::WithoutPositions;
             }
@@ -46,6 +47,7 @@ impl TsQuery {
 }
 
 fn holds(node: &Node, lookup: Lookup<'_>) -> bool {
+    interrupt::checkpoint();
     match node {
         Node::Term(term) => !matches!(lookup(term), Occurrences::At(positions) if positions.is_empty()),
         Node::Not { operand, .. } => !holds(operand, lookup),
@@ -57,6 +59,7 @@ fn holds(node: &Node, lookup: Lookup<'_>) -> bool {
 
 /// `None` if positions are missing.
 fn ends(node: &Node, lookup: Lookup<'_>) -> Option<Ends> {
+    interrupt::checkpoint();
     match node {
         Node::Term(term) => match lookup(term) {
             Occurrences::At(positions) => Some(Ends { positions, negated: false, width: 0 }),

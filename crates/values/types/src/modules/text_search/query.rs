@@ -63,6 +63,7 @@ impl Term {
     }
 
     pub fn accepts_lexeme(&self, lexeme: &str) -> bool {
+        interrupt::advance(16);
         if self.is_prefix { lexeme.starts_with(&self.lexeme) } else { lexeme == self.lexeme }
     }
 }
@@ -90,6 +91,7 @@ impl Operator {
 
 /// One more than `height`, within the limit.
 pub fn deeper(height: u16) -> SqlResult<u16> {
+    interrupt::checkpoint();
     if height < HEIGHT_MAX {
         Ok(height + 1)
     } else {

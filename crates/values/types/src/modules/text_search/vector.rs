@@ -174,6 +174,10 @@ impl CustomValue for TsVector {
         }
     }
 
+    fn shallow_bytes(&self) -> usize {
+        size_of_val(&self.0[..])
+    }
+
     fn heap_bytes(&self) -> usize {
         self.0.iter().map(|entry| size_of::<Entry>() + entry.lexeme.len() + size_of_val(&entry.positions[..])).sum()
     }
