@@ -139,6 +139,32 @@ impl Jobs {
         Ok(self.client.read_one(now, &Index::Details.key(id)).await?.unwrap_or_default())
     }
 
+    /// The arguments of an unfinished job of this kind.
+    pub async fn details_of(&self, kind: &str, id: u64) -> SqlResult<Bytes> {
+        let (details, job) = (self.details(id).await?, self.get(id).await?);
+        if job.kind != kind {
+            return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("job {id} is not a {kind}")));
+        }
+        if job.is_finished() { Err(wrong_state(&job)) } else { Ok(details) }
+    }
+
+    /// Replaces the arguments `old` of a running or paused job, which then starts again from its checkpoint.
+    pub async fn replace_details(&self, id: u64, old: &Bytes, new: &Bytes, description: &str) -> SqlResult<()> {
+        self.retry(|| async move {
+            let update = self.lock(id).await?.filter(|update| update.job.state() != JobState::Reverting);
+            let Some(mut update) = update else { return Err(wrong_state(&self.get(id).await?)) };
+            if lock(&update.txn, Index::Details.key(id)).await?.as_ref() != Some(old) {
+                return Err(SqlError::new(sqlstate::OBJECT_IN_USE, format!("job {id} was altered concurrently")));
+            }
+            update.txn.put(Index::Details.key(id), Some(new.clone()), true)?;
+            (update.job.description, update.job.error) = (description.to_owned(), None);
+            // The lease ends but keeps its expiry, so the runner has noticed before another one begins.
+            update.job.epoch += 1;
+            update.commit().await.map(drop)
+        })
+        .await
+    }
+
     /// Waits until a job has finished. It continues to wait while the cluster is unavailable.
     pub async fn wait(&self, id: u64) -> SqlResult<Job> {
         let mut pause = FIRST_POLL;

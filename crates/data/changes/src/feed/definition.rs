@@ -21,6 +21,9 @@ pub struct Feed {
     /// The interval of resolved timestamps, if they are sent.
     #[prost(uint64, optional, tag = "6")]
     pub resolved_ms: Option<u64>,
+    /// True if a row that cannot be sent is left out. Otherwise the feed waits at that row.
+    #[prost(bool, tag = "7")]
+    pub skips_bad_rows: bool,
 }
 
 /// A table with its partitions. The expressions are encoded [`catalog::StoredExpr`] trees over its rows.
@@ -63,11 +66,33 @@ pub struct Destination {
     pub sasl_user: Option<String>,
     #[prost(string, optional, tag = "6")]
     pub sasl_password: Option<String>,
+    /// The OAuth endpoint that exchanges the user and the password for a token.
+    #[prost(string, optional, tag = "7")]
+    pub sasl_token_url: Option<String>,
+    #[prost(string, optional, tag = "8")]
+    pub sasl_scope: Option<String>,
+    /// A client certificate and its key, in the external directory.
+    #[prost(string, optional, tag = "9")]
+    pub cert_file: Option<String>,
+    #[prost(string, optional, tag = "10")]
+    pub key_file: Option<String>,
+    /// The name of a codec of Kafka.
+    #[prost(string, optional, tag = "11")]
+    pub compression: Option<String>,
 }
 
 impl std::fmt::Debug for Destination {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Destination")
+    }
+}
+
+impl Feed {
+    /// True if the feed has an option that the nodes of earlier cluster versions would ignore.
+    pub fn needs_version_8(&self) -> bool {
+        let Destination { sasl_token_url, sasl_scope, cert_file, key_file, compression, .. } = &self.destination;
+        self.skips_bad_rows
+            || [sasl_token_url, sasl_scope, cert_file, key_file, compression].into_iter().any(Option::is_some)
     }
 }
 

@@ -15,22 +15,16 @@ use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
 use super::definition::Feed;
+use super::delivery::{Delivery, Skipped};
 use super::projection::{Operation, Projection};
-use super::sink::{self, Message, Sink};
+use super::sink::{self, Message};
 use crate::service::Service;
 use crate::stream::{Change, ChangeStream, Event, TableScan, TableSource};
 
 pub const JOB_KIND: &str = "changefeed";
 
-/// Half of Kafka's default limit for a request.
-const BATCH_BYTES: usize = 512 << 10;
-
 /// The longest time between two checkpoints, which bounds the duplicates after a restart.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
-
-/// The pause after a failure of the sink doubles between these.
-const FIRST_PAUSE: Duration = Duration::from_millis(250);
-const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct Checkpoint {
@@ -40,18 +34,41 @@ struct Checkpoint {
     /// The initial scan has delivered the rows up to this key.
     #[prost(bytes = "vec", tag = "2")]
     scanned: Vec<u8>,
+    #[prost(message, optional, tag = "3")]
+    skipped: Option<Skipped>,
 }
 
 pub struct FeedJobs(pub Arc<Service>);
 
 impl Feed {
-    /// Checks the tables and the destination, and creates the job.
+    /// Fails unless this node can reach the destination.
+    pub async fn probe(&self, service: &Service) -> SqlResult<()> {
+        let mut sink = sink::open(service, self, "")?;
+        sink::probe(&service.env, &mut *sink).await
+    }
+
+    /// The definition of an unfinished feed, and its stored form for [`Feed::replace`].
+    pub async fn load(service: &Service, id: u64) -> SqlResult<(Feed, Bytes)> {
+        let stored = service.jobs.details_of(JOB_KIND, id).await?;
+        Ok((Feed::decode(stored.clone()).map_err(corrupt)?, stored))
+    }
+
+    /// Makes the job continue from its checkpoint with this definition.
+    pub async fn replace(&self, service: &Service, id: u64, stored: &Bytes) -> SqlResult<()> {
+        let (details, description) = (Bytes::from(self.encode_to_vec()), self.describe(service)?);
+        service.jobs.replace_details(id, stored, &details, &description).await
+    }
+
+    /// Fails if the URL and the options do not fit together.
+    fn describe(&self, service: &Service) -> SqlResult<String> {
+        let topics: Vec<&str> = self.tables.iter().map(|table| table.topic.as_str()).collect();
+        Ok(format!("changefeed of {} into {}", topics.join(", "), sink::open(service, self, "")?.name()))
+    }
+
+    /// Checks the tables and the options, and creates the job.
     pub async fn create(&self, service: &Service, user: &str) -> SqlResult<u64> {
         self.projections(&service.catalog_at(Timestamp(self.start)).await?)?;
-        let mut sink = sink::open(service, self, "")?;
-        sink::send(service, &mut *sink, &[]).await?;
-        let topics: Vec<&str> = self.tables.iter().map(|table| table.topic.as_str()).collect();
-        let description = format!("changefeed of {} into {}", topics.join(", "), sink.name());
+        let description = self.describe(service)?;
         let (user, details) = (user.to_owned(), self.encode_to_vec().into());
         let new = NewJob { kind: JOB_KIND, description, user, details, is_client_driven: false, subject: None };
         let id = service.jobs.create(&new).await?.id;
@@ -63,7 +80,6 @@ impl Feed {
 impl JobKind for FeedJobs {
     async fn run(&self, job: &Job, details: Bytes) -> SqlResult<()> {
         let (service, lease) = (&self.0, job.lease());
-        let corrupt = |_| SqlError::new(sqlstate::DATA_CORRUPTED, "a change feed cannot be decoded");
         let feed = Arc::new(Feed::decode(details).map_err(corrupt)?);
         let checkpoint = Checkpoint::decode(service.jobs.update(lease, |_| ()).await?.checkpoint).map_err(corrupt)?;
         let position = Timestamp(checkpoint.position.unwrap_or(feed.start));
@@ -72,14 +88,13 @@ impl JobKind for FeedJobs {
         let sink = sink::open(service, &feed, &format!("{}-{:06}-{:020}", job.id, lease.epoch, now.0))?;
         let interval =
             feed.resolved_ms.map_or(CHECKPOINT_INTERVAL, |ms| CHECKPOINT_INTERVAL.min(Duration::from_millis(ms)));
-        let (batch, projections, stored_at) = (Vec::new(), BTreeMap::new(), service.env.now());
+        let delivery = Delivery::new(service, lease, sink, feed.skips_bad_rows, checkpoint.skipped);
+        let (projections, stored_at) = (BTreeMap::new(), service.env.now());
         let mut run = FeedRun {
             service,
             feed,
             lease,
-            sink,
-            batch,
-            bytes: 0,
+            delivery,
             catalog: None,
             projections,
             interval,
@@ -101,9 +116,7 @@ struct FeedRun<'s> {
     service: &'s Arc<Service>,
     feed: Arc<Feed>,
     lease: Lease,
-    sink: Box<dyn Sink>,
-    batch: Vec<Message>,
-    bytes: usize,
+    delivery: Delivery<'s>,
     /// The version that `projections` belongs to.
     catalog: Option<Arc<Catalog>>,
     projections: BTreeMap<Oid, Vec<Projection>>,
@@ -131,11 +144,11 @@ impl FeedRun<'_> {
                 }
                 scanned = page.last().map_or(scanned, |(key, _)| key.to_vec());
                 if self.is_checkpoint_due() {
-                    self.store(Checkpoint { position: None, scanned: scanned.clone() }).await?;
+                    self.store(None, scanned.clone()).await?;
                 }
             }
         }
-        self.store(Checkpoint { position: Some(at.0), scanned: Vec::new() }).await
+        self.store(Some(at), Vec::new()).await
     }
 
     async fn follow(&mut self, position: Timestamp) -> SqlResult<()> {
@@ -150,18 +163,17 @@ impl FeedRun<'_> {
             while let Some(event) = round.next().await? {
                 self.add_event(event).await?;
             }
-            self.flush().await?;
+            self.delivery.flush().await?;
             if !self.is_checkpoint_due() {
                 continue;
             }
             let resolved = round.resolved();
-            self.store(Checkpoint { position: Some(resolved.0), scanned: Vec::new() }).await?;
+            self.store(Some(resolved), Vec::new()).await?;
             self.service.protect(&owner, resolved).await?;
             if self.feed.resolved_ms.is_some_and(|ms| resolved.unix_ms() - announced.unix_ms() >= ms) {
                 announced = resolved;
-                let value = format!(r#"{{"resolved":"{}"}}"#, resolved.0);
-                self.batch.push(Message { topic: None, key: None, value, is_delete: false });
-                self.flush().await?;
+                self.delivery.add(|| Ok(vec![Message::resolved(resolved)])).await?;
+                self.delivery.flush().await?;
             }
         }
     }
@@ -196,25 +208,8 @@ impl FeedRun<'_> {
             self.catalog = Some(catalog.clone());
         }
         for projection in self.projections.get(&table).into_iter().flatten() {
-            let Some(message) = projection.message(operation, at, self.now_ms)? else { continue };
-            self.bytes += message.value.len() + message.key.as_ref().map_or(0, String::len);
-            self.batch.push(message);
+            self.delivery.add(|| projection.messages(operation, at, self.now_ms)).await?;
         }
-        if self.bytes >= BATCH_BYTES { self.flush().await } else { Ok(()) }
-    }
-
-    /// Tries until the sink has taken the batch. Meanwhile the job shows the last error.
-    async fn flush(&mut self) -> SqlResult<()> {
-        let mut pause = FIRST_PAUSE;
-        while !self.batch.is_empty()
-            && let Err(error) = sink::send(self.service, &mut *self.sink, &self.batch).await
-        {
-            tracing::warn!(job = self.lease.job, %error, "a change feed cannot deliver");
-            self.service.jobs.update(self.lease, |update| update.job.error = Some((&error).into())).await?;
-            self.service.env.sleep(pause).await;
-            pause = LONGEST_PAUSE.min(pause * 2);
-        }
-        (self.batch, self.bytes) = (Vec::new(), 0);
         Ok(())
     }
 
@@ -222,10 +217,14 @@ impl FeedRun<'_> {
         self.service.env.now() >= self.stored_at + self.interval
     }
 
-    async fn store(&mut self, checkpoint: Checkpoint) -> SqlResult<()> {
-        self.flush().await?;
-        let result =
-            checkpoint.position.map_or("initial scan".to_owned(), |at| format!("delivered up to {}", Timestamp(at)));
+    async fn store(&mut self, position: Option<Timestamp>, scanned: Vec<u8>) -> SqlResult<()> {
+        self.delivery.flush().await?;
+        let checkpoint =
+            Checkpoint { position: position.map(|at| at.0), scanned, skipped: self.delivery.skipped.clone() };
+        let mut result = position.map_or("initial scan".to_owned(), |at| format!("delivered up to {at}"));
+        if let Some(Skipped { count, last }) = &checkpoint.skipped {
+            result += &format!("; skipped rows: {count}; the last: {last}");
+        }
         let change = |update: &mut jobs::JobUpdate| {
             update.job.checkpoint = checkpoint.encode_to_vec().into();
             (update.job.result, update.job.error) = (Some(result.clone()), None);
@@ -234,4 +233,8 @@ impl FeedRun<'_> {
         self.stored_at = self.service.env.now();
         Ok(())
     }
+}
+
+fn corrupt(_: prost::DecodeError) -> SqlError {
+    SqlError::new(sqlstate::DATA_CORRUPTED, "a change feed cannot be decoded")
 }

@@ -1,14 +1,16 @@
 //! Change feeds: jobs that push the changes of tables to Kafka, a webhook or files.
 //!
 //! ```text
-//! initial scan, then ChangeStream ─► Projection ─► Debezium's JSON ─► Sink
+//! initial scan, then ChangeStream ─► Projection ─► Debezium's JSON ─► Delivery ─► Sink
 //! ```
 //!
 //! Delivery is at least once. A feed stores its position only after the sink has acknowledged everything up to it, and
 //! announces a resolved timestamp only after it has stored it. So a restart repeats nothing at or below one.
 
 mod definition;
+mod delivery;
 mod job;
+mod outbox;
 mod projection;
 mod sink;
 

@@ -11,7 +11,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::{EvalContext, FunctionId, Oid, Row, SqlType};
 
 use super::definition::{Feed, FeedTable};
-use super::sink::Message;
+use super::sink::{Message, MessageKind, describe_row};
 use crate::stream::{Selection, TextStyle};
 
 const TO_JSON: FunctionId = FunctionId(3176);
@@ -26,6 +26,24 @@ pub(super) enum Operation<'r> {
         new: Option<&'r Row>,
     },
     Truncate,
+}
+
+impl<'r> Operation<'r> {
+    /// The row before and after the operation.
+    fn rows(self) -> (Option<&'r Row>, Option<&'r Row>) {
+        match self {
+            Operation::Read(row) => (None, Some(row)),
+            Operation::Write { old, new } => (old, new),
+            Operation::Truncate => (None, None),
+        }
+    }
+}
+
+/// The key and the value of a row as JSON.
+#[derive(PartialEq)]
+struct Image {
+    key: String,
+    value: String,
 }
 
 /// How the rows of a table, or of one of its partitions, appear under one version of the catalog.
@@ -106,43 +124,58 @@ impl Projection {
         })
     }
 
-    /// `None` if nothing has changed within the filter and the columns. A row that enters the filter is created, and one
-    /// that leaves it is deleted.
-    pub fn message(&self, operation: Operation<'_>, at: Timestamp, now_ms: u64) -> SqlResult<Option<Message>> {
+    /// Empty if nothing has changed within the filter and the columns. A row that enters the filter is created, and one
+    /// that leaves it is deleted. An error names the row.
+    pub fn messages(&self, operation: Operation<'_>, at: Timestamp, now_ms: u64) -> SqlResult<Vec<Message>> {
+        let message = |op, before: Option<&Image>, after: Option<&Image>| self.message(op, before, after, at, now_ms);
         TextStyle::default().with_context(&self.catalog, self.table.database, |ctx| {
-            let (old, new) = match operation {
-                Operation::Read(row) => (None, Some(row)),
-                Operation::Write { old, new } => (old, new),
-                Operation::Truncate => (None, None),
-            };
-            let (before, after) = (self.included(old, ctx)?, self.included(new, ctx)?);
-            let op = match (operation, &before, &after) {
-                (Operation::Truncate, ..) => 't',
-                _ if before == after => return Ok(None),
-                (Operation::Read(_), ..) => 'r',
-                (_, None, _) => 'c',
-                (_, _, None) => 'd',
-                _ => 'u',
-            };
-            let [before, after] = [&before, &after].map(|row| row.as_deref().unwrap_or("null"));
-            let (origin, snapshot, at_ms, at) = (&self.origin, op == 'r', at.unix_ms(), at.0);
-            let source =
-                format!(r#"{{{origin},"snapshot":"{snapshot}","ts_ms":{at_ms},"lsn":{at},"timestamp":"{at}"}}"#);
-            Ok(Some(Message {
-                topic: Some(self.topic.clone()),
-                key: new.or(old).map(|row| self.key.print(row, ctx)).transpose()?,
-                value: format!(
-                    r#"{{"before":{before},"after":{after},"source":{source},"op":"{op}","ts_ms":{now_ms}}}"#
-                ),
-                is_delete: op == 'd',
-            }))
+            let (old, new) = operation.rows();
+            let (before, after) = (self.image(old, at, ctx)?, self.image(new, at, ctx)?);
+            Ok(match (operation, before.as_ref(), after.as_ref()) {
+                (Operation::Truncate, ..) => vec![message('t', None, None)],
+                _ if before == after => Vec::new(),
+                (Operation::Read(_), _, new) => vec![message('r', None, new)],
+                (_, None, new) => vec![message('c', None, new)],
+                (_, old, None) => vec![message('d', old, None)],
+                // Keys that are equal in SQL, such as 1.0 and 1.00, are two keys to a consumer.
+                (_, Some(old), Some(new)) if old.key != new.key => {
+                    vec![message('d', Some(old), None), message('c', None, Some(new))]
+                }
+                (_, old, new) => vec![message('u', old, new)],
+            })
         })
     }
 
-    fn included(&self, row: Option<&Row>, ctx: &EvalContext<'_>) -> SqlResult<Option<String>> {
-        match (row, &self.filter) {
-            (Some(row), Some(filter)) if filter.eval_bool(row, ctx)? != Some(true) => Ok(None),
-            _ => row.map(|row| self.value.print(row, ctx)).transpose(),
+    fn message(&self, op: char, before: Option<&Image>, after: Option<&Image>, at: Timestamp, now_ms: u64) -> Message {
+        let (origin, snapshot, at_ms, lsn) = (&self.origin, op == 'r', at.unix_ms(), at.0);
+        let (kind, key) = match (before, after) {
+            (_, Some(row)) => (MessageKind::Write, row.key.clone()),
+            (Some(row), None) => (MessageKind::Delete, row.key.clone()),
+            // The key names the partition, so that compaction keeps the last truncation of each.
+            (None, None) => (MessageKind::Truncate, format!(r#"{{"__cairn":"truncate",{origin}}}"#)),
+        };
+        let [before, after] = [before, after].map(|row| row.map_or("null", |row| row.value.as_str()));
+        let source = format!(r#"{{{origin},"snapshot":"{snapshot}","ts_ms":{at_ms},"lsn":{lsn},"timestamp":"{lsn}"}}"#);
+        let value = format!(r#"{{"before":{before},"after":{after},"source":{source},"op":"{op}","ts_ms":{now_ms}}}"#);
+        Message { topic: Some(self.topic.clone()), kind, key, value, at }
+    }
+
+    /// `None` for a row outside the filter.
+    fn image(&self, row: Option<&Row>, at: Timestamp, ctx: &EvalContext<'_>) -> SqlResult<Option<Image>> {
+        let Some(row) = row else { return Ok(None) };
+        let key = self.key.print(row, ctx)?;
+        match self.included(row, ctx) {
+            Ok(value) => Ok(value.map(|value| Image { key, value })),
+            Err(error) => {
+                Err(error.with_detail(format!("The feed cannot compute {}.", describe_row(&self.topic, &key, at))))
+            }
+        }
+    }
+
+    fn included(&self, row: &Row, ctx: &EvalContext<'_>) -> SqlResult<Option<String>> {
+        match &self.filter {
+            Some(filter) if filter.eval_bool(row, ctx)? != Some(true) => Ok(None),
+            _ => self.value.print(row, ctx).map(Some),
         }
     }
 }

@@ -29,6 +29,7 @@ pub enum JobStatement {
         system_time: Option<SourceExpr>,
     },
     CreateChangefeed(Box<CreateChangefeed>),
+    AlterChangefeed(Box<AlterChangefeed>),
     /// `PAUSE JOB id`, `RESUME JOB id` or `CANCEL JOB id`
     Control {
         action: JobAction,
@@ -43,6 +44,15 @@ pub struct CreateChangefeed {
     pub url: String,
     pub system_time: Option<SourceExpr>,
     pub options: Vec<Setting>,
+}
+
+/// `ALTER CHANGEFEED job [INTO 'url'] [SET (…)] [RESET (…)]`
+#[derive(Clone, Debug)]
+pub struct AlterChangefeed {
+    pub job: i64,
+    pub url: Option<String>,
+    pub set: Vec<Setting>,
+    pub reset: Vec<Setting>,
 }
 
 #[derive(Clone, Debug)]

@@ -56,6 +56,22 @@ impl Parser<'_> {
         Ok(JobStatement::CreateChangefeed(Box::new(CreateChangefeed { sources, url, system_time, options })))
     }
 
+    /// The statement from the word CHANGEFEED on.
+    pub(crate) fn alter_changefeed(&mut self) -> SyntaxResult<JobStatement> {
+        self.advance();
+        let job = self.signed_integer()?;
+        if self.is(Kw::Add) || self.is(Kw::Drop) {
+            return Err(crate::SyntaxError::not_supported("changing the tables of a change feed"));
+        }
+        let url = if self.take_kw(Kw::Into) { Some(self.string()?) } else { None };
+        let set = if self.take_kw(Kw::Set) { self.settings()? } else { Vec::new() };
+        let reset = if self.take_kw(Kw::Reset) { self.settings()? } else { Vec::new() };
+        if url.is_none() && set.is_empty() && reset.is_empty() {
+            return Err(self.unexpected());
+        }
+        Ok(JobStatement::AlterChangefeed(Box::new(AlterChangefeed { job, url, set, reset })))
+    }
+
     fn restore_scope(&mut self) -> SyntaxResult<RestoreScope> {
         if self.take_kw(Kw::Database) {
             let name = self.name()?;

@@ -1,11 +1,15 @@
 //! Files of one message per line, in a folder or a bucket. Their names sort in the order of the messages.
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use external::Store;
 use sqlstate::SqlResult;
 
-use super::message::{Message, Sink};
+use super::message::{Message, SendError, Sink};
 use crate::service::Service;
+
+/// An empty file. Hadoop, Spark and shell patterns pass over a name that begins with a dot.
+const PROBE: &str = ".cairn-probe";
 
 pub(super) struct Files {
     store: Store,
@@ -25,12 +29,19 @@ impl Sink for Files {
         self.store.name()
     }
 
-    async fn send(&mut self, batch: &[Message]) -> SqlResult<()> {
-        if !batch.is_empty() {
-            let lines: String = batch.iter().map(|message| message.to_json() + "\n").collect();
-            self.store.put(&format!("{}-{:010}.ndjson", self.run, self.written), lines.into()).await?;
-            self.written += 1;
+    async fn probe(&mut self) -> SqlResult<()> {
+        self.store.put(PROBE, Bytes::new()).await?;
+        // A feed does not need the right to delete.
+        if let Err(error) = self.store.delete(PROBE).await {
+            tracing::debug!(%error, "the probe of a change feed stays at its destination");
         }
+        Ok(())
+    }
+
+    async fn send(&mut self, _first: u64, batch: &[Message]) -> Result<(), SendError> {
+        let lines: String = batch.iter().map(|message| message.to_json() + "\n").collect();
+        self.store.put(&format!("{}-{:010}.ndjson", self.run, self.written), lines.into()).await?;
+        self.written += 1;
         Ok(())
     }
 }

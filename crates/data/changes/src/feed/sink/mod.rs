@@ -4,46 +4,45 @@ mod files;
 #[cfg(feature = "kafka")]
 mod kafka;
 mod message;
+mod transport;
 mod webhook;
 
-use std::path::PathBuf;
 use std::time::Duration;
 
-pub(super) use self::message::{Message, Sink};
+pub(super) use self::message::{Message, MessageKind, SendError, Sink, describe_row};
 use self::message::{failed, invalid};
-use rustls::ClientConfig;
-use security::{ClientTls, Verification};
+use env::Env;
 use sqlstate::SqlResult;
 
-use super::definition::{Destination, Feed};
+use super::definition::Feed;
 use crate::service::Service;
 
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The files of trusted CAs on Debian's and on Red Hat's families.
-const SYSTEM_CAS: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
+const TIMED_OUT: &str = "it did not answer in time";
 
 /// `run` names this run of the feed, and sorts after the names of earlier ones.
 pub(super) fn open(service: &Service, feed: &Feed, run: &str) -> SqlResult<Box<dyn Sink>> {
     let to = &feed.destination;
     let scheme = to.url.split_once(':').map_or("", |(scheme, _)| scheme);
-    let has_sasl = to.sasl_mechanism.is_some() || to.sasl_user.is_some() || to.sasl_password.is_some();
+    let sasl = [&to.sasl_mechanism, &to.sasl_user, &to.sasl_password, &to.sasl_token_url, &to.sasl_scope];
     for (option, is_given, schemes) in [
         ("authorization", to.authorization.is_some(), ["http", "https"]),
         ("ca_file", to.ca_file.is_some(), ["https", "kafkas"]),
-        ("SASL", has_sasl, ["kafka", "kafkas"]),
+        ("a client certificate", to.cert_file.is_some() || to.key_file.is_some(), ["https", "kafkas"]),
+        ("compression", to.compression.is_some(), ["kafka", "kafkas"]),
+        ("SASL", sasl.into_iter().any(Option::is_some), ["kafka", "kafkas"]),
     ] {
         if is_given && !schemes.contains(&scheme) {
             return Err(invalid(format!("{option} applies only to {}:// and {}://", schemes[0], schemes[1])));
         }
     }
-    let tls = || matches!(scheme, "https" | "kafkas").then(|| verification(service, to)).transpose();
     Ok(match scheme {
         #[cfg(not(feature = "kafka"))]
         "kafka" | "kafkas" => return Err(sqlstate::SqlError::missing_feature("kafka")),
         #[cfg(feature = "kafka")]
-        "kafka" | "kafkas" => Box::new(kafka::Kafka::new(service, feed, tls()?.as_ref().map(tls_config).transpose()?)?),
-        "http" | "https" => Box::new(webhook::Webhook::new(to, tls_config(&tls()?.unwrap_or(Verification::None))?)?),
+        "kafka" | "kafkas" => Box::new(kafka::Kafka::new(service, feed)?),
+        "http" | "https" => Box::new(webhook::Webhook::new(service, to)?),
         "file" | "s3" | "gs" | "az" => Box::new(files::Files::new(service, &to.url, run)?),
         _ => {
             return Err(invalid(
@@ -53,25 +52,12 @@ pub(super) fn open(service: &Service, feed: &Feed, run: &str) -> SqlResult<Box<d
     })
 }
 
-pub(super) async fn send(service: &Service, sink: &mut dyn Sink, batch: &[Message]) -> SqlResult<()> {
-    let outcome = service.env.timeout(SEND_TIMEOUT, sink.send(batch)).await;
-    outcome.unwrap_or_else(|| Err(failed(sink.name(), "it did not answer in time")))
+pub(super) async fn probe(env: &Env, sink: &mut dyn Sink) -> SqlResult<()> {
+    let outcome = env.timeout(SEND_TIMEOUT, sink.probe()).await;
+    outcome.unwrap_or_else(|| Err(failed(sink.name(), TIMED_OUT)))
 }
 
-fn verification(service: &Service, to: &Destination) -> SqlResult<Verification> {
-    let path = match (&to.ca_file, &service.external_dir) {
-        (Some(file), Some(external_dir)) => external_dir.file(file)?,
-        (Some(_), None) => return Err(invalid("ca_file needs nodes with --external-dir")),
-        (None, _) => {
-            let found = SYSTEM_CAS.iter().map(PathBuf::from).find(|path| path.exists());
-            found.ok_or_else(|| invalid("the system has no trusted CAs, so it needs ca_file"))?
-        }
-    };
-    Ok(Verification::AuthorityAndHost(path))
-}
-
-fn tls_config(verification: &Verification) -> SqlResult<ClientConfig> {
-    let mut config = ClientTls::new(verification, None, &[]).map_err(invalid)?.config().clone();
-    config.alpn_protocols.clear();
-    Ok(config)
+pub(super) async fn send(env: &Env, sink: &mut dyn Sink, first: u64, batch: &[Message]) -> Result<(), SendError> {
+    let outcome = env.timeout(SEND_TIMEOUT, sink.send(first, batch)).await;
+    outcome.unwrap_or_else(|| Err(failed(sink.name(), TIMED_OUT).into()))
 }

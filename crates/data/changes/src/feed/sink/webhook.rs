@@ -1,32 +1,37 @@
 //! A URL that is sent each batch as a JSON array, one request at a time.
 
 use async_trait::async_trait;
+use reqwest::StatusCode;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
-use reqwest::redirect::Policy;
-use rustls::ClientConfig;
 use sqlstate::SqlResult;
 use url::Url;
 
-use super::message::{Message, Sink, failed, invalid};
+use super::message::{Message, SendError, Sink, failed, invalid};
+use super::transport;
 use crate::feed::definition::Destination;
+use crate::service::Service;
+
+/// The responses that blame the body of the request.
+const REFUSALS: [StatusCode; 3] =
+    [StatusCode::BAD_REQUEST, StatusCode::PAYLOAD_TOO_LARGE, StatusCode::UNPROCESSABLE_ENTITY];
 
 pub(super) struct Webhook {
     client: reqwest::Client,
     url: Url,
+    headers: HeaderMap,
     /// The scheme, host and port. The path of a webhook is often a secret.
     name: String,
 }
 
 impl Webhook {
-    pub fn new(to: &Destination, tls: ClientConfig) -> SqlResult<Webhook> {
+    pub fn new(service: &Service, to: &Destination) -> SqlResult<Webhook> {
         let url = Url::parse(&to.url).map_err(invalid)?;
         let mut headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
         if let Some(authorization) = &to.authorization {
             headers.insert(AUTHORIZATION, HeaderValue::from_str(authorization).map_err(invalid)?);
         }
-        let builder = reqwest::Client::builder().tls_backend_preconfigured(tls).default_headers(headers);
-        let client = builder.redirect(Policy::none()).build().map_err(invalid)?;
-        Ok(Webhook { client, name: url.origin().ascii_serialization(), url })
+        let client = transport::http_client(service, to, &url)?;
+        Ok(Webhook { client, name: url.origin().ascii_serialization(), url, headers })
     }
 }
 
@@ -36,21 +41,18 @@ impl Sink for Webhook {
         &self.name
     }
 
-    async fn send(&mut self, batch: &[Message]) -> SqlResult<()> {
-        if batch.is_empty() {
+    async fn probe(&mut self) -> SqlResult<()> {
+        self.send(0, &[]).await.map_err(SendError::into_cause)
+    }
+
+    async fn send(&mut self, _first: u64, batch: &[Message]) -> Result<(), SendError> {
+        let body = format!("[{}]", batch.iter().map(Message::to_json).collect::<Vec<_>>().join(","));
+        let response = self.client.post(self.url.clone()).headers(self.headers.clone()).body(body).send().await;
+        let status = response.map_err(|error| failed(&self.name, transport::cause(error)))?.status();
+        if status.is_success() {
             return Ok(());
         }
-        let body = format!("[{}]", batch.iter().map(Message::to_json).collect::<Vec<_>>().join(","));
-        match self.client.post(self.url.clone()).body(body).send().await {
-            Ok(response) if response.status().is_success() => Ok(()),
-            Ok(response) => Err(failed(&self.name, format!("it answered {}", response.status()))),
-            Err(error) => {
-                let error: &dyn std::error::Error = &error.without_url();
-                Err(failed(
-                    &self.name,
-                    std::iter::successors(Some(error), |error| error.source()).last().unwrap_or(error),
-                ))
-            }
-        }
+        let error = failed(&self.name, format!("it answered {status}"));
+        Err(if REFUSALS.contains(&status) { SendError::Refused(error) } else { SendError::Unavailable(error) })
     }
 }

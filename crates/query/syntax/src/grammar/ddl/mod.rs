@@ -102,6 +102,9 @@ impl Parser<'_> {
 
     pub(crate) fn alter(&mut self) -> SyntaxResult<Statement> {
         self.expect_kw(Kw::Alter)?;
+        if self.is_word("changefeed") {
+            return self.alter_changefeed().map(|job| Statement::Utility(Box::new(Utility::Job(job))));
+        }
         let TokenKind::Keyword(keyword) = self.peek() else { return Err(self.unexpected()) };
         match keyword {
             Kw::System => {

@@ -1,45 +1,24 @@
-//! CREATE CHANGEFEED.
+//! CREATE CHANGEFEED and ALTER CHANGEFEED.
 
 use std::collections::BTreeSet;
 
 use catalog::builtin::roles::WRITE_SERVER_FILES;
+use catalog::cluster_version::V8;
 use catalog::{Catalog, StoredExpr, Table};
-use changes::feed::{Feed, FeedColumn, FeedTable};
+use changes::feed::{Destination, Feed, FeedColumn, FeedTable};
 use functions::Expr;
-use jobs::parse_duration;
 use planner::bind::{self, Definition, Environment};
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{self, ChangefeedSource, CreateChangefeed, ExprKind, Setting, Target};
+use syntax::ast::{self, AlterChangefeed, ChangefeedSource, CreateChangefeed, ExprKind, Target};
 use types::Volatility;
 
-use super::options::{self, flag, secret, text};
+use super::feed_options::{self, StatementOptions};
 use crate::statement::{StatementContext, history, transaction};
-
-const OPTIONS: &[&str] = &[
-    "initial_scan",
-    "resolved",
-    "topic_prefix",
-    "authorization",
-    "ca_file",
-    "sasl_mechanism",
-    "sasl_user",
-    "sasl_password",
-];
-
-/// The interval of `resolved` without a value.
-const RESOLVED_MS: u64 = 5000;
 
 /// Returns the id of the job. `source` is the text of the statement.
 pub async fn create(cx: &StatementContext, statement: &CreateChangefeed, source: &str) -> SqlResult<u64> {
     let (catalog, role) = (cx.latest_catalog().await?, cx.state().role());
-    if !cx.principal(&catalog).has_privileges_of(WRITE_SERVER_FILES) {
-        let message = "must be superuser or have privileges of the pg_write_server_files role to create a change feed";
-        return Err(SqlError::permission_denied(message));
-    }
-    if external::uses_node_credentials(&statement.url) && !catalog.is_superuser(role.oid) {
-        return Err(SqlError::permission_denied("must be superuser to create a change feed with auth=implicit")
-            .with_hint("Add the credentials to the URL as parameters."));
-    }
+    require_privileges(cx, &catalog, "create", &statement.url)?;
     let service = cx.guard(cx.server().change_service()).await?;
     let start = match history::timestamp_of(cx, statement.system_time.as_ref()).await? {
         Some(at) => at,
@@ -51,7 +30,8 @@ pub async fn create(cx: &StatementContext, statement: &CreateChangefeed, source:
     cx.session().set_catalog(Some(catalog.clone()));
     let mut feed = Feed { owner: role.oid.0, start: start.0, ..Feed::default() };
     feed.destination.url.clone_from(&statement.url);
-    let prefix = apply_options(&mut feed, &statement.options)?.unwrap_or_else(|| cx.state().database.name.to_string());
+    let options = feed_options::of_create(&mut feed, &statement.options)?;
+    let prefix = options.topic_prefix.clone().unwrap_or_else(|| cx.state().database.name.to_string());
     for written in &statement.sources {
         let table = cx.find_table(&catalog, &written.table)?;
         let followed = Binding { cx, catalog: &catalog, table: &table, source }.table(written, &prefix)?;
@@ -61,27 +41,60 @@ pub async fn create(cx: &StatementContext, statement: &CreateChangefeed, source:
         }
         feed.tables.push(followed);
     }
+    check(cx, &feed, &options).await?;
     cx.guard(feed.create(service, &role.name)).await
 }
 
-/// Returns the prefix of the topics, if one is given.
-fn apply_options(feed: &mut Feed, given: &[Setting]) -> SqlResult<Option<String>> {
-    options::check_names(given, OPTIONS)?;
-    let (mut prefix, to) = (None, &mut feed.destination);
-    for option in given {
-        match option.name.as_str() {
-            "initial_scan" => feed.skips_scan = !flag(option)?,
-            "resolved" if option.value.is_none() => feed.resolved_ms = Some(RESOLVED_MS),
-            "resolved" => feed.resolved_ms = Some(parse_duration(&text(option)?)?),
-            "topic_prefix" => prefix = Some(text(option)?),
-            "authorization" => to.authorization = Some(secret(option)?),
-            "ca_file" => to.ca_file = Some(text(option)?),
-            "sasl_mechanism" => to.sasl_mechanism = Some(text(option)?),
-            "sasl_user" => to.sasl_user = Some(text(option)?),
-            _ => to.sasl_password = Some(secret(option)?),
-        }
+pub async fn alter(cx: &StatementContext, statement: &AlterChangefeed) -> SqlResult<()> {
+    let (catalog, role, job) = (cx.latest_catalog().await?, cx.state().role(), statement.job);
+    require_privileges(cx, &catalog, "alter", statement.url.as_deref().unwrap_or_default())?;
+    transaction::ensure_block(cx.session());
+    transaction::require_read_write(cx, "ALTER CHANGEFEED")?;
+    let service = cx.guard(cx.server().change_service()).await?;
+    let missing = |_| SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("job {job} does not exist"));
+    let id = u64::try_from(job).map_err(missing)?;
+    let (mut feed, stored) = cx.guard(Feed::load(service, id)).await?;
+    if feed.owner != role.oid.0 && !catalog.is_superuser(role.oid) {
+        return Err(SqlError::permission_denied(format!("must be superuser or the creator of change feed {job}")));
     }
-    Ok(prefix)
+    if let Some(url) = &statement.url {
+        // The secrets of one destination are not sent to another.
+        feed.destination = Destination { url: url.clone(), ..Destination::default() };
+    }
+    let options = feed_options::of_alter(&mut feed, &statement.set, &statement.reset)?;
+    check(cx, &feed, &options).await?;
+    cx.guard(feed.replace(service, id, &stored)).await
+}
+
+fn require_privileges(cx: &StatementContext, catalog: &Catalog, verb: &str, url: &str) -> SqlResult<()> {
+    if !cx.principal(catalog).has_privileges_of(WRITE_SERVER_FILES) {
+        return Err(SqlError::permission_denied(format!(
+            "must be superuser or have privileges of the pg_write_server_files role to {verb} a change feed"
+        )));
+    }
+    if external::uses_node_credentials(url) && !catalog.is_superuser(cx.state().role().oid) {
+        return Err(SqlError::permission_denied(format!(
+            "must be superuser to {verb} a change feed with auth=implicit"
+        ))
+        .with_hint("Add the credentials to the URL as parameters."));
+    }
+    Ok(())
+}
+
+/// Fails unless every node understands the definition, and its destination works.
+async fn check(cx: &StatementContext, feed: &Feed, options: &StatementOptions) -> SqlResult<()> {
+    if feed.needs_version_8() && !cx.server().is_version_active(V8).await {
+        let message = "on_error, compression, client certificates and OAUTHBEARER need cluster version 8";
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint("Upgrade all nodes first."));
+    }
+    if options.skips_probe {
+        return Ok(());
+    }
+    let service = cx.guard(cx.server().change_service()).await?;
+    cx.guard(feed.probe(service)).await.map_err(|error| match error.state() {
+        sqlstate::IO_ERROR => error.with_hint("If the destination is not ready yet, add check_destination = false."),
+        _ => error,
+    })
 }
 
 struct Binding<'a> {

@@ -1,8 +1,9 @@
-//! BACKUP, RESTORE, CREATE CHANGEFEED and the control of jobs. They are not transactional. Except for change feeds, only
+//! BACKUP, RESTORE, change feeds and the control of jobs. They are not transactional. Except for change feeds, only
 //! superusers may run them: a backup holds every row and password verifier, and makes the server open files and URLs.
 
 mod archive;
 mod changefeed;
+mod feed_options;
 mod options;
 
 use backup::Caller;
@@ -45,6 +46,10 @@ pub async fn run(cx: &StatementContext, statement: &JobStatement, command: Comma
                 Box::pin(changefeed::create(cx, feed, &command.prepared.source)).await?.cast_signed(),
             )]]
         }
+        JobStatement::AlterChangefeed(change) => {
+            Box::pin(changefeed::alter(cx, change)).await?;
+            return Ok(Execution::done(tag));
+        }
         JobStatement::Control { action, job } => {
             cx.guard(control(service, *action, *job)).await?;
             return Ok(Execution::done(tag));
@@ -53,10 +58,10 @@ pub async fn run(cx: &StatementContext, statement: &JobStatement, command: Comma
     Ok(Execution::with_rows(tag, fields(statement).unwrap_or_default(), rows))
 }
 
-/// True for the creation of a change feed, which has checks of its own, and for the control of the role's own feeds.
+/// True for the statements of change feeds, which have their own checks, and for the control of the role's own feeds.
 async fn is_delegated(cx: &StatementContext, statement: &JobStatement) -> bool {
     match (statement, cx.server().views().jobs.get()) {
-        (JobStatement::CreateChangefeed(_), _) => true,
+        (JobStatement::CreateChangefeed(_) | JobStatement::AlterChangefeed(_), _) => true,
         (JobStatement::Control { job, .. }, Some(service)) => {
             let job = cx.guard(service.jobs.get(job.cast_unsigned())).await;
             job.is_ok_and(|job| job.kind == changes::feed::JOB_KIND && job.user == *cx.state().role().name)
@@ -70,6 +75,7 @@ fn tag(statement: &JobStatement) -> &'static str {
         JobStatement::Backup { .. } | JobStatement::BackupProtocol { .. } => "BACKUP",
         JobStatement::Restore { .. } => "RESTORE",
         JobStatement::CreateChangefeed(_) => "CREATE CHANGEFEED",
+        JobStatement::AlterChangefeed(_) => "ALTER CHANGEFEED",
         JobStatement::ListBackups { verify: false, .. } => "LIST BACKUPS",
         JobStatement::ListBackups { verify: true, .. } => "VERIFY BACKUPS",
         JobStatement::Control { action: JobAction::Pause, .. } => "PAUSE JOB",
@@ -89,7 +95,7 @@ pub fn fields(statement: &JobStatement) -> Option<Vec<Field>> {
         }
         JobStatement::BackupProtocol { .. } => vec![("response", T::BYTEA)],
         JobStatement::CreateChangefeed(_) => vec![("job_id", T::INT8)],
-        JobStatement::Control { .. } => return None,
+        JobStatement::AlterChangefeed(_) | JobStatement::Control { .. } => return None,
     };
     Some(columns.into_iter().map(|(name, ty)| Field { name: name.to_owned(), ty, origin: None }).collect())
 }

@@ -1,0 +1,117 @@
+//! Hands a feed's messages to its sink, and shows in the job why it cannot.
+
+use std::time::Duration;
+
+use jobs::{JobError, Lease};
+use sqlstate::{SqlError, SqlResult};
+
+use super::outbox::{Next, Outbox};
+use super::sink::{self, Message, Sink};
+use crate::service::Service;
+
+/// The pause after a failure doubles between these.
+const FIRST_PAUSE: Duration = Duration::from_millis(250);
+const LONGEST_PAUSE: Duration = Duration::from_secs(10);
+
+pub(super) struct Delivery<'s> {
+    service: &'s Service,
+    lease: Lease,
+    sink: Box<dyn Sink>,
+    outbox: Outbox,
+    skips_bad_rows: bool,
+    pub skipped: Option<Skipped>,
+    /// The last pause, while the job shows an error.
+    pause: Option<Duration>,
+}
+
+/// The rows that a feed has left out. It is part of the checkpoint.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Skipped {
+    #[prost(uint64, tag = "1")]
+    pub count: u64,
+    /// The error of the last one.
+    #[prost(string, tag = "2")]
+    pub last: String,
+}
+
+impl<'s> Delivery<'s> {
+    pub fn new(
+        service: &'s Service,
+        lease: Lease,
+        sink: Box<dyn Sink>,
+        skips_bad_rows: bool,
+        skipped: Option<Skipped>,
+    ) -> Self {
+        Delivery { service, lease, sink, outbox: Outbox::new(), skips_bad_rows, skipped, pause: None }
+    }
+
+    /// Queues the messages of one change. If they cannot be computed, the row is treated like one that the sink refuses.
+    pub async fn add(&mut self, compute: impl Fn() -> SqlResult<Vec<Message>> + Send) -> SqlResult<()> {
+        let messages = loop {
+            let outcome = compute();
+            match outcome {
+                Ok(messages) => break messages,
+                Err(error) => {
+                    self.flush().await?;
+                    if self.skip_or_wait(error).await? {
+                        return Ok(());
+                    }
+                }
+            }
+        };
+        messages.into_iter().for_each(|message| self.outbox.push(message));
+        while self.outbox.is_full() {
+            self.attempt().await?;
+        }
+        Ok(())
+    }
+
+    /// Tries until the sink has taken all messages.
+    pub async fn flush(&mut self) -> SqlResult<()> {
+        while !self.outbox.is_empty() {
+            self.attempt().await?;
+        }
+        Ok(())
+    }
+
+    async fn attempt(&mut self) -> SqlResult<()> {
+        let (first, batch) = self.outbox.batch();
+        let outcome = sink::send(&self.service.env, &mut *self.sink, first, batch).await;
+        if outcome.is_ok() && self.pause.take().is_some() {
+            self.service.jobs.update(self.lease, |update| update.job.error = None).await?;
+        }
+        match self.outbox.settle(outcome) {
+            Next::Continue => {}
+            Next::Wait(error) => self.wait(error).await?,
+            Next::BadRow(error) => {
+                if self.skip_or_wait(error).await? {
+                    self.outbox.skip();
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns true if the row that `error` names is left out.
+    async fn skip_or_wait(&mut self, error: SqlError) -> SqlResult<bool> {
+        let job = self.lease.job;
+        if !self.skips_bad_rows {
+            let hint = format!("To leave out such rows, run ALTER CHANGEFEED {job} SET (on_error = 'skip').");
+            return self.wait(error.with_hint(hint)).await.map(|()| false);
+        }
+        let skipped = self.skipped.get_or_insert_default();
+        (skipped.count, skipped.last) = (skipped.count + 1, JobError::from(&error).to_text());
+        tracing::warn!(job, error = skipped.last.as_str(), "a change feed has skipped a row");
+        Ok(true)
+    }
+
+    async fn wait(&mut self, error: SqlError) -> SqlResult<()> {
+        let error = JobError::from(&error);
+        tracing::warn!(job = self.lease.job, error = error.to_text(), "a change feed cannot deliver");
+        self.service.jobs.update(self.lease, |update| update.job.error = Some(error.clone())).await?;
+        let pause = self.pause.map_or(FIRST_PAUSE, |last| LONGEST_PAUSE.min(last * 2));
+        self.pause = Some(pause);
+        self.service.env.sleep(pause).await;
+        Ok(())
+    }
+}

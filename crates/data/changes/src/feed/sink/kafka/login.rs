@@ -1,0 +1,95 @@
+//! The SASL login at a Kafka broker.
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use reqwest::header::CONTENT_TYPE;
+use rskafka::client::{Credentials, OauthBearerCredentials, OauthCallback, SaslConfig};
+use serde_json::Value;
+use sqlstate::SqlResult;
+use url::Url;
+use url::form_urlencoded::byte_serialize;
+
+use crate::feed::definition::Destination;
+use crate::feed::sink::message::invalid;
+use crate::feed::sink::transport;
+use crate::service::Service;
+
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
+
+pub(super) enum Login {
+    Password(SaslConfig),
+    Token(Box<TokenEndpoint>),
+}
+
+/// Issues tokens by OAuth's client credentials grant (RFC 6749, section 4.4).
+pub(super) struct TokenEndpoint {
+    client: reqwest::Client,
+    url: Url,
+    credentials: Credentials,
+    scope: Option<String>,
+}
+
+impl Login {
+    /// `None` if the destination has no SASL option.
+    pub fn new(service: &Service, to: &Destination) -> SqlResult<Option<Login>> {
+        let mechanism = to.sasl_mechanism.as_deref().unwrap_or("PLAIN").to_ascii_uppercase();
+        if mechanism != "OAUTHBEARER" && (to.sasl_token_url.is_some() || to.sasl_scope.is_some()) {
+            return Err(invalid("sasl_token_url and sasl_scope apply only to the mechanism OAUTHBEARER"));
+        }
+        let credentials = match (&to.sasl_user, &to.sasl_password) {
+            (Some(user), Some(password)) => Credentials::new(user.clone(), password.clone()),
+            (None, None) if to.sasl_mechanism.is_none() => return Ok(None),
+            _ => return Err(invalid("SASL needs sasl_user and sasl_password")),
+        };
+        Ok(Some(match mechanism.as_str() {
+            "PLAIN" => Login::Password(SaslConfig::Plain(credentials)),
+            "SCRAM-SHA-256" => Login::Password(SaslConfig::ScramSha256(credentials)),
+            "SCRAM-SHA-512" => Login::Password(SaslConfig::ScramSha512(credentials)),
+            "OAUTHBEARER" => {
+                let url = to.sasl_token_url.as_deref().ok_or_else(|| invalid("OAUTHBEARER needs sasl_token_url"))?;
+                let url = Url::parse(url).map_err(invalid)?;
+                let client = transport::http_client(service, to, &url)?;
+                Login::Token(Box::new(TokenEndpoint { client, url, credentials, scope: to.sasl_scope.clone() }))
+            }
+            _ => return Err(invalid("sasl_mechanism must be PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")),
+        }))
+    }
+
+    /// The login of a new client. Once its token has expired, a request fails, and the sink makes another client.
+    pub async fn config(&self) -> Result<SaslConfig, String> {
+        match self {
+            Login::Password(config) => Ok(config.clone()),
+            Login::Token(endpoint) => {
+                let token = endpoint.fetch().await.map_err(|why| format!("sasl_token_url gave no token: {why}"))?;
+                let callback: OauthCallback = Arc::new(move || std::future::ready(Ok(token.clone())).boxed());
+                Ok(SaslConfig::Oauthbearer(OauthBearerCredentials { callback, authz_id: None, bearer_kvs: Vec::new() }))
+            }
+        }
+    }
+}
+
+impl TokenEndpoint {
+    async fn fetch(&self) -> Result<String, String> {
+        let mut form = "grant_type=client_credentials".to_owned();
+        if let Some(scope) = &self.scope {
+            form.push_str("&scope=");
+            form.extend(byte_serialize(scope.as_bytes()));
+        }
+        let Credentials { username, password } = &self.credentials;
+        let request = self.client.post(self.url.clone()).basic_auth(username, Some(password));
+        let request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded").body(form);
+        let mut response = request.send().await.map_err(transport::cause)?;
+        if !response.status().is_success() {
+            return Err(format!("it answered {}", response.status()));
+        }
+        let mut body = Vec::new();
+        while body.len() < RESPONSE_BYTES_MAX
+            && let Some(chunk) = response.chunk().await.map_err(transport::cause)?
+        {
+            body.extend_from_slice(&chunk);
+        }
+        let body: Value = serde_json::from_slice(&body).unwrap_or_default();
+        body["access_token"].as_str().map(str::to_owned).ok_or_else(|| "its response has no access_token".to_owned())
+    }
+}
