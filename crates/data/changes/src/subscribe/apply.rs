@@ -199,10 +199,12 @@ impl<'a> Applier<'a> {
     }
 
     async fn write_rows(&mut self, Inserts { relation, target, rows, .. }: &Inserts) -> SqlResult<()> {
-        if rows.len() >= COPY_ROWS_MIN {
+        if rows.len() >= COPY_ROWS_MIN
+            && let Some(copy) = target.copy_statement()
+        {
             let mut data = Vec::new();
             rows.iter().for_each(|row| write_copy_line(row, &mut data));
-            return self.session.copy(&target.copy_statement(), stream::iter([Ok(Bytes::from(data))]).boxed()).await;
+            return self.session.copy(&copy, stream::iter([Ok(Bytes::from(data))]).boxed()).await;
         }
         for row in rows {
             self.execute(*relation, target, Shape::Insert, target.parameters(Some(row), None)?).await?;
@@ -215,6 +217,9 @@ impl<'a> Applier<'a> {
         let Some(target) = self.target(relation).await? else { return Ok(()) };
         old.iter().chain([&new]).try_for_each(|row| target.check_width(row))?;
         self.run_inserts().await?;
+        if new.is_empty() {
+            return Ok(());
+        }
         let (kept, assigns_fixed) = target.kept_columns(old.as_ref(), &new);
         let parameters = || target.parameters(Some(&new), old.as_ref().or(Some(&new)));
         if self.execute(relation, &target, Shape::Update(kept.clone()), parameters()?).await? == 0 && assigns_fixed {

@@ -85,8 +85,9 @@ impl Target {
         if tuple.len() == self.columns.len() { Ok(()) } else { Err(violation(message())) }
     }
 
-    pub fn copy_statement(&self) -> String {
-        format!("COPY {} ({}) FROM STDIN", self.name, self.column_list())
+    /// `None` if no column is published, which COPY cannot express.
+    pub fn copy_statement(&self) -> Option<String> {
+        (!self.columns.is_empty()).then(|| format!("COPY {} ({}) FROM STDIN", self.name, self.column_list()))
     }
 
     /// The columns that an update keeps, and whether it may change one that UPDATE cannot assign.
@@ -111,7 +112,9 @@ impl Target {
     /// With the types of its parameters.
     pub fn statement(&self, shape: &Shape) -> SqlResult<(String, Vec<Oid>)> {
         let (name, mut types) = (&self.name, self.columns.iter().map(|column| column.ty).collect::<Vec<_>>());
-        if *shape == Shape::Insert {
+        if *shape == Shape::Insert && types.is_empty() {
+            return Ok((format!("INSERT INTO {name} DEFAULT VALUES"), types));
+        } else if *shape == Shape::Insert {
             let values = (1..=types.len()).map(|number| format!("${number}")).collect::<Vec<_>>().join(", ");
             return Ok((
                 format!("INSERT INTO {name} ({}) OVERRIDING SYSTEM VALUE VALUES ({values})", self.column_list()),
@@ -166,6 +169,7 @@ impl Target {
             Column { name, type_name, .. } => format!("{name}::text IS NOT DISTINCT FROM ${number}::{type_name}::text"),
         };
         let equal = self.key_positions()?.into_iter().zip(offset + 1..).map(compare).collect::<Vec<_>>().join(" AND ");
+        let equal = if equal.is_empty() { "true".to_owned() } else { equal };
         let identity = if self.is_partitioned { "tableoid, ctid" } else { "ctid" };
         let first_match = || format!("({identity}) = (SELECT {identity} FROM {} WHERE {equal} LIMIT 1)", self.name);
         Ok(if is_unique { equal.clone() } else { first_match() })

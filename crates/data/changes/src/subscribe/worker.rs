@@ -6,7 +6,7 @@ use std::time::Duration;
 use catalog::{Catalog, SubscriptionDescriptor};
 use env::{Env, Mono};
 use external::ExternalDir;
-use futures::FutureExt;
+use futures::{FutureExt, TryStreamExt};
 use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use txn::TxnClient;
@@ -121,8 +121,16 @@ impl Worker<'_> {
         snapshot: Lsn,
     ) -> SqlResult<()> {
         session.run("BEGIN").await?;
-        let copy = format!("COPY {} ({}) FROM STDIN", source.sql_name(), source.column_list());
-        session.copy(&copy, publisher.copy(source).await?).await?;
+        let (name, mut rows) = (source.sql_name(), publisher.copy(source).await?);
+        if source.columns.is_empty() {
+            // COPY takes no empty list of columns. Each row is one line break.
+            while let Some(lines) = rows.try_next().await? {
+                let insert = format!("INSERT INTO {name} SELECT FROM pg_catalog.generate_series(1, {})", lines.len());
+                session.run(&insert).await?;
+            }
+        } else {
+            session.copy(&format!("COPY {name} ({}) FROM STDIN", source.column_list()), rows).await?;
+        }
         let (txn, _) = session.transaction().await?;
         Progress::record_copy(&txn, self.subscription.oid, table, snapshot).await?;
         drop(txn);
