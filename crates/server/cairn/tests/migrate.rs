@@ -76,6 +76,8 @@ fn the_check_names_the_settings_and_privileges_that_are_not_copied() {
     let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
     psql(&source.url, "CREATE ROLE app; ALTER ROLE app SET search_path = shop; CREATE SCHEMA shop AUTHORIZATION app");
     psql(&source.url, "ALTER DATABASE postgres OWNER TO app; REVOKE CONNECT ON DATABASE postgres FROM PUBLIC");
+    psql(&source.url, "CREATE DATABASE sorted TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'sv'");
+    operator.prints(&format!("cairn migrate --from {} --check", source.url_of("sorted")), "by the collation sv");
     let report = operator.shell(&format!("cairn migrate --from {} --check", source.url)).unwrap();
     for note in ["search_path of role app", "the owner of the database, app,", "the privileges on the database"] {
         assert!(report.contains(note), "{report}");
@@ -106,4 +108,102 @@ fn an_interrupted_cut_over_lets_the_source_write_again() {
     assert_eq!(psql(&source.url, "INSERT INTO t DEFAULT VALUES RETURNING id"), "1\n");
     sleeper.kill().unwrap();
     sleeper.wait().unwrap();
+}
+
+#[test]
+fn a_cut_over_stops_at_whatever_the_first_run_did_not_know() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    let function =
+        |result: u32| format!("CREATE OR REPLACE FUNCTION f() RETURNS int LANGUAGE sql AS 'SELECT {result}'");
+    psql(
+        &source.url,
+        "CREATE TABLE log (n int PRIMARY KEY) PARTITION BY LIST (n); CREATE UNLOGGED TABLE scratch (n int);
+         CREATE TABLE twice (n int, id int GENERATED ALWAYS AS (2 * n) STORED PRIMARY KEY); CREATE SEQUENCE gone;
+         CREATE ROLE staff; CREATE ROLE ann IN ROLE staff; GRANT SELECT ON log TO staff",
+    );
+    psql(&source.url, &function(1));
+    let migrate = format!("cairn migrate --from {} --skip-unsupported", source.url);
+    operator.prints(&migrate, "unsupported: the rows of public.twice: a generated column");
+
+    let deployment = format!(
+        "CREATE TABLE log_1 PARTITION OF log FOR VALUES IN (1); ALTER TABLE log ENABLE ROW LEVEL SECURITY;
+         REVOKE staff FROM ann; DROP SEQUENCE gone; {}",
+        function(2)
+    );
+    psql(&source.url, &format!("{deployment}; SELECT lo_create(0)"));
+    let report = operator.shell(&format!("! {migrate} --cut-over")).unwrap();
+    for line in [
+        "left out: the rows of public.scratch",
+        "differs: TABLE public.log_1: only on the source",
+        "differs: ROW SECURITY public.log: only on the source",
+        "differs: large objects: only on the source",
+        "differs: GRANT staff TO ann: only in Cairn",
+        "differs: SEQUENCE public.gone: only in Cairn",
+        "differs: FUNCTION public.f(): the definitions differ\n    source: AS $$SELECT 2$$",
+    ] {
+        assert!(report.contains(line), "{line}: {report}");
+    }
+    operator.fails_with(&format!("{migrate} --accept 'large objects'"), "cannot copy TABLE public.log_1");
+    psql(&source.url, "INSERT INTO log VALUES (1)");
+    psql(&operator.node.url, &deployment);
+    operator.prints(&format!("{migrate} --cut-over"), "the schemas are equal, apart from 3 objects");
+    assert_eq!(psql(&operator.node.url, "TABLE log"), "1\n");
+}
+
+#[test]
+fn rows_that_violate_checks_and_the_isolation_levels_arrive() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(
+        &source.url,
+        "CREATE DOMAIN amount AS int; CREATE TABLE stock (id int PRIMARY KEY); INSERT INTO stock VALUES (1), (2), (3);
+         CREATE FUNCTION is_stocked(int) RETURNS bool LANGUAGE sql AS 'SELECT $1 IN (TABLE stock)';
+         CREATE TABLE item (id int PRIMARY KEY CHECK (is_stocked(id)), price int, count amount,
+             spare int CHECK (is_stocked(spare))) PARTITION BY LIST (id);
+         CREATE TABLE items PARTITION OF item DEFAULT;
+         INSERT INTO item VALUES (1, -5, 1, 3), (2, 5, -1, 1); DELETE FROM stock WHERE id = 3;
+         ALTER TABLE item ADD CONSTRAINT priced CHECK (price > 0) NOT VALID;
+         COMMENT ON CONSTRAINT priced ON item IS 'new'; ALTER DOMAIN amount ADD CHECK (VALUE > 0) NOT VALID;
+         CREATE TABLE bare (); INSERT INTO bare SELECT FROM generate_series(1, 3);
+         CREATE ROLE ann LOGIN PASSWORD 'secret'; GRANT SELECT ON item TO ann;
+         ALTER ROLE ann SET default_transaction_isolation = 'repeatable read'",
+    );
+    let (migrate, url) = (format!("cairn migrate --from {}", source.url), &operator.node.url);
+    let checks = "SELECT conname, convalidated, obj_description(oid, 'pg_constraint') FROM pg_constraint
+                  WHERE contype = 'c' AND (conrelid = 'item'::regclass OR contypid = 'amount'::regtype) ORDER BY 1";
+    operator.prints(&migrate, "the checksums are equal: 7 rows");
+    assert_eq!(psql(url, checks), "priced|f|new\n");
+    psql(&source.url, "UPDATE item SET price = 6 WHERE id = 2");
+    psql(&source.url, "DELETE FROM bare; INSERT INTO bare SELECT FROM generate_series(1, 40)");
+    operator.prints(&format!("{migrate} --cut-over"), "the schemas are equal\n");
+    assert_eq!(psql(url, checks), "amount_check|f|\nitem_id_check|t|\nitem_spare_check|f|\npriced|f|new\n");
+    assert_eq!(psql(url, "SELECT count(*) FROM bare; SHOW transaction_isolation"), "40\nread committed\n");
+    operator.prints("PGPASSWORD=secret psql -XAtU ann -c 'SHOW transaction_isolation'", "repeatable read");
+    assert_eq!(psql(&source.url, "SELECT relreplident FROM pg_class WHERE relname = 'bare'"), "d\n");
+}
+
+#[test]
+#[ignore = "needs PostgreSQL 18 in CAIRN_POSTGRES_BIN; scripts/test-long runs it"]
+fn postgresql_18_keeps_its_writes_and_no_role_gains_a_privilege() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(
+        &source.url,
+        "CREATE TABLE keyless (n int, twice int GENERATED ALWAYS AS (2 * n) STORED);
+         CREATE TABLE by_twice (LIKE keyless INCLUDING ALL, PRIMARY KEY (twice));
+         CREATE TABLE keyed (LIKE keyless INCLUDING ALL, PRIMARY KEY (n) INCLUDE (twice));
+         CREATE TABLE whole (LIKE keyed INCLUDING ALL); ALTER TABLE whole REPLICA IDENTITY FULL;
+         CREATE ROLE staff; GRANT SELECT, MAINTAIN ON keyed TO staff; CREATE ROLE ann CREATEROLE IN ROLE staff;
+         CREATE ROLE bob; GRANT staff TO bob WITH INHERIT FALSE; CREATE ROLE eve; GRANT staff TO eve WITH SET FALSE",
+    );
+    let pg_dump = scratch_postgres::path_of("pg_dump");
+    let migrate = format!("cairn migrate --from {} --pg-dump {}", source.url, pg_dump.display());
+    operator.fails_with(&migrate, "5 objects would not work");
+    operator.prints(&format!("{migrate} --skip-unsupported"), "without the privilege MAINTAIN");
+    for table in ["keyless", "by_twice", "keyed", "whole"] {
+        psql(&source.url, &format!("INSERT INTO {table} VALUES (1); UPDATE {table} SET n = 2"));
+    }
+    operator.prints(&format!("{migrate} --cut-over"), "the checksums are equal: 1 row in 1 table");
+    let rights =
+        "SELECT has_table_privilege(oid, 'keyed', 'SELECT'), pg_has_role(oid, 'staff', 'MEMBER'), rolcreaterole
+                  FROM pg_roles WHERE rolname IN ('ann', 'bob', 'eve') ORDER BY rolname";
+    assert_eq!(psql(&operator.node.url, rights), "t|t|f\nf|f|f\nf|f|f\n");
 }

@@ -8,7 +8,7 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use super::follow::Replication;
 use super::peer::Peer;
-use super::source::begin_with_locks;
+use super::source::{Table, begin_with_locks};
 use crate::transfer::counted;
 use crate::verb::Failure;
 
@@ -18,15 +18,19 @@ pub const LAG_MAX: Duration = Duration::from_secs(1);
 /// They continue after this time, whether or not Cairn has caught up.
 pub const PAUSE_MAX: Duration = Duration::from_secs(4);
 
-pub async fn while_source_runs(replication: &Replication<'_>, tables: &[String]) -> Result<(), Failure> {
+pub async fn while_source_runs(replication: &Replication<'_>, tables: &[Table]) -> Result<(), Failure> {
     let locker = replication.source.another_connection().await?;
-    let locks: Vec<String> = tables.iter().map(|table| format!("LOCK TABLE ONLY {table} IN SHARE MODE")).collect();
+    let locks: Vec<String> =
+        tables.iter().map(|table| format!("LOCK TABLE ONLY {} IN SHARE MODE", table.sql_name)).collect();
     replication.get_within(LAG_MAX).await?;
     begin_with_locks(&locker, locks).await?;
     let start = Instant::now();
     let late = |_| Failure::new("Cairn did not catch up while the source's writes waited; run this command again");
-    tokio::time::timeout(PAUSE_MAX, replication.catch_up()).await.map_err(late)??;
-    take_snapshots(replication).await?;
+    let align = async {
+        replication.catch_up().await?;
+        take_snapshots(replication).await
+    };
+    tokio::time::timeout(PAUSE_MAX, align).await.map_err(late)??;
     locker.run("ROLLBACK").await?;
     println!("took a snapshot of both sides; writes waited for {:.2} s", start.elapsed().as_secs_f32());
     compare_snapshots(replication, tables).await
@@ -39,12 +43,12 @@ pub async fn take_snapshots(replication: &Replication<'_>) -> Result<(), Failure
 }
 
 /// Ends the transactions of [`take_snapshots`].
-pub async fn compare_snapshots(replication: &Replication<'_>, tables: &[String]) -> Result<(), Failure> {
+pub async fn compare_snapshots(replication: &Replication<'_>, tables: &[Table]) -> Result<(), Failure> {
     let (source, target) = (&replication.source.peer, replication.target);
     let style = ProgressStyle::with_template("{bar:40} {pos} of {len} tables compared, {elapsed}")?;
     let bar = ProgressBar::new(tables.len() as u64).with_style(style).with_finish(ProgressFinish::AndClear);
     let (mut rows, mut differences) = (0, Vec::new());
-    for table in bar.wrap_iter(tables.iter()) {
+    for Table { sql_name: table, .. } in bar.wrap_iter(tables.iter()) {
         let (from, to) = tokio::try_join!(checksum(source, table), checksum(target, table))?;
         rows += from.0;
         differences.extend((from != to).then(|| format!("{table} ({} rows on the source, {} in Cairn)", from.0, to.0)));

@@ -3,25 +3,45 @@
 use std::time::{Duration, Instant};
 
 use postgres_protocol::escape::{escape_identifier, escape_literal};
+use tokio::signal::unix::{SignalKind, signal};
 
+use super::checks::{self, Check};
 use super::compare::{self, LAG_MAX, PAUSE_MAX};
+use super::drift::Schemas;
 use super::follow::Replication;
 use super::peer::Peer;
-use super::source::RELATIONS;
+use super::record::Record;
+use super::source::{RELATIONS, Table};
 use crate::verb::Failure;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-pub async fn run(replication: &Replication<'_>, tables: &[String]) -> Result<(), Failure> {
+/// The source takes writes again if the switch takes this much longer than a comparison of the schemas.
+const SWITCH_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub async fn run(
+    replication: &Replication<'_>,
+    schemas: &Schemas<'_>,
+    record: &Record,
+    tables: &[Table],
+) -> Result<(), Failure> {
     let source = &replication.source.peer;
     refresh_materialized_views(replication).await?;
+    let start = Instant::now();
+    let drift = schemas.compare(record).await?;
+    drift.require_none(record)?;
+    if !schemas.tables(&drift, record).await?.iter().map(|it| &it.sql_name).eq(tables.iter().map(|it| &it.sql_name)) {
+        return Err(Failure::new("the source's tables have changed since they were compared; run this command again"));
+    }
+    println!("{}", drift.conclusion());
+    let timeout = SWITCH_TIMEOUT + start.elapsed();
     replication.get_within(LAG_MAX).await?;
-    let (start, alter) =
-        (Instant::now(), format!("ALTER DATABASE {}", escape_identifier(replication.source.config.database())));
+    let (start, alter) = (Instant::now(), format!("ALTER DATABASE {}", escape_identifier(source.config.database())));
     let undo = format!("{alter} RESET default_transaction_read_only");
     let stop_writes_and_switch = async {
         source.run(&format!("{alter} SET default_transaction_read_only = on")).await?;
-        switch(replication).await
+        let switched = tokio::time::timeout(timeout, switch(replication, schemas, record, &drift.source)).await;
+        switched.map_err(|_| Failure::new("it took too long"))?
     };
     if let Err(Failure(why)) = unless_interrupted(stop_writes_and_switch).await {
         // The source may be within the read-only transaction of its snapshot.
@@ -37,25 +57,39 @@ pub async fn run(replication: &Replication<'_>, tables: &[String]) -> Result<(),
     );
     println!("the source stays read-only until: {undo}");
     unless_interrupted(compare::compare_snapshots(replication, tables)).await?;
-    unless_interrupted(replication.remove()).await
+    unless_interrupted(replication.remove(record)).await?;
+    unless_interrupted(checks::validate(source, replication.target, record)).await
 }
 
-/// Turns Ctrl-C into a failure. Once this has run, the signal no longer ends the process.
+/// Turns Ctrl-C, SIGTERM and SIGHUP into a failure. Once this has run, they no longer end the process.
 async fn unless_interrupted(step: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+    let (mut terminate, mut hangup) = (signal(SignalKind::terminate())?, signal(SignalKind::hangup())?);
     tokio::select! {
         biased;
         Ok(()) = tokio::signal::ctrl_c() => Err(Failure::new("interrupted")),
+        _ = terminate.recv() => Err(Failure::new("terminated")),
+        _ = hangup.recv() => Err(Failure::new("the terminal was closed")),
         outcome = step => outcome,
     }
 }
 
-async fn switch(replication: &Replication<'_>) -> Result<(), Failure> {
+/// `compared` is the digest of the source's schema at its last comparison.
+async fn switch(
+    replication: &Replication<'_>,
+    schemas: &Schemas<'_>,
+    record: &Record,
+    compared: &str,
+) -> Result<(), Failure> {
     let drain = async {
         end_sessions(&replication.source.peer).await?;
         replication.catch_up().await
     };
     tokio::time::timeout(PAUSE_MAX, drain).await.map_err(|_| Failure::new("Cairn did not catch up in time"))??;
+    if schemas.source_now(record).await?.digest() != compared {
+        return Err(Failure::new("the source's schema has changed since it was compared"));
+    }
     set_sequences(replication).await?;
+    checks::restore(replication.target, &Check::postponed(&replication.source.peer, record).await?).await?;
     compare::take_snapshots(replication).await
 }
 

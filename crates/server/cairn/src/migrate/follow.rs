@@ -1,16 +1,17 @@
 //! The publication, the slot and the subscription through which Cairn follows the source.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use postgres_protocol::escape::escape_literal;
 
+use super::checks::{self, Check};
 use super::peer::Peer;
-use super::source::{RELATIONS, Source};
+use super::record::{Record, SUBSCRIPTION, of_subscription};
+use super::source::{RELATIONS, Source, Table};
 use crate::transfer::counted;
 use crate::verb::Failure;
-
-const SUBSCRIPTION: &str = "cairn_migrate";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
@@ -44,22 +45,8 @@ impl<'a> Replication<'a> {
         Ok(Replication { source, target, name })
     }
 
-    /// The source's tables that are replicated, as SQL.
-    pub async fn tables(&self, skips_unsupported: bool) -> Result<Vec<String>, Failure> {
-        let query =
-            format!("SELECT sql_name FROM {RELATIONS} WHERE relkind = 'r' AND relpersistence = 'p' ORDER BY oid");
-        let local: std::collections::BTreeSet<String> = self.target.column(&query).await?.into_iter().collect();
-        let all = self.source.peer.column(&query).await?;
-        let (tables, missing): (Vec<String>, Vec<String>) = all.into_iter().partition(|table| local.contains(table));
-        if missing.is_empty() || skips_unsupported {
-            return Ok(tables);
-        }
-        let advice = "Create it there and run this command again, or use --skip-unsupported";
-        Err(Failure::new(format!("Cairn lacks the source's table {}. {advice}", missing.join(", "))))
-    }
-
-    /// Does the steps that an earlier run has not done, and adds tables that are new on both sides.
-    pub async fn start(&self, tables: &[String]) -> Result<(), Failure> {
+    /// Fails for another database than the one that Cairn follows.
+    pub async fn check_source(&self) -> Result<(), Failure> {
         let (source, name) = (&self.source.peer, &self.name);
         let has_slot = !source.value(&self.of_slot("slot_name")).await?.is_empty();
         if !has_slot && self.target.value(&of_subscription("subenabled")).await? == "t" {
@@ -67,18 +54,43 @@ impl<'a> Replication<'a> {
                 "the source has no slot {name}, so it is not the one that Cairn follows"
             )));
         }
-        self.source.give_identities(tables).await?;
-        if source.value(&format!("SELECT 1 FROM pg_publication WHERE pubname = '{name}'")).await?.is_empty() {
-            source.run(&format!("CREATE PUBLICATION {name}")).await?;
-        }
-        if !tables.is_empty() {
-            source.run(&format!("ALTER PUBLICATION {name} SET TABLE ONLY {}", tables.join(", ONLY "))).await?;
-        }
-        if !has_slot {
+        Ok(())
+    }
+
+    /// Does the steps that an earlier run has not done, and adds tables that are new on both sides.
+    pub async fn start(&self, tables: &[Table]) -> Result<(), Failure> {
+        let (source, name) = (&self.source.peer, &self.name);
+        self.publish(tables).await?;
+        if source.value(&self.of_slot("slot_name")).await?.is_empty() {
             source.run(&format!("SELECT pg_create_logical_replication_slot('{name}', 'pgoutput')")).await?;
         }
         self.target.run(&format!("ALTER SUBSCRIPTION {SUBSCRIPTION} ENABLE")).await?;
         self.target.run(&format!("ALTER SUBSCRIPTION {SUBSCRIPTION} REFRESH PUBLICATION")).await
+    }
+
+    /// Makes these the tables of the publication. Each is added alone, so that no lock is held while another is awaited.
+    async fn publish(&self, tables: &[Table]) -> Result<(), Failure> {
+        let (source, name) = (&self.source.peer, &self.name);
+        let publication = format!("SELECT oid FROM pg_publication WHERE pubname = '{name}'");
+        if source.value(&publication).await?.is_empty() {
+            source.run(&format!("CREATE PUBLICATION {name}")).await?;
+        }
+        let members = format!("SELECT prrelid FROM pg_publication_rel WHERE prpubid = ({publication})");
+        let members = source.column(&format!("SELECT sql_name FROM {RELATIONS} WHERE oid IN ({members})")).await?;
+        let mut others = BTreeSet::from_iter(members);
+        for Table { sql_name, obstacle, unfit_identity, .. } in tables {
+            assert!(obstacle.is_none(), "publishing {sql_name} could make the source refuse writes");
+            if unfit_identity.is_some() {
+                self.source.set_identity(sql_name, "FULL").await?;
+            }
+            if !others.remove(sql_name) {
+                source.run(&format!("ALTER PUBLICATION {name} ADD TABLE ONLY {sql_name}")).await?;
+            }
+        }
+        for table in others {
+            source.run(&format!("ALTER PUBLICATION {name} DROP TABLE ONLY {table}")).await?;
+        }
+        Ok(())
     }
 
     pub async fn wait_for_copy(&self) -> Result<(), Failure> {
@@ -140,7 +152,7 @@ impl<'a> Replication<'a> {
     }
 
     /// Refuses another database than the one that Cairn follows, because the slot on that one would be left behind.
-    pub async fn cancel(&self) -> Result<(), Failure> {
+    pub async fn cancel(&self, record: &Record) -> Result<(), Failure> {
         let name = &self.name;
         let traces = format!("{} UNION ALL SELECT 1 FROM pg_publication WHERE pubname = '{name}'", self.of_slot("1"));
         let is_enabled = self.target.value(&of_subscription("subenabled")).await? == "t";
@@ -150,11 +162,12 @@ impl<'a> Replication<'a> {
                  To cancel anyway, first run ALTER SUBSCRIPTION {SUBSCRIPTION} DISABLE"
             )));
         }
-        self.remove().await
+        self.remove(record).await?;
+        checks::restore(self.target, &Check::postponed(&self.source.peer, record).await?).await
     }
 
     /// The slot is dropped from here, because the nodes may be unable to reach the source.
-    pub async fn remove(&self) -> Result<(), Failure> {
+    pub async fn remove(&self, record: &Record) -> Result<(), Failure> {
         let (source, alter) = (&self.source.peer, format!("ALTER SUBSCRIPTION {SUBSCRIPTION}"));
         self.target.run(&format!("{alter} DISABLE; {alter} SET (slot_name = NONE)")).await?;
         self.wait(POLL_INTERVAL, async || Ok(source.value(&self.of_slot("active")).await? != "t")).await?;
@@ -162,6 +175,10 @@ impl<'a> Replication<'a> {
         source.run(&format!("DROP PUBLICATION IF EXISTS {}", self.name)).await?;
         self.target.run(&format!("DROP SUBSCRIPTION {SUBSCRIPTION}")).await?;
         println!("removed the subscription, its slot and its publication");
+        if let Err(Failure(why)) = self.source.restore_identities(&record.identities).await {
+            println!("note: tables of the source keep REPLICA IDENTITY FULL: {why}");
+            source.run("ROLLBACK").await?;
+        }
         Ok(())
     }
 
@@ -171,11 +188,4 @@ impl<'a> Replication<'a> {
             self.name
         )
     }
-}
-
-fn of_subscription(value: &str) -> String {
-    format!(
-        "SELECT {value} FROM pg_subscription
-         WHERE subname = '{SUBSCRIPTION}' AND subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())"
-    )
 }

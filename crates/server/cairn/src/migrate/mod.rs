@@ -1,12 +1,20 @@
 //! `cairn migrate`: moves a database from a running PostgreSQL into Cairn.
 //!
-//! A subscription in the cluster does the copying, and is also the only state of a migration. The command can therefore
-//! be interrupted and run again at any time.
+//! A subscription in the cluster does the copying, and holds all state of a migration in its [`Record`]. The command can
+//! therefore be interrupted and run again at any time.
 
+mod checks;
 mod compare;
 mod cut_over;
+mod defaults;
+mod drift;
+mod dump;
 mod follow;
+mod inventory;
+mod libpq;
 mod peer;
+mod privileges;
+mod record;
 mod report;
 mod roles;
 mod schema;
@@ -14,8 +22,12 @@ mod source;
 
 use std::path::PathBuf;
 
+use self::checks::Check;
+use self::drift::{Drift, Schemas};
 use self::follow::Replication;
+use self::inventory::Inventory;
 use self::peer::Peer;
+use self::record::Record;
 use self::report::Report;
 use self::source::Source;
 use crate::connect::{Config, Target};
@@ -34,15 +46,18 @@ pub struct Arguments {
     /// Only report what would not work, and change nothing
     #[arg(long)]
     check: bool,
-    /// Finish: make the source read-only and end its sessions, apply its last changes, and set the sequences
+    /// Finish: compare the schemas, make the source read-only and end its sessions, apply its last changes, and set the sequences
     #[arg(long)]
     cut_over: bool,
     /// Stop following the source, and remove the migration's slot and publication from it
     #[arg(long)]
     cancel: bool,
-    /// Leave out the objects that would not work, instead of stopping
+    /// In the first run, leave out the objects that would not work, instead of stopping
     #[arg(long)]
     skip_unsupported: bool,
+    /// Go on although this object differs between the two sides; name it as the command has listed it
+    #[arg(long, value_name = "OBJECT", conflicts_with_all = ["check", "cancel"])]
+    accept: Vec<String>,
     /// How the nodes connect to the source, if they need another address or their own TLS files
     #[arg(long, env = "CAIRN_MIGRATE_NODE_URL", hide_env_values = true, value_name = "URL")]
     node_url: Option<String>,
@@ -57,50 +72,88 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let (from, to) = (Config::of_url(&arguments.from)?, arguments.target.config()?);
     crate::verb::block_on(async {
         let (source, target) = (Source::connect(from).await?, Peer::connect(&to, "Cairn").await?);
+        let schemas = Schemas { source: &source, target: &target, pg_dump: &arguments.pg_dump };
         match Replication::find(&source, &target).await? {
-            Some(replication) if arguments.cancel => replication.cancel().await,
+            Some(replication) if arguments.cancel => replication.cancel(&Record::load(&target).await?).await,
             None if arguments.cancel => Err(Failure::new("no migration into this database is running")),
             Some(_) if arguments.check => Err(Failure::new("a migration into this database is running already")),
-            Some(replication) => proceed(&replication, &arguments).await,
-            None => match begin(&source, &target, &arguments).await? {
-                Some(replication) => proceed(&replication, &arguments).await,
-                None => Ok(()),
-            },
+            Some(replication) => {
+                replication.check_source().await?;
+                defaults::locale_notes(&source.peer).await?.iter().for_each(|note| println!("note: {note}"));
+                let record = Record::load(&target).await?;
+                proceed(&replication, &schemas, schemas.compare(&record).await?, record, &arguments).await
+            }
+            None => {
+                let Some((replication, record, copied)) = begin(&schemas, &arguments).await? else { return Ok(()) };
+                proceed(&replication, &schemas, schemas.compare_with(&copied, &record).await?, record, &arguments).await
+            }
         }
     })
 }
 
-/// Tries the whole schema in one transaction, which commits only if the report allows it.
+/// Tries the whole schema in one transaction, which commits only if the report allows it. Returns what it has copied.
 async fn begin<'a>(
-    source: &'a Source,
-    target: &'a Peer,
+    schemas: &Schemas<'a>,
     arguments: &Arguments,
-) -> Result<Option<Replication<'a>>, Failure> {
+) -> Result<Option<(Replication<'a>, Record, Inventory)>, Failure> {
+    let Schemas { source, target, pg_dump } = *schemas;
     let connection = arguments.node_url.clone().map_or_else(|| source.conninfo_for_nodes(), Ok)?;
-    let mut report = Report::default();
+    let mut report = Report { notes: defaults::locale_notes(&source.peer).await?, ..Report::default() };
     source.inspect(target, &mut report).await?;
-    let dump = schema::dump(source, &arguments.pg_dump)?;
+    let dump = dump::read(&source.peer, pg_dump).await?;
     target.run("BEGIN").await?;
-    roles::copy(source, target, &mut report).await?;
+    let roles = roles::copy(&source.peer, target, &mut report).await?;
     schema::restore(&dump, target, &mut report).await?;
+    if report.obstacles.is_empty() {
+        defaults::copy_isolation(&source.peer, target, &mut report).await?;
+    }
     report.conclude(arguments.skip_unsupported)?;
     if arguments.check {
         println!("the database can be migrated");
         return target.run("ROLLBACK").await.map(|()| None);
     }
     let replication = Replication::define(source, target, &connection).await?;
+    let mut record = Record { roles, left_out: report.unsupported.into_iter().collect(), ..Record::default() };
+    checks::postpone(&source.peer, target, &mut record).await?;
+    let copied = schemas.source_of(&dump, &record).await?;
+    record.copied = Some(copied.digest());
+    record.store(target).await?;
     target.run("COMMIT").await?;
     println!("copied the schema");
-    Ok(Some(replication))
+    Ok(Some((replication, record, copied)))
 }
 
-async fn proceed(replication: &Replication<'_>, arguments: &Arguments) -> Result<(), Failure> {
-    let tables = replication.tables(arguments.skip_unsupported).await?;
+async fn proceed(
+    replication: &Replication<'_>,
+    schemas: &Schemas<'_>,
+    drift: Drift,
+    mut record: Record,
+    arguments: &Arguments,
+) -> Result<(), Failure> {
+    let (source, target) = (&replication.source.peer, replication.target);
+    drift.allow(&mut record, &arguments.accept);
+    record.store(target).await?;
+    drift.print_allowed(&record);
+    match drift.require_none(&record) {
+        Err(Failure(why)) if !arguments.cut_over => println!("note: a cut-over would stop, because {why}"),
+        outcome => outcome?,
+    }
+    let tables = schemas.tables(&drift, &record).await?;
+
+    // What has to be undone later is recorded before it takes effect.
+    target.run("BEGIN").await?;
+    checks::postpone(source, target, &mut record).await?;
+    record.identities.extend(tables.iter().filter_map(|it| Some((it.sql_name.clone(), it.unfit_identity.clone()?))));
+    record.store(target).await?;
+    target.run("COMMIT").await?;
+
     replication.start(&tables).await?;
     replication.wait_for_copy().await?;
     compare::while_source_runs(replication, &tables).await?;
+    let postponed = Check::postponed(source, &record).await?;
+    checks::restore(target, postponed.iter().filter(|check| check.holds_for_changes())).await?;
     if arguments.cut_over {
-        return cut_over::run(replication, &tables).await;
+        return cut_over::run(replication, schemas, &record, &tables).await;
     }
     println!("Cairn follows the source. To finish, run this command again with --cut-over.");
     Ok(())

@@ -9,17 +9,22 @@ use crate::verb::Failure;
 const SETTINGS: &str = "SET search_path = ''; SET TimeZone = 'UTC'; SET DateStyle = 'ISO, YMD'; \
     SET IntervalStyle = postgres; SET extra_float_digits = 3; SET bytea_output = hex; SET lc_monetary = 'C'; \
     SET row_security = off; SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; \
-    SET default_transaction_read_only = off; SET synchronous_commit = local";
+    SET default_transaction_read_only = off; SET synchronous_commit = local; \
+    SET standard_conforming_strings = on";
+
+/// The OID of the connection's database, as SQL.
+pub const DATABASE: &str = "(SELECT oid FROM pg_database WHERE datname = current_database())";
 
 pub struct Peer {
+    pub config: Config,
     client: Client,
     /// For messages.
-    name: &'static str,
+    pub name: &'static str,
 }
 
 impl Peer {
     pub async fn connect(config: &Config, name: &'static str) -> Result<Peer, Failure> {
-        let peer = Peer { client: connect::connect(config).await?, name };
+        let peer = Peer { config: config.clone(), client: connect::connect(config).await?, name };
         peer.run(SETTINGS).await.map(|()| peer)
     }
 

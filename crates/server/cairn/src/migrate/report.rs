@@ -7,18 +7,23 @@ use crate::verb::Failure;
 pub struct Report {
     /// Each makes the migration impossible.
     pub obstacles: Vec<String>,
-    /// Objects that `--skip-unsupported` leaves out.
-    pub unsupported: Vec<String>,
+    /// Objects that `--skip-unsupported` leaves out, each with the reason.
+    pub unsupported: Vec<(String, String)>,
     /// What the migration changes or cannot keep.
     pub notes: Vec<String>,
 }
 
 impl Report {
+    /// Lists an object as unsupported if there is a reason.
+    pub fn leave_out(&mut self, subject: &str, reason: Option<String>) {
+        self.unsupported.extend(reason.map(|reason| (subject.to_owned(), reason)));
+    }
+
     /// Prints the report, and fails unless the migration may begin.
     pub fn conclude(&self, skips_unsupported: bool) -> Result<(), Failure> {
-        for (label, lines) in [("note", &self.notes), ("unsupported", &self.unsupported), ("error", &self.obstacles)] {
-            lines.iter().for_each(|line| println!("{label}: {line}"));
-        }
+        self.notes.iter().for_each(|note| println!("note: {note}"));
+        self.unsupported.iter().for_each(|(subject, reason)| println!("unsupported: {subject}: {reason}"));
+        self.obstacles.iter().for_each(|obstacle| println!("error: {obstacle}"));
         let problem = match (self.obstacles.first(), self.unsupported.len()) {
             (Some(obstacle), _) => obstacle.clone(),
             (None, count @ 1..) if !skips_unsupported => {

@@ -1,57 +1,102 @@
 //! Copies the roles that the database names, which `pg_dump` leaves out.
 
+use std::collections::BTreeSet;
+
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 
-use super::peer::Peer;
+use super::defaults::ISOLATION;
+use super::peer::{DATABASE, Peer};
 use super::report::Report;
-use super::source::{RELATIONS, Source};
+use super::source::RELATIONS;
 use crate::verb::Failure;
 
-/// Also copies their members. A role that Cairn has already is left as it is.
-pub async fn copy(source: &Source, target: &Peer, report: &mut Report) -> Result<(), Failure> {
+/// The attributes of a role that are both copied and compared, as SQL.
+const ATTRIBUTES: &str = "concat_ws(' ', CASE WHEN NOT rolinherit THEN 'NOINHERIT' END,
+    CASE WHEN rolcreatedb THEN 'CREATEDB' END, CASE WHEN rolbypassrls THEN 'BYPASSRLS' END,
+    'CONNECTION LIMIT ' || rolconnlimit, 'VALID UNTIL ' || quote_literal(rolvaliduntil))";
+
+/// From PostgreSQL 16 on, a membership has a row for each grantor, and the options INHERIT and SET. In Cairn, a member can
+/// always SET ROLE, and inherits according to its own attribute. The last column has the options that say otherwise.
+const MEMBERSHIPS: &str = "
+    SELECT pg_get_userbyid(roleid), rolname, CASE WHEN bool_or(admin_option) THEN 'WITH ADMIN OPTION' END,
+        concat_ws(', ', 'INHERIT ' || upper(nullif(bool_or((to_jsonb(m)->>'inherit_option')::bool), rolinherit)::text),
+            CASE WHEN NOT bool_or((to_jsonb(m)->>'set_option')::bool) THEN 'SET FALSE' END)
+    FROM pg_auth_members m JOIN pg_roles r ON r.oid = member GROUP BY roleid, rolname, rolinherit ORDER BY 1, 2";
+
+/// The roles that the source's database names, and their members.
+pub async fn used(source: &Peer) -> Result<BTreeSet<String>, Failure> {
     // `pg_shdepend` has no rows for the role that initdb has created, whose OID is 10.
-    let used = format!(
+    let query = format!(
         "WITH RECURSIVE used (oid) AS (
-             SELECT refobjid FROM pg_shdepend
-             WHERE refclassid = 'pg_authid'::regclass AND dbid = (SELECT oid FROM pg_database WHERE datname = current_database())
+             SELECT refobjid FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass AND dbid = {DATABASE}
              UNION SELECT 10 UNION SELECT relowner FROM {RELATIONS}
-             UNION SELECT member FROM pg_auth_members JOIN used ON used.oid = roleid)"
+             UNION SELECT member FROM pg_auth_members JOIN used ON used.oid = roleid)
+         SELECT rolname FROM pg_roles JOIN used USING (oid) WHERE rolname !~ '^pg_'"
     );
-    let may_read = source.peer.value("SELECT has_table_privilege('pg_authid', 'SELECT')").await? == "t";
-    let roles = format!(
-        "{used} SELECT rolname, rolsuper OR rolreplication, rolpassword, concat_ws(' ',
-             CASE WHEN rolcanlogin THEN 'LOGIN' END, CASE WHEN NOT rolinherit THEN 'NOINHERIT' END,
-             CASE WHEN rolcreatedb THEN 'CREATEDB' END, CASE WHEN rolcreaterole THEN 'CREATEROLE' END,
-             CASE WHEN rolbypassrls THEN 'BYPASSRLS' END, 'CONNECTION LIMIT ' || rolconnlimit,
-             'VALID UNTIL ' || quote_literal(rolvaliduntil))
-         FROM {} JOIN used USING (oid) WHERE rolname !~ '^pg_' ORDER BY 1",
-        if may_read { "pg_authid" } else { "pg_roles" }
-    );
-    let (existing, mut created) = (target.column("SELECT rolname FROM pg_roles").await?, Vec::new());
-    for [name, is_privileged, password, attributes] in source.peer.rows(&roles).await? {
-        if !existing.contains(&name) {
-            create(target, &name, is_privileged == "t", &password, attributes, report).await?;
-            created.push(name);
+    Ok(source.column(&query).await?.into_iter().collect())
+}
+
+/// The subject and the definition of these roles and of the memberships among them, for a comparison.
+pub async fn describe(peer: &Peer, names: &BTreeSet<String>) -> Result<Vec<(String, String)>, Failure> {
+    let mut described = Vec::new();
+    for [name, attributes] in peer.rows(&format!("SELECT rolname, {ATTRIBUTES} FROM pg_roles")).await? {
+        described.extend(names.contains(&name).then(|| (format!("ROLE {name}"), attributes)));
+    }
+    for [role, member, admin, options] in peer.rows(MEMBERSHIPS).await? {
+        if names.contains(&member) && (names.contains(&role) || role.starts_with("pg_")) {
+            described.push((membership(&role, &member), format!("GRANT {admin} {options}")));
         }
     }
-    let defaults = "SELECT rolname, split_part(unnest(rolconfig), '=', 1) FROM pg_roles";
-    for [name, setting] in source.peer.rows(defaults).await? {
+    Ok(described)
+}
+
+/// Returns the roles that it has created. A role that Cairn has already is left as it is.
+pub async fn copy(source: &Peer, target: &Peer, report: &mut Report) -> Result<BTreeSet<String>, Failure> {
+    let may_read = source.value("SELECT has_table_privilege('pg_authid', 'SELECT')").await? == "t";
+    // From PostgreSQL 16 on, CREATEROLE covers only the roles that its holder administers.
+    let is_limited = "(current_setting('server_version_num')::int >= 160000 AND NOT rolsuper)";
+    let roles = format!(
+        "SELECT rolname, rolsuper OR rolreplication, rolcreaterole AND {is_limited}, rolpassword,
+             concat_ws(' ', CASE WHEN rolcanlogin THEN 'LOGIN' END,
+                 CASE WHEN rolcreaterole AND NOT {is_limited} THEN 'CREATEROLE' END, {ATTRIBUTES})
+         FROM {} ORDER BY 1",
+        if may_read { "pg_authid" } else { "pg_roles" }
+    );
+    let existing = target.column("SELECT rolname FROM pg_roles").await?;
+    let mut created = used(source).await?;
+    created.retain(|name| !existing.contains(name));
+    for [name, is_privileged, loses_createrole, password, attributes] in source.rows(&roles).await? {
         if created.contains(&name) {
+            create(target, &name, is_privileged == "t", &password, attributes, report).await?;
+            let note = || format!("role {name} is created without CREATEROLE, which in Cairn lets it join other roles");
+            report.notes.extend((loses_createrole == "t").then(note));
+        }
+    }
+    for [name, setting] in source.rows("SELECT rolname, split_part(unnest(rolconfig), '=', 1) FROM pg_roles").await? {
+        if created.contains(&name) && setting != ISOLATION {
             report.notes.push(format!("the default {setting} of role {name} is not copied"));
         }
     }
-    let memberships = "SELECT pg_get_userbyid(roleid), pg_get_userbyid(member), admin_option FROM pg_auth_members";
-    for [role, member, is_admin] in source.peer.rows(memberships).await? {
-        let admin = if is_admin == "t" { " WITH ADMIN OPTION" } else { "" };
-        let grant = format!("GRANT {} TO {}{admin}", escape_identifier(&role), escape_identifier(&member));
+    for [role, member, admin, options] in source.rows(MEMBERSHIPS).await? {
+        let grant = format!("GRANT {} TO {} {admin}", escape_identifier(&role), escape_identifier(&member));
         // A role that Cairn had before may have other powers than its namesake.
         if created.contains(&member) && (created.contains(&role) || role.starts_with("pg_")) {
-            report.unsupported.extend(target.attempt(&grant).await?.map(|why| format!("{grant}: {why}")));
+            let refusal = match options.as_str() {
+                "" => target.attempt(&grant).await?,
+                _ => Some(format!("a membership WITH {options} is not supported")),
+            };
+            report.leave_out(&membership(&role, &member), refusal);
         } else if created.contains(&member) && existing.contains(&role) {
             report.notes.push(format!("role {member} is not made a member of Cairn's own role {role}"));
+        } else if created.contains(&role) {
+            report.notes.push(format!("Cairn's own role {member} is not made a member of role {role}"));
         }
     }
-    Ok(())
+    Ok(created)
+}
+
+fn membership(role: &str, member: &str) -> String {
+    format!("GRANT {role} TO {member}")
 }
 
 /// A role whose password cannot be copied gets no LOGIN, because a node on loopback would admit it without one.
@@ -73,6 +118,6 @@ async fn create(
         report.notes.push(format!("role {name} is created without SUPERUSER and REPLICATION"));
     }
     let refusal = target.attempt(&format!("CREATE ROLE {} {attributes}", escape_identifier(name))).await?;
-    report.unsupported.extend(refusal.map(|why| format!("ROLE {name}: {why}")));
+    report.leave_out(&format!("ROLE {name}"), refusal);
     Ok(())
 }

@@ -1,14 +1,16 @@
 //! The PostgreSQL database that is migrated.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use security::Verification;
-use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
 
-use super::peer::Peer;
+use super::defaults::ISOLATION;
+use super::libpq;
+use super::peer::{DATABASE, Peer};
 use super::report::Report;
-use crate::connect::{Config, Endpoint};
+use crate::connect::Config;
 use crate::verb::Failure;
 
 /// The relations that `pg_dump` dumps, as `c`, with their names as SQL.
@@ -19,10 +21,17 @@ pub const RELATIONS: &str = "(
         SELECT FROM pg_depend d WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.deptype = 'e')
 ) c";
 
-/// PostgreSQL refuses UPDATE and DELETE on a published table for which this holds.
-const LACKS_IDENTITY: &str = "relkind = 'r' AND relpersistence = 'p' AND relreplident <> 'f' AND NOT EXISTS (
-    SELECT FROM pg_index i WHERE i.indrelid = c.oid AND i.indimmediate AND i.indisvalid
-        AND CASE relreplident WHEN 'd' THEN i.indisprimary WHEN 'i' THEN i.indisreplident END)";
+/// The index by which the changes of the table `c` name a row, as `i`. PostgreSQL refuses UPDATE and DELETE on a published
+/// table that has neither one nor `REPLICA IDENTITY FULL`.
+const IDENTITY: &str = "SELECT FROM pg_index i WHERE i.indrelid = c.oid AND i.indimmediate AND i.indisvalid
+    AND CASE relreplident WHEN 'd' THEN i.indisprimary WHEN 'i' THEN i.indisreplident END";
+
+/// The generated columns of the table `c`. They are not published, and Cairn computes them.
+const GENERATED: &str = "SELECT attnum FROM pg_attribute a
+    WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND atthasdef AND to_jsonb(a)->>'attgenerated' <> ''";
+
+/// The source ends a transaction that holds locks if this program stalls, or loses its network.
+const IDLE_TIMEOUT: &str = "SET LOCAL idle_in_transaction_session_timeout = '10s'";
 
 /// Below PostgreSQL's `deadlock_timeout`, so that the migration gives way, and not the application.
 const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '300ms'";
@@ -30,8 +39,24 @@ const LOCK_ATTEMPTS: u32 = 60;
 const LOCK_PAUSE: Duration = Duration::from_millis(700);
 
 pub struct Source {
-    pub config: Config,
     pub peer: Peer,
+}
+
+/// A table of the source that stores rows.
+pub struct Table {
+    pub sql_name: String,
+    /// The schema and the name without quotes, as in the subjects of a dump.
+    pub name: String,
+    /// Why its rows cannot be replicated.
+    pub obstacle: Option<String>,
+    /// Its replica identity, if that must become FULL before it is published.
+    pub unfit_identity: Option<String>,
+}
+
+impl Table {
+    pub fn subject_of_rows(&self) -> String {
+        format!("the rows of {}", self.name)
+    }
 }
 
 impl Source {
@@ -39,49 +64,20 @@ impl Source {
         if config.endpoints.len() > 1 {
             return Err(Failure::new("--from must name one host, the primary server"));
         }
-        Ok(Source { peer: Peer::connect(&config, "the source").await?, config })
+        Ok(Source { peer: Peer::connect(&config, "the source").await? })
     }
 
     pub async fn another_connection(&self) -> Result<Peer, Failure> {
-        Peer::connect(&self.config, "the source").await
-    }
-
-    fn endpoint(&self) -> &Endpoint {
-        &self.config.endpoints[0]
-    }
-
-    pub fn password(&self) -> Option<String> {
-        let Endpoint { host, port, .. } = self.endpoint();
-        self.config.passwords.known(host, Some((*port, self.config.database())), self.config.user())
-    }
-
-    /// libpq's form of the source's address, without the password.
-    pub fn conninfo(&self) -> String {
-        let (Endpoint { host, address, port }, tls) = (self.endpoint(), &self.config.tls);
-        let (mode, root) = match (&tls.verification, tls.mode) {
-            (Verification::AuthorityAndHost(root), _) => ("verify-full", Some(root)),
-            (Verification::Authority(root), _) => ("verify-ca", Some(root)),
-            (Verification::None, SslMode::Disable) => ("disable", None),
-            (Verification::None, SslMode::Prefer) => ("prefer", None),
-            (Verification::None, _) => ("require", None),
-        };
-        let (certificate, key) = tls.identity.as_ref().map(|(certificate, key)| (certificate, key)).unzip();
-        let files = [("sslrootcert", root), ("sslcert", certificate), ("sslkey", key)];
-        let files = files.map(|(name, path)| (name, path.map(|path| path.display().to_string())));
-        let (user, database) = (self.config.user(), self.config.database());
-        let named = [("host", host.as_str()), ("user", user), ("dbname", database), ("sslmode", mode)];
-        let named = named.map(|(name, value)| (name, Some(value.to_owned())));
-        let numbers = [("port", Some(port.to_string())), ("hostaddr", address.map(|it| it.to_string()))];
-        let all = named.into_iter().chain(numbers).chain(files);
-        all.filter_map(|(name, value)| Some(parameter(name, &value?))).collect()
+        Peer::connect(&self.peer.config, "the source").await
     }
 
     pub fn conninfo_for_nodes(&self) -> Result<String, Failure> {
-        let tls = &self.config.tls;
-        if self.endpoint().is_unix() || tls.verification != Verification::None || tls.identity.is_some() {
+        let (config, tls) = (&self.peer.config, &self.peer.config.tls);
+        if config.endpoints[0].is_unix() || tls.verification != Verification::None || tls.identity.is_some() {
             return Err(Failure::new("the nodes cannot use the files or the socket that --from names; add --node-url"));
         }
-        Ok(self.conninfo() + &self.password().map(|it| parameter("password", &it)).unwrap_or_default())
+        Ok(libpq::conninfo(config)
+            + &libpq::password(config).map(|it| libpq::parameter("password", &it)).unwrap_or_default())
     }
 
     /// Checks what the schema does not show.
@@ -94,6 +90,8 @@ impl Source {
                     'the source needs two free replication slots; raise max_replication_slots'),
                 (current_setting('max_wal_senders')::int < 2 + (SELECT count(*) FROM pg_stat_replication),
                     'the source needs two free WAL senders; raise max_wal_senders'),
+                (current_setting('synchronous_standby_names') ~ '[*]',
+                    'the source would take Cairn for a synchronous standby; replace the * in synchronous_standby_names'),
                 (EXISTS (SELECT FROM {RELATIONS} WHERE relkind = 'r' AND NOT pg_has_role(relowner, 'USAGE')),
                     'the user of --from must be a superuser, or own all tables')
             ) AS checks (applies, problem) WHERE applies"
@@ -105,41 +103,73 @@ impl Source {
         if let Some(name) = target.column(&format!("SELECT sql_name FROM {RELATIONS} LIMIT 1")).await?.pop() {
             report.obstacles.push(format!("the database in Cairn is not empty: it has {name}"));
         }
-        let unsupported = format!(
-            "SELECT 'the rows of ' || oid::regclass || ': an unlogged table is not replicated' FROM {RELATIONS}
-             WHERE relkind = 'r' AND relpersistence = 'u'
-             UNION ALL SELECT 'large objects: there are ' || count(*) FROM pg_largeobject_metadata HAVING count(*) > 0"
-        );
-        report.unsupported.extend(self.peer.column(&unsupported).await?);
-        self.add_notes(target, report).await
+        report.unsupported.extend(self.unreplicated().await?);
+        self.add_notes(report).await
     }
 
-    async fn add_notes(&self, target: &Peer, report: &mut Report) -> Result<(), Failure> {
+    /// PostgreSQL 18 refuses UPDATE and DELETE on a published table whose replica identity has a generated column.
+    /// Earlier versions leave the column out, which matters only in a key.
+    pub async fn tables(&self) -> Result<Vec<Table>, Failure> {
+        let query = format!(
+            "SELECT sql_name, (SELECT nspname FROM pg_namespace WHERE oid = relnamespace) || '.' || relname,
+                 CASE WHEN relpersistence = 'u' THEN 'an unlogged table is not replicated'
+                 WHEN EXISTS ({IDENTITY} AND (i.indkey::int2[])[0:i.indnkeyatts - 1] && ARRAY({GENERATED}))
+                     OR current_setting('server_version_num')::int >= 180000
+                         AND NOT EXISTS ({IDENTITY}) AND EXISTS ({GENERATED})
+                 THEN 'a generated column would be part of the replica identity; give the table a primary key or a \
+                     REPLICA IDENTITY USING INDEX without one' END,
+                 CASE WHEN relreplident = 'f' OR EXISTS ({IDENTITY}) THEN NULL
+                 WHEN relreplident = 'd' THEN 'DEFAULT' ELSE 'NOTHING' END
+             FROM {RELATIONS} WHERE relkind = 'r' ORDER BY oid"
+        );
+        let table = |[sql_name, name, obstacle, identity]: [String; 4]| {
+            let [obstacle, unfit_identity] = [obstacle, identity].map(|text| Some(text).filter(|it| !it.is_empty()));
+            Table { sql_name, name, obstacle, unfit_identity }
+        };
+        Ok(self.peer.rows(&query).await?.into_iter().map(table).collect())
+    }
+
+    /// The data that a subscription cannot carry, each with the reason.
+    pub async fn unreplicated(&self) -> Result<Vec<(String, String)>, Failure> {
+        let rows =
+            self.tables().await?.into_iter().filter_map(|table| Some((table.subject_of_rows(), table.obstacle?)));
+        let large = self.peer.column("SELECT 'they are not replicated' FROM pg_largeobject_metadata LIMIT 1").await?;
+        Ok(rows.chain(large.into_iter().map(|reason| ("large objects".to_owned(), reason))).collect())
+    }
+
+    async fn add_notes(&self, report: &mut Report) -> Result<(), Failure> {
+        for table in self.tables().await?.iter().filter(|it| it.obstacle.is_none() && it.unfit_identity.is_some()) {
+            report.notes.push(format!("{} has no key, and gets REPLICA IDENTITY FULL on the source", table.name));
+        }
         let notes = format!(
-            "SELECT oid::regclass || ' has no key, and gets REPLICA IDENTITY FULL on the source' FROM {RELATIONS}
-             WHERE {LACKS_IDENTITY}
-             UNION ALL SELECT 'the default ' || unnest(setconfig) || ' is not copied' FROM pg_db_role_setting
-             WHERE setdatabase = (SELECT oid FROM pg_database WHERE datname = current_database())
+            "SELECT 'the default ' || setting || ' is not copied' FROM pg_db_role_setting, unnest(setconfig) setting
+             WHERE setdatabase = {DATABASE} AND split_part(setting, '=', 1) <> '{ISOLATION}'
              UNION ALL SELECT 'the owner of the database, ' || datdba::regrole || ', is not copied; use ALTER DATABASE'
              FROM pg_database WHERE datname = current_database() AND datdba <> 10
              UNION ALL SELECT 'the privileges on the database itself, ' || datacl::text || ', are not copied'
              FROM pg_database WHERE datname = current_database() AND datacl IS NOT NULL"
         );
         report.notes.extend(self.peer.column(&notes).await?);
-        let collation = "SELECT datcollate FROM pg_database WHERE datname = current_database()";
-        let (from, to) = (self.peer.value(collation).await?, target.value(collation).await?);
-        let language = |locale: &str| locale.split('.').next().unwrap_or_default().replace("POSIX", "C");
-        if language(&from) != language(&to) {
-            report.notes.push(format!("text is sorted by {from} on the source, but by {to} in this database of Cairn"));
-        }
         Ok(())
     }
 
-    pub async fn give_identities(&self, tables: &[String]) -> Result<(), Failure> {
-        let lacking = self.peer.column(&format!("SELECT sql_name FROM {RELATIONS} WHERE {LACKS_IDENTITY}")).await?;
-        for table in lacking.into_iter().filter(|table| tables.contains(table)) {
-            begin_with_locks(&self.peer, vec![format!("ALTER TABLE ONLY {table} REPLICA IDENTITY FULL")]).await?;
-            self.peer.run("COMMIT").await?;
+    pub async fn set_identity(&self, table: &str, identity: &str) -> Result<(), Failure> {
+        begin_with_locks(&self.peer, vec![format!("ALTER TABLE ONLY {table} REPLICA IDENTITY {identity}")]).await?;
+        self.peer.run("COMMIT").await
+    }
+
+    /// Gives tables their earlier identities, unless a publication now needs the full one.
+    pub async fn restore_identities(&self, earlier: &BTreeMap<String, String>) -> Result<(), Failure> {
+        let query = format!(
+            "SELECT sql_name FROM {RELATIONS} WHERE relreplident = 'f' AND NOT EXISTS (
+                 SELECT FROM pg_publication_tables t JOIN pg_publication USING (pubname)
+                 WHERE (pubupdate OR pubdelete) AND format('%I.%I', schemaname, tablename)::regclass IN (
+                     WITH RECURSIVE line (oid) AS (
+                         SELECT c.oid UNION SELECT inhparent FROM pg_inherits JOIN line ON inhrelid = line.oid)
+                     TABLE line))"
+        );
+        for (table, identity) in self.peer.column(&query).await?.iter().filter_map(|it| earlier.get_key_value(it)) {
+            self.set_identity(table, if identity == "NOTHING" { "NOTHING" } else { "DEFAULT" }).await?;
         }
         Ok(())
     }
@@ -155,7 +185,7 @@ impl Source {
 /// A statement that has to wait goes first in the next attempt, which finds the order in which the application locks.
 pub async fn begin_with_locks(peer: &Peer, mut statements: Vec<String>) -> Result<(), Failure> {
     for _ in 0..LOCK_ATTEMPTS {
-        peer.run(&format!("BEGIN; {LOCK_TIMEOUT}")).await?;
+        peer.run(&format!("BEGIN; {LOCK_TIMEOUT}; {IDLE_TIMEOUT}")).await?;
         let Some(blocked) = first_blocked(peer, &statements).await? else { return Ok(()) };
         peer.run("ROLLBACK").await?;
         statements[..=blocked].rotate_right(1);
@@ -173,8 +203,4 @@ async fn first_blocked(peer: &Peer, statements: &[String]) -> Result<Option<usiz
         }
     }
     Ok(None)
-}
-
-fn parameter(name: &str, value: &str) -> String {
-    format!("{name}='{}' ", value.replace('\\', "\\\\").replace('\'', "\\'"))
 }

@@ -1,0 +1,138 @@
+//! Postpones the CHECK constraints that rows of the source may violate.
+//!
+//! A check that is NOT VALID does not hold for older rows. One that reads the clock or another table held only when its
+//! row was written. The source enforces them while Cairn follows it, so Cairn drops them and adds them again later.
+
+use postgres_protocol::escape::escape_literal;
+
+use super::peer::Peer;
+use super::record::Record;
+use crate::verb::Failure;
+
+/// A function that a user has written may read a table whatever volatility it declares.
+const QUERY: &str = r"
+    SELECT contypid <> 0, CASE contypid WHEN 0 THEN conrelid::regclass::text ELSE contypid::regtype::text END,
+        quote_ident(conname), conname, pg_get_constraintdef(c.oid), obj_description(c.oid, 'pg_constraint'),
+        convalidated, is_mutable,
+        to_json(ARRAY(SELECT conrelid::regclass::text FROM pg_constraint WHERE conname = c.conname AND coninhcount > 0))
+    FROM pg_constraint c, LATERAL (SELECT conbin::text ~ 'SQLVALUEFUNCTION' OR EXISTS (
+        SELECT FROM regexp_matches(conbin::text, 'funcid (\d+)', 'g') called
+        JOIN pg_proc p ON p.oid = called[1]::oid JOIN pg_language l ON l.oid = prolang
+        WHERE provolatile <> 'i' OR p.oid >= 16384 AND lanname NOT IN ('c', 'internal'))) AS calls (is_mutable)
+    WHERE contype = 'c' AND coninhcount = 0 AND (is_mutable OR NOT convalidated)
+        AND connamespace::regnamespace::text !~ '^pg_' ORDER BY c.oid";
+
+pub struct Check {
+    is_of_domain: bool,
+    /// The table or the domain, as SQL.
+    owner: String,
+    /// The partitions that inherit a check of this name, as SQL.
+    partitions: Vec<String>,
+    sql_name: String,
+    name: String,
+    definition: String,
+    comment: String,
+    is_valid: bool,
+    is_mutable: bool,
+}
+
+impl Check {
+    /// The source's checks that Cairn cannot enforce during the copy.
+    pub async fn list(source: &Peer) -> Result<Vec<Check>, Failure> {
+        let mut checks = Vec::new();
+        for row in source.rows::<9>(QUERY).await? {
+            let [is_of_domain, owner, sql_name, name, definition, comment, is_valid, is_mutable, partitions] = row;
+            let [is_of_domain, is_valid, is_mutable] = [is_of_domain, is_valid, is_mutable].map(|flag| flag == "t");
+            let partitions = serde_json::from_str(&partitions)?;
+            checks.push(Check {
+                is_of_domain,
+                owner,
+                partitions,
+                sql_name,
+                name,
+                definition,
+                comment,
+                is_valid,
+                is_mutable,
+            });
+        }
+        Ok(checks)
+    }
+
+    /// Those that the migration has dropped in Cairn, and that the source still has.
+    pub async fn postponed(source: &Peer, record: &Record) -> Result<Vec<Check>, Failure> {
+        Ok(Check::list(source).await?.into_iter().filter(|it| record.postponed.contains(&it.add())).collect())
+    }
+
+    /// True if every later change of the source passes it. An update does not check the domains of unchanged columns.
+    pub fn holds_for_changes(&self) -> bool {
+        !self.is_mutable && !self.is_of_domain
+    }
+
+    /// The check as a dump has it.
+    pub fn clause(&self) -> String {
+        format!("CONSTRAINT {} {}", self.sql_name, self.definition)
+    }
+
+    /// True if this statement of a dump creates the check. Another table may have one with the same name and condition.
+    pub fn is_in(&self, sql: &str) -> bool {
+        let head = format!("{} ", sql.lines().next().unwrap_or_default());
+        let mut owners = self.partitions.iter().chain([&self.owner]);
+        sql.contains(&self.clause()) && owners.any(|owner| head.contains(&format!(" {owner} ")))
+    }
+
+    /// The beginning of the statement that sets its comment.
+    pub fn comment_on(&self) -> String {
+        let kind = if self.is_of_domain { "DOMAIN " } else { "" };
+        format!("COMMENT ON CONSTRAINT {} ON {kind}{} IS ", self.sql_name, self.owner)
+    }
+
+    fn alter(&self) -> String {
+        format!("ALTER {} {}", if self.is_of_domain { "DOMAIN" } else { "TABLE" }, self.owner)
+    }
+
+    /// The statement reads no rows.
+    fn add(&self) -> String {
+        format!("{} ADD {}{}", self.alter(), self.clause(), if self.is_valid { " NOT VALID" } else { "" })
+    }
+
+    async fn exists_in(&self, target: &Peer) -> Result<bool, Failure> {
+        let (name, owner) = (escape_literal(&self.name), escape_literal(&self.owner));
+        let is_owner = if self.is_of_domain { "contypid = to_regtype" } else { "conrelid = to_regclass" };
+        let query = format!("SELECT 1 FROM pg_constraint WHERE conname = {name} AND {is_owner}({owner})");
+        Ok(!target.value(&query).await?.is_empty())
+    }
+}
+
+/// Drops the checks in Cairn. Runs within the transaction that stores the record.
+pub async fn postpone(source: &Peer, target: &Peer, record: &mut Record) -> Result<(), Failure> {
+    for check in Check::list(source).await? {
+        if check.exists_in(target).await? {
+            target.run(&format!("{} DROP CONSTRAINT {}", check.alter(), check.sql_name)).await?;
+            record.postponed.insert(check.add());
+        }
+    }
+    Ok(())
+}
+
+/// Adds the checks that Cairn lacks, as NOT VALID.
+pub async fn restore(target: &Peer, checks: impl IntoIterator<Item = &Check>) -> Result<(), Failure> {
+    let mut statements = String::new();
+    for check in checks {
+        if !check.exists_in(target).await? {
+            statements += &format!("{}; {}{};", check.add(), check.comment_on(), escape_literal(&check.comment));
+        }
+    }
+    target.run(&statements).await
+}
+
+/// Validates the postponed checks that are valid on the source. Their functions may need the application's search path.
+pub async fn validate(source: &Peer, target: &Peer, record: &Record) -> Result<(), Failure> {
+    for check in Check::postponed(source, record).await?.iter().filter(|check| check.is_valid) {
+        let validate = format!("{} VALIDATE CONSTRAINT {}", check.alter(), check.sql_name);
+        if let Err(Failure(why)) = target.run(&format!("SET LOCAL search_path = DEFAULT; {validate}")).await {
+            println!("note: the check {} of {} is enforced, but stays NOT VALID: {why}", check.sql_name, check.owner);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,163 @@
+//! The objects of one side with their definitions, in a form that can be compared with the other side's.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use sha2::{Digest, Sha256};
+
+use super::checks::Check;
+use super::dump::Entry;
+use super::privileges;
+
+/// The lines of each object's definition, by its subject.
+#[derive(Default)]
+pub struct Inventory(BTreeMap<String, Vec<String>>);
+
+/// The parts of a dump that are not compared.
+pub struct Ignored {
+    /// The migration itself adds these to Cairn.
+    pub checks: Vec<Check>,
+    /// The superusers of both sides, as SQL. An object that one of them owns may belong to another on the other side.
+    pub superusers: Vec<String>,
+}
+
+/// An object that differs. Each side has the lines that the other lacks, or `None` if it lacks the object. The same change
+/// on both sides, such as a new column, therefore leaves a difference as it is.
+pub struct Difference {
+    pub subject: String,
+    source: Option<Vec<String>>,
+    target: Option<Vec<String>>,
+}
+
+impl Inventory {
+    pub fn of_dump(dump: &[Entry], ignored: &Ignored) -> Inventory {
+        let mut inventory = Inventory::default();
+        inventory.extend(dump.iter().map(|entry| (entry.subject.clone(), ignored.remove_from(entry))));
+        inventory
+    }
+
+    /// Adds subjects with their definitions. The separator at the end of a line depends only on what follows it.
+    pub fn extend(&mut self, objects: impl IntoIterator<Item = (String, String)>) {
+        for (subject, definition) in objects {
+            let lines = definition.lines().map(|line| line.trim().trim_end_matches([',', ';']));
+            for line in lines.filter(|line| !line.is_empty()) {
+                self.0.entry(subject.clone()).or_default().push(line.to_owned());
+            }
+        }
+    }
+
+    pub fn digest(&self) -> String {
+        digest(&serde_json::json!(self.0))
+    }
+
+    /// How `target` differs from this inventory of the source.
+    pub fn differences(&self, target: &Inventory) -> Vec<Difference> {
+        let subjects: BTreeSet<&String> = self.0.keys().chain(target.0.keys()).collect();
+        subjects.into_iter().filter_map(|it| Difference::between(it, self.0.get(it), target.0.get(it))).collect()
+    }
+}
+
+impl Ignored {
+    fn remove_from(&self, entry: &Entry) -> String {
+        let mut sql = entry.sql.clone();
+        if entry.has_privileges() {
+            // Their order is that in which they were granted.
+            let (mut statements, _) = privileges::without_maintain(&sql);
+            statements.sort();
+            return statements.join("\n");
+        }
+        for check in &self.checks {
+            match entry.kind.as_str() {
+                "COMMENT" if sql.starts_with(&check.comment_on()) => sql.clear(),
+                "CHECK CONSTRAINT" if check.is_in(&sql) => sql.clear(),
+                "TABLE" | "DOMAIN" if check.is_in(&sql) => sql = sql.replace(&check.clause(), ""),
+                _ => {}
+            }
+        }
+        sql.lines().filter(|line| !self.has_line(line)).collect::<Vec<_>>().join("\n")
+    }
+
+    /// The migration changes replica identities. The access method is set at the end of whichever entry precedes a table.
+    fn has_line(&self, line: &str) -> bool {
+        let owner = line.strip_suffix(';').and_then(|line| line.rsplit_once(" OWNER TO "));
+        let is_of_superuser = owner.is_some_and(|(_, owner)| self.superusers.iter().any(|it| it == owner));
+        line.starts_with("ALTER ") && (is_of_superuser || line.contains(" REPLICA IDENTITY "))
+            || line.starts_with("SET default_table_access_method = ")
+    }
+}
+
+impl Difference {
+    fn between(subject: &str, source: Option<&Vec<String>>, target: Option<&Vec<String>>) -> Option<Difference> {
+        if source == target {
+            return None;
+        }
+        let subject = subject.to_owned();
+        if let (Some(source), Some(target)) = (source, target) {
+            let split = |own: &[String], other: &[String]| -> (Vec<String>, Vec<String>) {
+                own.iter().cloned().partition(|line| other.contains(line))
+            };
+            let ((shared, source), (also_shared, target)) = (split(source, target), split(target, source));
+            // Otherwise the order of the shared lines is part of the difference.
+            if shared == also_shared {
+                return Some(Difference { subject, source: Some(source), target: Some(target) });
+            }
+        }
+        Some(Difference { subject, source: source.cloned(), target: target.cloned() })
+    }
+
+    pub fn digest(&self) -> String {
+        digest(&serde_json::json!([self.source, self.target]))
+    }
+
+    /// True if Cairn lacks the object.
+    pub fn is_missing(&self) -> bool {
+        self.target.is_none()
+    }
+
+    pub fn summary(&self) -> &'static str {
+        match (&self.source, &self.target) {
+            (_, None) => "only on the source",
+            (None, _) => "only in Cairn",
+            _ => "the definitions differ",
+        }
+    }
+}
+
+impl fmt::Display for Difference {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.subject, self.summary())?;
+        let (Some(source), Some(target)) = (&self.source, &self.target) else { return Ok(()) };
+        source.iter().try_for_each(|line| write!(f, "\n    source: {line}"))?;
+        target.iter().try_for_each(|line| write!(f, "\n    Cairn:  {line}"))
+    }
+}
+
+/// The first 64 bits of the SHA-256 of the value's text.
+fn digest(value: &serde_json::Value) -> String {
+    let hash = Sha256::digest(value.to_string().as_bytes());
+    format!("{:016x}", hash.iter().take(8).fold(0_u64, |bits, byte| bits << 8 | u64::from(*byte)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn difference(source: &str, target: &str) -> Option<String> {
+        let [source, target] = [source, target].map(|definition| {
+            let mut inventory = Inventory::default();
+            inventory.extend([("TABLE t".to_owned(), definition.to_owned())]);
+            inventory
+        });
+        source.differences(&target).first().map(Difference::digest)
+    }
+
+    #[test]
+    fn a_difference_stays_the_same_only_if_both_sides_change_alike() {
+        let known = difference("a int", "a integer");
+        assert_eq!(difference("a int,\nb text", "a integer,\nb text"), known);
+        assert_ne!(difference("a int,\nb text", "a integer"), known);
+        assert_ne!(difference("a int,\nb text,\nc text", "a integer,\nc text,\nb text"), known);
+        assert_ne!(difference("a int", ""), difference("", "a int"));
+        assert_eq!(difference("a int", "a int"), None);
+    }
+}

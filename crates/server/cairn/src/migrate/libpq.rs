@@ -1,0 +1,42 @@
+//! The settings of a connection in libpq's form, for `pg_dump` and for the subscription.
+
+use security::Verification;
+use tokio_postgres::config::SslMode;
+
+use crate::connect::{Config, Endpoint};
+
+pub fn password(config: &Config) -> Option<String> {
+    let known = |it: &Endpoint| config.passwords.known(&it.host, Some((it.port, config.database())), config.user());
+    config.endpoints.iter().find_map(known)
+}
+
+/// A connection string without the password.
+pub fn conninfo(config: &Config) -> String {
+    let tls = &config.tls;
+    let (mode, root) = match (&tls.verification, tls.mode) {
+        (Verification::AuthorityAndHost(root), _) => ("verify-full", Some(root)),
+        (Verification::Authority(root), _) => ("verify-ca", Some(root)),
+        (Verification::None, SslMode::Disable) => ("disable", None),
+        (Verification::None, SslMode::Prefer) => ("prefer", None),
+        (Verification::None, _) => ("require", None),
+    };
+    let list = |part: fn(&Endpoint) -> Option<String>| {
+        config.endpoints.iter().map(part).collect::<Option<Vec<String>>>().map(|parts| parts.join(","))
+    };
+    let endpoints = [
+        ("host", list(|it| Some(it.host.clone()))),
+        ("port", list(|it| Some(it.port.to_string()))),
+        ("hostaddr", list(|it| it.address.map(|address| address.to_string()))),
+    ];
+    let named = [("user", config.user()), ("dbname", config.database()), ("sslmode", mode)];
+    let named = named.map(|(name, value)| (name, Some(value.to_owned())));
+    let (certificate, key) = tls.identity.as_ref().map(|(certificate, key)| (certificate, key)).unzip();
+    let files = [("sslrootcert", root), ("sslcert", certificate), ("sslkey", key)];
+    let files = files.map(|(name, path)| (name, path.map(|path| path.display().to_string())));
+    let all = endpoints.into_iter().chain(named).chain(files);
+    all.filter_map(|(name, value)| Some(parameter(name, &value?))).collect()
+}
+
+pub fn parameter(name: &str, value: &str) -> String {
+    format!("{name}='{}' ", value.replace('\\', "\\\\").replace('\'', "\\'"))
+}

@@ -1,0 +1,49 @@
+//! What one run of a migration leaves for the next. It is stored as JSON in the comment of the subscription, so it
+//! commits together with changes of the schema, and is dropped with the subscription.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use postgres_protocol::escape::escape_literal;
+use serde::{Deserialize, Serialize};
+
+use super::peer::{DATABASE, Peer};
+use crate::verb::Failure;
+
+pub const SUBSCRIPTION: &str = "cairn_migrate";
+
+/// The names of the fields are the format. A migration that an earlier release has begun has an empty record.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Record {
+    /// The digest of the source's schema as it was copied, until the differences of the copy are in `allowed`.
+    pub copied: Option<String>,
+    /// The digests of the differences that do not stop a cut-over, by object.
+    pub allowed: BTreeMap<String, String>,
+    /// The objects that were skipped or accepted, with the reason.
+    pub left_out: BTreeMap<String, String>,
+    /// The roles that the migration has created.
+    pub roles: BTreeSet<String>,
+    /// The checks that the migration has dropped in Cairn and must add again, by the statement that adds them.
+    pub postponed: BTreeSet<String>,
+    /// The earlier replica identity of each table of the source that the migration has altered.
+    pub identities: BTreeMap<String, String>,
+}
+
+impl Record {
+    pub async fn load(target: &Peer) -> Result<Record, Failure> {
+        match target.value(&of_subscription("obj_description(oid, 'pg_subscription')")).await? {
+            json if json.starts_with('{') => Ok(serde_json::from_str(&json)?),
+            _ => Ok(Record::default()),
+        }
+    }
+
+    pub async fn store(&self, target: &Peer) -> Result<(), Failure> {
+        let json = escape_literal(&serde_json::to_string(self)?);
+        target.run(&format!("COMMENT ON SUBSCRIPTION {SUBSCRIPTION} IS {json}")).await
+    }
+}
+
+/// A query for one value of the migration's row in `pg_subscription`.
+pub fn of_subscription(value: &str) -> String {
+    format!("SELECT {value} FROM pg_subscription WHERE subname = '{SUBSCRIPTION}' AND subdbid = {DATABASE}")
+}
