@@ -56,7 +56,10 @@ fn a_webhook_gets_a_refused_batch_again_and_its_secrets_are_not_listed() {
     psql(url, "GRANT pg_write_server_files TO ann");
     operator.fails_with(&create, "permission denied for table t");
     psql(url, "GRANT SELECT ON t, cairn.jobs TO ann");
-    operator.prints(&create, "job_id");
+    std::thread::scope(|scope| {
+        scope.spawn(|| assert_eq!(serve(&listener, "200 OK").1, json!([])));
+        operator.prints(&create, "job_id");
+    });
 
     let (head, refused) = serve(&listener, "503 Service Unavailable");
     assert!(head.starts_with("POST /secret ") && head.contains("authorization: Bearer secret"), "{head}");

@@ -1,4 +1,4 @@
-//! Follows a table with a change feed while clients write to it, truncate it and rewrite it.
+//! Follows a table with a change feed while clients write to it, truncate it, rewrite it, and alter the feed.
 //!
 //! In the end the feed's files are replayed. Apart from duplicates, the changes must be in commit order, each must begin
 //! with the row that the last one left, and the result must equal the table. No change may follow a resolved timestamp that
@@ -135,6 +135,10 @@ impl Feed {
             let create = format!("CREATE CHANGEFEED FOR TABLE counters INTO 'file:{folder}' WITH (resolved = '1s')");
             execute(gateways, node, create).await?.ok()?;
             self.state.lock().folder.get_or_insert(folder);
+        } else if self.state.lock().folder.is_some() && random.chance(0.02) {
+            // The feed is among the first jobs. The statement fails for the others.
+            let (job, seconds) = (1 + random.below(3), 1 + random.below(2));
+            execute(gateways, node, format!("ALTER CHANGEFEED {job} SET (resolved = '{seconds}s')")).await?.ok()?;
         } else {
             execute(gateways, node, next_write(random)).await?.ok()?;
             self.state.lock().acknowledged += 1;

@@ -1,0 +1,162 @@
+//! A Kafka broker with one compacted topic, which refuses large batches as a real one does. librdkafka's mock takes anything.
+
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::Arc;
+
+use bytes::{Buf, BufMut, Bytes};
+use parking_lot::Mutex;
+use serde_json::Value;
+
+const TOPIC: &str = "cairn.public.t";
+
+const PRODUCE: i16 = 0;
+const METADATA: i16 = 3;
+const SASL_HANDSHAKE: i16 = 17;
+const API_VERSIONS: i16 = 18;
+const SASL_AUTHENTICATE: i16 = 36;
+
+/// The one version of each request that the broker speaks.
+const VERSIONS: [(i16, i16); 5] =
+    [(PRODUCE, 3), (METADATA, 4), (SASL_HANDSHAKE, 1), (API_VERSIONS, 3), (SASL_AUTHENTICATE, 0)];
+
+const MESSAGE_TOO_LARGE: i16 = 10;
+const INVALID_RECORD: i16 = 87;
+
+pub struct Broker {
+    pub address: SocketAddr,
+    /// The values of the records in each partition.
+    pub partitions: Vec<Vec<Value>>,
+    /// The last SASL message.
+    pub login: String,
+    batch_bytes_max: usize,
+}
+
+impl Broker {
+    pub fn start(partitions: usize, batch_bytes_max: usize) -> Arc<Mutex<Broker>> {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let (address, partitions) = (listener.local_addr().unwrap(), vec![Vec::new(); partitions]);
+        let broker = Arc::new(Mutex::new(Broker { address, partitions, login: String::new(), batch_bytes_max }));
+        let shared = broker.clone();
+        std::thread::spawn(move || {
+            for stream in listener.incoming() {
+                let broker = shared.clone();
+                std::thread::spawn(move || serve(&broker, stream?));
+            }
+        });
+        broker
+    }
+
+    fn respond(&mut self, mut request: Bytes) -> Vec<u8> {
+        let (kind, _version, mut out) = (request.get_i16(), request.get_i16(), request.split_to(4).to_vec());
+        skip_string(&mut request);
+        match kind {
+            API_VERSIONS => {
+                out.extend([0, 0, VERSIONS.len() as u8 + 1]);
+                for (kind, version) in VERSIONS {
+                    out.extend([kind, version, version].into_iter().flat_map(i16::to_be_bytes).chain([0]));
+                }
+                out.extend([0; 5]);
+            }
+            SASL_HANDSHAKE => {
+                out.put_i16(0);
+                out.put_i32(1);
+                put_string(&mut out, "OAUTHBEARER");
+            }
+            SASL_AUTHENTICATE => {
+                self.login = String::from_utf8_lossy(&request).into_owned();
+                out.extend([0; 8]);
+            }
+            METADATA => self.describe(&mut out),
+            PRODUCE => self.produce(request, &mut out),
+            _ => panic!("request {kind}"),
+        }
+        out
+    }
+
+    fn describe(&self, out: &mut Vec<u8>) {
+        put_ints(out, &[0, 1, 1]); // no throttling, and one broker with the id 1
+        put_string(out, "127.0.0.1");
+        put_ints(out, &[self.address.port().into(), -1, 1, 1]); // no rack and cluster id, the controller, one topic
+        out.put_i16(0);
+        put_string(out, TOPIC);
+        out.put_u8(0);
+        out.put_i32(self.partitions.len() as i32);
+        for partition in 0..self.partitions.len() as i32 {
+            out.put_i16(0);
+            put_ints(out, &[partition, 1, 0, 0]); // its leader, and no lists of replicas
+        }
+    }
+
+    fn produce(&mut self, mut request: Bytes, out: &mut Vec<u8>) {
+        request.advance(12); // the transaction, acks, the timeout, and the number of topics
+        skip_string(&mut request);
+        let (_count, partition, size) = (request.get_i32(), request.get_i32(), request.get_u32() as usize);
+        let error = match values(request) {
+            _ if size > self.batch_bytes_max => MESSAGE_TOO_LARGE,
+            None => INVALID_RECORD,
+            Some(values) => {
+                self.partitions[partition as usize].extend(values);
+                0
+            }
+        };
+        out.put_i32(1);
+        put_string(out, TOPIC);
+        put_ints(out, &[1, partition]);
+        out.put_i16(error);
+        out.extend([0; 20]); // the offset, the time, and no throttling
+    }
+}
+
+fn serve(broker: &Mutex<Broker>, mut stream: TcpStream) -> std::io::Result<()> {
+    loop {
+        let mut size = [0; 4];
+        stream.read_exact(&mut size)?;
+        let mut request = vec![0; u32::from_be_bytes(size) as usize];
+        stream.read_exact(&mut request)?;
+        let response = broker.lock().respond(request.into());
+        stream.write_all(&[&(response.len() as u32).to_be_bytes()[..], &response[..]].concat())?;
+    }
+}
+
+/// The values of a record batch. `None` if a record has no key.
+fn values(mut batch: Bytes) -> Option<Vec<Value>> {
+    let is_gzip = batch.split_to(61)[22] & 7 == 1;
+    if is_gzip {
+        let mut plain = Vec::new();
+        flate2::read::GzDecoder::new(&batch[..]).read_to_end(&mut plain).unwrap();
+        batch = plain.into();
+    }
+    let mut values = Vec::new();
+    while !batch.is_empty() {
+        let mut record = field(&mut batch)?;
+        let _attributes_time_and_offset = [(); 3].map(|()| varint(&mut record));
+        field(&mut record)?;
+        values.push(field(&mut record).map_or(Value::Null, |value| serde_json::from_slice(&value).unwrap()));
+    }
+    Some(values)
+}
+
+fn varint(bytes: &mut Bytes) -> u64 {
+    prost::encoding::decode_varint(bytes).unwrap()
+}
+
+/// Bytes after their length in zigzag encoding, which is negative for null.
+fn field(bytes: &mut Bytes) -> Option<Bytes> {
+    let length = varint(bytes) as usize;
+    (length & 1 == 0).then(|| bytes.split_to(length / 2))
+}
+
+fn skip_string(bytes: &mut Bytes) {
+    let length = bytes.get_u16();
+    bytes.advance(length.into());
+}
+
+fn put_string(out: &mut Vec<u8>, text: &str) {
+    out.put_u16(text.len() as u16);
+    out.extend(text.bytes());
+}
+
+fn put_ints(out: &mut Vec<u8>, numbers: &[i32]) {
+    numbers.iter().for_each(|number| out.put_i32(*number));
+}
