@@ -91,7 +91,7 @@ impl Drop for EndOfPoll {
 struct TokioWorker;
 
 impl Worker for TokioWorker {
-    fn on_progress(&self) {
+    fn on_progress(&self) -> Duration {
         let periods = match POLLING.get() {
             Polling::Untimed => 0,
             Polling::Timed { since, periods } if since.elapsed() >= POLL_TIME_MAX => {
@@ -99,9 +99,11 @@ impl Worker for TokioWorker {
                 step_aside(periods + 1);
                 periods + 1
             }
-            Polling::No | Polling::Timed { .. } => return,
+            Polling::Timed { periods, .. } => return POLL_TIME_MAX * periods,
+            Polling::No => return Duration::ZERO,
         };
         POLLING.set(Polling::Timed { since: Instant::now(), periods });
+        POLL_TIME_MAX * periods
     }
 
     fn run_blocking(&self, work: &mut dyn FnMut()) {

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::time::Duration;
 
 use sqlstate::{SqlError, SqlResult};
 
@@ -16,6 +17,9 @@ const STEPS_PER_CHECKPOINT: usize = 256;
 
 /// The slowest linear functions need some tens of milliseconds for an input of this size.
 const LARGE_INPUT_BYTES: usize = 256 << 10;
+
+/// No cancellation reaches a task that serves a request, such as a scan with a filter. Its caller has long timed out by then.
+const REQUEST_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// Marks one iteration of a loop, or one level of a recursion, whose length the user controls.
 #[inline]
@@ -36,13 +40,16 @@ pub fn advance(steps: usize) {
 fn examine(thread: &Thread) {
     thread.steps_left.set(STEPS_PER_EXAMINATION);
     let Some(worker) = thread.worker.get() else { return };
-    worker.on_progress();
+    let time = worker.on_progress();
     if !thread.may_interrupt() || std::thread::panicking() {
         return;
     }
     let outcome = match thread.scope.get() {
-        // SAFETY: `scope` removes the pointer before its borrow of the callback ends.
-        Some(cancellation) => check().and_then(|()| unsafe { (*cancellation)() }),
+        Some(_) if time > REQUEST_TIME_MAX && !thread.runs_statement() => Err(too_slow()),
+        Some(of_scope) => check().and_then(|()| {
+            // SAFETY: `scope` and `cancellable` remove their pointers before their borrows of the callbacks end.
+            thread.cancellation.get().into_iter().chain([of_scope]).try_for_each(|callback| unsafe { (*callback)() })
+        }),
         // These end the session, where going on would end the process.
         None if thread.used_stack_bytes() > thread.stack_bytes.get() / 4 * 3 => Err(too_deep()),
         None if memory::is_runaway(thread) => Err(SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory")),
@@ -64,11 +71,16 @@ pub fn check() -> SqlResult<()> {
     })
 }
 
+fn too_slow() -> SqlError {
+    SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "an expression takes too long to evaluate during a scan")
+        .with_hint("Read the table in a subquery with OFFSET 0, and evaluate the expression outside it.")
+}
+
 fn too_deep() -> SqlError {
     SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
 }
 
-/// The callback of a scope that only the limits on stack and memory end.
+/// The callback of a scope that does not know its statement.
 pub fn never_cancelled() -> SqlResult<()> {
     Ok(())
 }
@@ -80,15 +92,33 @@ pub fn scope<T>(cancellation: &dyn Fn() -> SqlResult<()>, work: impl FnOnce() ->
     if THREAD.with(|thread| thread.scope.get().is_some()) {
         return work();
     }
-    // SAFETY: only the lifetime changes, and the pointer is removed below on every path.
-    let erased = unsafe { std::mem::transmute::<&Cancellation<'_>, &Cancellation<'static>>(cancellation) };
-    THREAD.with(|thread| thread.scope.set(Some(std::ptr::from_ref(erased))));
+    THREAD.with(|thread| thread.scope.set(Some(erased(cancellation))));
     let outcome = catch_unwind(AssertUnwindSafe(work));
     THREAD.with(|thread| {
         thread.scope.set(None);
         memory::end_reservation(thread);
     });
     outcome.unwrap_or_else(|payload| Err(interruption(payload)))
+}
+
+/// Makes `cancellation` apply to all scopes within `work`, including those that do not know their statement.
+#[inline]
+pub fn cancellable<T>(cancellation: &dyn Fn() -> SqlResult<()>, work: impl FnOnce() -> T) -> T {
+    struct Restore(Option<*const Cancellation<'static>>);
+    impl Drop for Restore {
+        #[inline]
+        fn drop(&mut self) {
+            THREAD.with(|thread| thread.cancellation.set(self.0));
+        }
+    }
+    let _restore = Restore(THREAD.with(|thread| thread.cancellation.replace(Some(erased(cancellation)))));
+    work()
+}
+
+#[inline]
+fn erased(callback: &Cancellation<'_>) -> *const Cancellation<'static> {
+    // SAFETY: only the lifetime changes, and the result is a raw pointer.
+    unsafe { std::mem::transmute::<&Cancellation<'_>, &Cancellation<'static>>(callback) }
 }
 
 /// A real panic continues to unwind.

@@ -29,7 +29,7 @@ mod memory;
 mod tests;
 mod thread;
 
-pub use checkpoint::{advance, check, checkpoint, never_cancelled, process, scope, uninterrupted};
+pub use checkpoint::{advance, cancellable, check, checkpoint, never_cancelled, process, scope, uninterrupted};
 pub use memory::{
     Account, MeteredAllocator, VALUE_BYTES_MAX, begin_statement, flush_thread, heap_bytes, is_memory_scarce, measure,
     node_out_of_memory, reserve, set_heap_limit,

@@ -203,8 +203,8 @@ pub(crate) fn admit(thread: &Thread, kept_bytes: usize, peak_bytes: usize) -> Sq
 pub(crate) fn is_runaway(thread: &Thread) -> bool {
     let grown = usize::try_from(thread.net_bytes() - thread.poll_origin_bytes.get()).unwrap_or(0);
     let limit = thread.computed_bytes_max.get();
-    let is_statement = limit < usize::MAX;
-    is_statement && (grown / 2 > limit || grown > VALUE_BYTES_MAX / 4 && heap_bytes() > HEAP_BYTES_MAX.load(Relaxed))
+    thread.runs_statement()
+        && (grown / 2 > limit || grown > VALUE_BYTES_MAX / 4 && heap_bytes() > HEAP_BYTES_MAX.load(Relaxed))
 }
 
 #[inline]

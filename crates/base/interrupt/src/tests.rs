@@ -13,7 +13,9 @@ static ALLOCATOR: MeteredAllocator<System> = MeteredAllocator(System);
 struct InPlace;
 
 impl Worker for InPlace {
-    fn on_progress(&self) {}
+    fn on_progress(&self) -> std::time::Duration {
+        std::time::Duration::ZERO
+    }
 
     fn run_blocking(&self, work: &mut dyn FnMut()) {
         work();
@@ -60,7 +62,8 @@ fn only_the_outermost_scope_of_a_supervised_thread_is_cancelled() {
         let ignores_errors = || Ok(scope(&never_cancelled, || recurse(1000)).ok());
         assert_eq!(scope(&cancelled, ignores_errors).unwrap_err().state(), "57014");
         assert_eq!(scope(&cancelled, || uninterrupted(|| recurse(1000))), Ok(0));
-        assert_eq!(recurse(1000), Ok(0));
+        assert_eq!(cancellable(&cancelled, ignores_errors), Ok(None));
+        assert_eq!(cancellable(&cancelled, || recurse(1000)), Ok(0));
     });
 }
 

@@ -1,13 +1,14 @@
 //! The state of the current thread. It has no destructor and allocates nothing, because the allocator uses it.
 
 use std::cell::Cell;
+use std::time::Duration;
 
 use sqlstate::SqlResult;
 
 /// The runtime's side of a long computation.
 pub trait Worker {
-    /// Called at intervals while the thread computes.
-    fn on_progress(&self);
+    /// Called at intervals while the thread computes. Returns for how long its task has computed without yielding.
+    fn on_progress(&self) -> Duration;
     /// Runs `work`, which may reach no checkpoint for a long time, without delaying other tasks.
     fn run_blocking(&self, work: &mut dyn FnMut());
 }
@@ -23,6 +24,8 @@ pub(crate) struct Thread {
     pub steps_left: Cell<usize>,
     /// The callback of the outermost scope, while that runs.
     pub scope: Cell<Option<*const Cancellation<'static>>>,
+    /// The callback of the innermost [`crate::cancellable`], while that runs.
+    pub cancellation: Cell<Option<*const Cancellation<'static>>>,
     pub is_uninterrupted: Cell<bool>,
     /// The bytes allocated less those freed, in two parts: the process's total includes only the first.
     pub flushed_bytes: Cell<isize>,
@@ -46,6 +49,7 @@ thread_local! {
             stack_bytes: Cell::new(0),
             steps_left: Cell::new(0),
             scope: Cell::new(None),
+            cancellation: Cell::new(None),
             is_uninterrupted: Cell::new(false),
             flushed_bytes: Cell::new(0),
             unflushed_bytes: Cell::new(0),
@@ -75,6 +79,11 @@ fn stack_address() -> usize {
 impl Thread {
     pub fn may_interrupt(&self) -> bool {
         self.worker.get().is_some() && !self.is_uninterrupted.get()
+    }
+
+    /// False for a task that serves a request or does the node's own work.
+    pub fn runs_statement(&self) -> bool {
+        self.computed_bytes_max.get() < usize::MAX
     }
 
     pub fn used_stack_bytes(&self) -> usize {

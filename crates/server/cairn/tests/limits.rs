@@ -122,4 +122,11 @@ fn more_endless_calls_than_workers_leave_the_node_available() {
     check(other, "", "INSERT INTO t VALUES (1)");
     check(other, "", &format!("SELECT pg_cancel_backend(pid) {running}"));
     busy.iter_mut().for_each(|wire| assert_eq!(wire.until_ready().state(), "57014"));
+    // The range evaluates this filter, and knows nothing of the session.
+    check(other, "", "CREATE TABLE texts AS SELECT repeat('a', 2000000) v");
+    check(
+        other,
+        "57014",
+        "SET statement_timeout = 200; SELECT 1 FROM texts WHERE v LIKE '%' || repeat('a_', 500000) || 'b%'",
+    );
 }

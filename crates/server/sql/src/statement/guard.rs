@@ -48,7 +48,7 @@ impl<T, E: Into<SqlError>, F: Future<Output = Result<T, E>>> Future for Guarded<
             let Guarded { cx, work, interruption } = self.get_unchecked_mut();
             (Pin::new_unchecked(work), *cx, interruption)
         };
-        match work.poll(task) {
+        match interrupt::cancellable(&|| cx.state().cancel.check(), || work.poll(task)) {
             Poll::Ready(done) => Poll::Ready(done.map_err(Into::into)),
             Poll::Pending => {
                 interruption.get_or_insert_with(|| Box::pin(cx.interruption())).as_mut().poll(task).map(Err)
