@@ -85,6 +85,8 @@ pub struct Knobs {
     pub inline_sync_entries: usize,
     /// The bytes of applied log that are kept for lagging followers, so that they need no snapshot.
     pub log_keep_bytes: u64,
+    /// The same for all ranges of a node. Unresponsive followers get at most half of it.
+    pub log_total_bytes: u64,
     /// The bytes of applied data after which the engine is flushed and the log truncated.
     pub flush_bytes: u64,
     /// Bytes in one part of a snapshot, about.
@@ -191,6 +193,7 @@ impl Default for Knobs {
             lock_part_bytes: 512 << 10,
             inline_sync_entries: 16,
             log_keep_bytes: 64 << 20,
+            log_total_bytes: 1 << 30,
             flush_bytes: 256 << 20,
             snapshot_part_bytes: 512 << 10,
             snapshot_rate: Reloadable::new(64 << 20),

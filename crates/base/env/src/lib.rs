@@ -89,6 +89,10 @@ pub trait Host: Send + Sync + 'static {
     fn background(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         self.blocking(work)
     }
+    /// Like [`Host::blocking`], at [`Priority::Reserved`].
+    fn reserved(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
+        self.blocking(work)
+    }
     /// The time that an average worker thread of the runtime has spent running tasks, as opposed to parked. Zero if unknown.
     fn busy_time(&self) -> Duration {
         Duration::ZERO
@@ -108,6 +112,8 @@ pub enum Priority {
     Normal,
     /// For maintenance that no request waits for. It leaves most of a busy core to other threads.
     Background,
+    /// For a task of [`Env::spawn_thread`], which must await the work itself. It runs on threads that no other task can occupy.
+    Reserved,
 }
 
 /// The interval at which [`Env::timeout_unless`] polls its condition.
@@ -244,6 +250,7 @@ impl Env {
         let done = match priority {
             Priority::Normal => self.host.blocking(job),
             Priority::Background => self.host.background(job),
+            Priority::Reserved => self.host.reserved(job),
         };
         Box::pin(async move {
             done.await;

@@ -93,6 +93,12 @@ impl Host for Os {
         std::thread::Builder::new().name(name.to_owned()).spawn(run).expect("the system starts a thread for us");
     }
 
+    /// The runtime of a dedicated thread has its own pool.
+    fn reserved(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
+        let job = tokio::task::spawn_blocking(work);
+        Box::pin(async move { job.await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic())) })
+    }
+
     fn busy_time(&self) -> Duration {
         let metrics = self.runtime.metrics();
         let workers = metrics.num_workers();

@@ -60,6 +60,7 @@ pub fn draw_knobs(random: &mut Random) -> Knobs {
     if random.chance(0.5) {
         // Logs are truncated early, so that a node that was down needs a snapshot.
         knobs.log_keep_bytes = random.between(0, 20_000);
+        knobs.log_total_bytes = 20_000 + 4 * knobs.log_keep_bytes;
         knobs.flush_bytes = random.between(1_000, 50_000);
     }
     if random.chance(0.5) {
