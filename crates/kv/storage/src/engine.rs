@@ -57,7 +57,7 @@ pub trait Engine: Send + Sync + 'static {
     /// Makes everything written before this call durable, atomically across column families.
     fn flush(&self) -> Result<()>;
 
-    /// Frees the disk space of truncated log entries, and of flushed range deletions in [`Family::Data`].
+    /// Frees the disk space of truncated log entries, and of flushed range deletions in [`Family::Data`]. Joins small files.
     fn reclaim(&self) -> Result<()>;
 
     /// Returns the fatal error of this engine, if any call or background job has hit one. It is cheap.

@@ -52,6 +52,11 @@ pub trait LogStore {
     /// # Errors
     /// [`Error::Corrupt`](crate::Error::Corrupt) if one is missing or damaged.
     fn entries(&self, range: u64, indexes: Range<u64>, bytes_max: u64) -> Result<Vec<LogEntry>>;
+
+    /// The size of the data of the entries up to `index`. Zero if it is not known without reading them.
+    fn bytes_through(&self, _range: u64, _index: u64) -> u64 {
+        0
+    }
 }
 
 /// The bytes of entries that [`copy_log`] reads at a time.

@@ -3,12 +3,9 @@
 use std::fs;
 use std::num::NonZero;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 /// The memory that is assumed if it cannot be determined.
 const MEMORY_UNKNOWN: u64 = 2 << 30;
-/// In units of 512 bytes a second: about a hundred of RocksDB's blocks.
-const FREQUENT_READ_BLOCKS: i64 = 2048;
 
 /// The memory that this process may use: the machine's, or the limit of its container or service if that is lower.
 pub fn memory_bytes() -> usize {
@@ -26,31 +23,6 @@ pub(crate) fn open_files_limit() -> Option<u64> {
     // SAFETY: `limit` is a valid rlimit that the call fills in.
     let code = unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) };
     (code == 0).then_some(limit.rlim_cur)
-}
-
-/// Tells whether this process has lately read from a disk, as opposed to the page cache.
-#[derive(Default)]
-pub(crate) struct DiskReads {
-    blocks: AtomicI64,
-    are_frequent: AtomicBool,
-}
-
-impl DiskReads {
-    /// Call it about once a second.
-    pub fn sample(&self) {
-        // SAFETY: `rusage` consists of integers, and the call only fills it in.
-        let blocks = unsafe {
-            let mut usage: libc::rusage = std::mem::zeroed();
-            libc::getrusage(libc::RUSAGE_SELF, &raw mut usage);
-            usage.ru_inblock
-        };
-        let read = blocks - self.blocks.swap(blocks, Ordering::Relaxed);
-        self.are_frequent.store(read >= FREQUENT_READ_BLOCKS, Ordering::Relaxed);
-    }
-
-    pub fn are_frequent(&self) -> bool {
-        self.are_frequent.load(Ordering::Relaxed)
-    }
 }
 
 fn physical_memory() -> Option<u64> {

@@ -26,8 +26,9 @@ pub struct RaftLog {
     /// Index and term of the entry before the first.
     begin: (u64, u64),
     last: u64,
-    /// Entries from this index on have this term. raft asks for terms with every message, and entries may be large.
-    last_term: (u64, u64),
+    /// The first index and the term of each stretch of entries whose term differs from that before. Raft asks for terms with every
+    /// message, which must not wait for the disk.
+    terms: Vec<(u64, u64)>,
     /// The newest entries, contiguous, ending at `last`.
     cache: VecDeque<LogEntry>,
     cache_bytes: usize,
@@ -38,17 +39,17 @@ impl RaftLog {
     /// Loads the log of `range`; an unknown range has an empty one.
     pub fn open(engine: Arc<dyn Engine>, range: u64) -> Result<RaftLog> {
         let LogState { hard_state, begin, last } = engine.logs().state(range)?;
-        let mut log = RaftLog { begin, last, last_term: begin, hard_state, ..RaftLog::empty(engine, range) };
+        let mut log = RaftLog { begin, last, hard_state, ..RaftLog::empty(engine, range) };
         for index in (begin.0.max(last.saturating_sub(CACHED_AT_OPEN)) + 1..=last).rev() {
             let entry = log.read(index)?;
-            if index == last || entry.term == log.last_term.1 {
-                log.last_term = (index, entry.term);
-            }
             log.cache_bytes += entry.data.len();
             log.cache.push_front(entry);
             if log.cache_bytes >= CACHE_BYTES_AT_OPEN {
                 break;
             }
+        }
+        if let Some(term) = log.cache.back().map(|entry| entry.term) {
+            log.find_terms(begin, (last, term))?;
         }
         log.check_invariants();
         Ok(log)
@@ -57,7 +58,7 @@ impl RaftLog {
     /// The log of a range that has none, or whose log the caller [erases](RaftLog::erase) first.
     pub fn empty(engine: Arc<dyn Engine>, range: u64) -> RaftLog {
         let cache = VecDeque::new();
-        RaftLog { engine, range, begin: (0, 0), last: 0, last_term: (0, 0), cache, cache_bytes: 0, hard_state: None }
+        RaftLog { engine, range, begin: (0, 0), last: 0, terms: Vec::new(), cache, cache_bytes: 0, hard_state: None }
     }
 
     /// The first index that can be read; `last_index() + 1` if the log is empty.
@@ -72,19 +73,16 @@ impl RaftLog {
 
     /// The term of an entry, including the last truncated one. `None` outside the log.
     pub fn term(&self, index: u64) -> Result<Option<u64>> {
-        if index == self.begin.0 {
-            return Ok(Some(self.begin.1));
-        }
-        if index < self.begin.0 || index > self.last {
-            return Ok(None);
-        }
-        if index >= self.last_term.0 {
-            return Ok(Some(self.last_term.1));
-        }
-        match self.cached(index) {
-            Some(entry) => Ok(Some(entry.term)),
-            None => Ok(Some(self.read(index)?.term)),
-        }
+        Ok((self.begin.0..=self.last).contains(&index).then(|| self.term_within(index)))
+    }
+
+    pub fn range(&self) -> u64 {
+        self.range
+    }
+
+    /// The entries from this index on are in memory.
+    pub fn first_cached_index(&self) -> u64 {
+        self.last + 1 - self.cache.len() as u64
     }
 
     pub fn hard_state(&self) -> Option<&Bytes> {
@@ -96,7 +94,7 @@ impl RaftLog {
     pub fn entries(&self, range: Range<u64>, bytes_max: u64) -> Result<Vec<LogEntry>> {
         assert!(self.first_index() <= range.start, "an entry that was cut off is not asked for");
         assert!(range.end <= self.last + 1, "an entry that does not exist is not asked for");
-        let cache_start = self.last + 1 - self.cache.len() as u64;
+        let cache_start = self.first_cached_index();
         let on_disk = range.start..range.end.min(cache_start);
         let mut entries = Vec::new();
         if !on_disk.is_empty() {
@@ -119,6 +117,7 @@ impl RaftLog {
         assert!(first.index > self.begin.0, "what was cut off is committed and never replaced");
         assert!(first.index <= self.last + 1, "entries are appended without a gap");
         self.truncate_cache_from(first.index);
+        self.terms.retain(|(start, _)| *start < first.index);
         self.last = first.index - 1;
         for entry in entries {
             assert!(entry.index == self.last + 1, "entries are contiguous");
@@ -144,6 +143,7 @@ impl RaftLog {
         let term = self.term(through)?.expect("an index within the log has a term");
         batch.change_log(self.range, LogChange::Truncate { index: through, term });
         self.begin = (through, term);
+        self.terms.retain(|(start, _)| *start > through);
         while self.cache.front().is_some_and(|entry| entry.index <= through) {
             self.pop_cached();
         }
@@ -156,7 +156,7 @@ impl RaftLog {
         batch.change_log(self.range, LogChange::Reset { index, term });
         self.begin = (index, term);
         self.last = index;
-        self.last_term = (index, term);
+        self.terms.clear();
         self.cache.clear();
         self.cache_bytes = 0;
         self.check_invariants();
@@ -191,9 +191,31 @@ impl RaftLog {
 
     fn end_with(&mut self, entry: &LogEntry) {
         self.last = entry.index;
-        if entry.term != self.last_term.1 || entry.index < self.last_term.0 {
-            self.last_term = (entry.index, entry.term);
+        if entry.term != self.term_within(entry.index) {
+            self.terms.push((entry.index, entry.term));
         }
+    }
+
+    fn term_within(&self, index: u64) -> u64 {
+        self.terms.iter().rfind(|(start, _)| *start <= index).map_or(self.begin.1, |(_, term)| *term)
+    }
+
+    /// Finds the changes of the term between two entries by bisection, since terms never decrease. Each is an index and a term.
+    fn find_terms(&mut self, low: (u64, u64), high: (u64, u64)) -> Result<()> {
+        if low.1 == high.1 {
+            return Ok(());
+        }
+        if low.0 + 1 == high.0 {
+            self.terms.push(high);
+            return Ok(());
+        }
+        let index = low.0.midpoint(high.0);
+        let term = match self.cached(index) {
+            Some(entry) => entry.term,
+            None => self.read(index)?.term,
+        };
+        self.find_terms(low, (index, term))?;
+        self.find_terms((index, term), high)
     }
 
     fn cached(&self, index: u64) -> Option<&LogEntry> {
@@ -290,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_term_is_known_without_the_disk() {
+    fn terms_are_known_without_the_disk() {
         let disk = MemoryDisk::new();
         let (engine, mut log) = filled(&disk);
         let mut batch = Batch::new();
@@ -300,7 +322,14 @@ mod tests {
         log.shrink_cache(4);
         assert_eq!([3, 4, 5].map(|index| log.term(index).unwrap()), [Some(2), Some(2), None]);
         assert_eq!(disk.reads(), 0);
-        assert_eq!((log.term(2).unwrap(), disk.reads()), (Some(1), 1));
+        assert_eq!((log.term(2).unwrap(), disk.reads()), (Some(1), 0));
+
+        let mut batch = Batch::new();
+        log.append(&(5..1000).map(|index| entry(index, 2 + index / 300, "")).collect::<Vec<_>>(), &mut batch);
+        engine.write(&batch, Durability::Logged).unwrap();
+        let (reopened, reads) = (open(&disk).1.unwrap(), disk.reads());
+        assert!((3..1000).all(|index| reopened.term(index).unwrap() == Some(2 + index / 300)));
+        assert_eq!(disk.reads(), reads);
     }
 
     #[test]

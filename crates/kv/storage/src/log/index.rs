@@ -79,9 +79,18 @@ impl Index {
         Ok(found)
     }
 
-    pub fn live_entries(&self) -> impl Iterator<Item = LiveEntry> {
-        let all = self.ranges.iter().flat_map(|(range, log)| {
-            (log.first..).zip(&log.entries).map(|(index, at)| LiveEntry { range: *range, index, location: *at })
+    /// See [`LogStore::bytes_through`](crate::LogStore::bytes_through).
+    pub fn bytes_through(&self, range: u64, index: u64) -> u64 {
+        let entries = self.ranges.get(&range).into_iter().flat_map(|log| (log.first..=index).zip(&log.entries));
+        entries.map(|(_, at)| u64::from(at.len).saturating_sub(ENTRY_OVERHEAD as u64)).sum()
+    }
+
+    /// The entries from this range and index on.
+    pub fn live_entries(&self, from: (u64, u64)) -> impl Iterator<Item = LiveEntry> {
+        let all = self.ranges.range(from.0..).flat_map(move |(range, log)| {
+            let skipped = if *range == from.0 { from.1.saturating_sub(log.first) } else { 0 };
+            let entries = (log.first + skipped..).zip(log.entries.iter().skip(skipped as usize));
+            entries.map(|(index, at)| LiveEntry { range: *range, index, location: *at })
         });
         all.filter(|entry| entry.location != HOLE)
     }

@@ -26,7 +26,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::log_store::missing_entry;
 use crate::{Batch, Error, LogChange, LogEntry, LogState, LogStore, Result};
@@ -52,6 +52,8 @@ const READ_GAP_MAX: u64 = 4 << 10;
 const BUFFER_BYTES_KEPT: usize = 4 << 20;
 /// The bytes of entries that a purge copies at a time.
 const MOVE_BYTES: u64 = 1 << 20;
+/// The entries of the index that a purge visits while it keeps appends out.
+const PAGE_ENTRIES: usize = if cfg!(test) { 3 } else { 1024 };
 
 pub struct SegmentedLog {
     directory: Box<dyn Directory>,
@@ -209,11 +211,12 @@ impl SegmentedLog {
     /// Deletes the oldest segments, if few of their entries are live.
     pub fn purge(&self) -> Result<()> {
         let _one_at_a_time = self.purging.lock();
-        let plan = {
+        let candidates = {
             let state = self.state.lock();
             let needed = state.unflushed.front().map_or(state.written, |end| state.written.min(*end));
-            purge::plan(&state.index, state.first_segment()..needed.segment, self.options.segment_bytes)
+            state.first_segment()..needed.segment
         };
+        let plan = purge::plan(|| self.live_entries(), candidates, self.options.segment_bytes);
         let Some(purge::Purge { segments, moves }) = plan else { return Ok(()) };
         let stretch = |entry: &LiveEntry| (entry.location.segment, entry.location.offset / MOVE_BYTES);
         for some in moves.chunk_by(|one, next| stretch(one) == stretch(next)) {
@@ -231,6 +234,19 @@ impl SegmentedLog {
             self.directory.remove(&segment_name(segment))?;
         }
         Ok(())
+    }
+
+    /// Walks the index a page at a time. It may miss entries that are appended meanwhile, but those are in no old segment.
+    fn live_entries(&self) -> impl Iterator<Item = LiveEntry> {
+        let mut from = (0, 0);
+        let pages = std::iter::from_fn(move || {
+            let state = self.state.lock();
+            let page: Vec<LiveEntry> = state.index.live_entries(from).take(PAGE_ENTRIES).collect();
+            MutexGuard::unlock_fair(state);
+            from = page.last().map(|last| (last.range, last.index + 1))?;
+            Some(page)
+        });
+        pages.flatten()
     }
 
     fn move_entries(&self, wanted: &[LiveEntry]) -> Result<()> {
@@ -280,6 +296,10 @@ impl SegmentedLog {
 impl LogStore for SegmentedLog {
     fn state(&self, range: u64) -> Result<LogState> {
         self.state.lock().index.state(range)
+    }
+
+    fn bytes_through(&self, range: u64, index: u64) -> u64 {
+        self.state.lock().index.bytes_through(range, index)
     }
 
     fn entries(&self, range: u64, indexes: Range<u64>, bytes_max: u64) -> Result<Vec<LogEntry>> {

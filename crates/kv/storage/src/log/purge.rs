@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use super::index::{Index, LiveEntry};
+use super::index::LiveEntry;
 
 /// A purge frees at least this many times the bytes that it copies.
 const GAIN_MIN: u64 = 4;
@@ -18,9 +18,16 @@ pub struct Purge {
 }
 
 /// Chooses the longest such run within `candidates`.
-pub fn plan(index: &Index, candidates: Range<u32>, segment_bytes: u64) -> Option<Purge> {
+pub fn plan<I: Iterator<Item = LiveEntry>>(
+    live_entries: impl Fn() -> I,
+    candidates: Range<u32>,
+    segment_bytes: u64,
+) -> Option<Purge> {
+    if candidates.is_empty() {
+        return None;
+    }
     let mut live_bytes = vec![0; candidates.len()];
-    for entry in index.live_entries().filter(|entry| candidates.contains(&entry.location.segment)) {
+    for entry in live_entries().filter(|entry| candidates.contains(&entry.location.segment)) {
         live_bytes[(entry.location.segment - candidates.start) as usize] += u64::from(entry.location.len);
     }
     let (mut copied, mut freed, mut end) = (0, 0, None);
@@ -31,7 +38,7 @@ pub fn plan(index: &Index, candidates: Range<u32>, segment_bytes: u64) -> Option
         }
     }
     let segments = candidates.start..end?;
-    let mut moves: Vec<_> = index.live_entries().filter(|entry| segments.contains(&entry.location.segment)).collect();
+    let mut moves: Vec<_> = live_entries().filter(|entry| segments.contains(&entry.location.segment)).collect();
     moves.sort_unstable_by_key(|entry| entry.location.start());
     Some(Purge { segments, moves })
 }

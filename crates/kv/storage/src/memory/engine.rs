@@ -123,6 +123,10 @@ impl LogStore for Inner {
         self.check_read()?;
         self.log.entries(range, indexes, bytes_max)
     }
+
+    fn bytes_through(&self, range: u64, index: u64) -> u64 {
+        self.log.bytes_through(range, index)
+    }
 }
 
 impl Inner {

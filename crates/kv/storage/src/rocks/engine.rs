@@ -13,13 +13,14 @@ use rocksdb::{
 use super::cursors::Cursors;
 use super::deleted_spans::DeletedSpans;
 use super::directory::StoreDirectory;
+use super::disk_reads::DiskReads;
 use super::legacy::{LegacyLog, LogFamily};
 use super::options::{BEHIND, Backlog, LOG_FAMILY, STALLED, family_name};
 use super::poison::{Poison, disk_error};
+use super::small_files::SMALL_FILES_MAX;
 use super::snapshot::RocksSnapshot;
 use crate::error::WHAT_TO_DO;
 use crate::log::{Position, SegmentedLog};
-use crate::machine::DiskReads;
 use crate::{
     Batch, DiskUsage, Durability, Engine, Error, Family, FreeSpace, LogEntry, LogState, LogStore, Operation, Result,
     SUFFIX_LEN, Snapshot, SortedBatch,
@@ -40,7 +41,9 @@ pub(super) struct Inner {
     pub(super) deleted_spans: Mutex<DeletedSpans>,
     /// Numbers the files that are written for ingestion.
     pub(super) files_written: AtomicU64,
-    disk_reads: DiskReads,
+    /// Held while small files are joined, with `files_written` at the start of that.
+    pub(super) joining: Mutex<u64>,
+    pub(super) disk_reads: DiskReads,
     // Last, so that it is dropped last: the directory is ours until the database is closed.
     pub(super) directory: Mutex<StoreDirectory>,
 }
@@ -74,14 +77,15 @@ impl Engine for RocksEngine {
     fn seek_suffix(&self, prefix: &[u8], suffix: [u8; SUFFIX_LEN]) -> Result<Option<([u8; SUFFIX_LEN], Bytes)>> {
         self.inner.poison.check()?;
         let mut cursor = self.inner.cursors.take(&self.inner)?;
-        let found = cursor.seek(prefix, suffix).map_err(|error| self.inner.poison.read_failed(&error))?;
+        let found = self.inner.disk_reads.watch(|| cursor.seek(prefix, suffix));
+        let found = found.map_err(|error| self.inner.poison.read_failed(&error))?;
         self.inner.cursors.put_back(cursor);
         Ok(found)
     }
 
     fn release_stale(&self) {
         self.inner.cursors.clear();
-        self.inner.disk_reads.sample();
+        self.inner.disk_reads.end_second();
         match &self.inner.log {
             Log::Segments(log) => log.write_mark_back_soon(),
             Log::Legacy(log) => log.synced.write_the_file_back_soon(),
@@ -159,6 +163,7 @@ impl Engine for RocksEngine {
             })?;
         }
         inner.compact_deleted_spans();
+        inner.join_small_files(SMALL_FILES_MAX);
         Ok(())
     }
 
@@ -227,12 +232,29 @@ impl LogStore for Inner {
             Log::Legacy(_) => self.log_family().entries(range, indexes, bytes_max),
         }
     }
+
+    fn bytes_through(&self, range: u64, index: u64) -> u64 {
+        match &self.log {
+            Log::Segments(log) => log.bytes_through(range, index),
+            Log::Legacy(_) => 0,
+        }
+    }
 }
 
 impl Inner {
     pub(super) fn new(db: DB, log: Log, directory: StoreDirectory) -> Inner {
-        let (cursors, poison, deleted_spans, disk_reads, files_written) = Default::default();
-        Inner { cursors, db, log, poison, deleted_spans, disk_reads, files_written, directory: Mutex::new(directory) }
+        let (cursors, poison, deleted_spans, disk_reads, files_written, joining) = Default::default();
+        Inner {
+            cursors,
+            db,
+            log,
+            poison,
+            deleted_spans,
+            disk_reads,
+            files_written,
+            joining,
+            directory: Mutex::new(directory),
+        }
     }
 
     /// Closes the database, and keeps the directory locked.
@@ -306,14 +328,19 @@ impl Inner {
     /// RocksDB's own wait is unreliable for several families, and can return while a flush is running:
     /// `DBImpl::AtomicFlushMemTables` pairs a list with an unordered map (as of 11.8). The log would then be truncated
     /// at entries that a crash can still lose.
+    ///
+    /// Memtables leave the queue in order. Under a steady load it may never be empty, so this counts those that it sees leave.
     fn wait_for_flushes(&self, family: &ColumnFamily) -> Result<()> {
+        let (mut ours, mut previous) = (u64::MAX, 0u64);
         loop {
-            let waiting = self.db.property_int_value_cf(family, rocksdb::properties::NUM_IMMUTABLE_MEM_TABLE);
-            match waiting {
-                Ok(None | Some(0)) => return Ok(()),
-                Ok(Some(_)) => self.check_background()?,
-                Err(error) => return Err(self.poison.write_failed(&error)),
+            let queued = self.db.property_int_value_cf(family, rocksdb::properties::NUM_IMMUTABLE_MEM_TABLE);
+            let queued = queued.map_err(|error| self.poison.write_failed(&error))?.unwrap_or(0);
+            ours = ours.saturating_sub(previous.saturating_sub(queued)).min(queued);
+            if ours == 0 {
+                return Ok(());
             }
+            previous = queued;
+            self.check_background()?;
             #[expect(
                 clippy::disallowed_methods,
                 reason = "RocksDB's threads are being waited for, which live in no other time"

@@ -21,6 +21,7 @@ mod compaction_threads;
 mod cursors;
 mod deleted_spans;
 mod directory;
+mod disk_reads;
 mod engine;
 mod ingest;
 mod legacy;
@@ -28,6 +29,7 @@ mod log_directory;
 mod open;
 mod options;
 mod poison;
+mod small_files;
 mod snapshot;
 
 pub use directory::{Identity, Member, StoreDirectory};

@@ -187,7 +187,8 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
 }
 
 /// RocksDB rewrites each file of the last level whose entries have sequence numbers, as those of an ingested file do. That
-/// would repeat every load, and frees little, because no version is overwritten. The delay is in seconds.
+/// would repeat every load, and frees little, because no version is overwritten. The delay is in seconds. After it, only
+/// the files that `small_files.rs` has not joined are left to rewrite.
 const DELAY_BOTTOMMOST_REWRITES: &str = "bottommost_file_compaction_delay=86400";
 
 /// A file with too many deletions among this many consecutive entries is compacted soon. Frequently updated rows have

@@ -70,7 +70,10 @@ impl Snapshot for RocksSnapshot {
         self.inner.poison.check()?;
         let mut versions = self.versions.lock();
         let cursor = versions.get_or_insert_with(|| self.version_cursor());
-        cursor.seek(prefix, suffix).map_err(|error| self.inner.poison.read_failed(&error))
+        self.inner
+            .disk_reads
+            .watch(|| cursor.seek(prefix, suffix))
+            .map_err(|error| self.inner.poison.read_failed(&error))
     }
 
     fn iter(&self, family: Family, start: &[u8], end: &[u8]) -> Box<dyn Iter + '_> {
@@ -123,11 +126,13 @@ impl RocksIter<'_> {
 
 impl Iter for RocksIter<'_> {
     fn seek(&mut self, key: &[u8]) -> Result<()> {
-        self.position(|cursor| cursor.seek(key))
+        let snapshot = self.snapshot;
+        self.position(|cursor| snapshot.inner.disk_reads.watch(|| cursor.seek(key)))
     }
 
     fn seek_for_prev(&mut self, key: &[u8]) -> Result<()> {
-        self.position(|cursor| cursor.seek_for_prev(key))
+        let snapshot = self.snapshot;
+        self.position(|cursor| snapshot.inner.disk_reads.watch(|| cursor.seek_for_prev(key)))
     }
 
     fn next(&mut self) -> Result<()> {
