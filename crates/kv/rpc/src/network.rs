@@ -99,6 +99,11 @@ pub trait Service: Send + Sync + 'static {
     /// Must not block and not call back into the network.
     fn raft(&self, from: NodeId, envelopes: Vec<RaftEnvelope>);
 
+    /// A future to wait for before these messages are delivered and their stream is read further, if the node is behind.
+    fn raft_capacity(&self, _envelopes: &[RaftEnvelope]) -> Option<BoxFuture<'_, ()>> {
+        None
+    }
+
     /// Called when the link to `to` changes, by transports that can tell. Must not block or call back into the network.
     fn raft_link_changed(&self, _to: NodeId, _health: LinkHealth) {}
 }

@@ -85,7 +85,7 @@ impl Peer for Acceptor {
         self.shared.scheduler.spawn("rpc raft", async move {
             let mut closed = shared.closed();
             while let Some(batch) = next_batch(&mut closed, &mut incoming).await {
-                if let Err(error) = deliver_raft(&shared, peer.peer, batch) {
+                if let Err(error) = deliver_raft(&shared, peer.peer, batch).await {
                     tracing::warn!(peer = %peer.peer, %error, "received a malformed batch");
                     break;
                 }
@@ -217,7 +217,8 @@ async fn send_response(outbox: &Outbox, id: u64, response: &Response, version: u
     }
 }
 
-fn deliver_raft(shared: &Shared, from: NodeId, mut batch: Bytes) -> Result<(), DecodeError> {
+/// While this waits, the flow control of HTTP/2 slows the sender down.
+async fn deliver_raft(shared: &Shared, from: NodeId, mut batch: Bytes) -> Result<(), DecodeError> {
     let mut envelopes = Vec::new();
     while let Some(message) = batch::take_message(&mut batch)? {
         if message.kind != Kind::Raft {
@@ -226,6 +227,9 @@ fn deliver_raft(shared: &Shared, from: NodeId, mut batch: Bytes) -> Result<(), D
         envelopes.push(codec::decode_raft(message.body)?);
     }
     if let Some(service) = shared.service() {
+        if let Some(capacity) = service.raft_capacity(&envelopes) {
+            futures::future::select(capacity, shared.closed()).await;
+        }
         service.raft(from, envelopes);
     }
     Ok(())
