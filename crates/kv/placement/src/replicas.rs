@@ -125,8 +125,10 @@ pub struct Situation<'a> {
 /// Limits that keep rebalancing from crowding out foreground work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// The most replicas that move to one node at a time.
+    /// The most large replicas that move to one node at a time.
     pub arrivals: usize,
+    /// How many small replicas count as one large one.
+    pub small_per_arrival: usize,
     /// The most leader transfers for balancing in one plan.
     pub leader_moves: usize,
     /// The most leader transfers for draining in one plan. It is higher because an operator is waiting.
@@ -137,7 +139,22 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { arrivals: 4, leader_moves: 128, drain_moves: 256, load_margin: 1_000 }
+        Limits { arrivals: 4, small_per_arrival: 32, leader_moves: 128, drain_moves: 256, load_margin: 1_000 }
+    }
+}
+
+/// A replica counts as a small one for each this many bytes.
+const SMALL_BYTES: u64 = 2 << 20;
+
+impl Limits {
+    /// The small replicas that may move to one node at a time.
+    fn small_arrivals(&self) -> usize {
+        self.arrivals * self.small_per_arrival
+    }
+
+    /// As how many small replicas one of this range counts.
+    fn weight(&self, entry: &Entry) -> usize {
+        entry.size_bytes.div_ceil(SMALL_BYTES).clamp(1, self.small_per_arrival as u64) as usize
     }
 }
 

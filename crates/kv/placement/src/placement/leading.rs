@@ -53,6 +53,8 @@ struct State {
     ids: Ids,
     registry: Registry,
     directory: Directory,
+    /// The ranges whose newest descriptor is not persisted yet.
+    unsaved: BTreeSet<RangeId>,
     loads: Loads,
     deadlocks: Deadlocks,
     protections: Protections,
@@ -163,6 +165,7 @@ impl Leading {
             ids,
             registry,
             directory,
+            unsaved: BTreeSet::new(),
             loads: Loads::default(),
             deadlocks: Deadlocks::default(),
             protections: Protections::new(protections.unwrap_or_default()),
@@ -665,15 +668,21 @@ impl Leading {
         if changed.is_empty() {
             return Ok(());
         }
+        self.state.lock().unsaved.extend(changed.iter().map(|descriptor| descriptor.id));
         let _one_at_a_time = self.changing.lock().await;
-        // Write the newest descriptor, which a concurrent report may have replaced.
-        let newest = changed.iter().filter_map(|descriptor| self.range(descriptor.id)).map(|entry| entry.descriptor);
+        // The first of many concurrent callers writes the newest descriptors for all.
+        let unsaved = self.state.lock().unsaved.clone();
+        let newest: Vec<_> = unsaved.into_iter().filter_map(|range| Some(self.range(range)?.descriptor)).collect();
         let cluster_version = shared.cluster_version()?;
         let put = |now: RangeDescriptor| {
             shared.range.put(self.term, Directory::metadata(now.id), codec::encode_record(&now, cluster_version))
         };
         // All in one round, because a heartbeat that waited for thousands of sequential writes would time out.
-        futures::future::join_all(newest.map(put)).await.into_iter().collect()
+        futures::future::join_all(newest.clone().into_iter().map(put)).await.into_iter().collect::<KvResult<()>>()?;
+        let saved: BTreeMap<RangeId, RangeDescriptor> = newest.into_iter().map(|saved| (saved.id, saved)).collect();
+        let State { unsaved, directory, .. } = &mut *self.state.lock();
+        unsaved.retain(|range| directory.get(*range).is_some_and(|entry| saved.get(range) != Some(&entry.descriptor)));
+        Ok(())
     }
 }
 

@@ -42,7 +42,7 @@ pub(super) struct Seat {
     pub leaders: usize,
     /// The keys per second of its leaders.
     pub load: u64,
-    /// Learners that have not caught up.
+    /// The weight of the learners that have not caught up.
     pub arriving: usize,
 }
 
@@ -104,7 +104,7 @@ impl<'a> NodeModel<'a> {
                 seat.replicas += 1;
                 seat.bytes += entry.size_bytes;
                 let arrives = replica.role == ReplicaRole::Learner && !entry.caught_up.contains(&replica.replica);
-                seat.arriving += usize::from(arrives);
+                seat.arriving += usize::from(arrives) * self.situation.limits.weight(entry);
             }
             let load = self.load(entry);
             if let Some(seat) = entry.leader.and_then(|(_, node)| self.seats.get_mut(&node)) {
@@ -125,7 +125,7 @@ impl<'a> NodeModel<'a> {
                 if let Some(seat) = self.seats.get_mut(node) {
                     seat.replicas += 1;
                     seat.bytes += entry.size_bytes;
-                    seat.arriving += 1;
+                    seat.arriving += self.situation.limits.weight(entry);
                 }
             }
             Action::Change { remove, .. } => {
@@ -188,7 +188,7 @@ impl<'a> NodeModel<'a> {
     pub fn is_open(&self, node: NodeId) -> bool {
         self.seats
             .get(&node)
-            .is_some_and(|seat| seat.takes_replicas() && seat.arriving < self.situation.limits.arrivals)
+            .is_some_and(|seat| seat.takes_replicas() && seat.arriving < self.situation.limits.small_arrivals())
     }
 
     /// How much the balance improves without one replica of that size on this node: the slope of the sum that

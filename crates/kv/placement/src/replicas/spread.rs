@@ -149,7 +149,8 @@ impl<'a> NodeModel<'a> {
                 by_node.entry(replica.node).or_default().push(entry);
             }
         }
-        let moves_max = self.seats.len() * self.situation.limits.arrivals;
+        let limits = self.situation.limits;
+        let moves_max = (self.seats.len() * limits.arrivals).max(limits.small_arrivals());
         let mut hopeless = BTreeSet::new();
         for _ in 0..moves_max {
             let Some((entry, from, to)) = self.best_move(&by_node, busy, &mut hopeless) else { return };

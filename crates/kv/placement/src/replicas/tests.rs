@@ -609,6 +609,7 @@ fn a_move_under_way_is_not_made_again() {
     let mut cluster = Cluster::new(3, 40);
     cluster.settle();
     cluster.grow(1);
+    cluster.limits.small_per_arrival = 1;
     let mut begun = 0;
     for _round in 0..20 {
         let decisions = cluster.plan();
@@ -702,13 +703,24 @@ fn zones_that_join_get_a_replica_of_each_range_and_nothing_moves_twice() {
 }
 
 #[test]
+fn many_small_replicas_move_at_a_time_and_few_large_ones() {
+    for (bytes, expected) in [(0, 128), (8 << 20, 32), (500 << 20, 4)] {
+        let mut cluster = Cluster::empty(2);
+        for _ in 0..200 {
+            cluster.add_range(&[1], bytes);
+        }
+        assert_eq!(cluster.plan().len(), expected);
+    }
+}
+
+#[test]
 fn a_move_waits_for_a_better_node_that_is_busy() {
     let mut cluster = Cluster::empty(0);
     cluster.grow_at("zone=a", 3);
     cluster.grow_at("zone=b", 1);
     cluster.add_range(&[1], 0);
     cluster.add_range(&[1], 0);
-    cluster.limits.arrivals = 1;
+    (cluster.limits.arrivals, cluster.limits.small_per_arrival) = (1, 1);
     let decided: Vec<String> = cluster.plan().iter().map(ToString::to_string).collect();
     assert_eq!(decided, ["r1: add a learner on n4, because it has 1 of 3 replicas"]);
     cluster.unheard.insert(NodeId(4));
@@ -778,7 +790,7 @@ fn a_large_cluster_settles_in_its_localities() {
         (dice >> 33) % sides
     };
     let mut cluster = Cluster::empty(0);
-    cluster.limits = Limits { arrivals: 50, leader_moves: 2_000, ..Limits::default() };
+    cluster.limits = Limits { arrivals: 50, small_per_arrival: 1, leader_moves: 2_000, ..Limits::default() };
     for region in ["eu", "us", "ap"] {
         for zone in ["a", "b"] {
             cluster.grow_at(&format!("region={region},zone={zone}"), 20);
@@ -836,7 +848,7 @@ fn converge(scale: u64) {
         (dice >> 33) % sides
     };
     let mut cluster = Cluster::empty(nodes);
-    cluster.limits = Limits { arrivals: 50, leader_moves: 2_000, ..Limits::default() };
+    cluster.limits = Limits { arrivals: 50, small_per_arrival: 1, leader_moves: 2_000, ..Limits::default() };
     for _ in 0..ranges {
         let first = roll(nodes);
         let holders = [first, first + 1 + roll(6 * scale), first + 7 * scale + roll(6 * scale)];
