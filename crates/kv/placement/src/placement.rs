@@ -117,6 +117,10 @@ impl Placement {
         &self.0.timestamps
     }
 
+    pub fn peers(&self) -> &Peers {
+        &self.0.peers
+    }
+
     pub fn leader(&self) -> &LeaderClient {
         &self.0.leader
     }

@@ -23,6 +23,7 @@ use rpc::cluster::Versions;
 /// | 7 | fragments that read one hash partition, and the tasks of shuffles (`proto/shuffle.proto`) |
 /// | 7 | compressed runs in the Raft log |
 /// | 8 | the request that lets a wait bypass its lock queue |
+/// | 8 | a commit over several ranges expires early if no node claims it |
 /// | 8 | implicit locks: their requests, and insert intentions in a transferred lock table |
 /// | 8 | settings and statistics in the catalog layers of backups |
 /// | 8 | change feeds that skip rows, compress, or log in with a certificate or a token |

@@ -46,6 +46,9 @@ impl ClusterAccess for Around {
     fn implicit_locks(&self, _: NodeId, _: TxnId, _: Vec<Key>) -> BoxFuture<'_, KvResult<Option<Vec<Key>>>> {
         Box::pin(async move { unreachable!("no insert intentions") })
     }
+    fn has_coordinator(&self, _: TxnId) -> BoxFuture<'_, bool> {
+        Box::pin(async move { unreachable!("no intents") })
+    }
     fn may_hold_locks(&self, _: NodeId, _: TxnId) -> BoxFuture<'_, KvResult<bool>> {
         Box::pin(async move { Ok(true) })
     }

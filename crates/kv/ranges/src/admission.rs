@@ -4,18 +4,26 @@
 //! every other commit, and an engine that cannot flush fast enough stalls all writers. So only a few large entries are
 //! admitted at a time, and fewer while the engine is behind.
 //!
+//! A range whose followers are stalled must not stop the others. So an entry passes the node's turn on if it is not applied soon,
+//! and keeps only that of its range.
+//!
 //! Only the leader's engine is checked. Followers slow a load down by acknowledging late.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use env::Env;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Entries from this size on are large.
 const LARGE_BYTES: usize = 64 << 10;
-/// The most bytes of large entries between proposal and apply on one node.
+/// The most bytes of large entries between proposal and apply: in one range, and on a node without the overdue ones.
 const IN_FLIGHT_BYTES: usize = 2 << 20;
+/// The same on a node, with the overdue ones.
+const UNAPPLIED_BYTES: usize = 16 * IN_FLIGHT_BYTES;
+const OVERDUE_AFTER: Duration = Duration::from_millis(500);
+/// The most threads that read ahead for requests. A disk gains nothing from more, and flushes need threads too.
+const PREFETCHES_MAX: usize = 128;
 /// The longest wait for the engine. A request that times out is sent again, which would add to the load.
 const TIMEOUT: Duration = Duration::from_millis(250);
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
@@ -24,30 +32,67 @@ const PREPARED_RUNS_MAX: usize = 4;
 
 pub struct Admission {
     in_flight: Semaphore,
+    unapplied: Semaphore,
     prepared_runs: Arc<Semaphore>,
+    prefetches: Arc<Semaphore>,
+}
+
+/// The limit of one range.
+#[derive(Debug)]
+pub struct RangeAdmission(Semaphore);
+
+impl Default for RangeAdmission {
+    fn default() -> RangeAdmission {
+        RangeAdmission(Semaphore::new(IN_FLIGHT_BYTES))
+    }
 }
 
 impl Default for Admission {
     fn default() -> Admission {
         Admission {
             in_flight: Semaphore::new(IN_FLIGHT_BYTES),
+            unapplied: Semaphore::new(UNAPPLIED_BYTES),
+            prefetches: Arc::new(Semaphore::new(PREFETCHES_MAX)),
             prepared_runs: Arc::new(Semaphore::new(PREPARED_RUNS_MAX)),
         }
     }
 }
 
 impl Admission {
-    /// Waits until an entry of `bytes` is admitted. The caller keeps the permit until the entry is applied.
-    pub async fn admit(&self, env: &Env, bytes: usize, is_behind: impl Fn() -> bool) -> Option<SemaphorePermit<'_>> {
+    /// Runs `proposal`, which ends when its entry of `bytes` is applied, once that is admitted.
+    pub async fn admit<T>(
+        &self,
+        env: &Env,
+        range: &RangeAdmission,
+        bytes: usize,
+        is_behind: impl Fn() -> bool,
+        mut proposal: impl Future<Output = T> + Unpin,
+    ) -> T {
         if bytes < LARGE_BYTES {
-            return None;
+            return proposal.await;
         }
-        let turn = self.in_flight.acquire_many(bytes.min(IN_FLIGHT_BYTES) as u32).await.expect("it is never closed");
+        let permits = bytes.min(IN_FLIGHT_BYTES) as u32;
+        let _in_range = range.0.acquire_many(permits).await;
+        let _unapplied = self.unapplied.acquire_many(permits).await;
+        let turn = self.in_flight.acquire_many(permits).await;
         let until = env.now() + TIMEOUT;
         while is_behind() && env.now() < until {
             env.sleep(CHECK_INTERVAL).await;
         }
-        Some(turn)
+        // If this node's own engine is the cause, further entries would only add to it.
+        loop {
+            match env.timeout(OVERDUE_AFTER, &mut proposal).await {
+                Some(outcome) => return outcome,
+                None if is_behind() => {}
+                None => break,
+            }
+        }
+        drop(turn);
+        proposal.await
+    }
+
+    pub async fn admit_prefetch(&self) -> OwnedSemaphorePermit {
+        self.prefetches.clone().acquire_owned().await.expect("it is never closed")
     }
 
     pub fn may_prepare_run(&self) -> Option<OwnedSemaphorePermit> {
@@ -57,27 +102,32 @@ impl Admission {
 
 #[cfg(test)]
 mod tests {
+    use std::future::{pending, ready};
+
     use futures::FutureExt;
 
     use super::*;
 
-    #[tokio::test]
-    async fn large_entries_take_turns_and_small_ones_pass() {
+    #[tokio::test(start_paused = true)]
+    async fn large_entries_take_turns_and_a_stalled_range_holds_up_only_itself() {
         let (env, admission) = (Env::os(), Admission::default());
-        let at_once = |bytes| admission.admit(&env, bytes, || false).now_or_never();
-        let huge = at_once(10 * IN_FLIGHT_BYTES).expect("it goes in alone");
-        assert!(at_once(LARGE_BYTES).is_none());
-        assert!(at_once(LARGE_BYTES - 1).is_some());
+        let (stalled, other) = (RangeAdmission::default(), RangeAdmission::default());
+        let passes = |range, bytes| admission.admit(&env, range, bytes, || false, ready(())).now_or_never().is_some();
+        let mut huge = Box::pin(admission.admit(&env, &stalled, 10 * IN_FLIGHT_BYTES, || false, pending::<()>()));
+        assert!(huge.as_mut().now_or_never().is_none());
+        assert_eq!([passes(&other, LARGE_BYTES), passes(&stalled, LARGE_BYTES - 1)], [false, true]);
+        env.timeout(2 * OVERDUE_AFTER, huge.as_mut()).await;
+        assert_eq!([passes(&other, LARGE_BYTES), passes(&stalled, LARGE_BYTES)], [true, false]);
         drop(huge);
-        assert!(at_once(LARGE_BYTES).is_some());
+        assert!(passes(&stalled, LARGE_BYTES));
     }
 
     #[tokio::test]
     async fn an_engine_that_is_behind_delays_large_entries_for_a_while() {
-        let (env, admission) = (Env::os(), Admission::default());
-        assert!(admission.admit(&env, 100, || true).now_or_never().is_some());
+        let (env, admission, range) = (Env::os(), Admission::default(), RangeAdmission::default());
+        assert!(admission.admit(&env, &range, 100, || true, ready(())).now_or_never().is_some());
         let began = env.now();
-        let _turn = admission.admit(&env, LARGE_BYTES, || true).await;
+        admission.admit(&env, &range, LARGE_BYTES, || true, ready(())).await;
         assert!(env.now().since(began) >= TIMEOUT);
     }
 }

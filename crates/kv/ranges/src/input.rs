@@ -57,6 +57,10 @@ pub enum Input {
         applied: Vec<(RangeId, u64)>,
         outcome: storage::Result<()>,
     },
+    /// Flushes the engine, and truncates the logs as on a low disk.
+    FreeLogs(oneshot::Sender<()>),
+    /// Another thread has released `Shared::ingesting`.
+    Ingested,
     Installed {
         range: RangeId,
         outcome: storage::Result<Box<Installing>>,
@@ -67,7 +71,6 @@ pub enum Input {
         from: ReplicaId,
         id: u64,
         accept: Box<RaftMessage>,
-        outcome: storage::Result<()>,
     },
     SnapshotSent {
         range: RangeId,

@@ -39,6 +39,7 @@ pub mod consensus;
 mod disk_space;
 mod evaluate;
 pub mod format;
+mod inflow;
 mod input;
 mod log_loop;
 mod metrics;

@@ -5,7 +5,7 @@ use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::range::RangeDescriptor;
 use rpc::{Lane, RaftEnvelope};
 
-use crate::consensus::{RaftMessage, Vote, decode_message, decode_vote, encode_message, is_append};
+use crate::consensus::{RaftMessage, Vote, decode_message, decode_vote, encode_message, is_append, is_encoded_append};
 use crate::format::codec::{Malformed, Reader, Result, put_bytes, put_descriptor, put_varint};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -155,6 +155,11 @@ impl PeerMessage {
         reader.end()?;
         Ok(message)
     }
+}
+
+/// True for an encoded append or chunk, which never travels in [`Lane::Control`].
+pub fn carries_data(message: &[u8]) -> bool {
+    message.starts_with(&[CHUNK]) || message.strip_prefix(&[RAFT]).is_some_and(is_encoded_append)
 }
 
 /// The vote that an encoded message implies, for the simulator's invariant checks.

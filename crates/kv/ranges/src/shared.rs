@@ -14,7 +14,7 @@ use parking_lot::{Mutex, RwLock};
 use rpc::cluster::TimestampReply;
 use rpc::range::{RangeBody, RangeDescriptor, RangeResponse};
 use rpc::{BoxFuture, KvError, KvResult, Network};
-use storage::Engine;
+use storage::{Engine, SortedBatch};
 use tokio::sync::{mpsc, watch};
 
 use crate::admission::Admission;
@@ -23,6 +23,7 @@ use crate::committed::Committed;
 use crate::consensus::Timing;
 use crate::disk_space::DiskSpace;
 use crate::format::state::{self, Identity};
+use crate::inflow::Inflow;
 use crate::input::Input;
 use crate::metrics::StoreMetrics;
 use crate::replica::Replica;
@@ -47,6 +48,9 @@ pub trait ClusterAccess: Send + Sync + 'static {
 
     /// Asks `node` whether its transaction `txn` is still open and may hold locks. Fails if the node does not respond.
     fn may_hold_locks(&self, node: NodeId, txn: TxnId) -> BoxFuture<'_, KvResult<bool>>;
+
+    /// Asks all nodes whether one of them is committing `txn`. It stays pending while none is and a live one does not respond.
+    fn has_coordinator(&self, txn: TxnId) -> BoxFuture<'_, bool>;
 
     /// Sends `node` a [`ClusterRequest::ImplicitLocks`](rpc::cluster::ClusterRequest::ImplicitLocks).
     fn implicit_locks(&self, node: NodeId, txn: TxnId, keys: Vec<Key>) -> BoxFuture<'_, KvResult<Option<Vec<Key>>>>;
@@ -79,10 +83,11 @@ pub struct Shared {
     pub(crate) column_cache: ColumnCache,
     /// The term in which this node leads the system range. The channel exists even without a local replica.
     pub system_term: Arc<watch::Sender<Option<u64>>>,
-    /// The time of the log loop's last tick, or the start of its running sync. `None` after the loop has ended.
+    /// The time of the log loop's last tick, or the start of its running disk write. `None` after the loop has ended.
     pub moved_at: Mutex<Option<Mono>>,
-    /// The count of peer messages in the loop's inbox.
-    pub messages_waiting: AtomicUsize,
+    pub inflow: Inflow,
+    /// RocksDB blocks all writes while it ingests a file, and syncs meanwhile. The log loop applies only if it gets this at once.
+    pub ingesting: Mutex<()>,
     /// See [`Store::replicas_catching_up`].
     pub replicas_catching_up: AtomicUsize,
     cluster_version: AtomicU32,
@@ -126,7 +131,8 @@ impl Shared {
             column_cache: ColumnCache::default(),
             system_term: Arc::new(watch::Sender::new(None)),
             moved_at: Mutex::new(Some(started_at)),
-            messages_waiting: AtomicUsize::new(0),
+            inflow: Inflow::default(),
+            ingesting: Mutex::default(),
             replicas_catching_up: AtomicUsize::new(0),
             cluster_version: AtomicU32::new(0),
             metrics,
@@ -165,6 +171,17 @@ impl Shared {
 
     pub fn send(&self, input: Input) -> KvResult<()> {
         self.inbox.send(input).map_err(|_| stopping())
+    }
+
+    /// Ingests versions. It may block, but never the log loop.
+    pub(crate) fn ingest(&self, versions: SortedBatch) -> storage::Result<()> {
+        let versions = self.engine.prepare(versions);
+        let outcome = {
+            let _exclusive = self.ingesting.lock();
+            self.engine.ingest(&versions)
+        };
+        let _stopped = self.inbox.send(Input::Ingested);
+        outcome
     }
 
     /// Reports a damaged replica. The log loop quarantines it if the range has a quorum without it.

@@ -544,3 +544,26 @@ async fn the_locks_of_a_failed_statement_can_be_released() {
     assert!(takes("b", LockMode::NoKeyUpdate).await);
     assert!(!takes("b", LockMode::Update).await, "what it had before, it has");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_intents_of_a_short_commit_expire_as_soon_as_no_node_claims_it() {
+    let cluster = Cluster::new(1, 1, |knobs| knobs.txn_expiry = Duration::from_secs(600));
+    cluster.bootstrap(1).await;
+    cluster.store(1).learn_cluster_version(keyspace::cluster_version::V8);
+    let client = cluster.client();
+    let read =
+        async |key: &str| tokio::time::timeout(Duration::from_secs(1), client.get(key)).await.ok().map(Result::unwrap);
+    // Without a record, staged, and with the record of a long commit.
+    for (key, stage, expected) in
+        [("a", None, Some(None)), ("b", Some(&["b"][..]), Some(Some("1".to_owned()))), ("c", None, None)]
+    {
+        let txn = client.0.txn();
+        client.prewrite(writes(txn, txn.start(), &[(key, Some("1"))]), key, stage).await.unwrap();
+        if expected.is_none() {
+            client.record(txn, key, RecordOp::Heartbeat).await.unwrap();
+        }
+        assert_eq!(read(key).await, None, "its coordinator is alive");
+        cluster.world.gone.lock().insert(txn);
+        assert_eq!(read(key).await, expected);
+    }
+}

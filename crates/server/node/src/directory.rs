@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use env::Env;
+use env::{Env, POLL_INTERVAL};
+use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Key, NodeId, RangeId, TxnId};
 use parking_lot::RwLock;
 use placement::Placement;
@@ -90,6 +91,20 @@ impl ClusterAccess for StoreClusterAccess {
         })
     }
 
+    fn has_coordinator(&self, txn: TxnId) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let Ok(clients) = self.clients() else { return true };
+            if clients.txn.may_hold_locks(txn) {
+                return true;
+            }
+            let mut claims = FuturesUnordered::new();
+            for info in clients.placement.peers().list() {
+                claims.extend(info.live.then(|| clients.claims(info.node, txn)));
+            }
+            claims.any(std::future::ready).await
+        })
+    }
+
     fn implicit_locks(&self, node: NodeId, txn: TxnId, keys: Vec<Key>) -> BoxFuture<'_, KvResult<Option<Vec<Key>>>> {
         Box::pin(async move {
             match self.clients()?.ask_gateway(node, ClusterRequest::ImplicitLocks { txn, keys }).await {
@@ -101,6 +116,16 @@ impl ClusterAccess for StoreClusterAccess {
 }
 
 impl Clients {
+    /// Asks until the node responds.
+    async fn claims(&self, node: NodeId, txn: TxnId) -> bool {
+        loop {
+            match self.ask_gateway(node, ClusterRequest::MayHoldLocks { txn }).await {
+                Some(ClusterReply::MayHoldLocks { may }) => return may,
+                _ => self.env.sleep(POLL_INTERVAL).await,
+            }
+        }
+    }
+
     async fn ask_gateway(&self, node: NodeId, request: ClusterRequest) -> Option<ClusterReply> {
         let call = self.network.call(node, Request::Cluster(request));
         match self.env.timeout(self.env.knobs().rpc_timeout, call).await {

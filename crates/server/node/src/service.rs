@@ -94,6 +94,10 @@ impl Service for NodeService {
         }
     }
 
+    fn raft_capacity(&self, envelopes: &[RaftEnvelope]) -> Option<BoxFuture<'_, ()>> {
+        self.member.get()?.store.raft_capacity(envelopes)
+    }
+
     fn raft_link_changed(&self, to: NodeId, health: LinkHealth) {
         if let Some(member) = self.member.get() {
             member.store.raft_link_changed(to, health);

@@ -1,6 +1,7 @@
 //! The `raft` crate's storage interface, implemented over [`storage::RaftLog`].
 //!
-//! Entries stay in memory from append to apply, so raft reads from disk only for a lagging follower.
+//! Entries stay in memory from append to apply, so raft reads from disk only after a restart. The caller reads the
+//! entries for a lagging follower (`backfill.rs`).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -34,8 +35,10 @@ pub struct LogStorage {
     /// False while the node is sending as many snapshots as it may.
     snapshots_allowed: bool,
     outgoing: Mutex<Vec<Outgoing>>,
-    /// False if raft must not read entries from disk in order to send them.
-    backfill_allowed: bool,
+    /// True if raft must not read entries from disk in order to send them.
+    is_backfill_paced: bool,
+    /// The result of its next attempt.
+    fetched: Mutex<Option<storage::Result<Vec<LogEntry>>>>,
     backfill_wanted: AtomicBool,
 }
 
@@ -48,7 +51,8 @@ impl LogStorage {
             applied,
             snapshots_allowed: true,
             outgoing: Mutex::default(),
-            backfill_allowed: true,
+            is_backfill_paced: false,
+            fetched: Mutex::default(),
             backfill_wanted: AtomicBool::new(false),
         }
     }
@@ -78,8 +82,12 @@ impl LogStorage {
         self.snapshots_allowed = allowed;
     }
 
-    pub fn allow_backfill(&mut self, allowed: bool) {
-        self.backfill_allowed = allowed;
+    pub fn pace_backfill(&mut self) {
+        self.is_backfill_paced = true;
+    }
+
+    pub fn set_fetched(&mut self, entries: Option<storage::Result<Vec<LogEntry>>>) {
+        *self.fetched.get_mut() = entries;
     }
 
     /// True if raft was refused entries since the last call.
@@ -123,11 +131,16 @@ impl Storage for LogStorage {
         if high > self.log.last_index() + 1 {
             return Err(StorageError::Unavailable.into());
         }
-        if !self.backfill_allowed && context.can_async() && self.log.must_be_read(low) {
-            self.backfill_wanted.store(true, Ordering::Relaxed);
-            return Err(StorageError::LogTemporarilyUnavailable.into());
-        }
-        let entries = self.log.entries(low..high, max_size.into().unwrap_or(u64::MAX)).map_err(other)?;
+        let entries = if self.is_backfill_paced && context.can_async() && self.log.must_be_read(low) {
+            let Some(fetched) = self.fetched.lock().take() else {
+                self.backfill_wanted.store(true, Ordering::Relaxed);
+                return Err(StorageError::LogTemporarilyUnavailable.into());
+            };
+            fetched
+        } else {
+            self.log.entries(low..high, max_size.into().unwrap_or(u64::MAX))
+        };
+        let entries = entries.map_err(other)?;
         entries.into_iter().map(from_log).collect()
     }
 

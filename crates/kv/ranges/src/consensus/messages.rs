@@ -5,6 +5,8 @@ use raft::prelude::{ConfChangeV2, Message, MessageType};
 use raft_prost::{DecodeError, Message as _};
 
 const VERSION: u8 = 1;
+/// The tag of a message's first field.
+const TYPE: u8 = 1 << 3;
 
 pub type RaftMessage = Message;
 
@@ -43,13 +45,16 @@ pub fn vote_in(message: &Message) -> Option<Vote> {
 
 /// Like [`vote_in`] for an encoded message. It checks the type in the first field, so that appends are not decoded.
 pub fn decode_vote(bytes: &[u8]) -> Option<Vote> {
-    const TYPE: u8 = 1 << 3;
     let [VERSION, TYPE, kind, ..] = *bytes else { return None };
     let kinds = [MessageType::MsgRequestVote, MessageType::MsgRequestVoteResponse];
     if !kinds.iter().any(|known| *known as i32 == i32::from(kind)) {
         return None;
     }
     decode_message(bytes).ok().and_then(|message| vote_in(&message))
+}
+
+pub fn is_encoded_append(bytes: &[u8]) -> bool {
+    bytes.starts_with(&[VERSION, TYPE, MessageType::MsgAppend as u8])
 }
 
 /// Removes the news of the commit index from a message, which is safe because a later message repeats it.

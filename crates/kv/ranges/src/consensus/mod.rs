@@ -21,6 +21,7 @@
 
 mod backfill;
 mod log;
+mod logger;
 mod messages;
 mod refusal;
 
@@ -40,10 +41,12 @@ use storage::{Batch, Engine, RaftLog};
 use thiserror::Error;
 
 use crate::format::state::{INITIAL_INDEX, INITIAL_TERM, Members};
-pub use backfill::SentEntries;
+pub use backfill::{SentEntries, WantedEntries};
 use log::{LogStorage, decode_hard_state, encode_hard_state, from_conf_state};
 pub use log::{Outgoing, command_in};
-pub use messages::{RaftMessage, Vote, decode_message, decode_vote, encode_message, vote_in, withhold_commit};
+pub use messages::{
+    RaftMessage, Vote, decode_message, decode_vote, encode_message, is_encoded_append, vote_in, withhold_commit,
+};
 use refusal::Refusal;
 
 /// Why a replica is quarantined. It keeps its state for inspection and no longer takes part in its range.
@@ -273,7 +276,7 @@ impl Consensus {
         let mut log = log;
         log.set_hard_state(encode_hard_state(&hard_state), &mut Batch::new());
         let storage = LogStorage::new(engine, log, members, applied);
-        let logger = slog::Logger::root(slog::Discard, slog::o!());
+        let logger = logger::logger(storage.log().range());
         let config = Config { applied, ..config };
         let raft = guarded(|| RawNode::new(&config, storage, &logger))?
             .map_err(|error| Defect::Unreadable(error.to_string()))?;

@@ -3,6 +3,8 @@
 //! Each range takes the steps of a one-range commit, and all finish one step before any begins the next. The keys are
 //! registered as in flight in all ranges or in none, so a commit that waits holds only locks.
 
+use std::pin::pin;
+
 use env::{hesitate, probe};
 use keyspace::Timestamp;
 use rpc::range::{ColocatedPart, ColocatedRequest, Writes};
@@ -128,16 +130,18 @@ async fn propose(first: &Evaluation<'_>, parts: &[Part<'_>], registered: Vec<Reg
     }
     let (shared, bytes) = (first.shared, proposals.iter().map(|proposal| proposal.encoded.len()).sum());
     hesitate!(&shared.env, "hesitated_before_proposing", 0.002);
-    let _turn = shared.admission.admit(&shared.env, bytes, || shared.engine.is_behind()).await;
-    shared.send(Input::ProposeTogether(proposals)).map_err(refused)?;
-    for (range, outcome) in outcomes {
-        match outcome.await {
-            Ok(Ok(())) => {}
-            Ok(Err(KvError::Refused { why })) => return Err(refused(why)),
-            Ok(Err(_)) | Err(_) => return Err(KvError::Ambiguous { range }),
+    let proposal = pin!(async move {
+        shared.send(Input::ProposeTogether(proposals)).map_err(refused)?;
+        for (range, outcome) in outcomes {
+            match outcome.await {
+                Ok(Ok(())) => {}
+                Ok(Err(KvError::Refused { why })) => return Err(refused(why)),
+                Ok(Err(_)) | Err(_) => return Err(KvError::Ambiguous { range }),
+            }
         }
-    }
-    Ok(())
+        Ok(())
+    });
+    first.when_admitted(bytes, proposal).await
 }
 
 fn refused(why: impl ToString) -> KvError {

@@ -1,5 +1,6 @@
 //! The steps that all kinds of requests share: admission, finding conflicting writers, confirming leadership, proposing.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -233,9 +234,14 @@ impl<'a> Evaluation<'a> {
         }
         hesitate!(&self.shared.env, "hesitated_before_proposing", 0.002);
         let encoded = self.encode_writes(ticket, writes, &mut held)?;
-        let shared = self.shared;
-        let _turn = shared.admission.admit(&shared.env, encoded.len(), || shared.engine.is_behind()).await;
-        self.send_proposal(ticket, encoded, held, Input::Propose).await
+        let bytes = encoded.len();
+        self.when_admitted(bytes, pin!(self.send_proposal(ticket, encoded, held, Input::Propose))).await
+    }
+
+    /// Runs the proposal of an entry of `bytes` under [admission control](crate::admission).
+    pub async fn when_admitted<T>(&self, bytes: usize, proposal: impl Future<Output = T> + Unpin) -> T {
+        let Shared { admission, env, engine, .. } = &**self.shared;
+        admission.admit(env, &self.replica.admission, bytes, || engine.is_behind(), proposal).await
     }
 
     /// The command for `writes`. From now on, and while `held` lives, scans do not take their keys for absent.

@@ -25,7 +25,7 @@ pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The wait after which a holder is first noted. Most waits are shorter.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 /// How long a holder's node may be silent, as long as a leader before it is replaced.
-const SILENCE_MAX: Duration = Duration::from_millis(600);
+pub(super) const SILENCE_MAX: Duration = Duration::from_millis(600);
 /// The pause before a node that could not be reached is asked again.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// How long a non-blocking request (NOWAIT, SKIP LOCKED) waits for something that is normally quick: a commit decision,

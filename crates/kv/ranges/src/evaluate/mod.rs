@@ -142,6 +142,7 @@ fn note_load(request: &Evaluation<'_>, body: &RangeBody) {
 }
 
 async fn dispatch(request: Evaluation<'_>, body: RangeBody) -> RangeResponse {
+    prefetch::prefetch_checks(&request, &body).await;
     match body {
         RangeBody::Read(read) => read::read(&request, read).await.map(RangeReply::Read),
         RangeBody::LockRow(read) => point::lock_row(&request, read).await,

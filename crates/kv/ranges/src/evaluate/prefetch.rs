@@ -1,13 +1,13 @@
-//! Loads what reads need on a thread that may block.
+//! Loads what reads and commit checks need on a thread that may block.
 //!
 //! Evaluation reads the engine synchronously, on a worker of the runtime. A worker that waits for the disk serves no other
 //! session, and a node would have only as many disk reads in flight as it has cores. And a scan that runs in a single task, like
 //! that of an UPDATE, would spend half of its time on loading rows while other cores are idle.
 
 use env::buggify;
-use keyspace::{Span, Timestamp};
+use keyspace::{Key, Span, Timestamp};
 use mvcc::{Limits, Row, Visit};
-use rpc::range::{ReadOp, ReadRequest};
+use rpc::range::{RangeBody, ReadOp, ReadRequest, RefreshRequest, ScanOp, Writes};
 use storage::{Engine, Latest, Snapshot};
 
 use super::Evaluation;
@@ -24,8 +24,8 @@ const LEAVES_AHEAD: usize = 512;
 
 /// Loads the blocks of a read, while the data does not fit into memory.
 pub async fn prefetch(request: &Evaluation<'_>, read: &ReadRequest) {
-    let (engine, env) = (&request.shared.engine, &request.shared.env);
-    if !engine.reads_from_disk() && !buggify!(env, "reads_from_disk", 0.01) {
+    let engine = &request.shared.engine;
+    if !reads_from_disk(request) {
         return;
     }
     let is_cached = |op: &ReadOp| matches!(op, ReadOp::Get { key, .. } if engine.has_cached(key));
@@ -33,8 +33,62 @@ pub async fn prefetch(request: &Evaluation<'_>, read: &ReadRequest) {
     if missing.is_empty() {
         return;
     }
-    let (engine, at) = (engine.clone(), read.at);
-    let _evaluation_reports_errors = env.blocking(move || load(&*engine, &missing, at)).await;
+    let at = read.at;
+    load_elsewhere(request, move |engine| load(engine, &missing, at)).await;
+}
+
+/// Like [`prefetch`] for the versions that a commit, a refresh or a recovery checks.
+pub async fn prefetch_checks(request: &Evaluation<'_>, body: &RangeBody) {
+    if !reads_from_disk(request) || request.replica.leadership.ticket().is_none() {
+        return;
+    }
+    let mut keys: Vec<Key> = match body {
+        RangeBody::CommitOneRange(commit) => checked_keys(&commit.writes),
+        RangeBody::Prewrite(prewrite) => checked_keys(&prewrite.writes),
+        RangeBody::CommitColocated(commit) => commit.parts.iter().flat_map(|part| checked_keys(&part.writes)).collect(),
+        RangeBody::CheckKeys(check) => check.keys.clone(),
+        RangeBody::Refresh(refresh) => return prefetch_refresh(request, refresh).await,
+        _ => return,
+    };
+    keys.retain(|key| !request.shared.engine.has_cached(key));
+    if !keys.is_empty() {
+        load_elsewhere(request, move |engine| {
+            let latest = Latest::new(engine);
+            keys.iter().try_for_each(|key| mvcc::newest(&latest, key).map(drop))
+        })
+        .await;
+    }
+}
+
+fn checked_keys(writes: &Writes) -> Vec<Key> {
+    let written = writes.mutations.iter().map(|mutation| mutation.key.clone());
+    written.chain(writes.locked.iter().map(|locked| locked.key.clone())).collect()
+}
+
+async fn prefetch_refresh(request: &Evaluation<'_>, refresh: &RefreshRequest) {
+    let (from, to) = (refresh.from, refresh.to);
+    if request.replica.recent_writes.changed_in(&refresh.spans, from, to).is_none() {
+        let scan =
+            |span: &Span| ReadOp::Scan(ScanOp { span: span.clone(), reverse: false, rows_max: 0, program: None });
+        let scans: Vec<ReadOp> = refresh.spans.iter().map(scan).collect();
+        load_elsewhere(request, move |engine| load(engine, &scans, to)).await;
+    }
+}
+
+fn reads_from_disk(request: &Evaluation<'_>) -> bool {
+    request.shared.engine.reads_from_disk() || buggify!(&request.shared.env, "reads_from_disk", 0.01)
+}
+
+async fn load_elsewhere(
+    request: &Evaluation<'_>,
+    load: impl FnOnce(&dyn Engine) -> storage::Result<()> + Send + 'static,
+) {
+    let (permit, engine) = (request.shared.admission.admit_prefetch().await, request.shared.engine.clone());
+    let work = move || {
+        let _evaluation_reports_errors = load(&*engine);
+        drop(permit);
+    };
+    request.shared.env.blocking(work).await;
 }
 
 /// Begins to cache the start of `rest`, where a scan will continue whose page has visited so many bytes. A range does that for

@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use env::probe;
+use keyspace::cluster_version::V8;
 use keyspace::{Key, Timestamp, TxnId};
 use mvcc::Record;
 use rpc::range::{RecordOp, RecordRequest, TxnRecord, TxnState};
 use rpc::{KvError, KvResult};
 use storage::Batch;
 
+use super::lock::{CHECK_INTERVAL, SILENCE_MAX};
 use super::{Evaluation, engine_error};
 use crate::proposal::Held;
 use crate::replica::leadership::Ticket;
@@ -151,6 +153,10 @@ async fn query(request: &Evaluation<'_>, txn: TxnId, anchor: &Key, wait: Duratio
             probe!("aborted_an_expired_transaction");
             return abort_expired(request, &ticket, txn, anchor).await;
         }
+        // A commit that has a pending record has run for long, and has too much to lose from a short stall of its node.
+        if !matches!(record, Some(Record::Pending)) {
+            check_coordinator(request, txn);
+        }
         // A staged transaction has almost always committed, and its client may know that. The record follows shortly.
         let is_staged = matches!(record, Some(Record::Staging { .. }));
         let wait = if is_staged { wait.max(STAGED_WAIT) } else { wait };
@@ -159,8 +165,25 @@ async fn query(request: &Evaluation<'_>, txn: TxnId, anchor: &Key, wait: Duratio
             let state = if record.is_none() { TxnState::Missing } else { TxnState::Pending };
             return Ok(TxnRecord { state });
         }
-        let _decided_or_time_to_look = env.timeout(left.min(expiry - silence), changed).await;
+        let _decided_or_time_to_look = env.timeout(left.min(expiry - silence).min(CHECK_INTERVAL), changed).await;
     }
+}
+
+/// Looks for the coordinator in the background, and lets the transaction expire at once if no node claims it (rule 47). An expiry is
+/// safe at any time. Older nodes do not claim a transaction that has requested no lock.
+fn check_coordinator(request: &Evaluation<'_>, txn: TxnId) {
+    let (shared, records, now) = (request.shared, &request.replica.records, request.shared.env.now());
+    if shared.cluster_version() < V8 || !records.is_due_for_check(txn, now, CHECK_INTERVAL) {
+        return;
+    }
+    let (env, records, Some(cluster)) = (shared.env.clone(), records.clone(), shared.cluster.get().cloned()) else {
+        return;
+    };
+    shared.env.spawn("look for a coordinator", async move {
+        if env.timeout(SILENCE_MAX, cluster.has_coordinator(txn)).await != Some(true) {
+            records.note_gone(txn, now);
+        }
+    });
 }
 
 /// Handles an intent of a transaction that is below the GC threshold and has no record. No write below the threshold is

@@ -3,6 +3,8 @@
 //! A run is in flight over its whole span, from its first key to its last. So it needs no work for each key in the lock
 //! table, the intent index or the list of in-flight writes.
 
+use std::pin::pin;
+
 use bytes::Bytes;
 use env::{hesitate, probe};
 use keyspace::cluster_version::V7;
@@ -123,8 +125,8 @@ pub(super) async fn propose_run(request: &Evaluation<'_>, ticket: &Ticket, run: 
         (Body::Run(run).encode(term, epoch), prepared)
     };
     let (encoded, prepared) = shared.env.blocking(encode).await;
-    let _turn = shared.admission.admit(&shared.env, expanded_len(&encoded), || shared.engine.is_behind()).await;
-    request.send_proposal(ticket, encoded, Held { pending, prepared, ..held }, Input::Propose).await
+    let (bytes, held) = (expanded_len(&encoded), Held { pending, prepared, ..held });
+    request.when_admitted(bytes, pin!(request.send_proposal(ticket, encoded, held, Input::Propose))).await
 }
 
 pub(super) fn compresses_runs(request: &Evaluation<'_>) -> bool {

@@ -195,6 +195,20 @@ pub fn expanded_len(encoded: &[u8]) -> usize {
     }
 }
 
+pub fn is_run(encoded: &[u8]) -> bool {
+    matches!(encoded.get(HEADER_LEN - 1), Some(&(RUN | COMPRESSED_RUN)))
+}
+
+/// The range that the encoded command splits off or subsumes.
+pub fn right_range(encoded: &Bytes) -> Option<RangeId> {
+    encoded.get(HEADER_LEN - 1).filter(|kind| [SPLIT, MERGE].contains(kind))?;
+    match Command::decode(encoded.clone()).ok()?.body {
+        Body::Split { right, .. } => Some(right),
+        Body::Merge(Step::Subsume { right, .. }) => Some(right.id),
+        _ => None,
+    }
+}
+
 /// True if the encoded command sets this metadata key.
 pub fn sets_metadata(encoded: &[u8], name: &[u8]) -> bool {
     let Some((head, body)) = encoded.split_at_checked(HEADER_LEN) else { return false };
@@ -224,12 +238,11 @@ impl Command {
         reader.end()?;
         Ok(Command { term, epoch, sequence, body })
     }
+}
 
-    /// Decodes only the header, for a caller that has kept the body which it encoded.
-    pub fn with_body(bytes: Bytes, body: Body) -> Result<Command> {
-        let (term, epoch, sequence) = read_header(&mut Reader::new("a command", bytes))?;
-        Ok(Command { term, epoch, sequence, body })
-    }
+/// Decodes only the term, the epoch and the sequence number.
+pub fn header(encoded: Bytes) -> Result<(u64, Epoch, u64)> {
+    read_header(&mut Reader::new("a command", encoded))
 }
 
 /// The term, the epoch and the sequence number.

@@ -1,24 +1,45 @@
-//! Decides when the engine is flushed, and tracks the raft logs that a flush makes unnecessary.
+//! Decides when the engine is flushed, and tracks what waits for a flush.
 //!
 //! The raft log is the write-ahead log of the applied state. So a log is truncated, and the log of a removed replica is
-//! erased, only after a flush that began later.
+//! erased, only after a flush that began later. A flush writes a file for each column family, so snapshots and removals share
+//! at most two in a second.
 
 use std::collections::BTreeSet;
 
 use env::{Env, buggify};
 use keyspace::RangeId;
+use tokio::sync::oneshot;
+
+/// The least ticks from the start of a flush to that of a requested one.
+const INTERVAL_TICKS: u64 = 5;
+/// On a disk that fills up, the unflushed writes stay below this fraction of the free space, down to [`BYTES_MIN`]. So their
+/// flush fits, and their log does not take the rest.
+const FREE_SPACE_DIVISOR: u64 = 4;
+const BYTES_MIN: u64 = 1 << 20;
+
+/// What is to be done after one flush.
+#[derive(Default)]
+pub struct AfterFlush {
+    /// Removed replicas, whose logs are erased.
+    pub erasable: Vec<RangeId>,
+    /// Notified once the logs are truncated, and dropped if the flush fails.
+    pub waiters: Vec<oneshot::Sender<()>>,
+    /// True if the logs are truncated as on a low disk, and a waiter reclaims their space.
+    pub frees_space: bool,
+}
 
 #[derive(Default)]
 pub struct Flushes {
     /// Bytes applied since the last flush began.
     applied_bytes: u64,
-    /// Removed replicas whose logs wait for the next flush.
-    awaiting_flush: Vec<RangeId>,
-    /// Those that the running flush covers. `None` if no flush is running.
-    running: Option<Vec<RangeId>>,
-    /// Those whose logs can be erased. `Some` also means that the other logs can be truncated.
-    erasable: Option<Vec<RangeId>>,
-    /// All of the above.
+    /// A lower limit for them than the knob's.
+    bytes_max: Option<u64>,
+    was_low: bool,
+    not_before_tick: u64,
+    requested: Option<AfterFlush>,
+    running: Option<AfterFlush>,
+    finished: Option<AfterFlush>,
+    /// The erasable logs of these three.
     obsolete_logs: BTreeSet<RangeId>,
 }
 
@@ -27,15 +48,29 @@ impl Flushes {
         self.applied_bytes += bytes;
     }
 
-    /// Schedules the log of a removed replica to be erased after the next flush.
+    /// `free_bytes` is `None` if a flush might not fit. No flush is brought forward then.
+    pub fn note_disk(&mut self, free_bytes: Option<u64>, is_low: bool) {
+        self.bytes_max = free_bytes.map(|free| (free / FREE_SPACE_DIVISOR).max(BYTES_MIN));
+        if !std::mem::replace(&mut self.was_low, is_low) && is_low {
+            let step = if free_bytes.is_some() { &mut self.requested } else { &mut self.finished };
+            step.get_or_insert_default();
+        }
+    }
+
+    /// Requests a flush that begins after this call.
+    pub fn request(&mut self) -> &mut AfterFlush {
+        self.requested.get_or_insert_default()
+    }
+
+    /// Schedules the log of a removed replica to be erased after the next flush. The removal must be written.
     pub fn erase_after_flush(&mut self, range: RangeId) {
-        self.awaiting_flush.push(range);
+        self.request().erasable.push(range);
         self.obsolete_logs.insert(range);
     }
 
     /// Schedules a log to be erased in the next turn. The removal of its replica must be durable.
     pub fn erase_now(&mut self, range: RangeId) {
-        self.erasable.get_or_insert_default().push(range);
+        self.finished.get_or_insert_default().erasable.push(range);
         self.obsolete_logs.insert(range);
     }
 
@@ -45,31 +80,34 @@ impl Flushes {
     }
 
     /// Returns true if the caller must start a flush now and call [`Flushes::finish`] when it ends.
-    pub fn begin_if_due(&mut self, env: &Env) -> bool {
-        let is_due = self.applied_bytes >= env.knobs().flush_bytes
-            || !self.awaiting_flush.is_empty()
+    pub fn begin_if_due(&mut self, env: &Env, tick: u64) -> bool {
+        let is_due = self.applied_bytes >= env.knobs().flush_bytes.min(self.bytes_max.unwrap_or(u64::MAX))
+            || self.requested.is_some() && tick >= self.not_before_tick
             || self.applied_bytes > 0 && buggify!(env, "flush_is_due", 0.001);
         if self.running.is_some() || !is_due {
             return false;
         }
-        self.applied_bytes = 0;
-        self.running = Some(std::mem::take(&mut self.awaiting_flush));
+        (self.applied_bytes, self.not_before_tick) = (0, tick + INTERVAL_TICKS);
+        self.running = Some(self.requested.take().unwrap_or_default());
         true
     }
 
     pub fn finish(&mut self, succeeded: bool) {
-        let covered = self.running.take().expect("a flush was running");
+        let AfterFlush { erasable, waiters, frees_space } = self.running.take().expect("a flush was running");
         if succeeded {
-            self.erasable.get_or_insert_default().extend(covered);
+            let finished = self.finished.get_or_insert_default();
+            finished.erasable.extend(erasable);
+            finished.waiters.extend(waiters);
+            finished.frees_space |= frees_space;
         }
     }
 
-    /// The logs that the caller must erase. `None` if no flush has finished since the last call.
-    pub fn take_erasable(&mut self) -> Option<Vec<RangeId>> {
-        let ranges = self.erasable.take()?;
-        for range in &ranges {
+    /// What the caller must do besides truncating the logs. `None` if no truncation is due.
+    pub fn take_finished(&mut self) -> Option<AfterFlush> {
+        let finished = self.finished.take()?;
+        for range in &finished.erasable {
             self.obsolete_logs.remove(range);
         }
-        Some(ranges)
+        Some(finished)
     }
 }

@@ -42,7 +42,8 @@ impl Lifecycle {
         self.removals.notify(&mut replicas.peers, &mut replicas.outbox, replicas.ticks);
     }
 
-    /// Creates a replica of a new range, if `applied` has a state, or an uninitialized replica of an existing range.
+    /// Creates a replica of a new range, if `applied` has a state, or an uninitialized replica of an existing range. It is
+    /// halted until the state writer has made it durable.
     pub fn create(&mut self, replicas: &mut Replicas, identity: Identity, applied: Applied) -> KvResult<()> {
         let (range, replica) = (identity.descriptor.id, identity.replica);
         if let Some(peer) = replicas.peers.get(&range) {
@@ -55,7 +56,7 @@ impl Lifecycle {
         if replicas.broken.contains_key(&range) {
             return Err(refused(range, "a damaged replica of it is here"));
         }
-        if replicas.flushes.has_obsolete_log(range) {
+        if replicas.flushes.has_obsolete_log(range) || replicas.writer.holds(range) {
             return Err(refused(range, "the log of an earlier replica is still here"));
         }
         let engine = replicas.shared.engine.clone();
@@ -77,11 +78,14 @@ impl Lifecycle {
         }
         state::put_identity(&mut batch, &identity);
         state::put_applied(&mut batch, range, &applied);
-        // Logged, so that it precedes all later writes of this replica.
-        let written = engine.write(&batch, Durability::Logged).and_then(|()| engine.sync());
-        written.map_err(|error| self.cannot_create(range, error))?;
+        replicas.writer.write(vec![range], batch, Durability::Logged, move |replicas| {
+            let peer = replicas.peers.get_mut(&range);
+            if peer.and_then(|peer| peer.halted.take_if(|halt| matches!(halt, Halt::Creating))).is_some() {
+                replicas.campaign_if_alone(range);
+            }
+        });
         replicas.add_peer(identity, applied, log).map_err(|defect| refused(range, &defect.to_string()))?;
-        replicas.campaign_if_alone(range);
+        replicas.peers.get_mut(&range).expect("it was just added").halted = Some(Halt::Creating);
         Ok(())
     }
 
@@ -177,7 +181,8 @@ pub fn load(replicas: &mut Replicas) -> storage::Result<()> {
                 probe!("snapshot_reinstalled_after_crash");
                 // The span in an uninitialized replica's descriptor may belong to other ranges by now.
                 let old_span = identity.has_state().then_some(&identity.descriptor.span);
-                super::snapshot::install_chunks(&*replicas.shared.engine, &installing, old_span)?;
+                super::snapshot::install_chunks(&replicas.shared, &installing, old_span)?;
+                replicas.flushes.request();
                 installing.identity
             }
         };
@@ -190,7 +195,7 @@ fn open(replicas: &mut Replicas, identity: Identity) -> storage::Result<()> {
     let range = identity.descriptor.id;
     let snapshot = replicas.shared.engine.snapshot();
     let applied = state::applied(&*snapshot, range)?;
-    let log = match RaftLog::open(replicas.shared.engine.clone(), range.0) {
+    let mut log = match RaftLog::open(replicas.shared.engine.clone(), range.0) {
         Ok(log) => log,
         Err(storage::Error::Corrupt(what)) => {
             tracing::error!(%range, what, "quarantined a replica: its log cannot be read");
@@ -200,6 +205,13 @@ fn open(replicas: &mut Replicas, identity: Identity) -> storage::Result<()> {
         }
         Err(error) => return Err(error),
     };
+    // The engine has flushed the right-hand side of a split before the start of its log was synced. The log loses only its end, so
+    // the replica has promised nothing since.
+    if applied.index == INITIAL_INDEX && log.last_index() == 0 && !env::sabotage("open_a_split_without_its_log") {
+        let mut batch = Batch::new();
+        begin_log(&mut log, &mut batch);
+        replicas.shared.engine.write(&batch, Durability::Logged)?;
+    }
     if replicas.add_peer(identity, applied, log).is_err() {
         return Ok(());
     }
@@ -370,19 +382,16 @@ fn destroy(replicas: &mut Replicas, range: RangeId) {
     let Some(peer) = replicas.unload(range) else { return };
     tracing::info!(%range, replica = %peer.replica.id, "destroying a replica that was removed from its range");
     let mut batch = Batch::new();
-    let durability = if peer.is_initialized() {
+    state::destroy(&mut batch, range, peer.replica.id);
+    if peer.is_initialized() {
         // After a crash, ranges split from this one are recreated from its log until they are flushed. So the log
         // stays until the next flush, and the state is deleted atomically with that flush.
         mvcc::clear_span(&peer.identity.descriptor.span, &mut batch);
-        replicas.flushes.erase_after_flush(range);
-        Durability::Unlogged
+        let erase_log = move |replicas: &mut Replicas| replicas.flushes.erase_after_flush(range);
+        replicas.writer.write(vec![range], batch, Durability::Unlogged, erase_log);
     } else {
         peer.consensus.into_log().destroy(&mut batch);
-        Durability::Logged
-    };
-    state::destroy(&mut batch, range, peer.replica.id);
-    if let Err(error) = replicas.shared.engine.write(&batch, durability) {
-        tracing::error!(%error, "destroying a replica failed");
+        replicas.writer.write(vec![range], batch, Durability::Logged, |_| {});
     }
 }
 
@@ -396,9 +405,7 @@ fn destroy_broken(replicas: &mut Replicas, range: RangeId) {
     }
     state::destroy(&mut batch, range, identity.replica);
     RaftLog::erase(range.0, &mut batch);
-    if let Err(error) = replicas.shared.engine.write(&batch, Durability::Logged) {
-        tracing::error!(%error, "destroying a damaged replica failed");
-    }
+    replicas.writer.write(vec![range], batch, Durability::Logged, |_| {});
 }
 
 /// The interval at which sleeping replicas check their membership: ten minutes.

@@ -16,6 +16,8 @@
 //!   own thread. It applies first, so that no committed entry waits for the sync of later ones.
 //! * **A node that only follows** syncs on the loop's thread too, and applies entries in groups. A leader with followers
 //!   syncs on another thread, so that a slow disk does not stop its heartbeats.
+//! * **All other disk work has other threads**: ingestion and changes of replicas (`state_writer.rs`), old entries for followers
+//!   (`backfill.rs`) and the engine's status (`engine_status.rs`). No statement can occupy those threads.
 //! * **A write stall never stops heartbeats.** While the engine is stalled the loop applies nothing, and followers take no
 //!   entries. Elections, leases and reads go on.
 //! * **Missed ticks are dropped**, never delivered in a burst.
@@ -30,10 +32,13 @@ mod catch_up;
 mod colocated;
 mod early;
 mod election;
+mod engine_status;
 mod flushes;
+mod job;
 mod leader_transfer;
 mod lease_renewal;
 mod lifecycle;
+mod log_size;
 mod messages;
 mod node_heartbeats;
 mod outbox;
@@ -43,6 +48,7 @@ mod replicas;
 mod sleep;
 mod snapshot;
 mod snapshot_sender;
+mod state_writer;
 mod stepper;
 mod sync_pipeline;
 mod tick;
@@ -51,7 +57,6 @@ mod turn;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use env::{BoxFuture, Mono};
 use keyspace::RangeId;
@@ -62,8 +67,9 @@ use crate::input::Input;
 use crate::proposal::Proposal;
 use crate::shared::{HOUSEKEEPING_TICKS, Shared};
 use apply::Applier;
-use backfill::Backfill;
+use backfill::{Backfill, Fetched};
 use colocated::Colocated;
+use engine_status::EngineMonitor;
 use lifecycle::Lifecycle;
 pub use lifecycle::waiting_identity;
 use messages::Router;
@@ -72,6 +78,7 @@ use replicas::Replicas;
 use sleep::Sleeper;
 use snapshot::Receiver;
 use snapshot_sender::Transfers;
+use state_writer::Written;
 use stepper::Stepper;
 use sync_pipeline::SyncGroup;
 use tick::Ticker;
@@ -89,6 +96,7 @@ pub struct LogLoop {
     ticker: Ticker,
     transfers: Transfers,
     backfill: Backfill,
+    monitor: EngineMonitor,
     stopping: Option<oneshot::Sender<()>>,
 }
 
@@ -100,6 +108,9 @@ pub struct LogLoop {
 enum Event {
     Tick,
     Synced(storage::Result<(Mono, SyncGroup)>),
+    Written(Written<Replicas>),
+    Fetched(Vec<Fetched>),
+    Monitored(storage::Result<()>),
     Input(Option<Input>),
 }
 
@@ -120,6 +131,7 @@ impl LogLoop {
             sleeper: Sleeper::new(incarnation),
             transfers: Transfers::default(),
             backfill: Backfill::default(),
+            monitor: EngineMonitor::default(),
             stopping: None,
         }
     }
@@ -150,7 +162,7 @@ impl LogLoop {
 
     /// Turns until there is nothing to do.
     fn run_until_idle(&mut self) -> storage::Result<()> {
-        while !self.replicas.dirty.is_empty() {
+        while !self.replicas.dirty.is_empty() || !self.replicas.writer.is_idle() {
             self.turn().run()?;
         }
         Ok(())
@@ -176,10 +188,7 @@ impl LogLoop {
         let tick = self.replicas.shared.env.knobs().raft_tick;
         let mut next_tick = self.replicas.shared.env.sleep(tick);
         loop {
-            let event = match self.replicas.dirty.is_empty() {
-                true => Some(self.next_event(&mut next_tick).await),
-                false => self.ready_event(&mut next_tick).await,
-            };
+            let event = self.next_event(&mut next_tick).await;
             let ticks = matches!(event, Some(Event::Tick));
             if let Some(event) = event {
                 self.take_event(event)?;
@@ -195,41 +204,39 @@ impl LogLoop {
             if self.stopping.is_some()
                 && self.replicas.dirty.is_empty()
                 && self.replicas.syncs.running_since().is_none()
+                && self.replicas.writer.is_idle()
             {
                 return self.replicas.shared.engine.flush();
             }
         }
     }
 
-    async fn next_event(&mut self, next_tick: &mut BoxFuture<'static, ()>) -> Event {
-        let Self { replicas: Replicas { syncs, .. }, inbox, .. } = self;
-        tokio::select! {
-            biased;
-            () = next_tick => Event::Tick,
-            outcome = syncs.finished() => Event::Synced(outcome),
-            input = inbox.recv() => Event::Input(input),
-        }
-    }
-
-    /// Returns an event if one is ready.
-    async fn ready_event(&mut self, next_tick: &mut BoxFuture<'static, ()>) -> Option<Event> {
-        let syncs = &mut self.replicas.syncs;
+    /// Waits for an event, unless a replica is to be polled. Syncs follow each other without a pause, so they come after the rarer jobs.
+    async fn next_event(&mut self, next_tick: &mut BoxFuture<'static, ()>) -> Option<Event> {
+        let Self { replicas: Replicas { syncs, writer, dirty, .. }, backfill, monitor, inbox, .. } = self;
+        let has_work = !dirty.is_empty();
         tokio::select! {
             biased;
             () = next_tick => Some(Event::Tick),
+            outcome = monitor.finished() => Some(Event::Monitored(outcome)),
+            written = writer.finished() => Some(Event::Written(written)),
+            fetched = backfill.fetched() => Some(Event::Fetched(fetched)),
             outcome = syncs.finished() => Some(Event::Synced(outcome)),
-            () = std::future::ready(()) => None,
+            () = std::future::ready(()), if has_work => None,
+            input = inbox.recv() => Some(Event::Input(input)),
         }
     }
 
     fn take_event(&mut self, event: Event) -> storage::Result<()> {
         match event {
-            Event::Tick => {
-                // The loop may never hit an error that a reader or a flush has met, because quarantined replicas write
-                // nothing.
-                self.replicas.shared.engine.health()?;
-                self.tick();
+            Event::Tick => self.tick(),
+            Event::Monitored(outcome) => {
+                outcome?;
+                let is_low = self.replicas.shared.disk_space.low().is_some();
+                self.replicas.flushes.note_disk(self.monitor.status.space_for_flush, is_low);
             }
+            Event::Written(callbacks) => callbacks?.into_iter().for_each(|callback| callback(&mut self.replicas)),
+            Event::Fetched(fetched) => self.backfill.send(&mut self.replicas, fetched),
             Event::Synced(outcome) => {
                 let (since, group) = outcome?;
                 self.turn().synced(since, group);
@@ -266,7 +273,7 @@ impl LogLoop {
                 }
             }
             Input::Messages(envelopes) => {
-                self.replicas.shared.messages_waiting.fetch_sub(envelopes.len(), Ordering::Relaxed);
+                self.replicas.shared.inflow.release(&envelopes);
                 let now = self.replicas.shared.env.now();
                 for envelope in envelopes {
                     self.router().receive(envelope, now);
@@ -294,13 +301,21 @@ impl LogLoop {
                 }
             }
             Input::Create { identity, applied, reply } => {
-                let _nobody_waits = reply.send(self.lifecycle.create(&mut self.replicas, identity, applied));
+                let created = self.lifecycle.create(&mut self.replicas, identity, applied);
+                self.replicas.writer.after_queued(|_| drop(reply.send(created)));
             }
+            Input::FreeLogs(waiter) => {
+                let flush = self.replicas.flushes.request();
+                flush.frees_space = true;
+                flush.waiters.push(waiter);
+            }
+            // The turn that follows applies what had to wait.
+            Input::Ingested => {}
             Input::Flushed { applied, outcome } => truncate::flushed(&mut self.replicas, applied, outcome),
             Input::Installed { range, outcome } => snapshot::installed(&mut self.replicas, range, outcome),
-            Input::ReadyForSnapshot { range, from, id, accept, outcome } => {
+            Input::ReadyForSnapshot { range, from, id, accept } => {
                 Receiver { replicas: &mut self.replicas, stepper: &mut self.stepper }
-                    .offer_snapshot(range, from, id, *accept, outcome);
+                    .offer_snapshot(range, from, id, *accept);
             }
             Input::SnapshotSent { range, to, id, arrived } => {
                 self.transfers.snapshot_sent(&mut self.replicas, range, to, id, arrived)
@@ -331,9 +346,10 @@ impl LogLoop {
     fn tick(&mut self) {
         let replicas = &mut self.replicas;
         let now = replicas.shared.env.now();
-        self.applier.check_write_stall(&replicas.shared);
+        self.applier.check_write_stall(&replicas.shared, self.monitor.status.is_stalled);
         self.applier.schedule_postponed(replicas);
         self.ticker.tick(replicas, now);
+        self.monitor.tick(&replicas.shared, replicas.ticks);
         if replicas.ticks.is_multiple_of(HOUSEKEEPING_TICKS) {
             self.lifecycle.run_maintenance(replicas);
             self.sleeper.wake_for_returned_nodes(replicas);

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::{Mono, probe};
-use keyspace::{NodeId, ReplicaId};
+use keyspace::{Key, NodeId, RangeId, ReplicaId};
 use rpc::KvError;
 use rpc::range::{RangeDescriptor, ReplicaRole};
 use tokio::sync::oneshot;
 
 use super::leader_transfer::{LeaderTransfer, LeftLocks};
 use super::lease_renewal::LeaseRenewal;
+use super::log_size::LogSize;
 use super::sleep::Sleep;
 use crate::consensus::{Committed, Consensus, Content, Defect, MemberStep, NotProposed, RandomBelow, Role};
 use crate::format::command;
@@ -31,6 +32,8 @@ pub struct Peer {
     pub applied_at_tick: u64,
     /// Entries that are committed and not applied yet.
     pub unapplied: VecDeque<Committed>,
+    /// Set if the first of them is a run that was given to the state writer.
+    pub ingestion: Option<Ingestion>,
     pub consensus: Consensus,
     pub log_size: LogSize,
     /// The applied index that is flushed. This replica does not need the log below it.
@@ -72,6 +75,20 @@ pub enum Halt {
     Defect,
     /// A snapshot is being installed.
     Installing,
+    /// The replica is not durable yet.
+    Creating,
+}
+
+pub enum Ingestion {
+    Running,
+    Done(IngestedRun),
+}
+
+pub struct IngestedRun {
+    pub bytes: u64,
+    pub versions: u64,
+    /// The key of the intent that the run resolves.
+    pub intent: Option<Key>,
 }
 
 struct InFlight {
@@ -90,27 +107,31 @@ pub struct Incoming {
     pub heard_at: Mono,
     /// Set once all chunks have arrived.
     pub head: Option<Installing>,
+    /// The local ranges that it would have subsumed at that time.
+    pub outlived: Vec<RangeId>,
     /// True after the flush that must precede the installation.
     pub is_ready: bool,
 }
 
 impl Peer {
-    /// `lease` is the duration of a lease (`lease_renewal.rs`).
+    /// `log_bytes` is the size of the applied log, and `lease` the duration of a lease (`lease_renewal.rs`).
     pub fn new(
         replica: Arc<Replica>,
         identity: Identity,
         applied: Applied,
         consensus: Consensus,
+        log_bytes: u64,
         lease: Option<Duration>,
     ) -> Peer {
         let mut peer = Peer {
             opened_at: consensus.last_index(),
-            log_size: LogSize::new(consensus.first_index()),
+            log_size: LogSize::new(applied.index, log_bytes),
             replica,
             durable: 0,
             applied_at_tick: 0,
             applied,
             unapplied: VecDeque::new(),
+            ingestion: None,
             consensus,
             incoming: None,
             snapshots_sent: BTreeMap::new(),
@@ -155,6 +176,10 @@ impl Peer {
         let own = self.is_initialized().then_some(&self.identity.descriptor);
         let arriving = arriving.map(|head| &head.identity.descriptor);
         own.into_iter().chain(arriving).map(move |descriptor| (descriptor, is_busy))
+    }
+
+    pub fn unapplied_bytes(&self) -> usize {
+        self.unapplied.iter().map(|entry| content_bytes(&entry.content)).sum()
     }
 
     pub fn learn_addresses(&mut self) {
@@ -597,37 +622,5 @@ pub fn content_bytes(content: &Content) -> usize {
         Content::Empty => 0,
         Content::Command(bytes) => bytes.len(),
         Content::Members { command, .. } => command.len(),
-    }
-}
-
-/// Estimates the size of the log from occasional marks.
-pub struct LogSize {
-    total: u64,
-    marks: VecDeque<(u64, u64)>,
-}
-
-const MARK_BYTES: u64 = 256 << 10;
-
-impl LogSize {
-    pub fn new(first_index: u64) -> LogSize {
-        LogSize { total: 0, marks: VecDeque::from([(first_index, 0)]) }
-    }
-
-    pub fn add(&mut self, index: u64, bytes: usize) {
-        self.total += bytes as u64;
-        if self.marks.back().is_none_or(|(_, marked)| self.total - marked >= MARK_BYTES) {
-            self.marks.push_back((index, self.total));
-        }
-    }
-
-    /// Bytes of entries after the first mark.
-    pub fn bytes(&self) -> u64 {
-        self.total - self.marks.front().map_or(0, |(_, marked)| *marked)
-    }
-
-    pub fn cut(&mut self, through: u64) {
-        while self.marks.len() > 1 && self.marks[1].0 <= through {
-            self.marks.pop_front();
-        }
     }
 }

@@ -12,6 +12,7 @@ use storage::{Batch, Durability, RaftLog};
 use super::flushes::Flushes;
 use super::outbox::Outbox;
 use super::peer::Peer;
+use super::state_writer::StateWriter;
 use super::sync_pipeline::SyncPipeline;
 use crate::consensus::{Consensus, Defect};
 use crate::format::merging::Merging;
@@ -37,6 +38,7 @@ pub struct Replicas {
     pub has_followers: bool,
     pub outbox: Outbox,
     pub syncs: SyncPipeline,
+    pub writer: StateWriter<Replicas>,
     pub flushes: Flushes,
 }
 
@@ -52,6 +54,7 @@ impl Replicas {
             has_followers: false,
             outbox: Outbox::new(shared.node),
             syncs: SyncPipeline::default(),
+            writer: StateWriter::default(),
             flushes: Flushes::default(),
             shared,
         }
@@ -100,7 +103,8 @@ impl Replicas {
         match opened {
             Ok(mut consensus) => {
                 consensus.pace_backfill();
-                let peer = Peer::new(replica, identity, applied, consensus, self.shared.lease());
+                let log_bytes = self.shared.engine.logs().bytes_through(replica.range.0, applied.index);
+                let peer = Peer::new(replica, identity, applied, consensus, log_bytes, self.shared.lease());
                 self.awake.insert(peer.replica.range);
                 let previous = self.peers.insert(peer.replica.range, peer);
                 assert!(previous.is_none(), "a node has one replica of a range");
@@ -133,10 +137,7 @@ impl Replicas {
         self.awake.insert(range);
         let mut note = Batch::new();
         state::put_defect(&mut note, range, &defect.to_string());
-        let noted = self.shared.engine.write(&note, Durability::Logged).and_then(|()| self.shared.engine.sync());
-        if let Err(error) = noted {
-            tracing::error!(%range, %error, "persisting the quarantine of a replica failed");
-        }
+        self.writer.write(vec![range], note, Durability::Logged, |_| {});
     }
 
     /// Stops driving a replica, and leaves its state on disk.
@@ -161,9 +162,7 @@ impl Replicas {
         }
         let mut batch = Batch::new();
         state::clear_chunks(&mut batch, range);
-        if let Err(error) = self.shared.engine.write(&batch, Durability::Unlogged) {
-            tracing::error!(%range, %error, "deleting snapshot chunks failed");
-        }
+        self.writer.write(vec![range], batch, Durability::Unlogged, |_| {});
     }
 
     /// Fails all waiting requests when the loop ends.

@@ -8,15 +8,16 @@
 //!     ── Chunk 1 … n-1 ───────────────────►  several at a time
 //!     ── Finish (head, raft's message) ───►  flush; does raft want it? then, in one synced batch:
 //!                                             log reset + marker "installing"
-//!     ◄─────────────────────── Received ∞ ──  clear the span, copy the chunks, flush   (not on the loop)
+//!     ◄─────────────────────── Received ∞ ──  clear the span, copy the chunks   (not on the loop)
 //! ```
 //!
 //! * The old state stays valid until all chunks have arrived. An interrupted transfer resumes at the missing chunk. It
 //!   starts over after ten seconds without a response, a restart or an election.
 //! * Received chunks are deleted when the snapshot is declined or abandoned, or at the next start.
-//! * Installation takes several steps. A durable marker makes a restart redo them (rule 28).
-//! * The engine is flushed first, so that a crash cannot replay an earlier split over the snapshot's data.
-//! * Only a few snapshots are sent at a time, together at `Knobs::snapshot_rate` at most. Neither side's log loop waits
+//! * Installation takes several steps. A durable marker makes a restart redo them, until a flush covers the last (rule 28).
+//! * The engine is flushed first, so that a crash cannot replay an earlier split over the snapshot's data. Concurrent
+//!   snapshots share that flush.
+//! * Only a few large snapshots are sent at a time, together at `Knobs::snapshot_rate` at most. Neither side's log loop waits
 //!   for one.
 
 use std::collections::BTreeSet;
@@ -24,16 +25,20 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use env::{Mono, hesitate, moment, probe};
 use keyspace::{RangeId, ReplicaId, SYSTEM_RANGE};
-use storage::{Batch, Durability, Engine, Family};
+use storage::{Batch, Durability, Engine, Family, Operation};
+use tokio::sync::oneshot;
 
+use super::log_size::LogSize;
 use super::peer::{Halt, Incoming, Peer};
 use super::replicas::Replicas;
 use super::snapshot_sender::{ALL, TRIES_MAX};
 use super::stepper::Stepper;
+use super::sync_pipeline::Unsynced;
 use crate::consensus::{RaftMessage, SnapshotAt};
-use crate::format::state::{self, Identity, Installing};
+use crate::format::state::{self, Installing};
 use crate::input::Input;
 use crate::peer_message::PeerMessage;
+use crate::shared::Shared;
 
 /// After this many RPC timeouts without a message, the sender has certainly given up.
 const ABANDONED_AFTER: u32 = 2 * TRIES_MAX;
@@ -64,8 +69,15 @@ impl Receiver<'_> {
         let mut batch = Batch::new();
         if number == 0 && peer.incoming.as_ref().is_none_or(|incoming| incoming.id != id) {
             state::clear_chunks(&mut batch, range);
-            peer.incoming =
-                Some(Incoming { id, next: 0, ahead: BTreeSet::new(), heard_at, head: None, is_ready: false });
+            peer.incoming = Some(Incoming {
+                id,
+                next: 0,
+                ahead: BTreeSet::new(),
+                heard_at,
+                head: None,
+                outlived: Vec::new(),
+                is_ready: false,
+            });
         }
         let Some(incoming) = peer.incoming.as_mut().filter(|incoming| incoming.id == id && incoming.head.is_none())
         else {
@@ -80,11 +92,8 @@ impl Receiver<'_> {
         }
         let next = incoming.next;
         // The flush that precedes the marker makes the chunks durable.
-        if let Err(error) = self.replicas.shared.engine.write(&batch, Durability::Unlogged) {
-            tracing::error!(%range, %error, "storing a snapshot chunk failed");
-            return self.replicas.enqueue(range, from, &PeerMessage::Declined { id });
-        }
-        self.replicas.enqueue(range, from, &PeerMessage::Received { id, next });
+        let respond = move |replicas: &mut Replicas| replicas.enqueue(range, from, &PeerMessage::Received { id, next });
+        self.replicas.writer.write(vec![range], batch, Durability::Unlogged, respond);
     }
 
     /// Handles the end of a transfer. Raft decides whether the snapshot is wanted.
@@ -105,38 +114,38 @@ impl Receiver<'_> {
             return self.decline(range, from, id);
         };
         let heard_at = self.replicas.shared.env.now();
+        let outlived = self.replicas.outlived_by(&head.identity.descriptor).unwrap_or_default();
         let Some(incoming) = self.replicas.peers.get_mut(&range).and_then(|peer| peer.incoming.as_mut()) else {
             return;
         };
         incoming.heard_at = heard_at;
         if incoming.is_ready {
-            return self.offer_snapshot(range, from, id, accept, Ok(()));
+            return self.offer_snapshot(range, from, id, accept);
         }
         if incoming.head.replace(head).is_some() {
             return; // sent again while the flush is under way
         }
-        let (shared, env) = (self.replicas.shared.clone(), self.replicas.shared.env.clone());
+        incoming.outlived = outlived;
+        let (waiter, flushed) = oneshot::channel();
+        // The flush must cover the queued removal of a replica that had these keys.
+        self.replicas.writer.after_queued(|replicas| replicas.flushes.request().waiters.push(waiter));
+        let inbox = self.replicas.shared.inbox.clone();
         self.replicas.shared.env.spawn("flush before a snapshot", async move {
-            let engine = shared.engine.clone();
-            let outcome = env.blocking(move || engine.flush()).await;
-            let ready = Input::ReadyForSnapshot { range, from, id, accept: Box::new(accept), outcome };
-            let _stopped = shared.inbox.send(ready);
+            if flushed.await.is_ok() {
+                let _stopped = inbox.send(Input::ReadyForSnapshot { range, from, id, accept: Box::new(accept) });
+            }
         });
     }
 
-    pub fn offer_snapshot(
-        &mut self,
-        range: RangeId,
-        from: ReplicaId,
-        id: u64,
-        accept: RaftMessage,
-        flushed: storage::Result<()>,
-    ) {
+    pub fn offer_snapshot(&mut self, range: RangeId, from: ReplicaId, id: u64, accept: RaftMessage) {
         let incoming = self.replicas.peers.get_mut(&range).and_then(|peer| peer.incoming.as_mut());
         let Some(incoming) = incoming.filter(|incoming| incoming.id == id) else { return };
         let Some(head) = incoming.head.clone() else { return };
-        incoming.is_ready = flushed.is_ok();
-        if !incoming.is_ready || !self.is_of_use(range, &head) || !self.has_no_overlap(range, &head) {
+        incoming.is_ready = true;
+        // A range that has gone since may not be flushed. A crash would bring it back beside the snapshot.
+        let outlived = incoming.outlived.clone();
+        let has_changed = self.replicas.outlived_by(&head.identity.descriptor).unwrap_or_default() != outlived;
+        if has_changed || !self.is_of_use(range, &head) || !self.has_no_overlap(range, &head) {
             return self.decline(range, from, id);
         }
         let now = self.replicas.shared.env.now();
@@ -183,26 +192,29 @@ pub fn drop_abandoned_parts(replicas: &mut Replicas, now: Mono) {
     }
 }
 
-/// Adds the installation marker to the batch that resets the log, once raft has accepted the snapshot.
-pub fn accept_snapshot(
-    replicas: &mut Replicas,
-    range: RangeId,
-    at: SnapshotAt,
-    log: &mut Batch,
-) -> Option<Box<Installing>> {
-    let head = replicas.peers.get(&range)?.incoming.as_ref().and_then(|incoming| incoming.head.clone());
-    if let Some(Installing { identity: Identity { descriptor, .. }, .. }) = &head {
-        let outlived = replicas.outlived_by(descriptor).unwrap_or_default();
-        replicas.remove_subsumed(outlived, descriptor.epoch.span, log);
-    }
-    let peer = replicas.peers.get_mut(&range)?;
+/// Writes `log`, which resets the log, together with the installation marker, once raft has accepted the snapshot. The replica's
+/// `output` takes effect after that.
+pub fn accept_snapshot(replicas: &mut Replicas, range: RangeId, at: SnapshotAt, mut log: Batch, output: Unsynced) {
+    let head = replicas.peers[&range].incoming.as_ref().and_then(|incoming| incoming.head.clone());
     let installing = head.filter(|head| (head.index, head.term) == (at.index, at.term));
     let installing = installing.expect("raft accepts a snapshot only from the message that came with its state");
-    state::put_installing(log, range, &installing);
+    let descriptor = &installing.identity.descriptor;
+    let mut ranges = replicas.outlived_by(descriptor).unwrap_or_default();
+    replicas.remove_subsumed(ranges.clone(), descriptor.epoch.span, &mut log);
+    state::put_installing(&mut log, range, &installing);
+    let peer = replicas.peers.get_mut(&range).expect("a snapshot does not subsume its own range");
     peer.halted = Some(Halt::Installing);
     peer.unapplied.clear();
+    peer.ingestion = None;
+    peer.log_size = LogSize::new(at.index, 0);
     peer.replica.leadership.pause();
-    Some(Box::new(installing))
+    ranges.push(range);
+    replicas.writer.write(ranges, log, Durability::Logged, move |replicas| {
+        if replicas.peers.get(&range).is_some_and(|peer| matches!(peer.halted, Some(Halt::Installing))) {
+            // It must follow the replica's earlier output.
+            replicas.syncs.add(range, Unsynced { snapshot: Some(Box::new(installing)), ..output }, 0);
+        }
+    });
 }
 
 /// Installs the snapshot in the background, once the marker is durable.
@@ -213,11 +225,11 @@ pub fn install(replicas: &mut Replicas, range: RangeId, installing: Box<Installi
     replicas.shared.env.spawn("install snapshot", async move {
         moment!(&env, "snapshot_accepted");
         hesitate!(&env, "hesitated_with_a_snapshot", 0.1);
-        let engine = shared.engine.clone();
+        let inbox = shared.inbox.clone();
         let outcome =
-            env.blocking(move || install_chunks(&*engine, &installing, old_span.as_ref()).map(|()| installing));
+            env.blocking(move || install_chunks(&shared, &installing, old_span.as_ref()).map(|()| installing));
         let outcome = outcome.await;
-        let _stopped = shared.inbox.send(Input::Installed { range, outcome });
+        let _stopped = inbox.send(Input::Installed { range, outcome });
     });
 }
 
@@ -238,6 +250,11 @@ pub fn installed(replicas: &mut Replicas, range: RangeId, outcome: storage::Resu
     probe!("snapshot_installed");
     tracing::info!(%range, index = installing.index, "installed a snapshot");
     assert!(installing.index >= peer.applied.index, "a snapshot never moves the applied index back");
+    // A new small replica is cheap to install again after a crash, so it waits for the next ordinary flush.
+    if peer.is_initialized() || installing.chunks > 1 {
+        replicas.flushes.request();
+    }
+    replicas.flushes.note_applied(installing.applied.bytes);
     peer.halted = None;
     peer.incoming = None;
     peer.applied = installing.applied;
@@ -257,24 +274,34 @@ pub fn installed(replicas: &mut Replicas, range: RangeId, outcome: storage::Resu
     replicas.mark_dirty(range);
 }
 
+/// Skips the families in which the span is empty. A range deletion would slow their reads down, and cost a file at the next flush.
 fn clear(engine: &dyn Engine, span: Option<&keyspace::Span>) -> storage::Result<()> {
     let Some(span) = span.filter(|_| !env::sabotage("keep_what_a_snapshot_replaces")) else { return Ok(()) };
-    let mut batch = Batch::new();
-    mvcc::clear_span(span, &mut batch);
+    let (mut all, mut batch, snapshot) = (Batch::new(), Batch::new(), engine.snapshot());
+    mvcc::clear_span(span, &mut all);
+    for operation in all.operations() {
+        let Operation::DeleteRange { family, start, end } = operation else {
+            unreachable!("a span is cleared by ranges")
+        };
+        let mut entries = snapshot.iter(*family, start, end);
+        if entries.seek(start).is_err() || entries.valid() {
+            batch.delete_range(*family, start.clone(), end.clone());
+        }
+    }
     engine.write(&batch, Durability::Unlogged)
 }
 
 /// Clears the old and the new span, and copies the chunks into place. It starts over if it is interrupted.
 pub fn install_chunks(
-    engine: &dyn Engine,
+    shared: &Shared,
     installing: &Installing,
     old_span: Option<&keyspace::Span>,
 ) -> storage::Result<()> {
-    let range = installing.identity.descriptor.id;
+    let (engine, range) = (&*shared.engine, installing.identity.descriptor.id);
     let span = &installing.identity.descriptor.span;
     clear(engine, old_span)?;
     clear(engine, Some(span))?;
-    copy_chunks(engine, installing)?;
+    copy_chunks(shared, installing)?;
     let mut batch = Batch::new();
     state::put_identity(&mut batch, &installing.identity);
     state::put_applied(&mut batch, range, &installing.applied);
@@ -282,12 +309,12 @@ pub fn install_chunks(
         state::replace_metadata(&mut batch, range, &installing.metadata_entries);
     }
     state::clear_installing(&mut batch, range);
-    engine.write(&batch, Durability::Unlogged)?;
-    engine.flush()
+    engine.write(&batch, Durability::Unlogged)
 }
 
 /// Chunks have the versions first and in order, so these are ingested as runs.
-fn copy_chunks(engine: &dyn Engine, installing: &Installing) -> storage::Result<()> {
+fn copy_chunks(shared: &Shared, installing: &Installing) -> storage::Result<()> {
+    let engine = &*shared.engine;
     let (range, span) = (installing.identity.descriptor.id, &installing.identity.descriptor.span);
     let (mut run, mut is_flushed) = (Batch::new(), false);
     for number in 0..installing.chunks {
@@ -305,12 +332,12 @@ fn copy_chunks(engine: &dyn Engine, installing: &Installing) -> storage::Result<
             if !std::mem::replace(&mut is_flushed, true) {
                 engine.flush()?;
             }
-            engine.ingest(&std::mem::take(&mut run).into())?;
+            shared.ingest(std::mem::take(&mut run).into())?;
         }
         if engine.is_stalled() {
             // Writes do not wait by themselves, so the memtables would grow without a limit.
             engine.flush()?;
         }
     }
-    engine.ingest(&run.into())
+    shared.ingest(run.into())
 }

@@ -1,6 +1,6 @@
 //! Sending snapshots in chunks, with a limit on their count and their total rate. `snapshot.rs` shows the protocol.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use env::{Mono, probe};
 use keyspace::{NodeId, RangeId, ReplicaId, SYSTEM_RANGE};
 use parking_lot::Mutex;
 use rpc::RaftEnvelope;
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 
 use super::peer::Peer;
 use super::replicas::Replicas;
@@ -18,8 +18,13 @@ use crate::input::Input;
 use crate::peer_message::PeerMessage;
 use crate::shared::Shared;
 
-/// The most snapshots that a node sends at a time.
-const TRANSFERS_MAX: usize = 2;
+/// The most snapshots that a node sends at a time. A small one spends most of that time on waiting for the receiver's flush.
+const TRANSFERS_MAX: usize = 256;
+/// The most of them that have at least [`LARGE_BYTES`].
+const LARGE_TRANSFERS_MAX: usize = 2;
+const LARGE_BYTES: u64 = 2 << 20;
+/// The most transfers that send chunks to one node at a time.
+const STREAMS_MAX: usize = 4;
 
 /// The most unacknowledged chunks of a snapshot. With one, the round trip would limit the rate between regions.
 const WINDOW: usize = 8;
@@ -37,6 +42,11 @@ pub struct Transfers {
     /// When the rate limit allows the next chunk of any snapshot.
     next_turn: Arc<Mutex<Mono>>,
     active: BTreeMap<u64, mpsc::UnboundedSender<Option<u64>>>,
+    large: BTreeSet<u64>,
+    /// For each receiver. A transfer that gets no response closes it, which ends those that wait.
+    streams: BTreeMap<NodeId, Arc<Semaphore>>,
+    /// What the replicas were last told.
+    is_full: bool,
     /// The transfer to each replica for which raft waits. One from an earlier term may still be active beside it.
     awaited: BTreeMap<(RangeId, ReplicaId), u64>,
 }
@@ -87,8 +97,12 @@ impl Transfers {
         }
     }
 
-    fn allow_snapshots(&self, replicas: &mut Replicas) {
+    fn allow_snapshots(&mut self, replicas: &mut Replicas) {
         let allowed = self.has_capacity();
+        let was_allowed = !std::mem::replace(&mut self.is_full, !allowed);
+        if allowed == was_allowed {
+            return;
+        }
         for peer in replicas.peers.values_mut() {
             peer.consensus.allow_snapshots(allowed);
         }
@@ -96,7 +110,7 @@ impl Transfers {
 
     /// True if another snapshot may be sent now.
     fn has_capacity(&self) -> bool {
-        self.active.len() < TRANSFERS_MAX
+        self.active.len() < TRANSFERS_MAX && self.large.len() < LARGE_TRANSFERS_MAX
     }
 
     /// Sends `state` in the background, followed by raft's message `accept`. It ends with [`Input::SnapshotSent`].
@@ -115,6 +129,9 @@ impl Transfers {
         let id = shared.env.random_u64() & (u64::MAX << 16) | self.next_id & 0xffff;
         let (acknowledge, acknowledged) = mpsc::unbounded_channel();
         self.active.insert(id, acknowledge);
+        self.large.extend((head.applied.bytes >= LARGE_BYTES).then_some(id));
+        self.streams.retain(|_, streams| !streams.is_closed());
+        let streams = self.streams.entry(node).or_insert_with(|| Arc::new(Semaphore::new(STREAMS_MAX))).clone();
         let (range, to, next_turn) =
             (head.identity.descriptor.id, (node, head.identity.replica), self.next_turn.clone());
         self.awaited.insert((range, to.1), id);
@@ -128,6 +145,7 @@ impl Transfers {
             head,
             acknowledged,
             next_turn,
+            streams,
             in_flight: VecDeque::new(),
         };
         shared.env.spawn("snapshot", transfer.run(state, accept));
@@ -141,6 +159,7 @@ impl Transfers {
 
     fn finish(&mut self, id: u64) {
         self.active.remove(&id);
+        self.large.remove(&id);
     }
 }
 
@@ -154,6 +173,7 @@ struct Transfer {
     head: Installing,
     acknowledged: mpsc::UnboundedReceiver<Option<u64>>,
     next_turn: Arc<Mutex<Mono>>,
+    streams: Arc<Semaphore>,
     /// The unacknowledged messages in order, each after the acknowledgement that covers it.
     in_flight: VecDeque<(u64, RaftEnvelope)>,
 }
@@ -166,6 +186,7 @@ impl Transfer {
     }
 
     async fn send_all(&mut self, state: Arc<dyn storage::Snapshot>, accept: RaftMessage) -> bool {
+        let Ok(stream) = self.streams.clone().acquire_owned().await else { return false };
         let span = self.head.identity.descriptor.span.clone();
         let mut cursor = Some(mvcc::Cursor::start(&span));
         let (mut number, part_bytes) = (0, self.shared.env.knobs().snapshot_part_bytes.min(self.bytes_a_second()));
@@ -183,6 +204,7 @@ impl Transfer {
             number += 1;
             cursor = next;
         }
+        drop((stream, state));
         self.head.chunks = number;
         let head = self.head.encode().into();
         self.send(&PeerMessage::Finish { id: self.id, chunks: number, head, accept }, ALL);
@@ -228,7 +250,11 @@ impl Transfer {
                     let envelopes = self.in_flight.iter().map(|(_, envelope)| envelope.clone());
                     self.shared.network.send_raft(self.to.0, envelopes.collect());
                 }
-                Some(false) | None => return false,
+                Some(false) => return false,
+                None => {
+                    self.streams.close();
+                    return false;
+                }
             }
         }
         true

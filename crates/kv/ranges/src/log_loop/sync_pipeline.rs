@@ -28,6 +28,8 @@ pub struct SyncPipeline {
     /// Written since the last sync began.
     waiting: SyncGroup,
     waiting_entries: usize,
+    /// True if a sync is due even if no output waits for it.
+    is_requested: bool,
     running: Option<RunningSync>,
 }
 
@@ -51,6 +53,11 @@ impl SyncPipeline {
         earlier.snapshot = earlier.snapshot.take().or(output.snapshot);
     }
 
+    /// Asks for a sync of what is written so far.
+    pub fn request(&mut self) {
+        self.is_requested = true;
+    }
+
     /// True if some output of the range waits for the running sync or for the next.
     pub fn holds(&self, range: RangeId) -> bool {
         self.waiting.contains_key(&range) || self.running.as_ref().is_some_and(|sync| sync.group.contains_key(&range))
@@ -71,7 +78,7 @@ impl SyncPipeline {
 
     /// Takes the writes for the next sync, with their count of entries. `None` if there are none or a sync is running.
     pub fn take_group(&mut self) -> Option<(SyncGroup, usize)> {
-        let is_due = self.running.is_none() && !self.waiting.is_empty();
+        let is_due = self.running.is_none() && (std::mem::take(&mut self.is_requested) || !self.waiting.is_empty());
         is_due.then(|| (std::mem::take(&mut self.waiting), std::mem::take(&mut self.waiting_entries)))
     }
 

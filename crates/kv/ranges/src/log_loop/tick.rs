@@ -29,7 +29,7 @@ impl Ticker {
         replicas.ticks += 1;
         replicas.has_followers = replicas.peers.values().any(Peer::has_followers);
         let oldest_work = replicas.syncs.running_since().unwrap_or(now);
-        *replicas.shared.moved_at.lock() = Some(oldest_work);
+        *replicas.shared.moved_at.lock() = Some(oldest_work.min(replicas.writer.running_since().unwrap_or(now)));
         if now.since(std::mem::replace(&mut self.ticked_at, now)) > replicas.shared.env.knobs().election_timeout() / 2 {
             // This node was stalled, so its peers may have started elections.
             sleep::wake_leaders(replicas);
@@ -45,7 +45,6 @@ impl Ticker {
         }
         let housekeeping = replicas.ticks.is_multiple_of(HOUSEKEEPING_TICKS);
         if housekeeping {
-            replicas.shared.engine.release_stale();
             replicas.shared.metrics.replicas_awake.set(replicas.awake.len() as i64);
         }
         let ranges: Vec<RangeId> = replicas.awake.iter().copied().collect();

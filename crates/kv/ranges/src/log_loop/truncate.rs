@@ -1,20 +1,36 @@
 //! Log truncation. The log is the write-ahead log of the applied state, so only flushed entries may be removed. Some
-//! more are kept for lagging followers, to avoid snapshots.
+//! more are kept for lagging followers, to avoid snapshots, within a limit for the range and one for the node.
+
+use std::cmp::Reverse;
 
 use env::{Knobs, probe};
 use keyspace::RangeId;
 use storage::{Batch, RaftLog};
 
+use super::flushes::AfterFlush;
 use super::peer::Peer;
 use super::replicas::Replicas;
 use crate::disk_space::DiskSpace;
 use crate::input::Input;
 
-/// Begins a flush of the engine when enough has been applied since the last one.
+/// The fraction of `Knobs::log_total_bytes` that a node with a low disk keeps for followers that are catching up.
+const LOW_DISK_DIVISOR: u64 = 128;
+
+/// The followers for which entries are kept.
+#[derive(Clone, Copy)]
+enum KeptFor {
+    /// This includes unresponsive followers, which may return.
+    All,
+    CatchingUp,
+    None,
+}
+
+/// Begins a flush of the engine if one was requested, or enough has been applied since the last.
 pub fn flush_if_due(replicas: &mut Replicas) {
-    if !replicas.flushes.begin_if_due(&replicas.shared.env) {
+    if !replicas.flushes.begin_if_due(&replicas.shared.env, replicas.ticks) {
         return;
     }
+    replicas.peers.values_mut().for_each(|peer| peer.log_size.mark(peer.applied.index));
     let applied: Vec<(RangeId, u64)> =
         replicas.peers.iter().map(|(range, peer)| (*range, peer.applied.index)).collect();
     let (shared, env) = (replicas.shared.clone(), replicas.shared.env.clone());
@@ -28,33 +44,44 @@ pub fn flush_if_due(replicas: &mut Replicas) {
 pub fn flushed(replicas: &mut Replicas, applied: Vec<(RangeId, u64)>, outcome: storage::Result<()>) {
     replicas.flushes.finish(outcome.is_ok());
     if let Err(error) = outcome {
-        // The engine fails all calls from now on, and the next tick ends the loop.
+        // The engine fails all calls from now on, and the next reading of its status ends the loop.
         tracing::error!(%error, "a flush failed");
         return;
     }
     for (range, index) in applied {
-        if let Some(peer) = replicas.touch(range) {
+        if let Some(peer) = replicas.peers.get_mut(&range) {
             peer.durable = peer.durable.max(index);
         }
     }
 }
 
-/// Truncates and erases logs after a flush, in the batch of this turn. Returns false if there was no flush.
-pub fn truncate_logs(replicas: &mut Replicas, batch: &mut Batch) -> storage::Result<bool> {
-    let Some(erasable) = replicas.flushes.take_erasable() else { return Ok(false) };
-    for range in erasable {
+/// Truncates and erases logs after a flush, in the batch of this turn. Returns `None` if there was no flush.
+pub fn truncate_logs(replicas: &mut Replicas, batch: &mut Batch) -> storage::Result<Option<AfterFlush>> {
+    let Some(flush) = replicas.flushes.take_finished() else { return Ok(None) };
+    for range in &flush.erasable {
         RaftLog::erase(range.0, batch);
     }
-    for peer in replicas.peers.values_mut().filter(|peer| peer.halted.is_none()) {
-        let through = truncation_index(peer, replicas.shared.env.knobs(), &replicas.shared.disk_space);
-        if through >= peer.consensus.first_index() {
-            assert!(through <= peer.applied.index, "only applied entries are truncated");
-            probe!("log_truncated");
-            peer.consensus.truncate_log(through, batch)?;
-            peer.log_size.cut(through);
+    let (knobs, disks) = (replicas.shared.env.knobs(), &replicas.shared.disk_space);
+    let mut peers: Vec<&mut Peer> = replicas.peers.values_mut().filter(|peer| peer.halted.is_none()).collect();
+    for peer in &mut peers {
+        let kept_for = within_range_limit(peer, knobs, disks);
+        truncate(peer, kept_for, knobs, batch)?;
+    }
+    let (for_all, for_any) = match flush.frees_space || disks.low().is_some() {
+        true => (0, knobs.log_total_bytes / LOW_DISK_DIVISOR),
+        false => (knobs.log_total_bytes / 2, knobs.log_total_bytes),
+    };
+    let mut total: u64 = peers.iter().map(|peer| peer.log_size.bytes()).sum();
+    for (bytes_max, kept_for) in [(for_all, KeptFor::CatchingUp), (for_any, KeptFor::None)] {
+        // The longest logs go first, so that few followers need a snapshot.
+        peers.sort_by_key(|peer| Reverse(peer.log_size.bytes()));
+        for peer in &mut peers {
+            if total > bytes_max {
+                total -= truncate(peer, kept_for, knobs, batch)?;
+            }
         }
     }
-    Ok(true)
+    Ok(Some(flush))
 }
 
 /// Frees the space of truncated entries and flushed deletions in the background.
@@ -62,31 +89,44 @@ pub fn reclaim_space(replicas: &Replicas) {
     let engine = replicas.shared.engine.clone();
     let reclaimed = replicas.shared.env.blocking(move || engine.reclaim());
     replicas.shared.env.spawn("reclaim space", async move {
-        let _the_next_tick_meets_the_error = reclaimed.await;
+        let _the_monitor_meets_the_error = reclaimed.await;
     });
 }
 
-/// The last entry that may be removed.
-fn truncation_index(peer: &Peer, knobs: &Knobs, disks: &DiskSpace) -> u64 {
+fn within_range_limit(peer: &Peer, knobs: &Knobs, disks: &DiskSpace) -> KeptFor {
+    // A node with a full disk responds but does not catch up. It must not fill the other disks.
+    let all_have_space = || !peer.descriptor().replicas.iter().any(|replica| disks.is_low(replica.node));
+    match peer.log_size.bytes().saturating_sub(knobs.log_keep_bytes) {
+        0 => KeptFor::All,
+        // The log is still cheaper than a snapshot, which under a steady load would be outdated on arrival.
+        excess if excess <= knobs.flush_bytes.saturating_add(peer.applied.bytes) && all_have_space() => {
+            KeptFor::CatchingUp
+        }
+        _ => KeptFor::None,
+    }
+}
+
+/// Returns the bytes that it frees.
+fn truncate(peer: &mut Peer, kept_for: KeptFor, knobs: &Knobs, batch: &mut Batch) -> storage::Result<u64> {
     let mut durable = peer.durable.min(peer.applied.index);
     if env::sabotage("truncate_the_unflushed_log") {
         durable = peer.applied.index;
     }
-    // This includes unresponsive followers, which may return.
     let slowest = peer.consensus.peers().values().map(|peer| peer.matched).min();
-    // A node with a full disk responds but does not catch up. It must not fill the other disks.
-    let all_have_space = || !peer.descriptor().replicas.iter().any(|replica| disks.is_low(replica.node));
-    let needed = match peer.log_size.bytes().saturating_sub(knobs.log_keep_bytes) {
-        0 => slowest,
-        // The log is still cheaper than a snapshot, which under a steady load would be outdated on arrival.
-        excess if excess <= knobs.flush_bytes.saturating_add(peer.applied.bytes) && all_have_space() => {
-            peer.slowest_to_catch_up(knobs.election_ticks)
-        }
-        _ => None,
+    let needed = match kept_for {
+        KeptFor::All => slowest,
+        KeptFor::CatchingUp => peer.slowest_to_catch_up(knobs.election_ticks),
+        KeptFor::None => None,
     };
-    let through = needed.map_or(durable, |needed| needed.min(durable));
-    if slowest.is_some_and(|slowest| slowest < through) {
-        probe!("log_truncated_past_slow_follower");
+    let (through, before) = (needed.map_or(durable, |needed| needed.min(durable)), peer.log_size.bytes());
+    if through >= peer.consensus.first_index() {
+        assert!(through <= peer.applied.index, "only applied entries are truncated");
+        probe!("log_truncated");
+        if slowest.is_some_and(|slowest| slowest < through) {
+            probe!("log_truncated_past_slow_follower");
+        }
+        peer.consensus.truncate_log(through, batch)?;
+        peer.log_size.truncate(through);
     }
-    through
+    Ok(before - peer.log_size.bytes())
 }

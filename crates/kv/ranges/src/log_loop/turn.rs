@@ -1,6 +1,6 @@
 //! One turn of the log loop: poll raft, write the logs, send messages, sync, apply.
 
-use env::{Mono, buggify, moment};
+use env::{Mono, Priority, buggify, moment};
 use keyspace::{RangeId, ReplicaId};
 use storage::{Batch, Durability};
 
@@ -39,13 +39,18 @@ impl Turn<'_> {
             self.poll(range, now, &mut log);
         }
         self.colocated.check_polled(self.replicas)?;
-        let has_truncated = truncate::truncate_logs(self.replicas, &mut log)?;
+        let flush = truncate::truncate_logs(self.replicas, &mut log)?;
         if !log.is_empty() {
             self.replicas.shared.engine.write(&log, Durability::Logged)?;
             moment!(&self.replicas.shared.env, "proposed");
         }
-        if has_truncated && !self.lifecycle.is_replaying() {
-            truncate::reclaim_space(self.replicas);
+        if let Some(flush) = flush {
+            if !flush.frees_space && !self.lifecycle.is_replaying() {
+                truncate::reclaim_space(self.replicas);
+            }
+            for waiter in flush.waiters {
+                let _nobody_waits = waiter.send(());
+            }
         }
         self.replicas.send();
         // A sync on another thread runs beside the apply. One on this thread follows it only if a proposer may be waiting.
@@ -56,7 +61,17 @@ impl Turn<'_> {
             self.stepper.deliver_held(self.replicas, range);
         }
         self.begin_sync()?;
-        self.backfill.send(self.replicas);
+        if self.lifecycle.is_replaying() {
+            for callback in self.replicas.writer.write_inline(&*self.replicas.shared.engine)? {
+                callback(self.replicas);
+            }
+            // The replicas that have waited for these writes.
+            self.replicas.dirty.extend(self.applier.scheduled());
+            return Ok(());
+        }
+        // Only now, so that its changes of a log follow those of this turn.
+        self.replicas.writer.start(&self.replicas.shared.env, &self.replicas.shared.engine);
+        self.backfill.fetch(self.replicas);
         truncate::flush_if_due(self.replicas);
         Ok(())
     }
@@ -64,24 +79,27 @@ impl Turn<'_> {
     fn poll(&mut self, range: RangeId, now: Mono, log: &mut Batch) {
         let Some(peer) = self.replicas.peers.get_mut(&range) else { return };
         peer.propose_queued();
-        if peer.halted.is_some() {
+        if peer.halted.is_some() || self.applier.throttles_replay(peer) {
             return;
         }
         peer.advance_transfer(self.replicas.shared.env.knobs(), self.replicas.shared.cluster_version());
         peer.ask_for_confirmation(now);
         self.backfill.note_requests(peer);
+        // The reset of the log must be atomic with the snapshot's marker, which the state writer writes.
+        let mut snapshot_log = Batch::new();
+        let log = if peer.consensus.holds_snapshot() { &mut snapshot_log } else { log };
         match peer.consensus.poll(log) {
             Ok(None) => {}
             Ok(Some(output)) => {
                 // Poll it again in the next turn, after the new inputs.
                 self.replicas.dirty.insert(range);
-                self.take_output(range, now, output, log);
+                self.take_output(range, now, output, snapshot_log);
             }
             Err(defect) => self.replicas.quarantine(range, &defect),
         }
     }
 
-    fn take_output(&mut self, range: RangeId, now: Mono, output: Output, log: &mut Batch) {
+    fn take_output(&mut self, range: RangeId, now: Mono, output: Output, snapshot_log: Batch) {
         let Output {
             number,
             must_sync,
@@ -114,14 +132,18 @@ impl Turn<'_> {
         if peer.unapplied.len() >= if is_streaming { FOLLOWER_APPLY_ENTRIES } else { 1 } {
             self.applier.schedule(range);
         }
-        let installing = snapshot.map(|at| snapshot::accept_snapshot(self.replicas, range, at, log));
+        assert!(snapshot.is_none() == snapshot_log.is_empty(), "raft returns the snapshot that it holds");
+        if let Some(at) = snapshot {
+            let unsynced = Unsynced { replica, number, after_sync, snapshot: None };
+            return snapshot::accept_snapshot(self.replicas, range, at, snapshot_log, unsynced);
+        }
         let waits = must_sync || self.replicas.syncs.holds(range);
         if !waits {
             // Neither this output nor an earlier one waits for a sync.
             self.persisted(range, replica, number);
             return self.enqueue_raft(range, after_sync, Vec::new());
         }
-        let unsynced = Unsynced { replica, number, after_sync, snapshot: installing.flatten() };
+        let unsynced = Unsynced { replica, number, after_sync, snapshot: None };
         self.replicas.syncs.add(range, unsynced, entries_to_sync);
     }
 
@@ -131,8 +153,8 @@ impl Turn<'_> {
         let Replicas { syncs, peers, shared, has_followers, .. } = &*self.replicas;
         let few = syncs.waiting_entries() <= shared.env.knobs().inline_sync_entries;
         let alone = |range| peers.get(&range).is_none_or(|peer| peer.consensus.is_sole_voter());
-        let only_follows = !has_followers && syncs.waiting_entries() > 0;
-        self.lifecycle.is_replaying() || few && (only_follows || syncs.waiting_ranges().all(alone))
+        let is_no_election = || syncs.waiting_entries() > 0 || syncs.waiting_ranges().all(alone);
+        self.lifecycle.is_replaying() || few && !has_followers && is_no_election()
     }
 
     /// Starts a sync of everything written since the last one began, unless a sync is running.
@@ -148,7 +170,8 @@ impl Turn<'_> {
             self.synced(since, group);
         } else {
             let engine = self.replicas.shared.engine.clone();
-            self.replicas.syncs.start(group, since, Box::pin(self.replicas.shared.env.blocking(move || engine.sync())));
+            let done = self.replicas.shared.env.blocking_at(Priority::Reserved, move || engine.sync());
+            self.replicas.syncs.start(group, since, done);
         }
         Ok(())
     }

@@ -40,6 +40,7 @@ use self::records::Records;
 use self::sequences::Sequences;
 use self::stale_flag::StaleFlag;
 use self::timestamp_cache::TimestampCache;
+use crate::admission::RangeAdmission;
 use crate::format::merging::Merging;
 use crate::format::state::{Applied, Identity};
 
@@ -66,6 +67,7 @@ pub struct Replica {
     pub in_flight: Arc<InFlightWrites>,
     pub intents: IntentIndex,
     pub locks: Locks,
+    pub(crate) admission: RangeAdmission,
     pub records: Arc<Records>,
     pub empty_spans: Arc<EmptySpans>,
     pub recent_writes: RecentWrites,
@@ -108,6 +110,7 @@ impl Replica {
             in_flight: Arc::default(),
             intents: IntentIndex::charged_to(lock_memory.sibling()),
             locks: Locks::new(env.clone(), range, deadlocks, lock_memory),
+            admission: RangeAdmission::default(),
             records: Arc::default(),
             empty_spans: Arc::new(EmptySpans::new(env.knobs().caches_rows)),
             recent_writes: RecentWrites::default(),

@@ -19,7 +19,22 @@ pub struct Records {
     /// The records that are being changed, with the waiters for each.
     latches: Mutex<HashMap<TxnId, VecDeque<oneshot::Sender<Latch>>, FixedState>>,
     watchers: Mutex<HashMap<TxnId, Vec<oneshot::Sender<()>>, FixedState>>,
-    signs: Mutex<HashMap<TxnId, Mono, FixedState>>,
+    signs: Mutex<HashMap<TxnId, Signs, FixedState>>,
+}
+
+/// What is known of a transaction's coordinator.
+#[derive(Debug)]
+struct Signs {
+    heard_at: Mono,
+    /// When it was last heard or looked for.
+    checked_at: Mono,
+    is_gone: bool,
+}
+
+impl Signs {
+    fn at(now: Mono) -> Signs {
+        Signs { heard_at: now, checked_at: now, is_gone: false }
+    }
 }
 
 /// The exclusive right to change one record. It is held until the change is applied.
@@ -71,17 +86,38 @@ impl Records {
 
     /// Records a heartbeat.
     pub fn record_heartbeat(&self, txn: TxnId, now: Mono) {
-        self.signs.lock().insert(txn, now);
+        self.signs.lock().insert(txn, Signs::at(now));
     }
 
-    /// The time since the last heartbeat. For an unknown transaction the first call starts the clock.
+    /// The time since the last heartbeat. For an unknown transaction the first call starts the clock. It is endless for
+    /// a coordinator that is gone.
     pub fn silence(&self, txn: TxnId, now: Mono) -> Duration {
-        now.since(*self.signs.lock().entry(txn).or_insert(now))
+        let mut signs = self.signs.lock();
+        let signs = signs.entry(txn).or_insert(Signs::at(now));
+        if signs.is_gone { Duration::MAX } else { now.since(signs.heard_at) }
+    }
+
+    /// True once in each `interval` without a heartbeat, for one of the transaction's waiters.
+    pub fn is_due_for_check(&self, txn: TxnId, now: Mono, interval: Duration) -> bool {
+        let mut signs = self.signs.lock();
+        let Some(signs) = signs.get_mut(&txn).filter(|signs| now.since(signs.checked_at) >= interval) else {
+            return false;
+        };
+        signs.checked_at = now;
+        true
+    }
+
+    /// Records that a check which began at `since` has found no coordinator, unless that was heard meanwhile.
+    pub fn note_gone(&self, txn: TxnId, since: Mono) {
+        if let Some(signs) = self.signs.lock().get_mut(&txn) {
+            signs.is_gone |= signs.heard_at < since;
+        }
+        self.changed(txn, false);
     }
 
     /// Forgets the transactions that have been inactive for this long.
     pub fn forget_older_than(&self, age: Duration, now: Mono) {
-        self.signs.lock().retain(|_, sign| now.since(*sign) < age);
+        self.signs.lock().retain(|_, signs| now.since(signs.heard_at) < age);
     }
 
     /// Wakes all waiters, because this replica is no longer the leader.

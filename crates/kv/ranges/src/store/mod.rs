@@ -20,11 +20,13 @@ use rpc::range::{RangeDescriptor, RangeRequest, RangeResponse, ReplicaRole};
 use rpc::{BoxFuture, KvError, KvResult, LinkHealth, RaftEnvelope};
 use tokio::sync::{oneshot, watch};
 
+use crate::evaluate::engine_error;
 use crate::evaluate::sequence::write_back_all;
 use crate::format::merging::Merging;
 use crate::format::state::{Applied, INITIAL_INDEX, INITIAL_TERM, Identity, Members};
 use crate::input::Input;
 use crate::log_loop::{LogLoop, waiting_identity};
+use crate::peer_message::carries_data;
 use crate::replica::leadership::LeaderView;
 use crate::replica::{Replica, StatusMark};
 use crate::shared::{ClusterAccess, Shared, StoreConfig, stopping};
@@ -46,9 +48,6 @@ pub struct LeaseView {
 pub struct Store {
     shared: Arc<Shared>,
 }
-
-/// The most messages in the loop's inbox. Raft retransmits those that are dropped.
-const MESSAGES_WAITING_MAX: usize = 100_000;
 
 impl Store {
     /// Opens the replicas on disk and starts the loop that drives them.
@@ -80,13 +79,20 @@ impl Store {
 
     /// Queues messages from other replicas. Does not block.
     pub fn raft(&self, envelopes: Vec<RaftEnvelope>) {
-        let count = envelopes.len();
-        if self.shared.messages_waiting.load(Ordering::Relaxed) + count > MESSAGES_WAITING_MAX {
-            self.shared.metrics.messages_dropped.inc_by(count as u64);
+        if !self.shared.inflow.admit(&envelopes) {
+            self.shared.metrics.messages_dropped.inc_by(envelopes.len() as u64);
             return;
         }
-        self.shared.messages_waiting.fetch_add(count, Ordering::Relaxed);
         let _stopped = self.shared.inbox.send(Input::Messages(envelopes));
+    }
+
+    /// See [`rpc::Service::raft_capacity`].
+    pub fn raft_capacity(&self, envelopes: &[RaftEnvelope]) -> Option<BoxFuture<'_, ()>> {
+        let inflow = &self.shared.inflow;
+        if inflow.is_full() && envelopes.iter().any(|envelope| carries_data(&envelope.message)) {
+            return Some(Box::pin(inflow.until_not_full()));
+        }
+        None
     }
 
     /// The transport reports that appends to `node` are being lost, or get through again. Does not block.
@@ -111,6 +117,16 @@ impl Store {
     /// The free bytes on this node's disk, if it is low.
     pub fn low_disk(&self) -> Option<u64> {
         self.shared.disk_space.low()
+    }
+
+    /// Flushes the engine, truncates the logs past unresponsive followers, and frees the space of those logs and of deleted spans.
+    /// A node does the same by itself when its disk becomes low.
+    pub async fn reclaim_disk_space(&self) -> KvResult<()> {
+        let (waiter, truncated) = oneshot::channel();
+        self.shared.send(Input::FreeLogs(waiter))?;
+        truncated.await.map_err(|_| stopping())?;
+        let engine = self.shared.engine.clone();
+        self.shared.env.blocking(move || engine.reclaim()).await.map_err(engine_error)
     }
 
     /// Sets the nodes whose disks are low, as reported by the leader of the system range.

@@ -1,6 +1,7 @@
 //! A host on one thread with paused time: sleeps jump the clock, a crash ends all tasks of a node.
 #![expect(clippy::disallowed_methods, reason = "this is the world outside of the tests")]
 
+use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -9,6 +10,11 @@ use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::{RngCore, SeedableRng};
 use tokio::task::AbortHandle;
+
+thread_local! {
+    /// True while the work of [`Host::blocking`] runs.
+    pub static MAY_BLOCK: Cell<bool> = const { Cell::new(false) };
+}
 
 pub struct TestHost {
     start: tokio::time::Instant,
@@ -86,7 +92,9 @@ impl Host for TestHost {
         let time = *self.blocking_time.lock();
         Box::pin(async move {
             tokio::time::sleep(time).await;
+            MAY_BLOCK.set(true);
             work();
+            MAY_BLOCK.set(false);
         })
     }
 }

@@ -4,6 +4,7 @@
 #![allow(dead_code, reason = "each test uses some of it")]
 
 pub mod host;
+mod watched;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use rpc::range::*;
 use rpc::{BoxFuture, KvError, KvResult, Lane, Network, NetworkError, RaftEnvelope, Request, Response};
 use storage::memory::Faults;
 use storage::{Batch, Durability, Engine as _, Family, FreeSpace, MemoryDisk, MemoryEngine};
+use watched::WatchedEngine;
 
 /// The state shared by all nodes.
 pub struct World {
@@ -63,7 +65,7 @@ pub struct Cluster {
 
 struct TestNode {
     disk: MemoryDisk,
-    engine: Option<Arc<MemoryEngine>>,
+    engine: Option<Arc<WatchedEngine>>,
     host: Option<Arc<TestHost>>,
 }
 
@@ -212,6 +214,12 @@ impl ClusterAccess for Around {
         Box::pin(async move { Ok((!self.0.gone.lock().contains(&txn)).then_some(keys)) })
     }
 
+    /// The node of a transaction that is gone does not respond.
+    fn has_coordinator(&self, txn: TxnId) -> BoxFuture<'_, bool> {
+        let is_gone = self.0.gone.lock().contains(&txn);
+        Box::pin(async move { if is_gone { std::future::pending().await } else { true } })
+    }
+
     fn may_hold_locks(&self, _: NodeId, txn: TxnId) -> BoxFuture<'_, KvResult<bool>> {
         Box::pin(async move { Ok(!self.0.gone.lock().contains(&txn)) })
     }
@@ -253,7 +261,7 @@ impl Cluster {
         let entry = self.nodes.get_mut(&id).expect("a known node");
         assert!(entry.host.is_none(), "it runs already");
         let host = Arc::new(TestHost::new(seed));
-        let engine = Arc::new(MemoryEngine::open(&entry.disk));
+        let engine = WatchedEngine::new(MemoryEngine::open(&entry.disk));
         entry.engine = Some(engine.clone());
         let world = self.world.clone();
         let config = StoreConfig {
@@ -292,6 +300,15 @@ impl Cluster {
     pub fn set_free_mib(&self, node: u64, free_mib: u64) {
         let room = FreeSpace { free_bytes: free_mib << 20, total_bytes: 100_000 << 20 };
         self.nodes[&NodeId(node)].disk.set_free_space(room);
+    }
+
+    /// The calls of the node's engine since it started.
+    pub fn calls(&self, node: u64) -> &WatchedEngine {
+        self.nodes[&NodeId(node)].engine.as_ref().expect("it runs")
+    }
+
+    pub fn log_bytes(&self, node: u64, ranges: &[u64]) -> u64 {
+        ranges.iter().map(|range| self.calls(node).logs().bytes_through(*range, u64::MAX)).sum()
     }
 
     /// The count of point reads and iterator steps on the node's disk.

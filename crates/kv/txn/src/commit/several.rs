@@ -104,6 +104,8 @@ enum Round {
 impl Commit<'_> {
     pub(super) fn over_several_ranges(&mut self, anchor: Key) -> BoxFuture<'_, TxnResult<Timestamp>> {
         Box::pin(async move {
+            // The waiters for its intents ask all nodes whether it is still open.
+            self.core.may_lock(&mut self.core.state.lock());
             *self.undecided.get_mut() =
                 Some(Undecided { anchor: anchor.clone(), written: Vec::new(), may_be_committed: false });
             let env = &self.core.client.env;

@@ -11,20 +11,22 @@ mod merge;
 mod run;
 
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use env::{buggify, moment, probe};
-use keyspace::{Key, RangeId, ReplicaId, Timestamp};
+use keyspace::{Epoch, Key, RangeId, ReplicaId, Timestamp};
 use rpc::KvError;
 use rpc::range::RangeDescriptor;
-use storage::{Batch, Durability, Family, Operation, RaftLog, SUFFIX_LEN, SortedBatch};
+use storage::{Batch, Durability, Family, Operation, RaftLog, SUFFIX_LEN};
 
 use super::election;
 use super::lifecycle::{self, Lifecycle};
-use super::peer::{Peer, content_bytes};
+use super::peer::{IngestedRun, Ingestion, Peer, content_bytes};
 use super::replicas::Replicas;
+use super::state_writer::StateWriter;
 use crate::consensus::{Committed, Content, Defect, MemberChange, begin_log};
-use crate::format::command::{Body, Command, MetadataChange, expanded_len, sets_metadata};
+use crate::format::command::{self, Body, Command, MetadataChange, sets_metadata};
 use crate::format::size::{COUNTED, Counted};
 use crate::format::state::{self, Applied, INITIAL_INDEX, INITIAL_TERM, Identity, Members};
 use crate::proposal::Completion;
@@ -83,8 +85,6 @@ pub enum Effect {
 #[derive(Default)]
 struct Changes {
     batch: Batch,
-    /// Sorted versions, which are ingested before the batch is written.
-    runs: Vec<SortedBatch>,
     /// The initial log state of ranges that splits create.
     logs: Batch,
     effects: Vec<Effect>,
@@ -107,6 +107,8 @@ const FREED_WEIGHT: u64 = 4;
 
 /// The bytes of one range's entries that are applied in a turn, so that a backlog does not delay ticks.
 const BYTES_PER_TURN: usize = 4 << 20;
+/// The bytes of its log that a restarted follower loads ahead of an ingestion.
+const REPLAY_BYTES_MAX: usize = 2 * BYTES_PER_TURN;
 /// The capacity that the queue of unapplied entries keeps.
 const ENTRIES_KEPT: usize = 16;
 
@@ -123,6 +125,10 @@ impl Applier {
         self.to_apply.insert(range);
     }
 
+    pub fn scheduled(&self) -> impl Iterator<Item = RangeId> {
+        self.to_apply.iter().copied()
+    }
+
     /// Schedules the entries that followers have put off. Raft does not campaign while a membership change is unapplied, so
     /// they must not wait for a leader's next message.
     pub fn schedule_postponed(&mut self, replicas: &Replicas) {
@@ -137,13 +143,23 @@ impl Applier {
         self.to_apply.iter().filter_map(|range| replicas.peers.get(range)).any(|peer| peer.consensus.is_leader())
     }
 
+    /// True if a restarted follower must not be polled before its ingestion ends. Raft would load its whole log meanwhile.
+    pub fn throttles_replay(&self, peer: &Peer) -> bool {
+        peer.ingestion.is_some()
+            && !self.is_stalled
+            && !peer.consensus.is_leader()
+            && !peer.consensus.holds_snapshot()
+            && peer.unapplied.back().is_some_and(|entry| entry.index < peer.opened_at)
+            && peer.unapplied_bytes() >= REPLAY_BYTES_MAX
+    }
+
     pub fn is_stalled(&self) -> bool {
         self.is_stalled
     }
 
-    pub fn check_write_stall(&mut self, shared: &Shared) {
+    pub fn check_write_stall(&mut self, shared: &Shared, is_engine_stalled: bool) {
         let chance = if self.is_stalled { 0.8 } else { 0.005 };
-        let is_stalled = shared.engine.is_stalled() || buggify!(&shared.env, "writes_are_stalled", chance);
+        let is_stalled = is_engine_stalled || buggify!(&shared.env, "writes_are_stalled", chance);
         match (std::mem::replace(&mut self.is_stalled, is_stalled), is_stalled) {
             (false, true) => tracing::warn!("flushes or compactions are too far behind: postponing writes"),
             (true, false) => tracing::info!("flushes and compactions have caught up: writing again"),
@@ -151,8 +167,8 @@ impl Applier {
         }
     }
 
-    /// Applies the committed entries of many ranges with one write, unless the engine is stalled. Returns the ranges that
-    /// splits have created.
+    /// Applies the committed entries of many ranges with one write, unless the engine is stalled or ingests a file. Returns
+    /// the ranges that splits have created.
     pub fn apply(&mut self, replicas: &mut Replicas, lifecycle: &mut Lifecycle) -> storage::Result<Vec<RangeId>> {
         if self.to_apply.is_empty() {
             return Ok(Vec::new());
@@ -161,11 +177,24 @@ impl Applier {
             probe!("apply_postponed_by_write_stall");
             return Ok(Vec::new());
         }
+        let shared = replicas.shared.clone();
+        let created = match shared.ingesting.try_lock() {
+            Some(_no_ingestion) => self.apply_now(replicas, lifecycle)?,
+            None => Vec::new(),
+        };
+        let waiting = self.to_apply.iter().filter_map(|range| replicas.peers.get(range));
+        let followers = waiting.filter(|peer| !peer.consensus.is_leader());
+        shared.inflow.set_unapplied(followers.map(Peer::unapplied_bytes).sum());
+        Ok(created)
+    }
+
+    fn apply_now(&mut self, replicas: &mut Replicas, lifecycle: &mut Lifecycle) -> storage::Result<Vec<RangeId>> {
         let mut changes = Changes::default();
         let (mut applied, mut defects) = (Vec::new(), Vec::new());
         for range in std::mem::take(&mut self.to_apply) {
             let Some(peer) = replicas.peers.get_mut(&range).filter(|peer| peer.halted.is_none()) else { continue };
-            let entries = take_for_one_turn(&mut peer.unapplied);
+            let is_ready = prepare_next(&replicas.shared, &mut replicas.writer, peer);
+            let entries = if is_ready { take_for_one_turn(&mut peer.unapplied) } else { Vec::new() };
             if !peer.unapplied.is_empty() {
                 self.to_apply.insert(range);
             }
@@ -179,19 +208,13 @@ impl Applier {
         for (range, defect) in defects {
             replicas.quarantine(range, &defect);
         }
-        let Changes { mut batch, runs, logs, effects, subsumed, freed_bytes } = changes;
+        let Changes { mut batch, logs, effects, subsumed, freed_bytes } = changes;
         // Last, so that it also removes what those replicas wrote in this turn.
         subsumed.iter().for_each(|(replica, gone)| state::subsume(&mut batch, *replica, gone));
         if !logs.is_empty() {
-            // Synced first, because the engine may flush the right-hand side of a split at any time.
+            // A crash may lose this and keep the state. `lifecycle::open` then begins the log again.
             replicas.shared.engine.write(&logs, Durability::Logged)?;
-            if !env::sabotage("split_before_the_log_is_synced") {
-                replicas.shared.engine.sync()?;
-            }
-        }
-        for run in &runs {
-            replicas.flushes.note_applied(run.bytes() as u64);
-            replicas.shared.engine.ingest(run)?;
+            replicas.syncs.request();
         }
         if !batch.is_empty() {
             replicas.flushes.note_applied(batch.bytes() as u64 + freed_bytes.saturating_mul(FREED_WEIGHT));
@@ -268,15 +291,37 @@ fn done(replicas: &mut Replicas, range: RangeId, index: u64, term: u64, response
     }
 }
 
-/// The oldest entries, up to [`BYTES_PER_TURN`]. A checksum must be taken at exactly its entry, so that one is the last.
+/// True if the next entry can be applied now. Otherwise it waits for the state writer, to which a run is given here.
+fn prepare_next(shared: &Arc<Shared>, writer: &mut StateWriter<Replicas>, peer: &mut Peer) -> bool {
+    if let Some(ingestion) = &peer.ingestion {
+        return matches!(ingestion, Ingestion::Done(_));
+    }
+    let Some(entry @ Committed { content: Content::Command(encoded), .. }) = peer.unapplied.front() else {
+        return true;
+    };
+    if !command::is_run(encoded) {
+        return command::right_range(encoded).is_none_or(|right| !writer.holds(right));
+    }
+    let takes_effect = command::header(encoded.clone()).is_ok_and(|header| refusal(peer, entry, header).is_none());
+    if takes_effect {
+        let (entry, encoded) = (entry.clone(), encoded.clone());
+        let task = run::begin(shared.clone(), peer, &entry, encoded);
+        writer.run(peer.replica.range, task);
+    }
+    !takes_effect
+}
+
+fn needs_preparation(entry: &Committed) -> bool {
+    matches!(&entry.content, Content::Command(it) if command::is_run(it) || command::right_range(it).is_some())
+}
+
+/// The oldest entries, up to [`BYTES_PER_TURN`]. Only the first is prepared. A checksum must be taken at exactly its entry, so
+/// that one is the last.
 fn take_for_one_turn(unapplied: &mut VecDeque<Committed>) -> Vec<Committed> {
     let mut bytes = 0;
-    let last = unapplied.iter().position(|entry| {
-        bytes += match &entry.content {
-            Content::Command(command) => expanded_len(command),
-            other => content_bytes(other),
-        };
-        bytes >= BYTES_PER_TURN || asks_for_checksum(entry)
+    let last = unapplied.iter().zip(unapplied.iter().skip(1)).position(|(entry, next)| {
+        bytes += content_bytes(&entry.content);
+        bytes >= BYTES_PER_TURN || asks_for_checksum(entry) || needs_preparation(next)
     });
     let entries = unapplied.drain(..last.map_or(unapplied.len(), |last| last + 1)).collect();
     unapplied.shrink_to(ENTRIES_KEPT);
@@ -305,7 +350,7 @@ fn note_record(peer: &Peer, key: &Bytes, value: Option<Bytes>) -> storage::Resul
 }
 
 fn apply_entries(
-    engine: &std::sync::Arc<dyn storage::Engine>,
+    engine: &Arc<dyn storage::Engine>,
     peer: &mut Peer,
     entries: Vec<Committed>,
     changes: &mut Changes,
@@ -326,7 +371,7 @@ fn apply_entries(
 }
 
 fn apply_entry(
-    engine: &std::sync::Arc<dyn storage::Engine>,
+    engine: &Arc<dyn storage::Engine>,
     peer: &mut Peer,
     entry: &Committed,
     changes: &mut Changes,
@@ -337,14 +382,17 @@ fn apply_entry(
         Content::Command(bytes) => (None, bytes),
         Content::Members { change, command } => (Some(change), command),
     };
-    let (run, versions) = peer.take_prepared_run(entry.index, entry.term).map(|it| (it.run, it.versions)).unzip();
-    let command = match run {
-        _ if bytes.is_empty() => None,
-        Some(run) => Some(Command::with_body(bytes.clone(), Body::Run(run))),
-        None => Some(Command::decode(bytes.clone())),
-    };
+    if let Some(ingestion) = peer.ingestion.take() {
+        let Ingestion::Done(run) = ingestion else { unreachable!("an entry waits for its ingestion") };
+        let header = command::header(bytes.clone()).map_err(|error| Defect::Unreadable(error.to_string()))?;
+        let refusal = take_sequence(peer, entry, header);
+        assert!(refusal.is_none(), "only a run that takes effect is ingested");
+        apply_run(peer, run, changes);
+        return Ok(ApplyResult::Applied);
+    }
+    let command = (!bytes.is_empty()).then(|| Command::decode(bytes.clone()));
     let command = command.transpose().map_err(|error| Defect::Unreadable(error.to_string()))?;
-    let refusal = command.as_ref().and_then(|command| refusal(peer, entry, command));
+    let refusal = command.as_ref().and_then(|it| take_sequence(peer, entry, (it.term, it.epoch, it.sequence)));
     if let Some(change) = change {
         return apply_members(peer, entry, change, command.filter(|_| refusal.is_none()), refusal, changes);
     }
@@ -357,7 +405,7 @@ fn apply_entry(
     }
     match command.body {
         Body::Writes(writes) => apply_writes(peer, writes, changes)?,
-        Body::Run(run) => run::apply_run(peer, &run, versions, changes)?,
+        Body::Run(_) => unreachable!("a run that takes effect is ingested first"),
         Body::Locks(part) => peer.note_left_locks(entry.index, part),
         Body::Metadata { name, change } => apply_metadata(engine, peer, &name, change, changes)?,
         Body::Split { at, right, right_replicas } => {
@@ -377,23 +425,36 @@ fn apply_entry(
     Ok(ApplyResult::Applied)
 }
 
-/// The reason why this command is a no-op on every replica, if there is one.
-fn refusal(peer: &mut Peer, entry: &Committed, command: &Command) -> Option<KvError> {
-    if command.term != entry.term && !env::sabotage("forward_proposals") {
+/// The reason why a command with this header is a no-op on every replica, if there is one.
+fn refusal(peer: &Peer, entry: &Committed, (term, epoch, sequence): (u64, Epoch, u64)) -> Option<KvError> {
+    if term != entry.term && !env::sabotage("forward_proposals") {
         return Some(peer.replica.not_leader());
     }
-    if command.epoch != peer.descriptor().epoch && !env::sabotage("apply_under_another_epoch") {
+    if epoch != peer.descriptor().epoch && !env::sabotage("apply_under_another_epoch") {
         return Some(peer.stale_epoch());
     }
-    if peer.applied.sequence_term != entry.term {
-        peer.applied.sequence_term = entry.term;
-        peer.applied.sequence = 0;
+    let last = if peer.applied.sequence_term == entry.term { peer.applied.sequence } else { 0 };
+    (sequence <= last).then_some(KvError::Ambiguous { range: peer.replica.range })
+}
+
+/// Records the command's sequence number, or returns its [`refusal`].
+fn take_sequence(peer: &mut Peer, entry: &Committed, header: (u64, Epoch, u64)) -> Option<KvError> {
+    let refusal = refusal(peer, entry, header);
+    if refusal.is_none() {
+        (peer.applied.sequence_term, peer.applied.sequence) = (entry.term, header.2);
     }
-    if command.sequence <= peer.applied.sequence {
-        return Some(KvError::Ambiguous { range: peer.replica.range });
+    refusal
+}
+
+fn apply_run(peer: &mut Peer, run: IngestedRun, changes: &mut Changes) {
+    let range = peer.replica.range;
+    peer.applied.bytes += run.bytes;
+    peer.applied.versions += run.versions;
+    changes.effects.push(Effect::BroadcastCommit { range });
+    if let Some(key) = run.intent {
+        mvcc::remove_intent(&mut changes.batch, &key);
+        changes.effects.push(Effect::Intent { range, key, head: None });
     }
-    peer.applied.sequence = command.sequence;
-    None
 }
 
 fn apply_writes(peer: &mut Peer, writes: Batch, changes: &mut Changes) -> Result<(), Defect> {
@@ -466,7 +527,7 @@ fn written_key(operation: &Operation) -> Result<&[u8], Defect> {
 }
 
 fn apply_metadata(
-    engine: &std::sync::Arc<dyn storage::Engine>,
+    engine: &Arc<dyn storage::Engine>,
     peer: &mut Peer,
     name: &Bytes,
     change: MetadataChange,
@@ -541,7 +602,7 @@ fn apply_members(
 /// The left-hand side keeps the log. The right-hand side starts a new one from the current state, which is the same on
 /// every replica.
 fn apply_split(
-    engine: &std::sync::Arc<dyn storage::Engine>,
+    engine: &Arc<dyn storage::Engine>,
     peer: &mut Peer,
     entry: &Committed,
     at: Key,
@@ -590,7 +651,7 @@ fn apply_split(
 /// Writes the initial state of the right-hand side. If the split is replayed after a crash, its log and vote already
 /// exist and must be kept.
 fn begin_right_side(
-    engine: &std::sync::Arc<dyn storage::Engine>,
+    engine: &Arc<dyn storage::Engine>,
     left: &Peer,
     descriptor: RangeDescriptor,
     replica: ReplicaId,
@@ -631,7 +692,7 @@ fn begin_right_side(
 }
 
 /// True if that replica was removed, or a later replica of its range is here and waits for this split to free its keys.
-fn has_left(engine: &std::sync::Arc<dyn storage::Engine>, range: RangeId, replica: ReplicaId) -> Result<bool, Defect> {
+fn has_left(engine: &Arc<dyn storage::Engine>, range: RangeId, replica: ReplicaId) -> Result<bool, Defect> {
     let unreadable = |error: storage::Error| Defect::Unreadable(error.to_string());
     let gone = state::gone(&**engine, range).map_err(unreadable)?;
     let here = state::identity(&*engine.snapshot(), range).map_err(unreadable)?;

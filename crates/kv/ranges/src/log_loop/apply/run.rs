@@ -1,39 +1,77 @@
 //! Applying a sorted run of versions, which the engine may ingest as a file.
+//!
+//! Once all earlier entries of the range are applied, the [state writer](crate::log_loop::state_writer) decodes and ingests the
+//! versions. Only then is the entry itself applied. In between, the engine has versions of one committed entry beyond its applied
+//! index. A crash or a snapshot may preserve that state, which is harmless because ingesting them again changes nothing.
 
-use storage::{Family, Operation, SortedBatch};
+use std::sync::Arc;
 
-use super::{Changes, Effect};
-use crate::consensus::Defect;
-use crate::format::command::Run;
-use crate::log_loop::peer::Peer;
+use bytes::Bytes;
+use keyspace::{Key, Span};
 
-/// `versions` are those of `run`, if its proposer has prepared them.
-pub(super) fn apply_run(
+use crate::consensus::{Committed, Defect};
+use crate::format::command::{Body, Command, Run};
+use crate::log_loop::peer::{IngestedRun, Ingestion, Peer};
+use crate::log_loop::replicas::Replicas;
+use crate::log_loop::state_writer::Callback;
+use crate::proposal::PreparedRun;
+use crate::replica::Replica;
+use crate::shared::Shared;
+
+/// Returns the state writer's task for `command`, which is in the next entry and will not be refused.
+pub(super) fn begin(
+    shared: Arc<Shared>,
     peer: &mut Peer,
-    run: &Run,
-    versions: Option<SortedBatch>,
-    changes: &mut Changes,
-) -> Result<(), Defect> {
-    let (first, span) = (run.rows.first_key(), &peer.identity.descriptor.span);
-    if !span.contains(&first) || !span.contains(&run.rows.last_key()) {
-        return Err(Defect::Unreadable("a command writes outside of its range".to_owned()));
+    entry: &Committed,
+    command: Bytes,
+) -> impl FnOnce() -> storage::Result<Callback<Replicas>> + Send + use<> {
+    peer.ingestion = Some(Ingestion::Running);
+    let prepared = peer.take_prepared_run(entry.index, entry.term);
+    let (replica, span, leads) = (peer.replica.clone(), peer.descriptor().span.clone(), peer.consensus.is_leader());
+    move || {
+        let (run, versions, _permit) = match prepared.map(|prepared| *prepared) {
+            Some(PreparedRun { run, versions, _permit: permit }) => (Ok(run), Some(versions), Some(permit)),
+            None => (decode(command), None, None),
+        };
+        let outcome = match run.and_then(|run| check_inside(run, &span)) {
+            Ok(run) => {
+                if leads {
+                    replica.recent_writes.note_run(run.rows.span(), run.at);
+                }
+                let versions = versions.unwrap_or_else(|| mvcc::run_versions(&run.rows, run.at, run.writer));
+                let (bytes, count) = (versions.bytes() as u64, versions.entries().len() as u64);
+                shared.ingest(versions)?;
+                let intent: Option<Key> = run.resolves_intent.then(|| run.rows.first_key());
+                Ok(IngestedRun { bytes, versions: count, intent })
+            }
+            Err(defect) => Err(defect),
+        };
+        Ok(Box::new(move |replicas: &mut Replicas| finish(replicas, &replica, outcome)) as Callback<Replicas>)
     }
-    let versions = versions.unwrap_or_else(|| mvcc::run_versions(&run.rows, run.at, run.writer));
-    peer.applied.bytes += versions.bytes() as u64;
-    peer.applied.versions += versions.entries().len() as u64;
-    if peer.consensus.is_leader() {
-        peer.replica.recent_writes.note_run(run.rows.span(), run.at);
+}
+
+fn decode(command: Bytes) -> Result<Run, Defect> {
+    match Command::decode(command).map_err(|error| Defect::Unreadable(error.to_string()))?.body {
+        Body::Run(run) => Ok(run),
+        _ => unreachable!("the command has the kind of a run"),
     }
-    // Runs are ingested before the batch is written, so an earlier deletion in it would remove these versions.
-    let deletes = |it: &Operation| it.family() == Family::Data && !matches!(it, Operation::Put { .. });
-    if changes.batch.operations().iter().any(deletes) {
-        changes.batch.append(versions.to_batch());
-    } else {
-        changes.runs.push(versions);
+}
+
+fn check_inside(run: Run, span: &Span) -> Result<Run, Defect> {
+    let is_inside = span.contains(&run.rows.first_key()) && span.contains(&run.rows.last_key());
+    if is_inside { Ok(run) } else { Err(Defect::Unreadable("a command writes outside of its range".to_owned())) }
+}
+
+/// The replica may have been removed meanwhile, or have accepted a snapshot. Either clears its span after this run.
+fn finish(replicas: &mut Replicas, replica: &Replica, outcome: Result<IngestedRun, Defect>) {
+    let waits = |peer: &&mut Peer| peer.replica.id == replica.id && peer.ingestion.is_some();
+    let Some(peer) = replicas.touch(replica.range).filter(waits) else { return };
+    match outcome {
+        Ok(run) => {
+            let bytes = run.bytes;
+            peer.ingestion = Some(Ingestion::Done(run));
+            replicas.flushes.note_applied(bytes);
+        }
+        Err(defect) => replicas.quarantine(replica.range, &defect),
     }
-    if run.resolves_intent {
-        mvcc::remove_intent(&mut changes.batch, &first);
-        changes.effects.push(Effect::Intent { range: peer.replica.range, key: first, head: None });
-    }
-    Ok(())
 }

@@ -1,0 +1,184 @@
+//! The disk work of a node with many ranges: what the log loop leaves to other threads, shared flushes, and the limits of the log
+//! and the inbox.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::join_all;
+use keyspace::{Key, NodeId, RangeId, ReplicaId, Span};
+use ranges::peer_message::PeerMessage;
+use rpc::range::{AdminRequest, IngestRequest, RangeBody, ReplicaRole};
+use tokio::time::sleep;
+
+use crate::cluster::{Client, Cluster, replica, settle, until};
+
+const FIRST: u64 = 10;
+
+fn key(range: u64) -> String {
+    format!("k{range}")
+}
+
+async fn bootstrap(cluster: &Cluster, replicas: u64, ranges: u64) -> Vec<u64> {
+    let span = |range| Span::new(Key::from(&*key(range)), Key::from(&*key(range + 1)));
+    let ranges = FIRST..FIRST + ranges;
+    cluster.bootstrap_ranges(replicas, &ranges.clone().map(|range| (range, span(range))).collect::<Vec<_>>()).await;
+    for range in ranges.clone() {
+        cluster.client().put(&key(range), "value").await.unwrap();
+    }
+    ranges.collect()
+}
+
+async fn add_learner(cluster: &Cluster, range: u64, node: u64) {
+    let add = vec![replica(node, 100 * range + node, ReplicaRole::Learner)];
+    cluster.client().admin(&key(range), AdminRequest::ChangeReplicas { add, remove: vec![] }).await.unwrap();
+    until("a snapshot", || cluster.replica(node, range).is_some_and(|(_, applied)| applied > 0)).await;
+}
+
+async fn ingest(client: &Client, key: &str) {
+    let mut rows = keyspace::BlockBuilder::default();
+    let write =
+        keyspace::PackedWrite { value: Some(b"ingested"), changes_key: false, must_be_absent: false, is_locked: false };
+    rows.push(key.as_bytes(), |out| write.encode(out));
+    let request = IngestRequest { at: client.0.now(), run: rows.finish().unwrap().bytes().clone() };
+    client.0.ask(&key.into(), RangeBody::Ingest(request)).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_log_loop_of_a_leader_never_waits_for_the_disk() {
+    let mut cluster = Cluster::new(1, 3, |_| {});
+    bootstrap(&cluster, 3, 1).await;
+    let (client, leader) = (cluster.client(), cluster.leader(&key(FIRST)).await);
+    let follower = leader % 3 + 1;
+    let before = cluster.calls(leader).waits_in_place();
+
+    // A range of which it is the sole voter, and one that it receives.
+    for (range, node) in [(20, leader), (30, follower)] {
+        let mut descriptor = cluster.store(leader).status(RangeId(FIRST)).unwrap().descriptor;
+        (descriptor.id, descriptor.replicas) = (RangeId(range), vec![replica(node, range, ReplicaRole::Voter)]);
+        descriptor.span = Span::new(Key::from(&*key(range)), Key::from(&*key(range + 1)));
+        cluster.store(node).bootstrap(vec![descriptor]).await.unwrap();
+        client.put(&key(range), "value").await.unwrap();
+    }
+    add_learner(&cluster, 30, leader).await;
+
+    cluster.crash(follower);
+    sleep(Duration::from_secs(3)).await;
+    ingest(&client, "k10a").await;
+    let right_replicas = (51..=53).map(ReplicaId).collect();
+    client.admin("k10", AdminRequest::Split { at: "k10m".into(), right: RangeId(5), right_replicas }).await.unwrap();
+    cluster.start(follower);
+    sleep(Duration::from_secs(3)).await;
+    cluster.check_replicas_agree("k10").await;
+    assert_eq!(client.get("k10a").await.unwrap().as_deref(), Some("ingested"));
+    assert!(cluster.calls(leader).count("entries") > 0, "the follower has caught up from the leader's disk");
+    assert_eq!(cluster.calls(leader).waits_in_place()[before.len()..], [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_replicas_share_flushes_and_survive_a_crash_before_the_next() {
+    let mut cluster = Cluster::new(2, 2, |_| {});
+    let ranges = bootstrap(&cluster, 1, 40).await;
+    join_all(ranges.iter().map(|range| add_learner(&cluster, *range, 2))).await;
+    for range in &ranges {
+        cluster.client().put(&key(*range), "newer").await.unwrap();
+    }
+    assert!(cluster.calls(2).count("flush") <= 3, "{} flushes", cluster.calls(2).count("flush"));
+    cluster.isolate(2, true);
+    cluster.restart(2).await;
+    assert!(ranges.iter().all(|range| cluster.replica(2, *range).is_some_and(|(_, applied)| applied > 0)));
+    cluster.isolate(2, false);
+    for range in ranges {
+        cluster.check_replicas_agree(&key(range)).await;
+    }
+}
+
+/// The power fails at each moment of a replica's creation, its first snapshot and a run that follows.
+#[tokio::test(start_paused = true)]
+async fn a_new_replica_survives_a_crash_at_any_step() {
+    for step in 0..40 {
+        let mut cluster = Cluster::new(step, 2, |_| {});
+        bootstrap(&cluster, 1, 1).await;
+        cluster.slow_down(2, Duration::from_millis(50));
+        let (client, add) = (cluster.client(), vec![replica(2, 1002, ReplicaRole::Learner)]);
+        client.admin("k10", AdminRequest::ChangeReplicas { add, remove: vec![] }).await.unwrap();
+        until("its creation", || cluster.replica(2, FIRST).is_some()).await;
+        for run in 0..step {
+            tokio::join!(async { ingest(&client, &format!("k10-{run:02}")).await }, sleep(Duration::from_millis(25)));
+        }
+        cluster.restart(2).await;
+        until("catching up", || cluster.store(2).applied(RangeId(FIRST)) == cluster.store(1).applied(RangeId(FIRST)))
+            .await;
+        cluster.check_replicas_agree("k10").await;
+        assert_eq!(cluster.store(2).defects(), []);
+        [1, 2].into_iter().for_each(|node| cluster.crash(node));
+    }
+}
+
+/// Node 1 leads ten ranges, and writes 100 kB to each while their learners on node 2 are down.
+async fn write_past_a_dead_node(cluster: &mut Cluster) -> Vec<u64> {
+    cluster.set_free_mib(1, 10_000);
+    let ranges = bootstrap(cluster, 1, 10).await;
+    join_all(ranges.iter().map(|range| add_learner(cluster, *range, 2))).await;
+    sleep(Duration::from_secs(1)).await;
+    cluster.crash(2);
+    sleep(Duration::from_secs(3)).await;
+    for range in ranges.repeat(10) {
+        cluster.client().put(&key(range), &"v".repeat(10_000)).await.unwrap();
+    }
+    settle().await;
+    ranges
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_logs_of_a_node_have_a_total_limit() {
+    let mut cluster = Cluster::new(3, 2, |knobs| (knobs.log_total_bytes, knobs.flush_bytes) = (600_000, 50_000));
+    let ranges = write_past_a_dead_node(&mut cluster).await;
+    let bytes = cluster.log_bytes(1, &ranges);
+    assert!((1..=350_000).contains(&bytes), "{bytes} bytes");
+    cluster.start(2);
+    sleep(Duration::from_secs(3)).await;
+    for range in ranges {
+        cluster.check_replicas_agree(&key(range)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_frees_its_logs_on_request_and_on_a_low_disk() {
+    for is_requested in [true, false] {
+        let mut cluster = Cluster::new(4, 2, |_| {});
+        let ranges = write_past_a_dead_node(&mut cluster).await;
+        assert!(cluster.log_bytes(1, &ranges) > 1_000_000);
+        if is_requested {
+            cluster.store(1).reclaim_disk_space().await.unwrap();
+        } else {
+            cluster.set_free_mib(1, 200);
+            sleep(Duration::from_secs(4)).await;
+        }
+        assert_eq!(cluster.log_bytes(1, &ranges), 0);
+        cluster.restart(1).await;
+        assert_eq!(cluster.client().get("k19").await.unwrap().unwrap().len(), 10_000);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_inbox_holds_up_data_but_no_heartbeat() {
+    let store = Cluster::new(5, 1, |_| {}).store(1);
+    let batch =
+        |message: PeerMessage| vec![message.envelope(RangeId(2), (NodeId(2), ReplicaId(2)), (NodeId(1), ReplicaId(1)))];
+    let chunk = batch(PeerMessage::Chunk { id: 1, number: 0, data: Bytes::from(vec![0; 1 << 20]) });
+    // The log loop does not run until this task waits.
+    let accepted =
+        (0..100).take_while(|_| store.raft_capacity(&chunk).is_none()).inspect(|_| store.raft(chunk.clone()));
+    assert_eq!(accepted.count(), 16);
+    for (kind, waits) in
+        [(raft::prelude::MessageType::MsgAppend, true), (raft::prelude::MessageType::MsgHeartbeat, false)]
+    {
+        let message = raft::prelude::Message { msg_type: kind as i32, ..Default::default() };
+        assert_eq!(store.raft_capacity(&batch(PeerMessage::Raft(message))).is_some(), waits);
+    }
+    let mut capacity = store.raft_capacity(&chunk).unwrap();
+    assert!(capacity.as_mut().now_or_never().is_none());
+    settle().await;
+    assert!(capacity.now_or_never().is_some());
+}
