@@ -50,6 +50,9 @@ pub struct Job {
     /// See [`NewJob::subject`].
     #[prost(uint64, optional, tag = "17")]
     pub subject: Option<u64>,
+    /// The runs in a row that ended with the death of their node, without a new checkpoint.
+    #[prost(uint32, tag = "20")]
+    pub crashes: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]

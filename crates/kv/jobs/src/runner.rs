@@ -1,12 +1,17 @@
 //! The task on each node that adopts jobs and runs them.
+//!
+//! A job that kills its node would kill each node that adopts it. So a runner that takes over an expired lease counts a crash,
+//! and pauses the job at [`CRASHES_MAX`]. The count restarts when a run proves harmless: it stores a checkpoint, lasts for
+//! [`PROBATION`], or loses its lease on a node that lives on.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use keyspace::NodeId;
-use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::watch;
 
@@ -16,6 +21,9 @@ use crate::store::{JobUpdate, Jobs};
 
 /// A lease is renewed this many times within its duration.
 const RENEWALS: u32 = 5;
+
+const CRASHES_MAX: u32 = 5;
+const PROBATION: Duration = Duration::from_secs(300);
 
 /// The code of one kind of job. Both methods may be dropped at any `await`, and may run again on any node.
 #[async_trait]
@@ -35,13 +43,11 @@ pub struct Runner {
     node: NodeId,
     /// Jobs of other kinds are left to nodes of a newer release.
     kinds: BTreeMap<&'static str, Arc<dyn JobKind>>,
-    /// The jobs that have a task on this node.
-    running: Mutex<BTreeSet<u64>>,
 }
 
 impl Runner {
     pub fn new(jobs: Jobs, node: NodeId, kinds: impl IntoIterator<Item = (&'static str, Arc<dyn JobKind>)>) -> Runner {
-        Runner { jobs, node, kinds: kinds.into_iter().collect(), running: Mutex::default() }
+        Runner { jobs, node, kinds: kinds.into_iter().collect() }
     }
 
     pub async fn run(self, mut stopping: watch::Receiver<bool>) {
@@ -62,13 +68,13 @@ impl Runner {
         let (jobs, now_ms) = self.jobs.active().await?;
         for job in jobs.into_iter().filter(|job| job.is_adoptable(now_ms)) {
             let Some(kind) = self.kinds.get(job.kind.as_str()).cloned() else { continue };
-            if !self.running.lock().insert(job.id) {
+            if !self.jobs.running.lock().insert(job.id) {
                 continue;
             }
             let (runner, mut stopping) = (self.clone(), stopping.clone());
             self.jobs.env.spawn("job", async move {
                 until_stopped(&mut stopping, runner.drive(&*kind, job.id)).await;
-                runner.running.lock().remove(&job.id);
+                runner.jobs.running.lock().remove(&job.id);
             });
         }
         Ok(())
@@ -76,18 +82,32 @@ impl Runner {
 
     /// Runs a job for as long as this node can take its lease, which includes reverting it after a failure.
     async fn drive(&self, kind: &dyn JobKind, id: u64) {
-        while let Ok(Some(lease)) = self.jobs.retry(|| self.adopt(id)).await {
+        let mut has_run = false;
+        while let Ok(Some(job)) = self.jobs.retry(move || self.adopt(id, has_run)).await {
             tokio::select! {
                 biased;
-                () = self.work(kind, lease) => {}
-                () = self.keep_lease(lease) => {}
+                () = self.work(kind, job.lease()) => {}
+                () = self.keep_lease(&job) => {}
             }
+            has_run = true;
         }
     }
 
-    async fn adopt(&self, id: u64) -> SqlResult<Option<Lease>> {
-        let update = self.jobs.lock(id).await?.filter(|update| update.job.is_adoptable(update.now_ms()));
-        let Some(mut update) = update else { return Ok(None) };
+    /// `has_run` says that this node has just survived a run of the job.
+    async fn adopt(&self, id: u64, has_run: bool) -> SqlResult<Option<Job>> {
+        if self.jobs.is_closed.load(Ordering::Relaxed) {
+            return Ok(None);
+        }
+        let Some(mut update) = self.jobs.lock(id).await? else { return Ok(None) };
+        let is_cleared =
+            has_run && update.job.state() != JobState::Paused && std::mem::take(&mut update.job.crashes) > 0;
+        if !update.job.is_adoptable(update.now_ms()) {
+            return if is_cleared { update.commit().await.map(|_| None) } else { Ok(None) };
+        }
+        update.job.crashes += u32::from(!has_run && update.job.node.is_some());
+        if update.job.crashes >= CRASHES_MAX {
+            return quarantine(update).await.map(|()| None);
+        }
         if update.job.is_client_driven && update.job.state() != JobState::Reverting {
             let message = "the client that was running the job has disconnected";
             update.revert(Some(&SqlError::new(sqlstate::CONNECTION_EXCEPTION, message)));
@@ -97,7 +117,7 @@ impl Runner {
         self.renew(&mut update);
         let job = update.commit().await?;
         tracing::debug!(job = id, kind = job.kind, "adopted a job");
-        Ok(Some(job.lease()))
+        Ok(Some(job))
     }
 
     fn renew(&self, update: &mut JobUpdate) {
@@ -105,10 +125,17 @@ impl Runner {
     }
 
     /// Returns when the lease is lost.
-    async fn keep_lease(&self, lease: Lease) {
+    async fn keep_lease(&self, adopted: &Job) {
+        let (env, began) = (&self.jobs.env, self.jobs.env.now());
+        let renew = |update: &mut JobUpdate| {
+            self.renew(update);
+            if update.job.checkpoint != adopted.checkpoint || env.now().since(began) >= PROBATION {
+                update.job.crashes = 0;
+            }
+        };
         loop {
             self.pause().await;
-            if self.jobs.update(lease, |update| self.renew(update)).await.is_err_and(|error| !is_transient(&error)) {
+            if self.jobs.update(adopted.lease(), renew).await.is_err_and(|error| !is_transient(&error)) {
                 return;
             }
         }
@@ -143,6 +170,23 @@ impl Runner {
         }
         Ok(())
     }
+}
+
+/// Pauses a job that has crashed too often. One that was being reverted fails without its cleanup.
+async fn quarantine(mut update: JobUpdate) -> SqlResult<()> {
+    let message = format!("the node that ran the job has died {CRASHES_MAX} times in a row");
+    let mut error = SqlError::new(sqlstate::CRASH_SHUTDOWN, message);
+    update.job.revoke_lease();
+    if update.job.state() == JobState::Reverting {
+        update.finish(JobState::Failed);
+    } else {
+        update.job.set_state(JobState::Paused);
+        error = error.with_hint(format!("Remove the cause, and run RESUME JOB {}.", update.job.id));
+    }
+    update.job.error = Some((&error).into());
+    let job = update.commit().await?;
+    tracing::error!(job = job.id, kind = job.kind, state = job.state_name(), %error, "a job is no longer run");
+    Ok(())
 }
 
 /// Fails with a transient error, and returns any other.

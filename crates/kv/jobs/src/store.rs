@@ -1,12 +1,15 @@
 //! The transactions on the jobs table.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use env::Env;
-use keyspace::{Key, Span};
+use keyspace::{Key, NodeId, Span};
+use parking_lot::Mutex;
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::Notify;
@@ -34,6 +37,10 @@ pub struct Jobs {
     client: TxnClient,
     /// Tells this node's runner that a job may be ready, so that it does not wait for its next poll.
     pub(crate) wake: Arc<Notify>,
+    /// The jobs that have a task on this node.
+    pub(crate) running: Arc<Mutex<BTreeSet<u64>>>,
+    /// Set once this node adopts no more jobs.
+    pub(crate) is_closed: Arc<AtomicBool>,
 }
 
 /// An operator's request.
@@ -54,7 +61,29 @@ pub struct JobUpdate {
 
 impl Jobs {
     pub fn new(env: Env, client: TxnClient) -> Jobs {
-        Jobs { env, client, wake: Arc::default() }
+        Jobs { env, client, wake: Arc::default(), running: Arc::default(), is_closed: Arc::default() }
+    }
+
+    /// Makes this node adopt no more jobs. It can still create and control them.
+    pub fn stop_adopting(&self) {
+        self.is_closed.store(true, Ordering::Relaxed);
+    }
+
+    /// Releases the leases of this node, `node`, before it stops. Other nodes then continue at once, and count no crash.
+    pub async fn hand_over(&self, node: NodeId) -> SqlResult<()> {
+        self.stop_adopting();
+        let running = self.running.lock().clone();
+        for id in running {
+            self.retry(|| async move {
+                let Some(mut update) = self.lock(id).await?.filter(|update| update.job.node == Some(node.0)) else {
+                    return Ok(());
+                };
+                update.job.revoke_lease();
+                update.commit().await.map(drop)
+            })
+            .await?;
+        }
+        Ok(())
     }
 
     /// Runs a transaction again for as long as it fails with a conflict or outlives its snapshot, up to a limit.
@@ -198,6 +227,9 @@ impl Jobs {
                 }
             }
             (Control::Resume, _) => {
+                if job.state() == JobState::Paused && job.crashes > 0 {
+                    (job.crashes, job.error) = (0, None);
+                }
                 job.set_state(JobState::Running);
                 job.next_run_ms = None;
             }
@@ -281,14 +313,14 @@ impl JobUpdate {
 
     /// Ends one run of a recurring job.
     pub fn run_again_at(&mut self, unix_ms: u64) {
-        self.job.next_run_ms = Some(unix_ms);
+        (self.job.next_run_ms, self.job.crashes) = (Some(unix_ms), 0);
         self.job.revoke_lease();
     }
 
     /// Hands the job over to be undone. Without an error it counts as canceled.
     pub fn revert(&mut self, error: Option<&SqlError>) {
         self.job.set_state(JobState::Reverting);
-        (self.job.error, self.job.next_run_ms) = (error.map(Into::into), None);
+        (self.job.error, self.job.next_run_ms, self.job.crashes) = (error.map(Into::into), None, 0);
         self.job.revoke_lease();
     }
 

@@ -16,6 +16,9 @@ use crate::{lasting_protection_owner, protection_owner};
 
 const STEPS: u8 = 20;
 
+/// The details of a job that never stores a checkpoint.
+const STUCK: &str = "stuck";
+
 /// Takes one step a second. The details may name a step that fails.
 struct Counter {
     jobs: Jobs,
@@ -25,6 +28,10 @@ struct Counter {
 #[async_trait]
 impl JobKind for Counter {
     async fn run(&self, job: &Job, details: Bytes) -> SqlResult<()> {
+        if details == STUCK {
+            self.log.lock().push("stuck".to_owned());
+            return std::future::pending().await;
+        }
         for step in job.checkpoint.first().map_or(0, |last| last + 1)..STEPS {
             if details.first() == Some(&step) {
                 return Err(SqlError::new(sqlstate::DISK_FULL, "no space"));
@@ -59,8 +66,19 @@ impl Counter {
 
     /// The node stops when the result is dropped.
     fn start_node(self: &Arc<Self>, node: u64) -> watch::Sender<bool> {
+        self.start_runner(node, self.handle())
+    }
+
+    /// The handle of another process.
+    fn handle(&self) -> Jobs {
+        let mut jobs = self.jobs.clone();
+        (jobs.running, jobs.is_closed) = Default::default();
+        jobs
+    }
+
+    fn start_runner(self: &Arc<Self>, node: u64, jobs: Jobs) -> watch::Sender<bool> {
         let stopping = watch::Sender::new(false);
-        let runner = Runner::new(self.jobs.clone(), NodeId(node), [("count", self.clone() as Arc<dyn JobKind>)]);
+        let runner = Runner::new(jobs, NodeId(node), [("count", self.clone() as Arc<dyn JobKind>)]);
         self.jobs.env.spawn("jobs", runner.run(stopping.subscribe()));
         stopping
     }
@@ -125,6 +143,38 @@ async fn failed_canceled_and_abandoned_jobs_are_reverted() {
         assert!(counter.jobs.details(id).await.unwrap().is_empty());
     }
     assert_eq!(counter.log.lock().iter().filter(|line| *line == "reverted").count(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_whose_nodes_keep_dying_is_paused() {
+    let counter = Counter::new();
+    let id = counter.create(NewJob { details: STUCK.into(), ..NewJob::default() }).await.id;
+    for node in 1..=8 {
+        let _node = counter.start_node(node);
+        counter.sleep(10_000).await;
+    }
+    let job = counter.jobs.get(id).await.unwrap();
+    assert_eq!((job.state(), counter.log.lock().len()), (JobState::Paused, 5));
+    assert_eq!(job.error.unwrap().sqlstate, "57P02");
+    let _node = counter.start_node(1);
+    assert_eq!(counter.jobs.control(id, Control::Resume).await.unwrap().error, None);
+    counter.sleep(10_000).await;
+    assert_eq!(counter.log.lock().len(), 6);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rolling_restart_counts_no_crash() {
+    let counter = Counter::new();
+    let id = counter.create(NewJob { details: STUCK.into(), ..NewJob::default() }).await.id;
+    for node in 1..=8 {
+        let jobs = counter.handle();
+        let _node = counter.start_runner(node, jobs.clone());
+        counter.sleep(10_000).await;
+        jobs.hand_over(NodeId(node)).await.unwrap();
+        counter.sleep(10_000).await;
+    }
+    let job = counter.jobs.get(id).await.unwrap();
+    assert_eq!((job.state(), job.crashes, counter.log.lock().len()), (JobState::Running, 0, 8));
 }
 
 /// The owners of the protections.

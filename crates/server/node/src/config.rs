@@ -30,6 +30,8 @@ pub struct NodeConfig {
     pub versions: Versions,
     /// Where `file:` URLs of backups and imports point. Without it they are refused.
     pub external_dir: Option<ExternalDir>,
+    /// False if the node leaves all jobs to other nodes.
+    pub runs_jobs: bool,
 }
 
 /// As others see them: `host:port`.
@@ -84,6 +86,7 @@ impl Default for NodeConfig {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             versions: VERSIONS,
             external_dir: None,
+            runs_jobs: true,
         }
     }
 }

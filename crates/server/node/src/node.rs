@@ -165,6 +165,9 @@ impl Node {
     pub async fn stop(&self) {
         *self.0.stage.lock() = Stage::Stopping;
         self.0.ready.send_replace(false);
+        if let Some(jobs) = self.0.sql.jobs() {
+            let _or_their_leases_expire = self.0.env.timeout(HAND_OVER / 3, Box::pin(jobs.hand_over(self.id()))).await;
+        }
         self.0.stopping.send_replace(true);
         let left = self.0.store.transfer_leaders(HAND_OVER).await;
         if left > 0 {

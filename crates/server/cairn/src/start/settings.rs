@@ -120,6 +120,9 @@ pub struct Arguments {
     /// [default: 64MiB]
     #[arg(long, env = "CAIRN_SNAPSHOT_RATE", value_name = "SIZE", value_parser = parse_size)]
     snapshot_rate: Option<u64>,
+    /// Run no backups, change feeds, subscriptions, row TTL or other jobs on this node. It can still pause and cancel them
+    #[arg(long, env = "CAIRN_NO_JOBS")]
+    no_jobs: bool,
     /// A TOML file with the same settings: data = "…", join = ["…"], sql-addr = "…"
     #[arg(long, env = "CAIRN_CONFIG", value_name = "FILE")]
     pub(super) config: Option<PathBuf>,
@@ -174,6 +177,8 @@ pub struct File {
     range_bytes_max: Option<String>,
     range_load_max: Option<u64>,
     snapshot_rate: Option<String>,
+    #[serde(default)]
+    no_jobs: bool,
 }
 
 impl File {
@@ -246,6 +251,7 @@ impl Settings {
             cache_bytes: memory.cache_bytes,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             external_dir: arguments.external_dir.or(file.external_dir).map(ExternalDir::Folder),
+            runs_jobs: !(arguments.no_jobs || file.no_jobs),
             ..defaults
         };
         let mut knobs = Knobs {

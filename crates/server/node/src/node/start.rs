@@ -193,6 +193,10 @@ impl Node {
         let external_dir = config.external_dir;
         JobRunner { sql: sql.clone(), placement: placement.clone(), cluster: place.cluster, external_dir }
             .start(stopping.subscribe());
+        if let Some(jobs) = sql.jobs().filter(|_| !config.runs_jobs) {
+            tracing::warn!("this node runs no jobs");
+            jobs.stop_adopting();
+        }
         env.spawn("cluster settings", self.clone().follow_settings());
         env.spawn("health", self.clone().watch_health());
         env.spawn("greeting", self.clone().greet_peers());

@@ -73,6 +73,11 @@ impl Server {
         }
     }
 
+    /// This node's handle to the jobs, once they have started.
+    pub fn jobs(&self) -> Option<&Jobs> {
+        Some(&self.views().jobs.get()?.jobs)
+    }
+
     /// Where `file:` URLs lead, once the jobs have started.
     pub fn external_dir(&self) -> Option<&ExternalDir> {
         self.views().jobs.get()?.backup.external_dir.as_ref()
