@@ -27,7 +27,10 @@ mod tests;
 
 pub use duration::parse_duration;
 pub use job::{Job, JobError, JobState, Lease, NewJob};
-pub use protection::{ProtectedTimestamps, Protection, lasting_protection_owner, protection_owner};
+pub use protection::{
+    ProtectedTimestamps, Protection, ProtectionScope, describe_protection_owner, lasting_protection_owner,
+    protection_owner,
+};
 pub use retry::is_transient;
 pub use runner::{JobKind, Runner};
 pub use store::{Control, JobUpdate, Jobs};

@@ -6,6 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use keyspace::Timestamp;
 use sqlstate::SqlResult;
+use types::Oid;
 
 use crate::Jobs;
 
@@ -18,6 +19,17 @@ pub trait ProtectedTimestamps: Send + Sync {
     /// 72000 if the threshold has already passed `at`.
     async fn protect(&self, owner: &str, at: Timestamp, ttl: Duration) -> SqlResult<()>;
 
+    /// Like [`ProtectedTimestamps::protect`], but only the catalog and the tables of `scope` need their history.
+    async fn protect_scope(
+        &self,
+        owner: &str,
+        at: Timestamp,
+        ttl: Duration,
+        _scope: &ProtectionScope,
+    ) -> SqlResult<()> {
+        self.protect(owner, at, ttl).await
+    }
+
     async fn release(&self, owner: &str) -> SqlResult<()>;
 
     async fn list(&self) -> SqlResult<Vec<Protection>>;
@@ -29,7 +41,18 @@ pub struct Protection {
     pub expires: Timestamp,
 }
 
+/// The tables of a protection, with all the storage that they have or will have.
+#[derive(Clone, Debug)]
+pub struct ProtectionScope {
+    pub database: Oid,
+    /// Empty for all present and future tables of the database. Partitions are not implied.
+    pub tables: Vec<Oid>,
+    /// Names the owner in messages about disk space.
+    pub description: String,
+}
+
 const JOB_PREFIX: &str = "job ";
+const LASTING_PREFIX: &str = "after job ";
 
 /// The name under which a job holds its protection until it ends.
 pub fn protection_owner(job: u64) -> String {
@@ -38,7 +61,15 @@ pub fn protection_owner(job: u64) -> String {
 
 /// The name of a protection that outlasts its job, such as the history for the next incremental backup.
 pub fn lasting_protection_owner(job: u64) -> String {
-    format!("after job {job}")
+    format!("{LASTING_PREFIX}{job}")
+}
+
+/// Names the owner of a protection for an operator.
+pub fn describe_protection_owner(owner: &str) -> String {
+    match owner.strip_prefix(LASTING_PREFIX) {
+        Some(job) => format!("the hold of backup job {job}, which CANCEL JOB {job} releases"),
+        None => owner.to_owned(),
+    }
 }
 
 impl Jobs {

@@ -86,11 +86,10 @@ impl Jobs {
         Ok(())
     }
 
-    /// Runs a transaction again for as long as it fails with a conflict or outlives its snapshot, up to a limit.
+    /// Runs a transaction again for as long as it fails with a conflict, up to a limit.
     pub async fn retry<T, F: Future<Output = SqlResult<T>>>(&self, attempt: impl Fn() -> F) -> SqlResult<T> {
-        use sqlstate::{DEADLOCK_DETECTED, SERIALIZATION_FAILURE, SNAPSHOT_TOO_OLD};
-        let may_pass =
-            |error: &SqlError| matches!(error.state(), SERIALIZATION_FAILURE | DEADLOCK_DETECTED | SNAPSHOT_TOO_OLD);
+        use sqlstate::{DEADLOCK_DETECTED, SERIALIZATION_FAILURE};
+        let may_pass = |error: &SqlError| matches!(error.state(), SERIALIZATION_FAILURE | DEADLOCK_DETECTED);
         for attempts in 1..ATTEMPTS_MAX {
             if let Some(outcome) = Some(attempt().await).filter(|outcome| !outcome.as_ref().is_err_and(may_pass)) {
                 return outcome;
@@ -147,7 +146,8 @@ impl Jobs {
 
     /// All jobs, oldest first.
     pub async fn list(&self) -> SqlResult<Vec<Job>> {
-        let (mut jobs, _) = self.read(Span::new(Index::Active.span().start, Index::Finished.span().end)).await?;
+        let (mut jobs, _) =
+            self.retry(|| self.read(Span::new(Index::Active.span().start, Index::Finished.span().end))).await?;
         jobs.sort_by_key(|job| job.id);
         Ok(jobs)
     }

@@ -209,9 +209,3 @@ async fn only_the_protection_of_a_job_that_has_ended_is_stale() {
     counter.jobs.release_stale_protections(&owners).await.unwrap();
     assert_eq!(*owners.0.lock(), kept);
 }
-
-#[tokio::test(start_paused = true)]
-async fn a_transaction_that_outlives_its_snapshot_is_retried() {
-    let outcomes = Mutex::new(vec![Ok(()), Err(SqlError::new(sqlstate::SNAPSHOT_TOO_OLD, "snapshot too old"))]);
-    Counter::new().jobs.retry(|| std::future::ready(outcomes.lock().pop().unwrap())).await.unwrap();
-}

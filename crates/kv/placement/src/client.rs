@@ -9,6 +9,8 @@ use keyspace::{NodeId, RangeId, SYSTEM_RANGE, Timestamp};
 use parking_lot::{Mutex, RwLock};
 use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo, Protection};
 use rpc::leader::{Backoff, Failure, LeaderSearch, Next, call_leader, call_once};
+use rpc::retention::retention_request::Change;
+use rpc::retention::{Retention, RetentionRequest};
 use rpc::{KvError, KvResult, Network, Request, Response};
 
 use crate::SystemRange;
@@ -98,6 +100,14 @@ impl LeaderClient {
     /// See [`ClusterRequest::Protect`].
     pub async fn protect(&self, owner: &str, at: Timestamp, ttl: Duration) -> KvResult<()> {
         self.ask(|| ClusterRequest::Protect { owner: owner.to_owned(), at, ttl }).await.map(drop)
+    }
+
+    /// See [`ClusterRequest::Retention`].
+    pub async fn retention(&self, change: Option<Change>) -> KvResult<Retention> {
+        match self.ask(|| ClusterRequest::Retention(Box::new(RetentionRequest { change: change.clone() }))).await? {
+            ClusterReply::Retention(retention) => Ok(*retention),
+            _ => Err(KvError::NotSupported { what: "unexpected kind of response".into() }),
+        }
     }
 
     pub async fn unprotect(&self, owner: &str) -> KvResult<()> {

@@ -16,6 +16,7 @@ use env::{BoxFuture, Env};
 use keyspace::{Key, NodeId, PlacementRules, RangeId, SYSTEM_RANGE, Span};
 use parking_lot::Mutex;
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse, ClusterState, PlacementLine, Versions, Wish};
+use rpc::retention::Hold;
 use rpc::{KvError, KvResult, Network};
 use tokio::sync::{Notify, watch};
 
@@ -223,7 +224,10 @@ impl Shared {
             }
             ClusterRequest::Locality { node, locality } => self.must_lead()?.set_locality(self, node, locality).await,
             ClusterRequest::Disk { node, free_bytes } => self.must_lead()?.note_disk(self, node, free_bytes),
-            ClusterRequest::Protect { owner, at, ttl } => self.must_lead()?.protect(self, owner, at, ttl).await,
+            ClusterRequest::Protect { owner, at, ttl } => {
+                self.must_lead()?.protect(self, Hold { owner, at: at.0, ..Hold::default() }, ttl).await
+            }
+            ClusterRequest::Retention(request) => self.must_lead()?.retention(self, *request).await,
             ClusterRequest::Unprotect { owner } => self.must_lead()?.unprotect(self, &owner).await,
             ClusterRequest::Protections => self.must_lead()?.protections(self).await,
             ClusterRequest::Violations => Ok(ClusterReply::Violations { ranges: self.must_lead()?.violations(self) }),
@@ -339,7 +343,7 @@ impl Shared {
         leading.register_self(self).await?;
         let time = self.starting_time().await?;
         self.oracle.lead(term, time).await?;
-        leading.inherit_gc_threshold(self);
+        leading.inherit_gc_threshold(self)?;
         *self.leading.lock() = Some(leading.clone());
         let (shared, timed) = (self.clone(), leading.clone());
         self.env.spawn("placement clocks", async move { shared.follow_clocks(timed, time).await });

@@ -332,13 +332,14 @@ impl Registry {
     /// The highest GC threshold up to `wanted` that is below the reads of all sessions. Zero while a node that may have
     /// sessions has not reported.
     pub fn gc_threshold(&self, wanted: Timestamp) -> Timestamp {
+        self.oldest_read().map_or(wanted, |(oldest, _)| oldest.before().min(wanted))
+    }
+
+    /// The oldest timestamp at which a live node may read, with that node.
+    pub fn oldest_read(&self) -> Option<(Timestamp, NodeId)> {
         let may_read = self.nodes.values().filter(|member| !member.is_declared_dead);
-        let limits = may_read.map(|member| match member.reads {
-            None => Timestamp::ZERO,
-            Some(Reads { oldest: None }) => wanted,
-            Some(Reads { oldest: Some(oldest) }) => oldest.before(),
-        });
-        limits.fold(wanted, Timestamp::min)
+        let oldest = |member: &Member| member.reads.as_ref().map_or(Some(Timestamp::ZERO), |reads| reads.oldest);
+        may_read.filter_map(|member| Some((oldest(member)?, member.info.node))).min()
     }
 
     /// Table locks rely on a node that is not `live` having no sessions. So a new leader reports every node as live for

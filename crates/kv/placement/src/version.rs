@@ -28,6 +28,7 @@ use rpc::cluster::Versions;
 /// | 8 | settings and statistics in the catalog layers of backups |
 /// | 8 | change feeds that skip rows, compress, or log in with a certificate or a token |
 /// | 8 | typed keys in indexes and partitions; linguistic collations in composite and range types |
+/// | 8 | scoped protections, the stored expiry of history, and collection on demand (`proto/retention.proto`) |
 /// | 8 | requests for the wall clocks of nodes, and for the voters that lag |
 /// | 8 | columns with an enum default or a time zone that older rows lack; the request that waits for the users of a table |
 pub const VERSIONS: Versions = Versions { min: 1, max: V8 };

@@ -95,8 +95,6 @@ pub struct Shared {
     pub disk_space: DiskSpace,
     /// The nodes whose messages are ignored; see `recovery.rs`.
     pub lost_nodes: BTreeSet<NodeId>,
-    /// Serializes the corrections of range sizes; see `format/size.rs`.
-    pub counting: tokio::sync::Mutex<()>,
     pub admission: Admission,
     replicas: RwLock<ReplicaIndex>,
     pub statuses: StatusIndex,
@@ -138,7 +136,6 @@ impl Shared {
             metrics,
             disk_space: DiskSpace::new(node),
             admission: Admission::default(),
-            counting: tokio::sync::Mutex::default(),
             replicas: RwLock::default(),
             statuses: StatusIndex::default(),
         });

@@ -7,6 +7,7 @@ use keyspace::{Key, Locality, NodeId, RangeId, ReplicaId, Timestamp, TxnId};
 
 use crate::KvResult;
 use crate::range::{LockMode, RangeDescriptor};
+use crate::retention::{Retention, RetentionRequest, StepRequest, StepStatus};
 
 #[derive(Clone, Debug)]
 pub enum ClusterRequest {
@@ -67,6 +68,10 @@ pub enum ClusterRequest {
     Unprotect { owner: String },
     /// Lists the protected timestamps that have not expired.
     Protections,
+    /// Reads the GC thresholds, after an optional change. Requires cluster version 8.
+    Retention(Box<RetentionRequest>),
+    /// To a node: starts or polls a step of a garbage collection on demand. Requires cluster version 8.
+    CollectionStep(StepRequest),
     /// Reports which gateways the keys of [`ClusterRequest::Loads`] were requested by.
     Demand { counted: Vec<Demand> },
     /// Lists the ranges that violate their table's placement rules.
@@ -182,6 +187,8 @@ pub enum ClusterReply {
     Protections {
         protections: Vec<Protection>,
     },
+    Retention(Box<Retention>),
+    CollectionStep(StepStatus),
     Traffic {
         samples: Vec<TrafficSample>,
     },

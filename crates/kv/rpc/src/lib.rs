@@ -1,10 +1,11 @@
 //! The messages and the transport between nodes.
 //!
 //! The storage side (`ranges`) and the gateway side (`txn`, `sql`) depend on each other only through the messages of
-//! this crate. They are plain Rust types, and protobuf types stay private.
+//! this crate. The frequent ones are plain Rust types.
 //!
 //! * [`range`]: requests to one range: reads, locks, the commit protocol, administration.
 //! * [`cluster`]: the oracle, the node registry, the directory.
+//! * [`retention`]: protected timestamps and garbage collection.
 //! * [`Network`]: delivers a message to a node. A call to the node itself is a plain function call, without encoding,
 //!   copying or a thread hop. [`GrpcNetwork`] connects processes, [`InProcessNetwork`] connects the nodes of one
 //!   process, and the simulator has its own.
@@ -17,6 +18,7 @@
 pub mod cluster;
 pub mod leader;
 pub mod range;
+pub mod retention;
 
 mod batch;
 pub mod codec;

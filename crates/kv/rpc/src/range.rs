@@ -527,6 +527,12 @@ pub enum AdminRequest {
         span: Span,
         threshold: Timestamp,
     },
+    /// Raises the GC threshold to a value that is valid only for the keys `within`. It fails if the range has other keys, or
+    /// takes part in a merge (rule 42). Requires cluster version 8.
+    RaiseGcThreshold {
+        within: Span,
+        threshold: Timestamp,
+    },
     /// To any replica: returns its checksum for this consistency check (`ranges/evaluate/consistency.rs`).
     Comparison {
         id: u64,

@@ -60,6 +60,9 @@ pub trait Engine: Send + Sync + 'static {
     /// Frees the disk space of truncated log entries, and of flushed range deletions in [`Family::Data`]. Joins small files.
     fn reclaim(&self) -> Result<()>;
 
+    /// Rewrites the files of `start..end` in [`Family::Data`] without their deleted entries. It blocks.
+    fn compact(&self, _start: &[u8], _end: &[u8]) {}
+
     /// Returns the fatal error of this engine, if any call or background job has hit one. It is cheap.
     fn health(&self) -> Result<()>;
 

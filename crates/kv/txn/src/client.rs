@@ -17,6 +17,7 @@ use crate::lockers::Lockers;
 use crate::metrics::Metrics;
 use crate::options::{Isolation, TxnOptions};
 use crate::oracle::{CatalogTimestamp, Oracle};
+use crate::readers::ReadProtection;
 use crate::route::{Directory, Router, Sent};
 use crate::scratch::Scratch;
 use crate::shared::Client;
@@ -140,7 +141,36 @@ impl TxnClient {
             )),
             fast_paths: options.fast_paths,
         };
-        Ok(Transaction::new(Arc::new(core)))
+        Ok(Transaction::new(Arc::new(core), self.protect_reads(timestamp.at)))
+    }
+
+    /// Keeps the GC threshold below `at`, for a timestamp that is used outside a transaction. A fresh timestamp is safe until
+    /// the next heartbeat without this.
+    pub fn protect_reads(&self, at: Timestamp) -> ReadProtection {
+        self.shared.router.readers.protect(at)
+    }
+
+    /// Lets the GC threshold rise to the present, except for running reads. Returns the present.
+    pub async fn advance_read_horizon(&self) -> TxnResult<Timestamp> {
+        let now = self.shared.oracle.fresh().await?.at;
+        self.shared.router.readers.advance_horizon(now);
+        Ok(now)
+    }
+
+    /// The lowest timestamp at which this node may read. Call it once for each heartbeat.
+    pub fn report_oldest_read(&self) -> Timestamp {
+        self.shared.router.readers.report()
+    }
+
+    /// Turns [`TxnError::SnapshotTooOld`] into a serialization failure if this node has protected the timestamp. The cluster
+    /// has then declared the node dead, and a retry succeeds.
+    pub fn classify(&self, error: TxnError) -> TxnError {
+        self.shared.classify(error)
+    }
+
+    /// Sets the sentences with which [`TxnError::DiskFull`] names what keeps old versions.
+    pub fn set_space_holders(&self, holders: String) {
+        *self.shared.router.space_holders.write() = holders;
     }
 
     /// Fetches a fresh timestamp, for [`TxnClient::read_one`] or [`TxnClient::begin_at`].
@@ -158,6 +188,7 @@ impl TxnClient {
     /// Reads one key at a fresh timestamp that its leader fetches, in one round trip if that is also the oracle. It requires
     /// cluster version 6.
     pub async fn read_fresh(&self, key: &Key) -> TxnResult<(CatalogTimestamp, Option<Bytes>)> {
+        let _protection = self.shared.router.readers.protect_future();
         match self.ask(key, RangeBody::FreshGet { key: key.clone() }).await? {
             RangeReply::FreshValue { timestamp, value } => {
                 self.shared.metrics.timestamps.inc();
@@ -172,6 +203,7 @@ impl TxnClient {
     pub async fn read_one(&self, at: Timestamp, key: &Key) -> TxnResult<Option<Bytes>> {
         let router = &self.shared.router;
         let mut backoff = Backoff::new();
+        let _protection = self.protect_reads(at);
         let bytes_max = self.shared.env.knobs().scan_page_bytes;
         let request = || {
             let reads = vec![ReadOp::Get { key: key.clone(), program: None }];

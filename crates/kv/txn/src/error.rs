@@ -71,7 +71,7 @@ pub enum Conflict {
     LockLost,
     #[error("A concurrent transaction that began earlier was committing the same key.")]
     GaveWay,
-    #[error("Another transaction aborted this one because its heartbeats had expired.")]
+    #[error("The transaction was aborted because its heartbeats had expired.")]
     Aborted,
     #[error("The commit timestamp was pushed by concurrent reads too many times.")]
     Attempts,

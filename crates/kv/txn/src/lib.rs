@@ -24,6 +24,7 @@
 //! | --- | --- |
 //! | `client.rs`, `options.rs`, `transaction.rs`, `snapshot.rs` | the public interface |
 //! | `shared.rs`, `state.rs` | the state of the node, and of one transaction |
+//! | `readers.rs` | the timestamps that garbage collection must spare |
 //! | `load_control.rs` | how many transactions run at once under contention |
 //! | `route/` | the range cache, and sending requests to leaders |
 //! | `buffer/`, `scratch.rs` | the write buffer, in memory and spilled |
@@ -41,6 +42,7 @@
 mod client;
 mod invariants;
 mod options;
+mod readers;
 mod registered_snapshot;
 mod shared;
 mod snapshot;
@@ -103,6 +105,7 @@ pub use hold::{Keep, LockHandle, TxnSummary};
 pub use options::{Isolation, TxnOptions};
 pub use oracle::{CatalogTimestamp, GuardedTxn, Oracle, SchemaGuard};
 pub use owned::AheadRows;
+pub use readers::ReadProtection;
 pub use registered_snapshot::RegisteredSnapshot;
 pub use route::Directory;
 pub use scan::{Scan, ScanSpec};

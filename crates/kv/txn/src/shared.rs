@@ -7,7 +7,6 @@ use env::{Budget, Env, PinnedMemory};
 use keyspace::{Timestamp, TxnId};
 use parking_lot::Mutex;
 
-use crate::TxnResult;
 use crate::buffer::Buffer;
 use crate::load_control::LoadControl;
 use crate::lockers::Lockers;
@@ -16,6 +15,7 @@ use crate::oracle::{CatalogTimestamp, Oracle};
 use crate::route::Router;
 use crate::scratch::Scratch;
 use crate::state::Core;
+use crate::{Conflict, TxnError, TxnResult};
 
 /// The state that all transactions of a node share.
 pub(crate) struct Client {
@@ -38,7 +38,20 @@ impl Client {
         self.metrics.timestamps.inc();
         match self.oracle.try_fresh() {
             Some(fresh) => Ok(fresh),
-            None => self.oracle.fresh().await,
+            None => {
+                let _protection = self.router.readers.protect_future();
+                self.oracle.fresh().await
+            }
+        }
+    }
+
+    /// See [`TxnClient::classify`](crate::TxnClient::classify).
+    pub fn classify(&self, error: TxnError) -> TxnError {
+        match error {
+            TxnError::SnapshotTooOld { at, .. } if self.router.readers.has_covered(at) => {
+                TxnError::serialization(Conflict::Aborted, None, None)
+            }
+            error => error,
         }
     }
 

@@ -60,11 +60,11 @@ impl From<TxnError> for SqlError {
             E::KeyExists { .. } => SqlError::new(sqlstate::UNIQUE_VIOLATION, "duplicate key value violates unique constraint"),
             E::SnapshotTooOld { at, floor } => SqlError::new(sqlstate::SNAPSHOT_TOO_OLD, "snapshot too old")
                 .with_detail(format!("Reading at {at}; versions are kept from {floor} on."))
-                .with_hint("Versions that have been replaced are kept for ten minutes."),
+                .with_hint("Versions that have been replaced are kept for cairn.history_retention."),
             E::ReadOnly => SqlError::new(sqlstate::READ_ONLY_SQL_TRANSACTION, "cannot execute a writing statement in a read-only transaction"),
             E::DiskFull { why } => SqlError::new(sqlstate::DISK_FULL, "a disk is nearly full")
                 .with_detail(why)
-                .with_hint("DELETE, DROP and TRUNCATE are still possible; their space is free after ten minutes. You can also free disk space or add a node."),
+                .with_hint("DELETE, DROP and TRUNCATE are still possible, and CALL cairn.collect_garbage() frees their space at once. You can also free disk space or add a node."),
             E::OutOfMemory { why } => SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(why),
             E::Corrupt { what } => SqlError::new(sqlstate::DATA_CORRUPTED, what),
             E::NotSupported { what } => SqlError::not_supported(what),

@@ -10,6 +10,7 @@ use rpc::range::{LockMode, LockSpec, Waits};
 
 use crate::buffer::Write;
 use crate::owned::AheadRows;
+use crate::readers::ReadProtection;
 use crate::registered_snapshot::RegisteredSnapshot;
 use crate::scan::{Scan, ScanSpec};
 use crate::snapshot::WrittenBy;
@@ -26,11 +27,18 @@ pub struct Savepoint(pub CommandId);
 /// commit rolls it back in the background.
 pub struct Transaction {
     core: Arc<Core>,
+    protection: Option<ReadProtection>,
 }
 
 impl Transaction {
-    pub(crate) fn new(core: Arc<Core>) -> Transaction {
-        Transaction { core }
+    pub(crate) fn new(core: Arc<Core>, protection: ReadProtection) -> Transaction {
+        Transaction { core, protection: Some(protection) }
+    }
+
+    /// Lets the GC threshold pass this transaction, for one that stays open only to own locks.
+    pub fn without_protection(mut self) -> Transaction {
+        drop(self.protection.take());
+        self
     }
 
     pub(crate) fn core(&self) -> &Arc<Core> {
@@ -483,7 +491,7 @@ impl Transaction {
 
     /// Commits, and returns the commit timestamp. For a transaction without writes that is the last statement's timestamp.
     pub async fn commit(self) -> TxnResult<Timestamp> {
-        commit::commit(&self.core).await
+        commit::commit(&self.core).await.map_err(|error| self.core.client.classify(error))
     }
 
     pub async fn rollback(self) {

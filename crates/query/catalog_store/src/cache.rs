@@ -15,15 +15,12 @@ use env::BoxFuture;
 use keyspace::Timestamp;
 use parking_lot::RwLock;
 use tokio::sync::Mutex;
-use txn::{CatalogTimestamp, GuardedTxn, TxnClient, TxnError, TxnResult};
+use txn::{CatalogTimestamp, GuardedTxn, TxnClient, TxnResult};
 
 use crate::reader::{Difference, Reader};
 
 /// The number of snapshots that are kept, for transactions that began before the last few changes.
 const SNAPSHOTS_MAX: usize = 8;
-
-/// How many timestamps [`CatalogCache::latest`] tries.
-const ATTEMPTS_MAX: u32 = 5;
 
 pub struct CatalogCache {
     client: TxnClient,
@@ -64,16 +61,9 @@ impl CatalogCache {
         Ok(rebase(held, base))
     }
 
-    /// Like [`CatalogCache::at`], at a fresh timestamp. No transaction protects that timestamp from garbage collection, so a
-    /// read that was delayed beyond it is repeated at a later one.
+    /// Like [`CatalogCache::at`], at a fresh timestamp.
     pub async fn latest(&self, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
-        let mut attempts = 1;
-        loop {
-            match self.at(self.client.timestamp().await?, held).await {
-                Err(TxnError::SnapshotTooOld { .. }) if attempts < ATTEMPTS_MAX => attempts += 1,
-                outcome => return outcome,
-            }
-        }
+        self.at(self.client.timestamp().await?, held).await
     }
 
     /// The catalog at `timestamp`, read on behalf of a transaction so that it does not wait for its own commit.
@@ -124,6 +114,7 @@ impl CatalogCache {
     /// Reads a version and caches it.
     fn load<'a>(&'a self, reader: Reader<'a>, version: Timestamp) -> BoxFuture<'a, TxnResult<Arc<Catalog>>> {
         Box::pin(async move {
+            let _protection = self.client.protect_reads(reader.at);
             let _loading = self.loading.lock().await;
             if let Some(snapshot) = self.cached(version) {
                 return Ok(snapshot);

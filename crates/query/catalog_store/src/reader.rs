@@ -92,6 +92,7 @@ impl Reader<'_> {
 
     async fn begin(self) -> TxnResult<Transaction> {
         let (isolation, as_of, reads_for) = (Isolation::RepeatableRead, Some(self.at), self.reads_for);
+        let _while_it_begins = self.client.protect_reads(self.at);
         self.client.begin(TxnOptions { isolation, read_only: true, as_of, reads_for, ..TxnOptions::default() }).await
     }
 }

@@ -103,6 +103,14 @@ enum RangeVerb {
         #[command(flatten)]
         target: Target,
     },
+    /// Free the space of deleted rows and dropped tables in all ranges now
+    ///
+    /// AS OF SYSTEM TIME can no longer read the time before. Open transactions, backups and change streams keep what they
+    /// need, and the command names them.
+    CollectGarbage {
+        #[command(flatten)]
+        target: Target,
+    },
     /// Transfer the leadership of a range to another node that has a replica of it
     MoveLeader {
         /// Range id, as in `cairn range ls`
@@ -166,6 +174,7 @@ pub fn run_range(arguments: RangeArguments) -> Result<(), Failure> {
         RangeVerb::Ls(arguments) => list(&arguments, "SELECT * FROM cairn.ranges"),
         RangeVerb::Split { range, target } => call(&target, &format!("split_range({range})")),
         RangeVerb::Merge { range, target } => call(&target, &format!("merge_range({range})")),
+        RangeVerb::CollectGarbage { target } => call(&target, "collect_garbage()"),
         RangeVerb::Check { range: Some(range), target } => call(&target, &format!("check_range({range})")),
         RangeVerb::Check { range: None, target } => with_client(&target, async |client| {
             for range in rows(client, "SELECT range_id FROM cairn.ranges ORDER BY range_id").await? {

@@ -33,7 +33,8 @@ pub struct Heartbeat {
     pub transport: Arc<dyn Transport>,
     pub engine: Arc<dyn Engine>,
     pub contact: Arc<Contact>,
-    /// The source of the oldest open transaction.
+    pub txn: txn::TxnClient,
+    /// Its exported snapshots and listeners read outside transactions.
     pub sql: Arc<sql::session::Server>,
 }
 
@@ -162,7 +163,7 @@ impl Heartbeat {
         let life = *self.contact.life.lock();
         // Read before the statuses, so that a change in between is reported again.
         let marks = self.store.marks();
-        let oldest_read = self.sql.oldest_read();
+        let oldest_read = self.sql.oldest_read().into_iter().chain([self.txn.report_oldest_read()]).min();
         let report = |replicas: Vec<ReplicaStatus>| {
             let (node, info, versions) = (self.node, self.info.clone(), self.versions);
             ClusterRequest::Heartbeat(NodeStatus { node, info, replicas, life, oldest_read, versions })

@@ -5,13 +5,16 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use external::ExternalDir;
-use jobs::{ProtectedTimestamps, Protection};
+use jobs::{ProtectedTimestamps, Protection, ProtectionScope};
 use keyspace::Timestamp;
+use keyspace::cluster_version::V8;
 use placement::Placement;
+use rpc::retention::retention_request::Change;
+use rpc::retention::{Hold, Protect, Scope};
 use sql::SqlResult;
 use sql::services::job::JobsConfig;
 use tokio::sync::watch;
-use txn::TxnError;
+use txn::{TxnClient, TxnError};
 
 pub struct JobRunner {
     pub sql: Arc<sql::session::Server>,
@@ -23,25 +26,48 @@ pub struct JobRunner {
 impl JobRunner {
     pub fn start(self, stopping: watch::Receiver<bool>) {
         let JobRunner { sql, placement, cluster, external_dir } = self;
-        sql.start_jobs(JobsConfig { cluster, protections: Arc::new(SystemLeader(placement)), external_dir }, stopping);
+        let protections = Arc::new(SystemLeader { placement, txn: sql.catalogs().client().clone() });
+        sql.start_jobs(JobsConfig { cluster, protections, external_dir }, stopping);
     }
 }
 
 /// The leader of the system range keeps the protected timestamps.
-struct SystemLeader(Placement);
+struct SystemLeader {
+    placement: Placement,
+    txn: TxnClient,
+}
 
 #[async_trait]
 impl ProtectedTimestamps for SystemLeader {
     async fn protect(&self, owner: &str, at: Timestamp, ttl: Duration) -> SqlResult<()> {
-        Ok(self.0.leader().protect(owner, at, ttl).await.map_err(TxnError::from)?)
+        Ok(self.placement.leader().protect(owner, at, ttl).await.map_err(|error| self.txn.classify(error.into()))?)
+    }
+
+    async fn protect_scope(&self, owner: &str, at: Timestamp, ttl: Duration, scope: &ProtectionScope) -> SqlResult<()> {
+        if self.txn.cluster_version() < V8 {
+            return self.protect(owner, at, ttl).await;
+        }
+        let hold = Hold {
+            owner: owner.to_owned(),
+            at: at.0,
+            scope: Some(Scope {
+                database: scope.database.0,
+                tables: scope.tables.iter().map(|table| table.0).collect(),
+            }),
+            description: scope.description.clone(),
+            ..Hold::default()
+        };
+        let protect = Change::Protect(Protect { hold: Some(hold), ttl_ms: ttl.as_millis() as u64 });
+        self.placement.leader().retention(Some(protect)).await.map_err(|error| self.txn.classify(error.into()))?;
+        Ok(())
     }
 
     async fn release(&self, owner: &str) -> SqlResult<()> {
-        Ok(self.0.leader().unprotect(owner).await.map_err(TxnError::from)?)
+        Ok(self.placement.leader().unprotect(owner).await.map_err(TxnError::from)?)
     }
 
     async fn list(&self) -> SqlResult<Vec<Protection>> {
-        let protections = self.0.leader().protections().await.map_err(TxnError::from)?;
+        let protections = self.placement.leader().protections().await.map_err(TxnError::from)?;
         Ok(protections.into_iter().map(|it| Protection { owner: it.owner, expires: it.expires }).collect())
     }
 }

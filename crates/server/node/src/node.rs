@@ -27,6 +27,8 @@ use txn::TxnClient;
 use crate::directory::StoreClusterAccess;
 use crate::form::Place;
 use crate::heartbeat::Contact;
+use crate::maintenance::collect_now::Steps;
+use crate::maintenance::history::History;
 use crate::maintenance::merges::Merges;
 use crate::quorum::Quorums;
 use crate::traffic::Traffic;
@@ -57,6 +59,8 @@ struct Inner {
     quorums: Arc<Quorums>,
     arrival: Mutex<health::Arrival>,
     merges: Merges,
+    history: History,
+    collection_steps: Arc<Steps>,
     traffic: Arc<Traffic>,
     stage: Mutex<Stage>,
     ready: watch::Sender<bool>,

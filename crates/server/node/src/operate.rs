@@ -11,6 +11,7 @@ use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeDescriptor, RangeRepl
 use sql::services::providers::Operation;
 use sql::{SqlError, SqlResult};
 
+use crate::maintenance::collect_now::Collection;
 use crate::status::view::ClusterSight;
 
 /// How long a leader may take to move.
@@ -28,6 +29,16 @@ impl ClusterSight {
             Operation::SplitRange { range } => self.split_range(RangeId(range)).await,
             Operation::MergeRange { range } => self.merge_range(RangeId(range)).await,
             Operation::CheckRange { range } => self.check_range(RangeId(range)).await,
+            Operation::CollectGarbage { caller } => {
+                let collection = Collection {
+                    env: &self.env,
+                    leader: self.placement.leader(),
+                    network: &*self.network,
+                    peers: &self.peers,
+                    up_to: caller.start().before(),
+                };
+                collection.run().await
+            }
             Operation::MoveLeader { range, node } => self.move_leader(RangeId(range), NodeId(node)).await,
             Operation::MoveReplica { range, from, to } => {
                 let (range, from, to) = (RangeId(range), NodeId(from), NodeId(to));

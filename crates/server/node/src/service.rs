@@ -9,6 +9,7 @@ use ranges::Store;
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse};
 use rpc::{BoxFuture, KvError, LinkHealth, Network, RaftEnvelope, Request, Response, Service, codec};
 
+use crate::maintenance::collect_now::Steps;
 use crate::rediscovery::Greeters;
 use crate::relay::{self, Passed};
 use crate::traffic::Traffic;
@@ -29,6 +30,7 @@ pub struct Membership {
     pub txn: txn::TxnClient,
     pub sql: Arc<sql::session::Server>,
     pub traffic: Arc<Traffic>,
+    pub collection_steps: Arc<Steps>,
     /// The direct network, for relayed requests.
     pub network: Arc<dyn Network>,
     /// How long a draining node rejects sessions, unless the order is renewed.
@@ -141,6 +143,7 @@ impl Membership {
                 let open = self.sql.refuse_sessions(self.refusal) as u64;
                 Ok(ClusterReply::SessionsRefused { open })
             }
+            ClusterRequest::CollectionStep(step) => Ok(ClusterReply::CollectionStep(self.collection_steps.poll(step))),
             ClusterRequest::Traffic { after_ms } => {
                 Ok(ClusterReply::Traffic { samples: self.traffic.own_samples(after_ms) })
             }

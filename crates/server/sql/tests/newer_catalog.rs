@@ -60,11 +60,16 @@ fn a_relation_that_needs_a_newer_build_is_refused_and_others_work() {
 }
 
 #[test]
-fn the_latest_catalog_is_read_again_if_garbage_collection_overtakes_the_read() {
+fn every_transaction_holds_the_gc_threshold_except_the_owner_of_advisory_locks() {
     block_on(async {
-        let (_server, fake) = crate::support::cluster(Vec::new()).await;
-        let catalogs = catalog_store::CatalogCache::new(fake.client(keyspace::NodeId(1)));
-        (0..2).for_each(|_| fake.inject(txn::fake::Step::Read, None, txn::fake::Fault::TooOld));
-        assert!(catalogs.latest(None).await.unwrap().is_superuser(catalog::builtin::ROOT));
+        let (server, _fake) = crate::support::cluster(Vec::new()).await;
+        let (mut session, client) = (crate::support::connect(&server).await, server.catalogs().client());
+        run(&mut session, "SELECT pg_advisory_lock(1)").await.unwrap();
+        let internal = client.begin(txn::TxnOptions::default()).await.unwrap();
+        let now = client.advance_read_horizon().await.unwrap();
+        let second_report = || [client.report_oldest_read(), client.report_oldest_read()][1];
+        assert_eq!(second_report(), internal.id().start());
+        internal.rollback().await;
+        assert_eq!(second_report(), now);
     });
 }

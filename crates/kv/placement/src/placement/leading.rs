@@ -1,5 +1,7 @@
 //! The state of the system range's leader in one term.
 
+mod retention;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -9,7 +11,7 @@ use keyspace::{Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, SYSTEM
 use parking_lot::Mutex;
 use rpc::cluster::{
     ClusterReply, ClusterResponse, ClusterState, Demand, IdKind, JoinRequest, NodeInfo, NodeMode, NodeModeStatus,
-    NodeStatus, Protection, Versions, WaitEdge, Wish,
+    NodeStatus, Versions, WaitEdge, Wish,
 };
 use rpc::codec::{self, Wire};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
@@ -19,7 +21,7 @@ use super::Shared;
 use crate::directory::{Entry, RANGES};
 use crate::ids::Allocated;
 use crate::loads::Loads;
-use crate::protections::{PROTECTIONS, Protections};
+use crate::protections::Protections;
 use crate::registry::{LOCALITIES, LOST_NODES, LastTimestamps, NODE_MODES, NODES, News};
 use crate::replicas::{lacking_voters, rules_for, violations, why_it_stays};
 use crate::version::{self, VERSION};
@@ -148,7 +150,6 @@ impl Leading {
         registry.mark_lost(range.lost_nodes());
         let rules: Option<Vec<(Span, PlacementRules)>> =
             range.metadata(RULES)?.map(codec::decode_record).transpose().map_err(corrupt)?;
-        let protections = range.metadata(PROTECTIONS)?.map(codec::decode_record).transpose().map_err(corrupt)?;
         let mut directory = Directory::default();
         for (_, descriptor) in range.metadata_entries(RANGES)? {
             directory.load(descriptor).map_err(corrupt)?;
@@ -168,7 +169,7 @@ impl Leading {
             unsaved: BTreeSet::new(),
             loads: Loads::default(),
             deadlocks: Deadlocks::default(),
-            protections: Protections::new(protections.unwrap_or_default()),
+            protections: retention::load(range)?,
             wishes: BTreeMap::new(),
             pinned: BTreeMap::new(),
             rules: rules.unwrap_or_default(),
@@ -293,6 +294,7 @@ impl Leading {
         let mut changed = Vec::new();
         let next = shared.oracle.next();
         let version = u32::try_from(shared.range.number(VERSION)?).unwrap_or(u32::MAX);
+        let expired = retention::expired_at(shared, next)?;
         let reply = {
             let mut state = self.state.lock();
             for replica in &status.replicas {
@@ -300,11 +302,11 @@ impl Leading {
                     changed.push(replica.descriptor.clone());
                 }
             }
-            let unread = state.registry.gc_threshold(expired_at(shared, next));
+            let unread = state.registry.gc_threshold(expired);
             ClusterReply::Heartbeat {
                 nodes: state.registry.list(now),
                 sessions_over: state.registry.sessions_over(),
-                gc_threshold: state.protections.publish(unread, next),
+                gc_threshold: state.protections.publish(unread, next).common_threshold(),
                 version,
             }
         };
@@ -320,44 +322,6 @@ impl Leading {
     pub fn removed_replicas(&self, status: &NodeStatus) -> Vec<(ReplicaId, RangeDescriptor)> {
         let directory = &self.state.lock().directory;
         status.replicas.iter().filter_map(|status| Some((status.replica, directory.removal_of(status)?))).collect()
-    }
-
-    /// Assumes that earlier leaders have published the highest GC threshold that they could. The oracle must be serving.
-    pub fn inherit_gc_threshold(&self, shared: &Shared) {
-        let next = shared.oracle.next();
-        self.state.lock().protections.publish(expired_at(shared, next), next);
-    }
-
-    pub async fn protect(&self, shared: &Shared, owner: String, at: Timestamp, ttl: Duration) -> ClusterResponse {
-        let now = shared.oracle.timestamps(1).await?.first;
-        let expires = Timestamp(now.0.saturating_add(timestamps_in(ttl)));
-        self.change_protections(shared, |protections| protections.begin_hold(Protection { owner, at, expires })).await
-    }
-
-    pub async fn unprotect(&self, shared: &Shared, owner: &str) -> ClusterResponse {
-        self.change_protections(shared, |protections| Ok(protections.without(owner))).await
-    }
-
-    pub async fn protections(&self, shared: &Shared) -> ClusterResponse {
-        let now = shared.oracle.timestamps(1).await?.first;
-        Ok(ClusterReply::Protections { protections: self.state.lock().protections.list(now) })
-    }
-
-    /// Persists the list that `change` returns, and then adopts it.
-    async fn change_protections(
-        &self,
-        shared: &Shared,
-        change: impl FnOnce(&mut Protections) -> KvResult<Vec<Protection>>,
-    ) -> ClusterResponse {
-        let cluster_version = shared.cluster_version()?;
-        if cluster_version < version::PROTECTED_TIMESTAMPS {
-            return Err(KvError::NotSupported { what: "protected timestamps before all nodes are upgraded".into() });
-        }
-        let _one_at_a_time = self.changing.lock().await;
-        let list = change(&mut self.state.lock().protections)?;
-        shared.range.put(self.term, PROTECTIONS.into(), codec::encode_record(&list, cluster_version)).await?;
-        self.state.lock().protections.replace(list);
-        Ok(ClusterReply::Done)
     }
 
     /// Records a node's locality, and returns those of all nodes.
@@ -684,16 +648,6 @@ impl Leading {
         unsaved.retain(|range| directory.get(*range).is_some_and(|entry| saved.get(range) != Some(&entry.descriptor)));
         Ok(())
     }
-}
-
-/// The timestamp `gc_ttl` before `now`.
-fn expired_at(shared: &Shared, now: Timestamp) -> Timestamp {
-    Timestamp(now.0.saturating_sub(timestamps_in(shared.env.knobs().gc_ttl)))
-}
-
-/// How far timestamps advance in this time, as closely as they follow real time.
-fn timestamps_in(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX).saturating_mul(1 << Timestamp::COUNTER_BITS)
 }
 
 fn not_a_member(node: NodeId) -> KvError {

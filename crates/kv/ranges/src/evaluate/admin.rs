@@ -33,6 +33,9 @@ pub async fn admin(request: &Evaluation<'_>, admin: AdminRequest) -> KvResult<Ad
         }
         AdminRequest::Checksum => checksum(request),
         AdminRequest::Clear { span, threshold } => clear::clear(request, &span, threshold).await,
+        AdminRequest::RaiseGcThreshold { within, threshold } => {
+            super::garbage::raise_within(request, &within, threshold).await.map(|()| AdminReply::Done)
+        }
         AdminRequest::Comparison { id } => match request.replica.checksum.of(id) {
             Some(Checksum::Is(hash)) => Ok(AdminReply::Comparison { hash: Some(hash) }),
             Some(Checksum::Running) if request.replica.defect().is_none() => Ok(AdminReply::Comparison { hash: None }),

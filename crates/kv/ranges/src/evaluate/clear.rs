@@ -22,6 +22,9 @@ use crate::shared::SPAN_DELETIONS;
 /// The leader counts the versions first, to keep the range's size exact. This many take well under a request's timeout.
 const VERSIONS_PER_SPAN_DELETION: u64 = 200_000;
 
+/// A few deletions of large values would cause no compaction, and so free no disk space.
+const SMALL_SPAN_BYTES: u64 = 1 << 20;
+
 pub async fn clear(request: &Evaluation<'_>, span: &Span, threshold: Timestamp) -> KvResult<AdminReply> {
     let ticket = request.admit().await?;
     let span = span.intersection(&request.replica.descriptor().span);
@@ -34,7 +37,7 @@ pub async fn clear(request: &Evaluation<'_>, span: &Span, threshold: Timestamp) 
     let few = if env::buggify!(&request.shared.env, "few_keys_are_many", 0.5) { 1 } else { VERSIONS_PER_COMMAND };
     let search = move |engine: &dyn Snapshot| match mvcc::clear_versions(engine, &within, few)? {
         // A range deletion slows down reads until it is compacted, so small spans do without.
-        found if found.resume.is_none() || !may_delete_span => Ok(found),
+        found if found.resume.is_none() && found.value_bytes < SMALL_SPAN_BYTES || !may_delete_span => Ok(found),
         _ => mvcc::clear_versions_at_once(engine, &within, VERSIONS_PER_SPAN_DELETION),
     };
     let found = remove(request, &ticket, Priority::Normal, search).await?;

@@ -7,13 +7,14 @@
 //! A transaction that began at or below the threshold can no longer commit, so its record is removed too once no intent
 //! needs it.
 
+use bytes::Bytes;
 use env::Priority;
 use keyspace::{Span, Timestamp};
-use rpc::KvResult;
+use rpc::{KvError, KvResult};
 use storage::{Batch, Operation, Snapshot};
 
 use super::{Evaluation, engine_error, size};
-use crate::format::command::Body;
+use crate::format::command::{Body, MetadataChange};
 use crate::input::Input;
 use crate::proposal::Held;
 use crate::replica::leadership::Ticket;
@@ -22,6 +23,9 @@ use crate::replica::leadership::Ticket;
 pub const VERSIONS_PER_COMMAND: u64 = 2_000;
 const VISITED_PER_COMMAND: u64 = 50_000;
 const RECORDS_PER_COMMAND: usize = 10_000;
+
+/// The metadata key under which a leader leaves the result of its last pass.
+pub const LAST_PASS: &[u8] = b"collected";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Collected {
@@ -128,6 +132,42 @@ pub async fn raise_gc_threshold(request: &Evaluation<'_>, ticket: &Ticket, thres
     request.send_proposal(ticket, encoded, Held::default(), Input::Propose).await
 }
 
+/// See [`AdminRequest::RaiseGcThreshold`](rpc::range::AdminRequest::RaiseGcThreshold).
+pub async fn raise_within(request: &Evaluation<'_>, within: &Span, threshold: Timestamp) -> KvResult<()> {
+    let ticket = request.admit().await?;
+    // The command is a no-op if the span changes after the ticket was issued.
+    if request.replica.merging().is_some() || !within.contains_span(&request.replica.descriptor().span) {
+        return Err(KvError::Refused { why: "the range may have keys with a lower GC threshold".to_owned() });
+    }
+    raise_gc_threshold(request, &ticket, threshold).await
+}
+
+/// True if at least `versions` or `bytes` of a span are garbage at `threshold`.
+pub async fn exceeds(
+    request: &Evaluation<'_>,
+    span: Span,
+    threshold: Timestamp,
+    versions: u64,
+    bytes: u64,
+) -> KvResult<bool> {
+    let (mut found_versions, mut found_bytes, mut left) = (0, 0, Some(span));
+    while found_versions < versions && found_bytes < bytes {
+        let Some(todo) = left else { return Ok(false) };
+        let snapshot = request.shared.engine.snapshot();
+        let search = move || mvcc::collect_versions(&*snapshot, &todo, threshold, versions, VISITED_PER_COMMAND);
+        let found = request.shared.env.blocking_at(Priority::Background, search).await.map_err(engine_error)?;
+        (found_versions, found_bytes, left) =
+            (found_versions + found.versions, found_bytes + found.value_bytes, found.resume);
+    }
+    Ok(true)
+}
+
+pub async fn store_pass(request: &Evaluation<'_>, pass: Bytes) -> KvResult<()> {
+    let ticket = request.admit().await?;
+    let body = Body::Metadata { name: Bytes::from_static(LAST_PASS), change: MetadataChange::Put(pass) };
+    request.send_proposal(&ticket, body.encode(ticket.term, ticket.epoch), Held::default(), Input::Propose).await
+}
+
 async fn collect_some(
     request: &Evaluation<'_>,
     ticket: &Ticket,
@@ -156,15 +196,17 @@ pub async fn remove(
     priority: Priority,
     search: impl FnOnce(&dyn Snapshot) -> storage::Result<mvcc::Collected> + Send + 'static,
 ) -> KvResult<mvcc::Collected> {
-    let _one_difference_at_a_time = request.shared.counting.lock().await;
+    let _one_difference_at_a_time = request.replica.counting.lock().await;
     let snapshot = request.shared.engine.snapshot();
     let mut found = request.shared.env.blocking_at(priority, move || search(&*snapshot)).await.map_err(engine_error)?;
     if found.versions > 0 {
         let batch = std::mem::take(&mut found.batch);
         // Replicas count the versions that a command names.
         let named = batch.operations().iter().filter(|operation| matches!(operation, Operation::Delete { .. })).count();
-        propose(request, ticket, batch).await?;
-        size::note_removed(request, ticket, found.value_bytes, found.versions - named as u64).await?;
+        let correction = size::note_removed(request, ticket, found.value_bytes, found.versions - named as u64);
+        // Both entries share one round of replication.
+        let (removed, corrected) = futures::future::join(propose(request, ticket, batch), correction).await;
+        removed.and(corrected)?;
     }
     Ok(found)
 }

@@ -18,7 +18,7 @@ pub async fn measure(request: &Evaluation<'_>, priority: Priority) -> KvResult<M
     let (range, shared) = (request.replica.range, request.shared);
     let ticket = request.admit().await?;
     let span = request.replica.descriptor().span.clone();
-    let _one_difference_at_a_time = shared.counting.lock().await;
+    let _one_difference_at_a_time = request.replica.counting.lock().await;
     let snapshot = shared.engine.snapshot();
     let applied = state::applied(&*snapshot, range).map_err(engine_error)?;
     let count = move || mvcc::measure(&*snapshot, &span);

@@ -79,6 +79,8 @@ pub struct Replica {
     pub(crate) stale_flag: StaleFlag,
     /// Locked while rows are loaded ahead of a scan.
     pub(crate) reading_ahead: Arc<tokio::sync::Mutex<()>>,
+    /// Serializes the corrections of the range's size; see `format/size.rs`.
+    pub(crate) counting: tokio::sync::Mutex<()>,
     descriptor: RwLock<Arc<RangeDescriptor>>,
     gc_threshold: AtomicU64,
     applied: AtomicU64,
@@ -121,6 +123,7 @@ impl Replica {
             closed: ClosedPast::default(),
             stale_flag,
             reading_ahead: Arc::default(),
+            counting: tokio::sync::Mutex::default(),
             descriptor: RwLock::new(Arc::new(identity.descriptor.clone())),
             gc_threshold: AtomicU64::new(identity.gc_threshold.0),
             applied: AtomicU64::new(0),

@@ -2,7 +2,8 @@
 //!
 //! The methods that write run at the range's leader. They fail with `NotLeader` elsewhere, and otherwise as any write may.
 
-use keyspace::{Key, RangeId, Timestamp};
+use bytes::Bytes;
+use keyspace::{Key, RangeId, Span, Timestamp};
 use mvcc::Measured;
 use rpc::{KvError, KvResult};
 
@@ -10,6 +11,7 @@ use super::Store;
 use crate::evaluate::consistency::Checker;
 use crate::evaluate::garbage::{self, Collected, Forecast};
 use crate::evaluate::{Evaluation, engine_error, size};
+use crate::format::state;
 use crate::replica::checksums::Comparison;
 use crate::replica::load::Window;
 
@@ -29,6 +31,27 @@ impl Store {
     /// Raises the GC threshold and removes the garbage below it. After a failure the next call does the rest.
     pub async fn collect_garbage(&self, range: RangeId, threshold: Timestamp) -> KvResult<Collected> {
         garbage::collect_garbage(&Evaluation::local(&self.shared, range)?, threshold).await
+    }
+
+    /// True if at least `versions` or `bytes` of a span in the range are garbage at `threshold`.
+    pub async fn garbage_exceeds(
+        &self,
+        range: RangeId,
+        span: Span,
+        threshold: Timestamp,
+        versions: u64,
+        bytes: u64,
+    ) -> KvResult<bool> {
+        garbage::exceeds(&Evaluation::local(&self.shared, range)?, span, threshold, versions, bytes).await
+    }
+
+    /// Replicates the result of a garbage collection, for [`Store::last_gc_pass`] at later leaders.
+    pub async fn store_gc_pass(&self, range: RangeId, pass: Bytes) -> KvResult<()> {
+        garbage::store_pass(&Evaluation::local(&self.shared, range)?, pass).await
+    }
+
+    pub fn last_gc_pass(&self, range: RangeId) -> KvResult<Option<Bytes>> {
+        state::metadata(&*self.shared.engine, range, garbage::LAST_PASS).map_err(engine_error)
     }
 
     /// True if the range's size is exact, false if it is the estimate that a split left.

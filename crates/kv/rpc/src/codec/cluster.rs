@@ -1,7 +1,8 @@
 //! The encoding of cluster requests. The tags below are the format: add new ones, and never change one.
 
-use super::wire::{wire_enum, wire_struct};
+use super::wire::{wire_enum, wire_protobuf, wire_struct};
 use crate::cluster::*;
+use crate::retention::{Hold, Retention, RetentionRequest, StepRequest, StepStatus};
 
 wire_enum!(ClusterRequest {
     1 => Timestamps { count },
@@ -36,6 +37,8 @@ wire_enum!(ClusterRequest {
     28 => Protect { owner, at, ttl },
     29 => Unprotect { owner },
     30 => Protections,
+    50 => Retention(request),
+    51 => CollectionStep(request),
     31 => Demand { counted },
     32 => Traffic { after_ms },
     33 => RemovedReplicas { replicas },
@@ -65,6 +68,8 @@ wire_enum!(ClusterReply {
     19 => PassedOn { response },
     20 => LackingVoters { ranges },
     21 => Protections { protections },
+    50 => Retention(retention),
+    51 => CollectionStep(status),
     22 => Traffic { samples },
     23 => WallClock { unix_ms },
     24 => LaggingVoters { voters },
@@ -80,6 +85,7 @@ wire_enum!(IdKind {
 });
 wire_struct!(JoinRequest { token, rpc_address, sql_address, http_address, versions });
 wire_struct!(Protection { owner, at, expires });
+wire_protobuf!(Hold, Retention, RetentionRequest, StepRequest, StepStatus);
 wire_struct!(Demand { range, gateway, keys });
 wire_struct!(Versions { min, max });
 wire_struct!(NodeInfo { node, rpc_address, sql_address, http_address, silent_ms, live });

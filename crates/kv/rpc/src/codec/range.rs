@@ -171,6 +171,7 @@ wire_enum!(AdminRequest {
     5 => Checksum,
     6 => Measure,
     7 => Clear { span, threshold },
+    30 => RaiseGcThreshold { within, threshold },
     8 => Comparison { id },
     9 => MarkDamaged { replica, why },
     10 => Compare { id },

@@ -184,7 +184,31 @@ macro_rules! wire_number {
     )+ };
 }
 
-pub(crate) use {wire_enum, wire_struct};
+/// A protobuf message is its encoding, as a byte string.
+macro_rules! wire_protobuf {
+    ($($name:ident),+) => { $(
+        impl $crate::codec::Wire for $name {
+            fn put(&self, out: &mut $crate::codec::Output<'_>) {
+                $crate::codec::Wire::put(&bytes::Bytes::from(prost::Message::encode_to_vec(self)), out);
+            }
+
+            fn take(input: &mut $crate::codec::Input) -> Result<Self, $crate::codec::DecodeError> {
+                let encoded: bytes::Bytes = $crate::codec::Wire::take(input)?;
+                prost::Message::decode(encoded)
+                    .map_err(|_| $crate::codec::DecodeError::Invalid("a protobuf message is malformed"))
+            }
+        }
+
+        #[cfg(test)]
+        impl $crate::codec::wire::Sample for $name {
+            fn sample(_: &mut $crate::codec::wire::Choices<'_>) -> Self {
+                $name::default()
+            }
+        }
+    )+ };
+}
+
+pub(crate) use {wire_enum, wire_protobuf, wire_struct};
 
 fn varint(out: &mut Output<'_>, value: u64) {
     out.put_varint(value);

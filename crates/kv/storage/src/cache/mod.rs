@@ -187,6 +187,10 @@ impl Engine for CachedEngine {
         self.watch(self.engine.flush())
     }
 
+    fn compact(&self, start: &[u8], end: &[u8]) {
+        self.engine.compact(start, end);
+    }
+
     fn reclaim(&self) -> Result<()> {
         self.watch(self.engine.reclaim())
     }

@@ -37,9 +37,7 @@ impl Inner {
 
     /// A span whose rows a lasting snapshot still sees is kept for the next call.
     pub(super) fn compact_deleted_spans(&self) {
-        let (family, mut options, mut polls) = (self.family(Family::Data), CompactOptions::default(), 0..POLLS_MAX);
-        // An ordinary compaction may have moved the deletion there while a snapshot kept the rows.
-        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        let (family, mut polls) = (self.family(Family::Data), 0..POLLS_MAX);
         let bytes =
             |span: &DeletedSpan| self.db.get_approximate_sizes_cf(family, &[Range::new(&span.start, &span.end)])[0];
         let spans = std::mem::take(&mut self.deleted_spans.lock().flushed);
@@ -51,9 +49,16 @@ impl Inner {
             if self.has_snapshot_below(span.sequence) {
                 self.deleted_spans.lock().flushed.push(span);
             } else {
-                self.db.compact_range_cf_opt(family, Some(span.start), Some(span.end), &options);
+                self.compact(&span.start, &span.end);
             }
         }
+    }
+
+    pub(super) fn compact(&self, start: &[u8], end: &[u8]) {
+        let mut options = CompactOptions::default();
+        // An ordinary compaction may have moved a deletion there while a snapshot kept the rows.
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        self.db.compact_range_cf_opt(self.family(Family::Data), Some(start), Some(end), &options);
     }
 
     fn has_snapshot_below(&self, sequence: u64) -> bool {

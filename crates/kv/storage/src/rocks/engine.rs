@@ -167,6 +167,11 @@ impl Engine for RocksEngine {
         Ok(())
     }
 
+    fn compact(&self, start: &[u8], end: &[u8]) {
+        self.inner.compact(start, end);
+        self.inner.cursors.clear();
+    }
+
     fn health(&self) -> Result<()> {
         self.inner.poison.check()?;
         self.inner.check_background()

@@ -28,6 +28,7 @@ use rpc::{KvError, KvResult, Network, Request, Response};
 
 use crate::TxnResult;
 use crate::metrics::Metrics;
+use crate::readers::Readers;
 use search::RangeSearch;
 
 /// The source of range descriptors. `node` supplies `placement`'s directory. Results may be stale.
@@ -96,6 +97,9 @@ pub(crate) struct Router {
     /// By first key. Entries do not overlap.
     routes: RwLock<BTreeMap<Key, Arc<Route>>>,
     metrics: Arc<Metrics>,
+    pub readers: Readers,
+    /// Sentences about what keeps old versions on the disks, for [`KvError::DiskFull`].
+    pub space_holders: RwLock<String>,
 }
 
 impl Router {
@@ -106,7 +110,8 @@ impl Router {
         directory: Arc<dyn Directory>,
         metrics: Arc<Metrics>,
     ) -> Router {
-        Router { env, node, network, directory, routes: RwLock::default(), metrics }
+        let (routes, readers, space_holders) = Default::default();
+        Router { env, node, network, directory, routes, metrics, readers, space_holders }
     }
 
     pub fn cluster_version(&self) -> u32 {
@@ -240,8 +245,31 @@ impl Router {
         make: impl Fn() -> RangeBody,
     ) -> KvResult<Sent> {
         let mut search = RangeSearch::new(self, route, make);
-        let reply = call_leader(&self.env, &*self.network, &mut search, backoff).await?;
+        let outcome = call_leader(&self.env, &*self.network, &mut search, backoff).await;
+        let reply = outcome.map_err(|error| self.explain(error, &search.make))?;
         Ok(reply.map_or(Sent::Rerouted, Sent::Reply))
+    }
+
+    /// Adds what only the gateway knows to a range's error.
+    #[cold]
+    fn explain(&self, error: KvError, request: &dyn Fn() -> RangeBody) -> KvError {
+        use RangeBody::{FreshGet, Ingest, LockRow, Read, Refresh, SkipLocked};
+        match error {
+            KvError::DiskFull { why } => {
+                KvError::DiskFull { why: format!("{why} {}", self.space_holders.read()).trim_end().to_owned() }
+            }
+            // The node was declared dead, so a retry succeeds. A commit must first determine its outcome.
+            KvError::BelowGcThreshold { at, .. }
+                if self.readers.has_covered(at)
+                    && matches!(
+                        request(),
+                        Read(_) | LockRow(_) | FreshGet { .. } | Refresh(_) | SkipLocked(_) | Ingest(_)
+                    ) =>
+            {
+                KvError::TxnAborted
+            }
+            error => error,
+        }
     }
 
     /// True if this node has a replica that is not known to be the leader.

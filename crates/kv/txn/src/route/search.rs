@@ -21,7 +21,7 @@ const TIMEOUTS_MAX: u32 = 30;
 pub(super) struct RangeSearch<'r, F> {
     router: &'r Router,
     route: &'r Arc<Route>,
-    make: F,
+    pub make: F,
     /// True if the request may wait for a lock, which has no time limit.
     waits_for_locks: bool,
     timeouts: u32,

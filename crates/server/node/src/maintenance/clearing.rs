@@ -16,28 +16,28 @@
 //! The second pass is for coordinators that were declared dead while they wrote rows ahead of a commit. The commit can
 //! no longer succeed, but those rows are separate transactions.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use catalog::Catalog;
-use catalog_store::{CatalogCache, rows};
-use env::{Env, probe};
+use catalog::{Catalog, Table};
+use catalog_store::rows;
+use env::probe;
 use keyspace::{IndexId, Key, SYSTEM_RANGE, Span, TableId, Timestamp, index_span, table_span};
-use ranges::Store;
 use rpc::KvError;
 use rpc::range::{AdminReply, AdminRequest, KeyValue, RangeBody, RangeReply};
+use rpc::retention::Retention;
 use tokio::sync::watch;
-use txn::{ScanSpec, TxnClient, TxnError, TxnOptions, TxnResult};
+use txn::{CatalogTimestamp, ScanSpec, TxnError, TxnOptions, TxnResult};
 
-use crate::heartbeat::Contact;
-use crate::maintenance::garbage::round_interval;
+use crate::maintenance::garbage::SPLIT_BYTES_MIN;
+use crate::maintenance::history::History;
+use crate::maintenance::thresholds::storage_span;
 use crate::oracle::unavailable;
 
 pub struct Clearing {
-    pub env: Env,
-    pub store: Store,
-    pub txn: TxnClient,
-    pub contact: Arc<Contact>,
+    history: History,
+    /// For the notes above the common threshold, the table that had the storage. `None` if the span waits for that threshold.
+    former_tables: BTreeMap<Key, Option<Table>>,
 }
 
 /// Each command is followed by a pause of this many times its duration, so that clients come first.
@@ -47,6 +47,7 @@ const REST_MAX: Duration = Duration::from_secs(1);
 /// A row that names a table's storage, or one index in it.
 struct Note {
     key: Key,
+    at: Timestamp,
     storage: TableId,
     index: Option<IndexId>,
 }
@@ -65,7 +66,11 @@ impl Note {
 }
 
 impl Clearing {
-    pub async fn run(self, mut stopping: watch::Receiver<bool>) {
+    pub fn new(history: History) -> Clearing {
+        Clearing { history, former_tables: BTreeMap::new() }
+    }
+
+    pub async fn run(mut self, mut stopping: watch::Receiver<bool>) {
         loop {
             tokio::select! {
                 biased;
@@ -77,40 +82,88 @@ impl Clearing {
         }
     }
 
-    fn is_active(&self) -> bool {
-        self.store.system_term().borrow().is_some()
-    }
-
-    async fn look(&self) -> TxnResult<()> {
-        self.env.sleep(round_interval(&self.env)).await;
-        let threshold = self.contact.gc_threshold();
-        if threshold == Timestamp::ZERO || !self.is_active() {
+    async fn look(&mut self) -> TxnResult<()> {
+        self.history.pause().await;
+        if !self.history.leads_system_range() {
             return Ok(());
         }
-        self.decide_ahead(threshold).await?;
-        let notes = self.notes(rows::dropped_span(), threshold, rows::parse_dropped_key).await?;
+        let retention = self.history.retention().await?;
+        self.round(&retention).await
+    }
+
+    /// Clears what has expired. The node must lead the system range.
+    pub async fn round(&mut self, retention: &Retention) -> TxnResult<()> {
+        if retention.common_threshold() == Timestamp::ZERO {
+            return Ok(());
+        }
+        self.decide_ahead(retention.common_threshold()).await?;
+        let notes = self.notes(rows::dropped_span(), Timestamp(retention.threshold), rows::parse_dropped_key).await?;
+        self.former_tables.retain(|key, _| notes.binary_search_by(|note| note.key.cmp(key)).is_ok());
         if notes.is_empty() {
             return Ok(());
         }
-        let catalog = CatalogCache::new(self.txn.clone()).at(self.txn.oracle().fresh().await?, None).await?;
+        let (catalog, mut result) = (self.history.sql.catalogs().latest(None).await?, Ok(()));
         for note in notes {
             if note.is_in_use(&catalog) {
                 tracing::error!(storage = %note.storage, "a table that is listed as dropped is in use, and is not cleared");
                 continue;
             }
-            match self.clear(&note.span(), threshold).await {
-                Ok(0) => match self.let_merge(&note.span()).await {
-                    Ok(()) => self.forget(note.key).await?,
-                    // Other tables need not wait for that.
-                    Err(error) => {
-                        tracing::debug!(storage = %note.storage, %error, "the splits of a dropped table stay sticky for now")
-                    }
-                },
-                Ok(versions) => tracing::info!(storage = %note.storage, versions, "a dropped table was cleared"),
-                Err(error) => tracing::debug!(storage = %note.storage, %error, "a dropped table cannot be cleared yet"),
+            // Other tables need not wait for one that fails.
+            result = self.clear_note(note, retention).await.and(result);
+        }
+        result
+    }
+
+    async fn clear_note(&mut self, note: Note, retention: &Retention) -> TxnResult<()> {
+        let common = retention.common_threshold();
+        if note.at > common {
+            let Some(table) = self.former_table(&note).await? else { return Ok(()) };
+            let threshold = retention.table_threshold(table.database.0, table.oid.0);
+            if note.at > threshold {
+                return Ok(());
             }
+            self.history.raise_apart(&storage_span(note.storage), threshold).await?;
+        }
+        match self.clear(&note.span(), common).await? {
+            0 => {
+                self.let_merge(&note.span()).await?;
+                self.forget(note.key).await?;
+            }
+            versions => tracing::info!(storage = %note.storage, versions, "a dropped table was cleared"),
         }
         Ok(())
+    }
+
+    /// The table that had the storage, if that is known and the span is worth ranges of its own.
+    async fn former_table(&mut self, note: &Note) -> TxnResult<Option<Table>> {
+        if let Some(known) = self.former_tables.get(&note.key) {
+            return Ok(known.clone());
+        }
+        let mut table = None;
+        if self.is_large_or_apart(note).await? {
+            let before = CatalogTimestamp { at: note.at.before(), catalog: Timestamp::ZERO, unsettled: true };
+            let catalog = self.history.sql.catalogs().at(before, None).await?;
+            let mut tables = catalog.databases().into_iter().flat_map(|database| catalog.relations(database.oid));
+            table = tables.find(|table| table.storage() == Some(note.storage)).cloned();
+        }
+        self.former_tables.insert(note.key.clone(), table.clone());
+        Ok(table)
+    }
+
+    async fn is_large_or_apart(&self, note: &Note) -> TxnResult<bool> {
+        if storage_span(note.storage).contains_span(&self.history.txn.describe(&note.span().start).await?.span) {
+            return Ok(true);
+        }
+        let txn = self.history.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
+        let (mut scan, mut bytes) = (txn.scan(ScanSpec::new(txn.snapshot(), note.span())), 0);
+        while bytes < SPLIT_BYTES_MIN {
+            let page = scan.next_page().await?;
+            if page.is_empty() {
+                return Ok(false);
+            }
+            bytes += page.iter().map(|row| (row.key.len() + row.value.len()) as u64).sum::<u64>();
+        }
+        Ok(true)
     }
 
     /// The notes at or below the GC threshold. Every transaction that began before them has ended.
@@ -120,10 +173,10 @@ impl Clearing {
         threshold: Timestamp,
         parse: fn(&[u8]) -> Option<(TableId, Option<IndexId>)>,
     ) -> TxnResult<Vec<Note>> {
-        let txn = self.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
+        let txn = self.history.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
         let mut scan = txn.scan(ScanSpec::new(txn.snapshot(), span));
         let note = |row: KeyValue| match parse(&row.key) {
-            Some((storage, index)) => Ok(Note { key: row.key, storage, index }),
+            Some((storage, index)) => Ok(Note { key: row.key, at: row.at, storage, index }),
             None => Err(TxnError::Corrupt { what: format!("the key {} of a dropped table", row.key) }),
         };
         let mut notes = Vec::new();
@@ -148,11 +201,11 @@ impl Clearing {
         if notes.is_empty() {
             return Ok(());
         }
-        self.store.raise_gc_threshold(SYSTEM_RANGE, threshold).await.map_err(unavailable)?;
+        self.history.store.raise_gc_threshold(SYSTEM_RANGE, threshold).await.map_err(unavailable)?;
         for note in notes {
             let ahead = rows::ahead_rows(note.storage, note.index);
             let claim_key = rows::ahead_claim(&note.key).expect("it was parsed as a note");
-            let txn = self.txn.begin(TxnOptions::default()).await?;
+            let txn = self.history.txn.begin(TxnOptions::default()).await?;
             let keys = [claim_key.clone(), note.key.clone()];
             let found = txn.get(txn.snapshot(), &keys, None).await?;
             if found[1].is_none() {
@@ -173,7 +226,7 @@ impl Clearing {
     }
 
     async fn forget(&self, note: Key) -> TxnResult<()> {
-        let txn = self.txn.begin(TxnOptions::default()).await?;
+        let txn = self.history.txn.begin(TxnOptions::default()).await?;
         txn.put(note, None, true)?;
         txn.commit().await.map(drop)
     }
@@ -183,9 +236,9 @@ impl Clearing {
     async fn let_merge(&self, span: &Span) -> TxnResult<()> {
         let mut at = span.start.clone();
         while at <= span.end {
-            let range = self.txn.describe(&at).await.map_err(unavailable)?.span;
+            let range = self.history.txn.describe(&at).await.map_err(unavailable)?.span;
             if range.start >= span.start {
-                match self.txn.ask(&range.start, RangeBody::Admin(AdminRequest::LetMerge)).await {
+                match self.history.txn.ask(&range.start, RangeBody::Admin(AdminRequest::LetMerge)).await {
                     // Its leader is of an older release, which does not merge ranges.
                     Ok(_) | Err(KvError::NotSupported { .. }) => {}
                     Err(error) => return Err(unavailable(error)),
@@ -203,16 +256,16 @@ impl Clearing {
     async fn clear(&self, span: &Span, threshold: Timestamp) -> TxnResult<u64> {
         let (mut from, mut versions) = (span.start.clone(), 0);
         while from < span.end {
-            let began = self.env.now();
+            let began = self.history.env.now();
             let rest = Span::new(from.clone(), span.end.clone());
             let body = RangeBody::Admin(AdminRequest::Clear { span: rest, threshold });
-            match self.txn.ask(&from, body).await.map_err(unavailable)? {
+            match self.history.txn.ask(&from, body).await.map_err(unavailable)? {
                 RangeReply::Admin(AdminReply::Cleared { versions: more, until }) if until > from || more > 0 => {
                     (from, versions) = (until, versions + more);
                 }
                 _ => return Err(TxnError::Unavailable { why: "unexpected kind of response".into(), range: None }),
             }
-            self.env.sleep((self.env.now().since(began) * REST).min(REST_MAX)).await;
+            self.history.env.sleep((self.history.env.now().since(began) * REST).min(REST_MAX)).await;
         }
         Ok(versions)
     }

@@ -3,32 +3,46 @@
 //! A pass reads the whole range, so it is made only when it is worth that: when the range's garbage and its writes since the
 //! last pass reach a fixed share of its versions. The cost of collection then follows the writes, not the size of the data.
 //! A little garbage earns credit with each round, so it is removed too, sooner in a small range than in a large one.
+//!
+//! A range has one GC threshold. If a protection of another table holds back much garbage, the range is split.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::Duration;
 
-use env::Env;
+use futures::stream::{self, StreamExt};
+use keyspace::cluster_version::V8;
 use keyspace::{RangeId, Timestamp};
-use ranges::{Forecast, Store};
-use rpc::KvResult;
+use prost::Message;
+use ranges::Forecast;
 use rpc::cluster::ReplicaStatus;
+use rpc::retention::{Retention, StoredPass};
 use tokio::sync::watch;
+use txn::TxnResult;
 
-use crate::heartbeat::Contact;
+use crate::maintenance::history::History;
+use crate::maintenance::thresholds::Thresholds;
 
 /// The most versions that a pass reads for each one that may be garbage.
 const VISITS_PER_GARBAGE: u64 = 4;
 /// The versions that a range with any garbage may read for each round that it has waited.
 const VISITS_PER_ROUND: u64 = 20_000;
 
+/// The ranges that are collected at the same time.
+const CONCURRENCY: usize = 4;
+
+/// This much garbage is worth a range of its own.
+const SPLIT_VERSIONS_MIN: u64 = 1000;
+pub(super) const SPLIT_BYTES_MIN: u64 = 1 << 20;
+
+/// A range with fewer bytes is read again by each new leader, which is cheaper than waking it to store the last pass.
+const STORED_BYTES_MIN: u64 = 1 << 20;
+
 pub struct GarbageCollection {
-    pub env: Env,
-    pub store: Store,
-    pub contact: Arc<Contact>,
+    history: History,
+    passes: BTreeMap<RangeId, Pass>,
 }
 
 /// The result of the last pass over a range.
+#[derive(Default)]
 struct Pass {
     /// The span version of the range's epoch.
     span: u64,
@@ -37,6 +51,8 @@ struct Pass {
     /// The versions that the range had then, without those that the pass removed.
     versions: u64,
     forecast: Forecast,
+    /// The highest threshold at which the pass has looked for garbage that a split would release.
+    split_checked: Timestamp,
     /// The rounds since then in which the range may have had garbage.
     rounds: u64,
 }
@@ -54,55 +70,119 @@ impl Pass {
     }
 }
 
-/// The pause between two rounds of garbage collection, or of clearing dropped tables.
-pub fn round_interval(env: &Env) -> Duration {
-    (env.knobs().gc_ttl / 10).clamp(Duration::from_millis(100), Duration::from_secs(60))
-}
-
 impl GarbageCollection {
-    pub async fn run(self, mut stopping: watch::Receiver<bool>) {
-        let mut passes = BTreeMap::new();
+    pub fn new(history: History) -> GarbageCollection {
+        GarbageCollection { history, passes: BTreeMap::new() }
+    }
+
+    pub async fn run(mut self, mut stopping: watch::Receiver<bool>) {
         loop {
+            let round = async {
+                self.history.pause().await;
+                let retention = self.history.retention().await?;
+                self.round(&retention, false).await
+            };
             tokio::select! {
                 biased;
                 _stopped = stopping.wait_for(|stopping| *stopping) => return,
-                () = self.env.sleep(round_interval(&self.env)) => {}
-            }
-            let threshold = self.contact.gc_threshold();
-            if threshold > Timestamp::ZERO {
-                self.round(threshold, &mut passes).await;
+                outcome = round => if let Err(error) = outcome {
+                    tracing::debug!(%error, "garbage collection is retried in the next round");
+                },
             }
         }
     }
 
-    async fn round(&self, threshold: Timestamp, passes: &mut BTreeMap<RangeId, Pass>) {
-        let led = self.store.leading();
-        passes.retain(|range, _| led.binary_search_by_key(range, |status| status.descriptor.id).is_ok());
-        for status in led {
-            let range = status.descriptor.id;
-            let last = passes.get_mut(&range).filter(|last| last.span == status.descriptor.epoch.span);
-            if last.is_some_and(|last| !last.count_round(status.applied, status.keys, threshold)) {
-                continue;
-            }
-            match self.pass(&status, threshold).await {
-                Ok(pass) => _ = passes.insert(range, pass),
-                Err(error) => tracing::debug!(%range, %error, "garbage collection is retried in the next round"),
+    /// Makes the passes that are due, or with `is_forced` one over every range.
+    pub async fn round(&mut self, retention: &Retention, is_forced: bool) -> TxnResult<()> {
+        let (thresholds, mut led) = (self.history.thresholds(retention).await?, self.history.store.leading());
+        if thresholds.common == Timestamp::ZERO {
+            return Ok(());
+        }
+        self.passes.retain(|range, _| led.binary_search_by_key(range, |status| status.descriptor.id).is_ok());
+        led.retain(|status| is_forced || self.is_due(status, &thresholds));
+        let passes: Vec<_> = led.into_iter().map(|status| Box::pin(self.pass(status, &thresholds))).collect();
+        let outcomes: Vec<_> = stream::iter(passes).buffer_unordered(CONCURRENCY).collect().await;
+        let mut result = Ok(());
+        for outcome in outcomes {
+            match outcome {
+                Ok(pass) => self.passes.extend(pass),
+                Err(error) => result = Err(error),
             }
         }
+        result
     }
 
-    async fn pass(&self, status: &ReplicaStatus, threshold: Timestamp) -> KvResult<Pass> {
-        let range = status.descriptor.id;
-        let (removed, forecast) = match self.store.forecast_garbage(range, threshold).await? {
+    fn is_due(&mut self, status: &ReplicaStatus, thresholds: &Thresholds) -> bool {
+        let (range, span) = (status.descriptor.id, &status.descriptor.span);
+        let last = self.passes.remove(&range).or_else(|| self.inherit(status));
+        let Some(last) = last.filter(|last| last.span == status.descriptor.epoch.span) else { return true };
+        // Garbage that a split would release counts too, until a pass has looked for it.
+        let highest = thresholds.held_back(span).into_iter().map(|(_, threshold)| threshold).max();
+        let threshold = highest.filter(|_| last.split_checked < last.forecast.last).unwrap_or(thresholds.of(span));
+        self.passes.entry(range).or_insert(last).count_round(status.applied, status.keys, threshold)
+    }
+
+    /// The last pass of an earlier leader or process.
+    fn inherit(&self, status: &ReplicaStatus) -> Option<Pass> {
+        let stored = StoredPass::decode(self.history.store.last_gc_pass(status.descriptor.id).ok()??).ok()?;
+        let forecast = Forecast {
+            first: stored.first.map(Timestamp),
+            last: Timestamp(stored.last),
+            versions: stored.future_versions,
+        };
+        // Elections advance the applied index too, so only the count of versions shows writes.
+        let applied = if status.keys == stored.versions { status.applied } else { 0 };
+        Some(Pass { span: stored.span, applied, versions: stored.versions, forecast, ..Pass::default() })
+    }
+
+    /// `None` if the range was split, so that its parts need passes of their own.
+    async fn pass(&self, status: ReplicaStatus, thresholds: &Thresholds) -> TxnResult<Option<(RangeId, Pass)>> {
+        let (store, range, span) = (&self.history.store, status.descriptor.id, &status.descriptor.span);
+        let (threshold, mut split_checked, mut is_split) = (thresholds.of(span), Timestamp::ZERO, false);
+        for (part, higher) in thresholds.held_back(span) {
+            split_checked = split_checked.max(higher);
+            if store.garbage_exceeds(range, part.clone(), higher, SPLIT_VERSIONS_MIN, SPLIT_BYTES_MIN).await? {
+                self.history.raise_apart(&part, higher).await?;
+                tracing::info!(%range, %part, "split off a table whose garbage a protection of another table held back");
+                is_split = true;
+            }
+        }
+        if is_split {
+            return Ok(None);
+        }
+        let (removed, forecast) = match store.forecast_garbage(range, threshold).await? {
             Some(forecast) => (0, forecast),
             None => {
-                let collected = self.store.collect_garbage(range, threshold).await?;
+                if threshold > thresholds.common {
+                    self.history.raise_apart(span, threshold).await?;
+                }
+                let collected = store.collect_garbage(range, threshold).await?;
                 tracing::debug!(%range, versions = collected.versions, records = collected.records, "collected garbage");
                 (collected.versions, collected.left)
             }
         };
         let (span, versions) = (status.descriptor.epoch.span, status.keys.saturating_sub(removed));
-        Ok(Pass { span, applied: status.applied, versions, forecast, rounds: 0 })
+        let mut pass = Pass { span, applied: status.applied, versions, forecast, split_checked, rounds: 0 };
+        if self.store_pass(&status, &pass).await? {
+            pass.applied += 1;
+        }
+        Ok(Some((range, pass)))
+    }
+
+    /// Returns true if it has written a log entry.
+    async fn store_pass(&self, status: &ReplicaStatus, pass: &Pass) -> TxnResult<bool> {
+        let Forecast { first, last, versions: future_versions } = pass.forecast;
+        let (first, last) = (first.map(|first| first.0), last.0);
+        let encoded =
+            StoredPass { span: pass.span, versions: pass.versions, future_versions, first, last }.encode_to_vec();
+        let is_needed = match self.history.store.last_gc_pass(status.descriptor.id)? {
+            Some(stored) => stored != encoded,
+            None => status.size_bytes >= STORED_BYTES_MIN && self.history.contact.version() >= V8,
+        };
+        if is_needed {
+            self.history.store.store_gc_pass(status.descriptor.id, encoded.into()).await?;
+        }
+        Ok(is_needed)
     }
 }
 
@@ -114,7 +194,7 @@ mod tests {
 
     /// The round in which the next pass is due, if a range gets these writes in each round.
     fn due_in(writes: u64, forecast: Forecast) -> Option<u64> {
-        let mut pass = Pass { span: 1, applied: 0, versions: VERSIONS, forecast, rounds: 0 };
+        let mut pass = Pass { versions: VERSIONS, forecast, ..Pass::default() };
         (1..=1_000).find(|round| pass.count_round(round * writes, VERSIONS + round * writes, Timestamp(*round)))
     }
 

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use env::{Env, Mono, buggify, hesitate, moment, probe};
 use futures::future::{join, join_all};
+use keyspace::cluster_version::V8;
 use keyspace::{Epoch, Key, NodeId, RangeId, SYSTEM_RANGE};
 use placement::Placement;
 use ranges::Store;
@@ -166,6 +167,7 @@ impl Merges {
         if voting_nodes(&left).is_none() || voting_nodes(&left) != voting_nodes(&right) {
             return Err(refused(&format!("the replicas of {} and {} are not on the same nodes", left.id, right.id)));
         }
+        self.check_protections().await?;
         // All replicas must be up. Flushing now also shortens the second flush, during which the range serves nothing.
         self.settle(&left).await?;
         self.settle(&right).await?;
@@ -210,10 +212,26 @@ impl Merges {
         if !env::sabotage("subsume_before_all_have_frozen") {
             self.settle(&frozen).await?;
         }
+        // Neither range raises its threshold above the common one any more, so this check stays valid.
+        self.check_protections().await?;
         let low_water = self.placement.timestamps().fresh().await?.first;
         hesitate!(&self.env, "hesitated_before_subsuming", 0.3);
         self.ask(&attempt.left_start, MergeStep::Subsume { right: frozen, low_water, attempt: number }).await?;
         Ok(())
+    }
+
+    /// A merged range has the higher of the two GC thresholds, which must be below every protection (rule 42).
+    async fn check_protections(&self) -> KvResult<()> {
+        if self.contact.version() < V8 {
+            return Ok(());
+        }
+        let retention = self.placement.leader().retention(None).await?;
+        match retention.holds.iter().find(|hold| hold.at <= retention.published) {
+            Some(hold) => {
+                Err(refused(&format!("{} is further behind than the history of other tables", hold.description)))
+            }
+            None => Ok(()),
+        }
     }
 
     /// Makes sure that an attempt that has not succeeded never will, and that its ranges serve again.

@@ -2,8 +2,11 @@
 //! rules.
 
 pub mod clearing;
+pub mod collect_now;
 pub mod consistency;
 pub mod garbage;
+pub mod history;
 pub mod merges;
 pub mod splits;
 pub mod table_rules;
+mod thresholds;

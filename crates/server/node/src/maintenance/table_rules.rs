@@ -8,12 +8,13 @@ use std::sync::Arc;
 
 use catalog::Catalog;
 use env::Env;
-use keyspace::{PlacementRules, Span, TableId, Timestamp, catalog_version_key, table_span};
+use keyspace::{PlacementRules, Span, Timestamp, catalog_version_key};
 use placement::Placement;
 use ranges::Store;
 use tokio::sync::watch;
 use txn::{TxnClient, TxnResult};
 
+use crate::maintenance::thresholds::storage_span;
 use crate::oracle::unavailable;
 
 pub struct TableRules {
@@ -48,7 +49,7 @@ impl TableRules {
         // Reading the local version key is cheap.
         let newest = self.store.system_key(&catalog_version_key(), None).map_err(unavailable)?.newest;
         if *told != Some((term, newest)) {
-            let catalog = self.sql.catalogs().at(self.txn.oracle().fresh().await?, None).await?;
+            let catalog = self.sql.catalogs().at(self.txn.timestamp().await?, None).await?;
             self.placement.govern(rules(&catalog)).await.map_err(unavailable)?;
             *told = Some((term, newest));
         }
@@ -76,9 +77,7 @@ fn rules(catalog: &Catalog) -> Vec<(Span, PlacementRules)> {
         for table in catalog.relations(database.oid) {
             let of_table = table.placement_rules();
             if let Some(storage) = table.storage().filter(|_| of_table != PlacementRules::default()) {
-                // Up to the start of the next table, so that adjacent tables share one split.
-                let next = TableId(storage.0 + 1);
-                rules.push((Span::new(table_span(storage).start, table_span(next).start), of_table));
+                rules.push((storage_span(storage), of_table));
             }
         }
     }

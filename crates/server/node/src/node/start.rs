@@ -22,8 +22,10 @@ use crate::form::{self, Place};
 use crate::heartbeat::{Contact, Heartbeat, keep_peers, load_peers, load_version};
 use crate::job_runner::JobRunner;
 use crate::maintenance::clearing::Clearing;
+use crate::maintenance::collect_now::StepRunner;
 use crate::maintenance::consistency::Consistency;
 use crate::maintenance::garbage::GarbageCollection;
+use crate::maintenance::history::History;
 use crate::maintenance::merges::Merges;
 use crate::maintenance::splits::Splits;
 use crate::maintenance::table_rules::TableRules;
@@ -122,6 +124,7 @@ impl Node {
             txn: txn.clone(),
             sql: sql.clone(),
             traffic: traffic.clone(),
+            collection_steps: self.0.collection_steps.clone(),
             network: direct,
             refusal: env.knobs().node_expiry,
         });
@@ -147,6 +150,15 @@ impl Node {
         env.spawn("rediscovery", rediscovery.run(stopping.subscribe()));
     }
 
+    fn spawn_garbage_collection(&self) {
+        let Inner { env, engine, history, collection_steps, stopping, .. } = &*self.0;
+        env.spawn("history", history.clone().run(stopping.subscribe()));
+        env.spawn("garbage", GarbageCollection::new(history.clone()).run(stopping.subscribe()));
+        env.spawn("clearing", Clearing::new(history.clone()).run(stopping.subscribe()));
+        let steps = StepRunner { history: history.clone(), engine: engine.clone(), steps: collection_steps.clone() };
+        env.spawn("collection on demand", steps.run(stopping.subscribe()));
+    }
+
     fn spawn_tasks(&self, Parts { config, engine, .. }: Parts, relay: Arc<RelayingTransport>) {
         let Inner { env, place, info, transport, store, placement, peers, txn, sql, contact, merges, stopping, .. } =
             &*self.0;
@@ -162,14 +174,12 @@ impl Node {
             transport: transport.clone(),
             engine,
             contact: contact.clone(),
+            txn: txn.clone(),
             sql: sql.clone(),
         };
         env.spawn("heartbeat", heartbeat.run(stopping.subscribe()));
         env.spawn("relay", relay.run(stopping.subscribe()));
-        let garbage = GarbageCollection { env: env.clone(), store: store.clone(), contact: contact.clone() };
-        env.spawn("garbage", garbage.run(stopping.subscribe()));
-        let clearing = Clearing { env: env.clone(), store: store.clone(), txn: txn.clone(), contact: contact.clone() };
-        env.spawn("clearing", clearing.run(stopping.subscribe()));
+        self.spawn_garbage_collection();
         let splits = Splits {
             env: env.clone(),
             store: store.clone(),
@@ -285,8 +295,18 @@ impl Parts {
             network,
             contact: contact.clone(),
         };
+        let history = History {
+            env: env.clone(),
+            store: store.clone(),
+            txn: txn.clone(),
+            leader: placement.leader().clone(),
+            contact: contact.clone(),
+            sql: sql.clone(),
+        };
         Inner {
             env: env.clone(),
+            history,
+            collection_steps: Arc::default(),
             traffic: Arc::new(Traffic::new(env.clone(), place.node)),
             arrival: Mutex::new(Arrival::new(place.founder || !place.nodes.is_empty())),
             place,

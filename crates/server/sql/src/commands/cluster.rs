@@ -4,6 +4,7 @@
 //! `cairn.ranges` and `cairn.placement_log` show the progress.
 
 use keyspace::NodeId;
+use keyspace::cluster_version::V8;
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::Call;
 use types::{Datum, SqlType};
@@ -16,10 +17,11 @@ use crate::statement::{Command, Execution, StatementContext, snapshot, transacti
 /// Name, number of arguments, and operation.
 type Procedure = (&'static str, usize, fn(&[u64]) -> Operation);
 
-const PROCEDURES: [Procedure; 10] = [
+const PROCEDURES: [Procedure; 11] = [
     ("split_range", 1, |args| Operation::SplitRange { range: args[0] }),
     ("merge_range", 1, |args| Operation::MergeRange { range: args[0] }),
     ("check_range", 1, |args| Operation::CheckRange { range: args[0] }),
+    ("collect_garbage", 0, |_| Operation::CollectGarbage { caller: Default::default() }),
     ("move_leader", 2, |args| Operation::MoveLeader { range: args[0], node: args[1] }),
     ("move_replica", 3, |args| Operation::MoveReplica { range: args[0], from: args[1], to: args[2] }),
     ("drain_node", 1, |args| Operation::DrainNode { node: args[0], force: false }),
@@ -39,7 +41,7 @@ pub async fn call(cx: &StatementContext, call: &Call, command: Command<'_>) -> S
     let Some((_, _, operation)) = found else {
         let message = format!("procedure cairn.{name} with {count} arguments does not exist");
         return Err(SqlError::new(sqlstate::UNDEFINED_FUNCTION, message)
-                .with_hint("There are split_range(range), merge_range(range), check_range(range), move_leader(range, node), move_replica(range, from, to), drain_node(node), force_drain_node(node), undrain_node(node), decommission_node(node) and recommission_node(node)."));
+                .with_hint("There are split_range(range), merge_range(range), check_range(range), collect_garbage(), move_leader(range, node), move_replica(range, from, to), drain_node(node), force_drain_node(node), undrain_node(node), decommission_node(node) and recommission_node(node)."));
     };
     transaction::forbid_block(cx, &format!("CALL cairn.{name}"))?;
     let snapshot = snapshot::begin_statement(cx).await?;
@@ -50,7 +52,14 @@ pub async fn call(cx: &StatementContext, call: &Call, command: Command<'_>) -> S
     let ids = values.iter().map(id).collect::<SqlResult<Vec<u64>>>()?;
     let cluster = cx.server().views().cluster.as_ref();
     let cluster = cluster.ok_or_else(|| SqlError::not_supported("the operation of a cluster"))?;
-    let done = cx.guard(cluster.operate(operation(&ids))).await?;
+    let mut operation = operation(&ids);
+    if let Operation::CollectGarbage { caller } = &mut operation {
+        if !cx.server().is_version_active(V8).await {
+            return Err(SqlError::not_supported("cairn.collect_garbage in a cluster with nodes of an older version"));
+        }
+        *caller = snapshot.open.txn.id();
+    }
+    let done = cx.guard(cluster.operate(operation)).await?;
     let named = KeyNames::new(&snapshot.catalog).split_sentence(&done).map(|(before, key)| format!("{before}{key}"));
     let done = named.unwrap_or(done);
     cx.notice(Notice { severity: "NOTICE", error: SqlError::new(sqlstate::SUCCESSFUL_COMPLETION, done) });

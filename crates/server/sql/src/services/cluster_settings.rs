@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use catalog_store::rows::{parse_setting, setting_key, setting_value};
 use env::{BoxFuture, Knobs, Reloadable};
+use keyspace::cluster_version::V8;
 use keyspace::{Span, Timestamp};
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use txn::{Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnOptions};
 
 use super::Server;
@@ -28,6 +29,8 @@ const KNOBS: [(&str, fn(&Knobs) -> &Reloadable); 4] = [
     ("cairn.snapshot_rate", |knobs| &knobs.snapshot_rate),
 ];
 
+const HISTORY_RETENTION: &str = "cairn.history_retention";
+
 impl Server {
     /// The settings that a new session starts with. The first caller on a node waits until they have been read.
     pub(crate) async fn cluster_values(&self) -> SqlResult<Arc<ClusterValues>> {
@@ -42,6 +45,11 @@ impl Server {
         Box::pin(async move {
             Ok(Duration::from_secs(self.cluster_values().await?.integer_or_default("cairn.change_stream_retention")))
         })
+    }
+
+    /// `cairn.history_retention`, as this node has last read it.
+    pub fn history_retention(&self) -> Duration {
+        self.settings.values().integer(HISTORY_RETENTION).map_or(self.config.env.knobs().gc_ttl, Duration::from_millis)
     }
 
     /// Reads the stored settings, and applies them to this node.
@@ -66,6 +74,7 @@ impl Server {
             knob.set_for_cluster(values.integer(name));
             values.set_node_default(name, knob.own());
         }
+        values.set_node_default(HISTORY_RETENTION, self.config.env.knobs().gc_ttl.as_millis() as u64);
         if !values.is_same_as(current) {
             self.statement_statistics.set_entries_max(values.integer_or_default("pg_stat_statements.max") as usize);
             *current = Arc::new(values);
@@ -75,6 +84,9 @@ impl Server {
 
     /// Stores the text of a setting. No text removes its value, and no name removes all values.
     pub(crate) async fn store_setting(&self, name: Option<&str>, text: Option<&str>) -> SqlResult<()> {
+        if name == Some(HISTORY_RETENTION) && !self.is_version_active(V8).await {
+            return Err(SqlError::not_supported("cairn.history_retention in a cluster with nodes of an older version"));
+        }
         let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
         let txn = self.config.txn.begin(options).await?;
         txn.begin_statement().await?;

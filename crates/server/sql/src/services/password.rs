@@ -71,7 +71,7 @@ impl Server {
     /// What the catalog says about a user who wants to log in. An unknown name has an empty account.
     pub fn account<'a>(&'a self, user: &'a str) -> BoxFuture<'a, SqlResult<Account>> {
         Box::pin(async move {
-            let catalog = self.catalogs.at(self.config.txn.oracle().fresh().await?, None).await?;
+            let catalog = self.catalogs.at(self.config.txn.timestamp().await?, None).await?;
             Ok(self.account_in(&catalog, user))
         })
     }

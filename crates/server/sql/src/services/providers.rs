@@ -129,6 +129,10 @@ pub enum Operation {
     CheckRange {
         range: u64,
     },
+    /// Gives up all history before the calling transaction, and frees its space.
+    CollectGarbage {
+        caller: TxnId,
+    },
     MoveLeader {
         range: u64,
         node: u64,

@@ -69,7 +69,7 @@ impl Server {
                 return Err(fatal(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, "the node is being drained"))
                     .with_hint("Connect to another node of the cluster."));
             }
-            let timestamp = self.config.txn.oracle().fresh().await?;
+            let timestamp = self.config.txn.timestamp().await?;
             let catalog = self.catalogs.at(timestamp, None).await?;
             let (role, found) = identify(&catalog, &startup).map_err(fatal)?;
             let cluster = if startup.is_job { None } else { Some(self.cluster_values().await?) };

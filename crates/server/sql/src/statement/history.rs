@@ -58,7 +58,7 @@ fn clause_of(prepared: &Prepared) -> Option<&SourceExpr> {
 pub async fn timestamp_of(cx: &StatementContext, clause: Option<&SourceExpr>) -> SqlResult<Option<Timestamp>> {
     let Some(clause) = clause else { return Ok(None) };
     Box::pin(async move {
-        let now = cx.guard(cx.server().config.txn.oracle().fresh()).await?;
+        let now = cx.guard(cx.server().config.txn.timestamp()).await?;
         let catalog = cx.guard(cx.server().catalogs.at(now, cx.session.catalog().as_ref())).await?;
         let (expr, ty) = bind::bind_alone(&catalog, &cx.search_path(&catalog), &clause.text)?;
         let (active, now_micros) = (cx.state().active(), micros(now.at.unix_ms()));

@@ -216,7 +216,8 @@ impl Held {
     async fn begin(&mut self, server: &Server, id: &AtomicU64) -> SqlResult<()> {
         if self.owner.is_none() {
             let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
-            let owner = self.owner.insert(server.config.txn.begin(options).await?);
+            // It may last for days, and reads only while a statement of the session protects the timestamp.
+            let owner = self.owner.insert(server.config.txn.begin(options).await?.without_protection());
             id.store(owner.id().0, Ordering::Relaxed);
         }
         Ok(())

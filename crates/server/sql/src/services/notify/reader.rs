@@ -30,7 +30,9 @@ pub(crate) async fn run(server: Arc<Server>, since: Timestamp) {
     while server.channels.needs_reader() {
         match reader.deliver_next().await {
             Ok(()) => {}
-            Err(error @ (TxnError::SnapshotTooOld { .. } | TxnError::Corrupt { .. })) => {
+            Err(
+                error @ (TxnError::SnapshotTooOld { .. } | TxnError::Serialization { .. } | TxnError::Corrupt { .. }),
+            ) => {
                 tracing::warn!(%error, "notifications were lost: terminating the listening sessions");
                 let lost =
                     SqlError::new(sqlstate::ADMIN_SHUTDOWN, "terminating connection because notifications were lost")

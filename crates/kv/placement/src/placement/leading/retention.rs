@@ -1,0 +1,116 @@
+//! The leader's part in garbage collection: it stores the protections, and how far history has expired.
+
+use std::time::Duration;
+
+use keyspace::Timestamp;
+use keyspace::cluster_version::V8;
+use rpc::cluster::{ClusterReply, ClusterResponse, Protection};
+use rpc::retention::retention_request::Change;
+use rpc::retention::{Hold, Protect, Retention, RetentionRequest};
+use rpc::{KvError, KvResult, codec};
+
+use super::Leading;
+use crate::placement::Shared;
+use crate::protections::Protections;
+use crate::{SystemRange, version};
+
+/// The metadata key of the protections before cluster version 8. It is obsolete once [`HOLDS`] exists.
+const PROTECTIONS: &str = "protections";
+const HOLDS: &str = "holds";
+
+/// The metadata key of the timestamp up to which history has expired. No leader publishes a higher GC threshold.
+const EXPIRED: &str = "expired";
+
+impl Leading {
+    /// Assumes that earlier leaders have published the highest GC threshold that they could. The oracle must be serving.
+    pub fn inherit_gc_threshold(&self, shared: &Shared) -> KvResult<()> {
+        let next = shared.oracle.next();
+        let expired = expired_at(shared, next)?;
+        self.state.lock().protections.publish(expired, next);
+        Ok(())
+    }
+
+    pub async fn retention(&self, shared: &Shared, request: RetentionRequest) -> ClusterResponse {
+        // The timestamp also proves that no later leader has granted a protection.
+        let now = shared.oracle.timestamps(1).await?.first;
+        match request.change {
+            Some(Change::Protect(Protect { hold, ttl_ms })) => {
+                self.protect(shared, hold.unwrap_or_default(), Duration::from_millis(ttl_ms)).await?;
+            }
+            Some(Change::Expire(up_to)) => {
+                let up_to = up_to.min(now.0).max(expired_at(shared, now)?.0);
+                if up_to > shared.range.number(EXPIRED)? {
+                    shared.range.raise(self.term, EXPIRED, up_to).await?;
+                }
+            }
+            None => {}
+        }
+        let (expired, mut state) = (expired_at(shared, now)?, self.state.lock());
+        let (unread, oldest) = (state.registry.gc_threshold(expired), state.registry.oldest_read());
+        let (oldest_read, oldest_reader) = oldest.map_or((now.0, 0), |(at, node)| (at.0, node.0));
+        let published = state.protections.publish(unread, now);
+        Ok(ClusterReply::Retention(Box::new(Retention { expired: expired.0, oldest_reader, oldest_read, ..published })))
+    }
+
+    pub async fn protect(&self, shared: &Shared, hold: Hold, ttl: Duration) -> ClusterResponse {
+        let expires = shared.oracle.timestamps(1).await?.first.0.saturating_add(timestamps_in(ttl));
+        self.change_protections(shared, |protections| protections.begin_hold(Hold { expires, ..hold })).await
+    }
+
+    pub async fn unprotect(&self, shared: &Shared, owner: &str) -> ClusterResponse {
+        self.change_protections(shared, |protections| Ok(protections.without(owner))).await
+    }
+
+    pub async fn protections(&self, shared: &Shared) -> ClusterResponse {
+        let now = shared.oracle.timestamps(1).await?.first;
+        Ok(ClusterReply::Protections { protections: without_scopes(self.state.lock().protections.list(now)) })
+    }
+
+    /// Persists the list that `change` returns, and then adopts it.
+    async fn change_protections(
+        &self,
+        shared: &Shared,
+        change: impl FnOnce(&mut Protections) -> KvResult<Vec<Hold>>,
+    ) -> ClusterResponse {
+        let _one_at_a_time = self.changing.lock().await;
+        let cluster_version = shared.cluster_version()?;
+        if cluster_version < version::PROTECTED_TIMESTAMPS {
+            return Err(KvError::NotSupported { what: "protected timestamps before all nodes are upgraded".into() });
+        }
+        let list = change(&mut self.state.lock().protections)?;
+        let (key, record) = match cluster_version >= V8 {
+            true => (HOLDS, codec::encode_record(&list, cluster_version)),
+            false => (PROTECTIONS, codec::encode_record(&without_scopes(list.clone()), cluster_version)),
+        };
+        shared.range.put(self.term, key.into(), record).await?;
+        self.state.lock().protections.replace(list);
+        Ok(ClusterReply::Done)
+    }
+}
+
+pub(super) fn load(range: &dyn SystemRange) -> KvResult<Protections> {
+    let corrupt = |error: codec::DecodeError| KvError::Corrupt { what: format!("the protected timestamps: {error}") };
+    if let Some(holds) = range.metadata(HOLDS)? {
+        return Ok(Protections::new(codec::decode_record(holds).map_err(corrupt)?));
+    }
+    let older: Option<Vec<Protection>> =
+        range.metadata(PROTECTIONS)?.map(codec::decode_record).transpose().map_err(corrupt)?;
+    Ok(Protections::new(older.into_iter().flatten().map(Hold::from).collect()))
+}
+
+/// How far history has expired. Before cluster version 8 nothing is stored, and it is `gc_ttl` before `now`.
+pub(super) fn expired_at(shared: &Shared, now: Timestamp) -> KvResult<Timestamp> {
+    Ok(Timestamp(match shared.range.number(EXPIRED)? {
+        0 => now.0.saturating_sub(timestamps_in(shared.env.knobs().gc_ttl)),
+        stored => stored,
+    }))
+}
+
+fn without_scopes(holds: Vec<Hold>) -> Vec<Protection> {
+    holds.into_iter().map(Protection::from).collect()
+}
+
+/// How far timestamps advance in this time, as closely as they follow real time.
+fn timestamps_in(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX).saturating_mul(1 << Timestamp::COUNTER_BITS)
+}

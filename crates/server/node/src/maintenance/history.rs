@@ -1,0 +1,171 @@
+//! Decides how much history the cluster keeps, and names what keeps more.
+//!
+//! In each round a node advances its read horizon, and the leader of the system range lets the history expire that is older
+//! than `cairn.history_retention`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use env::Env;
+use futures::future::join;
+use keyspace::cluster_version::V8;
+use keyspace::{NodeId, Span, Timestamp};
+use placement::LeaderClient;
+use ranges::Store;
+use rpc::range::{AdminRequest, RangeBody};
+use rpc::retention::retention_request::Change;
+use rpc::retention::{Hold, Retention};
+use sql::SqlResult;
+use tokio::sync::watch;
+use txn::{TxnClient, TxnError, TxnResult};
+
+use crate::heartbeat::Contact;
+use crate::maintenance::thresholds::Thresholds;
+
+/// The most holders that a message names.
+const NAMED_HOLDERS_MAX: usize = 3;
+
+/// A task that waits for a round notices a shorter retention within this time.
+const SETTING_POLL: Duration = Duration::from_secs(1);
+
+#[derive(Clone)]
+pub struct History {
+    pub env: Env,
+    pub store: Store,
+    pub txn: TxnClient,
+    pub leader: LeaderClient,
+    pub contact: Arc<Contact>,
+    pub sql: Arc<sql::session::Server>,
+}
+
+impl History {
+    pub async fn run(self, mut stopping: watch::Receiver<bool>) {
+        tokio::select! {
+            biased;
+            _stopped = stopping.wait_for(|stopping| *stopping) => {}
+            _ = join(self.keep_expiring(), self.keep_explaining()) => {}
+        }
+    }
+
+    /// The pause between two rounds of expiry, of garbage collection, or of clearing dropped tables.
+    pub async fn pause(&self) {
+        let began = self.env.now();
+        loop {
+            let interval =
+                (self.sql.history_retention() / 10).clamp(Duration::from_millis(100), Duration::from_secs(60));
+            let left = interval.saturating_sub(self.env.now().since(began));
+            self.env.sleep(left.min(SETTING_POLL)).await;
+            if left <= SETTING_POLL {
+                return;
+            }
+        }
+    }
+
+    pub fn leads_system_range(&self) -> bool {
+        self.store.system_term().borrow().is_some()
+    }
+
+    pub async fn retention(&self) -> TxnResult<Retention> {
+        if self.contact.version() < V8 {
+            let threshold = self.contact.gc_threshold().0;
+            return Ok(Retention { threshold, oldest_read: u64::MAX, ..Retention::default() });
+        }
+        Ok(self.leader.retention(None).await?)
+    }
+
+    pub(super) async fn thresholds(&self, retention: &Retention) -> TxnResult<Thresholds> {
+        match retention.common_threshold() {
+            common if common.0 == retention.threshold => Ok(Thresholds::uniform(common)),
+            _ => Ok(Thresholds::new(retention, &*self.sql.catalogs().latest(None).await?)),
+        }
+    }
+
+    /// Gives `span` ranges of its own, and raises them to a threshold that other keys may not have.
+    pub(super) async fn raise_apart(&self, span: &Span, threshold: Timestamp) -> TxnResult<()> {
+        let mut from = span.start.clone();
+        while from < span.end {
+            let range = self.txn.describe(&from).await?.span;
+            if range.start < span.start {
+                self.txn.split_at(span.start.clone()).await?;
+            }
+            if range.end > span.end {
+                self.txn.split_at(span.end.clone()).await?;
+            }
+            let raise = AdminRequest::RaiseGcThreshold { within: span.clone(), threshold };
+            self.txn.ask(&from, RangeBody::Admin(raise)).await?;
+            // A range that was split off before the request has not been raised.
+            from = self.txn.describe(&from).await?.span.end.min(range.end);
+        }
+        Ok(())
+    }
+
+    async fn keep_expiring(&self) {
+        loop {
+            match self.expire().await {
+                Ok(()) => self.pause().await,
+                Err(error) => {
+                    tracing::debug!(%error, "history could not expire, which will be retried");
+                    self.env.sleep(self.env.knobs().node_heartbeat).await;
+                }
+            }
+        }
+    }
+
+    async fn expire(&self) -> SqlResult<()> {
+        let now = self.txn.advance_read_horizon().await?;
+        if self.leads_system_range() && self.contact.version() >= V8 {
+            // A stale setting would destroy history that an operator has just asked for.
+            self.sql.load_settings().await?;
+            let up_to =
+                Timestamp::new(now.unix_ms().saturating_sub(self.sql.history_retention().as_millis() as u64), 0);
+            self.leader.retention(Some(Change::Expire(up_to.0))).await.map_err(TxnError::from)?;
+        }
+        Ok(())
+    }
+
+    /// Keeps the error about a full disk current.
+    async fn keep_explaining(&self) {
+        loop {
+            self.env.sleep(self.env.knobs().node_heartbeat).await;
+            let is_low = self.store.low_disk().is_some() || !self.contact.low_disks().is_empty();
+            let retention = if is_low { self.retention().await.unwrap_or_default() } else { Retention::default() };
+            self.txn.set_space_holders(self.explain(&retention));
+        }
+    }
+
+    /// Names everything that would keep the space of a row that is deleted now.
+    pub fn explain(&self, retention: &Retention) -> String {
+        let kept =
+            format!("Deleted rows are kept for {} (cairn.history_retention).", brief(self.sql.history_retention()));
+        [kept].into_iter().chain(name_holders(retention, Timestamp::MAX)).collect::<Vec<_>>().join(" ")
+    }
+}
+
+/// A sentence about the protections up to `up_to`, and about a transaction that has outlasted the retention.
+pub fn name_holders(retention: &Retention, up_to: Timestamp) -> Option<String> {
+    let name = |hold: &Hold| match hold.description.is_empty() {
+        true => jobs::describe_protection_owner(&hold.owner),
+        false => hold.description.clone(),
+    };
+    let mut holders: Vec<_> =
+        retention.holds.iter().filter(|it| it.at <= up_to.0).map(|it| (it.at, name(it))).collect();
+    if (1..=retention.expired.min(up_to.0)).contains(&retention.oldest_read) {
+        holders.push((retention.oldest_read, format!("an open transaction on {}", NodeId(retention.oldest_reader))));
+    }
+    holders.sort();
+    let age = |at: u64| brief(Duration::from_millis(Timestamp(retention.now.saturating_sub(at)).unix_ms()));
+    let mut named: Vec<_> =
+        holders.iter().take(NAMED_HOLDERS_MAX).map(|(at, name)| format!("{name} ({} old)", age(*at))).collect();
+    if holders.len() > named.len() {
+        named.push(format!("{} more", holders.len() - named.len()));
+    }
+    (!named.is_empty()).then(|| format!("Old row versions are held by {}.", named.join("; ")))
+}
+
+fn brief(duration: Duration) -> String {
+    match duration.as_secs() {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ 120..7200 => format!("{} min", seconds / 60),
+        seconds => format!("{} h", seconds / 3600),
+    }
+}
