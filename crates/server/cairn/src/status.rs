@@ -6,6 +6,9 @@ use crate::connect::HttpTarget;
 use crate::listing::{self, Format};
 use crate::verb::Failure;
 
+/// The most ranges in the table. Those without a quorum come first.
+const RANGES_MAX: usize = 20;
+
 /// Report whether the cluster is healthy, and how many nodes it can lose
 ///
 /// Exits with 1 if no node responds or any range has no quorum. On a secure node it logs in like `cairn sql`, or with the
@@ -38,9 +41,17 @@ fn print_tables(status: &Value) {
     for warning in status["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
         println!("Warning: {warning}");
     }
-    for (title, list) in [("Nodes", &status["nodes"]), ("Ranges", &status["ranges"])] {
+    if let Some(history) = status["history"].as_str() {
+        println!("{history}");
+    }
+    for (title, list, rows_max) in [("Nodes", &status["nodes"], usize::MAX), ("Ranges", &status["ranges"], RANGES_MAX)]
+    {
         let Some(rows) = list.as_array().filter(|rows| !rows.is_empty()) else { continue };
-        println!("\n{title}\n{}", render(rows));
+        let (shown, omitted) = rows.split_at(rows.len().min(rows_max));
+        println!("\n{title}\n{}", render(shown));
+        if !omitted.is_empty() {
+            println!("{} more are listed by `cairn range ls` and --format json.", omitted.len());
+        }
     }
 }
 

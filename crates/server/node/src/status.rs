@@ -23,6 +23,10 @@ pub struct StatusInput<'a> {
     pub localities: &'a [(NodeId, Locality)],
     /// Nodes whose disks are nearly full, and the bytes that are free there.
     pub low_disks: &'a [(NodeId, u64)],
+    /// Sentences about what keeps old row versions.
+    pub history: Option<String>,
+    /// True if an offline recovery has excluded nodes.
+    pub is_recovered: bool,
     pub silence: Option<Duration>,
     pub expiry: Duration,
     /// Why this node does not take clients.
@@ -47,6 +51,11 @@ pub fn missing(range: &RangeSummary, nodes: &[NodeInfo]) -> Vec<NodeId> {
     if live.len() > missing.len() { Vec::new() } else { missing }
 }
 
+/// True if the range would not survive the loss of a voter, even with all of them up.
+pub fn has_no_redundancy(range: &RangeSummary) -> bool {
+    spare(range, |_| true) == 0
+}
+
 impl StatusInput<'_> {
     pub fn to_json(&self, labels: &KeyLabels<'_>) -> Value {
         // Ranges without a quorum come first.
@@ -56,6 +65,7 @@ impl StatusInput<'_> {
             "summary": self.summary(),
             "has_quorum": self.has_quorum(),
             "node": self.node.0,
+            "history": self.history,
             "cluster_version": Some(self.version).filter(|version| *version > 0),
             "nodes": self.cluster_state.nodes.iter().map(|info| self.node_row(info)).collect::<Vec<_>>(),
             "ranges": ranges.into_iter().map(|range| self.range_row(range, labels)).collect::<Vec<_>>(),
@@ -105,8 +115,15 @@ impl StatusInput<'_> {
             return format!("Not ready: {why}.");
         }
         let low: Vec<String> = self.low_disks.iter().map(|(node, _)| node.to_string()).collect();
-        let note = |info: &NodeInfo| Some(format!(" {} is {}.", info.node, self.mode(info)?));
-        let modes: String = self.cluster_state.nodes.iter().filter_map(note).collect();
+        let note = |info: &NodeInfo| {
+            let stuck = self.modes.iter().find(|status| status.node == info.node)?.why_it_stays.as_ref();
+            let stuck = stuck.map_or_else(String::new, |why| format!(", but its replicas cannot move: {why}"));
+            Some(format!(" {} is {}{stuck}.", info.node, self.mode(info)?))
+        };
+        let mut modes: String = self.cluster_state.nodes.iter().filter_map(note).collect();
+        if self.is_recovered && self.cluster_state.ranges.iter().any(has_no_redundancy) {
+            modes.push_str(" Some ranges have had fewer than three voters since the recovery.");
+        }
         let health = match (dead.is_empty(), low.is_empty() && modes.is_empty()) {
             (true, true) => "Healthy".to_owned(),
             (true, false) => "Working".to_owned(),
@@ -134,7 +151,10 @@ impl StatusInput<'_> {
 
     /// The state of a live node that an operator has taken out of service.
     fn mode(&self, info: &NodeInfo) -> Option<&'static str> {
-        match self.modes.iter().find(|status| info.live && status.node == info.node)?.mode {
+        let status = self.modes.iter().find(|status| info.live && status.node == info.node)?;
+        let leads = || self.cluster_state.ranges.iter().any(|range| range.leader == Some(info.node));
+        match status.mode {
+            NodeMode::Draining { .. } if status.sessions == Some(0) && !leads() => Some("drained"),
             NodeMode::Active => None,
             NodeMode::Draining { .. } => Some("draining"),
             NodeMode::Decommissioning => Some("leaving"),
@@ -233,6 +253,8 @@ mod tests {
             modes: &[],
             localities: &[],
             low_disks: &low_disks,
+            history: None,
+            is_recovered: false,
             silence,
             expiry: Duration::from_secs(5),
             not_ready: None,
@@ -257,6 +279,8 @@ mod tests {
             modes: &[],
             localities: &[],
             low_disks: &[(NodeId(2), 100 << 20)],
+            history: None,
+            is_recovered: false,
             silence,
             expiry,
             not_ready: None,
@@ -271,6 +295,10 @@ mod tests {
         assert_eq!((&ranges[1]["missing"], &ranges[1]["table"]), (&Value::Null, &Value::Null));
         let disks = [&json["nodes"][0]["disk"], &json["nodes"][1]["disk"]];
         assert_eq!(disks, [&Value::Null, &json!("nearly full: 100 MiB free")]);
+
+        let alone = self::cluster_state(&[true], &[1]);
+        let recovered = StatusInput { cluster_state: &alone, low_disks: &[], is_recovered: true, ..input }.summary();
+        assert!(recovered.starts_with("Working.") && recovered.ends_with("since the recovery."), "{recovered}");
     }
 
     #[test]

@@ -26,7 +26,7 @@ impl Shared {
         if self.remember(decision.range, decision.action.to_string(), decision.why.clone(), failure.clone()) {
             match failure {
                 None => tracing::info!(%decision, "placement"),
-                Some(why) => tracing::info!(%decision, why, "placement failed, and will be planned again"),
+                Some(why) => tracing::debug!(%decision, why, "placement failed, and will be planned again"),
             }
         }
         outcome

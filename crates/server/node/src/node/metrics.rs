@@ -9,7 +9,7 @@ use storage::{Engine, Family};
 
 use super::exposition::Exposition;
 use super::{Node, process};
-use crate::status::missing;
+use crate::status::{has_no_redundancy, missing};
 
 /// Name, help and RocksDB's property. They are summed over the column families.
 const OF_FAMILIES: [(&str, &str, &str); 5] = [
@@ -52,7 +52,7 @@ impl Node {
         out.gauge("lock_memory_bytes", "Memory that row locks and foreign key actions hold", pinned);
         self.expose_replicas(&mut out);
         if let Some(cluster_state) = self.0.placement.cluster_state() {
-            expose_cluster(&cluster_state, &mut out);
+            expose_cluster(&cluster_state, !self.0.store.lost_nodes().is_empty(), &mut out);
             let help = "The largest difference between a node's wall clock and the cluster's time";
             out.gauge("cluster_clock_offset_seconds", help, self.0.placement.clock_offset().as_secs_f64());
         }
@@ -139,17 +139,18 @@ fn expose_storage(engine: &dyn Engine, out: &mut Exposition) {
 }
 
 /// Only the leader of the system range knows the whole cluster, so only one node has these.
-fn expose_cluster(ClusterState { nodes, ranges }: &ClusterState, out: &mut Exposition) {
+fn expose_cluster(ClusterState { nodes, ranges }: &ClusterState, is_recovered: bool, out: &mut Exposition) {
     let live = nodes.iter().filter(|info| info.live).count() as u64;
     let states = [("live", live), ("dead", nodes.len() as u64 - live)];
     out.gauges("cluster_nodes", "Nodes of the cluster, by `state`", "state", states);
     out.gauge("cluster_ranges", "Ranges of the cluster", ranges.len());
     let unavailable = ranges.iter().filter(|range| !missing(range, nodes).is_empty()).count();
     out.gauge("cluster_ranges_unavailable", "Ranges that have lost their quorum", unavailable);
-    let has_dead_voter = |range: &&RangeSummary| {
+    let lacks_voter = |range: &&RangeSummary| {
         let mut voters = range.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
         voters.any(|voter| !nodes.iter().any(|info| info.node == voter.node && info.live))
+            || is_recovered && has_no_redundancy(range)
     };
-    let help = "Ranges with a voting replica on a dead node";
-    out.gauge("cluster_ranges_under_replicated", help, ranges.iter().filter(has_dead_voter).count());
+    let help = "Ranges with a voting replica on a dead node, or with fewer than three after a recovery";
+    out.gauge("cluster_ranges_under_replicated", help, ranges.iter().filter(lacks_voter).count());
 }

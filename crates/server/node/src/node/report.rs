@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use futures::future::{join, join_all};
-use keyspace::cluster_version::V6;
+use futures::future::{join_all, join3};
+use keyspace::Timestamp;
+use keyspace::cluster_version::{V6, V8};
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterState, RangeSummary, ReplicaStatus};
 use serde_json::Value;
 use types::Oid;
 
 use super::Node;
+use crate::maintenance::history::name_holders;
 use crate::status::StatusInput;
 use crate::status::key_labels::KeyLabels;
 use crate::traffic::Traffic;
@@ -98,15 +100,33 @@ impl Node {
         cluster_state
     }
 
+    /// Names what keeps history beyond the retention, or while a disk is low everything that keeps any.
+    async fn history_note(&self) -> Option<String> {
+        if self.cluster_version() < V8 {
+            return None;
+        }
+        let ClusterReply::Retention(retention) = self.ask_leader(|| ClusterRequest::Retention(Box::default())).await?
+        else {
+            return None;
+        };
+        if self.0.contact.low_disks().is_empty() {
+            return name_holders(&retention, Timestamp(retention.expired));
+        }
+        Some(format!("{} `cairn range collect-garbage` frees what is not held.", self.0.history.explain(&retention)))
+    }
+
     async fn with_status_input(&self, render: impl FnOnce(&StatusInput<'_>) -> Value) -> Value {
-        let (cluster_state, modes) =
-            join(self.checked_cluster_state(), self.ask_leader(|| ClusterRequest::NodeModes)).await;
+        let (cluster_state, modes, history) =
+            join3(self.checked_cluster_state(), self.ask_leader(|| ClusterRequest::NodeModes), self.history_note())
+                .await;
         let modes = if let Some(ClusterReply::NodeModes { modes }) = modes { modes } else { Vec::new() };
         render(&StatusInput {
             cluster_state: &cluster_state,
             modes: &modes,
             localities: &self.0.contact.localities(),
             low_disks: &self.0.contact.low_disks(),
+            history,
+            is_recovered: !self.0.store.lost_nodes().is_empty(),
             silence: self.silence(),
             expiry: self.0.env.knobs().node_expiry,
             not_ready: self.ready().err(),
