@@ -13,7 +13,8 @@ use crate::Jobs;
 /// `node` implements it with requests to the leader of the system range.
 #[async_trait]
 pub trait ProtectedTimestamps: Send + Sync {
-    /// Keeps the GC threshold below `at` for the time `ttl`, in place of the owner's earlier protection.
+    /// Keeps the GC threshold below `at` for the time `ttl`, in place of the owner's earlier protection. It has the scope
+    /// of that one, and otherwise covers all keys.
     ///
     /// # Errors
     /// 72000 if the threshold has already passed `at`.

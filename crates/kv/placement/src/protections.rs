@@ -32,7 +32,7 @@ impl Protections {
 
     /// Starts to honour `wanted`, together with the owner's earlier hold. Returns the list to persist, which has only `wanted`.
     pub fn begin_hold(&mut self, mut wanted: Hold) -> KvResult<Vec<Hold>> {
-        // A node that has not learnt of cluster version 8 yet renews a hold without naming its scope.
+        // A renewal need not repeat the scope.
         if let Some(earlier) = self.holds.iter().find(|hold| hold.owner == wanted.owner && wanted.scope.is_none()) {
             wanted = Hold { at: wanted.at, expires: wanted.expires, ..earlier.clone() };
         }

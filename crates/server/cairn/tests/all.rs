@@ -35,6 +35,7 @@ mod races;
 mod recorded;
 mod recover;
 mod references;
+mod retention;
 mod secure_cluster;
 mod shell;
 mod slt;

@@ -15,5 +15,6 @@ mod key_formats;
 mod local_cluster;
 mod on_disk;
 mod processes;
+mod retention;
 mod round_trips;
 mod shuffles;

@@ -73,3 +73,16 @@ fn every_transaction_holds_the_gc_threshold_except_the_owner_of_advisory_locks()
         assert_eq!(second_report(), now);
     });
 }
+
+#[test]
+fn a_read_that_loses_its_protection_is_a_serialization_failure() {
+    block_on(async {
+        let (_server, fake) = crate::support::cluster(Vec::new()).await;
+        let catalogs = catalog_store::CatalogCache::new(fake.client(keyspace::NodeId(1)));
+        for expected in ["72000", "40001"] {
+            fake.inject(txn::fake::Step::Read, None, txn::fake::Fault::TooOld);
+            assert_eq!(sql::SqlError::from(catalogs.latest(None).await.err().unwrap()).state(), expected);
+            catalogs.client().advance_read_horizon().await.unwrap();
+        }
+    });
+}

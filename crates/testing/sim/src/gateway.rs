@@ -68,7 +68,8 @@ impl Gateway {
     {
         let client = self.txn.clone();
         let committed = self.run(async move {
-            let txn = Arc::new(client.begin(options).await?);
+            // Like those of a node that was declared dead, so that the GC threshold overtakes some.
+            let txn = Arc::new(client.begin(options).await?.without_protection());
             let value = body(txn.clone()).await?;
             let txn = Arc::into_inner(txn).expect("the body has ended and keeps nothing");
             let id = txn.id();

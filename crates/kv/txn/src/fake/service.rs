@@ -257,7 +257,7 @@ impl Fake {
                 Ok(Response::Range(answer))
             }
             Some(Fault::TooOld) => {
-                Ok(Response::Range(Err(KvError::BelowGcThreshold { at: Timestamp::ZERO, threshold: Timestamp::MAX })))
+                Ok(Response::Range(Err(KvError::BelowGcThreshold { at: Timestamp::MAX, threshold: Timestamp::MAX })))
             }
             Some(Fault::Delay(pause)) => {
                 self.env.sleep(pause).await;

@@ -141,7 +141,9 @@ impl GarbageCollection {
         let (threshold, mut split_checked, mut is_split) = (thresholds.of(span), Timestamp::ZERO, false);
         for (part, higher) in thresholds.held_back(span) {
             split_checked = split_checked.max(higher);
-            if store.garbage_exceeds(range, part.clone(), higher, SPLIT_VERSIONS_MIN, SPLIT_BYTES_MIN).await? {
+            let versions =
+                if env::buggify!(&self.history.env, "few_keys_are_many", 0.5) { 1 } else { SPLIT_VERSIONS_MIN };
+            if store.garbage_exceeds(range, part.clone(), higher, versions, SPLIT_BYTES_MIN).await? {
                 self.history.raise_apart(&part, higher).await?;
                 tracing::info!(%range, %part, "split off a table whose garbage a protection of another table held back");
                 is_split = true;
@@ -150,6 +152,7 @@ impl GarbageCollection {
         if is_split {
             return Ok(None);
         }
+        self.history.gc_read_bytes.inc_by(status.size_bytes);
         let (removed, forecast) = match store.forecast_garbage(range, threshold).await? {
             Some(forecast) => (0, forecast),
             None => {

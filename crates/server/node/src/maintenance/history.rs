@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use env::Env;
+use env::{Counter, Env};
 use futures::future::join;
 use keyspace::cluster_version::V8;
 use keyspace::{NodeId, Span, Timestamp};
@@ -36,6 +36,7 @@ pub struct History {
     pub leader: LeaderClient,
     pub contact: Arc<Contact>,
     pub sql: Arc<sql::session::Server>,
+    pub gc_read_bytes: Counter,
 }
 
 impl History {

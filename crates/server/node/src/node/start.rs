@@ -296,6 +296,9 @@ impl Parts {
             contact: contact.clone(),
         };
         let history = History {
+            gc_read_bytes: env
+                .metrics()
+                .counter("gc_read_bytes", "Bytes of the ranges that garbage collection has read"),
             env: env.clone(),
             store: store.clone(),
             txn: txn.clone(),

@@ -88,7 +88,7 @@ async fn make_and_drop(client: &TxnClient, table: TableId, rows: i64) -> TxnResu
         filling.put(row_key(table, &[row]), Some(value.clone()), false)?;
     }
     filling.commit().await?;
-    let late = client.begin(TxnOptions::default()).await?;
+    let late = client.begin(TxnOptions::default()).await?.without_protection();
     for row in 0..rows {
         late.put(row_key(table, &[row * 2]), Some(value.clone()), false)?;
     }

@@ -1,0 +1,100 @@
+//! History and its protections across an upgrade, and across a change of leader.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use keyspace::cluster_version::V7;
+use keyspace::{RangeId, Timestamp};
+use node::{Cluster, LocalCluster};
+use placement::version::VERSIONS;
+use rpc::KvError;
+use rpc::cluster::Versions;
+use rpc::retention::retention_request::Change;
+use tokio_postgres::{Client, NoTls};
+use txn::TxnOptions;
+
+use crate::cluster::{key, limited, options, start_in_virtual_time, until, write};
+
+const USER_RANGE: RangeId = RangeId(2);
+
+async fn connect(cluster: &LocalCluster) -> Client {
+    let (client, connection) = tokio_postgres::connect(&cluster.url(0), NoTls).await.unwrap();
+    tokio::spawn(connection);
+    client
+}
+
+fn versions(cluster: &Cluster) -> u64 {
+    cluster.node(0).store().status(USER_RANGE).unwrap().keys
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_slot_of_version_7_keeps_its_history() {
+    let mut cluster = LocalCluster::start_with_versions(1, Versions { max: V7, ..VERSIONS }).await.unwrap();
+    let client = connect(&cluster).await;
+    let slot = "SELECT pg_create_logical_replication_slot('s', 'test_decoding')";
+    for statement in ["CREATE TABLE t (id int PRIMARY KEY)", slot, "INSERT INTO t VALUES (1)", "DELETE FROM t"] {
+        client.batch_execute(statement).await.unwrap();
+    }
+    let collect = "CALL cairn.collect_garbage()";
+    for statement in [collect, "ALTER SYSTEM SET cairn.history_retention = '1h'"] {
+        assert_eq!(client.batch_execute(statement).await.unwrap_err().code().unwrap().code(), "0A000");
+    }
+    cluster.set_versions(VERSIONS);
+    cluster.restart(0).await.unwrap();
+    cluster.until_ready(0).await;
+    let client = connect(&cluster).await;
+    limited("upgrading", async {
+        while client.batch_execute(collect).await.is_err() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    })
+    .await;
+    let changes = "SELECT data FROM pg_logical_slot_peek_changes('s', NULL, NULL) WHERE data LIKE 'table%'";
+    assert_eq!(client.query(changes, &[]).await.unwrap().len(), 2);
+    cluster.shut_down().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_next_leader_grants_no_protection_of_expired_history() {
+    let mut cluster = start_in_virtual_time(options(3)).await;
+    let at = cluster.node(0).txn().timestamp().await.unwrap().at;
+    cluster.node(0).placement().leader().retention(Some(Change::Expire(at.0))).await.unwrap();
+    cluster.stop((0..3).find(|index| cluster.node(*index).placement().cluster_state().is_some()).unwrap()).await;
+    let (leader, hour) = (cluster.running().next().unwrap().placement().leader(), Duration::from_secs(3600));
+    assert!(matches!(leader.protect("late", at, hour).await, Err(KvError::BelowGcThreshold { .. })));
+    leader.protect("timely", Timestamp(at.0 + 1), hour).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transaction_without_a_session_outlasts_the_retention() {
+    let mut options = options(1);
+    options.knobs.gc_ttl = Duration::from_millis(100);
+    let cluster = start_in_virtual_time(options).await;
+    write(&cluster, 0, "a", "old").await;
+    let txn = cluster.node(0).txn().begin(TxnOptions::default()).await.unwrap();
+    write(&cluster, 0, "a", "new").await;
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    assert_eq!(txn.get(txn.snapshot(), &[key("a")], None).await.unwrap(), [Some(Bytes::from("old"))]);
+    drop(txn);
+    until("collecting", || versions(&cluster) == 1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restarted_leader_reads_a_range_only_if_it_may_have_garbage() {
+    let mut options = options(1);
+    options.knobs.gc_ttl = Duration::from_secs(1);
+    let mut cluster = start_in_virtual_time(options).await;
+    for row in 0..12 {
+        write(&cluster, 0, &format!("{row:02}"), &"x".repeat(100_000)).await;
+    }
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    cluster.stop(0).await;
+    cluster.restart(0).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    let metrics = cluster.node(0).metrics().await;
+    let read_bytes = metrics.lines().find_map(|line| line.strip_prefix("cairn_gc_read_bytes_total "));
+    let read_bytes: u64 = read_bytes.unwrap().parse().unwrap();
+    assert!((1..1_200_000).contains(&read_bytes), "only the system range is read: {read_bytes}");
+    write(&cluster, 0, "00", "new").await;
+    until("collecting", || versions(&cluster) == 12).await;
+}
