@@ -7,7 +7,7 @@ use catalog::Catalog;
 use catalog_store::CatalogCache;
 use env::{BoxFuture, Env};
 use external::ExternalDir;
-use jobs::{Jobs, ProtectedTimestamps};
+use jobs::{Jobs, ProtectedTimestamps, ProtectionScope};
 use keyspace::Timestamp;
 use sqlstate::SqlResult;
 use txn::{CatalogTimestamp, TxnClient};
@@ -35,10 +35,19 @@ impl Service {
         Ok(self.catalogs.at(CatalogTimestamp { at, catalog: Timestamp::ZERO, unsettled: true }, None).await?)
     }
 
-    /// Keeps the history from `at` on, until `at` is as old as the retention.
-    pub(crate) async fn protect(&self, owner: &str, at: Timestamp) -> SqlResult<()> {
+    /// Keeps the history of `scope` from `at` on, until `at` is as old as the retention.
+    pub(crate) async fn protect(&self, owner: &str, at: Timestamp, scope: &ProtectionScope) -> SqlResult<()> {
+        self.protections.protect_scope(owner, at, self.retention_left(at).await?, scope).await
+    }
+
+    /// Moves the owner's protection to `at`.
+    pub(crate) async fn advance_protection(&self, owner: &str, at: Timestamp) -> SqlResult<()> {
+        self.protections.protect(owner, at, self.retention_left(at).await?).await
+    }
+
+    async fn retention_left(&self, at: Timestamp) -> SqlResult<Duration> {
         let age = age(at, self.now().await?);
-        self.protections.protect(owner, at, (self.retention)().await?.saturating_sub(age)).await
+        Ok((self.retention)().await?.saturating_sub(age))
     }
 }
 

@@ -18,8 +18,7 @@ const PROTECTION_TTL: Duration = Duration::from_secs(48 * 3600);
 
 impl Service {
     pub(super) async fn plan_backup(&self, lease: Lease, request: &PlanBackup) -> SqlResult<BackupPlan> {
-        let protect = || self.protect_interval(lease, request);
-        let (since, at) = if request.as_of.is_some() { protect().await? } else { self.jobs.retry(protect).await? };
+        let (since, at) = self.jobs.retry(|| self.protect_interval(lease, request)).await?;
         let parent = request.parent.clone().filter(|_| since < at);
         let cluster_version = self.peers.cluster_version();
         let layers = self.layers(catalog_spans(cluster_version), since, at, parent.is_some()).await?;
@@ -46,6 +45,7 @@ impl Service {
     async fn protect_interval(&self, lease: Lease, request: &PlanBackup) -> SqlResult<(Timestamp, Timestamp)> {
         let (owner, at) =
             (protection_owner(lease.job), request.as_of.map_or(self.txn.timestamp().await?.at, Timestamp));
+        let _until_the_job_protects_it = self.txn.protect_reads(at);
         let (previous, mut lost) =
             (request.previous_at.map(Timestamp).filter(|previous| *previous < at), Timestamp::ZERO);
         loop {

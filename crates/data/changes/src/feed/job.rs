@@ -67,12 +67,25 @@ impl Feed {
 
     /// Checks the tables and the options, and creates the job.
     pub async fn create(&self, service: &Service, user: &str) -> SqlResult<u64> {
+        let _until_the_job_protects_it = service.txn.protect_reads(Timestamp(self.start));
         self.projections(&service.catalog_at(Timestamp(self.start)).await?)?;
         let description = self.describe(service)?;
         let (user, details) = (user.to_owned(), self.encode_to_vec().into());
         let new = NewJob { kind: JOB_KIND, description, user, details, is_client_driven: false, subject: None };
         let id = service.jobs.create(&new).await?.id;
-        service.protect(&protection_owner(id), Timestamp(self.start)).await.map(|()| id)
+        self.protect(service, id, Timestamp(self.start)).await.map(|()| id)
+    }
+
+    /// Protects the history of the feed's tables from `at` on.
+    async fn protect(&self, service: &Service, job: u64, at: Timestamp) -> SqlResult<()> {
+        let catalog = service.catalog_at(at).await?;
+        let tables: Vec<_> = self.tables.iter().filter_map(|table| catalog.table(types::Oid(table.oid))).collect();
+        let Some(database) = tables.first().map(|table| table.database) else { return Ok(()) };
+        // Any table of the database may become a partition.
+        let is_fixed = tables.iter().all(|table| table.partition_scheme().is_none());
+        let tables = if is_fixed { tables.iter().map(|table| table.oid).collect() } else { Vec::new() };
+        let scope = jobs::ProtectionScope { database, tables, description: format!("change feed job {job}") };
+        service.protect(&protection_owner(job), at, &scope).await
     }
 }
 
@@ -83,7 +96,7 @@ impl JobKind for FeedJobs {
         let feed = Arc::new(Feed::decode(details).map_err(corrupt)?);
         let checkpoint = Checkpoint::decode(service.jobs.update(lease, |_| ()).await?.checkpoint).map_err(corrupt)?;
         let position = Timestamp(checkpoint.position.unwrap_or(feed.start));
-        service.protect(&protection_owner(job.id), position).await?;
+        feed.protect(service, job.id, position).await?;
         let now = service.now().await?;
         let sink = sink::open(service, &feed, &format!("{}-{:06}-{:020}", job.id, lease.epoch, now.0))?;
         let interval =
@@ -169,7 +182,7 @@ impl FeedRun<'_> {
             }
             let resolved = round.resolved();
             self.store(Some(resolved), Vec::new()).await?;
-            self.service.protect(&owner, resolved).await?;
+            self.service.advance_protection(&owner, resolved).await?;
             if self.feed.resolved_ms.is_some_and(|ms| resolved.unix_ms() - announced.unix_ms() >= ms) {
                 announced = resolved;
                 self.delivery.add(|| Ok(vec![Message::resolved(resolved)])).await?;

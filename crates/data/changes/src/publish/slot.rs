@@ -106,7 +106,10 @@ impl Slot {
     }
 
     pub(super) async fn protect(&self, service: &Service) -> SqlResult<()> {
-        service.protect(&self.protection(), self.confirmed_lsn().last_included()).await
+        // A consumer names its publications only when it connects, so any table of the database may be read.
+        let description = format!("replication slot \"{}\"", self.name);
+        let scope = jobs::ProtectionScope { database: Oid(self.database), tables: Vec::new(), description };
+        service.protect(&self.protection(), self.confirmed_lsn().last_included(), &scope).await
     }
 
     pub(super) fn lost_error(&self) -> SqlError {

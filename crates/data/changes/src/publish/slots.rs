@@ -78,6 +78,7 @@ impl SlotSession {
             });
             Ok(stored.clone().unwrap_or_default())
         };
+        let _until_the_slot_protects_it = self.service.txn.protect_reads(snapshot);
         let slot = slot::update(&self.service, &new.name, change).await?;
         if new.is_temporary {
             self.temporary.0.lock().insert(new.name.clone(), SlotHold::new(&self.service, slot.clone()));
