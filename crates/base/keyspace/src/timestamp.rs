@@ -9,6 +9,10 @@ pub struct Timestamp(pub u64);
 
 impl Timestamp {
     pub const COUNTER_BITS: u32 = 18;
+    /// The least distance between the timestamps of transactions. Logical replication numbers their changes in between.
+    pub const SPACING: u32 = 128;
+    /// The least distance between two timestamps if the oracle was idle for about 70 microseconds between them.
+    pub const IDLE_SPACING: u32 = 8192;
     /// Below every timestamp that the oracle issues.
     pub const ZERO: Timestamp = Timestamp(0);
     /// Above every timestamp that the oracle issues. It serves as a bound, never as a transaction's timestamp.

@@ -178,7 +178,7 @@ struct Queue {
 }
 
 /// The most timestamps in one request, which is far more than a node has waiters.
-const BATCH_MAX: usize = 10_000;
+const BATCH_MAX: usize = 8192;
 
 impl TimestampClient {
     pub fn new(env: Env, local: Arc<LocalOracle>, leader: LeaderClient) -> TimestampClient {
@@ -187,7 +187,7 @@ impl TimestampClient {
 
     /// A fresh timestamp, if this node's oracle can issue one without waiting.
     pub fn try_fresh(&self) -> Option<TimestampReply> {
-        self.0.local.try_take(1)?.ok()
+        self.0.local.try_take(Timestamp::SPACING).and_then(|batch| share(&batch, 0).ok())
     }
 
     /// A timestamp that is issued after this call began.
@@ -196,7 +196,7 @@ impl TimestampClient {
             return Ok(reply);
         }
         if let Ok(_permit) = self.0.unbatched.try_acquire() {
-            return Box::pin(self.0.fetch(1)).await;
+            return share(&Box::pin(self.0.fetch(1)).await, 0);
         }
         let (send, receive) = oneshot::channel();
         let starts = {
@@ -209,6 +209,16 @@ impl TimestampClient {
             self.0.env.spawn("timestamps", async move { shared.fetch_while_asked().await });
         }
         receive.await.unwrap_or(Err(KvError::OracleUnavailable))
+    }
+
+    /// Makes the oracle pass over at least `count` timestamps.
+    pub async fn skip(&self, count: usize) -> KvResult<()> {
+        let mut callers = count.div_ceil(Timestamp::SPACING as usize);
+        while callers > 0 {
+            self.0.fetch(callers.min(BATCH_MAX) as u32).await?;
+            callers = callers.saturating_sub(BATCH_MAX);
+        }
+        Ok(())
     }
 
     /// Tells the oracle that a schema change is about to fetch its commit timestamp (rule 31).
@@ -245,7 +255,9 @@ impl Shared {
         }
     }
 
-    async fn fetch(&self, count: u32) -> KvResult<TimestampReply> {
+    /// Fetches the timestamps for `callers`, with the space between them.
+    async fn fetch(&self, callers: u32) -> KvResult<TimestampReply> {
+        let count = callers * Timestamp::SPACING;
         match self.leader.ask(|| ClusterRequest::Timestamps { count }).await? {
             ClusterReply::Timestamps(reply) if reply.count == count => Ok(reply),
             _ => Err(KvError::OracleUnavailable),
@@ -256,7 +268,11 @@ impl Shared {
 /// The timestamp for the waiter at this position of the batch.
 fn share(batch: &KvResult<TimestampReply>, place: usize) -> KvResult<TimestampReply> {
     let batch = batch.as_ref().map_err(KvError::clone)?;
-    Ok(TimestampReply { first: Timestamp(batch.first.0 + place as u64), count: 1, ..*batch })
+    Ok(TimestampReply {
+        first: Timestamp(batch.first.0 + place as u64 * u64::from(Timestamp::SPACING)),
+        count: 1,
+        ..*batch
+    })
 }
 
 impl std::fmt::Debug for TimestampClient {

@@ -143,7 +143,12 @@ impl Commit<'_> {
             return Ok(self.timestamp.at);
         }
         self.write_ahead().await?;
-        if self.must_move_first() {
+        let positions = self.core.state.lock().positions;
+        let needs_space = positions >= Timestamp::SPACING as usize;
+        if needs_space {
+            self.core.client.oracle.skip(positions + Timestamp::IDLE_SPACING as usize).await?;
+        }
+        if needs_space || self.must_move_first() {
             self.move_on(None).await?;
         }
         let (mutations, rest) = self.batch(&Key::MIN)?;

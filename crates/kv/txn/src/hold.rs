@@ -45,6 +45,11 @@ impl Transaction {
         Box::pin(async move { self.core().hold(key, mode, wait, keep).await })
     }
 
+    /// True after [`LockHandle::reveal_id`].
+    pub fn is_id_revealed(&self) -> bool {
+        self.core().state.lock().is_id_revealed
+    }
+
     pub fn lock_handle(&self) -> LockHandle {
         LockHandle(Arc::downgrade(self.core()))
     }
@@ -61,6 +66,13 @@ pub struct TxnSummary {
 }
 
 impl LockHandle {
+    /// Notes that the client has learned the transaction's id.
+    pub fn reveal_id(&self) {
+        if let Some(core) = self.0.upgrade() {
+            core.state.lock().is_id_revealed = true;
+        }
+    }
+
     /// Describes the transaction. `None` if it has ended.
     pub fn look(&self) -> Option<TxnSummary> {
         let core = self.0.upgrade()?;

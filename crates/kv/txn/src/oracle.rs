@@ -29,6 +29,15 @@ pub trait Oracle: Send + Sync + 'static {
     fn try_fresh(&self) -> Option<CatalogTimestamp> {
         None
     }
+    /// Passes over at least `count` timestamps.
+    fn skip(&self, count: usize) -> BoxFuture<'_, TxnResult<()>> {
+        Box::pin(async move {
+            for _ in 0..count {
+                self.fresh().await?;
+            }
+            Ok(())
+        })
+    }
     /// Tells the oracle that `txn` is about to fetch the commit timestamp of a catalog change. All timestamps are then
     /// marked unsettled until the change is staged or half a second passes (rule 31).
     fn announce_catalog_change(&self, txn: TxnId) -> BoxFuture<'_, TxnResult<()>>;

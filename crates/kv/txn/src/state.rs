@@ -44,6 +44,9 @@ pub(crate) struct State {
     pub nested_catalogs: Vec<CatalogTimestamp>,
     /// The lowest permitted commit timestamp: the highest one at which a constraint was checked or a nested statement read.
     pub commit_floor: Timestamp,
+    /// See `Transaction::reserve_positions`.
+    pub positions: usize,
+    pub is_id_revealed: bool,
     /// The command that new writes and locks are tagged with.
     pub command: CommandId,
     pub boundaries: Boundaries,
@@ -116,6 +119,8 @@ impl State {
             timestamp,
             nested_timestamp: Timestamp::ZERO,
             nested_catalogs: Vec::new(),
+            positions: 0,
+            is_id_revealed: false,
             commit_floor: Timestamp::ZERO,
             command: CommandId::FIRST,
             boundaries: Boundaries::new(),

@@ -262,6 +262,17 @@ impl Transaction {
             .map(|author| if author == snapshot.command { WrittenBy::ThisCommand } else { WrittenBy::LaterCommand }))
     }
 
+    /// The first command of this transaction that wrote `key`. It sends no request.
+    pub fn first_writer(&self, key: &Key) -> TxnResult<Option<CommandId>> {
+        self.core.state.lock().buffer.first_author_since(key, CommandId::FIRST)
+    }
+
+    /// Keeps the commit timestamp `count` further above those of the transactions that have committed by then, so that logical
+    /// replication can number the changes in between. That is free below a total of [`Timestamp::SPACING`].
+    pub fn reserve_positions(&self, count: usize) {
+        self.core.state.lock().positions += count;
+    }
+
     /// Starts a new command, so that the next [`Transaction::snapshot`] sees all writes so far.
     pub fn next_command(&self) -> CommandId {
         self.core.state.lock().next_command()

@@ -18,6 +18,10 @@ impl Oracle for ClusterOracle {
         self.0.timestamps().try_fresh().map(CatalogTimestamp::from)
     }
 
+    fn skip(&self, count: usize) -> BoxFuture<'_, TxnResult<()>> {
+        Box::pin(async move { self.0.timestamps().skip(count).await.map_err(unavailable) })
+    }
+
     fn announce_catalog_change(&self, txn: TxnId) -> BoxFuture<'_, TxnResult<()>> {
         Box::pin(async move { self.0.timestamps().announce_catalog_change(txn).await.map_err(unavailable) })
     }

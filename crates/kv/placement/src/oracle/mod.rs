@@ -76,6 +76,8 @@ struct Syncing {
 struct Serving {
     term: u64,
     next: u64,
+    /// When timestamps were last issued.
+    issued_at: Option<Mono>,
     bound: u64,
     clock: PhysicalHint,
     /// The last catalog change that is known.
@@ -133,7 +135,16 @@ impl Oracle {
                 assert!(syncing.first < bound, "the requested bound is above the first timestamp");
                 let (next, clock) = (syncing.first, syncing.clock);
                 let (catalog, announced) = (Timestamp::ZERO, BTreeMap::new());
-                self.state = State::Serving(Serving { term, next, bound, clock, catalog, covered: 0, announced });
+                self.state = State::Serving(Serving {
+                    term,
+                    next,
+                    issued_at: None,
+                    bound,
+                    clock,
+                    catalog,
+                    covered: 0,
+                    announced,
+                });
             }
             State::Serving(serving) if serving.term == term => serving.bound = serving.bound.max(bound),
             State::Follower | State::Syncing(_) | State::Serving(_) => {}
@@ -172,14 +183,14 @@ impl Oracle {
     ) -> KvResult<Taken> {
         let window = self.window_ms << COUNTER_BITS;
         let State::Serving(serving) = &mut self.state else { return Ok(Taken::NotServing) };
-        let first = serving.next.max(serving.clock.advance(wall_ms, now) << COUNTER_BITS);
+        let first = (serving.next + serving.idle_gap(now)).max(serving.clock.advance(wall_ms, now) << COUNTER_BITS);
         let end = first + u64::from(count.max(1));
         let term = serving.term;
         if end > serving.bound {
             return Ok(Taken::Exhausted { term, bound: self.bound_above(end) });
         }
         let unsettled = end > serving.covered && !serving.settle(end, now, &mut look)?;
-        serving.next = end;
+        (serving.next, serving.issued_at) = (end, Some(now));
         assert!(serving.next <= serving.bound, "numbers stay below the persisted bound");
         let reply =
             TimestampReply { first: Timestamp(first), count: count.max(1), catalog: serving.catalog, unsettled };
@@ -209,6 +220,12 @@ impl Oracle {
 }
 
 impl Serving {
+    /// The timestamps to skip for [`Timestamp::IDLE_SPACING`]. They pass at less than half the speed of the clock.
+    fn idle_gap(&self, now: Mono) -> u64 {
+        let passed = self.issued_at.map_or(0, |issued_at| now.max(issued_at).since(issued_at).as_nanos() / 8);
+        passed.saturating_sub(Timestamp::SPACING.into()).min(Timestamp::IDLE_SPACING.into()) as u64
+    }
+
     /// Determines the catalog version up to `end`. Returns false while a change is in progress.
     fn settle(
         &mut self,
