@@ -13,6 +13,7 @@
 
 mod batch;
 mod cancel;
+pub mod change_notes;
 mod context;
 mod ctid;
 mod deferred_error;

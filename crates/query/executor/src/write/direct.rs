@@ -10,7 +10,7 @@ use sqlstate::SqlResult;
 
 use super::encoded::Encoded;
 use super::plan::{IndexPlan, WritePlan, missing};
-use super::stages::Stages;
+use super::stages::{Stage, Stages};
 use super::writer::{Writer, row_id};
 use crate::batch::COMPUTED_BYTES;
 use crate::{Batch, Context};
@@ -86,6 +86,9 @@ async fn try_insert(ctx: &Context, writer: &Writer, mut rows: Batch) -> SqlResul
         (key, PackedWrite { must_be_absent: entry.is_unique, ..write })
     });
     txn.put_batch(writer.snapshot, writes)?;
+    if plan.stages.has_any(Stage::Published) {
+        txn.reserve_positions(count);
+    }
     ctx.shared.host.count_writes(ctx, &plan.table, count as u64, 0, 0);
     Ok(None)
 }

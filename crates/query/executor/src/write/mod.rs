@@ -24,6 +24,7 @@ mod partition;
 mod plan;
 mod planning;
 mod policy;
+mod published;
 mod queued_rows;
 mod stages;
 mod store;

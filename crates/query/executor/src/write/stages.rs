@@ -42,6 +42,8 @@ pub(crate) enum Stage {
     Referenced,
     /// A publication forbids updates, for want of a replica identity.
     RefusedUpdates,
+    /// A publication includes the table, so deletes and changes of the primary key may need change notes.
+    Published,
     Policies,
     ViewChecks,
     OnConflict,
@@ -57,18 +59,18 @@ impl Stages {
     #[inline]
     pub fn permit(self, path: FastPath) -> bool {
         use Stage::{
-            Bounds, Checks, ComputedEntries, Entries, Exclusion, Generated, NotNull, Policies, PrimaryKey, Referenced,
-            References, RefusedUpdates, Returning, Triggers, UniqueEntries,
+            Bounds, Checks, ComputedEntries, Entries, Exclusion, Generated, NotNull, Policies, PrimaryKey, Published,
+            Referenced, References, RefusedUpdates, Returning, Triggers, UniqueEntries,
         };
         let storage = NotNull | PrimaryKey | Entries | RefusedUpdates;
         // A path accepts the stages that it runs or leaves in place, and those that its kind of write never reaches.
         let accepted = match path {
             // A referenced column is part of a unique index, so an update of one needs further stages.
-            FastPath::PointUpdate => NotNull | Referenced,
+            FastPath::PointUpdate => NotNull | Referenced | Published,
             FastPath::PlainRow => {
-                storage | UniqueEntries | ComputedEntries | Exclusion | Triggers | References | Referenced
+                storage | UniqueEntries | ComputedEntries | Exclusion | Triggers | References | Referenced | Published
             }
-            FastPath::DirectInsert => storage | UniqueEntries | Referenced,
+            FastPath::DirectInsert => storage | UniqueEntries | Referenced | Published,
             FastPath::DirectDelete => storage | Bounds | Generated | Checks | References,
             FastPath::DirectIndexBuild => Entries.into(),
             FastPath::CheckAtCommit => {
@@ -81,6 +83,7 @@ impl Stages {
                     | Checks
                     | Policies
                     | Returning
+                    | Published
             }
             _ => unreachable!("{path:?} skips no stage"),
         };
@@ -138,7 +141,9 @@ impl Stages {
             | RelationKind::Composite
             | RelationKind::Virtual => Stage::Routing.into(),
         };
+        let is_published = catalog.publications(table.database).iter().any(|it| catalog.published(it, table).is_some());
         let own = of_kind
+            | Stage::Published.when(is_published && table.stores_rows())
             | Stage::Bounds.when(partition_of.is_some())
             | Stage::Checks.when(!checks.is_empty())
             | Stage::References.when(foreign_keys.iter().any(|key| key.columns.iter().any(&is_written)))

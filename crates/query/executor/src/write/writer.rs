@@ -17,6 +17,7 @@ use super::change::{Change, differ};
 use super::exclusion::{ExclusionRead, check_exclusion};
 use super::plan::WritePlan;
 use super::policy::Policies;
+use super::published::note_changes;
 use super::stages::Stage;
 use super::store::{StoreOptions, store};
 use super::trigger::Firing;
@@ -221,6 +222,7 @@ impl Writer {
             }
         }
         changes.iter().try_for_each(|change| change.plan.check_replica_identity(change.event()))?;
+        note_changes(ctx, changes)?;
         store(ctx, self.snapshot, changes, options).await?;
         for changes in changes.chunk_by(|a, b| Arc::ptr_eq(&a.plan, &b.plan)) {
             let plan = &changes[0].plan;
