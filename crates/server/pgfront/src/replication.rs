@@ -1,7 +1,6 @@
 //! The CopyBoth phase of START_REPLICATION: changes and keepalives go out, while status updates come in.
 
 use std::pin::pin;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -31,8 +30,6 @@ struct Sender<'a> {
     session: &'a Session,
     hold: &'a SlotHold,
     timeout: Option<Duration>,
-    /// All transactions before this position have been sent. The client cannot confirm more.
-    sent: AtomicU64,
     reply_wanted: Notify,
 }
 
@@ -46,8 +43,8 @@ pub(crate) async fn stream<S: AsyncRead + AsyncWrite + Unpin + Send>(
     text: &str,
 ) -> SqlResult<()> {
     backend::put(out.buffer(), &CopyBothResponse::new(0, 0, Vec::new()));
-    let (hold, sent) = (decoder.hold().clone(), AtomicU64::new(decoder.position().0));
-    let sender = Sender { env, session, hold: &hold, timeout, sent, reply_wanted: Notify::new() };
+    let hold = decoder.hold().clone();
+    let sender = Sender { env, session, hold: &hold, timeout, reply_wanted: Notify::new() };
     let outcome = tokio::select! {
         biased;
         error = sender.session.interrupted() => Err(error),
@@ -66,6 +63,7 @@ impl Sender<'_> {
         decoder: Decoder,
         out: &mut SocketOutput<S>,
     ) -> SqlResult<()> {
+        let mut sent = decoder.position();
         // As a stream, a batch that is being read survives a keepalive.
         let mut batches = pin!(futures::stream::unfold(decoder, |mut decoder| async move {
             let batch = decoder.next_batch().await;
@@ -74,7 +72,7 @@ impl Sender<'_> {
         let interval = self.timeout.map_or(STATUS_INTERVAL, |timeout| STATUS_INTERVAL.min(timeout / 3));
         let mut status_due = self.env.now() + interval;
         loop {
-            let (sent, asks) = (Lsn(self.sent.load(Ordering::Relaxed)), self.env.now() >= status_due);
+            let asks = self.env.now() >= status_due;
             if asks {
                 status_due = self.env.now() + interval;
             }
@@ -86,7 +84,7 @@ impl Sender<'_> {
                 Some(batch) = batches.next() => {
                     let (messages, position) = batch?;
                     messages.iter().for_each(|message| self.put(out.buffer(), b'w', &[message.lsn; 2], &message.data));
-                    self.sent.store(position.0, Ordering::Relaxed);
+                    sent = position;
                 }
                 () = self.reply_wanted.notified() => {}
                 () = self.env.sleep(interval) => {}
@@ -123,7 +121,7 @@ impl Sender<'_> {
         match data[..] {
             [b'r', .., asks] if data.len() == STATUS_BYTES => {
                 let flushed = (&data[1 + size_of::<u64>()..]).get_u64();
-                self.hold.confirm(Lsn(flushed.min(self.sent.load(Ordering::Relaxed))));
+                self.hold.acknowledge(Lsn(flushed));
                 if asks != 0 {
                     self.reply_wanted.notify_one();
                 }

@@ -201,7 +201,7 @@ impl FeedRun<'_> {
                     self.add(&catalog, table.oid, Operation::Truncate, at).await?;
                 }
             }
-            Change::Commit => {}
+            Change::Message(_) | Change::Commit => {}
         }
         Ok(())
     }

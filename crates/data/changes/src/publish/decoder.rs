@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use keyspace::Timestamp;
 use sqlstate::{SqlError, SqlResult};
 use txn::CatalogTimestamp;
 use types::Oid;
 
+use super::encoder::{Encoder, Message};
 use super::hold::SlotHold;
-use super::plugin::{Plugin, PluginOptions, xid};
-use super::plugin_registry;
+use super::plugin::PluginOptions;
+use super::{plugin_registry, positions};
 use crate::Lsn;
 use crate::service::Service;
-use crate::stream::{Change, ChangeStream, Event, Round, TextStyle};
+use crate::stream::{ChangeStream, Round, TextStyle};
 
 /// A batch ends at about this size, also within a transaction.
 const BATCH_BYTES: usize = 64 << 10;
@@ -24,19 +24,11 @@ pub struct DecoderOptions {
     pub style: TextStyle,
 }
 
-pub struct Message {
-    pub lsn: Lsn,
-    pub xid: u32,
-    pub data: Vec<u8>,
-}
-
 pub struct Decoder {
     hold: Arc<SlotHold>,
     stream: ChangeStream,
-    plugin: Box<dyn Plugin>,
+    encoder: Encoder,
     round: Option<Round>,
-    /// The plugin has begun a transaction and not ended it.
-    is_open: bool,
     position: Lsn,
 }
 
@@ -53,9 +45,11 @@ impl Decoder {
             return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
         }
         let catalog = service.catalogs.at(now, None).await?;
-        let plugin = plugin_registry::open(&slot.plugin, &catalog, Oid(slot.database), &options.plugin, options.style)?;
-        let stream = ChangeStream::new(service, &slot.protection(), plugin.selection(), position.last_included());
-        Ok(Decoder { hold, stream, plugin, round: None, is_open: false, position })
+        let plugin = plugin_registry::open(&slot.plugin, Oid(slot.database), &options.plugin, options.style)?;
+        plugin.check(&catalog)?;
+        let from = hold.add_reader(&options.plugin).await?.max(position.last_included());
+        let stream = ChangeStream::new(service, &slot.protection(), plugin.selection(), from);
+        Ok(Decoder { hold, stream, encoder: Encoder::new(plugin), round: None, position })
     }
 
     pub fn hold(&self) -> &Arc<SlotHold> {
@@ -63,7 +57,7 @@ impl Decoder {
     }
 
     pub fn is_binary(&self) -> bool {
-        self.plugin.is_binary()
+        self.encoder.plugin.is_binary()
     }
 
     /// All transactions before this position have been returned.
@@ -92,7 +86,7 @@ impl Decoder {
 
     /// True between transactions.
     pub fn is_idle(&self) -> bool {
-        !self.is_open
+        !self.encoder.is_open
     }
 
     fn explain(&self, error: SqlError) -> SqlError {
@@ -103,45 +97,24 @@ impl Decoder {
         let (mut batch, mut bytes) = (Vec::new(), 0);
         while let Some(round) = self.round.as_mut().filter(|_| bytes < BATCH_BYTES) {
             let Some(event) = round.next().await? else {
-                self.position = Lsn::after(round.resolved());
+                let end = if stops_at_commit { Lsn::after } else { positions::announced };
+                self.position = self.position.max(end(round.resolved()));
                 self.round = None;
                 break;
             };
-            let known = batch.len();
-            self.encode(event, &mut batch)?;
-            bytes += batch[known..].iter().map(|message| message.data.len()).sum::<usize>();
-            if stops_at_commit && !self.is_open && !batch.is_empty() {
+            let at = event.at;
+            if event.change.ends_transaction() {
+                self.position = Lsn::after(at);
+            }
+            for message in self.encoder.encode(event, round.transaction_size())? {
+                self.hold.note_message(&message, at);
+                bytes += message.data.len();
+                batch.push(message);
+            }
+            if stops_at_commit && self.position > Lsn(at.0) && !batch.is_empty() {
                 break;
             }
         }
         Ok(batch)
     }
-
-    fn encode(&mut self, Event { at, catalog, change }: Event, batch: &mut Vec<Message>) -> SqlResult<()> {
-        let message = |lsn, data| Message { lsn, xid: xid(at), data };
-        let encoded = match change {
-            Change::Row { table, old, new, is_split } => {
-                self.plugin.row(&catalog, &table, old.as_ref(), new.as_ref(), is_split)?
-            }
-            Change::Truncate(tables) => self.plugin.truncate(&catalog, &tables)?,
-            Change::Commit => {
-                self.position = Lsn::after(at);
-                batch.extend(std::mem::take(&mut self.is_open).then(|| message(self.position, self.plugin.commit(at))));
-                return Ok(());
-            }
-        };
-        let mut lsn = Lsn(at.0);
-        if !encoded.is_empty() && !std::mem::replace(&mut self.is_open, true) {
-            batch.push(message(lsn, self.plugin.begin(at)));
-            lsn = first_change_lsn(at);
-        }
-        batch.extend(encoded.into_iter().map(|data| message(lsn, data)));
-        Ok(())
-    }
-}
-
-/// The changes of a transaction have no positions of their own. A consumer that restarts within one, as Debezium may, skips
-/// messages until their LSN differs from the last one that it stored. It must differ at once, or changes would be lost.
-fn first_change_lsn(at: Timestamp) -> Lsn {
-    Lsn(at.before().0)
 }

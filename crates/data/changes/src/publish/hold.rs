@@ -4,10 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keyspace::Timestamp;
+use keyspace::cluster_version::V8;
 use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::oneshot;
 
+use super::encoder::Message;
+use super::plugin::PluginOptions;
+use super::positions::Overshoots;
 use super::slot::{self, Slot};
 use crate::Lsn;
 use crate::service::Service;
@@ -18,6 +22,7 @@ const RENEWALS: u32 = 5;
 /// Dropping it releases the slot, and deletes a temporary one.
 pub struct SlotHold {
     lease: Arc<Lease>,
+    overshoots: Mutex<Overshoots>,
     _dropped: oneshot::Sender<()>,
 }
 
@@ -47,7 +52,7 @@ impl SlotHold {
         let lease = Arc::new(Lease { service: service.clone(), slot, progress });
         let (sender, dropped) = oneshot::channel();
         service.env.spawn("replication slot", lease.clone().keep(dropped));
-        Arc::new(SlotHold { lease, _dropped: sender })
+        Arc::new(SlotHold { lease, overshoots: Mutex::default(), _dropped: sender })
     }
 
     pub(super) fn slot(&self) -> &Slot {
@@ -62,6 +67,31 @@ impl SlotHold {
     pub fn confirm(&self, lsn: Lsn) {
         let mut progress = self.lease.progress.lock();
         progress.confirmed = progress.confirmed.max(lsn);
+    }
+
+    /// Takes the position in a consumer's status update. It confirms nothing that has not been sent.
+    pub fn acknowledge(&self, lsn: Lsn) {
+        let sent = self.lease.progress.lock().sent.unwrap_or_default();
+        self.confirm(self.overshoots.lock().correct(lsn).min(sent));
+    }
+
+    pub(super) fn note_message(&self, message: &Message, at: Timestamp) {
+        self.overshoots.lock().note(message.lsn, message.data.len(), at);
+    }
+
+    /// Records the options with which the slot is read, and returns the timestamp after which its history is kept.
+    pub(super) async fn add_reader(&self, options: &PluginOptions) -> SqlResult<Timestamp> {
+        let Lease { service, slot: held, .. } = &*self.lease;
+        // A temporary slot may have moved since its lease was taken.
+        if service.txn.cluster_version() < V8 || !held.is_temporary && held.known_options().contains(options) {
+            return Ok(held.read_from());
+        }
+        let change = |stored: &mut Option<Slot>, _| {
+            let slot = stored.as_mut().filter(|slot| slot.id == held.id).ok_or_else(|| not_held(held))?;
+            slot.add_reader(options);
+            Ok(slot.read_from())
+        };
+        slot::update(service, &held.name, change).await
     }
 
     /// Records how far changes have been sent. Fails if the lease has ended.
@@ -95,11 +125,9 @@ impl Lease {
         let Progress { confirmed, sent, .. } = self.progress.lock().clone();
         let lease_of = |slot: &Slot| slot.holder.as_ref().map(|holder| holder.lease);
         let change = |stored: &mut Option<Slot>, now| {
-            let Some(slot) = stored.as_mut().filter(|slot| lease_of(slot) == lease_of(&self.slot)) else {
-                let message = format!("replication slot \"{}\" is no longer held by this session", self.slot.name);
-                return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
-            };
-            slot.confirmed = slot.confirmed.max(confirmed.0);
+            let own = stored.as_mut().filter(|slot| lease_of(slot) == lease_of(&self.slot));
+            let slot = own.ok_or_else(|| not_held(&self.slot))?;
+            slot.confirm(confirmed);
             match &mut slot.holder {
                 Some(holder) if !releases => {
                     (holder.expires_ms, holder.sent) = (expiry(&self.service, now), sent.map(|sent| sent.0));
@@ -111,4 +139,9 @@ impl Lease {
         };
         slot::update(&self.service, &self.slot.name, change).await
     }
+}
+
+fn not_held(slot: &Slot) -> SqlError {
+    let message = format!("replication slot \"{}\" is no longer held by this session", slot.name);
+    SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
 }

@@ -7,12 +7,13 @@ use std::sync::Arc;
 
 use bytes::BufMut;
 use catalog::quote::split_identifiers;
-use catalog::{Catalog, PublicationDescriptor, PublishedAction, Table, builtin};
+use catalog::{Catalog, ColumnId, IndexDescriptor, PublicationDescriptor, PublishedAction, Table, builtin};
+use executor::change_notes::LogicalMessage;
 use keyspace::Timestamp;
 use sqlstate::{SqlError, SqlResult};
 use types::{EvalContext, Oid, Row};
 
-use super::plugin::{Messages, Plugin, PluginOptions, flag, needs_old_row, postgres_micros, xid};
+use super::plugin::{Messages, Origin, Plugin, PluginOptions, flag, needs_old_row, postgres_micros, xid};
 use super::route::{Route, SentColumn};
 use crate::Lsn;
 use crate::stream::{Selection, TextStyle};
@@ -41,14 +42,25 @@ impl Selection for Publications {
         Ok(catalog.relations(self.database).into_iter().filter(is_published).cloned().collect())
     }
 
-    fn is_applied(&self) -> bool {
-        true
+    /// A subscriber cannot have a constraint on columns that it neither receives nor computes.
+    fn enforces(&self, catalog: &Catalog, table: &Table, index: &IndexDescriptor) -> bool {
+        let Ok(Some(route)) = Route::new(catalog, &self.find(catalog), table) else { return true };
+        let is_known = |id: &ColumnId| {
+            let is_sent = |name: &str| route.columns.iter().any(|sent| sent.column.name == name);
+            index.include.contains(id) || table.column(*id).is_none_or(|it| it.generated.is_some() || is_sent(&it.name))
+        };
+        index.used_columns().iter().all(is_known)
+    }
+
+    fn notes(&self) -> Option<Oid> {
+        Some(self.database)
     }
 }
 
 pub(super) struct PgOutput {
     publications: Arc<Publications>,
     is_binary: bool,
+    sends_messages: bool,
     style: TextStyle,
     /// The catalog version for which `routes` and `described` hold.
     version: Timestamp,
@@ -58,8 +70,9 @@ pub(super) struct PgOutput {
 }
 
 impl PgOutput {
-    pub fn new(catalog: &Catalog, database: Oid, options: &PluginOptions, style: TextStyle) -> SqlResult<PgOutput> {
+    pub fn new(database: Oid, options: &PluginOptions, style: TextStyle) -> SqlResult<PgOutput> {
         let (mut version, mut names, mut is_binary, mut seen) = (0, Vec::new(), false, BTreeSet::new());
+        let mut sends_messages = false;
         let invalid = |message: &str| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message);
         for (name, value) in options {
             if !seen.insert(name) {
@@ -75,8 +88,9 @@ impl PgOutput {
                     names = split_identifiers(text, ',').map_err(|_| syntax())?;
                 }
                 "binary" => is_binary = is_on()?,
-                // They permit messages that are never needed: there are no logical messages or prepared transactions.
-                "messages" | "streaming" | "two_phase" => is_on().map(drop)?,
+                "messages" => sends_messages = is_on()?,
+                // They permit messages that are never needed, because transactions are sent after their commit.
+                "streaming" | "two_phase" => is_on().map(drop)?,
                 _ => return Err(invalid(&format!("unrecognized pgoutput option: {name}"))),
             }
         }
@@ -84,9 +98,8 @@ impl PgOutput {
         if names.is_empty() {
             return Err(invalid("publication_names parameter missing"));
         }
-        names.iter().try_for_each(|name| catalog.require_publication(database, name).map(drop))?;
         let (publications, (routes, described)) = (Arc::new(Publications { database, names }), Default::default());
-        Ok(PgOutput { publications, is_binary, style, version: Timestamp::ZERO, routes, described })
+        Ok(PgOutput { publications, is_binary, sends_messages, style, version: Timestamp::ZERO, routes, described })
     }
 
     fn route(&mut self, catalog: &Catalog, table: &Table) -> SqlResult<Option<Arc<Route>>> {
@@ -159,9 +172,10 @@ impl PgOutput {
         let is_included = |row: Option<&Row>| row.map_or(Ok(false), |row| route.includes(action, row, ctx));
         let (has_old, has_new) = (is_included(old)?, is_included(new)?);
         let (kind, old, new) = match (old.filter(|_| has_old), new.filter(|_| has_new)) {
+            _ if action != PublishedAction::Insert && !table.has_identity() => return Ok(None),
             (None, Some(new)) => (b'I', None, Some(new)),
             (Some(old), Some(new)) => (b'U', Some(old).filter(|_| needs_old_row(table, old, new)), Some(new)),
-            (Some(old), None) if table.has_identity() => (b'D', Some(old), None),
+            (Some(old), None) => (b'D', Some(old), None),
             _ => return Ok(None),
         };
         let mut message = header(kind, route.target.oid);
@@ -206,6 +220,23 @@ impl Plugin for PgOutput {
         true
     }
 
+    fn check(&self, catalog: &Catalog) -> SqlResult<()> {
+        let Publications { database, names } = &*self.publications;
+        names.iter().try_for_each(|name| catalog.require_publication(*database, name).map(drop))
+    }
+
+    fn message(&mut self, origin: Origin<'_>, message: &LogicalMessage) -> SqlResult<Messages> {
+        if !self.sends_messages {
+            return Ok(Vec::new());
+        }
+        let mut out = vec![b'M', u8::from(message.is_transactional)];
+        out.put_u64(origin.lsn.0);
+        self.put_name(&mut out, &message.prefix)?;
+        out.put_u32(message.content.len() as u32);
+        out.put_slice(&message.content);
+        Ok(vec![out])
+    }
+
     fn begin(&self, at: Timestamp) -> Vec<u8> {
         let mut message = vec![b'B'];
         message.put_u64(at.0);
@@ -214,7 +245,7 @@ impl Plugin for PgOutput {
         message
     }
 
-    fn commit(&self, at: Timestamp) -> Vec<u8> {
+    fn commit(&mut self, at: Timestamp) -> Vec<u8> {
         let mut message = vec![b'C', 0];
         message.put_u64(at.0);
         message.put_u64(Lsn::after(at).0);
@@ -224,7 +255,7 @@ impl Plugin for PgOutput {
 
     fn row(
         &mut self,
-        catalog: &Catalog,
+        Origin { catalog, .. }: Origin<'_>,
         table: &Table,
         old: Option<&Row>,
         new: Option<&Row>,
@@ -239,7 +270,7 @@ impl Plugin for PgOutput {
     }
 
     /// A partitioned table counts as truncated if all its partitions are.
-    fn truncate(&mut self, catalog: &Catalog, tables: &[Table]) -> SqlResult<Messages> {
+    fn truncate(&mut self, Origin { catalog, .. }: Origin<'_>, tables: &[Table]) -> SqlResult<Messages> {
         let truncated: BTreeSet<Oid> = tables.iter().map(|table| table.oid).collect();
         let is_empty = |table: &Table| !table.stores_rows() || truncated.contains(&table.oid);
         let (mut messages, mut seen, mut targets) = (Vec::new(), BTreeSet::new(), Vec::new());

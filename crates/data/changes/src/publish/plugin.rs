@@ -3,38 +3,61 @@
 use std::sync::Arc;
 
 use catalog::{Catalog, Table};
+use executor::change_notes::LogicalMessage;
 use keyspace::Timestamp;
 use sqlstate::SqlResult;
 use types::{Datum, EvalContext, Row, SqlType, UNIX_EPOCH_SECONDS};
 
-use crate::stream::Selection;
+use crate::Lsn;
+use crate::stream::{Selection, TextStyle};
 
 /// Names with their values, as the consumer gave them.
 pub type PluginOptions = Vec<(String, Option<String>)>;
 
 pub(super) type Messages = Vec<Vec<u8>>;
 
+/// Where a change is in the stream.
+#[derive(Clone, Copy)]
+pub(super) struct Origin<'a> {
+    pub catalog: &'a Catalog,
+    /// The commit timestamp.
+    pub at: Timestamp,
+    pub lsn: Lsn,
+}
+
 pub(super) trait Plugin: Send + Sync {
     fn selection(&self) -> Arc<dyn Selection>;
 
     fn is_binary(&self) -> bool;
 
+    /// True if all output for a transaction forms one message.
+    fn joins_transactions(&self) -> bool {
+        false
+    }
+
+    /// Fails if the options name an object that the current catalog lacks.
+    fn check(&self, _catalog: &Catalog) -> SqlResult<()> {
+        Ok(())
+    }
+
     /// It is called only for a transaction whose changes have produced a message.
     fn begin(&self, at: Timestamp) -> Vec<u8>;
 
-    fn commit(&self, at: Timestamp) -> Vec<u8>;
+    fn commit(&mut self, at: Timestamp) -> Vec<u8>;
 
     /// With `is_split`, the delete or insert is one half of an update.
     fn row(
         &mut self,
-        catalog: &Catalog,
+        origin: Origin<'_>,
         table: &Table,
         old: Option<&Row>,
         new: Option<&Row>,
         is_split: bool,
     ) -> SqlResult<Messages>;
 
-    fn truncate(&mut self, catalog: &Catalog, tables: &[Table]) -> SqlResult<Messages>;
+    fn truncate(&mut self, origin: Origin<'_>, tables: &[Table]) -> SqlResult<Messages>;
+
+    fn message(&mut self, origin: Origin<'_>, message: &LogicalMessage) -> SqlResult<Messages>;
 }
 
 /// The value of a Boolean option, which is on if it has none.
@@ -54,6 +77,11 @@ pub(super) fn xid(at: Timestamp) -> u32 {
 /// Converts Unix milliseconds to microseconds since 2000.
 pub(super) fn postgres_micros(unix_ms: u64) -> i64 {
     (unix_ms as i64 - UNIX_EPOCH_SECONDS * 1000) * 1000
+}
+
+pub(super) fn commit_time(at: Timestamp, style: &TextStyle) -> String {
+    let ctx = EvalContext { settings: &style.settings, ..EvalContext::detached() };
+    Datum::TimestampTz(postgres_micros(at.unix_ms())).describe(SqlType::TIMESTAMPTZ, &ctx)
 }
 
 /// True if an update changes the columns of the replica identity, or the identity is the whole row.

@@ -10,6 +10,7 @@ use sqlstate::{SqlError, SqlResult};
 use txn::{LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnOptions};
 use types::Oid;
 
+use super::plugin::PluginOptions;
 use crate::Lsn;
 use crate::service::{Service, age};
 
@@ -20,6 +21,9 @@ const TEMPORARY_GRACE_MS: u64 = 60_000;
 
 /// A slot that is this far behind, or half the retention, is reported.
 const WARNING_AGE: Duration = Duration::from_secs(3600);
+
+/// A slot that has been read with more sets of options than this may need any change.
+const READERS_MAX: usize = 16;
 
 pub(super) const PROTECTION_PREFIX: &str = "slot ";
 
@@ -36,13 +40,37 @@ pub struct Slot {
     /// The id of the transaction that created it, which tells it from earlier slots with its name.
     #[prost(fixed64, tag = "5")]
     pub(super) id: u64,
+    /// The consumer needs nothing before this LSN.
     #[prost(fixed64, tag = "6")]
-    pub(super) confirmed: u64,
+    pub(super) position: u64,
     /// Its history has been released.
     #[prost(bool, tag = "7")]
     pub is_lost: bool,
     #[prost(message, optional, tag = "8")]
     pub(super) holder: Option<Holder>,
+    /// What the consumer has confirmed, if the slot has moved beyond that by itself.
+    #[prost(fixed64, optional, tag = "9")]
+    pub(super) confirmed: Option<u64>,
+    /// A position at which a transaction is known to wait for the consumer.
+    #[prost(fixed64, optional, tag = "10")]
+    pub(super) backlog_at: Option<u64>,
+    #[prost(message, repeated, tag = "11")]
+    pub(super) readers: Vec<Reader>,
+}
+
+/// A set of plugin options with which the slot has been read.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Reader {
+    #[prost(message, repeated, tag = "1")]
+    options: Vec<ReaderOption>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct ReaderOption {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(string, optional, tag = "2")]
+    value: Option<String>,
 }
 
 /// The session that uses a slot, under a lease.
@@ -66,9 +94,46 @@ pub struct Holder {
 }
 
 impl Slot {
-    /// The consumer has everything before this position.
+    /// The last position that the consumer has confirmed. Consumers compare it with their own, so nothing else moves it.
     pub fn confirmed_lsn(&self) -> Lsn {
-        Lsn(self.confirmed)
+        Lsn(self.confirmed.unwrap_or(self.position))
+    }
+
+    /// The transactions above this timestamp may still have to be sent.
+    pub(super) fn read_from(&self) -> Timestamp {
+        Lsn(self.position).last_included()
+    }
+
+    pub(super) fn confirm(&mut self, lsn: Lsn) {
+        self.confirmed = Some(self.confirmed_lsn().max(lsn).0).filter(|confirmed| *confirmed < self.position);
+        self.position = self.position.max(lsn.0);
+    }
+
+    /// Passes over history that has nothing for the consumer.
+    pub(super) fn skip_to(&mut self, lsn: Lsn, has_backlog: bool) {
+        self.confirmed = Some(self.confirmed_lsn().0);
+        (self.position, self.backlog_at) = (self.position.max(lsn.0), has_backlog.then_some(lsn.0));
+    }
+
+    pub(super) fn add_reader(&mut self, options: &PluginOptions) {
+        let reader =
+            Reader { options: options.iter().cloned().map(|(name, value)| ReaderOption { name, value }).collect() };
+        if self.readers.len() <= READERS_MAX && !self.readers.contains(&reader) {
+            self.readers.push(reader);
+            self.backlog_at = None;
+        }
+    }
+
+    /// All options with which it has been read. It is empty if they are not known.
+    pub(super) fn known_options(&self) -> Vec<PluginOptions> {
+        let options = |reader: &Reader| reader.options.iter().cloned().map(|it| (it.name, it.value)).collect();
+        self.readers.iter().filter(|_| self.readers.len() <= READERS_MAX).map(options).collect()
+    }
+
+    /// `pg_replication_slots.safe_wal_size`: how far the cluster's LSN may advance before the slot is lost.
+    pub fn safe_distance(&self, now: Timestamp, retention: Duration) -> Option<i64> {
+        let distance = retention.saturating_sub(self.lag(now)).as_millis() << Timestamp::COUNTER_BITS;
+        i64::try_from(distance).ok().filter(|_| !self.is_lost)
     }
 
     pub fn holder_at(&self, now: Timestamp) -> Option<&Holder> {
@@ -76,11 +141,11 @@ impl Slot {
     }
 
     pub(super) fn lag(&self, now: Timestamp) -> Duration {
-        age(self.confirmed_lsn().last_included(), now)
+        age(self.read_from(), now)
     }
 
     pub(super) fn is_far_behind(&self, now: Timestamp, retention: Duration) -> bool {
-        self.lag(now) >= WARNING_AGE.min(retention / 2)
+        self.lag(now) >= warning_age(retention)
     }
 
     /// `pg_replication_slots.wal_status`.
@@ -109,7 +174,7 @@ impl Slot {
         // A consumer names its publications only when it connects, so any table of the database may be read.
         let description = format!("replication slot \"{}\"", self.name);
         let scope = jobs::ProtectionScope { database: Oid(self.database), tables: Vec::new(), description };
-        service.protect(&self.protection(), self.confirmed_lsn().last_included(), &scope).await
+        service.protect(&self.protection(), self.read_from(), &scope).await
     }
 
     pub(super) fn lost_error(&self) -> SqlError {
@@ -120,6 +185,10 @@ impl Slot {
             )
             .with_hint("Drop the slot, and copy the tables again.")
     }
+}
+
+pub(super) fn warning_age(retention: Duration) -> Duration {
+    WARNING_AGE.min(retention / 2)
 }
 
 fn span() -> Span {

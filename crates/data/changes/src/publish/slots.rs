@@ -19,8 +19,11 @@ use crate::service::Service;
 
 const NAME_BYTES_MAX: usize = 63;
 
-/// How often `DROP_REPLICATION_SLOT … WAIT` looks at an active slot.
+/// The pause between two looks at an active slot.
 const WAIT_POLL: Duration = Duration::from_millis(100);
+
+/// How often a consumer looks at an active slot again. Releasing one takes a commit, which a client that reconnects can overtake.
+const RELEASE_POLLS: u32 = 10;
 
 /// The temporary slots of a session, which it holds until it ends.
 #[derive(Default)]
@@ -72,9 +75,9 @@ impl SlotSession {
                 plugin: new.plugin.clone(),
                 is_temporary: new.is_temporary,
                 id: now.0,
-                confirmed: Lsn::after(snapshot).0,
-                is_lost: false,
+                position: Lsn::after(snapshot).0,
                 holder: new.is_temporary.then(|| self.holder(now)),
+                ..Slot::default()
             });
             Ok(stored.clone().unwrap_or_default())
         };
@@ -93,14 +96,7 @@ impl SlotSession {
             let slot = stored.take().ok_or_else(|| missing(name))?;
             if Some(slot.id) == own { Ok(()) } else { check_free(&slot, now) }
         };
-        loop {
-            match slot::update(&self.service, name, change).await {
-                Err(error) if wait && error.state() == sqlstate::OBJECT_IN_USE => {
-                    self.service.env.sleep(WAIT_POLL).await
-                }
-                outcome => break outcome?,
-            }
-        }
+        self.update_when_free(name, if wait { u32::MAX } else { RELEASE_POLLS }, change).await?;
         self.temporary.0.lock().remove(name);
         Ok(())
     }
@@ -121,7 +117,23 @@ impl SlotSession {
             slot.holder = Some(self.holder(now));
             if slot.is_lost { Err(slot.lost_error()) } else { Ok(slot.clone()) }
         };
-        Ok(SlotHold::new(&self.service, slot::update(&self.service, name, change).await?))
+        Ok(SlotHold::new(&self.service, self.update_when_free(name, RELEASE_POLLS, change).await?))
+    }
+
+    async fn update_when_free<T>(
+        &self,
+        name: &str,
+        polls: u32,
+        change: impl Fn(&mut Option<Slot>, Timestamp) -> SqlResult<T> + Copy + Sync,
+    ) -> SqlResult<T> {
+        for _ in 0..polls {
+            match slot::update(&self.service, name, change).await {
+                Err(error) if error.state() == sqlstate::OBJECT_IN_USE => {}
+                outcome => return outcome,
+            }
+            self.service.env.sleep(WAIT_POLL).await;
+        }
+        slot::update(&self.service, name, change).await
     }
 
     /// Acquires a slot and starts to decode its changes.

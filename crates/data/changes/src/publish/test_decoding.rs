@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use catalog::quote::quote_ident;
 use catalog::{Catalog, Table};
+use executor::change_notes::LogicalMessage;
 use keyspace::Timestamp;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, EvalContext, Oid, Row, SqlType};
 
-use super::plugin::{Messages, Plugin, PluginOptions, flag, needs_old_row, postgres_micros, xid};
+use super::plugin::{Messages, Origin, Plugin, PluginOptions, commit_time, flag, needs_old_row, xid};
 use crate::stream::{Selection, TextStyle};
 
 struct Database(Oid);
@@ -17,6 +18,10 @@ struct Database(Oid);
 impl Selection for Database {
     fn tables(&self, catalog: &Catalog) -> SqlResult<Vec<Table>> {
         Ok(catalog.relations(self.0).into_iter().filter(|table| table.is_publishable()).cloned().collect())
+    }
+
+    fn notes(&self) -> Option<Oid> {
+        Some(self.0)
     }
 }
 
@@ -64,19 +69,17 @@ impl Plugin for TestDecoding {
         self.with_xid("BEGIN", at).into_bytes()
     }
 
-    fn commit(&self, at: Timestamp) -> Vec<u8> {
+    fn commit(&mut self, at: Timestamp) -> Vec<u8> {
         let mut line = self.with_xid("COMMIT", at);
         if self.includes_timestamp {
-            let ctx = EvalContext { settings: &self.style.settings, ..EvalContext::detached() };
-            let time = Datum::TimestampTz(postgres_micros(at.unix_ms())).describe(SqlType::TIMESTAMPTZ, &ctx);
-            line += &format!(" (at {time})");
+            line += &format!(" (at {})", commit_time(at, &self.style));
         }
         line.into_bytes()
     }
 
     fn row(
         &mut self,
-        catalog: &Catalog,
+        Origin { catalog, .. }: Origin<'_>,
         table: &Table,
         old: Option<&Row>,
         new: Option<&Row>,
@@ -97,7 +100,13 @@ impl Plugin for TestDecoding {
         Ok(vec![format!("table {}: {change}", catalog.qualified_name(table.schema, &table.name)).into_bytes()])
     }
 
-    fn truncate(&mut self, catalog: &Catalog, tables: &[Table]) -> SqlResult<Messages> {
+    fn message(&mut self, _: Origin<'_>, message: &LogicalMessage) -> SqlResult<Messages> {
+        let (flag, prefix, size) = (u8::from(message.is_transactional), &message.prefix, message.content.len());
+        let head = format!("message: transactional: {flag} prefix: {prefix}, sz: {size} content:");
+        Ok(vec![[head.as_bytes(), &message.content[..]].concat()])
+    }
+
+    fn truncate(&mut self, Origin { catalog, .. }: Origin<'_>, tables: &[Table]) -> SqlResult<Messages> {
         let mut tables: Vec<&Table> = tables.iter().collect();
         tables.sort_by_key(|table| table.oid);
         let names: Vec<String> = tables.iter().map(|table| catalog.qualified_name(table.schema, &table.name)).collect();

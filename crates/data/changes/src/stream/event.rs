@@ -2,31 +2,37 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, Table};
+use catalog::{Catalog, IndexDescriptor, Table};
+use executor::change_notes::LogicalMessage;
 use keyspace::Timestamp;
 use sqlstate::SqlResult;
-use types::Row;
+use types::{Oid, Row};
 
 /// Chooses the tables to follow under each version of the catalog.
 pub(crate) trait Selection: Send + Sync {
     /// The tables must store rows. An error ends the stream just before that version.
     fn tables(&self, catalog: &Catalog) -> SqlResult<Vec<Table>>;
 
-    /// True if the changes are applied to tables with the same unique constraints, one row at a time.
-    fn is_applied(&self) -> bool {
+    /// True if the consumer may apply the changes, one row at a time, to a table with this unique or exclusion constraint.
+    fn enforces(&self, _catalog: &Catalog, _table: &Table, _index: &IndexDescriptor) -> bool {
         false
+    }
+
+    /// The database whose change notes are read. Without them a transaction has one change for each key, and no messages.
+    fn notes(&self) -> Option<Oid> {
+        None
     }
 }
 
 pub(crate) struct Event {
     /// The commit timestamp.
     pub at: Timestamp,
-    /// The catalog as the transaction left it.
+    /// The catalog as the transaction left it, or as it found it for a row that only its old columns identify.
     pub catalog: Arc<Catalog>,
     pub change: Change,
 }
 
-/// Within a transaction, truncations come first, then deletes, updates and inserts.
+/// Within a transaction, truncations come first. Rows follow in an order that their constraints allow.
 pub(crate) enum Change {
     Truncate(Vec<Table>),
     /// The rows are in the order of [`catalog::TableDescriptor::row_columns`].
@@ -37,5 +43,13 @@ pub(crate) enum Change {
         /// True for the delete and the insert that replace a colliding update.
         is_split: bool,
     },
+    Message(LogicalMessage),
     Commit,
+}
+
+impl Change {
+    /// True if no other change of the transaction follows. A message that is not transactional is committed alone.
+    pub fn ends_transaction(&self) -> bool {
+        matches!(self, Change::Commit | Change::Message(LogicalMessage { is_transactional: false, .. }))
+    }
 }

@@ -4,16 +4,21 @@
 //! their commit timestamps, which are unique. Reading forbids later commits at or below that timestamp, so it is then
 //! *resolved*. The stream keeps no state but that position, so it can continue on any node.
 //!
-//! A transaction appears as its net effect on each row. `docs/internals/changes.md` describes the design.
+//! A transaction appears as its net effect on each row, which its change notes refine.
+//! `docs/internals/changes.md` describes the design.
 
-mod collisions;
+mod constraints;
 mod event;
+mod graph;
+mod lineage;
+mod order;
 mod rewrite;
 mod round;
 mod schema;
 mod sorter;
 mod source;
 mod style;
+mod transaction;
 
 use std::hash::BuildHasher;
 use std::sync::Arc;
@@ -91,15 +96,15 @@ impl ChangeStream {
         let (service, after) = (&*self.service, self.position);
         let first = match &self.schema {
             Some(schema) => schema.clone(),
-            None => Arc::new(Schema::new(service.catalog_at(after).await?, &*self.selection)?),
+            None => Arc::new(Schema::new(service.catalog_at(after).await?, &self.selection)?),
         };
         let mut at = until.at.min(Timestamp::new(after.unix_ms() + ROUND_MS_MAX, 0)).max(after);
         let mut schemas = vec![first];
         if until.unsettled || until.catalog > after {
-            at = schema::read_versions(service, &*self.selection, self.id, (after, at), &mut schemas).await?;
+            at = schema::read_versions(service, &self.selection, self.id, (after, at), &mut schemas).await?;
         }
         let last = schemas.last().cloned();
-        let round = RoundBuilder::new(service, schemas, self.selection.is_applied()).read(self.id, after, at).await?;
+        let round = RoundBuilder::new(service, schemas, self.selection.notes()).read(self.id, after, at).await?;
         (self.position, self.schema) = (at, last);
         Ok(round)
     }

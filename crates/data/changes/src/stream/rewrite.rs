@@ -1,84 +1,204 @@
 //! The changes of a transaction that rewrote a table.
 //!
-//! A rewrite moves all rows to new storage, where they cannot be told from those that later statements of the transaction
-//! wrote. So the old rows are converted to the new columns and compared with the new ones. Usually nothing differs.
+//! A rewrite moves all rows to new storage, where they cannot be told from those that other statements of the transaction
+//! wrote. So the old rows are matched with the new ones. A pair that differs is an update, and a row without a match is a delete
+//! or an insert. Usually nothing differs.
+//!
+//! If the old rows have the new primary key, they are converted to the new columns. Otherwise a consumer can identify them only
+//! as they were, so updates and deletes keep the old columns.
 
 use bytes::Bytes;
-use catalog::ColumnDescriptor;
-use keyspace::{Key, Timestamp};
+use keyspace::Timestamp;
+use keyspace::encoding::put_bytes;
 use sqlstate::SqlResult;
+use tokio::task::coop::consume_budget;
 use txn::TxnClient;
 use types::{Datum, Row};
 
-use super::sorter::{Record, Sorted, Sorter};
+use super::sorter::{Entry, Record, Sorted, Sorter};
 use super::source::{TableScan, TableSource};
 
-/// The rows that differ, in the new format. `None` if the differences cannot be told by the new primary key.
-pub(super) async fn differences(
-    txn: &TxnClient,
-    old: &TableSource,
-    new: &TableSource,
-    at: Timestamp,
-) -> SqlResult<Option<Sorted>> {
-    let (mut rows, is_keyed) = (Sorter::new(txn.scratch()), new.table.row_id().is_none());
-    let record = |key: Key, value: &Bytes| Record {
-        at: at.0,
-        key: if is_keyed { Bytes::copy_from_slice(&key) } else { value.clone() },
-        ..Record::default()
-    };
-    let mut scan = TableScan::new(old.span(), at.before());
-    while let Some(page) = scan.next_page(txn).await? {
-        for (key, value) in page {
-            let Some((key, value)) = convert(old, new, &old.decode(&key, &value)?)? else { return Ok(None) };
-            rows.push(Record { old: Some(value.clone()), ..record(key, &value) })?;
-        }
-    }
-    let mut scan = TableScan::new(new.span(), at);
-    while let Some(page) = scan.next_page(txn).await? {
-        for (key, value) in page {
-            rows.push(Record { new: Some(value.clone()), ..record(key, &value) })?;
-        }
-    }
-    pair_up(rows.finish()?, is_keyed, Sorter::new(txn.scratch())).await
+pub(super) struct Rewrite<'a> {
+    pub txn: &'a TxnClient,
+    pub old: &'a TableSource,
+    pub new: &'a TableSource,
+    pub at: Timestamp,
+    /// The consumer understands an update that changes the primary key.
+    pub follows_keys: bool,
 }
 
-/// Joins the records with equal keys. Without a primary key the whole row is the key, and may repeat.
-async fn pair_up(mut rows: Sorted, is_keyed: bool, mut differences: Sorter) -> SqlResult<Option<Sorted>> {
-    while let Some(mut change) = rows.pop()? {
-        let (mut olds, mut news) = (u64::from(change.old.is_some()), u64::from(change.new.is_some()));
-        while let Some(same) = rows.pop_if(|next| next.key == change.key)? {
-            (olds, news) = (olds + u64::from(same.old.is_some()), news + u64::from(same.new.is_some()));
-            (change.old, change.new) = (change.old.or(same.old), change.new.or(same.new));
+/// A column that both versions have, as its positions in an old and in a new row.
+type Column = [usize; 2];
+
+/// The old and the new rows that have no match yet, each as the `new` entry of a record, and the changes found so far.
+struct Matching {
+    rows: [Sorter; 2],
+    changes: Sorter,
+    /// Two old rows had the same key in the last join.
+    has_duplicates: bool,
+}
+
+const OLD: usize = 0;
+const NEW: usize = 1;
+
+impl Rewrite<'_> {
+    pub async fn differences(&self) -> SqlResult<Sorted> {
+        let Matching { rows, mut changes, .. } = match self.match_by_new_key().await? {
+            Some(matching) => matching,
+            None => self.match_by_old_columns().await?,
+        };
+        for (side, rows) in rows.into_iter().enumerate() {
+            let mut rows = rows.finish()?;
+            while let Some(Record { new: row, .. }) = rows.pop()? {
+                changes.push(if side == OLD { Record::row(row, None) } else { Record::row(None, row) })?;
+                consume_budget().await;
+            }
         }
-        tokio::task::coop::consume_budget().await;
-        if olds == news && change.old == change.new {
-            continue;
-        }
-        if !is_keyed || olds > 1 {
+        changes.finish()
+    }
+
+    /// `None` if the new primary key does not identify the old rows.
+    async fn match_by_new_key(&self) -> SqlResult<Option<Matching>> {
+        if self.new.table.row_id().is_some() {
             return Ok(None);
         }
-        differences.push(change)?;
+        let (columns, mut has_keys) = (self.common_columns(), true);
+        let (primary, width) = (self.new.format()?.primary(), self.new.table.row_columns().count());
+        let convert = |entry: Entry| {
+            let (old, mut row) = (self.old.decode(&entry.key, &entry.value)?, vec![Datum::Null; width]);
+            columns.iter().for_each(|it| row[it[NEW]] = self.convert(OLD, *it, &old).unwrap_or_default());
+            has_keys &= !primary.has_distinct_null(&row);
+            if has_keys { self.new.encode(&row) } else { Ok(Entry::default()) }
+        };
+        let olds = self.scan(OLD, convert).await?;
+        if !has_keys {
+            return Ok(None);
+        }
+        let keep = |_: &Entry, new: Entry| Ok(new);
+        let matching = self.join(self.begin(olds).await?, |_, entry| Ok(entry.key.clone()), keep).await?;
+        if matching.has_duplicates || !self.follows_keys {
+            return Ok(Some(matching).filter(|matching| !matching.has_duplicates));
+        }
+        self.join(matching, |_, entry| Ok(entry.value.clone()), keep).await.map(Some)
     }
-    differences.finish().map(Some)
-}
 
-/// The key and the value that an old row has if its values only change their types. `None` if it lacks a part of the key.
-fn convert(old: &TableSource, new: &TableSource, row: &Row) -> SqlResult<Option<(Key, Bytes)>> {
-    let value = |column: &ColumnDescriptor| {
-        let (was, value) = old.table.row_columns().zip(row).find(|(was, _)| was.id == column.id && !was.hidden)?;
-        if was.ty == column.ty || value.is_null() {
+    /// Matches equal rows, and the others by the old primary key. Without one they are matched in storage order, which a
+    /// rewrite keeps.
+    async fn match_by_old_columns(&self) -> SqlResult<Matching> {
+        let mut columns = self.common_columns();
+        let drop_unconvertible = |entry: Entry| {
+            let row = self.old.decode(&entry.key, &entry.value)?;
+            columns.retain(|column| self.convert(OLD, *column, &row).is_some());
+            Ok(entry)
+        };
+        let olds = self.scan(OLD, drop_unconvertible).await?;
+        let (matching, format) = (self.begin(olds).await?, self.old.format()?);
+        let key: Option<Vec<Column>> = self.old.table.primary().and_then(|index| {
+            let find = |id| columns.iter().copied().find(|it| Some(it[OLD]) == format.position(id));
+            index.columns.iter().map(|part| find(part.column)).collect()
+        });
+        let key = key.unwrap_or_default();
+        let matching =
+            self.join(matching, |side, entry| self.values(side, entry, &columns), |old, _| Ok(old.clone())).await?;
+        let update = |old: &Entry, new: Entry| {
+            let (mut row, new) = (self.old.decode(&old.key, &old.value)?, self.new.decode(&new.key, &new.value)?);
+            for column in &columns {
+                if let Some(value) = self.convert(NEW, *column, &new) {
+                    row[column[OLD]] = value;
+                }
+            }
+            self.old.encode(&row)
+        };
+        self.join(matching, |side, entry| self.values(side, entry, &key), update).await
+    }
+
+    async fn begin(&self, olds: Sorter) -> SqlResult<Matching> {
+        Ok(Matching { rows: [olds, self.scan(NEW, Ok).await?], changes: self.sorter(), has_duplicates: false })
+    }
+
+    /// Pairs old and new rows with equal keys, one to one. `update` returns what the old row of a pair has become.
+    async fn join(
+        &self,
+        Matching { rows: [olds, news], changes, .. }: Matching,
+        key: impl Fn(usize, &Entry) -> SqlResult<Bytes> + Send + Sync,
+        update: impl Fn(&Entry, Entry) -> SqlResult<Entry> + Send,
+    ) -> SqlResult<Matching> {
+        let mut olds = self.sort(olds, |entry| key(OLD, entry)).await?;
+        let mut news = self.sort(news, |entry| key(NEW, entry)).await?;
+        let mut rest = Matching { rows: [self.sorter(), self.sorter()], changes, has_duplicates: false };
+        loop {
+            consume_budget().await;
+            if let Some(new) = news.pop_if(|new| olds.peek().is_none_or(|old| new.key < old.key))? {
+                rest.rows[NEW].push(new)?;
+                continue;
+            }
+            let Some(old) = olds.pop()? else { return Ok(rest) };
+            rest.has_duplicates |= olds.peek().is_some_and(|next| next.key == old.key);
+            let Some(new) = news.pop_if(|new| new.key == old.key)? else {
+                rest.rows[OLD].push(old)?;
+                continue;
+            };
+            let old = old.new.unwrap_or_default();
+            let new = update(&old, new.new.unwrap_or_default())?;
+            if old != new {
+                rest.changes.push(Record::row(Some(old), Some(new)))?;
+            }
+        }
+    }
+
+    async fn sort(&self, rows: Sorter, key: impl Fn(&Entry) -> SqlResult<Bytes> + Send) -> SqlResult<Sorted> {
+        let (mut rows, mut sorted) = (rows.finish()?, self.sorter());
+        while let Some(entry) = rows.pop()?.and_then(|record| record.new) {
+            sorted.push(Record { key: key(&entry)?, new: Some(entry), ..Record::default() })?;
+            consume_budget().await;
+        }
+        sorted.finish()
+    }
+
+    async fn scan(&self, side: usize, mut map: impl FnMut(Entry) -> SqlResult<Entry> + Send) -> SqlResult<Sorter> {
+        let mut scan = TableScan::new(self.source(side).span(), [self.at.before(), self.at][side]);
+        let mut rows = self.sorter();
+        while let Some(page) = scan.next_page(self.txn).await? {
+            for (key, value) in page {
+                rows.push(Record { new: Some(map(Entry::new(&key, value))?), ..Record::default() })?;
+            }
+        }
+        Ok(rows)
+    }
+
+    fn common_columns(&self) -> Vec<Column> {
+        let find = |id| self.new.table.visible_columns().position(|column| column.id == id);
+        self.old.table.visible_columns().enumerate().filter_map(|(old, it)| Some([old, find(it.id)?])).collect()
+    }
+
+    /// The value in a row of one side, in the type that the other side has. `None` if its text is not valid there.
+    fn convert(&self, side: usize, column: Column, row: &Row) -> Option<Datum> {
+        let (value, other) = (&row[column[side]], 1 - side);
+        let type_of = |side: usize| self.source(side).table.row_columns().nth(column[side]).map(|it| it.ty);
+        if type_of(side) == type_of(other) || value.is_null() {
             return Some(value.clone());
         }
-        let text = old.with_context(|ctx| value.text_form(was.ty, ctx)).ok()?;
-        new.with_context(|ctx| Datum::parse(&text, column.ty, ctx)).ok()
-    };
-    let converted: Row = new.table.row_columns().map(|column| value(column).unwrap_or_default()).collect();
-    let primary = new.format()?.primary();
-    if new.table.row_id().is_some() {
-        return Ok(Some((Key::MIN, primary.value_of(&converted))));
+        let (text, ty) = (self.source(side).text_of(column[side], value)?, type_of(other)?);
+        self.source(other).with_context(|ctx| Datum::parse(&text, ty, ctx)).ok()
     }
-    if primary.has_distinct_null(&converted) {
-        return Ok(None);
+
+    /// Some values of a row, in a form that is the same for both sides.
+    fn values(&self, side: usize, entry: &Entry, columns: &[Column]) -> SqlResult<Bytes> {
+        let (row, mut bytes) = (self.source(side).decode(&entry.key, &entry.value)?, Vec::new());
+        for column in columns {
+            let value = if side == OLD { self.convert(OLD, *column, &row) } else { Some(row[column[NEW]].clone()) };
+            let text = value.and_then(|value| self.new.text_of(column[NEW], &value));
+            bytes.push(u8::from(text.is_some()));
+            put_bytes(&mut bytes, text.unwrap_or_default().as_bytes());
+        }
+        Ok(bytes.into())
     }
-    Ok(Some((primary.key_of(&converted)?, primary.value_of(&converted))))
+
+    fn source(&self, side: usize) -> &TableSource {
+        [self.old, self.new][side]
+    }
+
+    fn sorter(&self) -> Sorter {
+        Sorter::new(self.txn.scratch())
+    }
 }

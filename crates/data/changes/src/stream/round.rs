@@ -4,16 +4,19 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use executor::change_notes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Span, TableId, Timestamp};
-use sqlstate::{SqlError, SqlResult};
-use txn::{ChangesRequest, KeyChange};
+use sqlstate::SqlResult;
+use txn::{ChangesRequest, KeyChange, Scratch};
+use types::Oid;
 
-use super::collisions::Collisions;
-use super::schema::{Schema, version_at};
-use super::sorter::{Record, Sorted, Sorter, Step};
+use super::rewrite::Rewrite;
+use super::schema::{Schema, Versions};
+use super::sorter::{Entry, Kind, Record, Sorted, Sorter};
 use super::source::{TableScan, TableSource};
-use super::{Change, Event, rewrite};
+use super::transaction::Transaction;
+use super::{Change, Event};
 use crate::service::Service;
 
 /// The most ranges that are read at the same time.
@@ -24,13 +27,14 @@ pub(super) struct RoundBuilder<'s> {
     /// The version at the start of the interval, and those within it.
     schemas: Vec<Arc<Schema>>,
     sorter: Sorter,
-    collisions: Option<Collisions>,
+    /// The change notes that are read.
+    notes: Option<Span>,
 }
 
 impl<'s> RoundBuilder<'s> {
-    pub fn new(service: &'s Service, schemas: Vec<Arc<Schema>>, avoids_collisions: bool) -> RoundBuilder<'s> {
-        let (sorter, collisions) = (Sorter::new(service.txn.scratch()), avoids_collisions.then(Collisions::default));
-        RoundBuilder { service, schemas, sorter, collisions }
+    pub fn new(service: &'s Service, schemas: Vec<Arc<Schema>>, notes: Option<Oid>) -> RoundBuilder<'s> {
+        let (sorter, notes) = (Sorter::new(service.txn.scratch()), notes.map(change_notes::span_of));
+        RoundBuilder { service, schemas, sorter, notes }
     }
 
     pub async fn read(mut self, stream: u64, after: Timestamp, at: Timestamp) -> SqlResult<Round> {
@@ -38,7 +42,7 @@ impl<'s> RoundBuilder<'s> {
         let sources = schemas.iter().flat_map(|schema| &schema.sources);
         let spans: BTreeMap<TableId, Span> = sources.map(|(storage, source)| (*storage, source.span())).collect();
         let txn = &self.service.txn;
-        let groups = txn.by_range(&spans.into_values().collect::<Vec<Span>>()).await?;
+        let groups = txn.by_range(&spans.into_values().chain(self.notes.clone()).collect::<Vec<Span>>()).await?;
         let request = |spans| ChangesRequest { spans, after, at, first_key_at: at, stream };
         let mut requests: VecDeque<ChangesRequest> = groups.into_iter().map(request).collect();
         let mut pages = FuturesUnordered::new();
@@ -49,86 +53,70 @@ impl<'s> RoundBuilder<'s> {
                 pages.push(txn.changes(request));
             }
             let Some(page) = pages.next().await.transpose()? else { break };
-            page.changes.into_iter().try_for_each(|change| self.add_write(&schemas, change))?;
+            page.changes.into_iter().try_for_each(|change| self.add_write(change))?;
             page.resume.into_iter().for_each(|resume| requests.push_front(resume));
         }
         for (before, schema) in schemas.iter().zip(&schemas[1..]) {
-            for source in schema.sources.values().filter(|source| has_new_storage(before, source)) {
+            for source in schema.sources.values().filter(|source| !before.has_storage(source)) {
                 self.add_new_storage(before, source, schema.since()).await?;
             }
         }
-        let collisions = self.collisions.unwrap_or_default();
-        Ok(Round { schemas, records: self.sorter.finish()?, collisions, open: None, resolved: at })
+        Ok(Round { schemas, scratch: txn.scratch(), records: self.sorter.finish()?, open: None, resolved: at })
     }
 
     /// Rows in new storage may have been written ahead of their transaction, so up to its commit they are not taken from here.
-    fn add_write(&mut self, schemas: &[Arc<Schema>], change: KeyChange) -> SqlResult<()> {
-        let version = version_at(schemas, change.at);
-        let Some(source) = schemas[version].source_of(&change.key) else { return Ok(()) };
-        if version > 0 && schemas[version].since() == change.at && has_new_storage(&schemas[version - 1], source) {
+    fn add_write(&mut self, KeyChange { key, at, old, new }: KeyChange) -> SqlResult<()> {
+        let is_note = new.is_some() && self.notes.as_ref().is_some_and(|notes| notes.contains(&key));
+        if !is_note && !Versions::around(&self.schemas, at).keeps_storage(&key) {
             return Ok(());
         }
-        let KeyChange { key, at, old, new } = change;
-        self.add(source, Record { at: at.0, step: 0, key: Bytes::copy_from_slice(&key), old, new })
+        let key = Bytes::copy_from_slice(&key);
+        let [old, new] = [old, new].map(|value| value.map(|value| Entry { key: key.clone(), value }));
+        self.add(at, Record { key, old, new, ..Record::of(if is_note { Kind::Note } else { Kind::Row }) })
     }
 
     /// Adds the effect of the transaction that created, truncated or rewrote a table.
-    async fn add_new_storage(&mut self, before: &Schema, source: &TableSource, at: Timestamp) -> SqlResult<()> {
+    async fn add_new_storage(&mut self, before: &Schema, new: &TableSource, at: Timestamp) -> SqlResult<()> {
         let txn = &self.service.txn;
         let old =
-            before.catalog.table(source.table.oid).and_then(|table| TableSource::new(table.clone(), &before.catalog));
-        if let Some(old) = old {
-            if old.table.truncations == source.table.truncations
-                && let Some(mut differences) = rewrite::differences(txn, &old, source, at).await?
-            {
-                while let Some(record) = differences.pop()? {
-                    self.add(source, record)?;
-                    tokio::task::coop::consume_budget().await;
+            before.catalog.table(new.table.oid).and_then(|table| TableSource::new(table.clone(), &before.catalog));
+        if let Some(old) = old.as_ref().filter(|old| old.table.truncations == new.table.truncations) {
+            let rewrite = Rewrite { txn, old, new, at, follows_keys: self.notes.is_some() };
+            let (mut differences, versions) = (rewrite.differences().await?, Versions::around(&self.schemas, at));
+            while let Some(record) = differences.pop()? {
+                // The table may not have been followed under its old columns.
+                if versions.find(&record.key).is_ok() {
+                    self.add(at, record)?;
                 }
-                return Ok(());
+                tokio::task::coop::consume_budget().await;
             }
-            let key = Bytes::copy_from_slice(&source.span().start);
-            self.sorter.push(Record { at: at.0, step: Step::Truncate.into(), key, old: None, new: None })?;
+            return Ok(());
         }
-        let mut scan = TableScan::new(source.span(), at);
+        if old.is_some() {
+            self.add(at, Record { key: Bytes::copy_from_slice(&new.span().start), ..Record::of(Kind::Truncate) })?;
+        }
+        let mut scan = TableScan::new(new.span(), at);
         while let Some(page) = scan.next_page(txn).await? {
             for (key, value) in page {
-                let key = Bytes::copy_from_slice(&key);
-                self.add(source, Record { at: at.0, step: 0, key, old: None, new: Some(value) })?;
+                self.add(at, Record::row(None, Some(Entry::new(&key, value))))?;
             }
         }
         Ok(())
     }
 
-    /// Adds the change of a row, and chooses its step.
-    fn add(&mut self, source: &TableSource, record: Record) -> SqlResult<()> {
-        let step = match (&record.old, &record.new, &mut self.collisions) {
-            (None, ..) => Step::Insert,
-            (_, None, _) => Step::Delete,
-            (Some(old), Some(new), Some(collisions)) if Collisions::are_possible_in(source) => {
-                let (old, new) = (source.decode(&record.key, old)?, source.decode(&record.key, new)?);
-                if collisions.note(source, Timestamp(record.at), &old, &new)? { Step::Leave } else { Step::Update }
-            }
-            _ => Step::Update,
-        };
-        if step == Step::Leave {
-            self.sorter.push(Record { step: Step::Arrive.into(), ..record.clone() })?;
-        }
-        self.sorter.push(Record { step: step.into(), ..record })
+    /// The notes of a transaction come before its rows.
+    fn add(&mut self, at: Timestamp, record: Record) -> SqlResult<()> {
+        self.sorter.push(Record { at: at.0, rank: u64::from(record.kind() != Kind::Note), ..record })
     }
-}
-
-fn has_new_storage(before: &Schema, source: &TableSource) -> bool {
-    before.catalog.table(source.table.oid).is_none_or(|table| table.storage() != Some(source.storage))
 }
 
 /// The events of the transactions up to a resolved timestamp.
 pub(crate) struct Round {
     schemas: Vec<Arc<Schema>>,
+    scratch: Option<Arc<dyn Scratch>>,
     records: Sorted,
-    collisions: Collisions,
     /// The transaction whose commit event is still to come.
-    open: Option<Timestamp>,
+    open: Option<Transaction>,
     resolved: Timestamp,
 }
 
@@ -139,48 +127,23 @@ impl Round {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.records.is_empty()
+        self.open.is_none() && self.records.peek().is_none()
+    }
+
+    /// An upper bound of the events that the current transaction has before its commit.
+    pub fn transaction_size(&self) -> u64 {
+        self.open.as_ref().map_or(0, |open| open.size)
     }
 
     pub async fn next(&mut self) -> SqlResult<Option<Event>> {
         tokio::task::coop::consume_budget().await;
-        loop {
-            let open = self.open;
-            let record = self.records.pop_if(|record| open.is_none_or(|open| open.0 == record.at))?;
-            self.open = record.as_ref().map(|record| Timestamp(record.at));
-            let Some(at) = open.or(self.open) else { return Ok(None) };
-            let schema = self.schemas[version_at(&self.schemas, at)].clone();
-            let change = match record {
-                Some(record) => self.change_of(&schema, &record)?,
-                None => Some(Change::Commit),
-            };
-            if let Some(change) = change {
-                return Ok(Some(Event { at, catalog: schema.catalog.clone(), change }));
-            }
+        let next = self.records.peek().map(|record| Timestamp(record.at));
+        if let Some(at) = next.filter(|_| self.open.is_none()) {
+            let versions = Versions::around(&self.schemas, at);
+            self.open = Some(Transaction::read(&mut self.records, at, versions, self.scratch.clone()).await?);
         }
-    }
-
-    fn change_of(&mut self, schema: &Schema, record: &Record) -> SqlResult<Option<Change>> {
-        let unknown = || SqlError::new(sqlstate::INTERNAL_ERROR, "a change belongs to no followed table");
-        let source = schema.source_of(&record.key).ok_or_else(unknown)?;
-        if record.step() == Step::Truncate {
-            let mut tables = vec![source.table.clone()];
-            while let Some(next) = self.records.pop_if(|next| (next.at, next.step) == (record.at, record.step))? {
-                tables.push(schema.source_of(&next.key).ok_or_else(unknown)?.table.clone());
-            }
-            return Ok(Some(Change::Truncate(tables)));
-        }
-        let decode = |value: &Option<Bytes>| value.as_ref().map(|value| source.decode(&record.key, value)).transpose();
-        let (mut old, mut new) = (decode(&record.old)?, decode(&record.new)?);
-        if let (Step::Leave | Step::Arrive, Some(before), Some(after)) = (record.step(), &old, &new) {
-            match (record.step(), self.collisions.collides(source, Timestamp(record.at), before, after)?) {
-                (Step::Leave, true) => new = None,
-                (Step::Leave, false) => {}
-                (_, true) => old = None,
-                (_, false) => return Ok(None),
-            }
-        }
-        let is_split = matches!(record.step(), Step::Leave | Step::Arrive) && (old.is_none() || new.is_none());
-        Ok(Some(Change::Row { table: source.table.clone(), old, new, is_split }))
+        let Some(event) = self.open.as_mut().map(Transaction::pop).transpose()? else { return Ok(None) };
+        self.open.take_if(|_| matches!(event.change, Change::Commit));
+        Ok(Some(event))
     }
 }

@@ -1,7 +1,7 @@
 //! The versions of the catalog that a stream passes through.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, Descriptor};
 use catalog_store::rows::{descriptor_span, parse_descriptor_key};
@@ -9,8 +9,11 @@ use keyspace::encoding::take_uint;
 use keyspace::{TableId, Timestamp};
 use sqlstate::{SqlError, SqlResult};
 use txn::{ChangesRequest, KeyChange};
+use types::Oid;
 
 use super::Selection;
+use super::constraints::{Constraints, partition_root};
+use super::graph::cut_cycles;
 use super::source::TableSource;
 use crate::service::Service;
 
@@ -21,17 +24,62 @@ const VERSIONS_MAX: usize = 256;
 pub(super) struct Schema {
     pub catalog: Arc<Catalog>,
     pub sources: BTreeMap<TableId, TableSource>,
+    selection: Arc<dyn Selection>,
+    /// These are built on first use, because most versions see few changes.
+    constraints: BTreeMap<TableId, OnceLock<Constraints>>,
+    depths: OnceLock<BTreeMap<Oid, u64>>,
+}
+
+/// The versions before and after a transaction. They are the same unless it has changed the catalog.
+pub(super) struct Versions {
+    before: Arc<Schema>,
+    pub after: Arc<Schema>,
 }
 
 impl Schema {
-    pub fn new(catalog: Arc<Catalog>, selection: &dyn Selection) -> SqlResult<Schema> {
+    pub fn new(catalog: Arc<Catalog>, selection: &Arc<dyn Selection>) -> SqlResult<Schema> {
         let sources = selection.tables(&catalog)?.into_iter().filter_map(|table| TableSource::new(table, &catalog));
-        Ok(Schema { sources: sources.map(|source| (source.storage, source)).collect(), catalog })
+        let sources: BTreeMap<TableId, TableSource> = sources.map(|source| (source.storage, source)).collect();
+        let constraints = sources.keys().map(|storage| (*storage, OnceLock::new())).collect();
+        Ok(Schema { catalog, sources, selection: selection.clone(), constraints, depths: OnceLock::new() })
+    }
+
+    pub fn constraints(&self, source: &TableSource) -> &Constraints {
+        self.constraints[&source.storage]
+            .get_or_init(|| Constraints::new(&self.catalog, &source.table, &*self.selection))
+    }
+
+    /// A number that is above those of the tables that a table references, except in a cycle of foreign keys.
+    pub fn depth(&self, table: Oid) -> u64 {
+        let depths = self.depths.get_or_init(|| self.depths_of_roots());
+        depths.get(&partition_root(&self.catalog, table)).copied().unwrap_or_default()
+    }
+
+    fn depths_of_roots(&self) -> BTreeMap<Oid, u64> {
+        let root = |table| partition_root(&self.catalog, table);
+        let mut targets: BTreeMap<Oid, Vec<Oid>> = BTreeMap::new();
+        for table in self.sources.values().map(|source| &source.table) {
+            let others = table.foreign_keys.iter().map(|key| root(key.target)).filter(|it| *it != root(table.oid));
+            targets.entry(root(table.oid)).or_default().extend(others);
+        }
+        let roots: Vec<Oid> = targets.keys().copied().collect();
+        let positions = |tables: &Vec<Oid>| tables.iter().filter_map(|it| roots.binary_search(it).ok()).collect();
+        let parents: Vec<Vec<usize>> = targets.values().map(positions).collect();
+        let mut depths = vec![0_u64; roots.len()];
+        for table in cut_cycles(&parents, &mut vec![false; roots.len()]) {
+            depths[table] = parents[table].iter().map(|parent| depths[*parent] + 1).max().unwrap_or_default();
+        }
+        roots.into_iter().zip(depths).collect()
     }
 
     /// The commit timestamp of the change that made this version.
     pub fn since(&self) -> Timestamp {
         self.catalog.base()
+    }
+
+    /// True if the table of a later version has the same storage in this one.
+    pub fn has_storage(&self, source: &TableSource) -> bool {
+        self.catalog.table(source.table.oid).is_some_and(|table| table.storage() == Some(source.storage))
     }
 
     /// The followed table that has the key.
@@ -40,16 +88,30 @@ impl Schema {
     }
 }
 
-/// The version in force at `at`. The first of `schemas` must not be later.
-pub(super) fn version_at(schemas: &[Arc<Schema>], at: Timestamp) -> usize {
-    schemas.partition_point(|schema| schema.since() <= at).saturating_sub(1)
+impl Versions {
+    /// The first of `schemas` must be earlier than the commit timestamp `at`.
+    pub fn around(schemas: &[Arc<Schema>], at: Timestamp) -> Versions {
+        let version_at = |at| schemas[schemas.partition_point(|schema| schema.since() <= at).saturating_sub(1)].clone();
+        Versions { before: version_at(at.before()), after: version_at(at) }
+    }
+
+    /// The followed table that has the key, and the newest version under which it does.
+    pub fn find(&self, key: &[u8]) -> SqlResult<(&Schema, &TableSource)> {
+        let found = [&*self.after, &*self.before].into_iter().find_map(|it| Some((it, it.source_of(key)?)));
+        found.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a change belongs to no followed table"))
+    }
+
+    /// True if the key belongs to a followed table that the transaction has not created, truncated or rewritten.
+    pub fn keeps_storage(&self, key: &[u8]) -> bool {
+        self.after.source_of(key).is_some_and(|source| self.before.has_storage(source))
+    }
 }
 
 /// Appends the versions in `(after, at]` to `schemas`, which ends with the one at `after`. Returns the timestamp up to which
 /// they are complete.
 pub(super) async fn read_versions(
     service: &Service,
-    selection: &dyn Selection,
+    selection: &Arc<dyn Selection>,
     stream: u64,
     (after, at): (Timestamp, Timestamp),
     schemas: &mut Vec<Arc<Schema>>,

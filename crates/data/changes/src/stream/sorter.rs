@@ -19,27 +19,42 @@ const BLOCK_BYTES: usize = 16 << 10;
 pub(super) struct Record {
     #[prost(fixed64, tag = "1")]
     pub at: u64,
-    #[prost(enumeration = "Step", tag = "2")]
-    pub step: i32,
-    #[prost(bytes = "bytes", tag = "3")]
+    #[prost(bytes = "bytes", tag = "2")]
+    pub group: Bytes,
+    #[prost(uint64, tag = "3")]
+    pub rank: u64,
+    #[prost(bytes = "bytes", tag = "4")]
     pub key: Bytes,
-    #[prost(bytes = "bytes", optional, tag = "4")]
-    pub old: Option<Bytes>,
-    #[prost(bytes = "bytes", optional, tag = "5")]
-    pub new: Option<Bytes>,
+    #[prost(enumeration = "Kind", tag = "5")]
+    pub kind: i32,
+    #[prost(message, optional, tag = "6")]
+    pub old: Option<Entry>,
+    #[prost(message, optional, tag = "7")]
+    pub new: Option<Entry>,
 }
 
-/// The order within a transaction. Unique keys are freed before other rows take them.
+/// A row as its primary index stores it.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
+pub(super) struct Entry {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub value: Bytes,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
-pub(super) enum Step {
+pub(super) enum Kind {
+    Row = 0,
+    /// The delete or the insert of a split update.
+    Half = 1,
+    /// The new row was inserted and deleted again.
+    Transient = 2,
     /// The record's key is the start of the table.
-    Truncate = 0,
-    Delete = 1,
-    Update = 2,
-    /// An update that changes a unique key. If it collides with another, it is a delete here and an insert later.
-    Leave = 3,
-    Arrive = 4,
-    Insert = 5,
+    Truncate = 3,
+    /// The new value is a change note.
+    Note = 4,
+    /// The new value is a logical message.
+    Message = 5,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -48,9 +63,30 @@ struct Block {
     records: Vec<Record>,
 }
 
+impl Entry {
+    pub fn new(key: &[u8], value: Bytes) -> Entry {
+        Entry { key: Bytes::copy_from_slice(key), value }
+    }
+}
+
 impl Record {
+    pub fn of(kind: Kind) -> Record {
+        Record { kind: kind.into(), ..Record::default() }
+    }
+
+    pub fn row(old: Option<Entry>, new: Option<Entry>) -> Record {
+        let key = old.as_ref().or(new.as_ref()).map(|entry| entry.key.clone()).unwrap_or_default();
+        Record { key, old, new, ..Record::of(Kind::Row) }
+    }
+
+    /// The key of the old row, or else of the new one.
+    pub fn row_key(&self) -> &[u8] {
+        self.old.as_ref().or(self.new.as_ref()).map_or(&[][..], |entry| &entry.key[..])
+    }
+
     fn bytes(&self) -> usize {
-        size_of::<Record>() + self.key.len() + self.old.iter().chain(&self.new).map(Bytes::len).sum::<usize>()
+        let entries = self.old.iter().chain(&self.new).map(|entry| entry.key.len() + entry.value.len());
+        size_of::<Record>() + self.group.len() + self.key.len() + entries.sum::<usize>()
     }
 }
 
@@ -69,14 +105,28 @@ pub(super) struct Sorter {
     pending: Vec<Record>,
     pending_bytes: usize,
     run_bytes: usize,
+    count: u64,
 }
 
 impl Sorter {
     pub fn new(scratch: Option<Arc<dyn Scratch>>) -> Sorter {
-        Sorter { scratch, file: None, runs: Vec::new(), pending: Vec::new(), pending_bytes: 0, run_bytes: RUN_BYTES }
+        Sorter {
+            scratch,
+            file: None,
+            runs: Vec::new(),
+            pending: Vec::new(),
+            pending_bytes: 0,
+            run_bytes: RUN_BYTES,
+            count: 0,
+        }
+    }
+
+    pub fn count(&self) -> u64 {
+        self.count
     }
 
     pub fn push(&mut self, record: Record) -> SqlResult<()> {
+        self.count += 1;
         self.pending_bytes += record.bytes();
         self.pending.push(record);
         if self.pending_bytes >= self.run_bytes { self.spill().map_err(file_error) } else { Ok(()) }
@@ -123,8 +173,8 @@ pub(super) struct Sorted {
 }
 
 impl Sorted {
-    pub fn is_empty(&self) -> bool {
-        self.heads.is_empty()
+    pub fn peek(&self) -> Option<&Record> {
+        self.heads.peek().map(|Reverse((record, _))| record)
     }
 
     pub fn pop(&mut self) -> SqlResult<Option<Record>> {
@@ -133,7 +183,7 @@ impl Sorted {
     }
 
     pub fn pop_if(&mut self, is_wanted: impl FnOnce(&Record) -> bool) -> SqlResult<Option<Record>> {
-        if self.heads.peek().is_some_and(|Reverse((record, _))| is_wanted(record)) { self.pop() } else { Ok(None) }
+        if self.peek().is_some_and(is_wanted) { self.pop() } else { Ok(None) }
     }
 
     fn advance(&mut self, position: usize) -> SqlResult<()> {
@@ -163,7 +213,7 @@ mod tests {
     fn spilled_runs_are_merged_in_order() {
         let scratch = Arc::new(MemoryScratch::default());
         let mut sorter = Sorter { run_bytes: 3 * BLOCK_BYTES, ..Sorter::new(Some(scratch.clone())) };
-        let record = |n: u64| Record { at: n * 7919 % 1000, new: (n > 9).then(Bytes::new), ..Record::default() };
+        let record = |n: u64| Record { at: n * 7919 % 1000, new: (n > 9).then(Entry::default), ..Record::default() };
         let mut records: Vec<Record> = (0..2000).map(record).collect();
         records.iter().for_each(|record| sorter.push(record.clone()).unwrap());
         let mut sorted = sorter.finish().unwrap();

@@ -7,8 +7,9 @@ use executor::TableFormat;
 use keyspace::{IndexId, Key, Span, TableId, Timestamp, index_span};
 use sqlstate::{SqlError, SqlResult};
 use txn::{ExportRequest, TxnClient};
-use types::{EvalContext, Row};
+use types::{Datum, EvalContext, Row};
 
+use super::sorter::{Entry, Record};
 use super::style::TextStyle;
 
 pub(crate) struct TableSource {
@@ -44,6 +45,23 @@ impl TableSource {
             SqlError::new(sqlstate::DATA_CORRUPTED, format!("the row at {} cannot be read", Key::from(key)))
         })?;
         Ok(row)
+    }
+
+    pub(super) fn encode(&self, row: &Row) -> SqlResult<Entry> {
+        let primary = self.format()?.primary();
+        Ok(Entry::new(&primary.key_of(row)?, primary.value_of(row)))
+    }
+
+    /// The old and the new row.
+    pub(super) fn rows_of(&self, record: &Record) -> SqlResult<[Option<Row>; 2]> {
+        let decode = |entry: &Option<Entry>| entry.as_ref().map(|it| self.decode(&it.key, &it.value)).transpose();
+        Ok([decode(&record.old)?, decode(&record.new)?])
+    }
+
+    /// The text of a value of the column at `position`. `None` for NULL.
+    pub(super) fn text_of(&self, position: usize, value: &Datum) -> Option<String> {
+        let column = self.table.row_columns().nth(position).filter(|_| !value.is_null())?;
+        self.with_context(|ctx| value.text_form(column.ty, ctx)).ok()
     }
 
     /// Runs `work` under the default settings and this version's types.

@@ -1,0 +1,199 @@
+//! Turns the records of one transaction into its events.
+//!
+//! ```text
+//! notes and net effects ─► lineage ─► sorted by table ─► order ─► events
+//! ```
+//!
+//! The lineage is needed only if there are notes, and the order only if the tables have constraints. Each step passes its
+//! records through a [`Sorter`], so a transaction need not fit into memory.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use executor::change_notes::{Kind as NoteKind, LogicalMessage, Note};
+use keyspace::Timestamp;
+use prost::Message;
+use sqlstate::{SqlError, SqlResult};
+use tokio::task::coop::consume_budget;
+use txn::Scratch;
+
+use super::constraints::Effects;
+use super::lineage::Lineage;
+use super::order::{GRAPH_SIZE_MAX, Order, Placement, Shape};
+use super::schema::Versions;
+use super::sorter::{Entry, Kind, Record, Sorted, Sorter};
+use super::{Change, Event};
+
+/// The events of a transaction that have not been returned yet.
+pub(super) struct Transaction {
+    at: Timestamp,
+    versions: Versions,
+    records: Sorted,
+    /// An upper bound of the number of its events, without the commit.
+    pub size: u64,
+}
+
+struct Builder<'v> {
+    versions: &'v Versions,
+    scratch: Option<Arc<dyn Scratch>>,
+    by_table: Sorter,
+    has_constraints: bool,
+    /// Several changes may concern one primary key.
+    reuses_keys: bool,
+}
+
+impl Transaction {
+    /// Takes the transaction's records from the front of `round`.
+    pub async fn read(
+        round: &mut Sorted,
+        at: Timestamp,
+        versions: Versions,
+        scratch: Option<Arc<dyn Scratch>>,
+    ) -> SqlResult<Transaction> {
+        let (by_table, mut lineage) = (Sorter::new(scratch.clone()), Lineage::new(Sorter::new(scratch.clone())));
+        let mut builder =
+            Builder { versions: &versions, scratch, by_table, has_constraints: false, reuses_keys: false };
+        while let Some(record) = round.pop_if(|record| record.at == at.0)? {
+            match record.kind() {
+                Kind::Note => builder.add_note(&record, &mut lineage)?,
+                Kind::Row if !lineage.is_empty() && versions.keeps_storage(&record.key) => lineage.add(record)?,
+                _ => builder.add(record)?,
+            }
+            consume_budget().await;
+        }
+        let mut rows = lineage.finish()?;
+        while let Some(record) = rows.pop()? {
+            builder.reuses_keys = true;
+            builder.add(record)?;
+            consume_budget().await;
+        }
+        let records = builder.finish().await?;
+        Ok(Transaction { at, versions, size: records.count(), records: records.finish()? })
+    }
+
+    /// The next event. The last one is the commit.
+    pub fn pop(&mut self) -> SqlResult<Event> {
+        let mut schema = &*self.versions.after;
+        let change = match self.records.pop()? {
+            None => Change::Commit,
+            Some(record) if record.kind() == Kind::Message => Change::Message(decode::<LogicalMessage>(&record)?),
+            Some(record) if record.kind() == Kind::Truncate => {
+                let mut tables = vec![self.versions.find(&record.key)?.1.table.clone()];
+                while let Some(next) = self.records.pop_if(|next| next.kind() == Kind::Truncate)? {
+                    tables.push(self.versions.find(&next.key)?.1.table.clone());
+                }
+                Change::Truncate(tables)
+            }
+            Some(record) => {
+                let (version, source) = self.versions.find(record.row_key())?;
+                let [old, new] = source.rows_of(&record)?;
+                schema = version;
+                Change::Row { table: source.table.clone(), old, new, is_split: record.kind() == Kind::Half }
+            }
+        };
+        Ok(Event { at: self.at, catalog: schema.catalog.clone(), change })
+    }
+}
+
+impl Builder<'_> {
+    fn add_note(&mut self, record: &Record, lineage: &mut Lineage) -> SqlResult<()> {
+        let Note { command, kind } = decode::<Note>(record)?;
+        let order = Bytes::from([&command.to_be_bytes()[..], &record.key[..]].concat());
+        match kind {
+            Some(NoteKind::Message(message)) => {
+                let new = Some(Entry { key: Bytes::new(), value: message.encode_to_vec().into() });
+                self.add(Record { key: order, new, ..Record::of(Kind::Message) })?;
+            }
+            Some(NoteKind::KeyChanges(mut changes)) => {
+                changes.rows.retain(|row| self.versions.keeps_storage(&row.old_key));
+                lineage.note_key_changes(changes.rows);
+            }
+            Some(NoteKind::DeletedRow(row)) if self.versions.keeps_storage(&row.key) => {
+                lineage.note_deletion(row, order)?;
+            }
+            Some(NoteKind::DeletedRow(_)) | None => {}
+        }
+        Ok(())
+    }
+
+    /// Truncations come first. Deletes go from child tables to their parents, and then updates and inserts the other way.
+    fn add(&mut self, record: Record) -> SqlResult<()> {
+        let rank = match record.kind() {
+            Kind::Truncate => 0,
+            Kind::Note | Kind::Message | Kind::Transient => u64::MAX,
+            Kind::Row | Kind::Half => {
+                let (schema, source) = self.versions.find(record.row_key())?;
+                let depth = self.versions.after.depth(source.table.oid);
+                self.has_constraints |= !schema.constraints(source).is_empty();
+                self.reuses_keys |= record.new.as_ref().is_some_and(|new| new.key != record.row_key());
+                match record.new {
+                    None => (1 << 32) - depth,
+                    Some(_) => (2 << 32) + 2 * depth + u64::from(record.old.is_none()),
+                }
+            }
+        };
+        self.by_table.push(Record { at: 0, group: Bytes::new(), rank, ..record })
+    }
+
+    async fn finish(mut self) -> SqlResult<Sorter> {
+        let may_conflict = self.reuses_keys || self.has_constraints && self.by_table.count() > 1;
+        if !may_conflict {
+            return Ok(self.by_table);
+        }
+        let [mut numbered, mut ordered, empty] = [(); 3].map(|()| Sorter::new(self.scratch.clone()));
+        let mut records = std::mem::replace(&mut self.by_table, empty).finish()?;
+        let mut order = Order::new(GRAPH_SIZE_MAX);
+        while let Some(record) = records.pop()? {
+            order.add(shape(&record), &self.effects(&record)?);
+            numbered.push(Record { rank: numbered.count(), ..record })?;
+            consume_budget().await;
+        }
+        let placements = order.place_all()?;
+        records = numbered.finish()?;
+        while let Some(record) = records.pop()? {
+            let placement = match &placements {
+                Some(placements) => placements[record.rank as usize],
+                None => order.place_coarsely(record.rank, shape(&record), &self.effects(&record)?),
+            };
+            match placement {
+                Placement::Whole(rank) => ordered.push(Record { rank, ..record })?,
+                Placement::Halves { delete, insert } => {
+                    let kind = if record.old.is_some() { Kind::Half } else { Kind::Row };
+                    let old = record.old.or_else(|| record.new.clone());
+                    ordered.push(Record { rank: delete, old, ..Record::of(kind) })?;
+                    ordered.push(Record { rank: insert, new: record.new, ..Record::of(kind) })?;
+                }
+                Placement::Omitted => {}
+            }
+            consume_budget().await;
+        }
+        Ok(ordered)
+    }
+
+    fn effects(&self, record: &Record) -> SqlResult<Effects> {
+        if !matches!(record.kind(), Kind::Row | Kind::Transient) {
+            return Ok(Effects::new());
+        }
+        let (schema, source) = self.versions.find(record.row_key())?;
+        let effects_of = |record: &Record| schema.constraints(source).effects(source, record, self.reuses_keys);
+        let mut effects = effects_of(record)?;
+        if record.kind() == Kind::Transient {
+            effects.extend(effects_of(&Record::row(record.new.clone(), None))?);
+        }
+        Ok(effects)
+    }
+}
+
+fn shape(record: &Record) -> Shape {
+    match (&record.old, &record.new) {
+        _ if record.kind() == Kind::Transient => Shape::Transient,
+        (_, None) => Shape::Removal,
+        (Some(_), Some(_)) => Shape::Update,
+        (None, Some(_)) => Shape::Addition,
+    }
+}
+
+fn decode<M: Message + Default>(record: &Record) -> SqlResult<M> {
+    let decoded = record.new.as_ref().and_then(|entry| M::decode(&entry.value[..]).ok());
+    decoded.ok_or_else(|| SqlError::new(sqlstate::DATA_CORRUPTED, "a change note cannot be decoded"))
+}
