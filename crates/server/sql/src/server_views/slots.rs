@@ -29,6 +29,7 @@ pub(super) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<V
             restart_lsn: (!slot.is_lost).then(|| slot.confirmed_lsn().to_datum()),
             confirmed_flush_lsn: slot.confirmed_lsn().to_datum(),
             wal_status: slot.status(now, retention),
+            safe_wal_size: slot.safe_distance(now, retention),
             two_phase: false,
         }
     };

@@ -16,6 +16,7 @@ mod proto;
 pub mod providers;
 mod random;
 pub(crate) mod registry;
+mod running;
 pub(crate) mod sequence;
 mod server;
 mod session_state;

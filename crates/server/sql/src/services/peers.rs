@@ -16,7 +16,7 @@ use super::providers::{AdvisoryLockRow, OwnerRow, SessionView, TransactionRow, V
 use super::shared_snapshot::{SharedSnapshot, SnapshotId};
 use super::table_locks::Announcement;
 use super::waits::{self, WaitGraph};
-use super::{Server, SessionCounts, Signal, broadcast, monitoring, shuffle};
+use super::{Server, SessionCounts, Signal, broadcast, monitoring, running, shuffle};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PeerRequest {
@@ -79,6 +79,9 @@ impl Server {
             }
             if let [monitoring::FORMAT, message @ ..] = &request[..] {
                 return self.answer_monitoring(message);
+            }
+            if let [running::FORMAT, message @ ..] = &request[..] {
+                return self.running.answer(&*self.sessions, message);
             }
             if let [shuffle::FORMAT, message @ ..] = &request[..] {
                 return self.shuffle_workers.serve(message).await;

@@ -18,6 +18,7 @@ use super::cluster_settings::copy::ClusterSettings;
 use super::notify::{Channels, Publisher};
 use super::providers::{ClusterView, SessionView, Views};
 use super::registry::Registry;
+use super::running::Running;
 use super::table_locks::TableLocks;
 use crate::monitor::{StatementStatistics, TableUsage};
 use crate::prepared::StatementCache;
@@ -42,6 +43,7 @@ pub struct Server {
     pub(crate) publisher: Publisher,
     pub(crate) ids: IdPool,
     pub(crate) sessions: Arc<Registry>,
+    pub(crate) running: Running,
     pub(crate) table_locks: TableLocks,
     pub(crate) statistics: Arc<StatisticsCache>,
     pub(crate) statement_statistics: Arc<StatementStatistics>,
@@ -84,6 +86,7 @@ impl Server {
             catalogs,
             ids,
             sessions,
+            running: Running::default(),
             table_locks: TableLocks::default(),
             views: OnceLock::new(),
             statements: StatementCache::default(),

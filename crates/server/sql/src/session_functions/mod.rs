@@ -231,7 +231,12 @@ impl Environment for Functions {
             )),
             "pg_backend_pid" => Datum::Int4(self.state.id as i32),
             // Each transaction has an id from its start.
-            "pg_current_xact_id" | "pg_current_xact_id_if_assigned" => Datum::Int8(self.state.txn().0 as i64),
+            "pg_current_xact_id" | "pg_current_xact_id_if_assigned" => {
+                if let Some(open) = self.state.open() {
+                    open.handle.reveal_id();
+                }
+                Datum::Int8(self.state.txn().0 as i64)
+            }
             "show_config_by_name" => self.current_setting(text(args[0]), false)?,
             "show_config_by_name_missing_ok" => self.current_setting(text(args[0]), flag(args.get(1), false))?,
             "set_config_by_name" if args[0].is_null() => {

@@ -1,17 +1,32 @@
 //! The functions of logical replication.
 
+use std::sync::atomic::Ordering;
+
 use catalog::Published;
 use changes::publish::{Decoder, DecoderOptions, Message, NewSlot, PluginOptions, SlotSession, TemporarySlots};
 use changes::{Lsn, TextStyle};
 use env::BoxFuture;
 use executor::Context;
+use executor::change_notes::{self, Kind, LogicalMessage};
+use keyspace::Timestamp;
+use keyspace::cluster_version::V8;
+use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use system_views::listed_columns_and_filter;
-use types::{Datum, FunctionId, SqlType};
+use txn::{Isolation, TxnOptions};
+use types::{Datum, EvalContext, FunctionId, SqlType};
 
 use super::StatementContext;
 use crate::services::Effect;
 use crate::session_functions::{flag, integer, text};
+
+/// The versions of PostgreSQL 15's control file and system catalogs, by which tools tell what the catalogs look like.
+const CONTROL_VERSION: i32 = 1300;
+const CATALOG_VERSION: i32 = 202_209_061;
+
+/// The text of a session's last snapshot, so that the function has one value for each read timestamp.
+#[derive(Default)]
+struct LastSnapshot(Mutex<(Timestamp, String)>);
 
 /// Starts the call if the function is one of these. The result of a set-returning one is an array of its rows.
 pub(super) fn call<'a>(
@@ -29,6 +44,9 @@ pub(super) fn call<'a>(
         "pg_create_logical_replication_slot" => Box::pin(create(caller(), args)),
         "pg_drop_replication_slot" => Box::pin(drop_slot(caller(), text(&args[0]))),
         "pg_replication_slot_advance" => Box::pin(advance(caller(), args)),
+        "pg_logical_emit_message_text" | "pg_logical_emit_message_bytea" => Box::pin(emit_message(caller(), ctx, args)),
+        "pg_current_snapshot" => Box::pin(current_snapshot(caller(), ctx, function)),
+        "pg_control_system" => Box::pin(control_system(caller())),
         _ => return None,
     })
 }
@@ -78,6 +96,54 @@ fn publication_tables(cx: &StatementContext, name: &str) -> SqlResult<Datum> {
 
 async fn position(cx: StatementContext) -> SqlResult<Datum> {
     Ok(Lsn::after(cx.server().config.txn.timestamp().await?.at).to_datum())
+}
+
+async fn require_upgrade(cx: &StatementContext, function: &str) -> SqlResult<()> {
+    if cx.server().is_version_active(V8).await {
+        return Ok(());
+    }
+    Err(SqlError::not_supported(format!("{function} in a cluster with nodes of an older version"))
+        .with_hint("Upgrade all nodes, and decommission those that are gone."))
+}
+
+/// A transactional message gets its LSN at the commit, so the result is only a position before that.
+async fn emit_message(cx: StatementContext, ctx: &Context, args: &[Datum]) -> SqlResult<Datum> {
+    require_upgrade(&cx, "pg_logical_emit_message").await?;
+    let (database, is_transactional) = (cx.state().database.oid, matches!(args[0], Datum::Bool(true)));
+    let content = if let Datum::Bytea(bytes) = &args[2] { bytes.to_vec() } else { text(&args[2]).as_bytes().to_vec() };
+    let note = Kind::Message(LogicalMessage { is_transactional, prefix: text(&args[1]).to_owned(), content });
+    if is_transactional {
+        let (txn, sequence) = (ctx.txn(), ctx.shared.row_ids.fetch_add(1, Ordering::Relaxed));
+        change_notes::write(txn, database, sequence, txn.snapshot().command, note)?;
+        txn.reserve_positions(1);
+        return Ok(Lsn(txn.timestamp().at.0).to_datum());
+    }
+    cx.state().note_effect(Effect::Irreversible);
+    let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
+    let txn = cx.server().config.txn.begin(options).await?;
+    change_notes::write(&txn, database, 0, txn.snapshot().command, note)?;
+    Ok(Lsn::after(txn.commit().await?).to_datum())
+}
+
+async fn current_snapshot(cx: StatementContext, ctx: &Context, function: FunctionId) -> SqlResult<Datum> {
+    const TXID_CURRENT_SNAPSHOT: FunctionId = FunctionId(2944);
+    let (server, last, at) = (cx.server(), cx.session().cache::<LastSnapshot>(), ctx.snapshot().timestamp);
+    let is_known = last.0.lock().0 == at;
+    if !is_known {
+        require_upgrade(&cx, "pg_current_snapshot").await?;
+        let running = server.running.in_cluster(&*server.sessions, server.views().cluster.as_deref(), at).await?;
+        let others: Vec<String> = running.iter().filter(|id| **id != ctx.txn().id().0).map(u64::to_string).collect();
+        *last.0.lock() = (at, format!("{}:{}:{}", running.first().unwrap_or(&at.0), at.0, others.join(",")));
+    }
+    let ty = if function == TXID_CURRENT_SNAPSHOT { SqlType::TXID_SNAPSHOT } else { SqlType::PG_SNAPSHOT };
+    let text = last.0.lock().1.clone();
+    Datum::parse(&text, ty, &EvalContext::detached())
+}
+
+async fn control_system(cx: StatementContext) -> SqlResult<Datum> {
+    let cluster = Datum::Int8(cx.server().change_service().await?.cluster.cast_signed());
+    let started_at = Datum::TimestampTz(cx.server().started_at);
+    Ok(record([Datum::Int4(CONTROL_VERSION), Datum::Int4(CATALOG_VERSION), cluster, started_at]))
 }
 
 async fn create(cx: StatementContext, args: &[Datum]) -> SqlResult<Datum> {

@@ -69,7 +69,7 @@ pub fn current(cx: &StatementContext, open: Open) -> StatementSnapshot {
 /// The block's transaction, which begins now if it has not yet.
 pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
     let lock_timeout = cx.state().active().lock_timeout;
-    let (options, is_explicit, prefetched) = {
+    let (options, is_explicit, mut prefetched) = {
         let state = &mut *cx.session.transaction();
         let block = state.block.as_ref().expect("a transaction is part of a block");
         if let Some(open) = block.open() {
@@ -87,13 +87,19 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
         (options, block.explicit, state.prefetched.take())
     };
     let server = cx.server();
-    let txn = match prefetched {
-        Some(prefetched) => server.config.txn.begin_at(prefetched.timestamp, options)?,
-        None if is_explicit => cx.guard(server.config.txn.begin_block(options)).await?,
-        None => cx.guard(server.config.txn.begin(options)).await?,
+    let (txn, used) = loop {
+        let options = options.clone();
+        let txn = match prefetched.take() {
+            Some(prefetched) => server.config.txn.begin_at(prefetched.timestamp, options)?,
+            None if is_explicit => cx.guard(server.config.txn.begin_block(options)).await?,
+            None => cx.guard(server.config.txn.begin(options)).await?,
+        };
+        let used = UsedTables::new(server.catalogs.clone(), txn.isolation());
+        cx.state().set_txn(&txn, &used);
+        if !server.running.has_missed(txn.id()) {
+            break (txn, used);
+        }
     };
-    let used = UsedTables::new(server.catalogs.clone(), txn.isolation());
-    cx.state().set_txn(&txn, &used);
     txn.set_schema_guard(used.clone());
     let announcer = Announcer::new(server.clone(), txn.id());
     let open = Open { txn: Arc::new(txn), used, row_ids: Arc::default(), ctids: Arc::default(), announcer };

@@ -76,7 +76,7 @@ impl Listener {
     /// Commits a block's transaction, if it has begun one, together with its LISTEN, UNLISTEN and NOTIFY commands.
     pub async fn commit(&self, txn: Option<Transaction>, pending: &Pending) -> TxnResult<()> {
         if pending.is_empty() {
-            return super::commit(txn).await;
+            return super::commit(&self.server, txn).await;
         }
         // Boxed, so that the future of every other commit stays small.
         Box::pin(async move {

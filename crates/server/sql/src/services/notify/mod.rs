@@ -34,9 +34,9 @@ pub struct Notification {
     pub payload: Arc<str>,
 }
 
-async fn commit(txn: Option<txn::Transaction>) -> txn::TxnResult<()> {
+async fn commit(server: &super::Server, txn: Option<txn::Transaction>) -> txn::TxnResult<()> {
     match txn {
-        Some(txn) => txn.commit().await.map(drop),
+        Some(txn) => server.running.commit(txn).await.map(drop),
         None => Ok(()),
     }
 }

@@ -32,11 +32,11 @@ pub(crate) async fn commit(
     notifications: &[Notification],
 ) -> TxnResult<()> {
     if notifications.is_empty() {
-        return super::commit(txn).await;
+        return super::commit(server, txn).await;
     }
     if !server.is_version_active(V3).await {
         // During an upgrade from release 904027d, notifications stay on their node, as they did in that release.
-        super::commit(txn).await?;
+        super::commit(server, txn).await?;
         server.channels.deliver(database, Timestamp::MAX, notifications);
         return Ok(());
     }
@@ -44,7 +44,7 @@ pub(crate) async fn commit(
         Some(txn) if txn.is_writer() => txn,
         // A transaction that has only read may be read-only, and must not fail because its reads are out of date.
         reader => {
-            super::commit(reader).await?;
+            super::commit(server, reader).await?;
             log::begin_write(&server.config.txn).await?
         }
     };
@@ -77,7 +77,7 @@ async fn append_and_commit(
     }
     // The order of delivery, and the meaning of `oldest_in_flight`, rest on a timestamp fetched after the reservation.
     txn.require_later_commit();
-    txn.commit().await
+    server.running.commit(txn).await
 }
 
 /// Wakes the readers of all nodes, without waiting for them.
