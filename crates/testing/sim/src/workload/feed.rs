@@ -24,7 +24,7 @@ use crate::world::spawn;
 use crate::{Random, World};
 
 /// The key-value workloads use the first storage ids without allocating them.
-const RAW_TABLE_IDS: u32 = 100;
+pub(super) const RAW_TABLE_IDS: u32 = 100;
 
 /// How long the feed may take to catch up after the faults, in seconds.
 const CATCH_UP_SECONDS: u32 = 60;
@@ -98,7 +98,7 @@ fn next_write(random: &mut Random) -> String {
     }
 }
 
-async fn execute(gateways: &Gateways, node: usize, text: String) -> Option<SqlResult<()>> {
+pub(super) async fn execute(gateways: &Gateways, node: usize, text: String) -> Option<SqlResult<()>> {
     let (gateway, server) = gateways.get_sql(node)?;
     let work = async move {
         let mut client = SqlClient::connect(&server).await?;

@@ -25,6 +25,7 @@ use super::scripted::Scripted;
 use super::sequence::Sequence;
 use super::sequential::Sequential;
 use super::set::Set;
+use super::slot::Slot;
 use super::triggers::Triggers;
 use super::upsert::Upsert;
 use crate::{Random, World};
@@ -51,6 +52,7 @@ pub enum Kind {
     Bulk,
     Feed,
     Migrations,
+    Slot,
 }
 
 impl Kind {
@@ -59,8 +61,14 @@ impl Kind {
         [Kind::Families, Kind::Notices, Kind::Queue, Kind::Sequence, Kind::Listen, Kind::Triggers];
 
     /// Workloads that only some seeds have, each with its share of them. `Bulk` is rare because it is slow.
-    const OCCASIONAL: &[(Kind, f64)] =
-        &[(Kind::Backups, 0.25), (Kind::Reports, 0.2), (Kind::Bulk, 0.04), (Kind::Feed, 0.2), (Kind::Migrations, 0.15)];
+    const OCCASIONAL: &[(Kind, f64)] = &[
+        (Kind::Backups, 0.25),
+        (Kind::Reports, 0.2),
+        (Kind::Bulk, 0.04),
+        (Kind::Feed, 0.2),
+        (Kind::Migrations, 0.15),
+        (Kind::Slot, 0.15),
+    ];
 
     /// Workloads that record a history.
     pub const ALL: [Kind; 9] = [
@@ -97,6 +105,7 @@ impl Kind {
             Kind::Bulk => "bulk",
             Kind::Feed => "feed",
             Kind::Migrations => "migrations",
+            Kind::Slot => "slot",
         }
     }
 
@@ -149,6 +158,7 @@ impl Kind {
             Kind::Bulk => Scripted::boxed(world, &bulk::BULK),
             Kind::Feed => Feed::boxed(world),
             Kind::Migrations => Scripted::boxed(world, &migrations::MIGRATIONS),
+            Kind::Slot => Slot::boxed(world),
         }
     }
 }

@@ -14,6 +14,7 @@ mod kind;
 mod recorder;
 mod rows;
 mod shift;
+mod slot;
 mod sql_client;
 
 mod append;

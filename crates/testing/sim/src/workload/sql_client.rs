@@ -6,6 +6,7 @@ use bytes::Bytes;
 use env::BoxFuture;
 use planner::plan::Field;
 use sql::SqlResult;
+use sql::session::replication::Decoder;
 use sql::session::{CopyFormat, Mark, Notice, Output, Server, Session, Startup};
 use types::{EvalContext, Row};
 
@@ -21,6 +22,12 @@ impl SqlClient {
     pub async fn connect_to(server: &Arc<Server>, database: &str) -> SqlResult<SqlClient> {
         let startup = Startup { user: "root".into(), database: database.into(), ..Startup::default() };
         Ok(SqlClient { session: server.connect(startup).await? })
+    }
+
+    pub async fn start_replication(&mut self, command: &str) -> SqlResult<Decoder> {
+        let mut replication = self.session.begin_replication().await?;
+        let streaming = self.session.replication_query(&mut replication, command, &mut Discard).await?;
+        Ok(streaming.expect("the command is START_REPLICATION").decoder)
     }
 
     /// Runs one simple query message.
