@@ -9,6 +9,7 @@ mod changes;
 mod command_line;
 mod console;
 mod contention;
+mod decoding;
 mod demo;
 mod encodings;
 mod export;

@@ -86,11 +86,13 @@ impl Columns<'_> {
 
     fn describe(&self, property: Property, column: &ColumnDescriptor, value: &Datum) -> SqlResult<Json> {
         let ty = if self.options.include.domain_data_type { column.ty } else { column.declared_type() };
+        // Format 2 takes only the name from the type of a domain.
+        let value_type = if self.options.is_format_2 { column.declared_type() } else { ty };
         Ok(match property {
             Property::Name => Json::string(&column.name),
             Property::Type => Json::string(&self.type_name(ty)),
-            Property::TypeOid => Json::literal(column.declared_type().oid.0),
-            Property::Value => self.value(column, ty, value)?,
+            Property::TypeOid => Json::literal(value_type.oid.0),
+            Property::Value => self.value(column, value_type, value)?,
             Property::Optional => Json::literal(!column.not_null),
             Property::Position => Json::literal(column.attnum),
             Property::Default => column.default.as_ref().map_or(Json::literal("null"), |default| {
@@ -104,7 +106,13 @@ impl Columns<'_> {
         let is_plain = !self.options.include.typmod && !self.options.is_format_2;
         match self.catalog.type_identity(self.table.database, ty.oid).filter(|_| is_plain) {
             Some((_, name)) => name,
-            None => self.ctx.environment.definitions().format_type(ty.oid, Some(ty.typmod)),
+            None => {
+                // The name is the one under the default search path, without its quotes.
+                let qualified = self.ctx.environment.definitions().format_type(ty.oid, Some(ty.typmod));
+                let name = qualified.strip_prefix("public.").unwrap_or(&qualified);
+                let unquoted = name.strip_prefix('"').and_then(|name| name.strip_suffix('"'));
+                unquoted.filter(|name| !name.contains('"')).unwrap_or(name).to_owned()
+            }
         }
     }
 

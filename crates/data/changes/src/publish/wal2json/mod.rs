@@ -152,6 +152,7 @@ impl Plugin for Wal2Json {
                 match list {
                     _ if options.is_format_2 => members.push(member(name, columns.objects(list, row)?)),
                     List::New => members.extend(columns.arrays(list, name, row)?),
+                    List::PrimaryKey if table.named_indexes().all(|index| !index.primary) => {}
                     List::PrimaryKey => members.push(member("pk", Json::Object(columns.arrays(list, name, row)?))),
                     List::Identity => members.push(member("oldkeys", Json::Object(columns.arrays(list, name, row)?))),
                 }

@@ -1,0 +1,182 @@
+//! What a replication slot sends, in which order, and at which positions.
+
+use crate::process::operator::Operator;
+use crate::process::{Node, psql};
+use crate::wire::Wire;
+
+/// A node whose tables are all published, with a slot for each plugin under the plugin's name.
+struct Source(Operator);
+
+impl Source {
+    fn new(schema: &str) -> Source {
+        let source = Source(Operator::new());
+        source.run(&format!("{schema}; CREATE PUBLICATION everything FOR ALL TABLES"));
+        source.run("SELECT pg_create_logical_replication_slot(it, it) FROM unnest('{pgoutput,wal2json}'::name[]) it");
+        source
+    }
+
+    fn run(&self, sql: &str) -> String {
+        psql(&self.0.node.url, sql).trim_end().to_owned()
+    }
+
+    /// Runs a transaction, and compares its changes: the action, the table, the old identity and the new row.
+    #[track_caller]
+    fn check(&self, sql: &str, expected: &str) {
+        self.run(sql);
+        let sent = self.run(
+            "SELECT concat_ws(' ', j ->> 'action', j ->> 'table', j ->> 'content',
+                nullif(jsonb_path_query_array(j, '$.identity.value'), '[]'),
+                nullif(jsonb_path_query_array(j, '$.columns.value'), '[]'))
+             FROM (SELECT data::jsonb AS j FROM pg_logical_slot_get_changes('wal2json', NULL, NULL,
+                'format-version', '2', 'include-transaction', 'off')) changes",
+        );
+        assert_eq!(sent.replace('\n', "; "), expected, "{sql}");
+    }
+
+    /// The kinds of the messages that `pgoutput` has for a publication.
+    fn kinds(&self, publication: &str) -> String {
+        self.run(&format!("SELECT chr(get_byte(data, 0)) FROM {}", peek(publication))).replace('\n', "")
+    }
+}
+
+fn peek(publication: &str) -> String {
+    let options = format!("'proto_version', '1', 'publication_names', '{publication}', 'messages', 'on'");
+    format!("pg_logical_slot_peek_binary_changes('pgoutput', NULL, NULL, {options})")
+}
+
+#[test]
+fn lsns_increase_and_only_a_commit_confirms_its_transaction() {
+    let source = Source::new("CREATE TABLE t (id int PRIMARY KEY, note text)");
+    // A schema change takes the timestamps ahead of the clock, so that the next ones are as close as they can be.
+    source.run(
+        "DO $$ BEGIN CREATE TABLE other (); COMMIT; INSERT INTO t VALUES (0, repeat('x', 3000)); COMMIT;
+         INSERT INTO t SELECT generate_series(1, 10000); COMMIT; DELETE FROM t WHERE id = 1; END $$",
+    );
+    let list =
+        format!("SELECT lsn - '0/0', length(data) FROM {} WHERE get_byte(data, 0) <> ascii('R')", peek("everything"));
+    let parse = |line: &str| line.split('|').map(|number| number.parse().unwrap()).collect::<Vec<u64>>();
+    let read = || source.run(&list).lines().map(parse).collect::<Vec<_>>();
+    let all = read();
+    assert!(all.len() == 10_008 && all.is_sorted_by(|a, b| a[0] < b[0]));
+    for (acknowledged, first_left) in [(1, 0), (2, 3), (10_003, 3), (10_004, 10_005), (10_005, 10_005)] {
+        let end: u64 = all[acknowledged].iter().sum();
+        source.run(&format!("SELECT pg_replication_slot_advance('pgoutput', '0/0'::pg_lsn + {end})"));
+        assert!(read() == all[first_left..], "after message {acknowledged}");
+    }
+}
+
+#[test]
+fn updates_stay_updates_unless_they_form_a_cycle() {
+    let source = Source::new(
+        "CREATE TABLE t (id int PRIMARY KEY, n int UNIQUE); INSERT INTO t VALUES (1, 1), (2, 2);
+         CREATE TABLE flag (id int PRIMARY KEY, is_on bool); CREATE UNIQUE INDEX ON flag ((1)) WHERE is_on;
+         INSERT INTO flag VALUES (1, false), (2, true); CREATE PUBLICATION ids FOR TABLE t (id)",
+    );
+    source.check("UPDATE t SET n = -n; UPDATE t SET n = 3 + n", "D t [1]; U t [2] [2, 1]; I t [1, 2]");
+    assert_eq!(source.kinds("ids"), "BRUUC");
+    source.check("UPDATE t SET n = n - 1", "U t [2] [2, 0]; U t [1] [1, 1]");
+    source.check("UPDATE t SET id = -id; UPDATE t SET id = 1 - id", "U t [2] [3, 0]; U t [1] [2, 1]");
+    source.check("DELETE FROM t WHERE id = 3; UPDATE t SET id = 3", "D t [3]; U t [2] [3, 1]");
+    source.check("UPDATE t SET id = 4; DELETE FROM t", "D t [3]");
+    source.check("UPDATE flag SET is_on = NOT is_on", "U flag [2] [2, false]; U flag [1] [1, true]");
+}
+
+#[test]
+fn a_parent_exists_while_a_child_references_it() {
+    let source = Source::new(
+        "CREATE TABLE child (id int PRIMARY KEY, parent bigint);
+         CREATE TABLE tree (id int PRIMARY KEY, up int REFERENCES tree); ALTER TABLE child ADD FOREIGN KEY (parent) REFERENCES tree",
+    );
+    source.check(
+        "INSERT INTO tree VALUES (2, NULL), (1, 2), (3, 1); INSERT INTO child VALUES (1, 3)",
+        "I tree [2, null]; I tree [1, 2]; I tree [3, 1]; I child [1, 3]",
+    );
+    source.check(
+        "INSERT INTO tree VALUES (4, 1); UPDATE child SET parent = 4; DELETE FROM tree WHERE id = 3",
+        "I tree [4, 1]; U child [1] [1, 4]; D tree [3]",
+    );
+    source.check("DELETE FROM child; DELETE FROM tree", "D child [1]; D tree [4]; D tree [1]; D tree [2]");
+    source.check("INSERT INTO tree VALUES (1, 2), (2, 1)", "I tree [1, 2]; I tree [2, 1]");
+}
+
+#[test]
+fn the_events_of_an_outbox_arrive_in_order() {
+    let source = Source::new("CREATE TABLE outbox (id int PRIMARY KEY)");
+    let emit = |content: &str| format!("SELECT pg_logical_emit_message(true, 'p', '{content}')");
+    let [z, undone, a] = ["z", "undone", "a"].map(emit);
+    source.check(&format!("BEGIN; {z}; SAVEPOINT s; {undone}; ROLLBACK TO s; {a}; COMMIT"), "M z; M a");
+    source.check(&format!("BEGIN; {undone}; SELECT pg_logical_emit_message(false, 'p', 'now'); ROLLBACK"), "M now");
+    assert_eq!(source.kinds("everything"), "BMMCM");
+    source.check(
+        &format!("INSERT INTO outbox VALUES (9); {a}; INSERT INTO outbox VALUES (1); DELETE FROM outbox"),
+        "I outbox [9]; D outbox [9]; M a; I outbox [1]; D outbox [1]",
+    );
+    source.check(
+        "INSERT INTO outbox VALUES (1); DELETE FROM outbox; INSERT INTO outbox VALUES (1)",
+        "I outbox [1]; D outbox [1]; I outbox [1]",
+    );
+}
+
+#[test]
+fn a_rewrite_sends_only_what_has_changed() {
+    let source =
+        Source::new("CREATE TABLE t (n int); ALTER TABLE t REPLICA IDENTITY FULL; INSERT INTO t VALUES (1), (1), (2)");
+    source.check("ALTER TABLE t ALTER n TYPE bigint USING n * n", "U t [2] [4]");
+    source.check("DELETE FROM t WHERE n = 4; ALTER TABLE t ADD id serial PRIMARY KEY", "D t [4]");
+    source.check("ALTER TABLE t ALTER id TYPE bigint USING id + 10", "U t [1, 1] [1, 11]; U t [1, 2] [1, 12]");
+    source.check("ALTER TABLE t ALTER id DROP DEFAULT, ALTER id TYPE uuid USING gen_random_uuid()", "");
+    source.check("ALTER TABLE t DROP id; INSERT INTO t VALUES (5)", "I t [5]");
+    source.check("ALTER TABLE t ADD r float DEFAULT random()", "");
+    source.check("TRUNCATE t", "T t");
+}
+
+#[test]
+fn a_snapshot_knows_the_transactions_of_other_nodes() {
+    let folder = tempfile::tempdir().unwrap();
+    let first = Node::start(&folder.path().join("first"), &[]);
+    let second = Node::start(&folder.path().join("second"), &["--join", &first.rpc]);
+    let (mut writer, mut reader) = (Wire::session(&first.sql), Wire::session(&second.sql));
+    let ask = |wire: &mut Wire, sql: &str| {
+        let said = wire.query(sql);
+        assert!(said.errors.is_empty(), "{sql}: {said:?}");
+        said.first.unwrap_or_default()
+    };
+    ask(&mut writer, "CREATE TABLE t (writer xid8)");
+    let id = ask(&mut writer, "BEGIN; INSERT INTO t VALUES (pg_current_xact_id()) RETURNING writer");
+    let seen = format!(
+        "SELECT concat(pg_visible_in_snapshot('{id}', pg_current_snapshot()), {id} < txid_snapshot_xmin(txid_current_snapshot()),
+            (SELECT count(*) FROM t))"
+    );
+    assert_eq!(ask(&mut reader, &seen), "ff0");
+    ask(&mut reader, "BEGIN ISOLATION LEVEL REPEATABLE READ; TABLE t");
+    ask(&mut writer, "COMMIT");
+    assert_eq!(ask(&mut reader, &seen), "ff0");
+    ask(&mut reader, "COMMIT");
+    assert_eq!(ask(&mut reader, &seen), "tt1");
+    let system = ask(&mut reader, "SELECT system_identifier FROM pg_control_system()").parse::<i64>().unwrap();
+    let identified = psql(&format!("{}?replication=database", first.url), "IDENTIFY_SYSTEM");
+    assert!(identified.starts_with(&format!("{}|", system.cast_unsigned())), "{identified}");
+}
+
+#[test]
+#[ignore = "it outlasts the shortest retention, which is a minute"]
+fn a_slot_is_lost_only_if_changes_wait_for_it() {
+    let source =
+        Source::new("CREATE TABLE quiet (n int); CREATE TABLE busy (n int); CREATE PUBLICATION quiet FOR TABLE quiet");
+    source.run("ALTER SYSTEM SET cairn.change_stream_retention = '1min'");
+    let confirmed = source.run("SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE plugin = 'pgoutput'");
+    assert_eq!(source.kinds("quiet"), "");
+    source.run("INSERT INTO busy VALUES (1)");
+    let lost = "SELECT slot_name FROM pg_replication_slots WHERE wal_status = 'lost'";
+    crate::subscription::wait_for(&source.0.node.url, lost, "wal2json\n");
+    source.run("INSERT INTO quiet VALUES (1)");
+    source.run(&format!("SELECT pg_replication_slot_advance('pgoutput', '{confirmed}')"));
+    assert_eq!(source.kinds("quiet"), "BRIC");
+}
+
+#[test]
+fn wal2json_prints_what_the_original_does() {
+    let script = include_str!("decoding/wal2json.sql");
+    let printed = Operator::new().shell(&format!("psql -XAtq -v ON_ERROR_STOP=1 <<'END'\n{script}END")).unwrap();
+    assert_eq!(printed.trim_end(), include_str!("decoding/wal2json.out").trim_end());
+}
