@@ -43,6 +43,16 @@ need_postgres() {
     PATH=$PG_BIN:$PATH
 }
 
+# Exports PG18_BIN, the directory of PostgreSQL 18's programs. Fails if they cannot be had.
+need_postgres_18() {
+    export PG18_BIN=${PG18_BIN:-/usr/lib/postgresql/18/bin}
+    [ ! -x "$PG18_BIN/initdb" ] || return 0
+    # Under root the server runs as another user, who cannot read root's home.
+    local prefix=$cache/postgresql-18
+    [ "$(id -u)" != 0 ] || prefix=/var/cache/cairn/postgresql-18
+    conda_install "$prefix" postgresql=18 && PG18_BIN=$prefix/bin
+}
+
 # need_python PACKAGE...: installs packages, in the versions of requirements.txt, into a virtual environment in the build
 # cache, and puts it on the PATH.
 need_python() {

@@ -53,6 +53,13 @@ impl Postgres {
         Ok(postgres)
     }
 
+    /// Stops all servers without a checkpoint, and starts them again.
+    pub fn crash_and_restart(&mut self) -> Result<()> {
+        let count = self.servers.len() as u8;
+        self.servers.drain(..).for_each(|mut server| server.terminate(libc::SIGQUIT));
+        (0..count).try_for_each(|server| self.start_server(server))
+    }
+
     pub fn url(&self) -> String {
         self.url_of(0)
     }

@@ -10,6 +10,7 @@ mod outage;
 mod restarts;
 mod scaling;
 mod soak;
+mod streams;
 mod tls;
 mod training;
 mod transactions;
@@ -41,6 +42,8 @@ pub enum Scenario {
         rounds: u32,
     },
     Upgrade(upgrade::Arguments),
+    StreamUpgrade(streams::UpgradeArguments),
+    Consumers(streams::ConsumersArguments),
     /// Move an insecure cluster to TLS node by node, and then replace its CA, under pgbench
     Tls,
     /// Grow from 1 to 3 to 5 nodes and shrink to 3, under 200 transfers a second
@@ -82,8 +85,10 @@ pub enum Scenario {
 
 pub fn run(scenario: Scenario, options: Options, binary: PathBuf, base_port: Option<u16>) -> Result<()> {
     // A build needs the network, so it must precede the scenario, which finds the result in the cache.
-    if let Scenario::Upgrade(arguments) = &scenario {
-        arguments.old_binary()?;
+    match &scenario {
+        Scenario::Upgrade(arguments) => drop(arguments.old_binary()?),
+        Scenario::StreamUpgrade(arguments) => drop(arguments.old_binary()?),
+        _ => {}
     }
     let default_port = match scenario {
         Scenario::Bench(_) => 25400,
@@ -100,6 +105,8 @@ pub fn run(scenario: Scenario, options: Options, binary: PathBuf, base_port: Opt
         Scenario::Flips { rounds } => damage::flips(&bed, rounds),
         Scenario::Rolling { rounds } => restarts::rolling(&bed, rounds),
         Scenario::Upgrade(arguments) => upgrade::run(&bed, &arguments),
+        Scenario::StreamUpgrade(arguments) => streams::upgrade(&bed, &arguments),
+        Scenario::Consumers(arguments) => streams::consumers(&bed, &arguments),
         Scenario::Tls => tls::run(&bed),
         Scenario::Grow => scaling::grow(&bed),
         Scenario::Load { mib } => scaling::load(&bed, mib),

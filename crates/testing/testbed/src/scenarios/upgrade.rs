@@ -1,6 +1,6 @@
 //! A rolling upgrade from an older release, under the bank workload and schema changes.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::bed::Bed;
@@ -10,7 +10,7 @@ use crate::error::{Context, Result, ensure};
 use crate::load::{Bank, CONFLICTS};
 use crate::system::{build_cache, job, wait};
 
-const VERSION: &str = "SELECT setting FROM cairn.settings WHERE name = 'cluster_version'";
+pub const VERSION: &str = "SELECT setting FROM cairn.settings WHERE name = 'cluster_version'";
 
 /// Upgrade three nodes of an older release one at a time, with clients at the others
 #[derive(clap::Args)]
@@ -29,8 +29,12 @@ pub struct Arguments {
 
 impl Arguments {
     pub fn old_binary(&self) -> Result<PathBuf> {
-        self.old.as_ref().map_or_else(|| build(&self.commit), |path| Ok(std::path::absolute(path)?))
+        release_binary(self.old.as_deref(), &self.commit)
     }
+}
+
+pub fn release_binary(given: Option<&Path>, commit: &str) -> Result<PathBuf> {
+    given.map_or_else(|| build(commit), |path| Ok(std::path::absolute(path)?))
 }
 
 /// Returns the binary of a commit, which is kept in the build cache.

@@ -1,0 +1,4 @@
+// The rules for follow.js.
+import js from "@eslint/js";
+
+export default [js.configs.recommended];
