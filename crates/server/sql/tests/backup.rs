@@ -443,6 +443,7 @@ fn the_restore_of_a_table_names_what_was_linked_to_it() {
             CREATE VIEW recent AS TABLE orders;
             CREATE VIEW report AS TABLE recent;
             CREATE FUNCTION total(orders) RETURNS int RETURN 1;
+            CREATE PUBLICATION everything FOR ALL TABLES;
             CREATE PUBLICATION feed FOR TABLE sales";
         cluster.run(schema).await;
         cluster.run("BACKUP TO 'file:a'").await;
@@ -454,7 +455,7 @@ fn the_restore_of_a_table_names_what_was_linked_to_it() {
             "constraint lines_o_fkey on table public.lines",
             "function public.total(public.orders)",
             "its place in table public.sales",
-            "its subscribers through publication feed",
+            "its place in publication feed",
         ];
         assert_eq!(omissions, expected);
     });

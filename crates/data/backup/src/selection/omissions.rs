@@ -2,19 +2,28 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{Catalog, Deparser, ObjectId, SearchPath, TableDescriptor};
+use catalog::{Catalog, Deparser, ObjectId, SchemaDescriptor, SearchPath, TableDescriptor};
 use types::Oid;
 
-/// `own` are the relations that are restored with `root`.
-pub(super) fn links_to(source: &Catalog, root: &TableDescriptor, own: &BTreeSet<Oid>) -> Vec<String> {
+/// `own` are the relations that are restored with `root`, into `schema` of `target`.
+pub(super) fn links_to(
+    source: &Catalog,
+    root: &TableDescriptor,
+    own: &BTreeSet<Oid>,
+    target: &Catalog,
+    schema: &SchemaDescriptor,
+) -> Vec<String> {
     let path = SearchPath::empty(root.database);
     let describe = |object: ObjectId| Deparser::new(source, &path).describe(object);
     let mut links: Vec<String> = dependents(source, own).into_iter().map(describe).collect();
     links.extend(root.partition_of.map(|parent| format!("its place in {}", describe(ObjectId::Relation(parent)))));
     // A publication may also include a table through its schema or its parent.
     for publication in source.publications(root.database) {
-        if own.iter().filter_map(|oid| source.table(*oid)).any(|table| source.published(publication, table).is_some()) {
-            links.push(format!("its subscribers through publication {}", publication.name));
+        let mut tables = own.iter().filter_map(|oid| source.table(*oid));
+        let namesake = target.publication(schema.database, &publication.name);
+        let is_included_again = namesake.is_some_and(|it| it.all_tables || it.has_schema(schema.oid));
+        if !is_included_again && tables.any(|table| source.published(publication, table).is_some()) {
+            links.push(format!("its place in publication {}", publication.name));
         }
     }
     for subscription in source.subscriptions(root.database) {

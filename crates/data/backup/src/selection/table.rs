@@ -16,7 +16,7 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult
     let schema = target_schema(oids.target, &scope.target)?;
     let mut tables = members(oids.source, source_table(oids.source, &scope.source)?);
     let own: BTreeSet<Oid> = tables.iter().map(|table| table.oid).collect();
-    let links = omissions::links_to(oids.source, &tables[0], &own);
+    let links = omissions::links_to(oids.source, &tables[0], &own, oids.target, schema);
     let omissions = tables.iter_mut().flat_map(|table| detach(table, &own)).chain(links).collect();
     rename(&mut tables, scope, &|name| is_taken(oids.target, schema.oid, name));
     let members: Vec<Descriptor> = tables.into_iter().map(Descriptor::from).collect();
