@@ -9,6 +9,7 @@
 //!
 //! * **The reserve** is the knob `disk_reserve`, or a sixteenth of a small disk. A node stays low until 1.5 times the
 //!   reserve is free, so that compactions do not move its leaders back and forth.
+//! * **The working space** of the next flush and compaction comes on top of each limit (`store/watchdog.rs`).
 //! * **Writes of rows are rejected** if no majority of the range's voters has space, or if the leader's node is full.
 //!   Deletions are always accepted, because they are the way to free space.
 //! * **The system range** is exempt. It is small, and the cluster cannot work without it.
@@ -50,13 +51,14 @@ impl DiskSpace {
     }
 
     /// Records a measurement. Returns whether this node is low, if that has changed.
-    pub fn note(&self, disk_space: storage::FreeSpace, reserve: u64) -> Option<bool> {
+    pub fn note(&self, disk_space: storage::FreeSpace, reserve: u64, working_bytes: u64) -> Option<bool> {
         let reserve = reserve.min(disk_space.total_bytes / 16);
         let was_low = self.low().is_some();
         let enough = if was_low { reserve + reserve / 2 } else { reserve };
-        let is_low = disk_space.free_bytes < enough;
+        let spare = disk_space.free_bytes.saturating_sub(working_bytes);
+        let is_low = spare < enough;
         self.free.store(if is_low { disk_space.free_bytes.max(1) } else { 0 }, Ordering::Relaxed);
-        self.is_full.store(disk_space.free_bytes < reserve / 2, Ordering::Relaxed);
+        self.is_full.store(spare < reserve / 2, Ordering::Relaxed);
         (is_low != was_low).then_some(is_low)
     }
 
@@ -137,11 +139,19 @@ mod tests {
     }
 
     fn has(disks: &DiskSpace, free_mib: u64) -> Option<bool> {
-        disks.note(storage::FreeSpace { free_bytes: free_mib * MIB, total_bytes: 100_000 * MIB }, 256 * MIB)
+        disks.note(storage::FreeSpace { free_bytes: free_mib * MIB, total_bytes: 100_000 * MIB }, 256 * MIB, 0)
     }
 
     fn low(nodes: &[u64]) -> BTreeSet<NodeId> {
         nodes.iter().copied().map(NodeId).collect()
+    }
+
+    #[test]
+    fn the_working_space_does_not_count_as_free() {
+        let (disks, space) =
+            (DiskSpace::new(NodeId(1)), storage::FreeSpace { free_bytes: 70 * MIB, total_bytes: 160 * MIB });
+        assert_eq!([55, 65].map(|working| disks.note(space, 256 * MIB, working * MIB)), [None, Some(true)]);
+        assert_eq!(disks.note(space, 0, 80 * MIB), Some(false), "the check is disabled");
     }
 
     #[test]
@@ -153,9 +163,9 @@ mod tests {
         assert_eq!((has(&disks, 400), disks.low()), (Some(false), None));
         // A sixteenth of a small disk.
         let small = |free_mib: u64| storage::FreeSpace { free_bytes: free_mib * MIB, total_bytes: 160 * MIB };
-        assert_eq!(disks.note(small(11), 256 * MIB), None);
-        assert_eq!(disks.note(small(9), 256 * MIB), Some(true));
-        assert_eq!(disks.note(small(0), 0), Some(false), "the check is disabled");
+        assert_eq!(disks.note(small(11), 256 * MIB, 0), None);
+        assert_eq!(disks.note(small(9), 256 * MIB, 0), Some(true));
+        assert_eq!(disks.note(small(0), 0, 0), Some(false), "the check is disabled");
     }
 
     #[test]

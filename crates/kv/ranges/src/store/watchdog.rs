@@ -3,6 +3,8 @@
 use std::sync::Weak;
 use std::time::Duration;
 
+use storage::{Engine, Family};
+
 use crate::shared::Shared;
 
 /// Stops the node if its disk hangs. Otherwise it would look alive to its peers, and its replicas would not be
@@ -25,16 +27,25 @@ pub async fn detect_stalls(shared: Weak<Shared>) {
     }
 }
 
-/// Measures the free disk space every second. It ends at once for an engine without a disk.
+/// Measures the free disk space every second, or more often if a load could use it up sooner. It ends at once for an engine
+/// without a disk.
 pub async fn track_free_space(shared: Weak<Shared>) {
+    let (mut pause, mut empty_memtables) = (Duration::from_secs(1), u64::MAX);
     loop {
         let Some(env) = shared.upgrade().map(|shared| shared.env.clone()) else { return };
-        env.sleep(Duration::from_secs(1)).await;
+        env.sleep(pause).await;
         let Some(shared) = shared.upgrade() else { return };
-        let engine = shared.engine.clone();
-        let Some(disk_space) = env.blocking(move || engine.free_space()).await else { return };
+        let (engine, reserve) = (shared.engine.clone(), env.knobs().disk_reserve.get());
+        let measure = move || Some((engine.free_space()?, memtable_and_file_bytes(&*engine)));
+        let Some((disk_space, (memtables, files))) = env.blocking(measure).await else { return };
+        // The filters of empty memtables take megabytes too.
+        empty_memtables = empty_memtables.min(memtables);
+        // The engine writes before it deletes. A flush copies the memtables. A compaction may copy all files of a small
+        // store, and is assumed to copy at most twice the configured reserve.
+        let working_bytes = memtables - empty_memtables + files.min(reserve.saturating_mul(2));
+        pause = Duration::from_millis(if disk_space.free_bytes < working_bytes + reserve { 100 } else { 1000 });
         let free_mib = disk_space.free_bytes >> 20;
-        match shared.disk_space.note(disk_space, env.knobs().disk_reserve.get()) {
+        match shared.disk_space.note(disk_space, reserve, working_bytes) {
             Some(true) => {
                 tracing::warn!(free_mib, "the disk is nearly full: shedding leadership and accepting no replicas")
             }
@@ -42,4 +53,9 @@ pub async fn track_free_space(shared: Weak<Shared>) {
             None => {}
         }
     }
+}
+
+fn memtable_and_file_bytes(engine: &dyn Engine) -> (u64, u64) {
+    let total = |name: &str| Family::ALL.into_iter().filter_map(|family| engine.property(family, name)).sum::<u64>();
+    (total("rocksdb.cur-size-all-mem-tables"), total("rocksdb.live-sst-files-size"))
 }
