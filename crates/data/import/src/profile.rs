@@ -66,6 +66,8 @@ pub(crate) struct Profile {
     has_document: bool,
     has_json_string: bool,
     has_code: bool,
+    /// A column in which all values have brackets more likely holds pairs than debts.
+    bracketed: u64,
     /// A number is not a 64-bit integer.
     needs_numeric: [bool; 2],
     pub marks: Evidence,
@@ -131,6 +133,7 @@ impl Profile {
         }
         self.has_code |= origin != Origin::Json && number::is_code(text);
         self.maybe_codes.add_if(text.starts_with(['+', '(']) || text.ends_with('-'), line, text);
+        self.bracketed += u64::from(text.starts_with('('));
         self.with_comma.add_if(text.contains(','), line, text);
         let ambiguous_before = self.marks.ambiguous.count;
         // 1.250.000 may be a code as well as a number.
@@ -157,7 +160,7 @@ impl Profile {
             Some(Precision::Day) => (Kind::Date, Some(&self.not_dates)),
             Some(Precision::Time) => (Kind::Timestamp, Some(&self.not_dates)),
             Some(Precision::TimeWithZone) => (Kind::TimestampTz, Some(&self.not_dates)),
-            None if self.has_json_string || self.has_code => (Kind::Text, None),
+            None if self.has_json_string || self.has_code || self.bracketed == self.values => (Kind::Text, None),
             None if are_few(&self.not_booleans) => (Kind::Boolean, Some(&self.not_booleans)),
             None if are_few(&self.not_numbers) => (number, Some(&self.not_numbers)),
             None => (Kind::Text, None),

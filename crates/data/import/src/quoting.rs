@@ -35,7 +35,10 @@ pub(crate) fn is_plain_name(name: &str) -> bool {
 
 /// True for the header of a program that quotes all text. Each name comes with whether it is quoted.
 pub(crate) fn quotes_everything(header: &[(&str, bool)]) -> bool {
-    header.len() > 1 && header.iter().all(|(_, is_quoted)| *is_quoted)
+    let needs_none = |name: &str| !name.contains(SEPARATORS) && !needs_quotes(name, '\t') && !is_formula(name);
+    header.len() > 1
+        && header.iter().any(|(name, _)| needs_none(name))
+        && header.iter().all(|(_, is_quoted)| *is_quoted)
 }
 
 /// A row of NULLs looks like a spreadsheet's empty row, and has no value to quote. So a file with such rows is marked

@@ -9,6 +9,8 @@ use crate::{Error, Header, Options, TableColumn, identifier};
 /// The server truncates longer names.
 const NAME_BYTES_MAX: usize = 63;
 
+const SYSTEM_COLUMNS: [&str; 6] = ["tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"];
+
 /// The fields of a file, by position.
 pub(crate) struct Fields {
     /// Empty for a field without a name.
@@ -28,10 +30,10 @@ pub(crate) struct Target<'a> {
 }
 
 impl Fields {
-    /// Headings that differ only in case or punctuation stay as they are written. Equal ones are numbered.
+    /// Headings that differ only in case or punctuation stay as they are written. A name that is taken gets a number.
     pub fn new(headings: Vec<String>) -> Fields {
         let identifiers: Vec<String> = headings.iter().map(|heading| identifier(heading)).collect();
-        let (mut names, mut taken) = (Vec::new(), BTreeSet::new());
+        let (mut names, mut taken) = (Vec::new(), BTreeSet::from(SYSTEM_COLUMNS.map(str::to_owned)));
         for (position, (heading, plain)) in headings.iter().zip(&identifiers).enumerate() {
             let collides = headings.iter().zip(&identifiers).any(|(other, its)| its == plain && other != heading);
             let stem = match plain.as_str() {

@@ -201,6 +201,8 @@ fn a_guess_names_its_column_and_an_example() {
 fn a_new_table_keeps_every_value() {
     for (text, expected) in [
         ("a;b\n1,50;192.168.100.200\n", "a numeric|b text\n1.50|192.168.100.200"),
+        ("at,xmin\n\"(1,2)\",1.250\n", "at text|xmin_2 numeric\n(1,2)|1.250"),
+        ("\"a, b\",\"c, d\"\n\"Total\",1\n", "a_b text|c_d bigint\nTotal|1"),
         ("a\n+49.301234567\n", "a text\n+49.301234567"),
         ("a\n1\n2\nthree\n", "a text\n1\n2\nthree"),
         ("Up ($),Up (%),n,n\n1,2,3,4\n", "Up ($) bigint|Up (%) bigint|n bigint|n_2 bigint\n1|2|3|4"),
