@@ -4,7 +4,7 @@
 use env::{Mono, probe};
 use keyspace::{Span, TxnId};
 use mvcc::{Limits, Row, Visit};
-use rpc::range::{LockSpec, LockTableId, LockWait, ReadOp, ReadReply, ReadRequest, ReadResult, ScanOp, Waits};
+use rpc::range::{LockSpec, LockTableId, LockWait, ReadOp, ReadReply, ReadRequest, ScanOp, Waits};
 use rpc::{KvError, KvResult};
 use storage::Snapshot;
 

@@ -1,5 +1,7 @@
 //! One replica as the log loop sees it: its consensus state, its pending proposals and what it knows of its peers.
 
+mod invariants;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;

@@ -79,7 +79,10 @@ impl Turn<'_> {
     fn poll(&mut self, range: RangeId, now: Mono, log: &mut Batch) {
         let Some(peer) = self.replicas.peers.get_mut(&range) else { return };
         peer.propose_queued();
-        if peer.halted.is_some() || self.applier.throttles_replay(peer) {
+        if peer.halted.is_some() {
+            return peer.check_invariants(self.replicas.shared.env.knobs());
+        }
+        if self.applier.throttles_replay(peer) {
             return;
         }
         peer.advance_transfer(self.replicas.shared.env.knobs(), self.replicas.shared.cluster_version());
@@ -89,7 +92,7 @@ impl Turn<'_> {
         let mut snapshot_log = Batch::new();
         let log = if peer.consensus.holds_snapshot() { &mut snapshot_log } else { log };
         match peer.consensus.poll(log) {
-            Ok(None) => {}
+            Ok(None) => peer.check_invariants(self.replicas.shared.env.knobs()),
             Ok(Some(output)) => {
                 // Poll it again in the next turn, after the new inputs.
                 self.replicas.dirty.insert(range);
