@@ -61,6 +61,7 @@ pub fn node_runtime(sessions: usize) -> std::io::Result<Runtime> {
         .thread_stack_size(STACK_BYTES)
         .max_blocking_threads(BLOCKING_THREADS + sessions)
         .on_thread_start(|| interrupt::supervise_thread(STACK_BYTES, &TokioWorker))
+        .on_thread_park(release_stack)
         .on_thread_stop(interrupt::flush_thread)
         .build()?;
     let handle = runtime.handle().clone();
@@ -84,8 +85,25 @@ impl Drop for EndOfPoll {
     fn drop(&mut self) {
         if let Polling::Timed { periods: 1.., .. } = POLLING.replace(Polling::No) {
             LONG_POLLS.fetch_sub(1, Relaxed);
+            release_stack();
         }
     }
+}
+
+/// Returns the pages that a deep recursion has touched. Call it between polls.
+fn release_stack() {
+    /// More than the frames above and below this one, and a multiple of any page size.
+    const MARGIN_BYTES: usize = 1 << 20;
+    if interrupt::take_stack_peak() < interrupt::DEEP_STACK_BYTES {
+        return;
+    }
+    let mut local = 0_u8;
+    let here = std::hint::black_box(&raw mut local);
+    let length = STACK_BYTES - 4 * MARGIN_BYTES;
+    let start = here.wrapping_sub(here.addr() % MARGIN_BYTES + MARGIN_BYTES + length);
+    // SAFETY: only the threads of `node_runtime` report a peak, and their stacks grow down for `STACK_BYTES`. Between
+    // polls less than the margin is in use, so the span is within this thread's stack and holds no frame.
+    unsafe { libc::madvise(start.cast(), length, libc::MADV_DONTNEED) };
 }
 
 struct TokioWorker;

@@ -21,6 +21,12 @@ const LARGE_INPUT_BYTES: usize = 256 << 10;
 /// No cancellation reaches a task that serves a request, such as a scan with a filter. Its caller has long timed out by then.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(60);
 
+/// Code outside every scope has this long to notice a cancellation by itself.
+const UNSCOPED_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// A stack of this size counts towards the memory of the process.
+pub const DEEP_STACK_BYTES: usize = 4 << 20;
+
 /// Marks one iteration of a loop, or one level of a recursion, whose length the user controls.
 #[inline]
 pub fn checkpoint() {
@@ -44,15 +50,16 @@ fn examine(thread: &Thread) {
     if !thread.may_interrupt() || std::thread::panicking() {
         return;
     }
+    // SAFETY: `scope` and `cancellable` remove their pointers before their borrows of the callbacks end.
+    let call = |callback: *const Cancellation<'static>| unsafe { (*callback)() };
+    let of_statement = || thread.cancellation.get().map_or(Ok(()), call);
     let outcome = match thread.scope.get() {
         Some(_) if time > REQUEST_TIME_MAX && !thread.runs_statement() => Err(too_slow()),
-        Some(of_scope) => check().and_then(|()| {
-            // SAFETY: `scope` and `cancellable` remove their pointers before their borrows of the callbacks end.
-            thread.cancellation.get().into_iter().chain([of_scope]).try_for_each(|callback| unsafe { (*callback)() })
-        }),
-        // These end the session, where going on would end the process.
+        Some(of_scope) => check().and_then(|()| of_statement()).and_then(|()| call(of_scope)),
+        // These end the session, where going on would end the process or never end.
         None if thread.used_stack_bytes() > thread.stack_bytes.get() / 4 * 3 => Err(too_deep()),
         None if memory::is_runaway(thread) => Err(SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory")),
+        None if time > UNSCOPED_TIME_MAX => of_statement(),
         None => Ok(()),
     };
     if let Err(error) = outcome {
@@ -64,10 +71,11 @@ fn examine(thread: &Thread) {
 /// checkpoints, such as destructors.
 pub fn check() -> SqlResult<()> {
     THREAD.with(|thread| {
-        if thread.may_interrupt() && thread.used_stack_bytes() > thread.stack_bytes.get() / 2 {
+        let used = if thread.may_interrupt() { thread.used_stack_bytes() } else { 0 };
+        if used > thread.stack_bytes.get() / 2 {
             return Err(too_deep());
         }
-        memory::admit(thread, 0, 0)
+        memory::admit(thread, 0, if used < DEEP_STACK_BYTES { 0 } else { used })
     })
 }
 

@@ -16,7 +16,7 @@
 //!
 //! `Clone`, `Ord` and `Display` cannot return an error. A checkpoint therefore unwinds to the outermost [`scope`], which
 //! returns the error, as rust-analyzer cancels its queries. Asynchronous code calls [`check`] instead. Outside a scope
-//! a checkpoint unwinds only to save the process, and then ends the session as a panic would.
+//! a checkpoint unwinds only as a last resort, and then ends the session as a panic would.
 //!
 //! **Code in a scope must leave no shared state half changed at a checkpoint.** Where it would, as in the initialiser of a
 //! `LazyLock`, use [`uninterrupted`].
@@ -29,9 +29,11 @@ mod memory;
 mod tests;
 mod thread;
 
-pub use checkpoint::{advance, cancellable, check, checkpoint, never_cancelled, process, scope, uninterrupted};
+pub use checkpoint::{
+    DEEP_STACK_BYTES, advance, cancellable, check, checkpoint, never_cancelled, process, scope, uninterrupted,
+};
 pub use memory::{
     Account, MeteredAllocator, VALUE_BYTES_MAX, begin_statement, flush_thread, heap_bytes, is_memory_scarce, measure,
     node_out_of_memory, reserve, set_heap_limit,
 };
-pub use thread::{Worker, supervise_thread};
+pub use thread::{Worker, supervise_thread, take_stack_peak};

@@ -20,6 +20,8 @@ pub(crate) struct Thread {
     pub worker: Cell<Option<&'static dyn Worker>>,
     pub stack_base: Cell<usize>,
     pub stack_bytes: Cell<usize>,
+    /// The most stack that a checkpoint has seen in use since [`take_stack_peak`].
+    pub stack_peak_bytes: Cell<usize>,
     /// The steps until the next examination.
     pub steps_left: Cell<usize>,
     /// The callback of the outermost scope, while that runs.
@@ -47,6 +49,7 @@ thread_local! {
             worker: Cell::new(None),
             stack_base: Cell::new(0),
             stack_bytes: Cell::new(0),
+            stack_peak_bytes: Cell::new(0),
             steps_left: Cell::new(0),
             scope: Cell::new(None),
             cancellation: Cell::new(None),
@@ -71,6 +74,11 @@ pub fn supervise_thread(stack_bytes: usize, worker: &'static dyn Worker) {
     });
 }
 
+/// The most stack that this thread was seen to use since the last call.
+pub fn take_stack_peak() -> usize {
+    THREAD.with(|thread| thread.stack_peak_bytes.take())
+}
+
 fn stack_address() -> usize {
     let local = 0_u8;
     std::hint::black_box(&raw const local).addr()
@@ -87,7 +95,9 @@ impl Thread {
     }
 
     pub fn used_stack_bytes(&self) -> usize {
-        self.stack_base.get().abs_diff(stack_address())
+        let used = self.stack_base.get().abs_diff(stack_address());
+        self.stack_peak_bytes.set(self.stack_peak_bytes.get().max(used));
+        used
     }
 
     pub fn net_bytes(&self) -> isize {

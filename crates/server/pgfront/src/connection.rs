@@ -70,7 +70,7 @@ pub(crate) async fn run<S>(
     // A statement that panics ends its session, not the node.
     let ended = AssertUnwindSafe(connection.serve()).catch_unwind().await;
     if let Err(payload) = ended {
-        // A checkpoint outside every scope unwinds with its error if stack or memory is about to run out.
+        // A checkpoint outside every scope unwinds with its error as a last resort.
         let error = payload.downcast::<SqlError>().map(|error| *error).unwrap_or_else(|_| {
             tracing::error!("a session ended by a panic");
             SqlError::new(sqlstate::INTERNAL_ERROR, "terminating connection because of an internal error")
