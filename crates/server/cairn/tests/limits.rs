@@ -44,7 +44,9 @@ fn what_grows_without_bound_gets_an_error() {
         ("53200", nested("(", "true", " BETWEEN SYMMETRIC false AND true)", 11)),
         ("53200", "SELECT length(repeat('x', 200000000))".to_owned()),
         ("53200", "SELECT cardinality(string_to_array(repeat('x', 8000000), NULL))".to_owned()),
-        ("53200", "SELECT g FROM generate_series(1, 500) g ORDER BY repeat('x', 1000000 + g)".to_owned()),
+        ("53200", "SELECT g FROM generate_series(1, 32) g ORDER BY repeat('x', 10000000 + g)".to_owned()),
+        ("53200", "SELECT length(string_agg(repeat('x', 1000000), '')) FROM generate_series(1, 200)".to_owned()),
+        ("53200", "SELECT length(\"bit\"(1, 200000000))".to_owned()),
     ] {
         check(wire, state, &statement);
     }

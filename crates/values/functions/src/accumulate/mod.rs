@@ -213,7 +213,7 @@ impl Accumulator {
                             text.push_str(separator);
                         }
                         text.push_str(new);
-                        types::size::check_length(text.len())?;
+                        types::size::reserve_length(text.len())?;
                     }
                 }
             }
@@ -226,7 +226,7 @@ impl Accumulator {
                             bytes.extend_from_slice(separator);
                         }
                         bytes.extend_from_slice(new);
-                        types::size::check_length(bytes.len())?;
+                        types::size::reserve_length(bytes.len())?;
                     }
                 }
             }

@@ -27,8 +27,8 @@ const FUNCTIONS: Table = &[
     scalar!("bitposition", |call; a: &Bits, b: &Bits| position(call, a, b)),
     scalar!("bitgetbit", |a: &Bits, index: i32| i32::from(a.0[a.checked_index(index)?])),
     scalar!("bitsetbit", |a: &Bits, index: i32, value: i32| a.with_bit(index, value)),
-    scalar!("bitfromint4", |value: i64, length: i32| Bits::from_integer(value, length)),
-    scalar!("bitfromint8", |value: i64, length: i32| Bits::from_integer(value, length)),
+    scalar!("bitfromint4", |value: i64, length: i32| from_integer(value, length)),
+    scalar!("bitfromint8", |value: i64, length: i32| from_integer(value, length)),
     scalar!("bittoint4", |a: &Bits| a.to_integer(32, "integer")? as i32),
     scalar!("bittoint8", |a: &Bits| a.to_integer(64, "bigint")?),
 ];
@@ -42,4 +42,10 @@ fn position(call: &Call<'_>, haystack: &Bits, needle: &Bits) -> SqlResult<i32> {
         progress.advance(1 + needle.0.len() / 32)?;
     }
     Ok(0)
+}
+
+/// Only here do arguments of fixed width make a large value, so the call is not limited by their size.
+fn from_integer(value: i64, length: i32) -> sqlstate::SqlResult<Bits> {
+    let bytes = usize::try_from(length).unwrap_or(0).min(interrupt::VALUE_BYTES_MAX);
+    interrupt::process(bytes, &interrupt::never_cancelled, || Ok(Bits::from_integer(value, length)))
 }

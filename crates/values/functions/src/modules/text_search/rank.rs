@@ -154,6 +154,7 @@ impl<'a> Ranking<'a> {
 
 /// A stripped lexeme counts as one occurrence of the lowest weight.
 fn positions_of(entry: &Entry) -> &[Position] {
+    interrupt::checkpoint();
     if entry.positions.is_empty() { &[Position { index: POSITION_MAX, weight: 0 }] } else { &entry.positions }
 }
 

@@ -59,6 +59,7 @@ impl Term {
     }
 
     pub fn accepts_weight(&self, weight: u8) -> bool {
+        interrupt::advance(4);
         self.weights == 0 || self.weights & 1 << weight != 0
     }
 
