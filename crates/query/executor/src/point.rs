@@ -17,7 +17,7 @@ use types::{Datum, EvalContext, Row};
 
 use crate::may_wait;
 use crate::row_format::{Formats, TableFormat, decode_row};
-use crate::write::Stages;
+use crate::write::{Stage, Stages};
 
 pub struct PointRead {
     format: Arc<TableFormat>,
@@ -84,6 +84,7 @@ pub struct PointUpdate {
     read: PointRead,
     assignments: Vec<Assignment>,
     not_null: Vec<usize>,
+    is_published: bool,
 }
 
 impl PointUpdate {
@@ -97,15 +98,21 @@ impl PointUpdate {
         let read = (scan.table.oid == table.oid).then(|| PointRead::of_scan(scan, None, formats))??;
         let columns = &read.format.columns;
         let is_assigned = |id: &ColumnId| assignments.iter().any(|it| columns[it.column] == *id);
+        let stages = Stages::of_table(catalog, table, is_assigned).for_statement(node);
         if scan.columns != *columns
             || assignments.iter().any(|it| may_wait(&it.value))
-            || !Stages::of_table(catalog, table, is_assigned).for_statement(node).permit(FastPath::PointUpdate)
+            || !stages.permit(FastPath::PointUpdate)
         {
             return None;
         }
         let not_null = table.visible_columns().enumerate().filter(|(_, column)| column.not_null);
         let not_null = not_null.map(|(position, _)| position).collect();
-        Some(PointUpdate { read, assignments: assignments.clone(), not_null })
+        Some(PointUpdate {
+            read,
+            assignments: assignments.clone(),
+            not_null,
+            is_published: stages.has_any(Stage::Published),
+        })
     }
 
     /// Locks and updates the row, and returns whether it exists. `None` means that nothing is written and that the write
@@ -125,6 +132,9 @@ impl PointUpdate {
             return Ok(None);
         }
         txn.put_as(snapshot, key, Some(self.read.format.primary().value_of(&new)), false)?;
+        if self.is_published {
+            txn.reserve_positions(1);
+        }
         Ok(Some(true))
     }
 

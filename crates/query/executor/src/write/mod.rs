@@ -48,7 +48,7 @@ pub use partition::supports_hash_partitioning;
 pub(crate) use plan::ForeignKey;
 pub(crate) use plan::WritePlan;
 pub use plan::WritePlans;
-pub(crate) use stages::Stages;
+pub(crate) use stages::{Stage, Stages};
 pub use subplans::Subplans;
 pub use trigger::{TransitionTable, TriggerCall};
 pub use writer::row_id;

@@ -205,8 +205,7 @@ async fn read(
     while let Some(batch) = decoder.next_until(until).await? {
         for Message { lsn, xid, data } in batch {
             memory.grow(data.len() + 4 * size_of::<Datum>())?;
-            let data =
-                if is_binary { Datum::Bytea(data.into()) } else { Datum::text(&*String::from_utf8_lossy(&data)) };
+            let data = if is_binary { Datum::Bytea(data.into()) } else { lossy_text(&data) };
             rows.push(record([lsn.to_datum(), Datum::Oid(xid), data]));
         }
         if decoder.is_idle() && limit.is_some_and(|limit| rows.len() as i64 >= limit) {
@@ -214,6 +213,11 @@ async fn read(
         }
     }
     Ok(Datum::array(SqlType::RECORD, rows))
+}
+
+/// The content of a logical message may be any bytes.
+fn lossy_text(bytes: &[u8]) -> Datum {
+    Datum::text(String::from_utf8_lossy(bytes).replace('\0', "\u{fffd}"))
 }
 
 /// Pairs up the names and values in a text array.
