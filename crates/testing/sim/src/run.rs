@@ -191,8 +191,9 @@ impl Run {
             self.bank.start_client(client, gateways, &clients);
             self.on_call.start_client(gateways, &clients);
         }
-        for recorded in &self.recorded {
-            (0..RECORDED_CLIENTS).for_each(|_| recorded.start_client(gateways, &clients));
+        let groups: Vec<_> = self.recorded.iter().map(|recorded| (recorded, clients.group())).collect();
+        for (recorded, group) in &groups {
+            (0..RECORDED_CLIENTS).for_each(|_| recorded.start_client(gateways, group));
         }
         rhythm.start();
         self.saboteur.start(self.options.faults.clone(), 8_000, &breaking, &rhythm);
@@ -205,10 +206,13 @@ impl Run {
                 self.one_lease.check(&self.world, &self.cluster);
             }
             self.look();
-            if self.is_behind(self.world.elapsed() - begin) {
+            let expected = (DONE_PER_MINUTE * (self.world.elapsed() - begin).as_secs_f64() / 60.0) as u64;
+            groups.iter().for_each(|(recorded, group)| group.set_behind(recorded.acknowledged() < expected));
+            if self.bank.acknowledged() < expected {
                 rhythm.rush(2 * LOOK);
             }
         }
+        groups.iter().for_each(|(_, group)| group.set_behind(false));
         breaking.end();
         self.world.set_wild(false);
         self.heal(&clients).await;
@@ -253,13 +257,6 @@ impl Run {
         let is_thin = || self.options.only_faults.is_none() && self.report().would_count_if_longer();
         let is_over = passed >= self.options.duration && (passed >= 4 * self.options.duration || !is_thin());
         !is_over && self.world.violations().is_empty()
-    }
-
-    /// True if there is too little progress for the elapsed time.
-    fn is_behind(&self, passed: Duration) -> bool {
-        let expected = (DONE_PER_MINUTE * passed.as_secs_f64() / 60.0) as u64;
-        let recorded = self.recorded.iter().map(|recorded| recorded.acknowledged());
-        recorded.chain([self.bank.acknowledged()]).any(|done| done < expected)
     }
 
     /// Checks the invariants that must hold at all times.

@@ -9,6 +9,8 @@ use tokio::sync::Notify;
 #[derive(Clone, Default)]
 pub struct Shift {
     inner: Arc<Inner>,
+    /// True while the clients of this group ignore the pauses.
+    is_behind: Arc<AtomicBool>,
 }
 
 #[derive(Default)]
@@ -20,6 +22,17 @@ struct Inner {
 }
 
 impl Shift {
+    /// The same shift for a group of clients that can work while the others rest.
+    pub fn group(&self) -> Shift {
+        Shift { inner: self.inner.clone(), is_behind: Arc::default() }
+    }
+
+    pub fn set_behind(&self, is_behind: bool) {
+        if !self.is_behind.swap(is_behind, Ordering::SeqCst) && is_behind {
+            self.inner.rested.notify_waiters();
+        }
+    }
+
     /// No client begins anything new.
     pub fn end(&self) {
         self.inner.is_over.store(true, Ordering::SeqCst);
@@ -42,7 +55,7 @@ impl Shift {
 
     /// Waits while all rest.
     pub(super) async fn turn(&self) {
-        while self.inner.is_resting.load(Ordering::SeqCst) {
+        while self.inner.is_resting.load(Ordering::SeqCst) && !self.is_behind.load(Ordering::SeqCst) {
             self.inner.rested.notified().await;
         }
     }
