@@ -26,7 +26,7 @@ use crate::{LeaderClient, Peers, SystemRange, TimestampClient};
 use leading::Leading;
 
 /// After a planning pass that finds nothing to do, the next waits this many times as long as the pass took, or for a
-/// change.
+/// change. It does not soon after a decision, because a learner that catches up is not reported as a change.
 const REST_FACTOR: u32 = 400;
 const REST_MAX: Duration = Duration::from_secs(4);
 
@@ -370,6 +370,7 @@ impl Shared {
 
     /// Plans and executes decisions until the term ends.
     async fn lead(&self, leading: Arc<Leading>) {
+        let mut busy_until = self.env.now();
         while self.still_leads(&leading) {
             if let Err(error) = leading.settle_version(self).await {
                 tracing::debug!(%error, "raising the cluster version failed, and will be retried");
@@ -379,7 +380,10 @@ impl Shared {
             }
             let began = self.env.now();
             let decisions = leading.plan(self);
-            let in_vain = if decisions.is_empty() { self.env.now().since(began) } else { Duration::ZERO };
+            if !decisions.is_empty() {
+                busy_until = began + 2 * REST_MAX;
+            }
+            let in_vain = if began >= busy_until { self.env.now().since(began) } else { Duration::ZERO };
             let rest = (in_vain * REST_FACTOR).min(REST_MAX).max(self.env.knobs().node_heartbeat);
             futures::future::join_all(decisions.into_iter().map(|decision| self.carry_out(&leading, decision))).await;
             let _news = self.env.timeout(rest, self.news.notified()).await;

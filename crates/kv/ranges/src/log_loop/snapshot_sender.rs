@@ -20,11 +20,12 @@ use crate::shared::Shared;
 
 /// The most snapshots that a node sends at a time. A small one spends most of that time on waiting for the receiver's flush.
 const TRANSFERS_MAX: usize = 256;
-/// The most of them that have at least [`LARGE_BYTES`].
+/// The most of them that are large.
 const LARGE_TRANSFERS_MAX: usize = 2;
-const LARGE_BYTES: u64 = 2 << 20;
+/// A snapshot is small if the rate limit allows this many in a second. So all small ones together make no receiver time out.
+const SMALL_PER_SECOND: u64 = 32;
 /// The most transfers that send chunks to one node at a time.
-const STREAMS_MAX: usize = 4;
+const STREAMS_MAX: usize = 16;
 
 /// The most unacknowledged chunks of a snapshot. With one, the round trip would limit the rate between regions.
 const WINDOW: usize = 8;
@@ -129,7 +130,9 @@ impl Transfers {
         let id = shared.env.random_u64() & (u64::MAX << 16) | self.next_id & 0xffff;
         let (acknowledge, acknowledged) = mpsc::unbounded_channel();
         self.active.insert(id, acknowledge);
-        self.large.extend((head.applied.bytes >= LARGE_BYTES).then_some(id));
+        if head.applied.bytes >= shared.env.knobs().snapshot_rate.get() / SMALL_PER_SECOND {
+            self.large.insert(id);
+        }
         self.streams.retain(|_, streams| !streams.is_closed());
         let streams = self.streams.entry(node).or_insert_with(|| Arc::new(Semaphore::new(STREAMS_MAX))).clone();
         let (range, to, next_turn) =

@@ -5,7 +5,7 @@
 
 use std::sync::atomic::Ordering;
 
-use rocksdb::{BottommostLevelCompaction, CompactOptions, LiveFile};
+use rocksdb::{LiveFile, Range};
 
 use super::engine::Inner;
 use super::options::family_name;
@@ -35,14 +35,12 @@ impl Inner {
         let stretches = files.chunk_by(|one, next| one.level == next.level && is_small(one) && is_small(next));
         let mut groups: Vec<&[LiveFile]> = stretches.flat_map(|stretch| stretch.chunks(GROUP_FILES_MAX)).collect();
         groups.sort_by_key(|group| group.len());
-        let mut options = CompactOptions::default();
-        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
         while excess > 0
             && let Some(group @ [first, .., last]) = groups.pop().filter(|group| group.len() >= GROUP_FILES_MIN)
         {
             let (Some(start), Some(end)) = (&first.start_key, &last.end_key) else { continue };
             if self.is_cheap_to_rewrite(start, end) {
-                self.db.compact_range_cf_opt(self.family(Family::Data), Some(start), Some(end), &options);
+                self.compact(start, end);
                 excess = excess.saturating_sub(group.len() - 1);
             }
         }
@@ -50,7 +48,7 @@ impl Inner {
 
     /// False if the span has much data in other levels, or the disk lacks the space for a copy.
     fn is_cheap_to_rewrite(&self, start: &[u8], end: &[u8]) -> bool {
-        let bytes = self.db.get_approximate_sizes_cf(self.family(Family::Data), &[rocksdb::Range::new(start, end)])[0];
+        let bytes = self.db.get_approximate_sizes_cf(self.family(Family::Data), &[Range::new(start, end)])[0];
         let space = self.directory.lock().free_space();
         bytes <= (GROUP_FILES_MAX * SMALL_BYTES) as u64 && space.is_none_or(|space| space.free_bytes > 4 * bytes)
     }
