@@ -71,12 +71,14 @@ fn operator(relation: &VirtualRelation, operator: &OperatorDescriptor) -> Row {
 }
 
 pub(super) fn casts(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    static BUILT_IN: LazyLock<Vec<&CastEntry>> = LazyLock::new(casts::all);
+    let function = |entry: &CastEntry| Oid(entry.function.map_or(0, |function| function.0));
     let make = |entry: CastEntry| {
         row! { equal.relation;
             oid: entry.oid,
             castsource: entry.from,
             casttarget: entry.to,
-            castfunc: Oid(entry.function.map_or(0, |function| function.0)),
+            castfunc: function(&entry),
             castcontext: entry.context.letter(),
             castmethod: match entry.method {
                 CastMethod::Function => 'f',
@@ -86,7 +88,10 @@ pub(super) fn casts(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         }
     };
     let exists = |ty: Oid| cx.catalog.builtin_schema(cx.database(), ObjectId::Type(ty).extension()).is_some();
-    let built_in = casts::all().into_iter().filter(|entry| exists(entry.from) && exists(entry.to)).copied();
+    // pg_dump looks for the casts of every function.
+    let wanted = equal.oid("castfunc");
+    let built_in = BUILT_IN.iter().copied().filter(|entry| wanted.is_none_or(|wanted| wanted == function(entry)));
+    let built_in = built_in.filter(|entry| exists(entry.from) && exists(entry.to)).copied();
     built_in.chain(cx.catalog.casts(cx.database()).into_iter().map(|cast| cast.entry())).map(make).collect()
 }
 
