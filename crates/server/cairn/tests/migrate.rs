@@ -201,7 +201,13 @@ fn postgresql_18_keeps_its_writes_and_no_role_gains_a_privilege() {
     for table in ["keyless", "by_twice", "keyed", "whole"] {
         psql(&source.url, &format!("INSERT INTO {table} VALUES (1); UPDATE {table} SET n = 2"));
     }
-    operator.prints(&format!("{migrate} --cut-over"), "the checksums are equal: 1 row in 1 table");
+    for url in [&operator.node.url, &source.url] {
+        psql(
+            url,
+            "CREATE TABLE log (n int NOT NULL) PARTITION BY LIST (n); CREATE TABLE logs PARTITION OF log DEFAULT",
+        );
+    }
+    operator.prints(&format!("{migrate} --cut-over"), "the checksums are equal: 1 row in 2 tables");
     let rights =
         "SELECT has_table_privilege(oid, 'keyed', 'SELECT'), pg_has_role(oid, 'staff', 'MEMBER'), rolcreaterole
                   FROM pg_roles WHERE rolname IN ('ann', 'bob', 'eve') ORDER BY rolname";

@@ -112,7 +112,7 @@ impl Drift {
         for Difference { subject, .. } in self.differences.iter().filter(|it| is_allowed(it, record)) {
             match record.left_out.get(subject) {
                 Some(reason) => println!("left out: {subject}: {reason}"),
-                None => println!("note: {subject} has read differently in Cairn since the first run"),
+                None => println!("note: {subject} is unchanged since the first run, but its dumps differ"),
             }
         }
     }

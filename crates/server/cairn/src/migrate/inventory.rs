@@ -74,7 +74,8 @@ impl Ignored {
                 _ => {}
             }
         }
-        sql.lines().filter(|line| !self.has_line(line)).collect::<Vec<_>>().join("\n")
+        let adapt = if entry.kind == "TABLE" { without_not_null_name } else { str::to_owned };
+        sql.lines().filter(|line| !self.has_line(line)).map(adapt).collect::<Vec<_>>().join("\n")
     }
 
     /// The migration changes replica identities. The access method is set at the end of whichever entry precedes a table.
@@ -130,6 +131,16 @@ impl fmt::Display for Difference {
         source.iter().try_for_each(|line| write!(f, "\n    source: {line}"))?;
         target.iter().try_for_each(|line| write!(f, "\n    Cairn:  {line}"))
     }
+}
+
+/// PostgreSQL 18 names NOT NULL constraints, and dumps the names that a partition has inherited.
+fn without_not_null_name(column: &str) -> String {
+    let unnamed = || {
+        let (before, after) = column.rsplit_once(" NOT NULL")?;
+        let (before, name) = before.rsplit_once(" CONSTRAINT ")?;
+        (!name.contains(' ')).then(|| format!("{before} NOT NULL{after}"))
+    };
+    unnamed().unwrap_or_else(|| column.to_owned())
 }
 
 /// The first 64 bits of the SHA-256 of the value's text.

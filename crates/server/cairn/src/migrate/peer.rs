@@ -12,6 +12,10 @@ const SETTINGS: &str = "SET search_path = ''; SET TimeZone = 'UTC'; SET DateStyl
     SET default_transaction_read_only = off; SET synchronous_commit = local; \
     SET standard_conforming_strings = on";
 
+/// Not every version has these settings. Compiling a query of the catalog takes longer than running it.
+const NEWER_SETTINGS: &str = "SELECT set_config(name, '0', false) FROM pg_settings
+    WHERE name IN ('jit', 'idle_session_timeout', 'transaction_timeout')";
+
 /// The OID of the connection's database, as SQL.
 pub const DATABASE: &str = "(SELECT oid FROM pg_database WHERE datname = current_database())";
 
@@ -25,7 +29,7 @@ pub struct Peer {
 impl Peer {
     pub async fn connect(config: &Config, name: &'static str) -> Result<Peer, Failure> {
         let peer = Peer { config: config.clone(), client: connect::connect(config).await?, name };
-        peer.run(SETTINGS).await.map(|()| peer)
+        peer.run(&format!("{SETTINGS}; {NEWER_SETTINGS}")).await.map(|()| peer)
     }
 
     pub async fn run(&self, sql: &str) -> Result<(), Failure> {
