@@ -39,7 +39,7 @@ impl Lifecycle {
 
     pub fn run_maintenance(&mut self, replicas: &mut Replicas) {
         check_memberships(replicas);
-        self.removals.notify(&mut replicas.peers, &mut replicas.outbox, replicas.ticks);
+        self.removals.notify(replicas);
     }
 
     /// Creates a replica of a new range, if `applied` has a state, or an uninitialized replica of an existing range. It is

@@ -1,12 +1,9 @@
 //! Tells removed replicas of their removal. A sleeping replica that missed it would find out only after ten minutes.
 
-use std::collections::BTreeMap;
-
 use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::range::RangeDescriptor;
 
-use super::outbox::Outbox;
-use super::peer::Peer;
+use super::replicas::Replicas;
 use crate::peer_message::PeerMessage;
 
 /// How long a notice is repeated: half a minute.
@@ -35,12 +32,16 @@ impl RemovalNotices {
     }
 
     /// Sends the notices of the ranges that are led here and whose membership is durable.
-    pub fn notify(&mut self, peers: &mut BTreeMap<RangeId, Peer>, outbox: &mut Outbox, tick: u64) {
-        self.notices.retain(|notice| tick < notice.expires_at_tick);
+    pub fn notify(&mut self, replicas: &mut Replicas) {
+        let Replicas { peers, outbox, dirty, ticks, .. } = replicas;
+        self.notices.retain(|notice| *ticks < notice.expires_at_tick);
         for Notice { range, to, .. } in &self.notices {
             let Some(peer) = peers.get_mut(range).filter(|peer| peer.consensus.is_leader()) else { continue };
             if peer.consensus.is_membership_durable() {
                 outbox.push(*range, peer.replica.id, *to, &PeerMessage::Retire(peer.descriptor().clone()));
+            } else {
+                // A poll makes it durable, and a sleeping leader gets none otherwise.
+                dirty.insert(*range);
             }
         }
     }
