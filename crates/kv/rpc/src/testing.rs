@@ -14,6 +14,8 @@ pub struct Echo {
     /// The size of each, in order of arrival.
     raft_messages: Mutex<Vec<usize>>,
     link_changes: Mutex<Vec<(NodeId, LinkHealth)>>,
+    /// While it is held, raft messages of more than a kilobyte wait.
+    pub backlog: tokio::sync::Mutex<()>,
 }
 
 impl Echo {
@@ -62,6 +64,11 @@ impl Service for Echo {
 
     fn raft(&self, _from: NodeId, envelopes: Vec<RaftEnvelope>) {
         self.raft_messages.lock().extend(envelopes.iter().map(|envelope| envelope.message.len()));
+    }
+
+    fn raft_capacity(&self, envelopes: &[RaftEnvelope]) -> Option<BoxFuture<'_, ()>> {
+        envelopes.iter().find(|envelope| envelope.message.len() > 1 << 10)?;
+        Some(Box::pin(async move { drop(self.backlog.lock().await) }))
     }
 
     fn raft_link_changed(&self, to: NodeId, health: LinkHealth) {

@@ -109,6 +109,22 @@ async fn small_appends_do_not_overtake_large_ones() {
 }
 
 #[tokio::test]
+async fn a_node_that_is_behind_stops_the_sender_of_appends_and_still_gets_heartbeats() {
+    let (one, two) = (start(7, 1).await, start(7, 2).await);
+    introduce(&[&one, &two]);
+    let backlog = two.echo.backlog.lock().await;
+    until(|| {
+        one.network.send_raft(NodeId(2), vec![envelope(Lane::Log, 1 << 20)]);
+        !one.echo.link_changes().is_empty()
+    })
+    .await;
+    one.network.send_raft(NodeId(2), vec![envelope(Lane::Control, 10)]);
+    until(|| two.echo.raft_message_sizes() == [10]).await;
+    drop(backlog);
+    until(|| two.echo.raft_messages() > 1).await;
+}
+
+#[tokio::test]
 async fn a_lossy_link_is_reported_and_restored_when_the_peer_greets() {
     // Backoffs never end by themselves here.
     let never = Scheduler::new(|_, task| drop(tokio::spawn(task)), |_| Box::pin(future::pending()));
