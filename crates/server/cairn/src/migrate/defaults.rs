@@ -18,27 +18,40 @@ fn levels() -> String {
 }
 
 /// The level of a role that has no setting of its own.
-pub async fn isolation(peer: &Peer) -> Result<String, Failure> {
+pub struct Isolation {
+    pub level: String,
+    /// True if it is this session's own level, because the server's cannot be seen.
+    is_assumed: bool,
+}
+
+pub async fn isolation(peer: &Peer) -> Result<Isolation, Failure> {
+    let known = |level: String| Isolation { level, is_assumed: false };
     let stored = peer.value(&format!("SELECT level FROM {} WHERE setrole = 0 ORDER BY setdatabase", levels())).await?;
     if !stored.is_empty() {
-        return Ok(stored);
+        return Ok(known(stored));
     }
     let is_own = "source IN ('user', 'database user', 'client')";
     let query = format!("SELECT setting, {is_own}, boot_val FROM pg_settings WHERE name = '{ISOLATION}'");
     let [current, is_own, built_in] = peer.rows(&query).await?.pop().unwrap_or_default();
     if is_own != "t" {
-        return Ok(current);
+        return Ok(known(current));
     }
-    // A setting of this session hides the server's. A role that may not read the files keeps its own level.
+    // A setting of this session hides the server's. Not every role may read the files.
     let query = format!("SELECT lower(setting) FROM pg_file_settings WHERE lower(name) = '{ISOLATION}' ORDER BY seqno");
-    Ok(peer.column(&query).await.map_or(current, |mut levels| levels.pop().unwrap_or(built_in)))
+    Ok(match peer.column(&query).await {
+        Ok(mut levels) => known(levels.pop().unwrap_or(built_in)),
+        Err(_) => Isolation { level: current, is_assumed: true },
+    })
 }
 
 /// Gives the database in Cairn the source's level, and its roles theirs. Runs within a transaction.
 pub async fn copy_isolation(source: &Peer, target: &Peer, report: &mut Report) -> Result<(), Failure> {
-    let (database, level) = (escape_identifier(target.config.database()), isolation(source).await?);
+    let Isolation { level, is_assumed } = isolation(source).await?;
+    let origin =
+        if is_assumed { "as for the user of --from, whose setting hides the server's" } else { "as on the source" };
+    let database = escape_identifier(target.config.database());
     target.run(&format!("ALTER DATABASE {database} SET {ISOLATION} = {}", escape_literal(&level))).await?;
-    report.notes.push(format!("the default isolation level of the database becomes {level}, as on the source"));
+    report.notes.push(format!("the default isolation level of the database becomes {level}, {origin}"));
     let roles = target.column("SELECT rolname FROM pg_roles").await?;
     // A role's setting for this database comes last, and so replaces its setting for all databases.
     let query =

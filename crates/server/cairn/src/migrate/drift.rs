@@ -59,7 +59,7 @@ impl Schemas<'_> {
         let ignored = Ignored { checks: Check::postponed(source, record).await?, superusers };
         let mut inventory = Inventory::of_dump(dump, &ignored);
         inventory.extend(roles::describe(side, &(&roles::used(source).await? | &record.roles)).await?);
-        inventory.extend([(defaults::ISOLATION.to_owned(), defaults::isolation(side).await?)]);
+        inventory.extend([(defaults::ISOLATION.to_owned(), defaults::isolation(side).await?.level)]);
         Ok(inventory)
     }
 

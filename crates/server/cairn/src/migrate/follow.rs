@@ -163,7 +163,8 @@ impl<'a> Replication<'a> {
             )));
         }
         self.remove(record).await?;
-        checks::restore(self.target, &Check::postponed(&self.source.peer, record).await?).await
+        checks::restore(self.target, &Check::postponed(&self.source.peer, record).await?).await?;
+        checks::validate(&self.source.peer, self.target, record).await
     }
 
     /// The slot is dropped from here, because the nodes may be unable to reach the source.
