@@ -224,7 +224,7 @@ async fn a_later_leader_tells_a_sleeping_replica_of_its_removal() {
 /// voter.
 #[tokio::test(start_paused = true)]
 async fn a_replaced_voter_stays_until_its_removal_is_durable() {
-    for seed in 0..8 {
+    for seed in 0..16 {
         let mut cluster = Cluster::new(70 + seed, 4, |_| {});
         cluster.bootstrap(3).await;
         let client = cluster.client();
@@ -238,7 +238,13 @@ async fn a_replaced_voter_stays_until_its_removal_is_durable() {
         while client.admin("a", replace()).await.is_err() {
             sleep(Duration::from_millis(20)).await;
         }
-        sleep(Duration::from_millis(seed * 100)).await;
+        // The power fails at the moment at which the replaced replica goes, if not earlier.
+        let gone = async {
+            while !cluster.store(replaced).is_empty() {
+                sleep(Duration::from_millis(1)).await;
+            }
+        };
+        let _or_earlier = timeout(Duration::from_millis(seed * 100), gone).await;
         for node in [leader, 4] {
             cluster.crash(node);
         }

@@ -272,7 +272,7 @@ async fn sizes_are_true_after_splits_and_collections_on_every_replica() {
 
 #[tokio::test(start_paused = true)]
 async fn the_right_side_has_its_log_after_a_crash() {
-    let mut cluster = Cluster::new(1, 3, |_| {});
+    let mut cluster = Cluster::new(1, 3, |knobs| knobs.inline_sync_entries = 0);
     cluster.bootstrap(3).await;
     let client = cluster.client();
     client.put("k", "0").await.unwrap();

@@ -154,7 +154,7 @@ impl Turn<'_> {
     /// no other node may depend on its heartbeats. A replay polls no futures, so it always syncs inline.
     fn syncs_inline(&self) -> bool {
         let Replicas { syncs, peers, shared, has_followers, .. } = &*self.replicas;
-        let few = syncs.waiting_entries() <= shared.env.knobs().inline_sync_entries;
+        let few = syncs.waiting_entries().max(1) <= shared.env.knobs().inline_sync_entries;
         let alone = |range| peers.get(&range).is_none_or(|peer| peer.consensus.is_sole_voter());
         let is_no_election = || syncs.waiting_entries() > 0 || syncs.waiting_ranges().all(alone);
         self.lifecycle.is_replaying() || few && !has_followers && is_no_election()
