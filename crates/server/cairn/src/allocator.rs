@@ -19,3 +19,30 @@ static ALLOCATOR: MeteredAllocator<std::alloc::System> = MeteredAllocator(std::a
 #[cfg(feature = "jemalloc")]
 #[unsafe(export_name = "malloc_conf")]
 pub static MALLOC_CONF: &[u8; 68] = b"dirty_decay_ms:1000,tcache_gc_incr_bytes:1048576,narenas_ratio:0.25\0";
+
+/// Returns the allocator's free pages to the system now.
+#[cfg(all(target_env = "gnu", feature = "jemalloc"))]
+pub fn release_free_pages() {
+    use std::ffi::{c_char, c_int, c_void};
+    use std::ptr::null_mut;
+    unsafe extern "C" {
+        fn mallctl(
+            name: *const c_char,
+            old: *mut c_void,
+            old_len: *mut usize,
+            new: *mut c_void,
+            new_len: usize,
+        ) -> c_int;
+    }
+    // SAFETY: this command reads and writes no value. 4096 is `MALLCTL_ARENAS_ALL`.
+    unsafe { mallctl(c"arena.4096.purge".as_ptr(), null_mut(), null_mut(), null_mut(), 0) };
+}
+
+#[cfg(not(all(target_env = "gnu", feature = "jemalloc")))]
+pub fn release_free_pages() {
+    // SAFETY: the call takes only a number.
+    #[cfg(target_env = "gnu")]
+    unsafe {
+        libc::malloc_trim(0);
+    }
+}

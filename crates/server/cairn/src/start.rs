@@ -2,6 +2,7 @@
 
 mod file_limit;
 mod logs;
+mod memory_limit;
 mod reload;
 mod settings;
 
@@ -9,7 +10,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use env::{Env, Os};
-use node::{Addresses, Formation, Listeners, MemoryPlan, Node, NodeConfig};
+use node::{Addresses, Formation, Listeners, Node, NodeConfig};
 use sd_notify::NotifyState;
 use security::join::Token;
 use security::{CertsDir, Security};
@@ -26,21 +27,9 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let mut settings = Settings::resolve(arguments.clone(), file.clone())?;
     let audit_log = logs::init(settings.audit_log.as_deref())?;
     settings.listeners.max_connections = file_limit::raise_for(settings.listeners.max_connections);
-    limit_memory(settings.memory);
+    memory_limit::enforce(settings.memory)?;
     let runtime = env::node_runtime(settings.listeners.max_connections)?;
     runtime.block_on(serve(settings, Reload { arguments, at_start: file, audit_log }))
-}
-
-fn limit_memory(plan: MemoryPlan) {
-    interrupt::set_heap_limit(plan.heap_bytes_max());
-    let (budgeted_bytes, memory_bytes) = (plan.budgeted_bytes(), plan.total_bytes);
-    if budgeted_bytes > memory_bytes {
-        tracing::warn!(
-            budgeted_bytes,
-            memory_bytes,
-            "--cache, --sql-memory and --lock-memory exceed the node's memory"
-        );
-    }
 }
 
 async fn serve(settings: Settings, reload: Reload) -> Result<(), Failure> {

@@ -1,0 +1,44 @@
+//! Keeps the process within `--memory`.
+
+use std::time::{Duration, Instant};
+
+use node::MemoryPlan;
+
+use crate::allocator::release_free_pages;
+
+/// The intervals at which the resident size is read, below and above half of the memory.
+const WATCH_FAR: Duration = Duration::from_millis(100);
+const WATCH_NEAR: Duration = Duration::from_millis(10);
+
+pub fn enforce(plan: MemoryPlan) -> std::io::Result<()> {
+    interrupt::set_heap_limit(plan.heap_bytes_max());
+    let (budgeted_bytes, memory_bytes) = (plan.budgeted_bytes(), plan.total_bytes);
+    if budgeted_bytes > memory_bytes {
+        tracing::warn!(
+            budgeted_bytes,
+            memory_bytes,
+            "--cache, --sql-memory and --lock-memory exceed the node's memory"
+        );
+    }
+    std::thread::Builder::new().name("memory watch".to_owned()).spawn(move || watch(memory_bytes)).map(drop)
+}
+
+/// The allocator keeps freed pages for a while, and may not reuse them for other sizes or threads. Two large statements in
+/// a row could then exceed the memory, although the heap never does.
+fn watch(memory_bytes: usize) {
+    loop {
+        let (began, resident) = (Instant::now(), anonymous_bytes().unwrap_or(0));
+        if resident > memory_bytes / 4 * 3 {
+            release_free_pages();
+        }
+        let interval = if resident > memory_bytes / 2 { WATCH_NEAR } else { WATCH_FAR };
+        std::thread::sleep(interval.max(began.elapsed()));
+    }
+}
+
+/// The resident memory that the kernel cannot reclaim.
+fn anonymous_bytes() -> Option<usize> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let kib = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?.split_whitespace().next()?;
+    Some(kib.parse::<usize>().ok()? << 10)
+}
