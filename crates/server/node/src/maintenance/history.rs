@@ -25,6 +25,9 @@ use crate::maintenance::thresholds::Thresholds;
 /// The most holders that a message names.
 const NAMED_HOLDERS_MAX: usize = 3;
 
+/// The heartbeats between two requests for the holders while no disk is low.
+const EXPLANATION_HEARTBEATS: u64 = 20;
+
 /// A task that waits for a round notices a shorter retention within this time.
 const SETTING_POLL: Duration = Duration::from_secs(1);
 
@@ -124,13 +127,14 @@ impl History {
         Ok(())
     }
 
-    /// Keeps the error about a full disk current.
+    /// Keeps the error about a full disk current. The first such error comes before this task sees a low disk.
     async fn keep_explaining(&self) {
-        loop {
+        for beat in 0_u64.. {
             self.env.sleep(self.env.knobs().node_heartbeat).await;
             let is_low = self.store.low_disk().is_some() || !self.contact.low_disks().is_empty();
-            let retention = if is_low { self.retention().await.unwrap_or_default() } else { Retention::default() };
-            self.txn.set_space_holders(self.explain(&retention));
+            if is_low || beat.is_multiple_of(EXPLANATION_HEARTBEATS) {
+                self.txn.set_space_holders(self.explain(&self.retention().await.unwrap_or_default()));
+            }
         }
     }
 

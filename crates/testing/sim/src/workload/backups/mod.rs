@@ -73,7 +73,7 @@ fn next_write(random: &mut Random) -> String {
     let write = match random.below(12) {
         0 => "TRUNCATE ledger".to_owned(),
         1 => "ALTER TABLE ledger ALTER amount TYPE int USING amount + 1".to_owned(),
-        5 if amount < 25 => return "CALL cairn.collect_garbage()".to_owned(),
+        5 if amount < 10 => return "CALL cairn.collect_garbage()".to_owned(),
         2..5 => format!("DELETE FROM ledger WHERE id = {id}"),
         _ => format!(
             "INSERT INTO ledger VALUES ({id}, {amount}, 'credit') ON CONFLICT (id) DO UPDATE SET amount = {amount}"
