@@ -18,6 +18,9 @@ use parking_lot::Mutex;
 /// The protections are sharded so that sessions do not contend for one mutex.
 const SHARDS: usize = 16;
 
+/// A shard allocates nothing for this many protections.
+const SLOTS_MIN: usize = 16;
+
 #[derive(Default)]
 pub(crate) struct Readers {
     shards: [Arc<Mutex<Slots>>; SHARDS],
@@ -33,7 +36,6 @@ pub struct ReadProtection {
 }
 
 /// A free slot holds [`Timestamp::MAX`].
-#[derive(Default)]
 struct Slots {
     timestamps: Vec<Timestamp>,
     free: Vec<usize>,
@@ -89,6 +91,12 @@ impl Readers {
 
     fn horizon(&self) -> Timestamp {
         Timestamp(self.horizon.load(Ordering::SeqCst))
+    }
+}
+
+impl Default for Slots {
+    fn default() -> Slots {
+        Slots { timestamps: Vec::with_capacity(SLOTS_MIN), free: Vec::with_capacity(SLOTS_MIN) }
     }
 }
 
