@@ -183,6 +183,8 @@ impl Wire {
                 Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
                     panic!("the server does not answer within {TIMEOUT:?}")
                 }
+                // A read with a timeout is not restarted after a signal, such as the SIGCHLD of another test.
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(_) => return None,
             }
         }
