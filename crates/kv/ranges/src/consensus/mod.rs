@@ -860,7 +860,7 @@ fn is_contiguous(message: &Message) -> bool {
     !is_append(message) || message.entries.iter().enumerate().all(follows)
 }
 
-fn vote_is_requested(message: &Message) -> bool {
+pub fn vote_is_requested(message: &Message) -> bool {
     matches!(message.msg_type(), MessageType::MsgRequestVote | MessageType::MsgRequestPreVote)
 }
 

@@ -11,6 +11,7 @@ use super::sleep::{self, Sleeper};
 use super::snapshot::Receiver;
 use super::snapshot_sender::Transfers;
 use super::stepper::{Stepper, notify_if_not_member};
+use crate::consensus::vote_is_requested;
 use crate::peer_message::PeerMessage;
 
 pub struct Router<'l> {
@@ -77,6 +78,8 @@ impl Router<'_> {
         match &message {
             // A quarantined replica sends this too, so it is no sign of health.
             PeerMessage::Introduce(_) => peer.learn_address(from.1, from.0),
+            // A candidate does not hear this replica, so it must not count as a follower that keeps up.
+            PeerMessage::Raft(message) if vote_is_requested(message) => peer.learn_address(from.1, from.0),
             _ => peer.heard_of(from.1, from.0),
         }
         if let PeerMessage::Raft(message) = &message
