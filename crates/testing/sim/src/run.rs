@@ -15,7 +15,7 @@ use crate::invariant::{
 use crate::outage::Outage;
 use crate::report::Counts;
 use crate::rhythm::Rhythm;
-use crate::setting::{draw_clocks, draw_knobs, draw_machines};
+use crate::setting::{draw_clocks, draw_knobs, draw_machines, fit_knobs};
 use crate::workload::{Bank, Catalog, Dropped, Kind, OnCall, OracleWatch, Recorded, Shift, audit_jobs};
 use crate::{Fault, Gateway, Outcome, SimReport, Violation, World};
 
@@ -145,13 +145,7 @@ impl Run {
         let clocks = draw_clocks(options.seed, options.nodes, &mut random);
         let (knobs, drawn) = (draw_knobs(&mut random), Kind::draw(&mut random));
         let kinds = options.workloads.as_ref().unwrap_or(&drawn);
-        if kinds.contains(&Kind::Bulk) {
-            // Its megabytes would otherwise make thousands of ranges, which are still splitting when the run ends.
-            knobs.range_bytes_max.set(knobs.range_bytes_max.get().max(1 << 20));
-            // At the lowest rates, one node would need minutes to send them.
-            knobs.snapshot_rate.set(knobs.snapshot_rate.get().max(4 << 20));
-        }
-        let cluster = SimCluster::new(world, knobs, &clocks);
+        let cluster = SimCluster::new(world, fit_knobs(knobs, kinds), &clocks);
         draw_machines(options.seed, &cluster, &mut random);
         let (bank, on_call) = (Bank::new(world, 9), OnCall::new(world, 3));
         let recorded: Vec<_> = kinds.iter().map(|kind| kind.prepare(world, &mut random)).collect();

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use env::Knobs;
 
+use crate::workload::Kind;
 use crate::{ClockFaults, Random, SimCluster};
 
 const WRONG_CLOCK_MS: i64 = 30 * 24 * 3_600_000;
@@ -100,7 +101,24 @@ pub fn draw_knobs(random: &mut Random) -> Knobs {
     }
     knobs.lock_part_bytes = random.between(0, 200) as usize;
     knobs.column_cache_bytes = [0, 4 << 10, 64 << 20][random.below(3) as usize];
+    knobs.caches_rows = knobs.column_cache_bytes > 0;
     knobs.scan_tasks = random.between(1, 4) as usize;
     knobs.inline_sync_entries = [0, 16][random.below(2) as usize];
+    knobs
+}
+
+/// Moderates the knobs that would make workloads of many rows too slow.
+pub fn fit_knobs(mut knobs: Knobs, kinds: &[Kind]) -> Knobs {
+    if kinds.contains(&Kind::Bulk) {
+        // Its megabytes would otherwise make thousands of ranges, which are still splitting when the run ends.
+        knobs.range_bytes_max.set(knobs.range_bytes_max.get().max(1 << 20));
+        // At the lowest rates, one node would need minutes to send them.
+        knobs.snapshot_rate.set(knobs.snapshot_rate.get().max(4 << 20));
+    }
+    let has_long_scans = kinds.contains(&Kind::Bulk) || kinds.contains(&Kind::Reports);
+    if has_long_scans && knobs.caches_rows && knobs.column_cache_bytes < 1 << 20 {
+        // Each page loads a whole leaf, which a tiny cache does not keep.
+        knobs.scan_page_rows = knobs.scan_page_rows.max(32);
+    }
     knobs
 }
