@@ -106,8 +106,10 @@ impl Commit<'_> {
         Box::pin(async move {
             // The waiters for its intents ask all nodes whether it is still open.
             self.core.may_lock(&mut self.core.state.lock());
+            // A one-range commit may have lost its response before the range was split (rule 7).
+            let may_be_committed = self.attempt > 0;
             *self.undecided.get_mut() =
-                Some(Undecided { anchor: anchor.clone(), written: Vec::new(), may_be_committed: false });
+                Some(Undecided { anchor: anchor.clone(), written: Vec::new(), may_be_committed });
             let env = &self.core.client.env;
             let mut heartbeat_due = env.now() + env.knobs().txn_heartbeat;
             let mut kept = None;
