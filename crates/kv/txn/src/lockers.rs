@@ -10,7 +10,8 @@ use keyspace::TxnId;
 use parking_lot::Mutex;
 
 /// The set is sharded so that sessions do not contend for one mutex.
-const SHARDS: usize = 16;
+/// The count is prime, because timestamps mostly differ by multiples of a power of two.
+const SHARDS: usize = 17;
 
 #[derive(Default)]
 pub(crate) struct Lockers {
@@ -31,7 +32,6 @@ impl Lockers {
     }
 
     fn shard(&self, txn: TxnId) -> &Mutex<HashSet<TxnId, FixedState>> {
-        // The low bits of a timestamp are a counter, so consecutive transactions use different shards.
         &self.shards[txn.0 as usize % SHARDS]
     }
 }

@@ -16,7 +16,8 @@ use keyspace::Timestamp;
 use parking_lot::Mutex;
 
 /// The protections are sharded so that sessions do not contend for one mutex.
-const SHARDS: usize = 16;
+/// The count is prime, because timestamps mostly differ by multiples of a power of two.
+const SHARDS: usize = 17;
 
 /// A shard allocates nothing for this many protections.
 const SLOTS_MIN: usize = 16;
@@ -50,7 +51,6 @@ struct Reports {
 
 impl Readers {
     pub fn protect(&self, at: Timestamp) -> ReadProtection {
-        // The low bits of a timestamp are a counter, so consecutive transactions use different shards.
         let shard = &self.shards[at.0 as usize % SHARDS];
         let Slots { timestamps, free } = &mut *shard.lock();
         let slot = free.pop().unwrap_or_else(|| {
