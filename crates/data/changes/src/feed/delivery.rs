@@ -51,6 +51,11 @@ impl<'s> Delivery<'s> {
             let outcome = compute();
             match outcome {
                 Ok(messages) => break messages,
+                // The node is short of memory, which is no fault of the row.
+                Err(error) if error.state() == sqlstate::OUT_OF_MEMORY => {
+                    self.flush().await?;
+                    self.wait(error).await?;
+                }
                 Err(error) => {
                     self.flush().await?;
                     if self.skip_or_wait(error).await? {
