@@ -31,13 +31,21 @@ impl MemoryPlan {
 
     /// The size of the heap at which large statements fail. The heap excludes RocksDB's block cache and memtables.
     pub fn heap_bytes_max(&self) -> usize {
-        self.total_bytes / 4 * 3 - self.cache_bytes.min(self.total_bytes) / 16 * 5
+        // Caches do not shrink for a statement, so a large cache must leave room for the other budgets.
+        let usable_bytes = self.budgeted_bytes().min(self.total_bytes / 16 * 15).max(self.total_bytes / 4 * 3);
+        usable_bytes - self.cache_bytes.min(self.total_bytes) / 16 * 5
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_large_cache_leaves_statements_their_budget() {
+        let plan = MemoryPlan::new(Some(3 << 30), Some(2 << 30));
+        assert!(plan.heap_bytes_max() >= plan.cache_bytes / 16 * 13 + plan.sql_bytes);
+    }
 
     #[test]
     fn the_budgets_fit_into_any_machine() {
