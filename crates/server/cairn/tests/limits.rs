@@ -104,6 +104,8 @@ fn a_role_cannot_raise_its_memory() {
     let mut login = Wire::connect(&node.sql);
     login.send(&crate::wire::startup(b"user\0plain\0database\0cairn\0statement_memory\x0033MB\0\0"));
     assert_eq!(login.until_ready().state(), "42501");
+    check(root, "", "CREATE FUNCTION large() RETURNS int LANGUAGE sql SET statement_memory = '1GB' AS 'SELECT 1'");
+    check(plain, "", "SELECT large()");
     check(root, "", "GRANT SET ON PARAMETER statement_memory TO plain");
     check(plain, "", "SET statement_memory = '1GB'");
 }

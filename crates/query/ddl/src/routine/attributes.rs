@@ -51,6 +51,7 @@ pub fn apply(editor: &Editor<'_>, routine: &mut RoutineDescriptor, options: &[Ro
             RoutineOption::Rows(rows) => routine.rows = Some(positive(*rows, "ROWS")?),
             RoutineOption::Set(variable) => settings::assign(editor, &mut routine.settings, variable)?,
             RoutineOption::SetFromCurrent(name) => {
+                editor.cx.host.check_may_set(&editor.principal(), name)?;
                 let value = editor.cx.host.current_setting(name)?;
                 routine.settings.retain(|(known, _)| !known.eq_ignore_ascii_case(name));
                 routine.settings.push((name.clone(), value));

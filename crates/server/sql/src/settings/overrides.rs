@@ -24,6 +24,13 @@ impl Settings {
                 Overridden::Custom(name, value)
             }
         };
+        let id = super::IDS.statement_memory;
+        if definition::find(name) == Some(id) {
+            // Storing the clause needed the privilege, so the caller does not.
+            let value = self.parse(catalog, id, text)?;
+            self.put(id, Some(value), true);
+            return Ok(overridden);
+        }
         self.set(catalog, name, text, true).map(|()| overridden)
     }
 
