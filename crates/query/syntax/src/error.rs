@@ -52,11 +52,8 @@ impl SyntaxError {
 /// Runs a parser under the limits of `interrupt`. A tree can be a hundred times as large as its text.
 pub(crate) fn limited<T>(source: &str, parse: impl FnOnce() -> SyntaxResult<T>) -> SyntaxResult<T> {
     interrupt::process(source.len(), &interrupt::never_cancelled, || Ok(parse())).unwrap_or_else(|error| {
-        let state = if error.state() == sqlstate::OUT_OF_MEMORY {
-            sqlstate::OUT_OF_MEMORY
-        } else {
-            sqlstate::STATEMENT_TOO_COMPLEX
-        };
+        let kept = [sqlstate::OUT_OF_MEMORY, sqlstate::QUERY_CANCELED, sqlstate::ADMIN_SHUTDOWN];
+        let state = kept.into_iter().find(|state| *state == error.state()).unwrap_or(sqlstate::STATEMENT_TOO_COMPLEX);
         let failure = *error.0;
         let (message, detail, hint) = (failure.message, failure.detail, failure.hint);
         Err(SyntaxError(Box::new(SyntaxFailure { state, message, detail, hint, position: None })))
