@@ -11,7 +11,7 @@
 //! and thus have the same LSNs when they are sent again.
 //!
 //! The oracle leaves the space for this between timestamps, and a large transaction reserves more. So the changes of one row have
-//! increasing LSNs. As in PostgreSQL, a change may lie below the COMMIT of a concurrent transaction.
+//! increasing LSNs. As in PostgreSQL, a change may be below the COMMIT of a concurrent transaction.
 
 use std::collections::BTreeMap;
 
