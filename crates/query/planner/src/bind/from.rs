@@ -210,7 +210,10 @@ impl Binder<'_> {
         let key_limits = self.catalog().partition_limits(table, scheme);
         let partitioning =
             Partitioning { table: table.clone(), columns, partitions, ranges: KeyRanges::All, key_limits };
-        Ok(Plan::new(Node::Append(Append { inputs, partitioning: Some(Box::new(partitioning)) }), fields))
+        Ok(Plan::new(
+            Node::Append(Append { inputs, partitioning: Some(Box::new(partitioning)), order: Vec::new() }),
+            fields,
+        ))
     }
 
     fn cannot_sample(&self, name: &ast::ObjectName) -> SqlError {

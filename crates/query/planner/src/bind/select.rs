@@ -243,7 +243,7 @@ impl Binder<'_> {
         });
         let mut fields = plan.fields.clone();
         fields.extend(calls.iter().map(|call| Field::unnamed(call.ty)));
-        upfront.around(Plan::new(Node::Window { input: Box::new(plan), calls }, fields))
+        upfront.around(Plan::new(Node::Window { input: Box::new(plan), calls, ordered: false }, fields))
     }
 
     /// With ORDER BY, DISTINCT ON chooses its rows before set-returning functions multiply them, unless a key contains
@@ -410,7 +410,7 @@ fn pass_on(column: usize, input: &Plan, exprs: &mut Vec<Expr>, fields: &mut Vec<
 
 fn distinct_rows(input: Plan, on: Option<Vec<Expr>>) -> Plan {
     let fields = input.fields.clone();
-    Plan::new(Node::Distinct { input: Box::new(input), on }, fields)
+    Plan::new(Node::Distinct { input: Box::new(input), on, ordered: false }, fields)
 }
 
 fn key_field(plan: &Plan, key: &Expr) -> Field {

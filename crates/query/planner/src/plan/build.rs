@@ -22,7 +22,7 @@ impl Plan {
 
     /// UNION ALL of any number of inputs, whose columns have the types of `fields`.
     pub fn append(inputs: Vec<Plan>, fields: Vec<Field>) -> Plan {
-        Plan::new(Node::Append(Append { inputs, partitioning: None }), fields)
+        Plan::new(Node::Append(Append { inputs, partitioning: None, order: Vec::new() }), fields)
     }
 
     pub fn filter(self, condition: Expr) -> Plan {
@@ -35,7 +35,7 @@ impl Plan {
     }
 
     pub fn sort(self, keys: Vec<SortKey>) -> Plan {
-        if keys.is_empty() { self } else { self.below(|input| Node::Sort { input, keys, limit: None }) }
+        if keys.is_empty() { self } else { self.below(|input| Node::Sort { input, keys, limit: None, presorted: 0 }) }
     }
 
     /// TABLESAMPLE over the scan of a table.

@@ -123,11 +123,15 @@ pub enum Node {
     Window {
         input: Box<Plan>,
         calls: Vec<WindowCall>,
+        /// For every call, the input is grouped by `partition_by` and sorted by `order_by`. The output keeps that order.
+        ordered: bool,
     },
     Sort {
         input: Box<Plan>,
         keys: Vec<SortKey>,
         limit: Option<Expr>,
+        /// The input is already sorted by this many leading keys, so only the rows that tie in them are sorted together.
+        presorted: usize,
     },
     Limit {
         input: Box<Plan>,
@@ -138,6 +142,8 @@ pub enum Node {
     Distinct {
         input: Box<Plan>,
         on: Option<Vec<Expr>>,
+        /// Rows with equal keys are adjacent in the input.
+        ordered: bool,
     },
     Append(Append),
     SetOperation {
@@ -224,12 +230,15 @@ pub enum SampleMethod {
     System,
 }
 
-/// The rows of several inputs, one input after the other.
+/// The rows of several inputs.
 #[derive(Clone, Debug)]
 pub struct Append {
     pub inputs: Vec<Plan>,
     /// Set if the inputs read the partitions of a table.
     pub partitioning: Option<Box<Partitioning>>,
+    /// Over the output columns: the order that every input has, and in which they are merged. If it is empty, one input
+    /// follows the other.
+    pub order: Vec<SortKey>,
 }
 
 /// What is needed to skip the partitions that cannot have a wanted row.

@@ -149,6 +149,7 @@ macro_rules! node_exprs {
             Node::Distinct { on, .. } => each!($visit: on.into_iter().flatten()),
             Node::LockRows { limit, .. } => each!($visit: limit),
             Node::Append(append) => {
+                each!($visit: keys!(&$($m)? append.order $(, $m)?));
                 if let Some(partitioning) = &$($m)? append.partitioning {
                     partitioning.ranges.$exprs($visit);
                 }

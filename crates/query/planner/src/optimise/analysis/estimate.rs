@@ -64,8 +64,8 @@ impl Estimator<'_> {
             Node::Aggregate { keys, .. } if keys.is_empty() => 1.0,
             Node::Aggregate { input, keys, .. } => self.groups(keys, rows(input), 10.0),
             Node::Sort { input, limit, .. } | Node::Limit { input, limit, .. } => at_most(rows(input), limit.as_ref()),
-            Node::Distinct { input, on: Some(keys) } => self.groups(keys, rows(input), 5.0),
-            Node::Distinct { input, on: None } => {
+            Node::Distinct { input, on: Some(keys), .. } => self.groups(keys, rows(input), 5.0),
+            Node::Distinct { input, on: None, .. } => {
                 let keys: Vec<Expr> = input.outputs().into_iter().map(|column| column.expr()).collect();
                 self.groups(&keys, rows(input), 5.0)
             }

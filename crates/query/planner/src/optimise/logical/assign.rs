@@ -106,7 +106,7 @@ fn flatten_union_all(plan: &mut Plan) {
             false => inputs.push(next),
         }
     }
-    *plan = Plan::new(Node::Append(Append { inputs, partitioning: None }), fields);
+    *plan = Plan::new(Node::Append(Append { inputs, partitioning: None, order: Vec::new() }), fields);
 }
 
 /// Adds a projection if passes could otherwise change the order or the number of the output columns.

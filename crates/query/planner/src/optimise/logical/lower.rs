@@ -34,7 +34,7 @@ impl Lowering {
             }
         }
         let passed = fields.len();
-        if plan.node.scan().is_some() || matches!(plan.node, Node::VirtualScan { .. }) {
+        if plan.node.scan().is_some() || matches!(plan.node, Node::VirtualScan { .. } | Node::Append(_)) {
             row.extend(&plan.ids);
         }
         self.resolve(&mut plan.node, &row);

@@ -39,7 +39,7 @@ fn outputs(plan: &Plan, pass: &str, cx: &mut PassContext<'_>) -> SqlResult<Colum
     let own_width = plan.ids.len();
     let is_complete = own_width == plan.fields.len() && expected_own_width(node).is_none_or(|width| width == own_width);
     require(is_complete, "a node defines the wrong number of columns")?;
-    if node.scan().is_some() || matches!(node, Node::VirtualScan { .. }) {
+    if node.scan().is_some() || matches!(node, Node::VirtualScan { .. } | Node::Append(_)) {
         visible.extend(plan.ids.iter().copied());
     }
     let mut is_closed = true;

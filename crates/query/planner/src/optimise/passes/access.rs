@@ -65,7 +65,7 @@ fn choose_in(plan: &mut Plan, required: &Required, cx: &mut PassContext<'_>) -> 
         Node::Scan(_) => Ok(choose_for_scan(plan, required, cx)),
         // The sample depends on the order of the rows, which must not vary with the columns that a query reads.
         Node::Sample { .. } => Ok(false),
-        Node::Sort { input, keys, limit: None } => {
+        Node::Sort { input, keys, limit: None, .. } => {
             let is_required_order = begins_with(keys, &required.order);
             if choose(input, &Required { order: keys.clone(), limit: required.limit }, cx)? {
                 *plan = input.take();

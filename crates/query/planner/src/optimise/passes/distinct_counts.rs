@@ -30,7 +30,7 @@ pub fn count_after_distinct(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlRes
     }
     count.distinct = false;
     count.order_by.clear();
-    **input = Plan::passing(Node::Distinct { input: Box::new(values), on: None });
+    **input = Plan::passing(Node::Distinct { input: Box::new(values), on: None, ordered: false });
     Ok(())
 }
 

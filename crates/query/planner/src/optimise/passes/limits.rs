@@ -46,10 +46,15 @@ fn limit_partitions(plan: &mut Plan, keys: &[SortKey], rows_max: &Expr) {
         Node::Project { input, exprs } if !exprs.iter().any(is_volatile) => {
             limit_partitions(input, &over(exprs), rows_max)
         }
-        Node::Append(Append { inputs, partitioning: Some(_) }) => {
+        Node::Append(Append { inputs, partitioning: Some(_), .. }) => {
             for input in inputs {
                 let keys = over(&input.outputs().into_iter().map(Column::expr).collect::<Vec<_>>());
-                let sorted = Box::new(Plan::passing(Node::Sort { input: Box::new(input.take()), keys, limit: None }));
+                let sorted = Box::new(Plan::passing(Node::Sort {
+                    input: Box::new(input.take()),
+                    keys,
+                    limit: None,
+                    presorted: 0,
+                }));
                 *input = Plan::passing(Node::Limit {
                     input: sorted,
                     limit: Some(rows_max.clone()),

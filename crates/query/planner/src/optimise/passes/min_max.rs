@@ -61,7 +61,8 @@ fn first_row(input: &Plan, aggregate: &Aggregate, cx: &mut PassContext<'_>) -> O
     if !has_first_row_by(&rows, &key, cx) {
         return None;
     }
-    let input = Box::new(Plan::passing(Node::Sort { input: Box::new(rows), keys: vec![key], limit: None }));
+    let input =
+        Box::new(Plan::passing(Node::Sort { input: Box::new(rows), keys: vec![key], limit: None, presorted: 0 }));
     let limit = Some(constant(Datum::Int8(1), SqlType::INT8));
     let first = Plan::passing(Node::Limit { input, limit, offset: None, with_ties: None });
     Some(first.forwarding(|_| false).with_column(cx.new_column(), argument))

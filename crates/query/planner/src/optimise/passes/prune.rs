@@ -33,7 +33,7 @@ fn prune_node(plan: &mut Plan, consumer: Consumer, cx: &mut PassContext<'_>) -> 
         *plan = apply.outer.take();
     }
     drop_own_columns(plan, &cx.needed);
-    if let Node::Window { input, calls } = &mut plan.node
+    if let Node::Window { input, calls, .. } = &mut plan.node
         && calls.is_empty()
     {
         *plan = input.take();

@@ -69,13 +69,13 @@ fn push_into_node(plan: &mut Plan, conditions: Vec<Expr>, cx: &mut PassContext<'
             let keys = Definitions::new(ids, keys.iter());
             push_through(input, conditions, &keys, |id| keys.get(id).is_some(), cx)
         }
-        Node::Window { input, calls } => {
+        Node::Window { input, calls, .. } => {
             let partitions_by = |id| calls.iter().all(|call| call.partition_by.iter().any(|key| forwards(key, id)));
             let is_constant = |it: &Expr| !refers_to(it, |id| !partitions_by(id)) && !may_tell_equals_apart(it);
             let (pushed, remaining) = split(conditions, is_constant);
             push(input, pushed, cx).map(|()| remaining)
         }
-        Node::Sort { input, limit: None, .. } | Node::Distinct { input, on: None } => {
+        Node::Sort { input, limit: None, .. } | Node::Distinct { input, on: None, .. } => {
             push_through(input, conditions, &Definitions::new(&[], []), |_| true, cx)
         }
         Node::Barrier { input } => {

@@ -25,7 +25,7 @@ pub fn invert_semi_joins(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult
         cx.sources.define(id, &key.right);
         values = values.with_column(id, std::mem::replace(&mut key.right, column(id, ty)));
     }
-    let distinct = Plan::passing(Node::Distinct { input: Box::new(values), on: None });
+    let distinct = Plan::passing(Node::Distinct { input: Box::new(values), on: None, ordered: false });
     *plan = join.left.take().joined(JoinKind::Inner, distinct, keys.into_iter().map(key_condition));
     Ok(())
 }

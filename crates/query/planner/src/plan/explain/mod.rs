@@ -236,24 +236,30 @@ impl Viewer<'_> {
                 };
                 Title::of("Aggregate").written(text).with("Strategy", strategy).with("Partial Mode", "Simple")
             }
-            Node::Window { .. } => Title::of("WindowAgg"),
-            Node::Sort { input, keys, limit } => {
+            Node::Window { ordered, .. } => {
+                details.extend(ordered.then(|| ("Presorted", one("true".to_owned()))));
+                Title::of("WindowAgg")
+            }
+            Node::Sort { input, keys, limit, presorted } => {
                 let names = self.names(input);
                 let key = |key| sort_keys(self.catalog, std::slice::from_ref(key), &names);
                 details.push(("Sort Key", keys.iter().map(key).collect()));
+                if *presorted > 0 {
+                    details.push(("Presorted Key", keys[..*presorted].iter().map(key).collect()));
+                }
                 details.extend(limit.iter().map(|limit| ("Top-N", one(count(self.catalog, limit)))));
-                Title::of("Sort")
+                Title::of(if *presorted > 0 { "Incremental Sort" } else { "Sort" })
             }
             Node::Limit { limit, offset, with_ties, .. } => {
                 details.extend(limit.iter().map(|limit| ("Count", one(count(self.catalog, limit)))));
                 details.extend(offset.iter().map(|offset| ("Offset", one(count(self.catalog, offset)))));
                 Title::of("Limit").written(if with_ties.is_some() { "Limit with Ties" } else { "Limit" })
             }
-            Node::Distinct { input, on } => {
+            Node::Distinct { input, on, ordered } => {
                 let names = self.names(input);
                 let columns = |on: &Vec<Expr>| on.iter().map(|expr| expression(self.catalog, expr, &names)).collect();
                 details.extend(on.iter().map(|on| ("On", columns(on))));
-                Title::of("Distinct")
+                Title::of(if *ordered { "Unique" } else { "Distinct" })
             }
             Node::SetOperation { kind: SetKind::Union, all: true, .. } => Title::of("Append"),
             Node::SetOperation { kind, all, .. } => {
@@ -270,7 +276,12 @@ impl Viewer<'_> {
                 let condition =
                     append.partitioning.as_deref().and_then(|it| key_ranges::partition_condition(self.catalog, it));
                 details.extend(condition.map(|condition| ("Partition Cond", one(condition))));
-                Title::of("Append")
+                if !append.order.is_empty() {
+                    let names = self.names(plan);
+                    let key = |key| sort_keys(self.catalog, std::slice::from_ref(key), &names);
+                    details.push(("Sort Key", append.order.iter().map(key).collect()));
+                }
+                Title::of(if append.order.is_empty() { "Append" } else { "Merge Append" })
             }
             Node::Sample { sample, .. } => {
                 let method = if sample.method == SampleMethod::System { "system" } else { "bernoulli" };
@@ -461,7 +472,7 @@ impl Viewer<'_> {
                 out.extend(plan.fields.iter().skip(out.len()).map(|_| "GROUPING SET".to_owned()));
                 out
             }
-            Node::Window { input, calls } => {
+            Node::Window { input, calls, .. } => {
                 let mut names = self.names(input);
                 let calls: Vec<String> = calls.iter().map(|call| window_name(self.catalog, call, &names)).collect();
                 names.extend(calls);
