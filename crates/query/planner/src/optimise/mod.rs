@@ -12,6 +12,7 @@ mod analysis;
 mod hints;
 mod logical;
 mod passes;
+mod rewrites;
 mod sensitivity;
 #[cfg(test)]
 mod tests;

@@ -13,11 +13,11 @@ use sqlstate::SqlResult;
 use types::SqlType;
 
 use self::path::{best_path, choose_path};
-use super::prune::drop_scan_columns;
 use crate::optimise::analysis::cost::{COLUMNAR_ROWS_MIN, columnar_cost};
 use crate::optimise::analysis::estimate::expected_count;
 use crate::optimise::analysis::sargs::{Keys, conditions_of};
 use crate::optimise::logical::{Definitions, PassContext, refers_to};
+use crate::optimise::rewrites::prune::drop_scan_columns;
 use crate::plan::expression::{ascending, is_volatile, node_count};
 use crate::plan::failure::sort_alike;
 use crate::plan::{Join, JoinKey, JoinKind, Node, Plan};

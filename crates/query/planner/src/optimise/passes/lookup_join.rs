@@ -8,12 +8,12 @@ use keyspace::IndexId;
 use sqlstate::SqlResult;
 
 use super::access::best_cost;
-use super::push_filters::push_filters;
 use crate::optimise::analysis::cost::{BUILD_COST, PROBE_COST};
 use crate::optimise::analysis::indexes::{Candidate, TableScan};
 use crate::optimise::analysis::sides::key_condition;
 use crate::optimise::analysis::slots::has_slot;
 use crate::optimise::logical::PassContext;
+use crate::optimise::rewrites::push_filters::push_filters;
 use crate::plan::expression::{conjunction, conjuncts};
 use crate::plan::index::covers;
 use crate::plan::{Apply, ApplyKind, Join, JoinKey, JoinKind, KeyMatch, KeyRange, KeyRanges, Node, Plan};

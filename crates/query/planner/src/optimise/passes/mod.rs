@@ -1,23 +1,13 @@
 //! The passes, in the order in which they run. Each rewrites a logical plan to an equivalent one in polynomial time.
 
-mod access;
-mod barriers;
-mod decorrelate;
+pub mod access;
 mod distinct_counts;
-mod implied_conditions;
-mod init_plans;
-mod inline_ctes;
-mod invariant_subqueries;
 mod join_keys;
 mod join_order;
 mod large_scans;
-mod late_subqueries;
 mod limits;
 mod lookup_join;
 mod min_max;
-mod order_filters;
-mod prune;
-mod push_filters;
 mod semi_joins;
 
 use sqlstate::SqlResult;
@@ -25,6 +15,10 @@ use sqlstate::SqlResult;
 use super::analysis::selectivity::Sources;
 use super::analysis::simplify::simplify_expr;
 use super::logical::PassContext;
+use super::rewrites::{
+    barriers, decorrelate, implied_conditions, init_plans, inline_ctes, invariant_subqueries, late_subqueries,
+    order_filters, prune, push_filters,
+};
 use super::sensitivity::Sensitivity;
 use crate::plan::Plan;
 
