@@ -84,6 +84,8 @@ pub enum KeyMatch {
     AnyOf(Expr),
     /// `IS NULL`
     Null,
+    /// Any value, which makes the scan a skip scan. The filter must hold all conditions, since the executor may read more rows.
+    Any,
 }
 
 #[derive(Clone, Debug)]

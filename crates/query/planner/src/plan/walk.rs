@@ -84,7 +84,7 @@ macro_rules! range_exprs {
                         match part {
                             KeyMatch::Value(expr) | KeyMatch::AnyOf(expr) => $visit(expr),
                             KeyMatch::OneOf(list) => each!($visit: list),
-                            KeyMatch::Null => {}
+                            KeyMatch::Null | KeyMatch::Any => {}
                         }
                     }
                     for bound in &$($m)? range.bounds {

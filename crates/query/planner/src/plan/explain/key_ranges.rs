@@ -85,6 +85,7 @@ fn range(catalog: Deparser<'_>, names: &[String], range: &KeyRange, outer: &[Str
             KeyMatch::OneOf(values) => format!("IN ({})", list(catalog, values, outer)),
             KeyMatch::AnyOf(array) => format!("= ANY ({})", expression(catalog, array, outer)),
             KeyMatch::Null => "IS NULL".to_owned(),
+            KeyMatch::Any => "skipped".to_owned(),
         };
         format!("({} {test})", name(position))
     });
