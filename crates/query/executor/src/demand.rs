@@ -35,6 +35,11 @@ impl Demand {
         self.0.as_ref().map_or(usize::MAX, |demanded| demanded.load(Ordering::Relaxed).max(1))
     }
 
+    /// Whether the consumer reads all rows, whatever happens.
+    pub fn is_always_all(&self) -> bool {
+        self.0.is_none()
+    }
+
     /// Whether evaluating `expr` for surplus rows could have a visible effect.
     pub fn restricts(&self, expr: &Expr) -> bool {
         self.0.is_some() && is_volatile(expr)

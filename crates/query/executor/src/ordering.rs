@@ -1,6 +1,7 @@
 //! Comparing and sorting rows by their sort keys.
 
 mod merge_sort;
+mod sort_keys;
 mod sorter;
 
 use std::cmp::Ordering;
@@ -10,6 +11,7 @@ use planner::plan::{Node, Plan};
 use sqlstate::SqlResult;
 use types::{Datum, SqlType, compare};
 
+pub use self::sort_keys::SortKeys;
 pub use self::sorter::{Sorted, Sorter};
 use crate::{Batch, Context};
 

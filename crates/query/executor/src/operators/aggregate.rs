@@ -17,6 +17,7 @@ mod suspended;
 mod transition;
 
 use columnar::fragment::KeyFilter;
+use env::FastPath;
 use functions::Expr;
 use planner::plan::Node;
 use sqlstate::SqlResult;
@@ -31,7 +32,7 @@ use crate::expressions::Evaluator;
 use crate::operator::{BufferedInput, KeyFilters};
 use crate::plan_ref::node_part;
 use crate::spill::{Meter, Partition, WorkMemory};
-use crate::{Batch, BoxOperator, Context, NextBatch, Operator, PlanRef, Scope};
+use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
 /// Memory is checked between batches. If little is left, they are cut so that each row may add this much, but not below
 /// [`ROWS_MIN`].
@@ -45,6 +46,7 @@ pub struct Aggregation {
     input: Option<BoxOperator>,
     /// For the columns of the input.
     key_filters: KeyFilters,
+    demand: Demand,
     running: Option<Box<Running>>,
 }
 
@@ -72,12 +74,33 @@ struct Running {
 impl Aggregation {
     pub fn over(plan: &PlanRef, input: BoxOperator, scope: &Scope) -> Aggregation {
         let (plan, scope) = (plan.clone(), scope.clone());
-        Aggregation { plan, scope, input: Some(input), key_filters: KeyFilters::new(), running: None }
+        Aggregation {
+            plan,
+            scope,
+            input: Some(input),
+            key_filters: KeyFilters::new(),
+            demand: Demand::default(),
+            running: None,
+        }
+    }
+
+    pub fn for_demand(self, demand: &Demand) -> Aggregation {
+        Aggregation { demand: demand.clone(), ..self }
+    }
+
+    /// Whether the groups that the consumer wants have too few rows to be worth a fragment.
+    fn stops_early(&self) -> bool {
+        let Node::Aggregate { input, ordered: true, .. } = &self.plan.node else { return false };
+        let group_rows = (input.rows / self.plan.rows.max(1.0)).max(1.0);
+        self.demand.rows() as f64 * group_rows < FastPath::Fragment.threshold() as f64
     }
 
     async fn start(&mut self, ctx: &Context, whole: BoxOperator) -> SqlResult<Running> {
         let plan = &self.plan;
-        let partial = reduction::partial_groups(ctx, plan, &self.key_filters, &self.scope).await?;
+        let partial = match self.stops_early() {
+            true => None,
+            false => reduction::partial_groups(ctx, plan, &self.key_filters, &self.scope).await?,
+        };
         let keys = node_part!(plan, Node::Aggregate { keys, .. } => keys);
         let grouping_sets = node_part!(plan, Node::Aggregate { grouping_sets, .. } => grouping_sets);
         let calls = node_part!(plan, Node::Aggregate { aggregates, .. } => aggregates);

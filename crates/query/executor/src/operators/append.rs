@@ -1,5 +1,6 @@
-//! Concatenates the rows of several inputs. An input is opened only when its turn comes.
+//! Returns the rows of several inputs. Unless they are merged, an input is opened only when its turn comes.
 
+mod merge;
 mod pruning;
 
 use std::collections::VecDeque;
@@ -8,8 +9,10 @@ use columnar::fragment::KeyFilter;
 use planner::plan::{Node, Partitioning};
 use sqlstate::SqlResult;
 
+use self::merge::MergeAppend;
 use self::pruning::pruned_partitions;
 use crate::operator::KeyFilters;
+use crate::ordering::SortKeys;
 use crate::plan_ref::node_part;
 use crate::scope::Opener;
 use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
@@ -18,6 +21,9 @@ pub struct Append {
     pending: VecDeque<PlanRef>,
     /// Set until the inputs have been pruned.
     partitioning: Option<PlanRef<Partitioning>>,
+    /// Set until the inputs have been opened, if they are to be merged.
+    order: Option<SortKeys>,
+    width: usize,
     current: Option<BoxOperator>,
     scope: Scope,
     opener: Opener,
@@ -36,7 +42,13 @@ impl Append {
             Node::Append(append) => append.partitioning.as_deref(),
             _ => None,
         });
+        let order = plan.try_map(|plan| match &plan.node {
+            Node::Append(append) if !append.order.is_empty() => Some(append.order.as_slice()),
+            _ => None,
+        });
         Append {
+            order: order.map(|keys| SortKeys::new(keys, plan.width())),
+            width: plan.width(),
             pending,
             partitioning,
             current: None,
@@ -45,6 +57,12 @@ impl Append {
             demand: demand.clone(),
             key_filters: KeyFilters::new(),
         }
+    }
+
+    fn open(&self, input: &PlanRef) -> SqlResult<BoxOperator> {
+        let mut input = (self.opener)(input, &self.scope, &self.demand)?;
+        self.key_filters.iter().for_each(|(column, filter)| input.restrict(*column, filter));
+        Ok(input)
     }
 
     async fn prune(&mut self, ctx: &Context, partitioning: &Partitioning) -> SqlResult<()> {
@@ -65,6 +83,11 @@ impl Operator for Append {
             if let Some(partitioning) = self.partitioning.take() {
                 self.prune(ctx, &partitioning).await?;
             }
+            if let Some(keys) = self.order.take() {
+                let inputs =
+                    std::mem::take(&mut self.pending).iter().map(|input| self.open(input)).collect::<SqlResult<_>>()?;
+                self.current = Some(Box::new(MergeAppend::new(inputs, keys, self.width)));
+            }
             loop {
                 if let Some(input) = &mut self.current
                     && let Some(batch) = input.next(ctx).await?
@@ -73,8 +96,7 @@ impl Operator for Append {
                 }
                 let Some(input) = self.pending.pop_front() else { return Ok(None) };
                 ctx.step().await?;
-                let input = self.current.insert((self.opener)(&input, &self.scope, &self.demand)?);
-                self.key_filters.iter().for_each(|(column, filter)| input.restrict(*column, filter));
+                self.current = Some(self.open(&input)?);
             }
         })
     }

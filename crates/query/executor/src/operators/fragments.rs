@@ -43,7 +43,9 @@ pub async fn fragments(ctx: &Context, plan: &PlanRef, params: usize) -> SqlResul
         // Whether the consumer of the first input may stop early.
         let is_limited = match plan.node {
             Node::Limit { .. } => true,
-            Node::Sort { .. } | Node::Aggregate { .. } | Node::Window { .. } | Node::Distinct { .. } => false,
+            Node::Sort { presorted: 0, .. }
+            | Node::Aggregate { ordered: false, .. }
+            | Node::Window { ordered: false, .. } => false,
             _ => is_limited,
         };
         let inputs = (0..plan.node.input_list().len()).rev();
@@ -65,7 +67,7 @@ async fn reduction_below(ctx: &Context, plan: &PlanRef) -> SqlResult<Option<&'st
         Node::Aggregate { .. } => {
             reduction::partial_groups(ctx, plan, &KeyFilters::new(), scope).await?.map(|_| "partial aggregate")
         }
-        Node::Sort { keys, limit, .. } => {
+        Node::Sort { keys, limit, presorted: 0, .. } => {
             let limit = limit_count(ctx, limit).await?;
             reduction::first_rows(ctx, &plan.input(0), keys, limit, scope).await?.map(|_| "top-n")
         }

@@ -8,6 +8,8 @@ mod distinct;
 mod filter;
 mod fragments;
 mod function_scan;
+mod growing;
+mod incremental_sort;
 mod init_plan;
 mod join;
 mod key_hint;
@@ -23,6 +25,7 @@ mod set_operation;
 mod set_rows;
 pub mod shuffle;
 mod sort;
+mod unique;
 mod values;
 mod virtual_scan;
 mod window;
@@ -61,6 +64,8 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOpe
     // A streaming operator passes its consumer's demand on. A blocking one reads all of its input.
     let streamed = || open_for(&plan.input(0), scope, demand);
     let whole = || open(&plan.input(0), scope);
+    let growing = |output_rows| growing::open(&plan.input(0), scope, open_for, demand, output_rows);
+    let in_order = |ordered: bool| if ordered { growing(usize::MAX) } else { whole() };
     Ok(match &plan.node {
         Node::Values { .. } => Box::new(values::Values::new(plan, demand)),
         Node::Scan(_) => open_scan(node_part!(plan, Node::Scan(scan) => scan), demand),
@@ -76,13 +81,22 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOpe
         Node::Join(_) => Box::new(join::Join::open(plan, scope, open_for, demand)?),
         Node::LookupJoin { kind, .. } => Box::new(lookup_join::LookupJoin::new(streamed()?, *kind, plan, demand)),
         Node::Apply(_) => apply::open(streamed()?, plan, scope, open_for, demand),
-        Node::Aggregate { .. } => Box::new(aggregate::Aggregation::over(plan, whole()?, scope)),
-        Node::Window { .. } => window::open(whole()?, plan, &scope.meter(plan)),
-        Node::Sort { .. } => Box::new(sort::Sort::new(whole()?, plan, scope)),
+        Node::Aggregate { ordered, .. } => {
+            Box::new(aggregate::Aggregation::over(plan, in_order(*ordered)?, scope).for_demand(demand))
+        }
+        Node::Window { ordered, .. } => window::open(in_order(*ordered)?, plan, *ordered, &scope.meter(plan)),
+        Node::Sort { presorted: 0, .. } => Box::new(sort::Sort::new(whole()?, plan, scope)),
+        Node::Sort { .. } => Box::new(incremental_sort::IncrementalSort::new(in_order(true)?, plan, scope.meter(plan))),
         Node::Limit { .. } => Box::new(limit::Limit::open(plan, scope, open_for, demand)?),
+        Node::Distinct { ordered: true, .. } => Box::new(unique::Unique::new(in_order(true)?, plan)),
         Node::Distinct { .. } => {
             let on = node_part!(plan, Node::Distinct { on, .. } => on).transpose();
-            Box::new(distinct::Distinct::new(whole()?, plan, on, scope.meter(plan)))
+            Box::new(distinct::Distinct::new(
+                growing((plan.rows as usize).saturating_add(1))?,
+                plan,
+                on,
+                scope.meter(plan),
+            ))
         }
         Node::Sample { .. } => Box::new(sample::Sample::new(whole()?, plan)),
         Node::Append(_) => Box::new(append::Append::new(plan, scope, open_for, demand)),

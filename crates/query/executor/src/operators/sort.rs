@@ -1,13 +1,12 @@
 //! ORDER BY, and ORDER BY with a limit (top-n), which holds at most twice the limit.
 
-use functions::Expr;
 use planner::plan::Node;
 use sqlstate::SqlResult;
 
 use super::limit::limit_count;
 use super::reduction;
-use crate::expressions::Evaluator;
-use crate::ordering::{RowOrder, Sorted, Sorter};
+use crate::ordering::{SortKeys, Sorted, Sorter};
+use crate::plan_ref::node_part;
 use crate::{BoxOperator, Context, NextBatch, Operator, PlanRef, Scope};
 
 pub struct Sort {
@@ -25,23 +24,13 @@ impl Sort {
     async fn sort(&mut self, ctx: &Context) -> SqlResult<Sorted> {
         let Node::Sort { keys, limit, .. } = &self.plan.node else { unreachable!("the plan node is a sort") };
         let (limit, width) = (limit_count(ctx, limit).await?, self.plan.width());
-        // A key that is not a column is computed, and appended to the row.
-        let mut computed: Vec<&Expr> = Vec::new();
-        let order = RowOrder::at(keys.iter().map(|key| match &key.expr {
-            Expr::Column { index, .. } => (key, *index),
-            expr => {
-                computed.push(expr);
-                (key, width + computed.len() - 1)
-            }
-        }));
-        let evaluator = Evaluator::for_node(&self.plan.node);
-        let mut sorter = Sorter::new(ctx, order, &self.scope.meter(&self.plan)).with_limit(limit);
+        let sort_keys = SortKeys::new(node_part!(self.plan, Node::Sort { keys, .. } => keys.as_slice()), width);
+        let mut sorter = Sorter::new(ctx, sort_keys.order(), &self.scope.meter(&self.plan)).with_limit(limit);
         if let Some(whole) = self.input.take().filter(|_| limit > 0) {
             let reduced = reduction::first_rows(ctx, &self.plan.input(0), keys, limit, &self.scope).await?;
             let mut input = reduced.unwrap_or(whole);
             while let Some(batch) = input.next(ctx).await? {
-                let keys = evaluator.batch(ctx, &computed, &batch).await?;
-                sorter.push(ctx, batch.zip(keys)).await?;
+                sorter.push(ctx, sort_keys.extend(ctx, batch).await?).await?;
             }
         }
         sorter.finish(ctx, width).await

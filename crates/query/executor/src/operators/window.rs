@@ -1,7 +1,8 @@
 //! Window functions.
 //!
-//! Each call is an operator that sorts the rows by its partition and order keys, and appends its value to the rows of one
-//! partition at a time. Both the sort and the partition can spill.
+//! Each call is an operator that sorts the rows by its partition and order keys, unless they have that order, and appends
+//! its value to them. A row is returned as soon as the rows that its value depends on have been read. Both the sort and the
+//! current partition can spill.
 
 mod frame;
 mod functions;
@@ -16,22 +17,23 @@ use sqlstate::SqlResult;
 use types::Datum;
 
 use self::frame::Frames;
-use self::functions::Functions;
+use self::functions::{Functions, Progress};
 use self::partition::Partition;
 use crate::expressions::Evaluator;
 use crate::ordering::{RowOrder, Sorter};
 use crate::plan_ref::node_part;
-use crate::spill::{Meter, Spool};
+use crate::spill::Meter;
 use crate::{Batch, BoxOperator, Context, NextBatch, Operator, PlanRef};
 
 /// The output is the input row followed by the values of the calls, in the order of the last call's window.
-pub fn open(mut input: BoxOperator, plan: &PlanRef, meter: &Meter) -> BoxOperator {
+/// If the input `is_ordered` for all calls, it keeps its order.
+pub fn open(mut input: BoxOperator, plan: &PlanRef, is_ordered: bool, meter: &Meter) -> BoxOperator {
     let calls = node_part!(plan, Node::Window { calls, .. } => calls.as_slice());
     let mut sorted_by: Vec<SortKey> = Vec::new();
     for (call, width) in calls.each().zip(plan.input(0).width()..) {
         let partition_keys = call.partition_by.iter().cloned().map(ascending);
         let keys: Vec<SortKey> = partition_keys.chain(call.order_by.iter().cloned()).collect();
-        let is_sorted = begins_with(&sorted_by, &keys);
+        let is_sorted = is_ordered || begins_with(&sorted_by, &keys);
         if !is_sorted {
             sorted_by.clone_from(&keys);
         }
@@ -46,8 +48,8 @@ pub fn open(mut input: BoxOperator, plan: &PlanRef, meter: &Meter) -> BoxOperato
             meter: meter.clone(),
         };
         let partition = Partition::new(&keys, call.partition_by.len(), width, &meter);
-        let (args, values) = (Spool::new(&meter), Spool::new(&meter));
-        input = Box::new(Window { input: keyed, call, evaluator, width, partition, args, values, position: 0 });
+        let progress = Progress::new(&meter);
+        input = Box::new(Window { input: keyed, call, evaluator, width, partition, progress, position: 0 });
     }
     input
 }
@@ -106,31 +108,32 @@ struct Window {
     evaluator: Evaluator,
     width: usize,
     partition: Partition,
-    /// For each row of the partition: the arguments of an aggregate, and the value of the call.
-    args: Spool,
-    values: Spool,
+    progress: Progress,
     /// The next row to return.
     position: usize,
 }
 
 impl Window {
-    /// Returns false at the end of the input.
-    async fn next_partition(&mut self, ctx: &Context) -> SqlResult<bool> {
-        self.position = 0;
-        self.args.clear();
-        self.values.clear();
-        self.partition.read_next(ctx, &mut self.input).await?;
+    /// Takes more rows of the input, and computes the values that they decide. Returns false at the end.
+    async fn advance(&mut self, ctx: &Context) -> SqlResult<bool> {
+        if self.partition.is_complete() {
+            debug_assert_eq!(self.position, self.partition.len(), "each row of a partition is returned");
+            self.position = 0;
+            self.progress.clear();
+            self.partition.clear();
+        }
+        self.partition.extend(ctx, &mut self.input).await?;
         if self.partition.len() == 0 {
             return Ok(false);
         }
         let (call, partition) = (&*self.call, &self.partition);
         let frames = Frames::new(ctx, call, partition).await?;
         let functions = Functions { ctx, evaluator: self.evaluator, call, partition, frames };
-        functions.compute(&mut self.args, &mut self.values).await.map(|()| true)
+        functions.compute(&mut self.progress).await.map(|()| true)
     }
 
     fn value(&self) -> SqlResult<Datum> {
-        Ok(self.values.row(self.position)?[0].clone())
+        Ok(self.progress.values.row(self.position)?[0].clone())
     }
 }
 
@@ -139,9 +142,13 @@ impl Operator for Window {
         NextBatch::new(async move {
             ctx.yield_if_due().await?;
             let mut output = Batch::default();
-            while !output.is_full() && (self.position < self.values.len() || self.next_partition(ctx).await?) {
-                output.push_parts(&[&self.partition.row(self.position)?[..self.width], &[self.value()?]]);
-                self.position += 1;
+            while !output.is_full() {
+                if self.position < self.progress.values.len() {
+                    output.push_parts(&[&self.partition.row(self.position)?[..self.width], &[self.value()?]]);
+                    self.position += 1;
+                } else if !output.is_empty() && self.partition.needs_input() || !self.advance(ctx).await? {
+                    break;
+                }
             }
             Ok(output.non_empty())
         })

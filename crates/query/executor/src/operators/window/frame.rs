@@ -45,11 +45,11 @@ impl<'c> Frames<'c> {
         Ok(Frames { call, partition, start_offset, end_offset, range_keys })
     }
 
-    /// The frame of a row, before the EXCLUDE clause is applied.
-    pub fn frame(&self, ctx: &Context, row: usize) -> SqlResult<Range<usize>> {
+    /// The frame of a row, before the EXCLUDE clause is applied. `None` if unread rows may be part of it.
+    pub fn frame(&self, ctx: &Context, row: usize) -> SqlResult<Option<Range<usize>>> {
         let start = self.edge(ctx, row, &self.call.frame.start, &self.start_offset, Edge::Start)?;
         let end = self.edge(ctx, row, &self.call.frame.end, &self.end_offset, Edge::End)?;
-        Ok(start..end.max(start))
+        Ok(Some(start..end.max(start)).filter(|frame| self.partition.is_complete() || frame.end < self.partition.len()))
     }
 
     /// The rows of `frame`, which is the frame of `row`, that the EXCLUDE clause keeps.

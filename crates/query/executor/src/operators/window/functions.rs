@@ -1,6 +1,9 @@
 //! The values of a window function for the rows of one partition.
 
+use std::ops::Range;
+
 use functions::Aggregate;
+use planner::plan::expression::is_volatile;
 use planner::plan::{FrameBound, FrameExclude, WindowCall, WindowFunction};
 use sqlstate::{SqlError, SqlResult};
 use types::Datum;
@@ -11,7 +14,7 @@ use super::sliding::Sliding;
 use crate::Context;
 use crate::expressions::Evaluator;
 use crate::operators::aggregate::Transition;
-use crate::spill::Spool;
+use crate::spill::{Meter, Spool};
 
 pub struct Functions<'a> {
     pub ctx: &'a Context,
@@ -26,67 +29,113 @@ pub fn passing_args(row: &[Datum]) -> Option<&[Datum]> {
     matches!(row[0], Datum::Bool(true)).then(|| &row[1..])
 }
 
+/// What has been computed for the first rows of a partition.
+pub struct Progress {
+    pub values: Spool,
+    /// For an aggregate: the arguments of each row that has been read, and the state after the last value.
+    args: Spool,
+    state: Option<FrameState>,
+}
+
+impl Progress {
+    pub fn new(meter: &Meter) -> Progress {
+        Progress { values: Spool::new(meter), args: Spool::new(meter), state: None }
+    }
+
+    pub fn clear(&mut self) {
+        self.values.clear();
+        self.args.clear();
+        self.state = None;
+    }
+}
+
+enum FrameState {
+    Sliding(Box<Sliding>),
+    Accumulated(Box<Accumulated>),
+}
+
+/// The state of an aggregate over some rows, and its value once that has been computed.
+struct Accumulated {
+    state: Transition,
+    rows: Range<usize>,
+    value: Option<Datum>,
+}
+
 impl Functions<'_> {
-    /// Appends a row with the value to `values` for each row of the partition. `args` is empty scratch space.
-    pub async fn compute(&self, args: &mut Spool, values: &mut Spool) -> SqlResult<()> {
+    /// Appends the values of further rows, up to the first that depends on an unread row.
+    pub async fn compute(&self, progress: &mut Progress) -> SqlResult<()> {
         let name = match &self.call.function {
-            WindowFunction::Aggregate(aggregate) => {
-                self.aggregate_args(aggregate, args).await?;
-                return self.aggregate(aggregate, args, values).await;
-            }
+            WindowFunction::Aggregate(aggregate) => return self.aggregate(aggregate, progress).await,
             WindowFunction::Builtin(function) => functions::by_id(*function).map_or("", |entry| entry.name),
         };
-        for row in 0..self.partition.len() {
+        for row in progress.values.len()..self.partition.len() {
             self.ctx.step().await?;
-            values.push(self.ctx, [self.builtin(name, row).await?])?;
+            let Some(value) = self.builtin(name, row).await? else { break };
+            progress.values.push(self.ctx, [value])?;
         }
         Ok(())
     }
 
-    async fn sliding(&self, mut sliding: Sliding<'_>, values: &mut Spool) -> SqlResult<()> {
-        for row in 0..self.partition.len() {
+    async fn aggregate(&self, aggregate: &Aggregate, progress: &mut Progress) -> SqlResult<()> {
+        let Progress { values, args, state } = progress;
+        self.aggregate_args(aggregate, args).await?;
+        let state = match state {
+            Some(state) => state,
+            none => none.insert(self.first_state(aggregate)?),
+        };
+        for row in values.len()..self.partition.len() {
             self.ctx.step().await?;
-            values.push(self.ctx, [sliding.value(self.ctx, self.frames.frame(self.ctx, row)?).await?])?;
+            let Some(frame) = self.frames.frame(self.ctx, row)? else { break };
+            let value = match state {
+                FrameState::Sliding(sliding) => sliding.value(self.ctx, args, frame).await?,
+                FrameState::Accumulated(known) => self.accumulate(aggregate, args, known, row, frame).await?,
+            };
+            values.push(self.ctx, [value])?;
         }
         Ok(())
     }
 
-    /// The state is reused while a frame only grows at its end. Other frames are accumulated from scratch, unless the
-    /// states of their parts can be merged.
-    async fn aggregate(&self, aggregate: &Aggregate, args: &Spool, values: &mut Spool) -> SqlResult<()> {
-        let ctx = self.ctx;
-        let is_reusable = self.call.frame.exclude == FrameExclude::NoOthers;
-        let (mut state, mut accumulated, mut value) = (Transition::new(aggregate)?, 0..0, Datum::Null);
-        let slides = is_reusable && !matches!(self.call.frame.start, FrameBound::UnboundedPreceding);
-        if let Transition::Builtin(empty) = &state
-            && slides
-            && empty.merges_exactly()
-        {
-            return self.sliding(Sliding::new(ctx, empty.clone(), args), values).await;
-        }
-        for row in 0..self.partition.len() {
-            ctx.step().await?;
-            let frame = self.frames.frame(ctx, row)?;
-            if !is_reusable || row == 0 || frame != accumulated {
-                if !is_reusable || frame.start != accumulated.start || frame.end < accumulated.end {
-                    (state, accumulated) = (Transition::new(aggregate)?, frame.start..frame.start);
-                }
-                for member in self.frames.members(row, accumulated.end..frame.end)? {
-                    ctx.step().await?;
-                    if let Some(args) = passing_args(&args.row(member)?) {
-                        state.update(ctx, args).await?;
-                    }
-                }
-                (accumulated, value) = (frame, state.clone().finish(ctx).await?);
+    fn first_state(&self, aggregate: &Aggregate) -> SqlResult<FrameState> {
+        let frame = &self.call.frame;
+        let slides = frame.exclude == FrameExclude::NoOthers && !matches!(frame.start, FrameBound::UnboundedPreceding);
+        Ok(match Transition::new(aggregate)? {
+            Transition::Builtin(empty) if slides && empty.merges_exactly() => {
+                FrameState::Sliding(Box::new(Sliding::new(self.ctx, empty)))
             }
-            values.push(ctx, [value.clone()])?;
+            state => FrameState::Accumulated(Box::new(Accumulated { state, rows: 0..0, value: None })),
+        })
+    }
+
+    /// The state is reused while a frame only grows at its end. Other frames are accumulated from scratch.
+    async fn accumulate(
+        &self,
+        aggregate: &Aggregate,
+        args: &Spool,
+        known: &mut Accumulated,
+        row: usize,
+        frame: Range<usize>,
+    ) -> SqlResult<Datum> {
+        let is_reusable = self.call.frame.exclude == FrameExclude::NoOthers;
+        if !is_reusable || frame.start != known.rows.start || frame.end < known.rows.end {
+            *known = Accumulated { state: Transition::new(aggregate)?, rows: frame.start..frame.start, value: None };
         }
-        Ok(())
+        if let Some(value) = known.value.as_ref().filter(|_| frame == known.rows) {
+            return Ok(value.clone());
+        }
+        for member in self.frames.members(row, known.rows.end..frame.end)? {
+            self.ctx.step().await?;
+            if let Some(args) = passing_args(&args.row(member)?) {
+                known.state.update(self.ctx, args).await?;
+            }
+        }
+        let value = known.state.clone().finish(self.ctx).await?;
+        (known.rows, known.value) = (frame, Some(value.clone()));
+        Ok(value)
     }
 
     /// For each row: whether it passes FILTER, and then the arguments.
     async fn aggregate_args(&self, aggregate: &Aggregate, all: &mut Spool) -> SqlResult<()> {
-        for row in 0..self.partition.len() {
+        for row in all.len()..self.partition.len() {
             self.ctx.step().await?;
             let row = self.partition.row(row)?;
             let (passes, args) = match &aggregate.filter {
@@ -100,39 +149,50 @@ impl Functions<'_> {
         Ok(())
     }
 
-    async fn builtin(&self, name: &str, row: usize) -> SqlResult<Datum> {
+    /// `None` if the value depends on an unread row.
+    async fn builtin(&self, name: &str, row: usize) -> SqlResult<Option<Datum>> {
         let (count, peers) = (self.partition.len(), || self.partition.peers(row));
-        Ok(match name {
+        Ok(Some(match name {
             "row_number" => Datum::Int8(row as i64 + 1),
             "rank" => Datum::Int8(peers()?.start as i64 + 1),
             "dense_rank" => Datum::Int8(self.partition.group(row)? as i64 + 1),
+            "percent_rank" | "cume_dist" | "ntile" if !self.partition.is_complete() => return Ok(None),
             "percent_rank" => Datum::Float8(peers()?.start as f64 / (count - 1).max(1) as f64),
             "cume_dist" => Datum::Float8(peers()?.end as f64 / count as f64),
             "ntile" => {
                 let buckets = self.positive_arg(0, row, sqlstate::INVALID_ARGUMENT_FOR_NTILE_FUNCTION, name).await?;
                 buckets.map_or(Datum::Null, |buckets| Datum::Int4(bucket(row, count, buckets)))
             }
-            "lag" => self.at_offset(row, -1).await?,
-            "lead" => self.at_offset(row, 1).await?,
-            "first_value" | "last_value" | "nth_value" => self.in_frame(name, row).await?,
+            "lag" => return self.at_offset(row, -1).await,
+            "lead" => return self.at_offset(row, 1).await,
+            "first_value" | "last_value" | "nth_value" => match self.frames.frame(self.ctx, row)? {
+                Some(frame) => self.in_frame(name, row, frame).await?,
+                None => return Ok(None),
+            },
             other => return Err(SqlError::not_supported(format!("window function {other}"))),
-        })
+        }))
     }
 
-    async fn at_offset(&self, row: usize, direction: isize) -> SqlResult<Datum> {
+    async fn at_offset(&self, row: usize, direction: isize) -> SqlResult<Option<Datum>> {
+        // A row that has to wait evaluates its offset again.
+        let may_wait = !self.partition.is_complete();
+        if may_wait && self.call.args.get(1).is_some_and(is_volatile) {
+            return Ok(None);
+        }
         let offset = match self.arg(1, row).await? {
             Datum::Int4(offset) => offset as isize,
             _ if self.call.args.len() == 1 => 1,
-            _ => return Ok(Datum::Null),
+            _ => return Ok(Some(Datum::Null)),
         };
-        match row.checked_add_signed(offset * direction).filter(|other| *other < self.partition.len()) {
-            Some(other) => self.arg(0, other).await,
-            None => self.arg(2, row).await,
+        match row.checked_add_signed(offset * direction) {
+            Some(other) if other < self.partition.len() => self.arg(0, other).await.map(Some),
+            Some(_) if may_wait => Ok(None),
+            _ => self.arg(2, row).await.map(Some),
         }
     }
 
-    async fn in_frame(&self, name: &str, row: usize) -> SqlResult<Datum> {
-        let mut members = self.frames.members(row, self.frames.frame(self.ctx, row)?)?;
+    async fn in_frame(&self, name: &str, row: usize, frame: Range<usize>) -> SqlResult<Datum> {
+        let mut members = self.frames.members(row, frame)?;
         let chosen = match name {
             "first_value" => members.next(),
             "last_value" => members.next_back(),

@@ -21,6 +21,7 @@ pub struct Partition {
     rows: Spool,
     /// The first row of each peer group.
     group_starts: Spool,
+    is_complete: bool,
 }
 
 impl Partition {
@@ -35,22 +36,37 @@ impl Partition {
             first_order_key,
             rows: Spool::new(meter),
             group_starts: Spool::new(meter),
+            is_complete: false,
         }
     }
 
-    /// Moves on to the next partition, which is empty at the end. The rows of `input` are sorted by their keys.
-    pub async fn read_next(&mut self, ctx: &Context, input: &mut dyn Operator) -> SqlResult<()> {
+    /// Moves on to the next partition.
+    pub fn clear(&mut self) {
         self.rows.clear();
         self.group_starts.clear();
-        loop {
-            if self.unread == self.batch.len() {
-                ctx.yield_if_due().await?;
-                let Some(batch) = input.next(ctx).await? else { return Ok(()) };
-                (self.batch, self.unread) = (batch, 0);
-            }
+        self.is_complete = false;
+    }
+
+    /// Whether the last row has been read. Until then, all other methods describe the rows so far.
+    pub fn is_complete(&self) -> bool {
+        self.is_complete
+    }
+
+    /// Whether [`Partition::extend`] would read another batch.
+    pub fn needs_input(&self) -> bool {
+        self.unread == self.batch.len()
+    }
+
+    /// Adds the partition's rows from one batch of `input`, which is sorted by its keys.
+    pub async fn extend(&mut self, ctx: &Context, input: &mut dyn Operator) -> SqlResult<()> {
+        if self.needs_input() {
+            ctx.yield_if_due().await?;
+            (self.batch, self.unread) = (input.next(ctx).await?.unwrap_or_default(), 0);
+        }
+        while self.unread < self.batch.len() {
             let row = self.batch.row(self.unread);
             let starts_group = match self.len().checked_sub(1).map(|last| self.rows.row(last)).transpose()? {
-                Some(last) if self.by_partition.compare(&last, row).is_ne() => return Ok(()),
+                Some(last) if self.by_partition.compare(&last, row).is_ne() => break,
                 Some(last) => self.by_order.compare(&last, row).is_ne(),
                 None => true,
             };
@@ -61,6 +77,8 @@ impl Partition {
             self.rows.push(ctx, self.batch.take_row(self.unread).chain([group]))?;
             self.unread += 1;
         }
+        self.is_complete = self.batch.is_empty() || self.unread < self.batch.len();
+        Ok(())
     }
 
     pub fn len(&self) -> usize {

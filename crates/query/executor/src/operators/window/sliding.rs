@@ -14,9 +14,8 @@ use super::functions::passing_args;
 use crate::Context;
 use crate::spill::Spool;
 
-pub struct Sliding<'a> {
+pub struct Sliding {
     empty: Accumulator,
-    args: &'a Spool,
     middle: usize,
     /// The states of the last 0, 1, 2, … rows before the middle.
     front: Vec<Accumulator>,
@@ -26,26 +25,18 @@ pub struct Sliding<'a> {
     end: usize,
 }
 
-impl<'a> Sliding<'a> {
-    pub fn new(ctx: &Context, empty: Accumulator, args: &'a Spool) -> Sliding<'a> {
-        Sliding {
-            front: vec![empty.clone()],
-            held: ctx.reservation(),
-            back: empty.clone(),
-            empty,
-            args,
-            middle: 0,
-            end: 0,
-        }
+impl Sliding {
+    pub fn new(ctx: &Context, empty: Accumulator) -> Sliding {
+        Sliding { front: vec![empty.clone()], held: ctx.reservation(), back: empty.clone(), empty, middle: 0, end: 0 }
     }
 
-    pub async fn value(&mut self, ctx: &Context, frame: Range<usize>) -> SqlResult<Datum> {
+    pub async fn value(&mut self, ctx: &Context, args: &Spool, frame: Range<usize>) -> SqlResult<Datum> {
         if frame.start > self.middle || self.middle - frame.start >= self.front.len() || frame.end < self.end {
-            self.restart(ctx, &frame).await?;
+            self.restart(ctx, args, &frame).await?;
         }
         for row in self.end..frame.end {
             ctx.step().await?;
-            if let Some(args) = passing_args(&self.args.row(row)?) {
+            if let Some(args) = passing_args(&args.row(row)?) {
                 self.back.update(args, &ctx.eval())?;
             }
         }
@@ -56,14 +47,14 @@ impl<'a> Sliding<'a> {
     }
 
     /// Puts the middle at the end of `frame`.
-    async fn restart(&mut self, ctx: &Context, frame: &Range<usize>) -> SqlResult<()> {
+    async fn restart(&mut self, ctx: &Context, args: &Spool, frame: &Range<usize>) -> SqlResult<()> {
         self.front.truncate(1);
         let bytes = (frame.len() + 1) * size_of::<Accumulator>();
         self.held.grow(bytes.saturating_sub(self.held.bytes()))?;
         for row in frame.clone().rev() {
             ctx.step().await?;
             let mut state = self.empty.clone();
-            if let Some(args) = passing_args(&self.args.row(row)?) {
+            if let Some(args) = passing_args(&args.row(row)?) {
                 state.update(args, &ctx.eval())?;
             }
             state.merge(self.front[self.front.len() - 1].clone())?;

@@ -29,7 +29,8 @@ pub(super) enum Relationship {
 }
 
 /// Details that are a list in JSON, also with one entry.
-const LISTS: [&str; 7] = ["Output", "Group Key", "Grouping Sets", "Aggregates", "Sort Key", "On", "For Each"];
+const LISTS: [&str; 8] =
+    ["Output", "Group Key", "Grouping Sets", "Aggregates", "Sort Key", "Presorted Key", "On", "For Each"];
 
 /// Properties that directly follow `Node Type`.
 const FIRST: [&str; 3] = ["Strategy", "Partial Mode", "Operation"];

@@ -1,0 +1,49 @@
+//! The input of an operator that streams, but cannot tell how many rows it needs for each row that it returns.
+//!
+//! The first demand is for one row more than the consumer wants, since that row may end a group. Each further one is twice
+//! as large. So the requests grow with the logarithm of the rows that are needed, and at most half of the rows read are surplus.
+
+use columnar::fragment::KeyFilter;
+use sqlstate::SqlResult;
+
+use crate::scope::Opener;
+use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
+
+struct Growing {
+    input: BoxOperator,
+    of_consumer: Demand,
+    on_input: Demand,
+    rows: usize,
+    output_rows: usize,
+}
+
+/// A consumer that wants `output_rows` is expected to need the whole input, which is then read in bulk.
+pub fn open(
+    input: &PlanRef,
+    scope: &Scope,
+    opener: Opener,
+    demand: &Demand,
+    output_rows: usize,
+) -> SqlResult<BoxOperator> {
+    if demand.is_always_all() {
+        return opener(input, scope, demand);
+    }
+    let on_input = Demand::adjustable();
+    let input = opener(input, scope, &on_input)?;
+    Ok(Box::new(Growing { input, of_consumer: demand.clone(), on_input, rows: 0, output_rows }))
+}
+
+impl Operator for Growing {
+    fn restrict(&mut self, column: usize, filter: &KeyFilter) {
+        self.input.restrict(column, filter);
+    }
+
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        self.rows = match self.of_consumer.rows() {
+            wanted if wanted >= self.output_rows => usize::MAX,
+            wanted => self.rows.saturating_mul(2).max(wanted + 1),
+        };
+        self.on_input.set(self.rows);
+        self.input.next(ctx)
+    }
+}
