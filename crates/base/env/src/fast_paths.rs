@@ -58,6 +58,8 @@ fast_paths! {
     DirectDelete: "direct delete", 1;
     DirectIndexBuild: "direct index build", 1;
     CheckAtCommit: "check at commit", 1;
+    // Uniqueness checks of one statement and its triggers.
+    PostponedClaim: "postponed claim", 5;
     // The locks that would be held otherwise.
     UnlockedInsert: "unlocked insert", 1001;
     AdjacentRanges: "adjacent ranges", 1;

@@ -35,6 +35,12 @@ impl Snapshot {
     pub fn with_own_writes(self) -> Snapshot {
         Snapshot { command: CommandId::MAX, ..self }
     }
+
+    /// The same snapshot with none of the transaction's writes visible.
+    #[must_use]
+    pub fn without_own_writes(self) -> Snapshot {
+        Snapshot { command: CommandId::FIRST, ..self }
+    }
 }
 
 /// Which command was the first to write a key after a snapshot was taken.

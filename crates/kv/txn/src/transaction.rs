@@ -388,6 +388,11 @@ impl Transaction {
         Savepoint(command)
     }
 
+    /// The number of savepoints that have not been released.
+    pub fn savepoint_depth(&self) -> usize {
+        self.core.state.lock().boundaries.savepoints.len()
+    }
+
     /// The implicit savepoint before the first statement.
     pub fn beginning(&self) -> Savepoint {
         Savepoint(CommandId::FIRST)

@@ -12,6 +12,7 @@ use sqlstate::SqlResult;
 use types::{Oid, Row};
 
 use super::change::Change;
+use super::claims::ClaimBatch;
 use super::deferred::{Constraint, UncheckedRows, Work};
 use super::exclusion::{self, ExclusionRead};
 use super::foreign_key::ReferentialQueue;
@@ -250,7 +251,7 @@ impl AfterQueue {
     }
 
     async fn run_round(&mut self, ctx: &Context) -> SqlResult<()> {
-        let (mut rows, mut queued_rows) = (std::mem::take(&mut self.rows), std::mem::take(&mut self.queued_rows));
+        let (mut rows, queued_rows) = (std::mem::take(&mut self.rows), std::mem::take(&mut self.queued_rows));
         self.statements.iter_mut().for_each(|statement| statement.is_postponed = false);
         // Checks wait for the last action, unless a trigger would otherwise see rows that violate them.
         let has_triggers = !rows.is_empty() || !self.statements.is_empty();
@@ -262,14 +263,11 @@ impl AfterQueue {
         self.run_rechecks(ctx).await?;
         self.foreign_keys.check_references(ctx, references).await?;
         self.close_transition_tables(&mut rows);
-        for row in rows {
-            for _ in 0..row.changes {
-                ctx.step().await?;
-                let [old, new] = row.widths.map(|width| width.map(|width| queued_rows.pop(width)).transpose());
-                row.fire(ctx, old?, new?).await?;
-            }
+        if !rows.is_empty() {
+            let claims = ClaimBatch::open(ctx);
+            let outcome = fire_row_events(ctx, rows, queued_rows, &claims).await;
+            claims.finish(ctx, outcome).await?;
         }
-        drop(queued_rows);
         let statements: Vec<_> = self.statements.extract_if(.., |statement| !statement.is_postponed).collect();
         for statement in statements {
             for number in &statement.triggers {
@@ -311,6 +309,23 @@ impl AfterQueue {
         }
         Ok(())
     }
+}
+
+async fn fire_row_events(
+    ctx: &Context,
+    events: Vec<RowEvent>,
+    mut rows: QueuedRows,
+    claims: &ClaimBatch<'_>,
+) -> SqlResult<()> {
+    for event in events {
+        for _ in 0..event.changes {
+            ctx.step().await?;
+            let [old, new] = event.widths.map(|width| width.map(|width| rows.pop(width)).transpose());
+            event.fire(ctx, old?, new?).await?;
+            claims.check_if_full(ctx).await?;
+        }
+    }
+    Ok(())
 }
 
 impl RowEvent {

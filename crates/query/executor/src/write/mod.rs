@@ -9,6 +9,7 @@
 mod after;
 mod backfill;
 mod change;
+mod claims;
 mod conflict;
 mod constraints;
 mod deferred;
@@ -21,6 +22,7 @@ mod latest;
 mod modify;
 mod named_key;
 mod partition;
+mod pending_claims;
 mod plan;
 mod planning;
 mod policy;

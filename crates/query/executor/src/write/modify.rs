@@ -14,6 +14,7 @@ use types::{Datum, FunctionId, Row};
 use super::after::SharedQueue;
 use super::backfill::{Build, add_to_index};
 use super::change::Change;
+use super::claims::ClaimBatch;
 use super::conflict::Upsert;
 use super::constraints::is_constraint_violation;
 use super::direct;
@@ -47,7 +48,15 @@ pub fn open_modify(plan: &PlanRef, subplans: Subplans) -> SqlResult<BoxOperator>
         Demand::default()
     };
     let input = Input::open(&node, &subplans, &demand)?;
-    Ok(Box::new(Modify { node, subplans, input, demand, input_runs_statements, state: State::NotStarted }))
+    Ok(Box::new(Modify {
+        node,
+        subplans,
+        input,
+        demand,
+        input_runs_statements,
+        is_input_done: false,
+        state: State::NotStarted,
+    }))
 }
 
 fn has_volatile_insert_input(node: &plan::Modify) -> bool {
@@ -78,6 +87,7 @@ struct Modify {
     input: Input,
     demand: Demand,
     input_runs_statements: bool,
+    is_input_done: bool,
     state: State,
 }
 
@@ -102,18 +112,12 @@ impl Operator for Modify {
                 self.state = State::Running(modification);
             }
             let State::Running(modification) = &mut self.state else { return Ok(None) };
-            loop {
-                let as_role = self.node.input_role.and_then(|role| ctx.shared.host.run_as(role));
-                let Some(mut batch) = self.input.next(ctx).await? else { break };
-                drop(as_role);
-                // The table's functions must not choose the search path under which that role computes the next rows.
-                let _settings = self.node.input_role.and_then(|_| ctx.shared.host.preserve_settings());
-                if self.input.is_final() && !modification.is_last_write {
-                    let Some(declined) = modification.write_directly(ctx, batch).await? else { continue };
-                    batch = declined;
-                }
-                let rows = self.input.lock(ctx, &modification.writer.root, batch).await?;
-                if let Some(returned) = modification.process(ctx, rows).await?.non_empty() {
+            if !self.is_input_done {
+                let claims = modification.claim_batch(ctx);
+                let mut returned = Batch::default();
+                let outcome = modification.write_input(ctx, &mut self.input, &claims, &mut returned).await;
+                self.is_input_done = claims.finish(ctx, outcome).await?;
+                if !returned.is_empty() {
                     return Ok(Some(returned));
                 }
             }
@@ -177,10 +181,45 @@ impl Modification {
         has_observer && has_volatile_insert_input(&self.node)
     }
 
+    fn claim_batch<'c>(&self, ctx: &'c Context) -> ClaimBatch<'c> {
+        if self.is_row_at_a_time() { ClaimBatch::open(ctx) } else { ClaimBatch::default() }
+    }
+
+    /// Writes the rows of `input` until there are enough to return. Returns whether the input has ended.
+    async fn write_input(
+        &mut self,
+        ctx: &Context,
+        input: &mut Input,
+        claims: &ClaimBatch<'_>,
+        returned: &mut Batch,
+    ) -> SqlResult<bool> {
+        let mut bytes = 0;
+        // Returning rows ends the batch of claims.
+        while returned.is_empty() || claims.is_open() && !returned.is_full() && bytes < COMPUTED_BYTES {
+            let as_role = self.node.input_role.and_then(|role| ctx.shared.host.run_as(role));
+            let Some(mut batch) = input.next(ctx).await? else { return Ok(true) };
+            drop(as_role);
+            // The table's functions must not choose the search path under which that role computes the next rows.
+            let _settings = self.node.input_role.and_then(|_| ctx.shared.host.preserve_settings());
+            if input.is_final() && !self.is_last_write {
+                let Some(declined) = self.write_directly(ctx, batch).await? else { continue };
+                batch = declined;
+            }
+            let rows = input.lock(ctx, &self.writer.root, batch).await?;
+            let rows = self.process(ctx, rows).await?;
+            bytes += rows.bytes();
+            returned.append(rows);
+            claims.check_if_full(ctx).await?;
+        }
+        Ok(false)
+    }
+
     /// Inserts rows that have the layout of the node's input.
     pub async fn write(&mut self, ctx: &Context, rows: Batch) -> SqlResult<()> {
         let Some(rows) = self.write_directly(ctx, rows).await? else { return Ok(()) };
-        self.process(ctx, rows.into_iter().map(InputRow::from).collect()).await.map(drop)
+        let claims = self.claim_batch(ctx);
+        let outcome = self.process(ctx, rows.into_iter().map(InputRow::from).collect()).await;
+        claims.finish(ctx, outcome).await.map(drop)
     }
 
     /// Returns the rows if they need the whole pipeline.

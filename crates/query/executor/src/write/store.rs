@@ -13,6 +13,7 @@ use txn::Snapshot;
 use types::Row;
 
 use super::change::{Change, differ};
+use super::claims::postpone;
 use super::encoded::{Encoded, EncodedEntry, Extent};
 use super::index::Entries;
 use super::latest::{self, CLAIM};
@@ -96,7 +97,8 @@ pub(super) async fn store(
         && matches!(claims[..], [only] if changes[only.change].plan.indexes[only.index].has_decodable_keys())
         && ctx.fast_paths().take(FastPath::CheckAtCommit)
         || writes.may_claim_unlocked(ctx, &claims, options).await?;
-    if !is_checked_at_commit && let Some(write) = writes.first_duplicate(ctx, &claims, options).await? {
+    let is_checked_later = is_checked_at_commit || writes.postpone_claims(ctx, &claims, changes, options)?;
+    if !is_checked_later && let Some(write) = writes.first_duplicate(ctx, &claims, options).await? {
         let change = &changes[write.change];
         let row = change.new.as_ref().expect("a new row claims the key");
         return Err(Box::pin(change.plan.indexes[write.index].duplicate(ctx, row)).await);
@@ -244,17 +246,35 @@ impl Writes {
         self.removed.len() > removed_before
     }
 
+    /// True if the batch claims distinct keys, and has no other reason to lock any.
+    fn only_claims(&self, claims: &[&Write], options: StoreOptions<'_>) -> bool {
+        !claims.is_empty()
+            && self.removed.is_empty()
+            && self.upgrades.is_empty()
+            && options.known_absent.is_empty()
+            && claims.is_sorted_by(|a, b| self.key(a) < self.key(b))
+    }
+
     /// True if the batch only claims keys, which are free and need no locks.
     async fn may_claim_unlocked(&self, ctx: &Context, claims: &[&Write], options: StoreOptions<'_>) -> SqlResult<bool> {
-        if claims.is_empty()
-            || !self.removed.is_empty()
-            || !self.upgrades.is_empty()
-            || !options.known_absent.is_empty()
-        {
+        if !self.only_claims(claims, options) {
             return Ok(false);
         }
         let keys: SmallVec<[&[u8]; 2]> = claims.iter().map(|claim| self.key(claim)).collect();
-        Ok(keys.is_sorted_by(|a, b| a < b) && ctx.txn().may_insert_unlocked(&keys).await?)
+        Ok(ctx.txn().may_insert_unlocked(&keys).await?)
+    }
+
+    /// True if the batch only claims keys, which will be checked together with those of later rows.
+    fn postpone_claims(
+        &self,
+        ctx: &Context,
+        claims: &[&Write],
+        changes: &[Change],
+        options: StoreOptions<'_>,
+    ) -> SqlResult<bool> {
+        let in_row_order = self.written.iter().filter(|write| write.is_unique);
+        let keys = in_row_order.map(|write| (self.key(write), &changes[write.change], write.index));
+        Ok(self.only_claims(claims, options) && postpone(ctx, keys)?)
     }
 
     /// Locks the unique keys of the batch, and finds the first of the `claims`, in row order, whose key is taken.

@@ -12,6 +12,7 @@ use sqlstate::SqlResult;
 use types::{Oid, Row};
 
 use crate::row_bytes;
+use crate::write::pending_claims::PendingClaims;
 
 /// The deferred events of one transaction.
 #[derive(Default)]
@@ -24,6 +25,8 @@ struct State {
     at_statement: Vector<Arc<Event>>,
     /// Shared with every [`UncheckedRows`].
     unchecked: Option<Arc<()>>,
+    /// Set while a running statement postpones uniqueness checks.
+    claims: Option<PendingClaims>,
 }
 
 /// Held by a running statement while it has rows, outside the transaction's list, that await a deferrable exclusion check.
@@ -116,6 +119,10 @@ impl Work {
 }
 
 impl DeferredChecks {
+    pub(in crate::write) fn with_claims<T>(&self, access: impl FnOnce(&mut Option<PendingClaims>) -> T) -> T {
+        access(&mut self.0.lock().claims)
+    }
+
     /// Whether the constraint is deferred at present.
     pub(super) fn defers(&self, constraint: &Constraint) -> bool {
         constraint.is_deferrable && self.0.lock().current.modes.defers(constraint)
