@@ -32,6 +32,7 @@ use rpc::cluster::Versions;
 /// | 8 | scoped protections, the stored expiry of history, and collection on demand (`proto/retention.proto`) |
 /// | 8 | requests for the wall clocks of nodes, and for the voters that lag |
 /// | 8 | columns with an enum default or a time zone that older rows lack; the request that waits for the users of a table |
+/// | 8 | ranges by length class in GiST and SP-GiST indexes; the descriptors of CREATE STATISTICS |
 pub const VERSIONS: Versions = Versions { min: 1, max: V8 };
 
 /// The version from which on protected timestamps are honoured by every possible leader of the system range.

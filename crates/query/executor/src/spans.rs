@@ -88,6 +88,16 @@ async fn range_targets(ctx: &Context, index: &IndexFormat, list: &[KeyRange], ou
     let key: SmallVec<[KeyColumn; 4]> = index.key.iter().map(|(column, _)| *column).collect();
     let (mut points, mut spans) = (Vec::new(), Vec::new());
     for range in list {
+        if let [KeyBound::Range { relation, value }, ..] = &range.bounds[..] {
+            debug_assert!(index.is_range_part(range.equal.len()));
+            let windows = relation.windows(&ctx.value(value, outer).await?);
+            for values in combinations(ctx, &key, range, outer).await? {
+                for prefix in index.prefixes_of(&values)? {
+                    spans.extend(windows.iter().map(|window| IndexFormat::window_span(&prefix, window)));
+                }
+            }
+            continue;
+        }
         let bounds = bounds_of(ctx, range, key.get(range.equal.len()), outer).await?;
         if bounds.as_ref().is_some_and(|(interval, _)| interval.is_empty) {
             continue;

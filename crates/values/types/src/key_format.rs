@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use crate::{Datum, Definitions, PartTypes, SqlType};
+use crate::{Datum, Definitions, PartTypes, SqlType, range_keys};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeyFormat {
@@ -28,6 +28,8 @@ pub enum KeyFidelity {
 pub enum KeyRule {
     Untyped(SqlType),
     Typed(PartTypes),
+    /// For a part that is stored as [`range_keys`].
+    Range(Option<PartTypes>),
 }
 
 impl KeyFormat {
@@ -61,11 +63,19 @@ fn untyped_fidelity(ty: SqlType, parts: Option<&PartTypes>) -> KeyFidelity {
 }
 
 impl KeyRule {
+    pub fn of_range(ty: SqlType, definitions: &dyn Definitions) -> KeyRule {
+        KeyRule::Range(PartTypes::of(ty, definitions).filter(PartTypes::affect_order))
+    }
+
     /// The value to encode or compare in place of `value`. It is good for nothing else.
     pub fn for_order(&self, value: &Datum) -> Datum {
         let mut value = value.clone();
         match self {
             KeyRule::Typed(types) => types.restore(&mut value),
+            KeyRule::Range(types) => {
+                types.iter().for_each(|types| types.restore(&mut value));
+                return range_keys::key_of(&value).unwrap_or(value);
+            }
             KeyRule::Untyped(ty) if ty.base() == SqlType::CHAR => text_to_bytes(&mut value),
             KeyRule::Untyped(_) => value.remove_part_types(&|inner| {
                 if let Datum::Array(array) = inner
@@ -81,7 +91,7 @@ impl KeyRule {
     /// The value to [hash](crate::hash) in place of `value`. A `"char"` has the same hash in both formats.
     pub fn for_hash(&self, value: &Datum) -> Datum {
         match self {
-            KeyRule::Typed(_) => self.for_order(value),
+            KeyRule::Typed(_) | KeyRule::Range(_) => self.for_order(value),
             KeyRule::Untyped(_) => value.without_part_types(),
         }
     }

@@ -41,6 +41,7 @@ pub mod numeric;
 mod oid;
 mod part_types;
 mod quoted;
+pub mod range_keys;
 pub mod regular;
 mod remap;
 #[cfg(test)]

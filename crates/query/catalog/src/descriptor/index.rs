@@ -126,6 +126,19 @@ impl IndexDescriptor {
         shards.into_iter().chain(self.options.iter().filter(|(name, _)| name != "hash_shards").cloned()).collect()
     }
 
+    /// Whether the ranges in its key, if there are any, are stored as [`types::range_keys`].
+    pub fn has_range_keys(&self) -> bool {
+        matches!(self.method, IndexMethod::Gist | IndexMethod::SpGist) && self.key_format == KeyFormat::Typed
+    }
+
+    /// Whether the key parts are stored as declared. An exclusion constraint has its `=` parts first, and all ascending.
+    pub fn is_stored_as_declared(&self) -> bool {
+        let is_other = |oid: &Oid| types::operators::by_oid(*oid).is_none_or(|operator| operator.name != "=");
+        self.exclusion.is_empty()
+            || self.exclusion.iter().map(is_other).is_sorted()
+                && self.columns.iter().all(|part| !part.descending && !part.nulls_first)
+    }
+
     /// True for a B-tree over plain columns that has an entry for every row.
     pub fn is_plain(&self) -> bool {
         self.method == IndexMethod::BTree && self.expressions.is_empty() && self.predicate.is_none()

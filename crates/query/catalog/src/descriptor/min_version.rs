@@ -60,6 +60,9 @@ impl TableDescriptor {
         if self.columns.iter().any(|column| column.was_timestamp || column.missing.is_some() && column.ty.is_enum()) {
             return Some(V8);
         }
+        if self.indexes.iter().any(|index| !self.range_parts(index).is_empty()) {
+            return Some(V8);
+        }
         if self.row_security || !self.policies.is_empty() || self.is_security_barrier() || self.is_security_invoker() {
             return Some(V5);
         }

@@ -256,6 +256,13 @@ impl TableDescriptor {
         expression.map_or_else(of_column, StoredExpr::ty)
     }
 
+    /// The key parts of an index that are stored as [`types::range_keys`].
+    pub fn range_parts(&self, index: &IndexDescriptor) -> Vec<ColumnId> {
+        let is_range = |part: &&IndexColumn| types::range_keys::is_range(self.key_type(part, index.expression(part)));
+        let parts = if index.has_range_keys() { &index.columns[..] } else { &[] };
+        parts.iter().filter(is_range).map(|part| part.column).collect()
+    }
+
     /// The OID and name of each constraint.
     pub fn constraints(&self) -> impl Iterator<Item = (Oid, &str)> {
         let of_indexes = self.indexes.iter().filter_map(|index| Some((index.constraint?, index.name.as_str())));

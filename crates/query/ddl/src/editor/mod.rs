@@ -207,9 +207,9 @@ impl<'a> Editor<'a> {
     }
 
     pub fn save_table(&mut self, mut table: TableDescriptor) -> Table {
-        table.record_min_version();
         let before = self.catalog.table(table.oid).cloned();
         key_formats::record(&self.catalog, &mut table, before.as_deref(), self.key_format);
+        table.record_min_version();
         collations::record_versions(&mut table, before.as_deref());
         let table = Arc::new(table);
         self.after_commit.extend(presplit::of_table(&self.cx, &table, before.as_ref()));

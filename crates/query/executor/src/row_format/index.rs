@@ -8,6 +8,7 @@ use planner::plan::write::inverted_classes;
 use smallvec::{SmallVec, smallvec};
 use sqlstate::{SqlError, SqlResult};
 use types::keys::{self, KeyColumn};
+use types::range_keys::{self, Window};
 use types::rows::{self, Layout};
 use types::{Collation, CompositeLayout, Datum, Definitions, KeyFormat, KeyRule, PartTypes, SqlType};
 
@@ -60,7 +61,7 @@ impl IndexFormat {
         encoding::put_uint(&mut prefix, index.id.0);
         let declared = key_parts(table, index, columns)?;
         let parts = declared.iter().map(|(column, position)| (*position, column.ty)).collect();
-        let part_rules = key_rules(&declared, index.key_format, definitions);
+        let part_rules = part_rules(table, index, &declared, definitions);
         let key = encoded_parts(table, index, declared, columns.len());
         let is_in_suffix = |((_, position), part): &((KeyColumn, usize), &IndexColumn)| {
             key.iter().all(|(_, taken)| taken != position)
@@ -179,9 +180,25 @@ impl IndexFormat {
         rule_at(&self.part_rules, position).map_or(Cow::Borrowed(value), |rule| Cow::Owned(rule.for_order(value)))
     }
 
-    /// Whether the keys are in the order of their values. Those of an earlier release may not be.
+    /// Whether the keys are in the order of their values. Range keys are not, and those of an earlier release may not be.
     pub fn is_in_value_order(&self) -> bool {
-        !self.part_rules.iter().any(|(_, rule)| matches!(rule, KeyRule::Untyped(_)))
+        !self.part_rules.iter().any(|(_, rule)| matches!(rule, KeyRule::Untyped(_) | KeyRule::Range(_)))
+    }
+
+    /// Whether the encoded key part with this number is stored as [`range_keys`].
+    pub fn is_range_part(&self, number: usize) -> bool {
+        let rule = self.key.get(number).and_then(|(_, position)| rule_at(&self.part_rules, *position));
+        matches!(rule, Some(KeyRule::Range(_)))
+    }
+
+    /// The keys that begin with `prefix` and go on with a range in the window.
+    pub fn window_span(prefix: &[u8], window: &Window) -> Span {
+        let [start, end] = window.bounds().map(|bound| {
+            let mut key = prefix.to_vec();
+            keys::put_ordered(&mut key, &bound, SqlType::BYTEA);
+            Key::from(key)
+        });
+        Span::new(start, end)
     }
 
     /// The prefix of the entries whose leading key parts have these values. If not all parts are given, a sharded index
@@ -313,6 +330,20 @@ fn rule_at(rules: &[(usize, KeyRule)], position: usize) -> Option<&KeyRule> {
 
 fn key_rules(parts: &[(KeyColumn, usize)], format: KeyFormat, definitions: &dyn Definitions) -> Vec<(usize, KeyRule)> {
     parts.iter().filter_map(|(column, position)| Some((*position, format.rule(column.ty, definitions)?))).collect()
+}
+
+fn part_rules(
+    table: &TableDescriptor,
+    index: &IndexDescriptor,
+    declared: &[(KeyColumn, usize)],
+    definitions: &dyn Definitions,
+) -> Vec<(usize, KeyRule)> {
+    let has_range_keys = index.has_range_keys() && inverted_classes(table, index).is_empty();
+    let rule = |ty: SqlType| match has_range_keys && range_keys::is_range(ty) {
+        true => Some(KeyRule::of_range(ty, definitions)),
+        false => index.key_format.rule(ty, definitions),
+    };
+    declared.iter().filter_map(|(column, position)| Some((*position, rule(column.ty)?))).collect()
 }
 
 /// The declared key parts of an index, with their positions.

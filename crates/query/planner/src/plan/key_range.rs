@@ -6,6 +6,7 @@
 use functions::Expr;
 use functions::inverted::OperatorClass;
 use keyspace::IndexId;
+use types::range_keys::RangeRelation;
 use types::{FunctionId, SqlType};
 
 use super::Scan;
@@ -100,6 +101,12 @@ pub enum KeyBound {
     },
     /// Texts that begin with the fixed prefix of this LIKE pattern.
     Like(Expr),
+    /// A superset of the ranges that are so related to the value. The key part is stored as [`types::range_keys`], and has
+    /// no other kind of bound. Of several such bounds only the first is used.
+    Range {
+        relation: RangeRelation,
+        value: Expr,
+    },
     NotNull,
 }
 

@@ -43,7 +43,7 @@ impl<'p> TableScan<'p> {
 
     /// The indexes of any kind that the scan may read. A partial index is one only if the filter implies its predicate.
     pub fn candidates(self) -> impl Iterator<Item = Candidate<'p>> {
-        let readable = |index: &&IndexDescriptor| index.state == IndexState::Public && index.exclusion.is_empty();
+        let readable = |index: &&IndexDescriptor| index.state == IndexState::Public && index.is_stored_as_declared();
         self.scan.table.indexes.iter().filter(readable).filter_map(move |index| {
             let predicate = match &index.predicate {
                 None => None,
@@ -53,6 +53,7 @@ impl<'p> TableScan<'p> {
             };
             let limits = self.scan.key_limits.iter().find(|(id, _)| *id == index.id).map(|(_, limits)| limits);
             let keys = self.keys().with_expressions(&index.expressions).with_limits(limits);
+            let keys = keys.with_range_parts(self.scan.table.range_parts(index));
             let classes = inverted_classes(&self.scan.table, index);
             keys.is_searchable(&index.columns).then_some(Candidate { index, keys, predicate, classes })
         })

@@ -2,6 +2,7 @@
 
 use catalog::{ColumnId, IndexColumn, KeyLimits, StoredExpr, SystemColumn, TableDescriptor};
 use functions::{Expr, Quantifier};
+use types::range_keys::RangeRelation;
 use types::{Collation, Datum, FunctionId, KeyFidelity, SqlType, operators};
 
 use super::datetimes::without_range_test;
@@ -45,21 +46,28 @@ pub struct Keys<'t> {
     /// `None` for an expression that reads a column which the query does not.
     expressions: Vec<Option<Expr>>,
     limits: Option<&'t KeyLimits>,
+    /// The parts that are stored as [`types::range_keys`].
+    range_parts: Vec<ColumnId>,
 }
 
 impl<'t> Keys<'t> {
     /// `ids` has the plan's id for each of `columns`.
     pub fn new(table: &'t TableDescriptor, columns: &'t [ColumnId], ids: &'t [usize]) -> Keys<'t> {
-        Keys { table, columns, ids, expressions: Vec::new(), limits: None }
+        Keys { table, columns, ids, expressions: Vec::new(), limits: None, range_parts: Vec::new() }
     }
 
     pub fn with_limits(self, limits: Option<&'t KeyLimits>) -> Keys<'t> {
         Keys { limits, ..self }
     }
 
+    pub fn with_range_parts(self, range_parts: Vec<ColumnId>) -> Keys<'t> {
+        Keys { range_parts, ..self }
+    }
+
     /// Whether the keys of a part preserve that much of its values.
     pub fn preserves(&self, part: ColumnId, needed: KeyFidelity) -> bool {
         self.limits.is_none_or(|limits| limits.fidelity(part) >= needed)
+            && (needed < KeyFidelity::Order || !self.range_parts.contains(&part))
     }
 
     pub fn with_expressions(self, expressions: &[StoredExpr]) -> Keys<'t> {
@@ -115,7 +123,7 @@ impl<'t> Keys<'t> {
         for (number, condition) in conditions.into_iter().enumerate() {
             self.search(condition, &mut |column, kind, exact| {
                 let needed = match kind {
-                    SargKind::Match(_) => KeyFidelity::Equality,
+                    SargKind::Match(_) | SargKind::Bound(KeyBound::Range { .. }) => KeyFidelity::Equality,
                     SargKind::Bound(_) => KeyFidelity::Order,
                 };
                 if self.preserves(column, needed) {
@@ -171,6 +179,13 @@ impl<'t> Keys<'t> {
         value: &Expr,
         found: &mut dyn FnMut(ColumnId, SargKind, bool),
     ) -> Option<()> {
+        if !self.range_parts.is_empty()
+            && let Some(relation) = RangeRelation::of(function)
+        {
+            let column = self.key_part(operand).filter(|column| self.range_parts.contains(column))?;
+            found(column, SargKind::Bound(KeyBound::Range { relation, value: value.clone() }), false);
+            return Some(());
+        }
         let (column, conversion) = self.compared(operand, value.ty())?;
         let collation = self.type_of(column)?.collation;
         let exact = conversion != Conversion::Widened;

@@ -99,6 +99,9 @@ fn range(catalog: Deparser<'_>, names: &[String], range: &KeyRange, outer: &[Str
                 format!("<{} {}", or_equal(*inclusive), expression(catalog, value, outer))
             }
             KeyBound::Like(pattern) => format!("~~ {}", expression(catalog, pattern, outer)),
+            KeyBound::Range { relation, value } => {
+                format!("{} {}", relation.symbol(), expression(catalog, value, outer))
+            }
             KeyBound::NotNull => "IS NOT NULL".to_owned(),
         };
         format!("({} {test})", name(range.equal.len()))
