@@ -69,10 +69,20 @@ impl Plan {
 
     /// Gives each table scan the statistics of its table. Those of a table that was empty say nothing, and are left out.
     pub fn attach_statistics(&mut self, statistics_of: &mut dyn FnMut(&Table) -> Option<Arc<TableStatistics>>) {
+        self.attach_below(false, statistics_of);
+    }
+
+    fn attach_below(
+        &mut self,
+        is_protected: bool,
+        statistics_of: &mut dyn FnMut(&Table) -> Option<Arc<TableStatistics>>,
+    ) {
+        let is_protected = is_protected || matches!(self.node, Node::Barrier { .. });
         if let Node::Scan(scan) = &mut self.node {
+            scan.is_protected = is_protected;
             scan.statistics = statistics_of(&scan.table).filter(|statistics| statistics.rows > 0.0);
         }
-        self.node.inputs_mut().into_iter().for_each(|input| deeper(|| input.attach_statistics(statistics_of)));
+        self.node.inputs_mut().into_iter().for_each(|input| deeper(|| input.attach_below(is_protected, statistics_of)));
     }
 
     /// Makes this plan the input of a node that returns the same columns.
@@ -105,6 +115,7 @@ impl Scan {
             filter_only: Vec::new(),
             lock: None,
             statistics: None,
+            is_protected: false,
             key_limits: Vec::new(),
         }
     }

@@ -209,6 +209,8 @@ pub struct Scan {
     pub filter_only: Vec<ColumnId>,
     pub lock: Option<(LockMode, LockWait)>,
     pub statistics: Option<Arc<TableStatistics>>,
+    /// Row security or a security barrier hides some of the rows, so only leakproof conditions may consult the statistics.
+    pub is_protected: bool,
     /// The indexes that have limits, which the choice of an index must respect.
     pub key_limits: Vec<(IndexId, KeyLimits)>,
 }
