@@ -3,6 +3,8 @@
 //! Both have an entry for each scalar, with the object keys on the path to it. Array positions are not part of a path,
 //! because containment ignores them. `jsonb_ops` also has an entry for each string that `?` finds.
 
+mod path;
+
 use keyspace::encoding;
 use types::{Datum, Jsonb, keys};
 
@@ -16,6 +18,8 @@ pub(super) const METHODS: Methods = Methods {
     entries: |document, _| [path_entries(document), key_entries(document)].concat(),
     strategies: &[
         ("jsonb_contains", |document, _| Ok(contains(document))),
+        ("jsonb_path_exists_opr", |operand, _| Ok(path::exists(operand))),
+        ("jsonb_path_match_opr", |operand, _| Ok(path::matches(operand))),
         ("jsonb_exists", |key, _| Ok(if let Datum::Text(key) = key { has_key(key) } else { Query::All })),
         ("jsonb_exists_any", |keys, _| Ok(Query::or(texts(keys).map(has_key)))),
         ("jsonb_exists_all", |keys, _| Ok(Query::and(texts(keys).map(has_key)))),
@@ -24,7 +28,11 @@ pub(super) const METHODS: Methods = Methods {
 
 pub(super) const PATH_METHODS: Methods = Methods {
     entries: |document, _| path_entries(document),
-    strategies: &[("jsonb_contains", |document, _| Ok(contains(document)))],
+    strategies: &[
+        ("jsonb_contains", |document, _| Ok(contains(document))),
+        ("jsonb_path_exists_opr", |operand, _| Ok(path::exists(operand))),
+        ("jsonb_path_match_opr", |operand, _| Ok(path::matches(operand))),
+    ],
 };
 
 fn contains(document: &Datum) -> Query {
@@ -63,17 +71,23 @@ fn collect_paths(value: &Jsonb, path: &mut Vec<u8>, entries: &mut Vec<Vec<u8>>) 
         Jsonb::Object(pairs) => {
             let length = path.len();
             for (key, member) in pairs {
-                path.push(PATH_STEP);
-                encoding::put_bytes(path, key.as_bytes());
-                path.truncate(ENTRY_BYTES_MAX);
+                push_key(path, key);
                 collect_paths(member, path, entries);
                 path.truncate(length);
             }
         }
-        scalar => {
-            let mut entry = [path, &[SCALAR][..]].concat();
-            keys::put_jsonb(&mut entry, scalar);
-            entries.push(entry);
-        }
+        scalar => entries.push(scalar_entry(path, scalar)),
     }
+}
+
+fn push_key(path: &mut Vec<u8>, key: &str) {
+    path.push(PATH_STEP);
+    encoding::put_bytes(path, key.as_bytes());
+    path.truncate(ENTRY_BYTES_MAX);
+}
+
+fn scalar_entry(path: &[u8], scalar: &Jsonb) -> Vec<u8> {
+    let mut entry = [path, &[SCALAR][..]].concat();
+    keys::put_jsonb(&mut entry, scalar);
+    entry
 }
