@@ -82,6 +82,11 @@ pub trait Host: Send + Sync {
     /// The rows of a system view. It may leave out rows that do not satisfy `equal`.
     fn virtual_rows<'a>(&'a self, table: Oid, equal: &'a [(ColumnId, Datum)]) -> BoxFuture<'a, SqlResult<Vec<Row>>>;
 
+    /// The statistics of a table, if the node has them at hand.
+    fn statistics(&self, _table: &TableDescriptor) -> Option<Arc<planner::statistics::TableStatistics>> {
+        None
+    }
+
     /// A build has added the entries of this many rows to an index.
     fn count_indexed(&self, _table: &TableDescriptor, _index: &catalog::IndexDescriptor, _rows: u64) {}
 

@@ -220,6 +220,10 @@ impl Host for SessionHost {
         server.count_writes(state.id, table, [inserted, updated, deleted], ctx.txn().id());
     }
 
+    fn statistics(&self, table: &TableDescriptor) -> Option<Arc<planner::statistics::TableStatistics>> {
+        self.functions.server.statistics.get(table).map(|(statistics, _)| statistics)
+    }
+
     fn count_indexed(&self, table: &TableDescriptor, index: &IndexDescriptor, rows: u64) {
         let command = if index.state == IndexState::WriteOnly { "CREATE INDEX CONCURRENTLY" } else { "CREATE INDEX" };
         self.functions.state.progress(|progress| {

@@ -1,23 +1,22 @@
-//! Finding the rows that reference given parent keys: through an index on the referencing columns if there is a usable
-//! one, otherwise by scanning the child table.
+//! Finds the rows that reference given parent keys, in the part of the child table that [`super::access`] chooses.
 
 use std::collections::BTreeSet;
 
-use catalog::{ColumnId, IndexState};
-use functions::Expr;
-use keyspace::{Key, Span};
-use planner::optimise::implies;
+use keyspace::Key;
 use sqlstate::SqlResult;
-use txn::LockMode;
-use types::keys::KeyColumn;
-use types::{Datum, KeyFidelity, Row, SqlType};
+use txn::{KeyValue, LockMode, ScanSpec};
+use types::rows::take_tuple;
+use types::{Datum, Row};
 
-use super::key::equal_value;
+use super::access::ChildAccess;
 use crate::hash_key::{KeyMap, has_null};
-use crate::row_format::{IndexFormat, decode_row};
+use crate::row_format::{decode_row, malformed};
 use crate::write::latest::{self, row_lock};
 use crate::write::plan::ForeignKey;
 use crate::{Context, Spool};
+
+/// The first pages of this many spans are read together.
+const SPANS_TOGETHER: usize = 256;
 
 /// A row of the child table.
 pub(super) struct Child {
@@ -47,10 +46,7 @@ impl<'k> Children<'k> {
         }
         let mut children = Children { key, parents, candidates: Spool::default(), next: 0 };
         if !distinct.is_empty() {
-            match usable_index(ctx, key) {
-                Some((index, order)) => children.look_up(ctx, index, &order, distinct).await?,
-                None => children.scan(ctx).await?,
-            }
+            children.search(ctx, &distinct).await?;
         }
         Ok(children)
     }
@@ -84,8 +80,11 @@ impl<'k> Children<'k> {
     }
 
     fn parent_of(&mut self, ctx: &Context, row: &Row) -> Option<usize> {
-        let reference = Some(self.key.child.values(row)).filter(|values| !has_null(values))?;
-        let parent_key = self.key.parent_key(ctx, &reference)?;
+        self.referenced_by(ctx, &self.key.child.values(row))
+    }
+
+    fn referenced_by(&mut self, ctx: &Context, reference: &[Datum]) -> Option<usize> {
+        let parent_key = self.key.parent_key(ctx, Some(reference).filter(|values| !has_null(values))?)?;
         self.parents.get(&self.key.parent.comparable(&parent_key)[..]).copied()
     }
 
@@ -93,82 +92,58 @@ impl<'k> Children<'k> {
         self.candidates.push(ctx, [Datum::Bytea(row_key.into())])
     }
 
-    async fn scan(&mut self, ctx: &Context) -> SqlResult<()> {
-        let format = &self.key.child.format;
-        let (layout, spec) = (format.row_layout()?, latest::scan_spec(ctx, format.primary().span()));
-        latest::scan(ctx, spec, |row_key, value| match self.parent_of(ctx, &decode_row(layout, row_key, value)?) {
-            Some(_) => self.add_candidate(ctx, row_key),
-            None => Ok(()),
-        })
-        .await
-    }
-
-    async fn look_up(
-        &mut self,
-        ctx: &Context,
-        index: &IndexFormat,
-        order: &[usize],
-        parent_keys: Vec<&Row>,
-    ) -> SqlResult<()> {
-        let (key, locator) = (self.key, self.key.child.format.locator(index)?);
-        for values in parent_keys {
-            let child_value = |at: &usize| equal_value(ctx, &values[*at], key.parent.types[*at], key.child.types[*at]);
-            let Some(leading) = order.iter().map(child_value).collect::<Option<Row>>() else { continue };
-            for prefix in index.prefixes_of(&leading)? {
-                let spec = latest::scan_spec(ctx, Span::prefix(prefix.into()));
-                latest::scan(ctx, spec, |entry, value| self.add_candidate(ctx, &locator.row_key(entry, value)?))
-                    .await?;
+    async fn search(&mut self, ctx: &Context, parent_keys: &[&Row]) -> SqlResult<()> {
+        let access = ChildAccess::choose(ctx, self.key);
+        let program = access.program(ctx, parent_keys).await?;
+        for spans in access.spans(ctx, parent_keys)?.chunks(SPANS_TOGETHER) {
+            let specs =
+                spans.iter().map(|span| ScanSpec { program: program.clone(), ..latest::scan_spec(ctx, span.clone()) });
+            let mut scans: Vec<txn::Scan> = specs.map(|spec| ctx.txn().scan(spec)).collect();
+            let reads: Vec<_> = scans.iter_mut().map(txn::Scan::next_page).collect();
+            let pages = ctx.txn().together(reads).await;
+            for (mut scan, page) in scans.into_iter().zip(pages) {
+                let mut page = page?;
+                while !page.is_empty() {
+                    ctx.yield_if_due().await?;
+                    self.add_page(ctx, &access, &page, program.is_some()).await?;
+                    page = scan.next_page().await?;
+                }
             }
         }
         Ok(())
     }
-}
 
-/// An index that begins with the referencing columns, and the position in the foreign key of each of those columns.
-fn usable_index<'k>(ctx: &Context, key: &'k ForeignKey) -> Option<(&'k IndexFormat, Vec<usize>)> {
-    if key.child.types.iter().zip(&key.parent.types).any(|(child, parent)| merges_values(*child, *parent)) {
-        return None;
-    }
-    let (format, columns) = (&key.child.format, &key.child.columns);
-    let is_searchable = |index: &&IndexFormat| {
-        format.table.index(index.id).is_some_and(|index| {
-            let limits = ctx.shared.catalog.index_limits(&format.table, index);
-            let finds_equal = |column: &ColumnId| limits.fidelity(*column) >= KeyFidelity::Equality;
-            !limits.is_unreliable && (key.parent.is_bytewise || key.descriptor.columns.iter().all(finds_equal))
-        })
-    };
-    format.indexes.iter().filter(is_searchable).find_map(|index| {
-        let leading = index.key.get(..columns.len())?;
-        let position = |(part, column): &(KeyColumn, usize)| {
-            let at = columns.iter().position(|own| own == column)?;
-            // Under a nondeterministic collation, different strings reference the same parent.
-            let collation = key.parent.types[at].collation;
-            (collation.is_deterministic() || collation == part.ty.collation).then_some(at)
-        };
-        let order = leading.iter().map(position).collect::<Option<Vec<_>>>()?;
-        has_all_children(key, index).then_some((index, order))
-    })
-}
-
-/// Whether the index has an entry for each row that references a parent. Such a row has no NULL in the referencing columns.
-fn has_all_children(key: &ForeignKey, index: &IndexFormat) -> bool {
-    let table = &key.child.format.table;
-    let Some(index) = table.index(index.id).filter(|index| index.state == IndexState::Public) else { return false };
-    let Some(predicate) = &index.predicate else { return true };
-    // For a composite value, IS NOT NULL tests the fields.
-    let scalars = key.child.columns.iter().zip(&key.child.types).filter(|(_, ty)| !ty.is_row());
-    let known: Vec<Expr> = scalars
-        .map(|(&index, &ty)| Expr::IsNull { arg: Box::new(Expr::Column { index, ty }), negated: true })
-        .collect();
-    predicate.over_row(table).is_ok_and(|predicate| implies(&known, &predicate))
-}
-
-/// True if different child values can equal one parent value, so that a single index lookup could miss rows.
-fn merges_values(child: SqlType, parent: SqlType) -> bool {
-    match parent.base() {
-        SqlType::BPCHAR | SqlType::NAME => child.oid != parent.oid,
-        SqlType::FLOAT4 | SqlType::FLOAT8 => !matches!(child.base(), SqlType::FLOAT4 | SqlType::FLOAT8 | SqlType::INT2),
-        _ => false,
+    /// Only children become candidates, since those may be locked.
+    async fn add_page(
+        &mut self,
+        ctx: &Context,
+        access: &ChildAccess<'_>,
+        page: &[KeyValue],
+        is_pushed: bool,
+    ) -> SqlResult<()> {
+        let format = &self.key.child.format;
+        let locator = format.locator(access.index())?;
+        let row_key = |entry: &KeyValue| locator.row_key(&entry.key, &entry.value);
+        if access.is_exact() {
+            return page.iter().try_for_each(|entry| self.add_candidate(ctx, &row_key(entry)?));
+        }
+        let columns = format.access(access.number, &self.key.descriptor.columns)?;
+        if !columns.is_covering {
+            let row_keys = page.iter().map(row_key).collect::<SqlResult<Vec<Key>>>()?;
+            let mut rows = latest::rows(ctx, format, &row_keys, None).await?;
+            rows.retain(|(_, row)| self.parent_of(ctx, row).is_some());
+            return rows.iter().try_for_each(|(row_key, _)| self.add_candidate(ctx, row_key));
+        }
+        for entry in page {
+            let reference = match is_pushed {
+                true => take_tuple(&entry.value, columns.layout.width).map_err(|_| malformed(&entry.key))?,
+                false => decode_row(&columns.layout, &entry.key, &entry.value)?,
+            };
+            if self.referenced_by(ctx, &reference).is_some() {
+                self.add_candidate(ctx, &row_key(entry)?)?;
+            }
+        }
+        Ok(())
     }
 }
 

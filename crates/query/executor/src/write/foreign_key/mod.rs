@@ -1,5 +1,6 @@
 //! Foreign keys: checks of referencing rows, and the actions that follow changes of referenced rows.
 
+mod access;
 mod action;
 mod children;
 mod key;

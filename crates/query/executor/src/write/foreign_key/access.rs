@@ -1,0 +1,153 @@
+//! Chooses the part of the child table in which to look for the rows that reference some parent keys.
+//!
+//! This is not a query: it compares in the parent's types and collations, and reads the latest state at every isolation level.
+
+use bytes::Bytes;
+use catalog::{ColumnId, IndexState};
+use functions::Expr;
+use keyspace::Span;
+use planner::optimise::implies;
+use planner::plan::Scan;
+use sqlstate::SqlResult;
+use types::keys::KeyColumn;
+use types::{KeyFidelity, Row, SqlType, operators};
+
+use super::key::equal_value;
+use crate::Context;
+use crate::row_format::IndexFormat;
+use crate::scan::Reader;
+use crate::spans::disjoint;
+use crate::write::plan::ForeignKey;
+
+/// Without statistics, the first column of a key is assumed to have this many values, and each later one a multiple.
+const ASSUMED_VALUES: f64 = 10.0;
+
+/// An index whose key begins with some of the referencing columns. With none, it is the whole table.
+pub(super) struct ChildAccess<'k> {
+    key: &'k ForeignKey,
+    /// The position of the index in the table's format.
+    pub number: usize,
+    /// The position in the foreign key of each of those leading columns.
+    prefix: Vec<usize>,
+}
+
+impl<'k> ChildAccess<'k> {
+    /// The first index that begins with all the columns, or else the one whose prefix has the most different values.
+    pub fn choose(ctx: &Context, key: &'k ForeignKey) -> ChildAccess<'k> {
+        let mut best = ChildAccess { key, number: 0, prefix: Vec::new() };
+        for (number, index) in key.child.format.indexes.iter().enumerate() {
+            let access = ChildAccess { key, number, prefix: searchable_prefix(ctx, key, index) };
+            if access.is_exact() {
+                return access;
+            }
+            if !access.prefix.is_empty() && access.distinct_values(ctx) > best.distinct_values(ctx) {
+                best = access;
+            }
+        }
+        best
+    }
+
+    pub fn index(&self) -> &'k IndexFormat {
+        &self.key.child.format.indexes[self.number]
+    }
+
+    /// Whether every entry in the spans belongs to a child.
+    pub fn is_exact(&self) -> bool {
+        (0..self.key.child.columns.len()).all(|at| self.prefix.contains(&at))
+    }
+
+    fn distinct_values(&self, ctx: &Context) -> f64 {
+        let table = self.key.child.table();
+        let statistics = ctx.shared.host.statistics(table);
+        let known = |at: usize| {
+            let column = statistics.as_ref()?.column(table.column(self.key.descriptor.columns[at])?)?;
+            Some(column.distinct).filter(|distinct| *distinct > 0.0)
+        };
+        self.prefix.iter().map(|at| known(*at).unwrap_or(ASSUMED_VALUES * (at + 1) as f64)).product()
+    }
+
+    /// The spans for distinct parent keys. Those of an exact search are in the order of the parents.
+    pub fn spans(&self, ctx: &Context, parent_keys: &[&Row]) -> SqlResult<Vec<Span>> {
+        if self.prefix.is_empty() {
+            return Ok(vec![self.index().span()]);
+        }
+        let (key, mut spans) = (self.key, Vec::new());
+        for values in parent_keys {
+            let child_value = |at: &usize| equal_value(ctx, &values[*at], key.parent.types[*at], key.child.types[*at]);
+            let Some(leading) = self.prefix.iter().map(child_value).collect::<Option<Row>>() else { continue };
+            spans.extend(self.index().prefixes_of(&leading)?.into_iter().map(|prefix| Span::prefix(prefix.into())));
+        }
+        Ok(if self.is_exact() { spans } else { disjoint(spans) })
+    }
+
+    /// A program with which ranges leave out rows of the primary index that cannot be children, and send the references of
+    /// the others.
+    pub async fn program(&self, ctx: &Context, parent_keys: &[&Row]) -> SqlResult<Option<Bytes>> {
+        let (key, span) = (self.key, self.index().span());
+        let mut others = (0..key.child.columns.len()).rev().filter(|at| !self.prefix.contains(at));
+        let Some(filter) = others.find_map(|at| self.is_among(ctx, at, parent_keys)) else { return Ok(None) };
+        if !self.index().is_primary() || ctx.txn().has_own_writes(ctx.snapshot().with_own_writes(), &span) {
+            return Ok(None);
+        }
+        let mut reader = Reader::new(ctx, &Scan::new(key.child.table().clone(), key.descriptor.columns.clone()))?;
+        reader.push_down(ctx, &filter, false).await;
+        Ok(reader.program(ctx, &span))
+    }
+
+    /// The condition that column number `at` of a reference equals that of one of the parents.
+    fn is_among(&self, ctx: &Context, at: usize, parent_keys: &[&Row]) -> Option<Expr> {
+        let (child, parent) = (self.key.child.types[at], self.key.parent.types[at]);
+        if merges_values(child, parent) || !parent.collation.is_deterministic() {
+            return None;
+        }
+        let ty = child.base();
+        let equals = operators::by_name("=").iter().find(|it| it.left == Some(ty.oid) && it.right == ty.oid)?.function;
+        let values = parent_keys.iter().filter_map(|values| equal_value(ctx, &values[at], parent, child));
+        let list: Vec<Expr> = values.map(|value| Expr::Const { value, ty }).collect();
+        (!list.is_empty()).then(|| Expr::InList {
+            left: Box::new(Expr::Column { index: at, ty }),
+            list,
+            equals,
+            negated: false,
+        })
+    }
+}
+
+/// The positions in the foreign key of the leading parts of an index by which it finds all children of a parent.
+fn searchable_prefix(ctx: &Context, key: &ForeignKey, index: &IndexFormat) -> Vec<usize> {
+    let table = key.child.table();
+    let Some(descriptor) = table.index(index.id) else { return Vec::new() };
+    let limits = ctx.shared.catalog.index_limits(table, descriptor);
+    let finds_equal = |column: ColumnId| key.parent.is_bytewise || limits.fidelity(column) >= KeyFidelity::Equality;
+    let position = |(part, column): &(KeyColumn, usize)| {
+        let at = key.child.columns.iter().position(|own| own == column)?;
+        let (child, parent) = (key.child.types[at], key.parent.types[at]);
+        // Under a nondeterministic collation, different strings reference the same parent.
+        let collates_alike = parent.collation.is_deterministic() || parent.collation == part.ty.collation;
+        (collates_alike && !merges_values(child, parent) && finds_equal(key.descriptor.columns[at])).then_some(at)
+    };
+    let prefix: Vec<usize> = index.key.iter().map_while(position).collect();
+    if !prefix.is_empty() && !limits.is_unreliable && has_all_children(key, index) { prefix } else { Vec::new() }
+}
+
+/// Whether the index has an entry for each row that references a parent. Such a row has no NULL in the referencing columns.
+fn has_all_children(key: &ForeignKey, index: &IndexFormat) -> bool {
+    let table = &key.child.format.table;
+    let Some(index) = table.index(index.id).filter(|index| index.state == IndexState::Public) else { return false };
+    let Some(predicate) = &index.predicate else { return true };
+    // For a composite value, IS NOT NULL tests the fields.
+    let scalars = key.child.columns.iter().zip(&key.child.types).filter(|(_, ty)| !ty.is_row());
+    let known: Vec<Expr> = scalars
+        .map(|(&index, &ty)| Expr::IsNull { arg: Box::new(Expr::Column { index, ty }), negated: true })
+        .collect();
+    predicate.over_row(table).is_ok_and(|predicate| implies(&known, &predicate))
+}
+
+/// True if different child values can equal one parent value, so that a single index lookup could miss rows.
+fn merges_values(child: SqlType, parent: SqlType) -> bool {
+    match parent.base() {
+        SqlType::BPCHAR | SqlType::NAME => child.oid != parent.oid,
+        SqlType::FLOAT4 | SqlType::FLOAT8 => !matches!(child.base(), SqlType::FLOAT4 | SqlType::FLOAT8 | SqlType::INT2),
+        _ => false,
+    }
+}
