@@ -25,6 +25,7 @@ mod privileges;
 mod psql;
 mod read_committed;
 mod repeatable_read_ddl;
+mod scaling;
 mod sessions;
 mod sharded;
 mod shared_snapshots;
