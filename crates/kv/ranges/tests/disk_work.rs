@@ -116,6 +116,26 @@ async fn a_new_replica_survives_a_crash_at_any_step() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_run_that_is_measured_before_it_is_applied_counts_once() {
+    let cluster = Cluster::new(6, 1, |_| {});
+    bootstrap(&cluster, 1, 1).await;
+    let (client, store) = (cluster.client(), cluster.store(1));
+    cluster.slow_down(1, Duration::from_millis(400));
+    let measure = async {
+        // The run is encoded, and its ingestion has begun.
+        sleep(Duration::from_millis(500)).await;
+        cluster.always(1, &["writes_are_stalled"]);
+        until("the ingestion", || cluster.calls(1).count("ingest") > 0).await;
+        assert_eq!(store.status(RangeId(FIRST)).unwrap().keys, 1, "the run is not applied yet");
+        cluster.always(1, &[]);
+        store.measure(RangeId(FIRST)).await.unwrap()
+    };
+    let ((), measured) = tokio::join!(ingest(&client, "k10a"), measure);
+    let status = store.status(RangeId(FIRST)).unwrap();
+    assert_eq!((status.keys, status.size_bytes), (2, measured.bytes));
+}
+
 /// Node 1 leads ten ranges, and writes 100 kB to each while their learners on node 2 are down.
 async fn write_past_a_dead_node(cluster: &mut Cluster) -> Vec<u64> {
     cluster.set_free_mib(1, 10_000);

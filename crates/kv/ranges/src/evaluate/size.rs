@@ -1,28 +1,37 @@
 //! Correcting the size of a range at its leader. [`crate::format::size`] explains the scheme.
 
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
 use bytes::Bytes;
 use env::Priority;
 use keyspace::RangeId;
 use mvcc::Measured;
 use rpc::KvResult;
+use storage::Snapshot;
 
 use super::{Evaluation, engine_error};
 use crate::format::command::{Body, MetadataChange};
 use crate::format::size::{COUNTED, Counted};
-use crate::format::state;
+use crate::format::state::{self, Applied};
 use crate::input::Input;
 use crate::proposal::Held;
 use crate::replica::leadership::Ticket;
 
+/// How often, and for how long, a measurement waits for a run to be applied.
+const RUN_WAITS_MAX: u32 = 4;
+const RUN_WAIT: Duration = Duration::from_millis(250);
+
+/// Measures the range, and corrects its size unless runs follow each other without a pause.
 pub async fn measure(request: &Evaluation<'_>, priority: Priority) -> KvResult<Measured> {
     let (range, shared) = (request.replica.range, request.shared);
     let ticket = request.admit().await?;
     let span = request.replica.descriptor().span.clone();
     let _one_difference_at_a_time = request.replica.counting.lock().await;
-    let snapshot = shared.engine.snapshot();
-    let applied = state::applied(&*snapshot, range).map_err(engine_error)?;
+    let (snapshot, applied) = snapshot_between_runs(request).await?;
     let count = move || mvcc::measure(&*snapshot, &span);
     let measured = shared.env.blocking_at(priority, count).await.map_err(engine_error)?;
+    let Some(applied) = applied else { return Ok(measured) };
     let difference = Counted {
         span: ticket.epoch.span,
         bytes: measured.bytes.cast_signed() - applied.bytes.cast_signed(),
@@ -33,6 +42,21 @@ pub async fn measure(request: &Evaluation<'_>, priority: Priority) -> KvResult<M
         put(request, &ticket, difference).await?;
     }
     Ok(measured)
+}
+
+/// A snapshot with its applied state. That is `None` if the snapshot may have versions which its sums do not include yet.
+async fn snapshot_between_runs(request: &Evaluation<'_>) -> KvResult<(Box<dyn Snapshot>, Option<Applied>)> {
+    let (replica, shared) = (&request.replica, request.shared);
+    for _ in 0..RUN_WAITS_MAX {
+        let snapshot = shared.engine.snapshot();
+        let applied = state::applied(&*snapshot, replica.range).map_err(engine_error)?;
+        let last_run = replica.last_run.load(Ordering::SeqCst);
+        if last_run <= applied.index {
+            return Ok((snapshot, Some(applied)));
+        }
+        shared.env.timeout(RUN_WAIT, replica.until_applied(last_run)).await;
+    }
+    Ok((shared.engine.snapshot(), None))
 }
 
 pub fn counted_under(engine: &dyn storage::Engine, range: RangeId) -> KvResult<u64> {

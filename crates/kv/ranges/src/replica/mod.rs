@@ -81,6 +81,8 @@ pub struct Replica {
     pub(crate) reading_ahead: Arc<tokio::sync::Mutex<()>>,
     /// Serializes the corrections of the range's size; see `format/size.rs`.
     pub(crate) counting: tokio::sync::Mutex<()>,
+    /// The log index of the last run whose ingestion has begun. The engine may have its versions before that is applied.
+    pub(crate) last_run: AtomicU64,
     descriptor: RwLock<Arc<RangeDescriptor>>,
     gc_threshold: AtomicU64,
     applied: AtomicU64,
@@ -124,6 +126,7 @@ impl Replica {
             stale_flag,
             reading_ahead: Arc::default(),
             counting: tokio::sync::Mutex::default(),
+            last_run: AtomicU64::new(0),
             descriptor: RwLock::new(Arc::new(identity.descriptor.clone())),
             gc_threshold: AtomicU64::new(identity.gc_threshold.0),
             applied: AtomicU64::new(0),

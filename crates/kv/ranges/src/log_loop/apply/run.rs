@@ -5,6 +5,7 @@
 //! index. A crash or a snapshot may preserve that state, which is harmless because ingesting them again changes nothing.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use keyspace::{Key, Span};
@@ -26,6 +27,7 @@ pub(super) fn begin(
     command: Bytes,
 ) -> impl FnOnce() -> storage::Result<Callback<Replicas>> + Send + use<> {
     peer.ingestion = Some(Ingestion::Running);
+    peer.replica.last_run.store(entry.index, Ordering::SeqCst);
     let prepared = peer.take_prepared_run(entry.index, entry.term);
     let (replica, span, leads) = (peer.replica.clone(), peer.descriptor().span.clone(), peer.consensus.is_leader());
     move || {
