@@ -136,6 +136,44 @@ async fn a_run_that_is_measured_before_it_is_applied_counts_once() {
     assert_eq!((status.keys, status.size_bytes), (2, measured.bytes));
 }
 
+/// Node 2 has a backlog of runs before a split. For some length of it, the split is applied during the flush for a snapshot.
+#[tokio::test(start_paused = true)]
+async fn a_split_is_durable_before_a_later_snapshot_is_accepted() {
+    const RIGHT: u64 = 5;
+    let mut splits = 0;
+    for runs in 0..12 {
+        let mut cluster = Cluster::new(runs, 2, |_| {});
+        bootstrap(&cluster, 1, 1).await;
+        add_learner(&cluster, FIRST, 2).await;
+        cluster.store(2).reclaim_disk_space().await.unwrap();
+        cluster.lose_snapshots(RIGHT, true);
+        cluster.slow_down(2, Duration::from_millis(900));
+        let client = cluster.client();
+        for run in 0..4 + runs {
+            ingest(&client, &format!("k10-{run:02}")).await;
+        }
+        let right_replicas = vec![ReplicaId(51), ReplicaId(52)];
+        let split = AdminRequest::Split { at: "k10m".into(), right: RangeId(RIGHT), right_replicas };
+        client.admin("k10", split).await.unwrap();
+        settle().await;
+        cluster.isolate(2, true);
+        client.put("k10", "newer").await.unwrap();
+        sleep(Duration::from_secs(3)).await;
+        cluster.store(1).reclaim_disk_space().await.unwrap();
+        cluster.isolate(2, false);
+
+        let has_split = |cluster: &Cluster| cluster.replica(2, RIGHT).is_some_and(|(_, applied)| applied > 0);
+        until("the snapshot", || cluster.is_installing(2, FIRST)).await;
+        let had_split = has_split(&cluster);
+        cluster.isolate(2, true);
+        cluster.restart(2).await;
+        assert_eq!(has_split(&cluster), had_split, "after {runs} runs");
+        splits += u32::from(had_split);
+        [1, 2].into_iter().for_each(|node| cluster.crash(node));
+    }
+    assert!((1..12).contains(&splits), "the split must come first only with the shorter backlogs: {splits}");
+}
+
 /// Node 1 leads ten ranges, and writes 100 kB to each while their learners on node 2 are down.
 async fn write_past_a_dead_node(cluster: &mut Cluster) -> Vec<u64> {
     cluster.set_free_mib(1, 10_000);

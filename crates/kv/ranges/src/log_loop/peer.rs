@@ -111,6 +111,8 @@ pub struct Incoming {
     pub head: Option<Installing>,
     /// The local ranges that it would have subsumed at that time.
     pub outlived: Vec<RangeId>,
+    /// The span version of this replica's epoch at that time.
+    pub span_version: u64,
     /// True after the flush that must precede the installation.
     pub is_ready: bool,
 }

@@ -76,6 +76,7 @@ impl Receiver<'_> {
                 heard_at,
                 head: None,
                 outlived: Vec::new(),
+                span_version: 0,
                 is_ready: false,
             });
         }
@@ -104,6 +105,7 @@ impl Receiver<'_> {
         {
             return self.replicas.enqueue(range, from, &PeerMessage::Received { id, next: ALL });
         }
+        let span_version = peer.descriptor().epoch.span;
         let fits = peer.incoming.as_ref().is_some_and(|incoming| incoming.id == id && incoming.next == chunks);
         let head = Installing::decode(head).ok().filter(|head| {
             fits && head.chunks == chunks && self.is_of_use(range, head) && self.has_no_overlap(range, head)
@@ -125,7 +127,7 @@ impl Receiver<'_> {
         if incoming.head.replace(head).is_some() {
             return; // sent again while the flush is under way
         }
-        incoming.outlived = outlived;
+        (incoming.outlived, incoming.span_version) = (outlived, span_version);
         let (waiter, flushed) = oneshot::channel();
         // The flush must cover the queued removal of a replica that had these keys.
         self.replicas.writer.after_queued(|replicas| replicas.flushes.request().waiters.push(waiter));
@@ -142,9 +144,10 @@ impl Receiver<'_> {
         let Some(incoming) = incoming.filter(|incoming| incoming.id == id) else { return };
         let Some(head) = incoming.head.clone() else { return };
         incoming.is_ready = true;
-        // A range that has gone since may not be flushed. A crash would bring it back beside the snapshot.
-        let outlived = incoming.outlived.clone();
-        let has_changed = self.replicas.outlived_by(&head.identity.descriptor).unwrap_or_default() != outlived;
+        // The flush may have missed a removal, or a split or merge of this replica. A crash would undo it beside the snapshot.
+        let (outlived, span_version) = (incoming.outlived.clone(), incoming.span_version);
+        let has_changed = self.replicas.outlived_by(&head.identity.descriptor).unwrap_or_default() != outlived
+            || self.replicas.peers[&range].descriptor().epoch.span != span_version;
         if has_changed || !self.is_of_use(range, &head) || !self.has_no_overlap(range, &head) {
             return self.decline(range, from, id);
         }
