@@ -30,6 +30,10 @@ impl Protections {
         Retention { threshold: threshold.0, published: self.published.0, now: now.0, holds, ..Retention::default() }
     }
 
+    pub fn published(&self) -> Timestamp {
+        self.published
+    }
+
     /// Starts to honour `wanted`, together with the owner's earlier hold. Returns the list to persist, which has only `wanted`.
     pub fn begin_hold(&mut self, mut wanted: Hold) -> KvResult<Vec<Hold>> {
         // A renewal need not repeat the scope.

@@ -17,6 +17,8 @@ use rpc::cluster::{
     ClusterReply, ClusterRequest, IdKind, JoinRequest, NodeInfo, NodeMode, NodeStatus, ReplicaStatus, Versions,
 };
 use rpc::range::RangeDescriptor;
+use rpc::retention::RetentionRequest;
+use rpc::retention::retention_request::Change;
 use rpc::{KvError, KvResult, Network, NetworkError, RaftEnvelope, Request, Response};
 use tokio::sync::watch;
 
@@ -505,6 +507,20 @@ async fn a_protected_timestamp_holds_the_gc_threshold_under_the_next_leader() {
     leader.unprotect("backup").await.unwrap();
     assert!(gc_threshold().await > at);
     assert!(matches!(leader.protect("late", at, hour).await, Err(KvError::BelowGcThreshold { .. })));
+}
+
+#[tokio::test]
+async fn history_stops_expiring_while_the_first_expiry_may_be_stored() {
+    let knobs = Knobs { gc_ttl: Duration::ZERO, ..Knobs::default() };
+    let cluster = Cluster::new(&Env::new(Arc::new(Os::new()), knobs), &[VERSIONS]);
+    cluster.elect(1).await;
+    let expired = async |change| cluster.placements[0].leader().retention(change).await.unwrap().expired;
+    assert!(expired(None).await < expired(None).await);
+    *cluster.group.refused.lock() = Some("expired");
+    let expire = ClusterRequest::Retention(Box::new(RetentionRequest { change: Some(Change::Expire(1)) }));
+    cluster.placements[0].call(NodeId(1), expire).await.unwrap_err();
+    let fixed = expired(None).await;
+    assert_eq!([expired(None).await, expired(Some(Change::Expire(1))).await], [fixed; 2]);
 }
 
 fn impatient() -> Env {

@@ -60,6 +60,8 @@ struct State {
     loads: Loads,
     deadlocks: Deadlocks,
     protections: Protections,
+    /// How far history has expired, from the first attempt to store that.
+    fixed_expiry: Option<Timestamp>,
     /// The replica moves that operators have requested, each with its start time. They are not persisted.
     wishes: BTreeMap<RangeId, (NodeId, NodeId, Mono)>,
     /// The ranges that an operator has placed, each with the time.
@@ -170,6 +172,7 @@ impl Leading {
             loads: Loads::default(),
             deadlocks: Deadlocks::default(),
             protections: retention::load(range)?,
+            fixed_expiry: None,
             wishes: BTreeMap::new(),
             pinned: BTreeMap::new(),
             rules: rules.unwrap_or_default(),
@@ -294,9 +297,9 @@ impl Leading {
         let mut changed = Vec::new();
         let next = shared.oracle.next();
         let version = u32::try_from(shared.range.number(VERSION)?).unwrap_or(u32::MAX);
-        let expired = retention::expired_at(shared, next)?;
         let reply = {
             let mut state = self.state.lock();
+            let expired = state.expired_at(shared, next)?;
             for replica in &status.replicas {
                 if state.directory.observe(status.node, replica, now) {
                     changed.push(replica.descriptor.clone());

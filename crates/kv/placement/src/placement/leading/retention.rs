@@ -9,7 +9,7 @@ use rpc::retention::retention_request::Change;
 use rpc::retention::{Hold, Protect, Retention, RetentionRequest};
 use rpc::{KvError, KvResult, codec};
 
-use super::Leading;
+use super::{Leading, State};
 use crate::placement::Shared;
 use crate::protections::Protections;
 use crate::{SystemRange, version};
@@ -25,8 +25,9 @@ impl Leading {
     /// Assumes that earlier leaders have published the highest GC threshold that they could. The oracle must be serving.
     pub fn inherit_gc_threshold(&self, shared: &Shared) -> KvResult<()> {
         let next = shared.oracle.next();
-        let expired = expired_at(shared, next)?;
-        self.state.lock().protections.publish(expired, next);
+        let mut state = self.state.lock();
+        let expired = state.expired_at(shared, next)?;
+        state.protections.publish(expired, next);
         Ok(())
     }
 
@@ -38,14 +39,15 @@ impl Leading {
                 self.protect(shared, hold.unwrap_or_default(), Duration::from_millis(ttl_ms)).await?;
             }
             Some(Change::Expire(up_to)) => {
-                let up_to = up_to.min(now.0).max(expired_at(shared, now)?.0);
+                let up_to = up_to.min(now.0).max(self.state.lock().fix_expiry(shared, now)?.0);
                 if up_to > shared.range.number(EXPIRED)? {
                     shared.range.raise(self.term, EXPIRED, up_to).await?;
                 }
             }
             None => {}
         }
-        let (expired, mut state) = (expired_at(shared, now)?, self.state.lock());
+        let mut state = self.state.lock();
+        let expired = state.expired_at(shared, now)?;
         let (unread, oldest) = (state.registry.gc_threshold(expired), state.registry.oldest_read());
         let (oldest_read, oldest_reader) = oldest.map_or((now.0, 0), |(at, node)| (at.0, node.0));
         let published = state.protections.publish(unread, now);
@@ -98,12 +100,21 @@ pub(super) fn load(range: &dyn SystemRange) -> KvResult<Protections> {
     Ok(Protections::new(older.into_iter().flatten().map(Hold::from).collect()))
 }
 
-/// How far history has expired. Before cluster version 8 nothing is stored, and it is `gc_ttl` before `now`.
-pub(super) fn expired_at(shared: &Shared, now: Timestamp) -> KvResult<Timestamp> {
-    Ok(Timestamp(match shared.range.number(EXPIRED)? {
-        0 => now.0.saturating_sub(timestamps_in(shared.env.knobs().gc_ttl)),
-        stored => stored,
-    }))
+impl State {
+    /// How far history has expired. Before cluster version 8 nothing is stored, and it is `gc_ttl` before `now`.
+    pub(super) fn expired_at(&self, shared: &Shared, now: Timestamp) -> KvResult<Timestamp> {
+        let by_ttl = Timestamp(now.0.saturating_sub(timestamps_in(shared.env.knobs().gc_ttl)));
+        Ok(match shared.range.number(EXPIRED)? {
+            0 => self.fixed_expiry.unwrap_or(by_ttl),
+            stored => Timestamp(stored),
+        })
+    }
+
+    /// Stops the expiry from following the clock, so that no threshold exceeds the first one that is stored.
+    fn fix_expiry(&mut self, shared: &Shared, now: Timestamp) -> KvResult<Timestamp> {
+        let expired = self.expired_at(shared, now)?.max(self.protections.published());
+        Ok(*self.fixed_expiry.insert(expired))
+    }
 }
 
 fn without_scopes(holds: Vec<Hold>) -> Vec<Protection> {
