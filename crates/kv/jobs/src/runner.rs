@@ -3,6 +3,8 @@
 //! A job that kills its node would kill each node that adopts it. So a runner that takes over an expired lease counts a crash,
 //! and pauses the job at [`CRASHES_MAX`]. The count restarts when a run proves harmless: it stores a checkpoint, lasts for
 //! [`PROBATION`], or loses its lease on a node that lives on.
+//!
+//! The other jobs of the node count the same crashes. So a node gives only one job at a time its last attempt.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,6 +14,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use keyspace::NodeId;
+use parking_lot::Mutex;
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::watch;
 
@@ -43,11 +46,26 @@ pub struct Runner {
     node: NodeId,
     /// Jobs of other kinds are left to nodes of a newer release.
     kinds: BTreeMap<&'static str, Arc<dyn JobKind>>,
+    /// The job on this node that the next crash would pause.
+    last_attempt: Mutex<Option<u64>>,
+}
+
+/// The task of a job. The node can adopt the job again once this is dropped, even by a panic.
+struct Task {
+    runner: Arc<Runner>,
+    job: u64,
+}
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.runner.end_last_attempt(self.job);
+        self.runner.jobs.running.lock().remove(&self.job);
+    }
 }
 
 impl Runner {
     pub fn new(jobs: Jobs, node: NodeId, kinds: impl IntoIterator<Item = (&'static str, Arc<dyn JobKind>)>) -> Runner {
-        Runner { jobs, node, kinds: kinds.into_iter().collect() }
+        Runner { jobs, node, kinds: kinds.into_iter().collect(), last_attempt: Mutex::default() }
     }
 
     pub async fn run(self, mut stopping: watch::Receiver<bool>) {
@@ -71,10 +89,10 @@ impl Runner {
             if !self.jobs.running.lock().insert(job.id) {
                 continue;
             }
-            let (runner, mut stopping) = (self.clone(), stopping.clone());
+            let (task, mut stopping) = (Task { runner: self.clone(), job: job.id }, stopping.clone());
             self.jobs.env.spawn("job", async move {
-                until_stopped(&mut stopping, runner.drive(&*kind, job.id)).await;
-                runner.jobs.running.lock().remove(&job.id);
+                until_stopped(&mut stopping, task.runner.drive(&*kind, task.job)).await;
+                drop(task);
             });
         }
         Ok(())
@@ -112,12 +130,19 @@ impl Runner {
             let message = "the client that was running the job has disconnected";
             update.revert(Some(&SqlError::new(sqlstate::CONNECTION_EXCEPTION, message)));
         }
+        if update.job.crashes + 1 == CRASHES_MAX && *self.last_attempt.lock().get_or_insert(id) != id {
+            return Ok(None);
+        }
         update.job.revoke_lease();
         (update.job.node, update.job.next_run_ms) = (Some(self.node.0), None);
         self.renew(&mut update);
         let job = update.commit().await?;
         tracing::debug!(job = id, kind = job.kind, "adopted a job");
         Ok(Some(job))
+    }
+
+    fn end_last_attempt(&self, id: u64) {
+        self.last_attempt.lock().take_if(|job| *job == id);
     }
 
     fn renew(&self, update: &mut JobUpdate) {
@@ -135,8 +160,10 @@ impl Runner {
         };
         loop {
             self.pause().await;
-            if self.jobs.update(adopted.lease(), renew).await.is_err_and(|error| !is_transient(&error)) {
-                return;
+            match self.jobs.update(adopted.lease(), renew).await {
+                Ok(job) if job.crashes == 0 => self.end_last_attempt(job.id),
+                Err(error) if !is_transient(&error) => return,
+                Ok(_) | Err(_) => {}
             }
         }
     }

@@ -18,6 +18,8 @@ const STEPS: u8 = 20;
 
 /// The details of a job that never stores a checkpoint.
 const STUCK: &str = "stuck";
+/// The details of a job whose task unwinds.
+const PANICS: &str = "panics";
 
 /// Takes one step a second. The details may name a step that fails.
 struct Counter {
@@ -28,6 +30,7 @@ struct Counter {
 #[async_trait]
 impl JobKind for Counter {
     async fn run(&self, job: &Job, details: Bytes) -> SqlResult<()> {
+        assert_ne!(details, PANICS);
         if details == STUCK {
             self.log.lock().push("stuck".to_owned());
             return std::future::pending().await;
@@ -160,6 +163,33 @@ async fn a_job_whose_nodes_keep_dying_is_paused() {
     assert_eq!(counter.jobs.control(id, Control::Resume).await.unwrap().error, None);
     counter.sleep(10_000).await;
     assert_eq!(counter.log.lock().len(), 6);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_beside_one_that_kills_its_nodes_is_not_paused() {
+    for killer in 0..2 {
+        let counter = Counter::new();
+        let stuck = async || counter.create(NewJob { details: STUCK.into(), ..NewJob::default() }).await.id;
+        let ids = [stuck().await, stuck().await];
+        let job = async |index: usize| counter.jobs.get(ids[index]).await.unwrap();
+        for node in 1..=6 {
+            let _node = counter.start_node(node);
+            counter.sleep(10_000).await;
+            while job(killer).await.node.is_some_and(|last| last != node) {
+                counter.sleep(10_000).await;
+            }
+        }
+        assert_eq!((job(killer).await.state(), job(1 - killer).await.node), (JobState::Paused, Some(6)));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_keeps_panicking_is_paused() {
+    let counter = Counter::new();
+    let _node = counter.start_node(1);
+    let id = counter.create(NewJob { details: PANICS.into(), ..NewJob::default() }).await.id;
+    counter.sleep(60_000).await;
+    assert_eq!(counter.jobs.get(id).await.unwrap().state(), JobState::Paused);
 }
 
 #[tokio::test(start_paused = true)]
