@@ -86,6 +86,7 @@ impl Host for Os {
         let run = move || {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_time()
+                .on_thread_stop(interrupt::end_thread)
                 .build()
                 .expect("a thread of ours can have a runtime of its own");
             runtime.block_on(task);
@@ -124,7 +125,7 @@ impl Host for Os {
                 // SAFETY: the call takes only a number. On Linux it concerns only the calling thread.
                 unsafe { libc::nice(BACKGROUND_NICENESS) };
                 work();
-                interrupt::flush_thread();
+                interrupt::end_thread();
             });
             thread
                 .expect("the system starts a thread for us")

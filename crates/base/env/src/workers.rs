@@ -62,7 +62,7 @@ pub fn node_runtime(sessions: usize) -> std::io::Result<Runtime> {
         .max_blocking_threads(BLOCKING_THREADS + sessions)
         .on_thread_start(|| interrupt::supervise_thread(STACK_BYTES, &TokioWorker))
         .on_thread_park(release_stack)
-        .on_thread_stop(interrupt::flush_thread)
+        .on_thread_stop(interrupt::end_thread)
         .build()?;
     let handle = runtime.handle().clone();
     std::thread::Builder::new().name("worker watch".to_owned()).spawn(move || wake_parked_workers(&handle))?;

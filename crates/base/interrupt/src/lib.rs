@@ -33,7 +33,7 @@ pub use checkpoint::{
     DEEP_STACK_BYTES, advance, cancellable, check, checkpoint, never_cancelled, process, scope, uninterrupted,
 };
 pub use memory::{
-    Account, MeteredAllocator, VALUE_BYTES_MAX, begin_statement, flush_thread, heap_bytes, is_memory_scarce, measure,
+    Account, MeteredAllocator, VALUE_BYTES_MAX, begin_statement, end_thread, heap_bytes, is_memory_scarce, measure,
     node_out_of_memory, reserve, set_heap_limit,
 };
 pub use thread::{Worker, supervise_thread, take_stack_peak};

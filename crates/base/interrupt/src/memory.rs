@@ -18,8 +18,6 @@ use crate::thread::{THREAD, Thread};
 /// many statements.
 pub const VALUE_BYTES_MAX: usize = 256 << 20;
 
-const UNFLUSHED_BYTES_MAX: isize = 64 << 10;
-
 /// A statement may always have this much, so that an operator can still find and end the others.
 const SMALL_BYTES: usize = 1 << 20;
 
@@ -69,7 +67,7 @@ fn count_allocated(bytes: usize) {
         }
         let unflushed = thread.unflushed_bytes.get().wrapping_add_unsigned(bytes);
         thread.unflushed_bytes.set(unflushed);
-        if unflushed > UNFLUSHED_BYTES_MAX {
+        if unflushed > thread.unflushed_bytes_max.get() {
             flush_thread();
             thread.steps_left.set(0);
         }
@@ -82,15 +80,21 @@ fn count_freed(bytes: usize) {
         thread.computed_bytes.set(thread.computed_bytes.get().saturating_sub(bytes));
         let unflushed = thread.unflushed_bytes.get().wrapping_sub_unsigned(bytes);
         thread.unflushed_bytes.set(unflushed);
-        if unflushed < -UNFLUSHED_BYTES_MAX {
+        if unflushed < -thread.unflushed_bytes_max.get() {
             flush_thread();
         }
     });
 }
 
-/// Adds this thread's latest allocations to the process's total. A short-lived thread must call it before it ends.
+/// A thread must call this before it ends, or the process's total drifts. It also covers the destructors of thread-local values.
+pub fn end_thread() {
+    THREAD.with(|thread| thread.unflushed_bytes_max.set(0));
+    flush_thread();
+}
+
+/// Adds this thread's latest allocations to the process's total.
 #[cold]
-pub fn flush_thread() {
+fn flush_thread() {
     THREAD.with(|thread| {
         let bytes = thread.unflushed_bytes.take();
         thread.flushed_bytes.set(thread.flushed_bytes.get().wrapping_add(bytes));

@@ -82,3 +82,13 @@ fn a_statement_is_charged_across_polls_for_what_it_computes_and_keeps() {
         assert!(task.charge(compute).is_ok());
     });
 }
+
+#[test]
+fn an_ending_thread_takes_no_count_with_it() {
+    supervised(|| {
+        let cache = black_box(vec![0_u8; 1000]);
+        end_thread();
+        drop(cache);
+        assert_eq!(crate::thread::THREAD.with(|thread| thread.unflushed_bytes.get()), 0);
+    });
+}

@@ -32,6 +32,8 @@ pub(crate) struct Thread {
     /// The bytes allocated less those freed, in two parts: the process's total includes only the first.
     pub flushed_bytes: Cell<isize>,
     pub unflushed_bytes: Cell<isize>,
+    /// The limit of the second part, in either direction.
+    pub unflushed_bytes_max: Cell<isize>,
     /// Reserved for the running computation.
     pub reserved_bytes: Cell<usize>,
     /// The fields of the running task's account.
@@ -56,6 +58,7 @@ thread_local! {
             is_uninterrupted: Cell::new(false),
             flushed_bytes: Cell::new(0),
             unflushed_bytes: Cell::new(0),
+            unflushed_bytes_max: Cell::new(64 << 10),
             reserved_bytes: Cell::new(0),
             computed_bytes: Cell::new(0),
             computed_bytes_max: Cell::new(usize::MAX),
