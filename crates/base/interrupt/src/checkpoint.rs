@@ -67,6 +67,13 @@ fn examine(thread: &Thread) {
     }
 }
 
+/// Makes the enclosing scope fail with `error`, as a checkpoint would. Outside every scope it does nothing.
+pub fn end_scope(error: SqlError) {
+    if THREAD.with(|thread| thread.may_interrupt() && thread.scope.get().is_some()) && !std::thread::panicking() {
+        resume_unwind(Box::new(error));
+    }
+}
+
 /// Fails if the running statement uses too much stack or memory. Half of the stack is left to recursions without
 /// checkpoints, such as destructors.
 pub fn check() -> SqlResult<()> {

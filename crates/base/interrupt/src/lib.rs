@@ -30,10 +30,11 @@ mod tests;
 mod thread;
 
 pub use checkpoint::{
-    DEEP_STACK_BYTES, advance, cancellable, check, checkpoint, never_cancelled, process, scope, uninterrupted,
+    DEEP_STACK_BYTES, advance, cancellable, check, checkpoint, end_scope, never_cancelled, process, scope,
+    uninterrupted,
 };
 pub use memory::{
-    Account, MeteredAllocator, VALUE_BYTES_MAX, begin_statement, end_thread, heap_bytes, is_memory_scarce, measure,
-    node_out_of_memory, reserve, set_heap_limit,
+    Account, MeteredAllocator, VALUE_BYTES_MAX, begin_statement, end_thread, heap_bytes, heap_limit, is_memory_scarce,
+    measure, node_out_of_memory, reserve, set_heap_limit,
 };
 pub use thread::{Worker, supervise_thread, take_stack_peak};

@@ -111,6 +111,10 @@ pub fn set_heap_limit(bytes: usize) {
     HEAP_BYTES_MAX.store(bytes, Relaxed);
 }
 
+pub fn heap_limit() -> usize {
+    HEAP_BYTES_MAX.load(Relaxed)
+}
+
 /// True if the heap is near its limit. What outlives a statement must then not grow.
 pub fn is_memory_scarce() -> bool {
     heap_bytes() > HEAP_BYTES_MAX.load(Relaxed) / 8 * 7

@@ -84,6 +84,17 @@ fn what_a_session_keeps_is_limited() {
 }
 
 #[test]
+fn the_column_lists_of_records_cannot_fill_the_heap() {
+    let (_folder, node) = small_node();
+    let wire = &mut Wire::session(&node.sql);
+    let columns: Vec<String> = (0..1500).map(|n| format!("c{n:060} int")).collect();
+    check(wire, "", &format!("CREATE TABLE wide ({})", columns.join(", ")));
+    check(wire, "53200", &repeated("r record;", 100, "EXECUTE format('SELECT *, 1 x%s FROM wide', i) INTO r"));
+    check(wire, "53200", "SELECT q FROM (SELECT *, 1 another FROM wide) q");
+    check(wire, "", "SELECT q, length(repeat('x', 5000000)) FROM (SELECT 1 narrow) q");
+}
+
+#[test]
 fn a_role_cannot_raise_its_memory() {
     let (_folder, node) = small_node();
     let root = &mut Wire::session(&node.sql);

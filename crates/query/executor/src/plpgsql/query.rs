@@ -152,7 +152,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
     }
 
     async fn select_into(&mut self, query: &mut RunningQuery<R>, into: &IntoClause, is_write: bool) -> SqlResult<()> {
-        let shape = RowShape::new(SqlType::record_of(query.rows.columns().ok_or_else(returns_no_data)?));
+        let shape = RowShape::new(SqlType::try_record_of(query.rows.columns().ok_or_else(returns_no_data)?)?);
         let is_single = into.strict || is_write;
         let check = if is_single { None } else { self.extra_check("too_many_rows")? };
         let rows = self.fetch_up_to(query, if is_single || check.is_some() { 2 } else { 1 }).await?;
@@ -250,7 +250,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
     ) -> SqlResult<Flow> {
         let statement = self.single_statement(query).await?;
         let mut query = self.start(statement).await?;
-        let shape = RowShape::new(SqlType::record_of(query.rows.columns().ok_or_else(returns_no_rows)?));
+        let shape = RowShape::new(SqlType::try_record_of(query.rows.columns().ok_or_else(returns_no_rows)?)?);
         let (mut outcome, mut has_iterated) = (Continue(()), false);
         while outcome.is_continue()
             && let Some(rows) = self.next_rows(&mut query, if has_iterated { PREFETCH.1 } else { PREFETCH.0 }).await?

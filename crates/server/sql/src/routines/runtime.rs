@@ -142,7 +142,7 @@ impl Runtime for StatementRuntime {
     ) -> BoxFuture<'a, SqlResult<(SqlType, Vec<Row>)>> {
         Box::pin(async move {
             let (fields, rows) = self.cx.fetch_cursor(name, direction).await?;
-            Ok((SqlType::record_of(columns(&fields)), rows))
+            Ok((SqlType::try_record_of(columns(&fields))?, rows))
         })
     }
 

@@ -5,6 +5,8 @@
 
 use std::sync::{Arc, LazyLock, PoisonError, RwLock};
 
+use sqlstate::{SqlError, SqlResult};
+
 use super::{SqlType, UserTypeKind};
 use crate::table::StaticMap;
 
@@ -15,7 +17,13 @@ pub type RecordColumns = Arc<[(Arc<str>, SqlType)]>;
 struct Seen {
     lists: Vec<RecordColumns>,
     numbers: StaticMap<RecordColumns, i32>,
+    bytes: usize,
 }
+
+/// Plans and values hold the numbers, so the registry never shrinks. It may take this fraction of the heap.
+const HEAP_DIVISOR: usize = 8;
+/// Lists of less than this size may take as much again, so that ordinary statements go on.
+const SMALL_BYTES: usize = 4 << 10;
 
 static SEEN: LazyLock<RwLock<Seen>> = LazyLock::new(RwLock::default);
 
@@ -43,18 +51,38 @@ impl SqlType {
         if let Some(number) = SEEN.read().unwrap_or_else(PoisonError::into_inner).numbers.get(&columns) {
             return SqlType::RECORD.with_typmod(*number);
         }
+        let bytes = columns.iter().map(|(name, _)| name.len() + 2 * size_of::<(Arc<str>, SqlType)>()).sum();
+        check_capacity(bytes);
         let seen = &mut *SEEN.write().unwrap_or_else(PoisonError::into_inner);
         let number = *seen.numbers.entry(columns.clone()).or_insert(seen.lists.len() as i32);
         if number as usize == seen.lists.len() {
             seen.lists.push(columns);
+            seen.bytes += bytes;
         }
         SqlType::RECORD.with_typmod(number)
+    }
+
+    /// [`SqlType::record_of`] for the columns of a running query, where no scope of `interrupt` enforces the registry's limit.
+    pub fn try_record_of(columns: impl IntoIterator<Item = (Arc<str>, SqlType)>) -> SqlResult<SqlType> {
+        interrupt::scope(&interrupt::never_cancelled, || Ok(SqlType::record_of(columns)))
     }
 
     /// The columns of a record, where they are known: `ROW(1, 2)` has none.
     pub fn record_columns(self) -> Option<RecordColumns> {
         let number = usize::try_from(self.typmod).ok().filter(|_| self.oid == SqlType::RECORD.oid)?;
         SEEN.read().unwrap_or_else(PoisonError::into_inner).lists.get(number).cloned()
+    }
+}
+
+fn check_capacity(bytes: usize) {
+    let limit = interrupt::heap_limit() / HEAP_DIVISOR * if bytes < SMALL_BYTES { 2 } else { 1 };
+    let used = SEEN.read().unwrap_or_else(PoisonError::into_inner).bytes;
+    if used + bytes > limit {
+        interrupt::end_scope(
+            SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory")
+                .with_detail(format!("The column lists of all anonymous records on this node take {used} bytes."))
+                .with_hint("Do not generate new column names for each statement. A restart frees the lists."),
+        );
     }
 }
 
