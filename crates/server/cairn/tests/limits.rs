@@ -84,6 +84,23 @@ fn what_a_session_keeps_is_limited() {
 }
 
 #[test]
+fn channels_and_savepoints_count_for_the_session() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = Node::start(&folder.path().join("node"), &[]);
+    check(&mut Wire::session(&node.sql), "", "ALTER ROLE root SET statement_memory = '16MB'");
+    let wire = &mut Wire::session(&node.sql);
+    check(wire, "", "SELECT set_config('my.filler', repeat('x', 16500000), false) IS NULL");
+    let listen = |prefix: &str| repeated("", 200, &format!("EXECUTE 'LISTEN {prefix}' || i"));
+    check(wire, "", &listen("a"));
+    check(wire, "53200", &listen("b"));
+    check(wire, "", "UNLISTEN *");
+    check(wire, "", &listen("b"));
+    check(wire, "", &format!("BEGIN; {}", "SAVEPOINT s; RELEASE s;".repeat(500)));
+    check(wire, "53200", &"SAVEPOINT s;".repeat(500));
+    check(wire, "", "ROLLBACK; BEGIN; SAVEPOINT s; COMMIT");
+}
+
+#[test]
 fn the_column_lists_of_records_cannot_fill_the_heap() {
     let (_folder, node) = small_node();
     let wire = &mut Wire::session(&node.sql);

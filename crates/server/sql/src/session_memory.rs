@@ -1,5 +1,5 @@
-//! The budget for what a session keeps beside its running statement: prepared statements, portals, custom settings, and
-//! notices and notifications that wait to be sent.
+//! The budget for what a session keeps beside its running statement: prepared statements, portals, savepoints, channels,
+//! custom settings, and notices and notifications that wait to be sent.
 //!
 //! It is no part of the node's budget, because sessions share prepared statements, which would count once for each.
 //! Instead a large session cannot grow while the node is short of memory.

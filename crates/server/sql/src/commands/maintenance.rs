@@ -41,11 +41,11 @@ pub async fn run(cx: &StatementContext, utility: &Utility) -> SqlResult<&'static
         Utility::Checkpoint => check_checkpoint_privilege(cx).await.map(|()| "CHECKPOINT"),
         Utility::Load(_) => cx.require_superuser("LOAD").await.map(|()| "LOAD"),
         Utility::Listen(channel) => {
-            listen(cx, Some(channel), true);
+            listen(cx, Some(channel), true)?;
             Ok("LISTEN")
         }
         Utility::Unlisten(channel) => {
-            listen(cx, channel.as_ref(), false);
+            listen(cx, channel.as_ref(), false)?;
             Ok("UNLISTEN")
         }
         Utility::Notify { channel, payload } => {
@@ -113,9 +113,17 @@ async fn check_checkpoint_privilege(cx: &StatementContext) -> SqlResult<()> {
 }
 
 /// `None` stands for all channels.
-fn listen(cx: &StatementContext, channel: Option<&Name>, on: bool) {
-    transaction::ensure_block(cx.session());
-    cx.session().block(|block| block.notifications.listen(channel.map(Name::as_str), on));
+fn listen(cx: &StatementContext, channel: Option<&Name>, on: bool) -> SqlResult<()> {
+    /// An estimate of a subscription in the session and in the node's table of channels.
+    const CHANNEL_BYTES: usize = 512;
+    let session = cx.session();
+    transaction::ensure_block(session);
+    // A session at its limit must be able to stop listening.
+    let is_free = !on && session.block_is(|block| block.notifications.is_empty());
+    let memory = &cx.state().memory;
+    let charge = if is_free { memory.reservation() } else { memory.charge(CHANNEL_BYTES, "channel")? };
+    session.block(|block| block.notifications.listen(channel.map(Name::as_str), on, charge));
+    Ok(())
 }
 
 /// Fails for a relation that has no rows of its own.

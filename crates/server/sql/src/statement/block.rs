@@ -9,6 +9,7 @@ use std::sync::atomic::AtomicU64;
 use catalog::{Catalog, TableUse};
 use catalog_store::{TableModes, UsedTables};
 use ddl::AfterCommit;
+use env::Reservation;
 use executor::write::{DeferredAtSavepoint, DeferredChecks};
 use keyspace::Timestamp;
 use sqlstate::{SqlError, SqlResult};
@@ -21,6 +22,7 @@ use crate::services::advisory::AtSavepoint;
 use crate::services::notify::{Pending, PendingMark};
 use crate::services::table_locks::Announcer;
 use crate::session_functions::BlockStatus;
+use crate::session_memory::SessionMemory;
 use crate::settings::Layers;
 
 pub struct Block {
@@ -97,6 +99,7 @@ struct SavepointState {
     deferred: DeferredAtSavepoint,
     block: BlockMark,
     session: SessionMark,
+    _charge: Option<Reservation>,
 }
 
 impl Open {
@@ -288,17 +291,30 @@ impl Block {
         })
     }
 
-    pub(super) fn savepoint(&mut self, name: Option<&str>, session: SessionMark) -> usize {
+    /// Only a named savepoint is charged to `memory`, because the stack limits the subtransactions.
+    pub(super) fn savepoint(
+        &mut self,
+        name: Option<&str>,
+        session: SessionMark,
+        memory: &SessionMemory,
+    ) -> SqlResult<usize> {
+        let ((tables, deferred), copied_bytes) = interrupt::measure(|| {
+            let tables = self.open.as_ref().map(|open| open.used.modes_at_savepoint()).unwrap_or_default();
+            (tables, self.deferred.at_savepoint())
+        });
+        let bytes = size_of::<SavepointState>() + copied_bytes + session.advisory.bytes();
+        let _charge = name.map(|_| memory.charge(bytes, "savepoint")).transpose()?;
         self.savepoints.push(SavepointState {
             name: name.map(str::to_owned),
             savepoint: self.open.as_ref().map(|open| open.txn.savepoint()),
             read_only: self.modes.read_only,
-            tables: self.open.as_ref().map(|open| open.used.modes_at_savepoint()).unwrap_or_default(),
-            deferred: self.deferred.at_savepoint(),
+            tables,
+            deferred,
             block: self.mark(),
             session,
+            _charge,
         });
-        self.savepoints.len() - 1
+        Ok(self.savepoints.len() - 1)
     }
 
     pub(super) fn release(&mut self, position: usize) {

@@ -79,7 +79,7 @@ pub async fn savepoint(cx: &StatementContext, name: Option<&str>) -> SqlResult<u
     let advisory = session.state.advisory.at_savepoint().await;
     let settings = session.state.settings(|settings| settings.mark());
     let mark = SessionMark { settings, advisory, catalog: session.catalog() };
-    Ok(session.block(|block| block.savepoint(name, mark)).unwrap_or_default())
+    session.block(|block| block.savepoint(name, mark, &session.state.memory)).unwrap_or(Ok(0))
 }
 
 /// Forgets the savepoint at this position and all later ones.

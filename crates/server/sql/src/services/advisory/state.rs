@@ -82,6 +82,12 @@ pub(crate) struct AtSavepoint {
     pub(super) queues: Option<Queues>,
 }
 
+impl AtSavepoint {
+    pub fn bytes(&self) -> usize {
+        self.counts.len() * size_of::<(LockName, Count)>()
+    }
+}
+
 /// The owner's position in the queues at a savepoint.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Queues {

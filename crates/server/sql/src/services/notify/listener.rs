@@ -1,6 +1,5 @@
 //! One session's side of LISTEN and NOTIFY.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -10,6 +9,7 @@ use types::Oid;
 
 use super::channels::Subscription;
 use super::mailbox::Mailbox;
+use super::pending::ChargedChannels;
 use super::{Notification, Pending, reader, send};
 use crate::services::Server;
 
@@ -22,7 +22,7 @@ pub(crate) struct Listener {
 
 #[derive(Default)]
 struct Subscribed {
-    channels: BTreeSet<Arc<str>>,
+    channels: ChargedChannels,
     mailbox: Arc<Mailbox>,
 }
 
@@ -58,7 +58,7 @@ impl Listener {
         let Some(mailbox) = self.mailbox() else { return Ok(Vec::new()) };
         let mut notifications = mailbox.take()?;
         let subscribed = self.subscribed.lock();
-        notifications.retain(|notification| subscribed.channels.contains(&notification.channel));
+        notifications.retain(|notification| subscribed.channels.contains_key(&notification.channel));
         Ok(notifications)
     }
 
@@ -92,35 +92,39 @@ impl Listener {
 
     /// UNLISTEN *, effective at once.
     pub fn stop(&self) {
-        let channels: Vec<_> = self.subscribed.lock().channels.iter().cloned().collect();
+        let channels = self.subscribed.lock().channels.clone();
         self.unsubscribe(&channels);
     }
 
-    async fn subscribe(&self, channels: &[Arc<str>]) -> TxnResult<()> {
+    async fn subscribe(&self, channels: &ChargedChannels) -> TxnResult<()> {
         if channels.is_empty() {
             return Ok(());
         }
         let since = self.server.config.txn.timestamp().await?.at;
         let mut subscribed = self.subscribed.lock();
         let subscription = Subscription { database: self.database, since, mailbox: subscribed.mailbox.clone() };
-        if self.server.channels.subscribe(self.session, channels, &subscription) {
+        if self.server.channels.subscribe(self.session, &names(channels), &subscription) {
             self.server.config.env.spawn("notification reader", reader::run(self.server.clone(), since));
         }
-        subscribed.channels.extend(channels.iter().cloned());
+        subscribed.channels.extend(channels.clone());
         Ok(())
     }
 
-    fn unsubscribe(&self, channels: &[Arc<str>]) {
+    fn unsubscribe(&self, channels: &ChargedChannels) {
         if channels.is_empty() {
             return;
         }
-        self.server.channels.unsubscribe(self.session, channels);
+        self.server.channels.unsubscribe(self.session, &names(channels));
         let mut subscribed = self.subscribed.lock();
-        for channel in channels {
+        for channel in channels.keys() {
             subscribed.channels.remove(channel);
         }
         if subscribed.channels.is_empty() {
             subscribed.mailbox = Arc::default();
         }
     }
+}
+
+fn names(channels: &ChargedChannels) -> Vec<Arc<str>> {
+    channels.keys().cloned().collect()
 }

@@ -1,11 +1,14 @@
 //! The LISTEN, UNLISTEN and NOTIFY commands of a transaction block, which take effect when it commits.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use env::Reservation;
 
 use super::Notification;
+
+/// Channels, each with its charge to the session's memory.
+pub(super) type ChargedChannels = BTreeMap<Arc<str>, Arc<Reservation>>;
 
 #[derive(Default)]
 pub(crate) struct Pending {
@@ -13,8 +16,15 @@ pub(crate) struct Pending {
     sent: Vec<Notification>,
     /// The same, each with its charge to the session's memory.
     distinct: BTreeMap<Notification, Reservation>,
-    /// LISTEN (true) and UNLISTEN (false); `None` is UNLISTEN *.
-    listens: Vec<(Option<Arc<str>>, bool)>,
+    listens: Vec<Listen>,
+}
+
+struct Listen {
+    /// `None` is UNLISTEN *.
+    channel: Option<Arc<str>>,
+    /// False for UNLISTEN.
+    on: bool,
+    charge: Arc<Reservation>,
 }
 
 /// The state of a [`Pending`] at a savepoint.
@@ -50,24 +60,26 @@ impl Pending {
         }
     }
 
-    pub(crate) fn listen(&mut self, channel: Option<&str>, on: bool) {
-        self.listens.push((channel.map(Arc::from), on));
+    pub(crate) fn listen(&mut self, channel: Option<&str>, on: bool, charge: Reservation) {
+        self.listens.push(Listen { channel: channel.map(Arc::from), on, charge: Arc::new(charge) });
     }
 
     /// The channels that the commit adds to `current`, and those that it removes.
-    pub(crate) fn channel_changes(&self, current: &BTreeSet<Arc<str>>) -> (Vec<Arc<str>>, Vec<Arc<str>>) {
-        let mut last: BTreeMap<&Arc<str>, bool> = BTreeMap::new();
-        for (channel, on) in &self.listens {
-            match channel {
-                Some(channel) => {
-                    last.insert(channel, *on);
-                }
-                None => last = current.iter().map(|channel| (channel, false)).collect(),
-            }
+    pub(super) fn channel_changes(&self, current: &ChargedChannels) -> (ChargedChannels, ChargedChannels) {
+        let (mut added, mut removed) = (ChargedChannels::new(), ChargedChannels::new());
+        let last_reset = self.listens.iter().rposition(|listen| listen.channel.is_none());
+        if last_reset.is_some() {
+            removed.clone_from(current);
         }
-        last.retain(|channel, on| *on != current.contains(*channel));
-        let with =
-            |state| last.iter().filter(|(_, on)| **on == state).map(|(channel, _)| Arc::clone(channel)).collect();
-        (with(true), with(false))
+        for Listen { channel, on, charge } in &self.listens[last_reset.unwrap_or(0)..] {
+            let Some(channel) = channel else { continue };
+            match (*on, current.contains_key(channel)) {
+                (true, false) => added.insert(channel.clone(), charge.clone()),
+                (true, true) => removed.remove(channel),
+                (false, false) => added.remove(channel),
+                (false, true) => removed.insert(channel.clone(), charge.clone()),
+            };
+        }
+        (added, removed)
     }
 }
