@@ -20,8 +20,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// A drain outlasts the few heartbeats after an election or a restart in which voters are not reported as caught up.
 const DRAIN_CHECKS: u32 = 10;
-const UNSAFE_DRAIN: &str =
-    "Wait until the other nodes are ready. To accept the outage, use --force or cairn.force_drain_node.";
+const UNSAFE_DRAIN: &str = "Wait until the other nodes are ready and not drained. To accept the outage, use --force or cairn.force_drain_node.";
 
 impl ClusterSight {
     pub(crate) async fn carry_out(&self, operation: Operation) -> SqlResult<String> {
@@ -45,15 +44,7 @@ impl ClusterSight {
                 self.ask(ClusterRequest::Move { range, wish: Wish::Replica { from, to } }).await?;
                 Ok(format!("{range} moves from {from} to {to}"))
             }
-            Operation::DrainNode { node, force } => {
-                self.others_must_serve(NodeId(node)).await?;
-                if !force {
-                    let refusal = |why: String| SqlError::new("55000", why).with_hint(UNSAFE_DRAIN);
-                    self.quorums.check_stop(NodeId(node), DRAIN_CHECKS).await.map_err(refusal)?;
-                }
-                self.set_mode(NodeId(node), NodeMode::Draining { life: Default::default() }).await?;
-                Ok(format!("{} is being drained until its process ends", NodeId(node)))
-            }
+            Operation::DrainNode { node, force } => self.drain(NodeId(node), force).await,
             Operation::DecommissionNode { node } => {
                 self.others_must_serve(NodeId(node)).await?;
                 self.set_mode(NodeId(node), NodeMode::Decommissioning).await?;
@@ -64,6 +55,24 @@ impl ClusterSight {
                 Ok(format!("{} serves", NodeId(node)))
             }
         }
+    }
+
+    async fn drain(&self, node: NodeId, force: bool) -> SqlResult<String> {
+        let refusal = |why: String| SqlError::new("55000", why).with_hint(UNSAFE_DRAIN);
+        self.others_must_serve(node).await?;
+        if !force {
+            self.quorums.check_stop(node, DRAIN_CHECKS).await.map_err(refusal)?;
+        }
+        self.set_mode(node, NodeMode::Draining { life: Default::default() }).await?;
+        // Of two concurrent drains, at least one sees the other now.
+        if !force
+            && self.quorums.drained().await != Ok(vec![node])
+            && let Err(why) = self.quorums.check_stop(node, DRAIN_CHECKS).await
+        {
+            self.set_mode(node, NodeMode::Active).await?;
+            return Err(refusal(why));
+        }
+        Ok(format!("{node} is being drained until its process ends"))
     }
 
     async fn split_range(&self, range: RangeId) -> SqlResult<String> {

@@ -8,7 +8,7 @@ use futures::future::{join, join_all};
 use keyspace::cluster_version::V8;
 use keyspace::{NodeId, RangeId};
 use placement::{LeaderClient, SystemRange};
-use rpc::cluster::{ClusterReply, ClusterRequest, ClusterState, NodeInfo, RangeSummary};
+use rpc::cluster::{ClusterReply, ClusterRequest, ClusterState, NodeInfo, NodeMode, RangeSummary};
 use rpc::range::ReplicaRole;
 use rpc::{Network, Request};
 
@@ -18,6 +18,8 @@ use crate::system_range::LocalSystemRange;
 
 /// The most ranges that a message names.
 const NAMED_RANGES_MAX: usize = 5;
+
+const NO_LEADER: &str = "the leader of the system range does not respond";
 
 pub struct Quorums {
     pub env: Env,
@@ -86,7 +88,7 @@ impl Quorums {
             (Some(ClusterReply::ClusterState(state)), Some(ClusterReply::LaggingVoters { voters })) => {
                 Ok(Replication { state, lagging: voters.into_iter().collect() })
             }
-            _ => Err("the leader of the system range does not respond".to_owned()),
+            _ => Err(NO_LEADER.to_owned()),
         }
     }
 
@@ -106,11 +108,20 @@ impl Quorums {
         }
     }
 
+    /// The nodes that are draining. They may stop at any moment, so no quorum can count on them.
+    pub async fn drained(&self) -> Result<Vec<NodeId>, String> {
+        let Some(ClusterReply::NodeModes { modes }) = self.ask(ClusterRequest::NodeModes).await else {
+            return Err(NO_LEADER.to_owned());
+        };
+        Ok(modes.iter().filter(|it| matches!(it.mode, NodeMode::Draining { .. })).map(|it| it.node).collect())
+    }
+
     async fn ranges_that_need(&self, node: NodeId) -> Result<BTreeSet<RangeId>, String> {
         let Replication { state, lagging } = self.replication().await?;
+        let drained = self.drained().await?;
+        let stays = |it: &&NodeInfo| it.live && it.node != node && !drained.contains(&it.node);
+        let others: Vec<NodeId> = state.nodes.iter().filter(stays).map(|it| it.node).collect();
         // The leader takes seconds to notice that a node has stopped.
-        let others: Vec<NodeId> =
-            state.nodes.iter().filter(|it| it.live && it.node != node).map(|it| it.node).collect();
         let responses = join_all(others.iter().map(|other| self.greet(*other))).await;
         let is_up =
             |voter| others.iter().zip(&responses).any(|(other, response)| *other == voter && *response == Some(true));

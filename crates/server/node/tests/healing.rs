@@ -157,6 +157,15 @@ async fn a_rolling_restart_after_a_lost_disk_keeps_every_quorum() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_drained_node_counts_for_no_quorum() {
+    let cluster = start_in_virtual_time(options(3)).await;
+    set_mode(&cluster, 3, NodeMode::Draining { life: Default::default() }).await;
+    sleep(Duration::from_secs(5)).await;
+    assert_eq!(cluster.node(1).may_stop().await.unwrap_err(), "stopping n2 would leave r1, r2 without a quorum");
+    assert_eq!(cluster.node(2).may_stop().await, Ok(()));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_node_that_responds_but_does_not_replicate_counts_for_no_quorum() {
     let cluster = start_in_virtual_time(options(3)).await;
     carry_out(&cluster, USER_RANGE, Wish::Leader { on: NodeId(1) }).await;
