@@ -51,13 +51,16 @@ pub trait Directory: Send + Sync + 'static {
 pub(crate) struct Route {
     pub descriptor: RangeDescriptor,
     leader: AtomicU64,
+    /// The last leader that this node's replica was seen to know.
+    local_leader: AtomicU64,
 }
 
 const LEADER_UNKNOWN: u64 = u64::MAX;
 
 impl Route {
     fn new(descriptor: RangeDescriptor, leader: Option<NodeId>) -> Route {
-        Route { descriptor, leader: AtomicU64::new(leader.map_or(LEADER_UNKNOWN, |node| node.0)) }
+        let leader = AtomicU64::new(leader.map_or(LEADER_UNKNOWN, |node| node.0));
+        Route { descriptor, leader, local_leader: AtomicU64::new(LEADER_UNKNOWN) }
     }
 
     pub fn span(&self) -> &Span {
@@ -71,6 +74,17 @@ impl Route {
     fn leader(&self) -> Option<NodeId> {
         let leader = self.leader.load(Ordering::Relaxed);
         (leader != LEADER_UNKNOWN).then_some(NodeId(leader))
+    }
+
+    /// Follows this node's replica if that has changed from the cached leader to `leader`. One that merely differs may be stale.
+    fn note_local_leader(&self, leader: NodeId) {
+        let before = self.local_leader.load(Ordering::Relaxed);
+        if before != leader.0 {
+            self.local_leader.store(leader.0, Ordering::Relaxed);
+            if self.leader() == Some(NodeId(before)) {
+                self.set_leader(Some(leader));
+            }
+        }
     }
 
     fn set_leader(&self, leader: Option<NodeId>) {
@@ -485,6 +499,13 @@ mod tests {
         let sent = router.send(&route, &mut Backoff::new(), describe).await;
         assert!(matches!(sent, Ok(Sent::Reply(_))));
         assert!(env.now().since(began) < env.knobs().rpc_timeout / 2);
+
+        // It is not tried at all if the local replica has followed it before.
+        route.note_local_leader(NodeId(1));
+        assert_eq!(route.leader(), Some(NodeId(1)));
+        let mut backoff = Backoff::new();
+        assert!(matches!(router.send(&route, &mut backoff, describe).await, Ok(Sent::Reply(_))));
+        assert_eq!(backoff.failures(), 0);
     }
 
     /// Node 1 believes that it is the leader, under a stale epoch.

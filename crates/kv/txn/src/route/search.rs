@@ -76,6 +76,12 @@ impl<F: Fn() -> RangeBody> LeaderSearch for RangeSearch<'_, F> {
 
     /// The cached leader, or else the voters in turn, starting with this node.
     fn candidate(&self, failures: u32) -> KvResult<NodeId> {
+        // A stalled leader sends no redirect, so the first request to each of its ranges would wait for it.
+        if self.route.leader() != Some(self.router.node)
+            && let Some(leader) = self.local_hint()
+        {
+            self.route.note_local_leader(leader);
+        }
         let next_voter = || {
             let first = self.voters().position(|node| node == self.router.node).unwrap_or(0);
             self.voters().nth((first + failures as usize).checked_rem(self.voters().count())?)
