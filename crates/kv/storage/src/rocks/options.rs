@@ -59,6 +59,10 @@ pub const LOG_FAMILY: &str = "log";
 /// Its entries, and intents, of at least this size go to blob files, which compaction does not copy.
 const BLOB_BYTES_MIN: u64 = 32 << 10;
 
+/// The Bloom filters of larger memtables are sized as for this one, which is enough for five million keys. Even an empty
+/// memtable has its whole filter, and each flush allocates and clears new ones.
+const FILTERED_BYTES_MAX: usize = 128 << 20;
+
 pub const fn family_name(family: Family) -> &'static str {
     match family {
         Family::Data => "data",
@@ -162,15 +166,16 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
     }
     cf.set_level_compaction_dynamic_level_bytes(true);
     cf.set_compression_type(DBCompressionType::Lz4);
+    let filtered = (FILTERED_BYTES_MAX as f64 / options.memtable_bytes as f64).min(1.0);
     match family {
         Family::Data => {
             let key_of_version = SliceTransform::create("cairn.key_of_version", without_suffix, Some(has_suffix));
             cf.set_prefix_extractor(key_of_version);
-            cf.set_memtable_prefix_bloom_ratio(0.05);
+            cf.set_memtable_prefix_bloom_ratio(0.05 * filtered);
         }
         Family::Intents | Family::Txns => {
             cf.set_memtable_whole_key_filtering(true);
-            cf.set_memtable_prefix_bloom_ratio(0.02);
+            cf.set_memtable_prefix_bloom_ratio(0.02 * filtered);
         }
         Family::Local => {}
     }
@@ -213,5 +218,21 @@ fn forward_log(level: LogLevel, message: &str) {
         LogLevel::Warn => tracing::warn!(target: "rocksdb", "{message}"),
         // At each start RocksDB prints hundreds of lines of options, whatever the log level.
         LogLevel::Info | LogLevel::Debug | LogLevel::Header => tracing::debug!(target: "rocksdb", "{message}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::rocks::{RocksEngine, RocksOptions, StoreDirectory};
+    use crate::{Engine, Family, Identity};
+
+    #[test]
+    fn the_empty_memtables_of_a_large_machine_are_small() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut directory = StoreDirectory::open(folder.path()).unwrap();
+        directory.set_identity(Identity { token: 1, member: None }).unwrap();
+        let engine = RocksEngine::open(directory, &RocksOptions::with_cache(2 << 30)).unwrap();
+        let bytes = Family::ALL.map(|family| engine.property(family, "rocksdb.cur-size-all-mem-tables").unwrap());
+        assert!(bytes.iter().sum::<u64>() < 16 << 20, "{bytes:?}");
     }
 }
