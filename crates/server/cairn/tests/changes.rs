@@ -126,8 +126,9 @@ fn a_swap_of_unique_values_is_published_as_an_update() {
     psql(url, "CREATE PUBLICATION updates FOR TABLE t WITH (publish = 'update')");
     psql(url, "CREATE PUBLICATION others FOR TABLE t WITH (publish = 'insert, delete')");
     psql(url, "SELECT pg_create_logical_replication_slot('s', 'pgoutput')");
+    psql(url, "UPDATE t SET n = 3 - n");
     psql(url, "UPDATE t SET n = -n; UPDATE t SET n = 3 + n");
-    for (publication, expected) in [("updates", "BRDUIC"), ("others", "")] {
+    for (publication, expected) in [("updates", "BRDUICBUUUC"), ("others", "")] {
         let options = format!("'proto_version', '1', 'publication_names', '{publication}'");
         let kinds = format!(
             "SELECT chr(get_byte(data, 0)) FROM pg_logical_slot_peek_binary_changes('s', NULL, NULL, {options})"

@@ -72,13 +72,32 @@ fn updates_stay_updates_unless_they_form_a_cycle() {
          CREATE TABLE flag (id int PRIMARY KEY, is_on bool); CREATE UNIQUE INDEX ON flag ((1)) WHERE is_on;
          INSERT INTO flag VALUES (1, false), (2, true); CREATE PUBLICATION ids FOR TABLE t (id)",
     );
-    source.check("UPDATE t SET n = -n; UPDATE t SET n = 3 + n", "D t [1]; U t [2] [2, 1]; I t [1, 2]");
+    source.check("UPDATE t SET n = 3 - n", "D t [1]; U t [2] [2, 1]; I t [1, 2]");
     assert_eq!(source.kinds("ids"), "BRUUC");
     source.check("UPDATE t SET n = n - 1", "U t [2] [2, 0]; U t [1] [1, 1]");
     source.check("UPDATE t SET id = -id; UPDATE t SET id = 1 - id", "U t [2] [3, 0]; U t [1] [2, 1]");
     source.check("DELETE FROM t WHERE id = 3; UPDATE t SET id = 3", "D t [3]; U t [2] [3, 1]");
     source.check("UPDATE t SET id = 4; DELETE FROM t", "D t [3]");
     source.check("UPDATE flag SET is_on = NOT is_on", "U flag [2] [2, false]; U flag [1] [1, true]");
+}
+
+#[test]
+fn a_swap_goes_through_its_temporary_value() {
+    let source = Source::new(
+        "CREATE TABLE t (id int PRIMARY KEY, n int UNIQUE); INSERT INTO t SELECT n, n FROM generate_series(1, 4) n",
+    );
+    let moves = |moves: &[(u32, u32)]| {
+        moves.iter().map(|(id, n)| format!("UPDATE t SET n = {n} WHERE id = {id}")).collect::<Vec<_>>().join("; ")
+    };
+    source.check(
+        &moves(&[(1, 0), (4, 1), (1, 4), (3, 0), (2, 3), (3, 2)]),
+        "U t [1] [1, 0]; U t [4] [4, 1]; U t [1] [1, 4]; U t [3] [3, 0]; U t [2] [2, 3]; U t [3] [3, 2]",
+    );
+    // Row 4 only lends its value, so a consumer never sees it free.
+    source.check(
+        &moves(&[(4, 0), (1, 1), (2, 4), (1, 3), (4, 1)]),
+        "D t [1]; U t [2] [2, 4]; I t [1, 3]; U t [4] [4, 1]",
+    );
 }
 
 #[test]

@@ -18,6 +18,8 @@ pub(super) enum Effect {
     Frees,
     Takes,
     Keeps,
+    /// The row's interim version has the key.
+    Borrows,
     /// Of a parent row, on a key that may be referenced.
     Removes,
     Provides,

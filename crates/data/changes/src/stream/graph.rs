@@ -4,12 +4,17 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 /// Returns the nodes so that each follows its `prerequisites`. Every cycle is cut at one of its nodes, which gets a mark in
-/// `is_cut`. No node waits for one that has this mark.
-pub(super) fn cut_cycles(prerequisites: &[Vec<usize>], is_cut: &mut [bool]) -> Vec<usize> {
+/// `is_cut`. No node waits for one that has this mark. The search begins at each of `roots` in turn, which must include all
+/// nodes, and cuts a cycle where it enters it.
+pub(super) fn cut_cycles(
+    prerequisites: &[Vec<usize>],
+    roots: impl Iterator<Item = usize>,
+    is_cut: &mut [bool],
+) -> Vec<usize> {
     let count = prerequisites.len();
     let (mut is_seen, mut is_done) = (vec![false; count], vec![false; count]);
     let (mut path, mut order) = (Vec::new(), Vec::with_capacity(count));
-    for root in 0..count {
+    for root in roots {
         if !std::mem::replace(&mut is_seen[root], true) {
             path.push((root, prerequisites[root].iter()));
         }
@@ -52,6 +57,10 @@ struct Node {
     successors: Vec<(usize, Edge)>,
     /// The predecessors that are not placed yet, by [`Edge`].
     waits: [u32; 2],
+    /// It is placed as soon as it may be.
+    is_urgent: bool,
+    /// Its successors become urgent when it is placed.
+    urges: bool,
 }
 
 impl Precedence {
@@ -75,15 +84,23 @@ impl Precedence {
         }
     }
 
+    /// Once `node` is placed, the nodes that depend on it go before all others.
+    pub fn hurry_after(&mut self, node: usize) {
+        self.nodes[node].urges = true;
+    }
+
     /// The position of each node. `None` if required edges form a cycle.
     pub fn positions(mut self) -> Option<Vec<u64>> {
         let mut candidates: BinaryHeap<_> = (0..self.nodes.len()).filter_map(|node| self.candidate(node)).collect();
         let (mut positions, mut next) = (vec![None; self.nodes.len()], 0);
-        while let Some(Reverse((_, _, node))) = candidates.pop() {
+        while let Some(Reverse((.., node))) = candidates.pop() {
             positions[node].get_or_insert(next);
             next += 1;
             for (successor, edge) in std::mem::take(&mut self.nodes[node].successors) {
                 self.nodes[successor].waits[edge as usize] -= 1;
+                if edge == Edge::Required && (self.nodes[node].urges || self.nodes[node].is_urgent) {
+                    self.nodes[successor].is_urgent = true;
+                }
                 candidates.extend(self.candidate(successor));
             }
         }
@@ -91,8 +108,13 @@ impl Precedence {
     }
 
     /// The priority of a node that may be placed: junctions first, and last those that would ignore a preferred edge.
-    fn candidate(&self, node: usize) -> Option<Reverse<(bool, bool, usize)>> {
+    fn candidate(&self, node: usize) -> Option<Reverse<(bool, bool, bool, usize)>> {
         let ([required, preferred], is_own) = (self.nodes[node].waits, node < self.count);
-        (required == 0 && (is_own || preferred == 0)).then_some(Reverse((preferred > 0, is_own, node)))
+        (required == 0 && (is_own || preferred == 0)).then_some(Reverse((
+            preferred > 0,
+            is_own,
+            !self.nodes[node].is_urgent,
+            node,
+        )))
     }
 }

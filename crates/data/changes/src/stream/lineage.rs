@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use catalog::Map;
-use executor::change_notes::{DeletedRow, KeyChange};
+use executor::change_notes::{DeletedRow, InterimRow, KeyChange};
 use sqlstate::SqlResult;
 
 use super::sorter::{Entry, Kind, Record, Sorted, Sorter};
@@ -28,7 +28,7 @@ impl Lineage {
 
     /// True if no note has been added.
     pub fn is_empty(&self) -> bool {
-        self.origins.is_empty()
+        self.origins.is_empty() && self.values.count() == 0
     }
 
     pub fn note_key_changes(&mut self, rows: Vec<KeyChange>) {
@@ -40,6 +40,18 @@ impl Lineage {
     pub fn note_deletion(&mut self, row: DeletedRow, order: Bytes) -> SqlResult<()> {
         let (group, new) = (self.vacate(&row.key), Some(Entry { key: row.key.into(), value: row.value.into() }));
         self.values.push(Record { group, rank: 1, key: order, new, ..Record::of(Kind::Transient) })
+    }
+
+    /// Of several versions of a row, the one with the highest `order` counts.
+    pub fn note_interim(&mut self, row: InterimRow, order: Bytes) -> SqlResult<()> {
+        let entry = Entry { key: row.key.into(), value: row.value.into() };
+        self.values.push(Record {
+            group: entry.key.clone(),
+            rank: 2,
+            key: order,
+            new: Some(entry),
+            ..Record::of(Kind::Interim)
+        })
     }
 
     /// Adds the net effect on a key, after all notes.
@@ -81,11 +93,18 @@ pub(super) struct Rows(Sorted);
 
 impl Rows {
     pub fn pop(&mut self) -> SqlResult<Option<Record>> {
+        while self.0.pop_if(|next| next.kind() == Kind::Interim)?.is_some() {}
         let Some(mut change) = self.0.pop()? else { return Ok(None) };
         if change.old.is_some() {
             // A deleted row that existed before the transaction is not transient.
             let last = self.0.pop_if(|next| next.group == change.group)?;
             change.new = last.filter(|last| last.kind() == Kind::Row).and_then(|last| last.new);
+        }
+        let keeps_key = change.old.as_ref().zip(change.new.as_ref()).is_some_and(|(old, new)| old.key == new.key);
+        while keeps_key
+            && let Some(interim) = self.0.pop_if(|next| next.kind() == Kind::Interim && next.group == change.group)?
+        {
+            change.interim = interim.new.map(Box::new);
         }
         Ok(Some(change))
     }

@@ -3,7 +3,8 @@
 //! The order of the statements is not stored, so it is derived from the keys:
 //!
 //! * A unique key is freed before it is taken. Updates that wait for each other, as after a swap, have no such order. One
-//!   update of each cycle is *split* into a delete and a later insert.
+//!   update of each cycle is *split*. Its row is *parked* at an interim version that the transaction had given it, if
+//!   that collides with nothing. Otherwise it is deleted, and inserted again later.
 //! * A parent exists while a child references it, unless rows reference each other in a cycle.
 //!
 //! A transaction with too many changes for the graph keeps the order of its tables, and every update that takes a key from
@@ -39,6 +40,11 @@ pub(super) enum Placement {
     Halves {
         delete: u64,
         insert: u64,
+    },
+    /// An update to the interim version, and one from there to the new version.
+    Parked {
+        from: u64,
+        until: u64,
     },
     /// A transient row that shares a unique key with an updated one, so that there may be no moment for it.
     Omitted,
@@ -81,7 +87,9 @@ impl Order {
             return Ok(None);
         }
         self.uses.sort_unstable();
-        let (is_split, is_omitted) = self.resolve_conflicts();
+        let mut is_parked = self.may_be_parked();
+        let (is_split, is_omitted) = self.resolve_conflicts(&is_parked);
+        is_parked.iter_mut().zip(&is_split).for_each(|(is_parked, is_split)| *is_parked &= *is_split);
         self.uses.retain(|(.., change)| !is_omitted[*change]);
         // Each change has two nodes. The second is for the later half, if there is one.
         let leaves = |change: usize| 2 * change + usize::from(self.shapes[change] == Shape::Transient);
@@ -89,14 +97,28 @@ impl Order {
         let mut graph = Precedence::new(2 * self.shapes.len());
         for change in (0..self.shapes.len()).filter(|change| leaves(*change) != arrives(*change)) {
             graph.add(&[2 * change], &[2 * change + 1], Edge::Required);
+            if is_parked[change] {
+                graph.hurry_after(leaves(change));
+            }
         }
         for uses in self.uses.chunk_by(|a, b| a.0 == b.0) {
             self.connect(&mut graph, uses, &leaves, &arrives);
         }
         let cyclic = || SqlError::new(sqlstate::INTERNAL_ERROR, "the changes of a transaction have no order");
         let positions = graph.positions().ok_or_else(cyclic)?;
+        // Several swaps may have used the same temporary value, which only one row can have at a time.
+        for uses in self.uses.chunk_by(|a, b| a.0 == b.0) {
+            let mut parked: Vec<usize> = having(uses, Effect::Borrows).filter(|change| is_parked[*change]).collect();
+            parked.sort_unstable_by_key(|change| positions[leaves(*change)]);
+            let mut free_from = 0;
+            for change in parked {
+                is_parked[change] = positions[leaves(change)] >= free_from;
+                free_from = free_from.max(positions[arrives(change)]);
+            }
+        }
         let place = |change: usize| match (positions[leaves(change)], positions[arrives(change)]) {
             _ if is_omitted[change] => Placement::Omitted,
+            (from, until) if is_parked[change] => Placement::Parked { from, until },
             (delete, insert) if delete == insert => Placement::Whole(insert),
             (delete, insert) => Placement::Halves { delete, insert },
         };
@@ -120,8 +142,20 @@ impl Order {
         }
     }
 
+    /// For each change, whether it has an interim version whose keys no other row has before or after the transaction.
+    fn may_be_parked(&self) -> Vec<bool> {
+        let mut is_free: Vec<Option<bool>> = vec![None; self.shapes.len()];
+        for uses in self.uses.chunk_by(|a, b| a.0 == b.0) {
+            let holders: Vec<usize> = uses.iter().filter(|it| it.1 != Effect::Borrows).map(|it| it.2).collect();
+            for change in having(uses, Effect::Borrows) {
+                *is_free[change].get_or_insert(true) &= holders.iter().all(|holder| *holder == change);
+            }
+        }
+        is_free.into_iter().map(|is_free| is_free == Some(true)).collect()
+    }
+
     /// For each change, whether it is split and whether it is omitted. The rest then has an order.
-    fn resolve_conflicts(&self) -> (Vec<bool>, Vec<bool>) {
+    fn resolve_conflicts(&self, may_be_parked: &[bool]) -> (Vec<bool>, Vec<bool>) {
         let count = self.shapes.len();
         let (mut is_split, mut is_omitted) = (vec![false; count], vec![false; count]);
         let mut prerequisites = vec![Vec::new(); count];
@@ -139,7 +173,8 @@ impl Order {
                 frees.iter().for_each(|change| is_split[*change] = true);
             }
         }
-        cut_cycles(&prerequisites, &mut is_split);
+        let roots = (0..count).filter(|change| may_be_parked[*change]).chain(0..count);
+        cut_cycles(&prerequisites, roots, &mut is_split);
         (is_split, is_omitted)
     }
 
@@ -191,7 +226,7 @@ mod tests {
             let (delete, insert) = match *placement {
                 Placement::Whole(rank) => (rank, rank),
                 Placement::Halves { delete, insert } => (delete, insert),
-                Placement::Omitted => panic!("an update is omitted"),
+                other => panic!("an update without an interim version is {other:?}"),
             };
             assert!(delete <= insert);
             steps.extend([(delete, false, row as u64), (insert, true, keys[row])]);

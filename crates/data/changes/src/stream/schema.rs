@@ -66,7 +66,7 @@ impl Schema {
         let positions = |tables: &Vec<Oid>| tables.iter().filter_map(|it| roots.binary_search(it).ok()).collect();
         let parents: Vec<Vec<usize>> = targets.values().map(positions).collect();
         let mut depths = vec![0_u64; roots.len()];
-        for table in cut_cycles(&parents, &mut vec![false; roots.len()]) {
+        for table in cut_cycles(&parents, 0..roots.len(), &mut vec![false; roots.len()]) {
             depths[table] = parents[table].iter().map(|parent| depths[*parent] + 1).max().unwrap_or_default();
         }
         roots.into_iter().zip(depths).collect()
@@ -104,6 +104,15 @@ impl Versions {
     /// True if the key belongs to a followed table that the transaction has not created, truncated or rewritten.
     pub fn keeps_storage(&self, key: &[u8]) -> bool {
         self.after.source_of(key).is_some_and(|source| self.before.has_storage(source))
+    }
+
+    /// True if the key belongs to a followed table that the transaction has not altered in any way.
+    pub fn keeps_definition(&self, key: &[u8]) -> bool {
+        self.after.source_of(key).is_some_and(|source| {
+            let [before, after] =
+                [&self.before, &self.after].map(|it| it.catalog.table(source.table.oid).map(Arc::as_ptr));
+            before == after
+        })
     }
 }
 

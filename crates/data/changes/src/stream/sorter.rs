@@ -31,6 +31,9 @@ pub(super) struct Record {
     pub old: Option<Entry>,
     #[prost(message, optional, tag = "7")]
     pub new: Option<Entry>,
+    /// A version that the row had between the two.
+    #[prost(message, optional, boxed, tag = "8")]
+    pub interim: Option<Box<Entry>>,
 }
 
 /// A row as its primary index stores it.
@@ -55,6 +58,8 @@ pub(super) enum Kind {
     Note = 4,
     /// The new value is a logical message.
     Message = 5,
+    /// The new row was written and replaced again.
+    Interim = 6,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -85,7 +90,12 @@ impl Record {
     }
 
     fn bytes(&self) -> usize {
-        let entries = self.old.iter().chain(&self.new).map(|entry| entry.key.len() + entry.value.len());
+        let entries = self
+            .old
+            .iter()
+            .chain(&self.new)
+            .chain(self.interim.as_deref())
+            .map(|entry| entry.key.len() + entry.value.len());
         size_of::<Record>() + self.group.len() + self.key.len() + entries.sum::<usize>()
     }
 }

@@ -17,7 +17,7 @@ use sqlstate::{SqlError, SqlResult};
 use tokio::task::coop::consume_budget;
 use txn::Scratch;
 
-use super::constraints::Effects;
+use super::constraints::{Effect, Effects};
 use super::lineage::Lineage;
 use super::order::{GRAPH_SIZE_MAX, Order, Placement, Shape};
 use super::schema::Versions;
@@ -111,7 +111,11 @@ impl Builder<'_> {
             Some(NoteKind::DeletedRow(row)) if self.versions.keeps_storage(&row.key) => {
                 lineage.note_deletion(row, order)?;
             }
-            Some(NoteKind::DeletedRow(_)) | None => {}
+            // An interim version may violate a constraint that was added after it.
+            Some(NoteKind::InterimRow(row)) if self.versions.keeps_definition(&row.key) => {
+                lineage.note_interim(row, order)?;
+            }
+            Some(NoteKind::DeletedRow(_) | NoteKind::InterimRow(_)) | None => {}
         }
         Ok(())
     }
@@ -120,7 +124,7 @@ impl Builder<'_> {
     fn add(&mut self, record: Record) -> SqlResult<()> {
         let rank = match record.kind() {
             Kind::Truncate => 0,
-            Kind::Note | Kind::Message | Kind::Transient => u64::MAX,
+            Kind::Note | Kind::Message | Kind::Transient | Kind::Interim => u64::MAX,
             Kind::Row | Kind::Half => {
                 let (schema, source) = self.versions.find(record.row_key())?;
                 let depth = self.versions.after.depth(source.table.oid);
@@ -163,6 +167,11 @@ impl Builder<'_> {
                     ordered.push(Record { rank: delete, old, ..Record::of(kind) })?;
                     ordered.push(Record { rank: insert, new: record.new, ..Record::of(kind) })?;
                 }
+                Placement::Parked { from, until } => {
+                    let interim = *record.interim.expect("only a row with an interim version is parked");
+                    ordered.push(Record { rank: from, ..Record::row(record.old, Some(interim.clone())) })?;
+                    ordered.push(Record { rank: until, ..Record::row(Some(interim), record.new) })?;
+                }
                 Placement::Omitted => {}
             }
             consume_budget().await;
@@ -179,6 +188,14 @@ impl Builder<'_> {
         let mut effects = effects_of(record)?;
         if record.kind() == Kind::Transient {
             effects.extend(effects_of(&Record::row(record.new.clone(), None))?);
+        }
+        if let Some(interim) = record.interim.as_deref() {
+            // The order provides the parents of the old and of the new version only at their own moments.
+            let on_the_way = effects_of(&Record::row(record.old.clone(), Some(interim.clone())))?;
+            if !effects.iter().chain(&on_the_way).any(|it| matches!(it.1, Effect::Releases | Effect::References)) {
+                let keys = effects_of(&Record::row(None, Some(interim.clone())))?;
+                effects.extend(keys.into_iter().filter(|it| it.1 == Effect::Takes).map(|it| (it.0, Effect::Borrows)));
+            }
         }
         Ok(effects)
     }

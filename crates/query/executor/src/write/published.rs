@@ -9,7 +9,7 @@ use txn::CommandId;
 use super::change::{Change, differ};
 use super::stages::Stage;
 use crate::Context;
-use crate::change_notes::{self, DeletedRow, KeyChange, KeyChanges, Kind};
+use crate::change_notes::{self, DeletedRow, InterimRow, KeyChange, KeyChanges, Kind};
 
 /// Call it before the changes are stored.
 pub(super) fn note_changes(ctx: &Context, changes: &[Change]) -> SqlResult<()> {
@@ -37,6 +37,15 @@ pub(super) fn note_changes(ctx: &Context, changes: &[Change]) -> SqlResult<()> {
             }
             (Some(old), Some(new)) if differ(old, new, &plan.indexes[0].columns) => {
                 rows.push(KeyChange { old_key: plan.row_key(old)?.to_vec(), new_key: plan.row_key(new)?.to_vec() });
+            }
+            (Some(old), Some(new))
+                if plan.indexes[1..].iter().any(|it| it.descriptor().unique && differ(old, new, &it.columns)) =>
+            {
+                let key = plan.row_key(old)?;
+                if txn.first_writer(&key)?.is_some() {
+                    let value = plan.format().primary().value_of(old).to_vec();
+                    write(CommandId::default(), Kind::InterimRow(InterimRow { key: key.to_vec(), value }))?;
+                }
             }
             _ => {}
         }
