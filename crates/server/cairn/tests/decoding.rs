@@ -101,6 +101,24 @@ fn a_swap_goes_through_its_temporary_value() {
 }
 
 #[test]
+fn only_rows_that_overlap_wait_for_each_other() {
+    let source = Source::new(
+        "CREATE EXTENSION btree_gist;
+         CREATE TABLE t (id int PRIMARY KEY, room int, day int, EXCLUDE USING gist (int4range(day, day + 2) WITH &&, room WITH =));
+         INSERT INTO t VALUES (1, 1, 1), (2, 1, 3), (3, 2, 1)",
+    );
+    source.check("UPDATE t SET day = day + 10", "U t [1] [1, 1, 11]; U t [2] [2, 1, 13]; U t [3] [3, 2, 11]");
+    source.check(
+        "UPDATE t SET day = 14 WHERE id = 2; UPDATE t SET day = 12 WHERE id = 1",
+        "U t [2] [2, 1, 14]; U t [1] [1, 1, 12]",
+    );
+    source.check(
+        "UPDATE t SET day = -day WHERE room = 1; UPDATE t SET day = 26 + day WHERE room = 1",
+        "D t [1]; U t [2] [2, 1, 12]; I t [1, 1, 14]",
+    );
+}
+
+#[test]
 fn a_parent_exists_while_a_child_references_it() {
     let source = Source::new(
         "CREATE TABLE child (id int PRIMARY KEY, parent bigint);

@@ -48,10 +48,17 @@ struct Link {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-enum UniqueKey {
+pub(super) enum UniqueKey {
     Known(u64),
-    /// It is not compared by equality, or needs a session. It collides with every other such key of its index.
-    Opaque,
+    /// It is not compared by equality, or needs a session. It collides with every other such key of its index that has the
+    /// same hash of the parts that are compared by equality.
+    Opaque(Option<u64>),
+}
+
+impl UniqueKey {
+    pub fn hash_in(self, index: &IndexDescriptor) -> u64 {
+        FixedState::default().hash_one((index.oid, self))
+    }
 }
 
 pub(super) fn partition_root(catalog: &Catalog, table: Oid) -> Oid {
@@ -107,13 +114,13 @@ impl Constraints {
         for index in self.unique.iter().map(|index| &source.table.indexes[*index]) {
             let keys = rows.each_ref().map(|row| unique_key(source, index, row.as_ref()?));
             let is_kept = match (keys, &rows) {
-                ([Some(UniqueKey::Opaque), Some(UniqueKey::Opaque)], [Some(old), Some(new)]) => {
+                ([Some(UniqueKey::Opaque(_)), Some(UniqueKey::Opaque(_))], [Some(old), Some(new)]) => {
                     let mut positions = index.used_columns().into_iter().filter_map(|column| format.position(column));
                     positions.all(|position| old[position].is_identical(&new[position]))
                 }
                 _ => keys[0] == keys[1],
             };
-            add_unique(keys.map(|key| key.map(|key| hasher.hash_one((index.oid, key)))), is_kept);
+            add_unique(keys.map(|key| key.map(|key| key.hash_in(index))), is_kept);
         }
         for link in &self.links {
             let keys = rows.each_ref().map(|row| link.key(source, row.as_ref()?));
@@ -139,24 +146,41 @@ fn present(keys: [Option<u64>; 2], effects: [Effect; 2]) -> impl Iterator<Item =
 }
 
 /// `None` if the row can collide with no other.
-fn unique_key(source: &TableSource, index: &IndexDescriptor, row: &Row) -> Option<UniqueKey> {
-    let evaluate = |stored: &StoredExpr| {
-        let mut expression = stored.over_row(&source.table).ok()?;
-        source.with_context(|ctx| expression.restore_part_types(ctx.environment.definitions()));
-        source.with_context(|ctx| expression.eval(row, ctx)).ok()
-    };
-    if matches!(index.predicate.as_ref().and_then(evaluate), Some(Datum::Null | Datum::Bool(false))) {
+pub(super) fn unique_key(source: &TableSource, index: &IndexDescriptor, row: &Row) -> Option<UniqueKey> {
+    let predicate = index.predicate.as_ref().and_then(|predicate| evaluate(source, predicate, row));
+    if matches!(predicate, Some(Datum::Null | Datum::Bool(false))) {
         return None;
     }
-    let format = source.format().ok().and_then(|format| format.index(index.id)).filter(|_| index.unique);
-    let index_row: Option<Row> = row.iter().cloned().map(Some).chain(index.expressions.iter().map(evaluate)).collect();
-    let Some((format, index_row)) = format.zip(index_row) else { return Some(UniqueKey::Opaque) };
+    let format = source.format().ok().and_then(|format| format.index(index.id));
+    let Some((format, index_row)) = format.zip(index_row(source, index, row)) else {
+        return Some(UniqueKey::Opaque(None));
+    };
     if format.has_distinct_null(&index_row) {
         return None;
     }
-    let Ok(key) = format.key_of(&index_row) else { return Some(UniqueKey::Opaque) };
-    // The changes around a rewrite have two storage ids.
-    let mut rest = &key[..];
-    let _storage = take_uint(&mut rest);
-    Some(UniqueKey::Known(FixedState::default().hash_one(rest)))
+    if index.unique {
+        return Some(format.key_of(&index_row).map_or(UniqueKey::Opaque(None), |key| UniqueKey::Known(hash_of(&key))));
+    }
+    // The parts that an exclusion constraint compares by equality come first in its keys.
+    let equal =
+        index.exclusion.iter().filter(|oid| types::operators::by_oid(**oid).is_some_and(|it| it.name == "=")).count();
+    let values: Vec<Datum> = format.key[..equal].iter().map(|(_, position)| index_row[*position].clone()).collect();
+    Some(UniqueKey::Opaque(format.prefixes_of(&values).ok().map(|prefixes| hash_of(&prefixes[0]))))
+}
+
+/// The row, followed by the values of the index's expressions. `None` if one of them needs a session.
+pub(super) fn index_row(source: &TableSource, index: &IndexDescriptor, row: &Row) -> Option<Row> {
+    row.iter().cloned().map(Some).chain(index.expressions.iter().map(|it| evaluate(source, it, row))).collect()
+}
+
+fn evaluate(source: &TableSource, stored: &StoredExpr, row: &Row) -> Option<Datum> {
+    let mut expression = stored.over_row(&source.table).ok()?;
+    source.with_context(|ctx| expression.restore_part_types(ctx.environment.definitions()));
+    source.with_context(|ctx| expression.eval(row, ctx)).ok()
+}
+
+/// The storage id is left out, because the changes around a rewrite have two.
+fn hash_of(mut key: &[u8]) -> u64 {
+    let _storage = take_uint(&mut key);
+    FixedState::default().hash_one(key)
 }

@@ -9,6 +9,7 @@
 
 mod constraints;
 mod event;
+mod exclusions;
 mod graph;
 mod lineage;
 mod order;

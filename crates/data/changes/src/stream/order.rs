@@ -10,10 +10,14 @@
 //! A transaction with too many changes for the graph keeps the order of its tables, and every update that takes a key from
 //! another update is split.
 
+use std::hash::BuildHasher;
+
 use catalog::Map;
+use foldhash::fast::FixedState;
 use sqlstate::{SqlError, SqlResult};
 
 use super::constraints::{Effect, Effects};
+use super::exclusions::Collisions;
 use super::graph::{Edge, Precedence, cut_cycles};
 
 /// The most changes and effects in a graph, which then takes about 50 MB.
@@ -78,6 +82,24 @@ impl Order {
         if self.capacity.is_some() {
             self.uses.extend(effects.iter().map(|(key, effect)| (*key, *effect, self.shapes.len())));
             self.shapes.push(shape);
+        }
+    }
+
+    /// Replaces each of these keys by one for each old value. Transient rows and interim versions have not been compared, so
+    /// their keys stay.
+    pub fn refine(&mut self, mut collisions: Collisions) {
+        for (key, effect, change) in &self.uses {
+            if *effect == Effect::Borrows || self.shapes[*change] == Shape::Transient {
+                collisions.remove(key);
+            }
+        }
+        self.uses.retain(|(key, ..)| !collisions.contains_key(key));
+        for (key, pairs) in collisions {
+            for pairs in pairs.chunk_by(|a, b| a.0 == b.0) {
+                let key = FixedState::default().hash_one((key, pairs[0].0));
+                self.uses.push((key, Effect::Frees, pairs[0].0));
+                self.uses.extend(pairs.iter().map(|(_, taker)| (key, Effect::Takes, *taker)));
+            }
         }
     }
 

@@ -18,6 +18,7 @@ use tokio::task::coop::consume_budget;
 use txn::Scratch;
 
 use super::constraints::{Effect, Effects};
+use super::exclusions::Exclusions;
 use super::lineage::Lineage;
 use super::order::{GRAPH_SIZE_MAX, Order, Placement, Shape};
 use super::schema::Versions;
@@ -146,12 +147,22 @@ impl Builder<'_> {
         }
         let [mut numbered, mut ordered, empty] = [(); 3].map(|()| Sorter::new(self.scratch.clone()));
         let mut records = std::mem::replace(&mut self.by_table, empty).finish()?;
-        let mut order = Order::new(GRAPH_SIZE_MAX);
+        let (mut order, mut exclusions) = (Order::new(GRAPH_SIZE_MAX), Exclusions::default());
         while let Some(record) = records.pop()? {
-            order.add(shape(&record), &self.effects(&record)?);
+            let effects = self.effects(&record)?;
+            order.add(shape(&record), &effects);
+            if !effects.is_empty() {
+                exclusions.add(
+                    numbered.count() as usize,
+                    self.versions.find(record.row_key())?.1,
+                    &record,
+                    &effects,
+                )?;
+            }
             numbered.push(Record { rank: numbered.count(), ..record })?;
             consume_budget().await;
         }
+        order.refine(exclusions.collisions());
         let placements = order.place_all()?;
         records = numbered.finish()?;
         while let Some(record) = records.pop()? {
