@@ -164,7 +164,10 @@ fn a_rewrite_sends_only_what_has_changed() {
     source.check("ALTER TABLE t ALTER id DROP DEFAULT, ALTER id TYPE uuid USING gen_random_uuid()", "");
     source.check("ALTER TABLE t DROP id; INSERT INTO t VALUES (5)", "I t [5]");
     source.check("ALTER TABLE t ADD r float DEFAULT random()", "");
+    source.check("ALTER TABLE t DROP r, ALTER n TYPE numeric; UPDATE t SET n = 5.5 WHERE n = 5", "U t [5] [5.5]");
     source.check("TRUNCATE t", "T t");
+    source.check("ALTER TABLE t ADD id int PRIMARY KEY; INSERT INTO t VALUES (1, 1)", "I t [1, 1]");
+    source.check("ALTER TABLE t ALTER id TYPE bigint USING -id, ALTER n TYPE int USING -n", "U t [1, 1] [-1, -1]");
 }
 
 #[test]

@@ -5,7 +5,7 @@
 //! or an insert. Usually nothing differs.
 //!
 //! If the old rows have the new primary key, they are converted to the new columns. Otherwise a consumer can identify them only
-//! as they were, so updates and deletes keep the old columns.
+//! as they were, so updates and deletes keep the old columns, unless a new value does not fit them.
 
 use bytes::Bytes;
 use keyspace::Timestamp;
@@ -13,7 +13,7 @@ use keyspace::encoding::put_bytes;
 use sqlstate::SqlResult;
 use tokio::task::coop::consume_budget;
 use txn::TxnClient;
-use types::{Datum, Row};
+use types::{Datum, Row, SqlType};
 
 use super::sorter::{Entry, Record, Sorted, Sorter};
 use super::source::{TableScan, TableSource};
@@ -74,12 +74,18 @@ impl Rewrite<'_> {
         if !has_keys {
             return Ok(None);
         }
-        let keep = |_: &Entry, new: Entry| Ok(new);
+        let keep = |old: Entry, new: Entry| Ok([old, new]);
         let matching = self.join(self.begin(olds).await?, |_, entry| Ok(entry.key.clone()), keep).await?;
         if matching.has_duplicates || !self.follows_keys {
             return Ok(Some(matching).filter(|matching| !matching.has_duplicates));
         }
-        self.join(matching, |_, entry| Ok(entry.value.clone()), keep).await.map(Some)
+        let matching = self.join(matching, |_, entry| Ok(entry.value.clone()), keep).await?;
+        let (kept, retyped): (Vec<Column>, Vec<Column>) = columns.iter().copied().partition(|it| self.keeps_type(*it));
+        if !retyped.iter().any(|column| primary.parts.iter().any(|(position, _)| *position == column[NEW])) {
+            return Ok(Some(matching));
+        }
+        // USING may have changed the key together with other columns.
+        self.join(matching, |_, entry| self.values(NEW, entry, &kept), keep).await.map(Some)
     }
 
     /// Matches equal rows, and the others by the old primary key. Without one they are matched in storage order, which a
@@ -98,30 +104,44 @@ impl Rewrite<'_> {
             index.columns.iter().map(|part| find(part.column)).collect()
         });
         let key = key.unwrap_or_default();
-        let matching =
-            self.join(matching, |side, entry| self.values(side, entry, &columns), |old, _| Ok(old.clone())).await?;
-        let update = |old: &Entry, new: Entry| {
-            let (mut row, new) = (self.old.decode(&old.key, &old.value)?, self.new.decode(&new.key, &new.value)?);
-            for column in &columns {
-                if let Some(value) = self.convert(NEW, *column, &new) {
-                    row[column[OLD]] = value;
+        let matching = self
+            .join(matching, |side, entry| self.values(side, entry, &columns), |old: Entry, _| Ok([old.clone(), old]))
+            .await?;
+        self.join(matching, |side, entry| self.values(side, entry, &key), |old, new| self.update(old, new, &columns))
+            .await
+    }
+
+    /// Both rows of a pair in the old columns, or else in the new ones if the old types would lose a new value.
+    fn update(&self, old: Entry, new: Entry, columns: &[Column]) -> SqlResult<[Entry; 2]> {
+        let rows = [self.old.decode(&old.key, &old.value)?, self.new.decode(&new.key, &new.value)?];
+        // The row of one side, with the values of the other.
+        let overwritten = |side: usize| {
+            let mut row = rows[side].clone();
+            for column in columns {
+                if let Some(value) = self.convert(1 - side, *column, &rows[1 - side]) {
+                    row[column[side]] = value;
                 }
             }
-            self.old.encode(&row)
+            row
         };
-        self.join(matching, |side, entry| self.values(side, entry, &key), update).await
+        let (after, before) = (self.old.encode(&overwritten(OLD))?, overwritten(NEW));
+        let is_exact = self.values(OLD, &after, columns)? == self.values(NEW, &new, columns)?;
+        match is_exact || self.new.format()?.primary().has_distinct_null(&before) {
+            true => Ok([old, after]),
+            false => Ok([self.new.encode(&before)?, new]),
+        }
     }
 
     async fn begin(&self, olds: Sorter) -> SqlResult<Matching> {
         Ok(Matching { rows: [olds, self.scan(NEW, Ok).await?], changes: self.sorter(), has_duplicates: false })
     }
 
-    /// Pairs old and new rows with equal keys, one to one. `update` returns what the old row of a pair has become.
+    /// Pairs old and new rows with equal keys, one to one. `update` returns the two rows that are sent for a pair.
     async fn join(
         &self,
         Matching { rows: [olds, news], changes, .. }: Matching,
         key: impl Fn(usize, &Entry) -> SqlResult<Bytes> + Send + Sync,
-        update: impl Fn(&Entry, Entry) -> SqlResult<Entry> + Send,
+        update: impl Fn(Entry, Entry) -> SqlResult<[Entry; 2]> + Send,
     ) -> SqlResult<Matching> {
         let mut olds = self.sort(olds, |entry| key(OLD, entry)).await?;
         let mut news = self.sort(news, |entry| key(NEW, entry)).await?;
@@ -138,8 +158,7 @@ impl Rewrite<'_> {
                 rest.rows[OLD].push(old)?;
                 continue;
             };
-            let old = old.new.unwrap_or_default();
-            let new = update(&old, new.new.unwrap_or_default())?;
+            let [old, new] = update(old.new.unwrap_or_default(), new.new.unwrap_or_default())?;
             if old != new {
                 rest.changes.push(Record::row(Some(old), Some(new)))?;
             }
@@ -174,12 +193,19 @@ impl Rewrite<'_> {
     /// The value in a row of one side, in the type that the other side has. `None` if its text is not valid there.
     fn convert(&self, side: usize, column: Column, row: &Row) -> Option<Datum> {
         let (value, other) = (&row[column[side]], 1 - side);
-        let type_of = |side: usize| self.source(side).table.row_columns().nth(column[side]).map(|it| it.ty);
-        if type_of(side) == type_of(other) || value.is_null() {
+        if self.keeps_type(column) || value.is_null() {
             return Some(value.clone());
         }
-        let (text, ty) = (self.source(side).text_of(column[side], value)?, type_of(other)?);
+        let (text, ty) = (self.source(side).text_of(column[side], value)?, self.type_of(other, column)?);
         self.source(other).with_context(|ctx| Datum::parse(&text, ty, ctx)).ok()
+    }
+
+    fn type_of(&self, side: usize, column: Column) -> Option<SqlType> {
+        self.source(side).table.row_columns().nth(column[side]).map(|it| it.ty)
+    }
+
+    fn keeps_type(&self, column: Column) -> bool {
+        self.type_of(OLD, column) == self.type_of(NEW, column)
     }
 
     /// Some values of a row, in a form that is the same for both sides.
