@@ -171,6 +171,18 @@ fn a_rewrite_sends_only_what_has_changed() {
 }
 
 #[test]
+fn a_replica_identity_for_one_transaction_is_enough() {
+    let source = Source::new("CREATE TABLE t (n int); INSERT INTO t VALUES (1), (2), (2)");
+    let identity = "ALTER TABLE t REPLICA IDENTITY";
+    source.check(
+        &format!("{identity} FULL; DELETE FROM t WHERE n = 1; {identity} DEFAULT; INSERT INTO t VALUES (3)"),
+        "D t [1]; I t [3]",
+    );
+    assert_eq!(source.kinds("everything"), "BRDRIC");
+    source.check("ALTER TABLE t ADD id serial PRIMARY KEY; DELETE FROM t WHERE id = 2", "D t [2]");
+}
+
+#[test]
 fn a_snapshot_knows_the_transactions_of_other_nodes() {
     let folder = tempfile::tempdir().unwrap();
     let first = Node::start(&folder.path().join("first"), &[]);

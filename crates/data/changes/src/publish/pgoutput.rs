@@ -64,7 +64,8 @@ pub(super) struct PgOutput {
     style: TextStyle,
     /// The catalog version for which `routes` and `described` hold.
     version: Timestamp,
-    routes: BTreeMap<Oid, Option<Arc<Route>>>,
+    /// Each with whether its table had the full identity, which a stream may give it for some changes.
+    routes: BTreeMap<Oid, (bool, Option<Arc<Route>>)>,
     /// The tables whose Relation message has been sent.
     described: BTreeSet<Oid>,
 }
@@ -106,11 +107,13 @@ impl PgOutput {
         if self.version != catalog.base() {
             (self.version, self.routes, self.described) = (catalog.base(), BTreeMap::new(), BTreeSet::new());
         }
-        if let Some(route) = self.routes.get(&table.oid) {
-            return Ok(route.clone());
+        match self.routes.get(&table.oid) {
+            Some((is_full, route)) if *is_full == table.has_full_identity() => return Ok(route.clone()),
+            Some(_) => self.described.clear(),
+            None => {}
         }
         let route = Route::new(catalog, &self.publications.find(catalog), table)?.map(Arc::new);
-        self.routes.insert(table.oid, route.clone());
+        self.routes.insert(table.oid, (table.has_full_identity(), route.clone()));
         Ok(route)
     }
 

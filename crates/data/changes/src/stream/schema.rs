@@ -106,6 +106,15 @@ impl Versions {
         self.after.source_of(key).is_some_and(|source| self.before.has_storage(source))
     }
 
+    /// True if the table lacks a replica identity in this version, but may have had one when the transaction wrote the key.
+    pub fn may_have_had_identity(&self, source: &TableSource, key: &[u8]) -> bool {
+        let has_identity = |schema: &Schema| schema.catalog.table(source.table.oid).is_some_and(|it| it.has_identity());
+        !source.table.has_identity()
+            && (has_identity(&self.before)
+                || has_identity(&self.after)
+                || self.keeps_storage(key) && !self.keeps_definition(key))
+    }
+
     /// True if the key belongs to a followed table that the transaction has not altered in any way.
     pub fn keeps_definition(&self, key: &[u8]) -> bool {
         self.after.source_of(key).is_some_and(|source| {

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use catalog::{Catalog, Table};
+use catalog::{Catalog, ReplicaIdentity, Table, TableDescriptor};
 use executor::TableFormat;
 use keyspace::{IndexId, Key, Span, TableId, Timestamp, index_span};
 use sqlstate::{SqlError, SqlResult};
@@ -18,12 +18,19 @@ pub(crate) struct TableSource {
     catalog: Arc<Catalog>,
     /// Most tables do not change under a given version, so it is built on first use.
     format: OnceLock<TableFormat>,
+    with_full_identity: OnceLock<Table>,
 }
 
 impl TableSource {
     /// `None` for a relation without storage.
     pub fn new(table: Table, catalog: &Arc<Catalog>) -> Option<TableSource> {
-        Some(TableSource { storage: table.storage()?, table, catalog: catalog.clone(), format: OnceLock::new() })
+        Some(TableSource {
+            storage: table.storage()?,
+            table,
+            catalog: catalog.clone(),
+            format: OnceLock::new(),
+            with_full_identity: OnceLock::new(),
+        })
     }
 
     /// The keys of its rows.
@@ -37,6 +44,13 @@ impl TableSource {
         }
         let format = TableFormat::new(&self.table, &self.catalog)?;
         Ok(self.format.get_or_init(|| format))
+    }
+
+    /// The table as it would be with `REPLICA IDENTITY FULL`.
+    pub(super) fn with_full_identity(&self) -> &Table {
+        let replica_identity = Some(ReplicaIdentity::Full);
+        self.with_full_identity
+            .get_or_init(|| Arc::new(TableDescriptor { replica_identity, ..TableDescriptor::clone(&self.table) }))
     }
 
     pub fn decode(&self, key: &[u8], value: &[u8]) -> SqlResult<Row> {

@@ -89,7 +89,12 @@ impl Transaction {
                 let (version, source) = self.versions.find(record.row_key())?;
                 let [old, new] = source.rows_of(&record)?;
                 schema = version;
-                Change::Row { table: source.table.clone(), old, new, is_split: record.kind() == Kind::Half }
+                let needs_identity = old.is_some() || record.kind() == Kind::Half;
+                let table = match needs_identity && self.versions.may_have_had_identity(source, record.row_key()) {
+                    true => source.with_full_identity(),
+                    false => &source.table,
+                };
+                Change::Row { table: table.clone(), old, new, is_split: record.kind() == Kind::Half }
             }
         };
         Ok(Event { at: self.at, catalog: schema.catalog.clone(), change })
