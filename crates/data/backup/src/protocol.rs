@@ -9,7 +9,7 @@ use jobs::{Job, JobError, Lease};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 
-use crate::archive::{DataFile, Layer, Manifest};
+use crate::archive::{DataFile, Layer, Manifest, Origin};
 use crate::selection::scope::Scope;
 
 /// How a driver reaches the cluster.
@@ -113,16 +113,6 @@ pub struct ActiveJobs {
     /// One of the jobs is a restore.
     #[prost(bool, tag = "5")]
     pub is_restoring: bool,
-}
-
-/// The cluster whose backup this cluster was restored from, as a whole.
-#[derive(Clone, Copy, PartialEq, Message)]
-pub struct Origin {
-    #[prost(fixed64, tag = "1")]
-    pub cluster: u64,
-    /// The timestamp at which the restore ended.
-    #[prost(fixed64, tag = "2")]
-    pub restored_at: u64,
 }
 
 // ---- backup ----

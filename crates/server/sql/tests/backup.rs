@@ -365,11 +365,10 @@ fn a_destination_passes_only_to_the_cluster_that_replaces_its_owner() {
         second.sleep(10).await;
         assert_eq!(second.fails("BACKUP TO 'file:a' WITH (every = '1h')").await, refusal);
         second.run("RESTORE FROM 'file:a'").await;
-        second.run("BACKUP TO 'file:a'").await;
-        assert_eq!(first.fails("BACKUP TO 'file:a'").await, refusal);
+        assert!(second.run("BACKUP TO 'file:a'").await.contains("has passed from cluster 0000000000000001"));
         assert!(first.fails("BACKUP TO 'file:a' WITH (take_over)").await.contains("a later one of another cluster"));
         first.sleep(20).await;
-        first.run("BACKUP TO 'file:a' WITH (take_over)").await;
+        first.run("BACKUP TO 'file:a'").await;
         assert_eq!(second.fails("BACKUP TO 'file:a'").await, refusal, "the original is still in use");
         let listed = first.run("LIST BACKUPS IN 'file:a'").await;
         let clusters: Vec<&str> = listed.lines().filter_map(|line| line.rsplit('|').next()).collect();

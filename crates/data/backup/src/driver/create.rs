@@ -52,9 +52,10 @@ impl Driver<'_> {
                 self.delete_abandoned(&backups, &active).await?;
                 let plan = self.plan(backups, &active, options).await?;
                 let name = backup_name(Timestamp(plan.manifest.at));
-                let manifest = self.write_files(&name, plan).await?;
+                let mut manifest = self.write_files(&name, plan).await?;
                 backups = self.archive.backups().await?;
                 check_owner(&backups, &active, options)?;
+                manifest.inherited = backups.inheritance(&active).filter(|_| !options.take_over);
                 self.check_chain(&backups, &manifest).await?;
                 self.archive.complete(&name, &manifest).await?
             }
@@ -69,7 +70,7 @@ impl Driver<'_> {
             hold_ms: options.hold(),
             previous_job: earlier_jobs.last().copied(),
             earlier_jobs,
-            result: describe(&manifest, retention),
+            result: describe(&manifest, [backups.change_of_owner(&manifest), retention]),
         };
         self.call(Call::FinishBackup(finish)).await
     }
@@ -225,8 +226,8 @@ fn interleave_nodes(tasks: Vec<Task>) -> Vec<Task> {
     tasks.into_iter().map(|(_, task)| task).collect()
 }
 
-fn describe(manifest: &Manifest, remark: Option<String>) -> String {
+fn describe(manifest: &Manifest, remarks: [Option<String>; 2]) -> String {
     let (kind, at, bytes) = (manifest.kind(), Timestamp(manifest.at), manifest.bytes());
     let made = format!("{kind} backup {} as of {}, {bytes} bytes", backup_name(at), format_timestamp(at));
-    remark.into_iter().fold(made, |made, remark| format!("{made}; {remark}"))
+    remarks.into_iter().flatten().fold(made, |made, remark| format!("{made}; {remark}"))
 }

@@ -6,7 +6,8 @@ use prost::Message;
 use sqlstate::SqlResult;
 use txn::{Transaction, TxnClient};
 
-use crate::protocol::{self, Origin, Selection};
+use crate::archive::Origin;
+use crate::protocol::{self, Selection};
 
 /// One of the catalog's tables (`catalog_store::rows`).
 const ORIGIN: TableId = TableId(40);
