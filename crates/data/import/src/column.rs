@@ -108,8 +108,10 @@ impl Column {
             _ if text.is_empty() => return Ok(None),
             (Kind::Json, _) => return Ok(Some(cell.text)),
             (Kind::Array | Kind::Boolean, _) => Some(text.to_owned()),
-            // The server's own spelling, which an export has.
-            (Kind::Money, _) if text.trim_start_matches(['-', '(']).starts_with('$') => Some(text.to_owned()),
+            // An export has the symbol. The server would ignore every comma after it, also a decimal one.
+            (Kind::Money, _) if text.trim_start_matches(['-', '(']).starts_with('$') => {
+                number::parse(text.replacen('$', "", 1).trim_start(), self.mark)
+            }
             (Kind::Integer | Kind::Numeric | Kind::Money, origin) => self.number(text, origin),
             (Kind::Date | Kind::Timestamp | Kind::TimestampTz, _) => self.date(text),
         };

@@ -86,6 +86,12 @@ pub(crate) fn names_month(text: &str) -> bool {
     text.split(|letter: char| !letter.is_alphabetic()).any(|word| month_named(word).is_some())
 }
 
+/// True for a date without a time that looks like a version, a list or a part number, such as `1.2.2020` or `2001,3,4`.
+pub(crate) fn may_be_code(text: &str) -> bool {
+    let is_unpadded = text.split(['.', '-']).any(|part| part.len() == 1);
+    (is_unpadded || text.contains([',', ' '])) && !names_month(text)
+}
+
 pub(crate) fn has_points(text: &str) -> bool {
     split_time(text).0.contains('.')
 }

@@ -1,5 +1,7 @@
 //! What the values of a column reveal about its type and spelling.
 
+use std::collections::BTreeSet;
+
 use crate::date::{self, Date, Precision};
 use crate::number::{self, DecimalMark};
 use crate::{Cell, Kind, Origin};
@@ -62,7 +64,8 @@ pub(crate) struct Profile {
     not_numbers: Tally,
     not_dates: Tally,
     /// `None` without any date.
-    precision: Option<Precision>,
+    pub precision: Option<Precision>,
+    pub without_zone: Tally,
     has_document: bool,
     has_json_string: bool,
     has_code: bool,
@@ -77,6 +80,8 @@ pub(crate) struct Profile {
     pub maybe_grouped: [Tally; 2],
     pub with_comma: Tally,
     pub orders: Evidence,
+    /// The first separator of each date whose reading depends on the order.
+    pub date_separators: BTreeSet<char>,
     pub short_years: Tally,
     /// A date such as `25-02-17` may also begin with its year.
     pub short_numeric_dates: Tally,
@@ -118,8 +123,11 @@ impl Profile {
         self.orders.note(&date.readings, line, text);
         self.short_years.add_if(date.has_short_year, line, text);
         self.short_numeric_dates.add_if(date.has_short_year && !date::names_month(text), line, text);
-        let is_like_version = date.precision == Some(Precision::Day) && text.split('.').any(|part| part.len() == 1);
-        self.maybe_codes.add_if(is_like_version, line, text);
+        self.without_zone.add_if(date.precision.is_some_and(|it| it < Precision::TimeWithZone), line, text);
+        if date.readings[0] != date.readings[1] {
+            self.date_separators.extend(text.chars().find(|letter| !letter.is_ascii_digit()));
+        }
+        self.maybe_codes.add_if(date.precision == Some(Precision::Day) && date::may_be_code(text), line, text);
     }
 
     /// Returns false if the text is not a number.

@@ -54,9 +54,9 @@ impl<'a> Spelling<'a> {
             return Err(refusal(ambiguous, column, "--decimal-mark point, --decimal-mark comma or --text"));
         };
         column.mark = mark;
-        let is_customary = self.has_decimal_points() && mark == DecimalMark::Point;
+        let is_customary = self.has_decimal_points() && mark == DecimalMark::Point && column.kind != Kind::Integer;
         let is_guess = flag.is_none() && !profile.marks.is_strong() && !is_customary;
-        let may_be_list = flag.is_none() && is_new && (self.has_decimal_points() || self.marks.len() > 1);
+        let may_be_list = flag.is_none() && is_new && (self.separator != Some(';') || self.marks.len() > 1);
         let examples = [
             Some(&profile.maybe_grouped[mark as usize]),
             Some(&profile.grouped[mark as usize]),
@@ -103,7 +103,8 @@ impl<'a> Spelling<'a> {
             return Err(refusal(&profile.short_numeric_dates, column, FLAGS));
         }
         column.order = flag.or_else(|| self.order(profile)).ok_or_else(|| refusal(ambiguous, column, FLAGS))?;
-        let is_guess = flag.is_none() && !profile.orders.is_strong();
+        // Dates in one spelling say little about the order of those in another.
+        let is_guess = flag.is_none() && (!profile.orders.is_strong() || profile.date_separators.len() > 1);
         let guess = was_read(ambiguous, column, "--date-order and --text").filter(|_| is_guess);
         Ok(guess.or_else(|| was_read(&profile.short_years, column, "--text")))
     }
@@ -122,6 +123,17 @@ impl<'a> Spelling<'a> {
             (None, _) => None,
         }
     }
+}
+
+/// A note if only some values of a `timestamptz` column name their zone.
+pub(crate) fn assumed_zone(column: &Column, profile: &Profile) -> Option<String> {
+    let is_mixed = column.kind == Kind::TimestampTz && profile.precision == Some(date::Precision::TimeWithZone);
+    let (line, text) = profile.without_zone.first.as_ref().filter(|_| is_mixed)?;
+    Some(format!(
+        "line {line}, column {}: {} was read in the session's time zone (see --text)",
+        column.name,
+        shown(text)
+    ))
 }
 
 /// A note with the first of the values, and what has become of it.

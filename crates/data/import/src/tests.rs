@@ -168,7 +168,8 @@ fn money_is_read_with_the_decimal_mark_of_the_file() {
     let table = [column("id", Kind::Integer), column("paid", Kind::Money)];
     let read = |text: &str| read_with(text.as_bytes(), &Options::default(), Some(&table));
     assert_eq!(read("id;paid\n1;1,50\n"), "id bigint|paid money\n1|1.50");
-    assert_eq!(read("id,paid\n1,\"-$1,250.75\"\n"), "id bigint|paid money\n1|-$1,250.75");
+    assert_eq!(read("id,paid\n1,\"-$1,250.75\"\n"), "id bigint|paid money\n1|-1250.75");
+    assert!(read("id;paid\n1;$1,50\n").contains("is not a number"));
 }
 
 #[test]
@@ -183,6 +184,11 @@ fn a_guess_names_its_column_and_an_example() {
         ("b\n01/02/2025\n03/04/2025\n01/13/2025\n", "column b: \"01/02/2025\" was read as 2025-01-02"),
         ("b\n02.03.2025\n", "column b: \"02.03.2025\" was read as 2025-03-02"),
         ("b\n14.2.2020\n", "column b: \"14.2.2020\" was read as 2020-02-14"),
+        ("a\tb\nx\t1,2\n", "column b: \"1,2\" was read as 1.2"),
+        ("b\n17.02.2025\n18.02.2025\n03/04/2025\n", "column b: \"03/04/2025\" was read as 2025-04-03"),
+        ("a,b\nx,\"2001,3,4\"\n", "column b: \"2001,3,4\" was read as 2001-03-04"),
+        ("b\n4711-1-2\n", "column b: \"4711-1-2\" was read as 4711-01-02"),
+        ("b\n2025-01-01 10:00\n2025-01-01 10:00+02\n", "\"2025-01-01 10:00\" was read in the session's time zone"),
         ("b\n123-\n", "column b: \"123-\" was read as -123"),
         ("b\n1\n2\nthree\n", "line 4, column b: \"three\" makes the column text"),
         ("a\tb\nx\tC:\\\\temp\n", "keeps its backslashes"),
@@ -195,6 +201,7 @@ fn a_guess_names_its_column_and_an_example() {
         assert!(notes(text, None).contains(note), "{text}: {}", notes(text, None));
     }
     assert_eq!(notes(CLEAN, None), "");
+    assert!(notes("n\n1.000\n500\n", Some(&[column("n", Kind::Integer)])).contains("\"1.000\" was read as 1 "));
 }
 
 #[test]
