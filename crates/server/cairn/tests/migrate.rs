@@ -131,12 +131,21 @@ fn a_cut_over_stops_at_whatever_the_first_run_did_not_know() {
         function(2)
     );
     psql(&source.url, &format!("{deployment}; SELECT lo_create(0)"));
+    psql(&source.url, "SELECT pg_create_logical_replication_slot('loader', 'pgoutput')");
+    psql(
+        &source.url,
+        "CREATE SUBSCRIPTION rates CONNECTION '' PUBLICATION rates WITH (connect = false, slot_name = NONE);
+         ALTER DATABASE postgres SET work_mem = '5MB'",
+    );
     let report = operator.shell(&format!("! {migrate} --cut-over")).unwrap();
     for line in [
         "left out: the rows of public.scratch",
         "differs: TABLE public.log_1: only on the source",
         "differs: ROW SECURITY public.log: only on the source",
         "differs: large objects: only on the source",
+        "differs: SUBSCRIPTION rates: only on the source",
+        "note: the default work_mem=5MB is not copied",
+        "note: the replication slot loader is not copied",
         "differs: GRANT staff TO ann: only in Cairn",
         "differs: SEQUENCE public.gone: only in Cairn",
         "differs: FUNCTION public.f(): the definitions differ\n    source: AS $$SELECT 2$$",
@@ -144,7 +153,7 @@ fn a_cut_over_stops_at_whatever_the_first_run_did_not_know() {
         assert!(report.contains(line), "{line}: {report}");
     }
     operator.fails_with(&format!("{migrate} --accept 'large objects'"), "cannot copy TABLE public.log_1");
-    psql(&source.url, "INSERT INTO log VALUES (1)");
+    psql(&source.url, "INSERT INTO log VALUES (1); DROP SUBSCRIPTION rates");
     psql(&operator.node.url, &deployment);
     operator.prints(&format!("{migrate} --cut-over"), "the schemas are equal, apart from 3 objects");
     assert_eq!(psql(&operator.node.url, "TABLE log"), "1\n");

@@ -7,6 +7,7 @@ use sha2::{Digest, Sha256};
 
 use super::checks::Check;
 use super::dump::Entry;
+use super::lines::{self, Line};
 use super::privileges;
 
 /// The lines of each object's definition, by its subject.
@@ -36,11 +37,10 @@ impl Inventory {
         inventory
     }
 
-    /// Adds subjects with their definitions. The separator at the end of a line depends only on what follows it.
+    /// Adds subjects with their definitions.
     pub fn extend(&mut self, objects: impl IntoIterator<Item = (String, String)>) {
         for (subject, definition) in objects {
-            let lines = definition.lines().map(|line| line.trim().trim_end_matches([',', ';']));
-            for line in lines.filter(|line| !line.is_empty()) {
+            for line in lines::split(&definition).iter().filter_map(Line::content) {
                 self.0.entry(subject.clone()).or_default().push(line.to_owned());
             }
         }
@@ -75,7 +75,8 @@ impl Ignored {
             }
         }
         let adapt = if entry.kind == "TABLE" { without_not_null_name } else { str::to_owned };
-        sql.lines().filter(|line| !self.has_line(line)).map(adapt).collect::<Vec<_>>().join("\n")
+        let kept = lines::split(&sql).into_iter().filter(|line| line.begins_in_quotes || !self.has_line(line.text));
+        kept.map(|line| adapt(line.text)).collect::<Vec<_>>().join("\n")
     }
 
     /// The migration changes replica identities. The access method is set at the end of whichever entry precedes a table.
@@ -170,5 +171,15 @@ mod tests {
         assert_ne!(difference("a int,\nb text,\nc text", "a integer,\nc text,\nb text"), known);
         assert_ne!(difference("a int", ""), difference("", "a int"));
         assert_eq!(difference("a int", "a int"), None);
+    }
+
+    #[test]
+    fn layout_counts_only_within_quotes() {
+        assert_eq!(difference("a '$$' $1 $_$ ' $_$,\n\n  b", "a '$$' $1 $_$ ' $_$\nb;"), None);
+        for quote in ["'", "\"", "$$", "$_X$"] {
+            for other in ["a,\nb", "a\n b", "a\n\nb", "a\r\nb"] {
+                assert!(difference(&format!("{quote}a\nb{quote}"), &format!("{quote}{other}{quote}")).is_some());
+            }
+        }
     }
 }

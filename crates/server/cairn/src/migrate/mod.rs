@@ -12,6 +12,7 @@ mod dump;
 mod follow;
 mod inventory;
 mod libpq;
+mod lines;
 mod peer;
 mod privileges;
 mod record;
@@ -79,7 +80,8 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             Some(_) if arguments.check => Err(Failure::new("a migration into this database is running already")),
             Some(replication) => {
                 replication.check_source().await?;
-                defaults::locale_notes(&source.peer).await?.iter().for_each(|note| println!("note: {note}"));
+                let notes = [defaults::locale_notes(&source.peer).await?, source.database_notes().await?].concat();
+                notes.iter().for_each(|note| println!("note: {note}"));
                 let record = Record::load(&target).await?;
                 proceed(&replication, &schemas, schemas.compare(&record).await?, record, &arguments).await
             }

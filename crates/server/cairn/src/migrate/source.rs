@@ -9,6 +9,7 @@ use tokio_postgres::error::SqlState;
 use super::defaults::ISOLATION;
 use super::libpq;
 use super::peer::{DATABASE, Peer};
+use super::record::SUBSCRIPTION;
 use super::report::Report;
 use crate::connect::Config;
 use crate::verb::Failure;
@@ -133,24 +134,35 @@ impl Source {
     pub async fn unreplicated(&self) -> Result<Vec<(String, String)>, Failure> {
         let rows =
             self.tables().await?.into_iter().filter_map(|table| Some((table.subject_of_rows(), table.obstacle?)));
-        let large = self.peer.column("SELECT 'they are not replicated' FROM pg_largeobject_metadata LIMIT 1").await?;
-        Ok(rows.chain(large.into_iter().map(|reason| ("large objects".to_owned(), reason))).collect())
+        let others = format!(
+            "SELECT 'large objects', 'they are not replicated' WHERE EXISTS (SELECT FROM pg_largeobject_metadata)
+             UNION ALL SELECT 'SUBSCRIPTION ' || subname, 'what it receives after the cut-over does not reach Cairn'
+             FROM pg_subscription WHERE subdbid = {DATABASE}"
+        );
+        Ok(rows.chain(self.peer.rows(&others).await?.into_iter().map(|[subject, reason]| (subject, reason))).collect())
     }
 
     async fn add_notes(&self, report: &mut Report) -> Result<(), Failure> {
         for table in self.tables().await?.iter().filter(|it| it.obstacle.is_none() && it.unfit_identity.is_some()) {
             report.notes.push(format!("{} has no key, and gets REPLICA IDENTITY FULL on the source", table.name));
         }
+        report.notes.extend(self.database_notes().await?);
+        Ok(())
+    }
+
+    /// The properties of the database that are neither copied nor compared.
+    pub async fn database_notes(&self) -> Result<Vec<String>, Failure> {
         let notes = format!(
             "SELECT 'the default ' || setting || ' is not copied' FROM pg_db_role_setting, unnest(setconfig) setting
              WHERE setdatabase = {DATABASE} AND split_part(setting, '=', 1) <> '{ISOLATION}'
              UNION ALL SELECT 'the owner of the database, ' || datdba::regrole || ', is not copied; use ALTER DATABASE'
              FROM pg_database WHERE datname = current_database() AND datdba <> 10
              UNION ALL SELECT 'the privileges on the database itself, ' || datacl::text || ', are not copied'
-             FROM pg_database WHERE datname = current_database() AND datacl IS NOT NULL"
+             FROM pg_database WHERE datname = current_database() AND datacl IS NOT NULL
+             UNION ALL SELECT 'the replication slot ' || slot_name || ' is not copied; move its consumer to Cairn'
+             FROM pg_replication_slots WHERE database = current_database() AND NOT temporary AND slot_name !~ '^{SUBSCRIPTION}_'"
         );
-        report.notes.extend(self.peer.column(&notes).await?);
-        Ok(())
+        self.peer.column(&notes).await
     }
 
     pub async fn set_identity(&self, table: &str, identity: &str) -> Result<(), Failure> {
