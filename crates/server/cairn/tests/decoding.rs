@@ -66,6 +66,27 @@ fn lsns_increase_and_only_a_commit_confirms_its_transaction() {
 }
 
 #[test]
+fn many_point_updates_are_numbered_above_every_earlier_commit() {
+    let source =
+        Source::new("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t SELECT generate_series(0, 200), 0");
+    let mut writer = Wire::session(&source.0.node.sql);
+    let mut ask = |sql: &str| {
+        let said = writer.query(sql);
+        assert!(said.errors.is_empty(), "{sql}: {said:?}");
+        said.first.unwrap_or_default()
+    };
+    ask("BEGIN");
+    for id in 1..=200 {
+        ask(&format!("UPDATE t SET n = n + 1 WHERE id = {id}"));
+    }
+    source.run("DELETE FROM t WHERE id = 0");
+    ask("COMMIT");
+    assert_eq!(ask("SELECT uses FROM cairn.fast_paths WHERE name = 'point update'"), "200");
+    let by_lsn = source.run(&format!("SELECT chr(get_byte(data, 0)) FROM {} ORDER BY lsn", peek("everything")));
+    assert_eq!(by_lsn.replace(['\n', 'R'], ""), format!("BDCB{}C", "U".repeat(200)));
+}
+
+#[test]
 fn updates_stay_updates_unless_they_form_a_cycle() {
     let source = Source::new(
         "CREATE TABLE t (id int PRIMARY KEY, n int UNIQUE); INSERT INTO t VALUES (1, 1), (2, 2);
