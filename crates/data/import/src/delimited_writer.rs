@@ -1,5 +1,6 @@
 //! Writes the lines of a CSV or TSV file. NULL is an empty field, and the empty string is quoted.
 
+use crate::Dialect;
 use crate::quoting::{self, SEPARATORS};
 
 /// A file that begins like this is taken for another format, or loses its beginning.
@@ -38,7 +39,9 @@ impl DelimitedWriter {
     }
 
     fn headings(self, names: &[String]) -> Vec<(&str, bool)> {
-        let misleads = |name: &str| MISLEADING_STARTS.iter().any(|start| name.starts_with(start));
+        let misleads = |name: &str| {
+            MISLEADING_STARTS.iter().any(|start| name.starts_with(start)) || !matches!(Dialect::of(name), Ok(None))
+        };
         names.iter().map(|name| (name.as_str(), misleads(name) || self.needs_quotes(name, names.len()))).collect()
     }
 

@@ -285,3 +285,11 @@ fn any_two_written_texts_are_read_back() {
         }
     }
 }
+
+#[test]
+fn a_written_header_is_not_taken_for_a_dump() {
+    for name in ["CREATE TABLE statement", "PRAGMA foreign_keys"] {
+        let header = crate::DelimitedWriter::CSV.header(&[name.to_owned()]);
+        assert!(matches!(with_source(header.as_bytes(), Source::contents), Ok(crate::Contents::Text)), "{header}");
+    }
+}
