@@ -5,7 +5,7 @@ mod scratch;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use storage::{Identity, Result, RocksEngine};
+use storage::{Engine, Family, Identity, Result, RocksEngine};
 use txn::{MemoryScratch, Scratch};
 
 use scratch::FolderScratch;
@@ -34,8 +34,18 @@ impl Home for RocksHome {
     }
 
     fn scratch(&self) -> Arc<dyn Scratch> {
-        Arc::new(FolderScratch::new(self.0.with_directory(|directory| directory.path().join("scratch"))))
+        let (folder, engine) = (self.0.with_directory(|directory| directory.path().join("scratch")), self.0.clone());
+        Arc::new(FolderScratch::new(folder, move || spare_bytes(&engine)))
     }
+}
+
+/// The free space beyond what the next flush needs, and a margin for the log and for compactions.
+fn spare_bytes(engine: &dyn Engine) -> u64 {
+    const MARGIN_BYTES_MAX: u64 = 256 << 20;
+    let Some(space) = engine.free_space() else { return u64::MAX };
+    let memtables =
+        Family::ALL.into_iter().filter_map(|family| engine.property(family, "rocksdb.cur-size-all-mem-tables"));
+    space.free_bytes.saturating_sub(memtables.sum::<u64>() + MARGIN_BYTES_MAX.min(space.total_bytes / 16))
 }
 
 /// For nodes whose disk is memory. Clones are the same home; it outlives its node's crashes.

@@ -1,28 +1,58 @@
 //! Scratch files in a folder. A file is unlinked as soon as it is open, so that it never outlives the process.
+//!
+//! The files share the disk with the store, which stops the node if a write fails. So they never take its last free space.
 
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use txn::{Scratch, ScratchFile};
 
+/// The bytes that all files together may grow between two measurements of the disk.
+const UNMEASURED_BYTES_MAX: u64 = 1 << 20;
+
 pub struct FolderScratch {
     folder: PathBuf,
     next: AtomicU64,
+    space: Arc<Space>,
 }
 
 struct NamelessFile {
     file: File,
     end: u64,
+    space: Arc<Space>,
+}
+
+struct Space {
+    spare_bytes: Box<dyn Fn() -> u64 + Send + Sync>,
+    /// What may be written before the next measurement.
+    granted_bytes: AtomicU64,
+}
+
+impl Space {
+    fn take(&self, bytes: u64) -> io::Result<()> {
+        if self
+            .granted_bytes
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(bytes))
+            .is_err()
+        {
+            let full = || io::Error::new(io::ErrorKind::StorageFull, "the disk is nearly full");
+            let left = (self.spare_bytes)().checked_sub(bytes).ok_or_else(full)?;
+            self.granted_bytes.store(left.min(UNMEASURED_BYTES_MAX), Ordering::Relaxed);
+        }
+        Ok(())
+    }
 }
 
 impl FolderScratch {
-    /// The folder is created with the first file.
-    pub fn new(folder: PathBuf) -> FolderScratch {
-        FolderScratch { folder, next: AtomicU64::new(0) }
+    /// The folder is created with the first file. `spare_bytes` measures the free space that the store does not need.
+    pub fn new(folder: PathBuf, spare_bytes: impl Fn() -> u64 + Send + Sync + 'static) -> FolderScratch {
+        let space = Arc::new(Space { spare_bytes: Box::new(spare_bytes), granted_bytes: AtomicU64::new(0) });
+        FolderScratch { folder, next: AtomicU64::new(0), space }
     }
 }
 
@@ -33,12 +63,13 @@ impl Scratch for FolderScratch {
         let path = self.folder.join(self.next.fetch_add(1, Ordering::Relaxed).to_string());
         let file = File::options().read(true).write(true).create(true).truncate(true).open(&path)?;
         fs::remove_file(&path)?;
-        Ok(Box::new(NamelessFile { file, end: 0 }))
+        Ok(Box::new(NamelessFile { file, end: 0, space: self.space.clone() }))
     }
 }
 
 impl ScratchFile for NamelessFile {
     fn append(&mut self, bytes: &[u8]) -> io::Result<u64> {
+        self.space.take(bytes.len() as u64)?;
         let start = self.end;
         self.file.write_all_at(bytes, start)?;
         self.end += bytes.len() as u64;
@@ -57,9 +88,22 @@ mod tests {
     use super::*;
 
     #[test]
+    fn all_files_together_take_only_the_spare_space() {
+        let (folder, spare) = (tempfile::tempdir().unwrap(), Arc::new(AtomicU64::new(5)));
+        let measured = spare.clone();
+        let scratch = FolderScratch::new(folder.path().to_owned(), move || measured.load(Ordering::Relaxed));
+        let append = || scratch.create().unwrap().append(b"one").map_err(|error| error.kind());
+        assert_eq!(append(), Ok(0));
+        spare.store(2, Ordering::Relaxed);
+        assert_eq!(append(), Err(io::ErrorKind::StorageFull));
+        spare.store(3, Ordering::Relaxed);
+        assert_eq!(append(), Ok(0));
+    }
+
+    #[test]
     fn a_file_has_no_name_and_keeps_its_bytes() {
         let folder = tempfile::tempdir().unwrap();
-        let scratch = FolderScratch::new(folder.path().join("scratch"));
+        let scratch = FolderScratch::new(folder.path().join("scratch"), || u64::MAX);
         let mut file = scratch.create().unwrap();
         assert_eq!(file.append(b"one").unwrap(), 0);
         assert_eq!(file.append(b"three").unwrap(), 3);
