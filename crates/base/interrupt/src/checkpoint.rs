@@ -152,7 +152,10 @@ pub fn process<T>(
 ) -> SqlResult<T> {
     scope(cancellation, || {
         advance(input_bytes);
-        if input_bytes < LARGE_INPUT_BYTES { work() } else { process_large(input_bytes, work) }
+        let result = if input_bytes < LARGE_INPUT_BYTES { work() } else { process_large(input_bytes, work) };
+        // If the work has made an examination due, the next checkpoint might be outside every scope.
+        advance(1);
+        result
     })
 }
 

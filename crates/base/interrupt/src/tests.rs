@@ -92,3 +92,12 @@ fn an_ending_thread_takes_no_count_with_it() {
         assert_eq!(crate::thread::THREAD.with(|thread| thread.unflushed_bytes.get()), 0);
     });
 }
+
+#[test]
+fn work_without_checkpoints_is_examined_within_its_scope() {
+    supervised(|| {
+        checkpoint();
+        let allocate = || Ok(black_box(Vec::<u8>::with_capacity(1 << 20)));
+        assert_eq!(process(1, &cancelled, allocate).unwrap_err().state(), "57014");
+    });
+}
