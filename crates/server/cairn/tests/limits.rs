@@ -101,6 +101,15 @@ fn channels_and_savepoints_count_for_the_session() {
 }
 
 #[test]
+fn compiled_patterns_cannot_fill_the_heap() {
+    let (_folder, node) = small_node();
+    let wire = &mut Wire::session(&node.sql);
+    check(wire, "", r"SELECT count(*) FROM generate_series(1, 16) g WHERE 'a' ~ ('\y(?:a{200}){150}' || g)");
+    check(wire, "53200", r"SELECT 'a' ~ repeat('\w', 30000)");
+    check(wire, "", "SELECT length(repeat('x', 5000000))");
+}
+
+#[test]
 fn the_column_lists_of_records_cannot_fill_the_heap() {
     let (_folder, node) = small_node();
     let wire = &mut Wire::session(&node.sql);

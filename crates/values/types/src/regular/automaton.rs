@@ -83,6 +83,7 @@ impl<'a> Builder<'a> {
     }
 
     fn edge(&mut self, label: Label, from: State, to: State) -> Result<(), Reason> {
+        interrupt::checkpoint();
         self.automaton.forward[from].push((label.clone(), to));
         self.automaton.backward[to].push((label, from));
         self.automaton.edges += 1;
@@ -154,6 +155,7 @@ pub(super) fn searcher(root: &Node) -> Option<meta::Regex> {
 }
 
 fn to_hir(node: &Node) -> Option<Hir> {
+    interrupt::checkpoint();
     let all = |nodes: &[Node]| nodes.iter().map(to_hir).collect::<Option<Vec<Hir>>>();
     Some(match node {
         Node::Set(set) => Hir::class(Class::Unicode((**set).clone())),

@@ -11,6 +11,7 @@
 //! * [`scanner`], [`matcher`]: a search in one text.
 
 mod automaton;
+mod cache;
 mod classes;
 mod matcher;
 mod options;
@@ -19,7 +20,6 @@ mod plan;
 mod reason;
 mod scanner;
 
-use std::cell::RefCell;
 use std::sync::Arc;
 
 use automaton::{Automaton, Fragment};
@@ -32,7 +32,6 @@ use reason::{Reason, TOO_COMPLEX};
 use sqlstate::{SqlError, SqlResult};
 
 const PATTERN_BYTES_MAX: usize = 64 << 10;
-const CACHE_ENTRIES: usize = 32;
 
 /// A byte range of the text.
 pub type Span = (usize, usize);
@@ -52,33 +51,13 @@ pub struct Regex {
     searcher: Option<regex_automata::meta::Regex>,
 }
 
-struct Cached {
-    pattern: String,
-    options: Options,
-    regex: Arc<Regex>,
-}
-
-thread_local! {
-    /// The patterns that this thread has compiled, the most recently used first.
-    static CACHE: RefCell<Vec<Cached>> = const { RefCell::new(Vec::new()) };
-}
-
 impl Regex {
     /// 2201B if the pattern is invalid.
     pub fn new(pattern: &str, options: Options) -> SqlResult<Arc<Regex>> {
-        CACHE.with_borrow_mut(|cache| {
-            if let Some(at) = cache.iter().position(|c| c.options == options && c.pattern == pattern) {
-                cache[..=at].rotate_right(1);
-                return Ok(cache[0].regex.clone());
-            }
-            let invalid = |reason| {
-                SqlError::new(sqlstate::INVALID_REGULAR_EXPRESSION, format!("invalid regular expression: {reason}"))
-            };
-            let regex = Arc::new(Regex::compile(pattern, options).map_err(invalid)?);
-            cache.truncate(CACHE_ENTRIES - 1);
-            cache.insert(0, Cached { pattern: pattern.to_owned(), options, regex: regex.clone() });
-            Ok(regex)
-        })
+        let invalid = |reason| {
+            SqlError::new(sqlstate::INVALID_REGULAR_EXPRESSION, format!("invalid regular expression: {reason}"))
+        };
+        cache::get_or_compile(pattern, options, || Regex::compile(pattern, options).map_err(invalid))
     }
 
     fn compile(pattern: &str, options: Options) -> Result<Regex, Reason> {

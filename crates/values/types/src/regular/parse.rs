@@ -144,6 +144,7 @@ impl Parser<'_> {
     fn branch(&mut self) -> Result<Node, Reason> {
         let mut items = Vec::new();
         loop {
+            interrupt::checkpoint();
             self.skip_ignored();
             let ends_group = self.depth > 0 && self.rest.starts_with(self.closing_parenthesis());
             if self.rest.is_empty() || ends_group || !self.is_basic() && self.rest.starts_with('|') {
