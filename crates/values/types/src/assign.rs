@@ -22,24 +22,21 @@ fn required(subscript: &Datum) -> SqlResult<i64> {
 }
 
 impl Datum {
-    /// The value, of type `ty`, after `self[subscripts] = value`. An array that is not shared is changed in place.
-    pub fn with_element(self, ty: SqlType, subscripts: &[Datum], value: Datum) -> SqlResult<Datum> {
-        if ty.oid == SqlType::JSONB.oid {
-            return json::assign(self, subscripts, value);
+    /// The value, of type `ty`, after `self[subscripts] = value`.
+    pub fn with_element(mut self, ty: SqlType, subscripts: &[Datum], value: Datum) -> SqlResult<Datum> {
+        self.set_element(ty, subscripts, value)?;
+        Ok(self)
+    }
+
+    /// `self[subscripts] = value`. Only shared parts are copied. After an error, `self` is unchanged.
+    pub fn set_element(&mut self, ty: SqlType, subscripts: &[Datum], value: Datum) -> SqlResult<()> {
+        match (&mut *self, ty.base(), subscripts) {
+            (Datum::Array(array), ..) => set_in_array(Arc::make_mut(array), subscripts, value)?,
+            (document, SqlType::JSONB, _) => json::assign(document, subscripts, value)?,
+            (map, SqlType::HSTORE, [key]) => *map = Hstore::assign(map, key, &value)?,
+            (null, ..) => *null = Datum::Array(array_or_empty(Datum::Null, ty)).with_element(ty, subscripts, value)?,
         }
-        if let (SqlType::HSTORE, [key]) = (ty.base(), subscripts) {
-            return Hstore::assign(&self, key, &value);
-        }
-        let indexes = subscripts.iter().map(required).collect::<SqlResult<Vec<_>>>()?;
-        let mut shared = array_or_empty(self, ty);
-        let array = Arc::make_mut(&mut shared);
-        if !array.elements.is_empty() && array.dimensions.len() != indexes.len() {
-            return Err(subscript_error("wrong number of array subscripts"));
-        }
-        cover(array, &indexes.iter().map(|index| (*index, *index)).collect::<Vec<_>>())?;
-        let offset = position(array, &indexes).expect("the array covers the subscripts");
-        array.elements[offset] = value;
-        Ok(Datum::Array(shared))
+        Ok(())
     }
 
     /// The array after `self[bounds] = source`. An omitted bound is `None`.
@@ -69,6 +66,20 @@ impl Datum {
         fields[index] = value;
         Datum::record(row_type, fields)
     }
+}
+
+fn set_in_array(array: &mut ArrayValue, subscripts: &[Datum], value: Datum) -> SqlResult<()> {
+    if position(array, subscripts).is_none() {
+        let span = |subscript: &Datum| required(subscript).map(|index| (index, index));
+        let spans = subscripts.iter().map(span).collect::<SqlResult<Vec<Span>>>()?;
+        if !array.elements.is_empty() && array.dimensions.len() != spans.len() {
+            return Err(subscript_error("wrong number of array subscripts"));
+        }
+        cover(array, &spans)?;
+    }
+    let offset = position(array, subscripts).expect("the array covers the subscripts");
+    array.elements[offset] = value;
+    Ok(())
 }
 
 fn array_or_empty(value: Datum, ty: SqlType) -> Arc<ArrayValue> {

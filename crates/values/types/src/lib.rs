@@ -51,6 +51,7 @@ pub mod size;
 pub mod spilled;
 mod sql_type;
 pub mod stored;
+mod stored_parts;
 pub mod subscript;
 pub mod table;
 mod type_shape;

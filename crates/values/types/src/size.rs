@@ -10,7 +10,7 @@ use crate::stored::DEPTH_MAX;
 use crate::{Datum, Jsonb};
 
 /// The size that each element, field or member counts besides its content.
-const PART_BYTES: usize = 8;
+pub const PART_BYTES: usize = 8;
 
 /// Fails with 54000 if a string has grown too long. It is a checkpoint.
 #[inline]
@@ -60,6 +60,13 @@ impl Datum {
         }
     }
 
+    /// The size to which the limit applies. Fails as [`Datum::check_size`] would within `enclosing` rows and arrays.
+    pub fn checked_size(&self, enclosing: u32) -> SqlResult<usize> {
+        let mut total = 0;
+        add_value(&mut total, self, enclosing)?;
+        Ok(total)
+    }
+
     /// The value, if it passes [`Datum::check_size`].
     #[inline]
     pub fn within_limits(self) -> SqlResult<Datum> {
@@ -77,7 +84,7 @@ fn add_value(total: &mut usize, value: &Datum, depth: u32) -> SqlResult<()> {
     let parts = match value {
         Datum::Array(array) => &array.elements,
         Datum::Record(record) => &record.fields,
-        Datum::Jsonb(document) => return add_document(total, document),
+        Datum::Jsonb(document) => return add(total, document.extent().bytes),
         Datum::Custom(value) => return add(total, value.heap_bytes()),
         other => return add(total, other.shallow_bytes()),
     };
@@ -87,16 +94,4 @@ fn add_value(total: &mut usize, value: &Datum, depth: u32) -> SqlResult<()> {
     }
     add(total, parts.len() * PART_BYTES)?;
     parts.iter().filter(|part| part.shallow_bytes() > 0).try_for_each(|part| add_value(total, part, depth + 1))
-}
-
-fn add_document(total: &mut usize, document: &Jsonb) -> SqlResult<()> {
-    *total += PART_BYTES;
-    match document {
-        Jsonb::Array(elements) => elements.iter().try_for_each(|element| add_document(total, element)),
-        Jsonb::Object(pairs) => pairs.iter().try_for_each(|(key, member)| {
-            add(total, key.len())?;
-            add_document(total, member)
-        }),
-        scalar => add(total, scalar.heap_bytes()),
-    }
 }

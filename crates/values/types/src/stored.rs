@@ -6,65 +6,18 @@
 use std::sync::Arc;
 
 pub use crate::remap::{OidMap, remap_row};
+pub use crate::stored_parts::{
+    Malformed, put_body, put_int, put_uint, take_body, take_count, take_int, take_u8, take_uint,
+};
+use crate::stored_parts::{
+    mantissa, put_numeric, put_tagged_body, take_array, take_numeric, take_slice, take_text, whole,
+};
+pub(crate) use crate::stored_parts::{narrow, put_tagged_bytes, put_tagged_int, tag};
 use crate::word::Kind;
-use crate::{ArrayValue, Datum, EnumValue, Interval, Jsonb, Numeric, Oid, SqlType, modules};
-use sqlstate::SqlError;
-
-/// The bytes are not a valid encoding.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Malformed;
-
-impl std::fmt::Display for Malformed {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("a stored value is malformed")
-    }
-}
-
-impl std::error::Error for Malformed {}
-
-impl From<Malformed> for SqlError {
-    fn from(error: Malformed) -> SqlError {
-        SqlError::new(sqlstate::DATA_CORRUPTED, error.to_string())
-    }
-}
+use crate::{ArrayValue, Datum, EnumValue, Interval, Jsonb, Oid, SqlType, modules};
 
 /// The limit on the nesting of arrays and records. It is above the limit on nested expressions.
 pub(crate) const DEPTH_MAX: u32 = 1024;
-
-/// The limit on the nesting of a stored document. It is far above the limit on new documents, because earlier releases
-/// built and stored documents of any depth. Functions that recurse over a deeper one could overflow the stack.
-const DOCUMENT_DEPTH_MAX: usize = 10_000;
-
-pub(crate) mod tag {
-    pub const NULL: u8 = 0;
-    pub const FALSE: u8 = 1;
-    pub const TRUE: u8 = 2;
-    pub const INT2: u8 = 3;
-    pub const INT4: u8 = 4;
-    pub const INT8: u8 = 5;
-    pub const FLOAT4: u8 = 6;
-    pub const FLOAT8: u8 = 7;
-    pub const NUMERIC: u8 = 8;
-    pub const NUMERIC_BIG: u8 = 9;
-    pub const TEXT: u8 = 10;
-    pub const BYTEA: u8 = 11;
-    pub const DATE: u8 = 12;
-    pub const TIME: u8 = 13;
-    pub const TIMETZ: u8 = 14;
-    pub const TIMESTAMP: u8 = 15;
-    pub const TIMESTAMPTZ: u8 = 16;
-    pub const INTERVAL: u8 = 17;
-    pub const UUID: u8 = 18;
-    pub const OID: u8 = 19;
-    pub const JSONB: u8 = 20;
-    pub const ARRAY: u8 = 21;
-    pub const RECORD: u8 = 22;
-    pub const NUMERIC_NAN: u8 = 23;
-    pub const NUMERIC_INFINITY: u8 = 24;
-    pub const NUMERIC_NEG_INFINITY: u8 = 25;
-    pub const ENUM: u8 = 26;
-    pub const CUSTOM: u8 = 27;
-}
 
 /// [`put`] for the value that a word stands for.
 #[inline]
@@ -131,7 +84,10 @@ pub fn put(out: &mut Vec<u8>, value: &Datum) {
             out.extend_from_slice(bytes);
         }
         Datum::Oid(value) => put_tagged_int(out, tag::OID, i64::from(*value)),
-        Datum::Jsonb(document) => put_tagged_body(out, tag::JSONB, |body| put_jsonb(body, document)),
+        Datum::Jsonb(document) => match document.stored() {
+            Some(body) => put_tagged_bytes(out, tag::JSONB, body),
+            None => put_tagged_body(out, tag::JSONB, |body| document.store(body)),
+        },
         Datum::Array(array) => put_tagged_body(out, tag::ARRAY, |body| {
             put_type(body, array.element);
             put_uint(body, array.dimensions.len() as u64);
@@ -194,11 +150,6 @@ pub fn take_many(input: &mut &[u8], count: usize, out: &mut Vec<Datum>) -> Resul
     Ok(())
 }
 
-#[inline]
-fn take_text<'i>(input: &mut &'i [u8]) -> Result<&'i str, Malformed> {
-    std::str::from_utf8(take_body(input)?).map_err(|_| Malformed)
-}
-
 /// The text that one encoded value is, without a copy; `None` for NULL. Any other value is an error.
 #[inline]
 pub fn as_text(mut value: &[u8]) -> Result<Option<&str>, Malformed> {
@@ -244,14 +195,6 @@ fn take_nested(input: &mut &[u8], depth: u32) -> Result<Datum, Malformed> {
         tag::INT8 => Datum::Int8(take_int(input)?),
         tag::FLOAT4 => Datum::Float4(f32::from_bits(u32::from_le_bytes(take_array(input)?))),
         tag::FLOAT8 => Datum::Float8(f64::from_bits(u64::from_le_bytes(take_array(input)?))),
-        tag::NUMERIC => {
-            let scale = u16::from(take_u8(input)?);
-            Datum::Numeric(Numeric::from_scaled(mantissa(take_body(input)?)?, scale))
-        }
-        tag::NUMERIC_BIG => Datum::Numeric(take_big(take_body(input)?)?),
-        tag::NUMERIC_NAN => Datum::Numeric(Numeric::NAN),
-        tag::NUMERIC_INFINITY => Datum::Numeric(Numeric::INFINITY),
-        tag::NUMERIC_NEG_INFINITY => Datum::Numeric(Numeric::NEG_INFINITY),
         tag::TEXT => Datum::Text(take_text(input)?.into()),
         tag::BYTEA => Datum::Bytea(take_body(input)?.into()),
         tag::DATE => Datum::Date(narrow(take_int(input)?)?),
@@ -267,63 +210,11 @@ fn take_nested(input: &mut &[u8], depth: u32) -> Result<Datum, Malformed> {
         tag::CUSTOM => modules::load(Oid(narrow(take_int(input)?)?).into(), take_body(input)?).ok_or(Malformed)?,
         tag::UUID => Datum::Uuid(take_array(input)?),
         tag::OID => Datum::Oid(u32::try_from(take_int(input)?).map_err(|_| Malformed)?),
-        tag::JSONB => Datum::Jsonb(Arc::new(whole(take_body(input)?, take_jsonb)?)),
+        tag::JSONB => Datum::Jsonb(Arc::new(Jsonb::from_stored(take_body(input)?)?)),
         tag::ARRAY => Datum::Array(Arc::new(whole(take_body(input)?, |body| take_array_value(body, depth + 1))?)),
         tag::RECORD => Datum::tuple(whole(take_body(input)?, |body| take_list(body, depth + 1))?),
-        _ => return Err(Malformed),
+        other => Datum::Numeric(take_numeric(other, input)?),
     })
-}
-
-#[inline]
-pub fn put_uint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
-}
-
-#[inline]
-pub fn take_uint(input: &mut &[u8]) -> Result<u64, Malformed> {
-    let mut value = 0_u64;
-    for shift in (0..64).step_by(7) {
-        let byte = take_u8(input)?;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte & 0x80 == 0 {
-            return Ok(value);
-        }
-    }
-    Err(Malformed)
-}
-
-#[inline]
-pub fn put_int(out: &mut Vec<u8>, value: i64) {
-    put_uint(out, (value << 1 ^ value >> 63) as u64);
-}
-
-#[inline]
-pub fn take_int(input: &mut &[u8]) -> Result<i64, Malformed> {
-    let zigzag = take_uint(input)?;
-    Ok((zigzag >> 1) as i64 ^ -((zigzag & 1) as i64))
-}
-
-#[inline]
-pub fn put_body(out: &mut Vec<u8>, body: &[u8]) {
-    put_uint(out, body.len() as u64);
-    out.extend_from_slice(body);
-}
-
-#[inline]
-pub fn take_body<'a>(input: &mut &'a [u8]) -> Result<&'a [u8], Malformed> {
-    let length = usize::try_from(take_uint(input)?).map_err(|_| Malformed)?;
-    take_slice(input, length)
-}
-
-#[inline]
-pub fn take_u8(input: &mut &[u8]) -> Result<u8, Malformed> {
-    let (first, rest) = input.split_first().ok_or(Malformed)?;
-    *input = rest;
-    Ok(*first)
 }
 
 pub fn put_type(out: &mut Vec<u8>, ty: SqlType) {
@@ -336,49 +227,6 @@ pub fn take_type(input: &mut &[u8]) -> Result<SqlType, Malformed> {
     Ok(SqlType::from(Oid(oid)).with_typmod(narrow(take_int(input)?)?))
 }
 
-#[inline]
-fn take_slice<'a>(input: &mut &'a [u8], length: usize) -> Result<&'a [u8], Malformed> {
-    let (taken, rest) = input.split_at_checked(length).ok_or(Malformed)?;
-    *input = rest;
-    Ok(taken)
-}
-
-#[inline]
-fn take_array<const N: usize>(input: &mut &[u8]) -> Result<[u8; N], Malformed> {
-    let (taken, rest) = input.split_first_chunk::<N>().ok_or(Malformed)?;
-    *input = rest;
-    Ok(*taken)
-}
-
-#[inline]
-pub(crate) fn narrow<T: TryFrom<i64>>(value: i64) -> Result<T, Malformed> {
-    T::try_from(value).map_err(|_| Malformed)
-}
-
-/// Reads a value that must consume the whole body.
-fn whole<T>(mut body: &[u8], read: impl FnOnce(&mut &[u8]) -> Result<T, Malformed>) -> Result<T, Malformed> {
-    let value = read(&mut body)?;
-    if body.is_empty() { Ok(value) } else { Err(Malformed) }
-}
-
-#[inline]
-pub(crate) fn put_tagged_int(out: &mut Vec<u8>, tag: u8, value: i64) {
-    out.push(tag);
-    put_int(out, value);
-}
-
-pub(crate) fn put_tagged_bytes(out: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
-    interrupt::checkpoint();
-    out.push(tag);
-    put_body(out, bytes);
-}
-
-fn put_tagged_body(out: &mut Vec<u8>, tag: u8, write: impl FnOnce(&mut Vec<u8>)) {
-    let mut body = Vec::new();
-    write(&mut body);
-    put_tagged_bytes(out, tag, &body);
-}
-
 fn put_list(out: &mut Vec<u8>, list: &[Datum]) {
     interrupt::checkpoint();
     put_uint(out, list.len() as u64);
@@ -387,57 +235,12 @@ fn put_list(out: &mut Vec<u8>, list: &[Datum]) {
 
 fn take_list(input: &mut &[u8], depth: u32) -> Result<Vec<Datum>, Malformed> {
     let count = take_count(input)?;
-    (0..count).map(|_| take_nested(input, depth)).collect()
-}
-
-/// Reads a count of items, each of which takes at least one byte.
-#[inline]
-pub fn take_count(input: &mut &[u8]) -> Result<usize, Malformed> {
-    let count = usize::try_from(take_uint(input)?).map_err(|_| Malformed)?;
-    if count > input.len() { Err(Malformed) } else { Ok(count) }
-}
-
-fn put_numeric(out: &mut Vec<u8>, value: &Numeric) {
-    if let Some((mantissa, scale)) = value.as_scaled()
-        && let Ok(scale) = u8::try_from(scale)
-    {
-        out.extend_from_slice(&[tag::NUMERIC, scale]);
-        let bytes = mantissa.to_be_bytes();
-        // Leading bytes that only repeat the sign are left out.
-        let sign_bits = (mantissa ^ mantissa >> 127).leading_zeros() as usize;
-        put_body(out, &bytes[(sign_bits - 1) / 8..]);
-        return;
+    // A malformed count must not reserve much memory.
+    let mut list = Vec::with_capacity(count.min(1024));
+    for _ in 0..count {
+        list.push(take_nested(input, depth)?);
     }
-    let parts = value.with_digits(|negative, weight, digits| (negative, weight, digits.to_vec()));
-    match parts {
-        Some((negative, weight, digits)) => put_tagged_body(out, tag::NUMERIC_BIG, |body| {
-            body.push(u8::from(negative));
-            put_int(body, i64::from(weight));
-            put_int(body, i64::from(value.scale().unwrap_or(0)));
-            digits.iter().for_each(|digit| put_uint(body, u64::from(*digit)));
-        }),
-        None if value.is_nan() => out.push(tag::NUMERIC_NAN),
-        None if value.signum() > 0 => out.push(tag::NUMERIC_INFINITY),
-        None => out.push(tag::NUMERIC_NEG_INFINITY),
-    }
-}
-
-fn mantissa(bytes: &[u8]) -> Result<i128, Malformed> {
-    if bytes.is_empty() || bytes.len() > 16 {
-        return Err(Malformed);
-    }
-    let start = if bytes[0] & 0x80 != 0 { -1 } else { 0 };
-    Ok(bytes.iter().fold(start, |value, byte| value << 8 | i128::from(*byte)))
-}
-
-fn take_big(mut body: &[u8]) -> Result<Numeric, Malformed> {
-    let negative = take_u8(&mut body)? != 0;
-    let (weight, scale) = (narrow(take_int(&mut body)?)?, narrow(take_int(&mut body)?)?);
-    let mut digits = Vec::with_capacity(body.len());
-    while !body.is_empty() {
-        digits.push(u16::try_from(take_uint(&mut body)?).map_err(|_| Malformed)?);
-    }
-    Numeric::from_parts(negative, weight, &digits, scale).map_err(|_| Malformed)
+    Ok(list)
 }
 
 fn take_array_value(input: &mut &[u8], depth: u32) -> Result<ArrayValue, Malformed> {
@@ -448,112 +251,16 @@ fn take_array_value(input: &mut &[u8], depth: u32) -> Result<ArrayValue, Malform
     Ok(ArrayValue { element, dimensions, elements: take_list(input, depth)? })
 }
 
-fn put_jsonb(out: &mut Vec<u8>, document: &Jsonb) {
-    interrupt::checkpoint();
-    match document {
-        Jsonb::Null => out.push(0),
-        Jsonb::Bool(value) => out.push(1 + u8::from(*value)),
-        Jsonb::String(text) => put_tagged_bytes(out, 3, text.as_bytes()),
-        Jsonb::Number(number) => {
-            out.push(4);
-            put_numeric(out, number);
-        }
-        Jsonb::Array(elements) => {
-            out.push(5);
-            put_uint(out, elements.len() as u64);
-            elements.iter().for_each(|element| put_jsonb(out, element));
-        }
-        Jsonb::Object(pairs) => {
-            out.push(6);
-            put_uint(out, pairs.len() as u64);
-            for (key, value) in pairs {
-                put_body(out, key.as_bytes());
-                put_jsonb(out, value);
-            }
-        }
-    }
-}
-
-/// An array or an object whose members are being read.
-enum Container {
-    Array(Vec<Jsonb>),
-    /// The last pair has its key, and a placeholder for the value that is being read.
-    Object(Vec<(Arc<str>, Jsonb)>),
-}
-
-/// Reads a document without recursion, so its depth costs no stack.
-fn take_jsonb(input: &mut &[u8]) -> Result<Jsonb, Malformed> {
-    // A malformed count must not reserve much memory.
-    const RESERVED_MAX: usize = 64;
-    // The enclosing containers, each with the number of members that it still lacks.
-    let mut open: Vec<(Container, usize)> = Vec::new();
-    loop {
-        interrupt::checkpoint();
-        if open.len() > DOCUMENT_DEPTH_MAX {
-            return Err(Malformed);
-        }
-        if let Some((Container::Object(pairs), _)) = open.last_mut() {
-            pairs.push((take_text(input)?.into(), Jsonb::Null));
-        }
-        let mut value = match take_u8(input)? {
-            0 => Jsonb::Null,
-            1 => Jsonb::Bool(false),
-            2 => Jsonb::Bool(true),
-            3 => Jsonb::String(take_text(input)?.into()),
-            4 => Jsonb::Number(take_number(input)?),
-            5 => match take_count(input)? {
-                0 => Jsonb::Array(Vec::new()),
-                count => {
-                    open.push((Container::Array(Vec::with_capacity(count.min(RESERVED_MAX))), count));
-                    continue;
-                }
-            },
-            6 => match take_count(input)? {
-                0 => Jsonb::Object(Vec::new()),
-                count => {
-                    open.push((Container::Object(Vec::with_capacity(count.min(RESERVED_MAX))), count));
-                    continue;
-                }
-            },
-            _ => return Err(Malformed),
-        };
-        // The value may complete its container, which may in turn complete the next one.
-        loop {
-            let Some((container, missing)) = open.last_mut() else { return Ok(value) };
-            match container {
-                Container::Array(elements) => elements.push(value),
-                Container::Object(pairs) => pairs.last_mut().ok_or(Malformed)?.1 = value,
-            }
-            *missing -= 1;
-            if *missing > 0 {
-                break;
-            }
-            value = match open.pop().ok_or(Malformed)?.0 {
-                Container::Array(elements) => Jsonb::Array(elements),
-                Container::Object(pairs) => Jsonb::Object(pairs),
-            };
-        }
-    }
-}
-
-fn take_number(input: &mut &[u8]) -> Result<Numeric, Malformed> {
-    // Malformed bytes must not begin a recursion.
-    if matches!(input.first().copied(), Some(tag::JSONB | tag::ARRAY | tag::RECORD | tag::CUSTOM)) {
-        return Err(Malformed);
-    }
-    match take_nested(input, 0)? {
-        Datum::Numeric(number) => Ok(number),
-        _ => Err(Malformed),
-    }
-}
-
 impl Datum {
     /// Whether two values are indistinguishable. Equal values need not be: `1.0` and `1.00` are not.
     pub fn is_identical(&self, other: &Datum) -> bool {
         match (self, other) {
             (Datum::Int4(a), Datum::Int4(b)) => a == b,
             (Datum::Int8(a), Datum::Int8(b)) => a == b,
-            (Datum::Text(a), Datum::Text(b)) => a == b,
+            (Datum::Text(a), Datum::Text(b)) => Arc::ptr_eq(a, b) || a == b,
+            (Datum::Bytea(a), Datum::Bytea(b)) => Arc::ptr_eq(a, b) || a == b,
+            (Datum::Jsonb(a), Datum::Jsonb(b)) if Arc::ptr_eq(a, b) => true,
+            (Datum::Array(a), Datum::Array(b)) if Arc::ptr_eq(a, b) => true,
             _ => {
                 let (mut a, mut b) = (Vec::new(), Vec::new());
                 put(&mut a, self);
@@ -629,11 +336,11 @@ mod tests {
 
     #[test]
     fn documents_of_earlier_releases_may_exceed_the_limit_on_new_ones() {
-        let mut document = Jsonb::Number(Numeric::ZERO);
+        let mut document = Jsonb::Number(crate::Numeric::ZERO);
         for level in 0..2000 {
             document = match level % 2 {
-                0 => Jsonb::Array(vec![Jsonb::Null, document]),
-                _ => Jsonb::Object(vec![("a".into(), document), ("b".into(), Jsonb::Bool(true))]),
+                0 => Jsonb::Array(vec![Jsonb::Null, document].into()),
+                _ => Jsonb::Object(vec![("a".into(), document), ("b".into(), Jsonb::Bool(true))].into()),
             };
         }
         let (value, mut bytes) = (Datum::Jsonb(Arc::new(document)), Vec::new());

@@ -18,10 +18,7 @@ pub(crate) fn integer(value: &Datum) -> Option<i64> {
 /// NULL if the element does not exist.
 pub fn element(container: &Datum, subscripts: &[Datum]) -> Datum {
     let found = match container {
-        Datum::Array(array) => {
-            let indexes = subscripts.iter().map(integer).collect::<Option<Vec<_>>>();
-            indexes.and_then(|indexes| position(array, &indexes)).map(|offset| array.elements[offset].clone())
-        }
+        Datum::Array(array) => position(array, subscripts).map(|offset| array.elements[offset].clone()),
         Datum::Jsonb(document) => json::subscript(document, subscripts),
         Datum::Custom(_) if let [Datum::Text(key)] = subscripts => {
             container.downcast::<Hstore>().and_then(|map| map.get(key).cloned())
@@ -32,12 +29,12 @@ pub fn element(container: &Datum, subscripts: &[Datum]) -> Datum {
 }
 
 /// The offset of an element in row-major order.
-pub(crate) fn position(array: &ArrayValue, indexes: &[i64]) -> Option<usize> {
+pub fn position(array: &ArrayValue, indexes: &[Datum]) -> Option<usize> {
     if indexes.len() != array.dimensions.len() {
         return None;
     }
     indexes.iter().zip(&array.dimensions).try_fold(0, |outer, (index, (length, lower))| {
-        let offset = index.checked_sub(i64::from(*lower))?;
+        let offset = integer(index)?.checked_sub(i64::from(*lower))?;
         (0..i64::from(*length)).contains(&offset).then(|| outer * *length as usize + offset as usize)
     })
 }

@@ -78,7 +78,7 @@ impl Document {
         match self.content {
             Content::ArrayText(text) if !text.is_empty() => Datum::text(format!("[{text}]")),
             Content::ObjectText(text) if !text.is_empty() => Datum::text(format!("{{ {text} }}")),
-            Content::Array(elements) if !elements.is_empty() => Datum::Jsonb(Jsonb::Array(elements).into()),
+            Content::Array(elements) if !elements.is_empty() => Datum::Jsonb(Jsonb::Array(elements.into()).into()),
             Content::Object(pairs) if !pairs.is_empty() => Datum::Jsonb(Jsonb::object(pairs).into()),
             _ => Datum::Null,
         }

@@ -1,5 +1,7 @@
 //! Functions and operators that extract from json and jsonb.
 
+use std::borrow::Cow;
+
 use sqlstate::{SqlError, SqlResult};
 use types::cancel::Progress;
 use types::json::{Jsonb, Node, NodeKind, array_index, node_at, parse, value_at};
@@ -59,18 +61,25 @@ const TEXT_STEPS: Table = &[
     }),
 ];
 
+/// The result of `->>`. A string is shared with the document.
+fn text_of(value: Option<&Jsonb>) -> Datum {
+    match value {
+        None | Some(Jsonb::Null) => Datum::Null,
+        Some(Jsonb::String(text)) => Datum::Text(text.clone()),
+        Some(other) => Datum::text(other.to_string()),
+    }
+}
+
 const STEPS: Table = &[
-    scalar!("jsonb_object_field", |json: &Jsonb, key: &str| json.field(key).cloned()),
-    scalar!("jsonb_object_field_text", |json: &Jsonb, key: &str| json.field(key).and_then(Jsonb::as_text)),
-    scalar!("jsonb_array_element", |json: &Jsonb, index: i32| json.element(i64::from(index)).cloned()),
-    scalar!("jsonb_array_element_text", |json: &Jsonb, index: i32| json
-        .element(i64::from(index))
-        .and_then(Jsonb::as_text)),
+    scalar!("jsonb_object_field", |json: &Jsonb, key: &str| json.get(key).map(Cow::into_owned)),
+    scalar!("jsonb_object_field_text", |json: &Jsonb, key: &str| text_of(json.get(key).as_deref())),
+    scalar!("jsonb_array_element", |json: &Jsonb, index: i64| json.element(index).map(Cow::into_owned)),
+    scalar!("jsonb_array_element_text", |json: &Jsonb, index: i64| text_of(json.element(index).as_deref())),
     scalar!("jsonb_extract_path", |json: &Jsonb, path: &ArrayValue| {
-        steps(path).and_then(|steps| value_at(json, &steps).cloned())
+        steps(path).and_then(|steps| value_at(json, &steps))
     }),
     scalar!("jsonb_extract_path_text", |json: &Jsonb, path: &ArrayValue| {
-        steps(path).and_then(|steps| value_at(json, &steps).and_then(Jsonb::as_text))
+        text_of(steps(path).and_then(|steps| value_at(json, &steps)).as_ref())
     }),
     scalar!("jsonb_typeof", |json: &Jsonb| json.type_name()),
     scalar!("jsonb_array_length", |json: &Jsonb| match json {
@@ -84,7 +93,7 @@ const STEPS: Table = &[
 /// A key of an object, a string of an array, or the string itself.
 fn exists(json: &Jsonb, key: &str) -> bool {
     match json {
-        Jsonb::Object(_) => json.field(key).is_some(),
+        Jsonb::Object(_) => json.get(key).is_some(),
         Jsonb::Array(elements) => {
             interrupt::advance(elements.len());
             elements.iter().any(|e| matches!(e, Jsonb::String(text) if **text == *key))
@@ -122,7 +131,7 @@ fn contains_value(a: &Jsonb, b: &Jsonb, progress: &mut Progress<'_>) -> SqlResul
     match (a, b) {
         (Jsonb::Object(_), Jsonb::Object(wanted)) => {
             for (key, value) in wanted {
-                if !a.field(key).map_or(Ok(false), |have| contains_value(have, value, progress))? {
+                if !a.get(key).map_or(Ok(false), |have| contains_value(&have, value, progress))? {
                     return Ok(false);
                 }
             }

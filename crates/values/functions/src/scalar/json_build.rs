@@ -22,9 +22,9 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     ("json_build_object", |call, args| build_object_text(call, args).map(Datum::text)),
     scalar!("json_build_object_noargs", || "{}"),
     ("jsonb_build_array", |call, args| build_array(call, args).into_datum()),
-    scalar!("jsonb_build_array_noargs", || Jsonb::Array(Vec::new())),
+    scalar!("jsonb_build_array_noargs", || Jsonb::Array(Vec::new().into())),
     ("jsonb_build_object", |call, args| build_object(call, args).into_datum()),
-    scalar!("jsonb_build_object_noargs", || Jsonb::Object(Vec::new())),
+    scalar!("jsonb_build_object_noargs", || Jsonb::object(Vec::new())),
     scalar!("json_object", |list: &ArrayValue| object_text(&pairs_of_list(list)?)),
     scalar!("json_object_two_arg", |keys: &ArrayValue, values: &ArrayValue| object_text(&pairs_of_two(keys, values)?)),
     scalar!("jsonb_object", |list: &ArrayValue| object_of(pairs_of_list(list)?)),
@@ -173,7 +173,7 @@ fn dimension_of<'a>(
             list.push(jsonb_of(element, array.element, ctx)?);
         }
     }
-    Ok(Jsonb::Array(list))
+    Ok(Jsonb::Array(list.into()))
 }
 
 fn build_array_text(call: &Call<'_>, args: &[&Datum]) -> SqlResult<String> {

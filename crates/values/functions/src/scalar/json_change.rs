@@ -1,14 +1,16 @@
 //! Functions that modify jsonb: concatenation, and setting, inserting and deleting at a path.
+//!
+//! Most change a document in place, and leave it as it was if they fail. SQL calls them on a copy, which shares its parts.
 
 use sqlstate::{SqlError, SqlResult};
-use types::json::{Jsonb, Node, NodeKind, array_index, escape_into, parse, write_pretty};
+use types::json::{Jsonb, Members, Node, NodeKind, array_index, escape_into, parse, write_pretty};
 use types::{ArrayValue, Datum};
 
 use crate::native::{Table, scalar};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[
-    scalar!("jsonb_concat", |a: &Jsonb, b: &Jsonb| concatenate(a, b)),
-    scalar!("jsonb_delete", |json: &Jsonb, key: &str| delete_keys(json, &[key])),
+    scalar!("jsonb_concat", |a: &Jsonb, b: &Jsonb| changed(a, |a| concatenate(a, b))),
+    scalar!("jsonb_delete", |json: &Jsonb, key: &str| changed(json, |json| delete_key(json, key))),
     scalar!("jsonb_delete_array", |json: &Jsonb, keys: &ArrayValue| {
         one_dimension(keys)?;
         let mut keys: Vec<&str> = keys
@@ -31,12 +33,12 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
             Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot delete from object using integer index")),
         _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot delete from scalar")),
     }),
-    scalar!("jsonb_delete_path", |json: &Jsonb, path: &ArrayValue| { delete_path(json, path) }),
-    scalar!("jsonb_set", |json: &Jsonb, path: &ArrayValue, new: &Jsonb, create: bool| set(json, path, new, create)),
+    scalar!("jsonb_delete_path", |json: &Jsonb, path: &ArrayValue| changed(json, |json| delete_path(json, path))),
+    scalar!("jsonb_set", |json: &Jsonb, path: &ArrayValue, new: &Jsonb, create: bool| {
+        changed(json, |json| set(json, path, new, create))
+    }),
     scalar!("jsonb_insert", |json: &Jsonb, path: &ArrayValue, new: &Jsonb, after: bool| {
-        one_dimension(path)?;
-        no_scalar(json, "cannot set path in scalar")?;
-        change_at(json, path, &Change::Insert { new, after })
+        changed(json, |json| insert(json, path, new, after))
     }),
     scalar!("jsonb_set_lax", |json: Option<&Jsonb>,
                               path: Option<&ArrayValue>,
@@ -51,7 +53,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
             )
         };
         match (new, treatment.ok_or_else(invalid)?) {
-            (Some(new), _) => set(json, path, new, create),
+            (Some(new), _) => changed(json, |json| set(json, path, new, create)),
             (None, "raise_exception") => Err(SqlError::new(
                 sqlstate::NULL_VALUE_NOT_ALLOWED,
                 "JSON value must not be null",
@@ -60,8 +62,8 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
             .with_hint(
                 "To avoid, either change the null_value_treatment argument or ensure that an SQL NULL is not passed.",
             )),
-            (None, "use_json_null") => set(json, path, &Jsonb::Null, create),
-            (None, "delete_key") => delete_path(json, path),
+            (None, "use_json_null") => changed(json, |json| set(json, path, &Jsonb::Null, create)),
+            (None, "delete_key") => changed(json, |json| delete_path(json, path)),
             (None, "return_target") => Ok(json.clone()),
             (None, _) => Err(invalid()),
         }
@@ -79,6 +81,12 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
         out
     }),
 ]];
+
+fn changed(json: &Jsonb, change: impl FnOnce(&mut Jsonb) -> SqlResult<()>) -> SqlResult<Jsonb> {
+    let mut copy = json.clone();
+    change(&mut copy)?;
+    Ok(copy)
+}
 
 fn no_scalar(json: &Jsonb, message: &str) -> SqlResult<()> {
     if matches!(json, Jsonb::Object(_) | Jsonb::Array(_)) {
@@ -102,17 +110,45 @@ fn is_empty(json: &Jsonb) -> bool {
 }
 
 /// Two objects are merged. Any other operands are concatenated into an array.
-fn concatenate(a: &Jsonb, b: &Jsonb) -> SqlResult<Jsonb> {
-    Ok(match (a, b) {
-        (Jsonb::Object(a), Jsonb::Object(b)) => Jsonb::object(a.iter().chain(b).cloned().collect()),
-        _ => {
-            let list = |json: &Jsonb| match json {
-                Jsonb::Array(elements) => elements.clone(),
-                other => vec![other.clone()],
-            };
-            Jsonb::Array(list(a).into_iter().chain(list(b)).collect())
+pub(crate) fn concatenate(a: &mut Jsonb, b: &Jsonb) -> SqlResult<()> {
+    /// An insertion moves the later pairs, so more pairs than this are merged into a new object.
+    const INSERTIONS_MAX: usize = 16;
+    let list = |json: &Jsonb| match json {
+        Jsonb::Array(elements) => elements.to_vec(),
+        other => vec![other.clone()],
+    };
+    match (a, b) {
+        (Jsonb::Object(pairs), Jsonb::Object(new)) if new.len() <= INSERTIONS_MAX => {
+            // Copying is a checkpoint, so it precedes the first change.
+            let new = new.to_vec();
+            for (key, value) in new {
+                match pairs.search(&key) {
+                    Ok(at) => pairs.update(at, |old| *old = value),
+                    Err(at) => pairs.insert(at, [(key, value)]),
+                }
+            }
         }
-    })
+        (Jsonb::Array(elements), _) => elements.insert(elements.len(), list(b)),
+        (a, _) => {
+            *a = match (&*a, b) {
+                (Jsonb::Object(old), Jsonb::Object(new)) => Jsonb::object(old.iter().chain(new).cloned().collect()),
+                (old, _) => Jsonb::Array(list(old).into_iter().chain(list(b)).collect()).within_depth_limit(0)?,
+            }
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn delete_key(json: &mut Jsonb, key: &str) -> SqlResult<()> {
+    match json {
+        Jsonb::Object(pairs) => {
+            if let Ok(at) = pairs.search(key) {
+                pairs.remove(at);
+            }
+        }
+        other => *other = delete_keys(other, &[key])?,
+    }
+    Ok(())
 }
 
 /// `keys` is sorted.
@@ -129,20 +165,26 @@ fn delete_keys(json: &Jsonb, keys: &[&str]) -> SqlResult<Jsonb> {
     })
 }
 
-fn delete_path(json: &Jsonb, path: &ArrayValue) -> SqlResult<Jsonb> {
+pub(crate) fn delete_path(json: &mut Jsonb, path: &ArrayValue) -> SqlResult<()> {
     one_dimension(path)?;
     no_scalar(json, "cannot delete path in scalar")?;
-    if is_empty(json) { Ok(json.clone()) } else { change_at(json, path, &Change::Delete) }
+    if is_empty(json) { Ok(()) } else { change_at(json, &path.elements, 1, &Change::Delete) }
 }
 
-fn set(json: &Jsonb, path: &ArrayValue, new: &Jsonb, create: bool) -> SqlResult<Jsonb> {
+pub(crate) fn set(json: &mut Jsonb, path: &ArrayValue, new: &Jsonb, create: bool) -> SqlResult<()> {
     one_dimension(path)?;
     no_scalar(json, "cannot set path in scalar")?;
     // Without `create_if_missing`, an empty document stays unchanged.
     if is_empty(json) && !create {
-        return Ok(json.clone());
+        return Ok(());
     }
-    change_at(json, path, &Change::Set { new, create })
+    change_at(json, &path.elements, 1, &Change::Set { new, create })
+}
+
+pub(crate) fn insert(json: &mut Jsonb, path: &ArrayValue, new: &Jsonb, after: bool) -> SqlResult<()> {
+    one_dimension(path)?;
+    no_scalar(json, "cannot set path in scalar")?;
+    change_at(json, &path.elements, 1, &Change::Insert { new, after })
 }
 
 /// The change to apply at the end of a path.
@@ -153,12 +195,8 @@ enum Change<'a> {
 }
 
 /// A path that does not exist changes nothing.
-fn change_at(json: &Jsonb, path: &ArrayValue, change: &Change<'_>) -> SqlResult<Jsonb> {
-    change_level(json, &path.elements, 1, change)
-}
-
-fn change_level(json: &Jsonb, path: &[Datum], position: usize, change: &Change<'_>) -> SqlResult<Jsonb> {
-    let Some((step, rest)) = path.split_first() else { return Ok(json.clone()) };
+fn change_at(json: &mut Jsonb, path: &[Datum], position: usize, change: &Change<'_>) -> SqlResult<()> {
+    let Some((step, rest)) = path.split_first() else { return Ok(()) };
     let Datum::Text(step) = step else {
         return Err(SqlError::new(
             sqlstate::NULL_VALUE_NOT_ALLOWED,
@@ -167,23 +205,20 @@ fn change_level(json: &Jsonb, path: &[Datum], position: usize, change: &Change<'
     };
     match json {
         Jsonb::Object(pairs) => {
-            let mut pairs = pairs.clone();
-            let at = pairs.iter().position(|(key, _)| **key == **step);
-            match (at, rest.is_empty(), change) {
-                (Some(at), false, _) => pairs[at].1 = change_level(&pairs[at].1, rest, position + 1, change)?,
-                (Some(at), true, Change::Set { new, .. }) => pairs[at].1 = (*new).clone(),
-                (Some(at), true, Change::Delete) => drop(pairs.remove(at)),
-                (Some(_), true, Change::Insert { .. }) => {
+            match (pairs.search(step), rest.is_empty(), change) {
+                (Ok(at), false, _) => pairs.update(at, |member| change_at(member, rest, position + 1, change))?,
+                (Ok(at), true, Change::Set { new, .. }) => pairs.update(at, |member| *member = (*new).clone()),
+                (Ok(at), true, Change::Delete) => pairs.remove(at),
+                (Ok(_), true, Change::Insert { .. }) => {
                     return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot replace existing key")
                         .with_hint("Try using the function jsonb_set to replace key value."));
                 }
-                (None, true, Change::Set { new, create: true } | Change::Insert { new, .. }) => {
-                    pairs.push((step.clone(), (*new).clone()));
-                    return Ok(Jsonb::object(pairs));
+                (Err(at), true, Change::Set { new, create: true } | Change::Insert { new, .. }) => {
+                    pairs.insert(at, [(step.clone(), (*new).clone())]);
                 }
-                (None, ..) => {}
+                (Err(_), ..) => {}
             }
-            Ok(Jsonb::Object(pairs))
+            Ok(())
         }
         Jsonb::Array(elements) => {
             let index: i64 = step.trim_ascii_start().parse::<i32>().map(i64::from).map_err(|_| {
@@ -194,40 +229,29 @@ fn change_level(json: &Jsonb, path: &[Datum], position: usize, change: &Change<'
             })?;
             change_element(elements, index, rest, position, change)
         }
-        scalar => Ok(scalar.clone()),
+        _ => Ok(()),
     }
 }
 
 /// When adding an element, an index beyond either end of the array means that end.
 fn change_element(
-    elements: &[Jsonb],
+    elements: &mut Members<Jsonb>,
     index: i64,
     rest: &[Datum],
     position: usize,
     change: &Change<'_>,
-) -> SqlResult<Jsonb> {
-    let mut elements = elements.to_vec();
-    let at = array_index(index, elements.len());
-    if !rest.is_empty() {
-        if let Some(at) = at {
-            elements[at] = change_level(&elements[at], rest, position + 1, change)?;
+) -> SqlResult<()> {
+    match (array_index(index, elements.len()), rest.is_empty(), change) {
+        (Some(at), false, _) => elements.update(at, |element| change_at(element, rest, position + 1, change))?,
+        (Some(at), true, Change::Set { new, .. }) => elements.update(at, |element| *element = (*new).clone()),
+        (Some(at), true, Change::Insert { new, after }) => elements.insert(at + usize::from(*after), [(*new).clone()]),
+        (Some(at), true, Change::Delete) => elements.remove(at),
+        (None, true, Change::Set { new, create: true } | Change::Insert { new, .. }) => {
+            elements.insert(if index < 0 { 0 } else { elements.len() }, [(*new).clone()]);
         }
-        return Ok(Jsonb::Array(elements));
+        (None, ..) => {}
     }
-    match (at, change) {
-        (Some(at), Change::Set { new, .. }) => elements[at] = (*new).clone(),
-        (Some(at), Change::Insert { new, after }) => elements.insert(at + usize::from(*after), (*new).clone()),
-        (Some(at), Change::Delete) => drop(elements.remove(at)),
-        (None, Change::Set { new, create: true } | Change::Insert { new, .. }) => {
-            if index < 0 {
-                elements.insert(0, (*new).clone())
-            } else {
-                elements.push((*new).clone())
-            }
-        }
-        (None, _) => {}
-    }
-    Ok(Jsonb::Array(elements))
+    Ok(())
 }
 
 /// Fields that are null are dropped, elements of arrays are not.

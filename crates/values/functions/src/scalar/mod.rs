@@ -22,7 +22,7 @@ mod input_output;
 mod integer;
 mod json;
 mod json_build;
-mod json_change;
+pub(crate) mod json_change;
 mod json_record;
 mod numeric;
 mod pattern;

@@ -17,15 +17,19 @@ pub(super) fn too_deep() -> SqlError {
 impl Jsonb {
     /// The document, or 54001 if it is nested too deeply once `enclosing` further containers are around it.
     pub fn within_depth_limit(self, enclosing: usize) -> SqlResult<Jsonb> {
-        if fits(&self, enclosing) { Ok(self) } else { Err(too_deep()) }
+        if self.fits_at_depth(enclosing) { Ok(self) } else { Err(too_deep()) }
     }
-}
 
-fn fits(value: &Jsonb, depth: usize) -> bool {
-    depth <= DEPTH_MAX
-        && match value {
-            Jsonb::Array(elements) => elements.iter().all(|element| fits(element, depth + 1)),
-            Jsonb::Object(pairs) => pairs.iter().all(|(_, member)| fits(member, depth + 1)),
+    /// Whether the document is within the limit once `enclosing` further containers are around it.
+    pub fn fits_at_depth(&self, enclosing: usize) -> bool {
+        interrupt::advance(1);
+        // The recorded depth is too high if the deepest member was removed.
+        match self {
+            _ if enclosing + self.extent().depth <= DEPTH_MAX => true,
+            _ if enclosing > DEPTH_MAX => false,
+            Jsonb::Array(elements) => elements.iter().all(|element| element.fits_at_depth(enclosing + 1)),
+            Jsonb::Object(pairs) => pairs.iter().all(|(_, member)| member.fits_at_depth(enclosing + 1)),
             Jsonb::Null | Jsonb::String(_) | Jsonb::Number(_) | Jsonb::Bool(_) => true,
         }
+    }
 }

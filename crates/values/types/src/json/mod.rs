@@ -2,14 +2,20 @@
 //! PostgreSQL's order of keys and of documents.
 
 mod depth;
+mod encoding;
+mod extent;
+mod members;
 mod order;
 mod parse;
 mod path;
 mod subscript;
 mod write;
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
+pub use extent::Extent;
+pub use members::{Member, Members, Pair};
 pub(crate) use parse::check;
 pub use parse::{Node, NodeKind, parse};
 pub use path::{array_index, node_at, value_at};
@@ -26,11 +32,11 @@ pub enum Jsonb {
     String(Arc<str>),
     Number(Numeric),
     Bool(bool),
-    Array(Vec<Jsonb>),
-    Object(Vec<(Arc<str>, Jsonb)>),
+    Array(Members<Jsonb>),
+    Object(Members<Pair>),
 }
 
-/// Copying is how documents grow, so it is a checkpoint.
+/// A copy shares the members. Copying is how documents grow, so it is a checkpoint.
 impl Clone for Jsonb {
     fn clone(&self) -> Jsonb {
         interrupt::checkpoint();
@@ -75,21 +81,26 @@ impl Jsonb {
             pairs.dedup_by(|a, b| a.0 == b.0);
             pairs.reverse();
         }
-        Jsonb::Object(pairs)
+        Jsonb::Object(pairs.into())
     }
 
+    /// The value of a key within the tree. Unlike [`Jsonb::get`], this decodes a stored object.
     pub fn field(&self, key: &str) -> Option<&Jsonb> {
         let Jsonb::Object(pairs) = self else { return None };
-        let at = pairs.binary_search_by(|(have, _)| key_order(have, key)).ok()?;
-        Some(&pairs[at].1)
+        Some(&pairs[pairs.search(key).ok()?].1)
+    }
+
+    /// The value of a key.
+    pub fn get(&self, key: &str) -> Option<Cow<'_, Jsonb>> {
+        if let Jsonb::Object(pairs) = self { pairs.field(key) } else { None }
     }
 
     /// Negative positions count from the end. A scalar document counts as an array of it.
-    pub fn element(&self, index: i64) -> Option<&Jsonb> {
+    pub fn element(&self, index: i64) -> Option<Cow<'_, Jsonb>> {
         match self {
-            Jsonb::Array(elements) => elements.get(array_index(index, elements.len())?),
+            Jsonb::Array(elements) => Some(elements.element(array_index(index, elements.len())?)),
             Jsonb::Object(_) => None,
-            scalar => array_index(index, 1).map(|_| scalar),
+            scalar => array_index(index, 1).map(|_| Cow::Borrowed(scalar)),
         }
     }
 
@@ -113,17 +124,20 @@ impl Jsonb {
         }
     }
 
-    /// An estimate of the heap memory in bytes, for memory accounting.
-    pub fn heap_bytes(&self) -> usize {
+    pub fn extent(&self) -> Extent {
         match self {
-            Jsonb::Null | Jsonb::Bool(_) => 0,
-            Jsonb::String(text) => text.len() + 16,
-            Jsonb::Number(number) => number.heap_bytes(),
-            Jsonb::Array(elements) => elements.iter().map(|e| e.heap_bytes() + size_of::<Jsonb>()).sum(),
-            Jsonb::Object(pairs) => {
-                pairs.iter().map(|(key, v)| key.len() + 32 + v.heap_bytes() + size_of::<Jsonb>()).sum()
-            }
+            Jsonb::Null | Jsonb::Bool(_) => Extent::scalar(0),
+            Jsonb::String(text) => Extent::string(text.len()),
+            Jsonb::Number(number) => Extent::scalar(number.heap_bytes()),
+            Jsonb::Array(elements) => elements.extent(),
+            Jsonb::Object(pairs) => pairs.extent(),
         }
+    }
+
+    /// An estimate of the heap memory in bytes, for memory accounting. It includes a tree that may yet be built.
+    pub fn heap_bytes(&self) -> usize {
+        let extent = self.extent();
+        extent.bytes + extent.overhead_bytes
     }
 }
 

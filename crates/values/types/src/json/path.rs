@@ -1,5 +1,7 @@
 //! Steps into a document: `-> 'key'`, `-> 2`, `#> '{a,0}'`.
 
+use std::borrow::Cow;
+
 use super::{Jsonb, Node, NodeKind};
 
 /// The position of `index` among `len` elements, from the end where negative.
@@ -9,10 +11,10 @@ pub fn array_index(index: i64, len: usize) -> Option<usize> {
 }
 
 /// A step of a path is a key in objects and a position in arrays.
-pub fn value_at<'a>(document: &'a Jsonb, path: &[&str]) -> Option<&'a Jsonb> {
-    path.iter().try_fold(document, |value, step| match value {
-        Jsonb::Object(_) => value.field(step),
-        Jsonb::Array(_) => value.element(step.trim_ascii_start().parse().ok()?),
+pub fn value_at(document: &Jsonb, path: &[&str]) -> Option<Jsonb> {
+    path.iter().try_fold(document.clone(), |value, step| match &value {
+        Jsonb::Object(_) => value.get(step).map(Cow::into_owned),
+        Jsonb::Array(_) => value.element(step.trim_ascii_start().parse().ok()?).map(Cow::into_owned),
         _ => None,
     })
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Jsonb, array_index, key_order, value_at};
+use super::{Jsonb, array_index, value_at};
 use crate::Datum;
 use sqlstate::{SqlError, SqlResult};
 
@@ -23,57 +23,71 @@ fn steps(subscripts: &[Datum]) -> Option<Vec<String>> {
 pub(crate) fn subscript(document: &Jsonb, subscripts: &[Datum]) -> Option<Datum> {
     let steps = steps(subscripts)?;
     let found = value_at(document, &steps.iter().map(String::as_str).collect::<Vec<_>>())?;
-    Some(Datum::Jsonb(found.clone().into()))
+    Some(Datum::Jsonb(found.into()))
 }
 
-/// Creates the containers on the path that do not exist.
-pub(crate) fn assign(document: Datum, subscripts: &[Datum], value: Datum) -> SqlResult<Datum> {
+/// Creates the containers on the path that do not exist. After an error, the document is unchanged.
+pub(crate) fn assign(document: &mut Datum, subscripts: &[Datum], value: Datum) -> SqlResult<()> {
     let steps = steps(subscripts).ok_or_else(|| {
         SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "jsonb subscript in assignment must not be null")
     })?;
     if steps.len() > STEPS_MAX {
         return Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded"));
     }
-    let mut root = match document {
-        Datum::Jsonb(document) => Arc::unwrap_or_clone(document),
-        _ if matches!(subscripts, [Datum::Int4(_), ..]) => Jsonb::Array(Vec::new()),
-        _ => Jsonb::Object(Vec::new()),
-    };
-    let mut target = &mut root;
-    for (position, step) in steps.iter().enumerate() {
-        let missing = match steps.get(position + 1) {
-            Some(next) if next.parse::<i32>().is_ok() => Jsonb::Array(Vec::new()),
-            _ => Jsonb::Object(Vec::new()),
-        };
-        target = child(target, step, position + 1, missing)?;
+    let value = if let Datum::Jsonb(value) = value { Arc::unwrap_or_clone(value) } else { Jsonb::Null };
+    let value = value.within_depth_limit(steps.len())?;
+    if let Datum::Jsonb(root) = document {
+        return set(Arc::make_mut(root), &steps, 1, value);
     }
-    *target = if let Datum::Jsonb(value) = value { Arc::unwrap_or_clone(value) } else { Jsonb::Null };
-    Ok(Datum::Jsonb(root.within_depth_limit(0)?.into()))
+    let mut root = empty(matches!(subscripts, [Datum::Int4(_), ..]));
+    set(&mut root, &steps, 1, value)?;
+    *document = Datum::Jsonb(root.into());
+    Ok(())
 }
 
-/// The member or element that `step` names, which becomes `missing` if it does not exist.
-fn child<'a>(parent: &'a mut Jsonb, step: &str, position: usize, missing: Jsonb) -> SqlResult<&'a mut Jsonb> {
+fn empty(is_array: bool) -> Jsonb {
+    if is_array { Jsonb::Array(Vec::new().into()) } else { Jsonb::object(Vec::new()) }
+}
+
+/// A new document that has `value` at the end of `steps`.
+fn created(steps: &[String], position: usize, value: Jsonb) -> SqlResult<Jsonb> {
+    let Some(step) = steps.first() else { return Ok(value) };
+    let mut container = empty(step.parse::<i32>().is_ok());
+    set(&mut container, steps, position, value)?;
+    Ok(container)
+}
+
+/// `position` is that of the first of `steps` in the whole path.
+fn set(target: &mut Jsonb, steps: &[String], position: usize, value: Jsonb) -> SqlResult<()> {
+    let Some((step, rest)) = steps.split_first() else {
+        *target = value;
+        return Ok(());
+    };
     let error =
         |state, problem: String| SqlError::new(state, format!("path element at position {position} is {problem}"));
-    match parent {
-        Jsonb::Object(pairs) => {
-            let index = pairs.binary_search_by(|(key, _)| key_order(key, step)).unwrap_or_else(|index| {
-                pairs.insert(index, (step.into(), missing));
-                index
-            });
-            Ok(&mut pairs[index].1)
-        }
+    match target {
+        Jsonb::Object(pairs) => match pairs.search(step) {
+            Ok(index) => pairs.update(index, |member| set(member, rest, position + 1, value)),
+            Err(index) => {
+                pairs.insert(index, [(Arc::from(step.as_str()), created(rest, position + 1, value)?)]);
+                Ok(())
+            }
+        },
         Jsonb::Array(elements) => {
             let index: i32 = step
                 .parse()
                 .map_err(|_| error(sqlstate::INVALID_TEXT_REPRESENTATION, format!("not an integer: \"{step}\"")))?;
-            if (elements.len() as i64..INDEX_MAX).contains(&i64::from(index)) {
-                elements.resize(index as usize, Jsonb::Null);
-                elements.push(missing);
+            let length = elements.len();
+            if (length as i64..INDEX_MAX).contains(&i64::from(index)) {
+                let (gap, new) = (length..index as usize, created(rest, position + 1, value)?);
+                crate::size::check_length(new.extent().bytes)?;
+                interrupt::reserve(gap.len() * size_of::<Jsonb>())?;
+                elements.insert(length, gap.map(|_| Jsonb::Null).chain([new]));
+                return Ok(());
             }
-            let found = array_index(i64::from(index), elements.len());
-            Ok(&mut elements
-                [found.ok_or_else(|| error(sqlstate::INVALID_PARAMETER_VALUE, format!("out of range: {index}")))?])
+            let found = array_index(i64::from(index), length)
+                .ok_or_else(|| error(sqlstate::INVALID_PARAMETER_VALUE, format!("out of range: {index}")))?;
+            elements.update(found, |element| set(element, rest, position + 1, value))
         }
         _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot replace existing key")
             .with_detail("The path assumes key is a composite object, but it is a scalar value.")),

@@ -259,7 +259,7 @@ fn document() -> impl Strategy<Value = Jsonb> {
     scalar.prop_recursive(4, 16, 3, |inner| {
         let name = "[ab]{0,2}".prop_map(|text: String| Arc::<str>::from(text));
         prop_oneof![
-            prop::collection::vec(inner.clone(), 0..3).prop_map(Jsonb::Array),
+            prop::collection::vec(inner.clone(), 0..3).prop_map(|elements| Jsonb::Array(elements.into())),
             prop::collection::vec((name, inner), 0..3).prop_map(Jsonb::object),
         ]
     })

@@ -36,10 +36,10 @@ impl<'a> Item<'a> {
     /// The elements of an array, if `unwraps`; otherwise the item itself.
     pub fn elements(self, unwraps: bool) -> impl ExactSizeIterator<Item = Item<'a>> {
         let elements = match self {
-            Item::Json(Jsonb::Array(elements)) if unwraps => Some(elements),
+            Item::Json(Jsonb::Array(elements)) if unwraps => Some(&elements[..]),
             _ => None,
         };
-        (0..elements.map_or(1, Vec::len)).map(move |index| elements.map_or(self, |all| Item::Json(&all[index])))
+        (0..elements.map_or(1, <[Jsonb]>::len)).map(move |index| elements.map_or(self, |all| Item::Json(&all[index])))
     }
 
     /// The element at an index below the count of [`Item::elements`].

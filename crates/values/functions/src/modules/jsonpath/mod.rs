@@ -79,7 +79,7 @@ fn matches<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> SqlResult
 }
 
 fn as_array<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
-    Ok(Datum::Jsonb(Jsonb::Array(evaluate(call, args, USES_ZONE)?.items).within_depth_limit(0)?.into()))
+    Ok(Datum::Jsonb(Jsonb::Array(evaluate(call, args, USES_ZONE)?.items.into()).within_depth_limit(0)?.into()))
 }
 
 fn first<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
