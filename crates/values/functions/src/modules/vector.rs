@@ -15,8 +15,10 @@ const FUNCTIONS: Table = &[
     scalar!("l1_distance", |a: &Vector, b: &Vector| a.sum_with(b, |a, b| (a - b).abs())),
     scalar!("inner_product", |a: &Vector, b: &Vector| a.dot(b)),
     scalar!("vector_negative_inner_product", |a: &Vector, b: &Vector| -a.dot(b)?),
-    scalar!("cosine_distance", |a: &Vector, b: &Vector| 1.0
-        - (a.dot(b)? / (a.dot(a)? * b.dot(b)?).sqrt()).clamp(-1.0, 1.0)),
+    scalar!("cosine_distance", |a: &Vector, b: &Vector| {
+        let [product, a_squared, b_squared] = a.sums_with(b, |a, b| [a * b, a * a, b * b])?;
+        1.0 - (product / (a_squared * b_squared).sqrt()).clamp(-1.0, 1.0)
+    }),
     scalar!("vector_dims", |a: &Vector| a.0.len() as i32),
     scalar!("vector_norm", |a: &Vector| a.norm()),
     scalar!("l2_normalize", |a: &Vector| a.divided(Some(a.norm()).filter(|norm| *norm > 0.0).unwrap_or(1.0))),

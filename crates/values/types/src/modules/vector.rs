@@ -11,11 +11,17 @@ pub(super) const TYPE: CustomType = CustomType {
     is: |ty| ty == SqlType::VECTOR,
     parse: |text, _, ctx| parse(text, ctx).map(Datum::custom),
     receive: |input, _, _| receive(input).map(Datum::custom),
-    load: None,
+    load: Some(|body, _| {
+        let mut input = Input(body);
+        receive(&mut input).ok().filter(|_| input.0.is_empty()).map(Datum::custom)
+    }),
     ordered: true,
 };
 
 const DIMENSIONS_MAX: usize = 16_000;
+
+const LANES: usize = 8;
+type Lanes = [f32; LANES];
 
 /// At least one element; all are finite.
 #[derive(Debug)]
@@ -27,7 +33,10 @@ pub fn data_error(message: impl Into<String>) -> SqlError {
 
 impl Vector {
     pub fn new(values: Vec<f32>) -> SqlResult<Vector> {
-        match values.iter().find(|value| !value.is_finite()) {
+        // Unlike a search, a loop without an exit is vectorised.
+        let are_finite = values.iter().fold(true, |all, value| all & value.is_finite());
+        let invalid = if are_finite { None } else { values.iter().find(|value| !value.is_finite()) };
+        match invalid {
             Some(value) if value.is_nan() => Err(data_error("NaN not allowed in vector")),
             Some(_) => Err(data_error("infinite value not allowed in vector")),
             None if values.is_empty() => Err(data_error("vector must have at least 1 dimension")),
@@ -39,15 +48,34 @@ impl Vector {
         }
     }
 
-    fn zip_with(&self, other: &Vector, operation: impl Fn(f32, f32) -> f32) -> SqlResult<impl Iterator<Item = f32>> {
+    fn check_dimensions(&self, other: &Vector) -> SqlResult<()> {
         if self.0.len() != other.0.len() {
             return Err(data_error(format!("different vector dimensions {} and {}", self.0.len(), other.0.len())));
         }
-        Ok(self.0.iter().zip(&other.0).map(move |(a, b)| operation(*a, *b)))
+        Ok(())
+    }
+
+    /// The sums of `N` terms over the pairs of elements, in one pass.
+    ///
+    /// The compiler may not reorder additions of floats. Independent partial sums let it use vector instructions, and give
+    /// the same result on every processor.
+    #[inline]
+    pub fn sums_with<const N: usize>(
+        &self,
+        other: &Vector,
+        terms: impl Fn(f32, f32) -> [f32; N],
+    ) -> SqlResult<[f64; N]> {
+        self.check_dimensions(other)?;
+        let ((a, a_rest), (b, b_rest)) = (self.0.as_chunks::<LANES>(), other.0.as_chunks::<LANES>());
+        let mut sums = partial_sums(a, b, &terms).map(|lanes| lanes.iter().sum::<f32>());
+        for (a, b) in a_rest.iter().zip(b_rest) {
+            sums.iter_mut().zip(terms(*a, *b)).for_each(|(sum, term)| *sum += term);
+        }
+        Ok(sums.map(f64::from))
     }
 
     pub fn sum_with(&self, other: &Vector, term: impl Fn(f32, f32) -> f32) -> SqlResult<f64> {
-        Ok(f64::from(self.zip_with(other, term)?.sum::<f32>()))
+        Ok(self.sums_with(other, |a, b| [term(a, b)])?[0])
     }
 
     pub fn dot(&self, other: &Vector) -> SqlResult<f64> {
@@ -55,7 +83,8 @@ impl Vector {
     }
 
     pub fn combine(&self, other: &Vector, operation: impl Fn(f32, f32) -> f32) -> SqlResult<Vector> {
-        Vector::new(self.zip_with(other, operation)?.collect())
+        self.check_dimensions(other)?;
+        Vector::new(self.0.iter().zip(&other.0).map(|(a, b)| operation(*a, *b)).collect())
             .map_err(|_| SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"))
     }
 
@@ -68,6 +97,18 @@ impl Vector {
     }
 }
 
+/// If this is inlined, the compiler vectorises across the `N` sums instead of the lanes.
+#[inline(never)]
+fn partial_sums<const N: usize>(a: &[Lanes], b: &[Lanes], terms: &impl Fn(f32, f32) -> [f32; N]) -> [Lanes; N] {
+    let mut sums = [[0.0; LANES]; N];
+    for (a, b) in a.iter().zip(b) {
+        for (number, sum) in sums.iter_mut().enumerate() {
+            *sum = std::array::from_fn(|lane| sum[lane] + terms(a[lane], b[lane])[number]);
+        }
+    }
+    sums
+}
+
 fn parse(text: &str, ctx: &EvalContext<'_>) -> SqlResult<Vector> {
     let list = text.trim().strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
     let list = list.ok_or_else(|| invalid_syntax("vector", text))?;
@@ -78,7 +119,8 @@ fn parse(text: &str, ctx: &EvalContext<'_>) -> SqlResult<Vector> {
 
 fn receive(input: &mut Input<'_>) -> SqlResult<Vector> {
     let (count, _reserved) = (input.u16()?, input.u16()?);
-    Vector::new((0..count).map(|_| input.take().map(f32::from_be_bytes)).collect::<SqlResult<_>>()?)
+    let (elements, _) = input.bytes(4 * usize::from(count))?.as_chunks::<4>();
+    Vector::new(elements.iter().map(|bytes| f32::from_be_bytes(*bytes)).collect())
 }
 
 impl CustomValue for Vector {
