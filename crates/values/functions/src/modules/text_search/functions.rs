@@ -6,7 +6,7 @@ use types::json::NodeKind;
 use types::modules::text_search::lexeme::{self, WEIGHT_LETTERS};
 use types::modules::text_search::query::{Node, Operator, Term, TsQuery};
 use types::modules::text_search::query_text;
-use types::modules::text_search::vector::{Entry, TsVector};
+use types::modules::text_search::vector::{Entry, EntryRef, Position, TsVector};
 use types::text_search::{self, Configuration};
 use types::{ArrayValue, Datum, Jsonb, SqlType};
 
@@ -16,13 +16,13 @@ use super::{Rewriter, parser};
 use crate::native::{Call, Rows, SetTable, Table, rows, scalar};
 
 pub(super) const VECTORS: Table = &[
-    scalar!("tsvector_length", |vector: &TsVector| vector.0.len() as i32),
+    scalar!("tsvector_length", |vector: &TsVector| vector.len() as i32),
     scalar!("tsvector_concat", |a: &TsVector, b: &TsVector| a.concat(b)),
     scalar!("tsvector_strip", |vector: &TsVector| stripped(vector.lexemes())),
     scalar!("tsvector_setweight", |vector: &TsVector, weight: &Datum| set_weight(vector, weight, |_| true)),
     scalar!("tsvector_setweight_by_filter", |vector: &TsVector, weight: &Datum, lexemes: &ArrayValue| {
         let chosen = stripped(lexemes.texts());
-        set_weight(vector, weight, |lexeme| !chosen.find(lexeme, false).is_empty())
+        set_weight(vector, weight, |lexeme| chosen.contains(lexeme))
     }),
     scalar!("tsvector_delete_str", |vector: &TsVector, lexeme: &str| delete(vector, &stripped([lexeme]))),
     scalar!("tsvector_delete_arr", |vector: &TsVector, lexemes: &ArrayValue| delete(
@@ -115,7 +115,7 @@ pub(super) const CONVERSIONS: Table = &[
 ];
 
 pub(super) const SET_FUNCTIONS: SetTable = &[
-    ("tsvector_unnest", |_, args| Ok(rows(<&TsVector>::from_datum(args[0])?.0.iter().map(entry_row).collect()))),
+    ("tsvector_unnest", |_, args| Ok(rows(<&TsVector>::from_datum(args[0])?.entries().map(entry_row).collect()))),
     ("sql6183", debug),
     ("sql6184", debug),
     ("ts_parse_byname", tokens),
@@ -291,7 +291,7 @@ fn join(a: &TsQuery, operator: Operator, b: &TsQuery) -> SqlResult<TsQuery> {
 
 fn has_all_lexemes(a: &TsQuery, b: &TsQuery) -> bool {
     let own = stripped(a.terms().map(|term| &term.lexeme[..]));
-    b.terms().all(|term| !own.find(&term.lexeme, false).is_empty())
+    b.terms().all(|term| own.contains(&term.lexeme))
 }
 
 fn stripped<'a>(lexemes: impl IntoIterator<Item = &'a str>) -> TsVector {
@@ -320,33 +320,35 @@ fn weight(letter: &Datum) -> SqlResult<u8> {
 }
 
 fn set_weight(vector: &TsVector, letter: &Datum, is_chosen: impl Fn(&str) -> bool) -> SqlResult<TsVector> {
-    let (weight, mut vector) = (weight(letter)?, vector.clone());
-    let chosen = vector.0.iter_mut().filter(|entry| is_chosen(&entry.lexeme));
-    chosen.flat_map(|entry| &mut entry.positions).for_each(|position| position.weight = weight);
-    Ok(vector)
+    let weight = weight(letter)?;
+    Ok(TsVector::new(vector.entries().map(|entry| match is_chosen(entry.lexeme) {
+        true => entry.with_positions(|position| Some(Position { weight, ..position })),
+        false => entry.with_positions(Some),
+    })))
 }
 
 fn delete(vector: &TsVector, unwanted: &TsVector) -> TsVector {
-    TsVector(vector.0.iter().filter(|entry| unwanted.find(&entry.lexeme, false).is_empty()).cloned().collect())
+    let kept = vector.entries().filter(|entry| !unwanted.contains(entry.lexeme));
+    TsVector::new(kept.map(|entry| entry.with_positions(Some)))
 }
 
 fn filter(vector: &TsVector, letters: &ArrayValue) -> SqlResult<TsVector> {
-    let (weights, mut vector) = (letters.elements.iter().map(weight).collect::<SqlResult<Vec<_>>>()?, vector.clone());
-    vector.0.retain_mut(|entry| {
-        interrupt::advance(weights.len());
-        entry.positions.retain(|position| weights.contains(&position.weight));
-        !entry.positions.is_empty()
-    });
-    Ok(vector)
+    let mut is_wanted = [false; WEIGHT_LETTERS.len()];
+    for letter in &letters.elements {
+        is_wanted[usize::from(weight(letter)?)] = true;
+    }
+    let wanted = |position: Position| is_wanted[usize::from(position.weight)].then_some(position);
+    let filtered = vector.entries().map(|entry| entry.with_positions(wanted));
+    Ok(TsVector::new(filtered.filter(|entry| !entry.positions.is_empty())))
 }
 
-fn entry_row(entry: &Entry) -> Vec<Datum> {
-    let array = |ty, element: fn(&types::modules::text_search::vector::Position) -> Datum| match entry.positions[..] {
+fn entry_row(entry: EntryRef<'_>) -> Vec<Datum> {
+    let array = |ty, element: fn(&Position) -> Datum| match entry.positions[..] {
         [] => Datum::Null,
         _ => Datum::array(ty, entry.positions.iter().map(element).collect()),
     };
     vec![
-        Datum::text(&entry.lexeme[..]),
+        Datum::text(entry.lexeme),
         array(SqlType::INT2, |position| Datum::Int2(position.index as i16)),
         array(SqlType::TEXT, |position| Datum::text(WEIGHT_LETTERS[usize::from(position.weight)].to_string())),
     ]

@@ -1,11 +1,12 @@
 //! `ts_rank` and `ts_rank_cd`. The arithmetic follows PostgreSQL's, including its precision.
 
+use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
 use types::cancel::Progress;
 use types::convert::FromDatum;
 use types::modules::text_search::matching::Occurrences;
 use types::modules::text_search::query::{Node, Operator, Term, TsQuery};
-use types::modules::text_search::vector::{Entry, POSITION_MAX, Position, TsVector};
+use types::modules::text_search::vector::{EntryRef, POSITION_MAX, Position, TsVector};
 use types::{ArrayValue, Datum};
 
 use crate::native::{Call, Table};
@@ -60,23 +61,28 @@ impl<'a> Ranking<'a> {
 
     /// The divisors that the normalization selects. The two functions use different logarithms of the length.
     fn divisors(&self, log_of_length: fn(f64) -> f64) -> impl Iterator<Item = f64> {
-        let length = self.vector.0.iter().map(|entry| entry.positions.len().max(1)).sum::<usize>() as f64;
-        let unique = self.vector.0.len() as f64;
+        let length = move || self.vector.entries().map(|entry| entry.positions.len().max(1)).sum::<usize>() as f64;
+        let unique = self.vector.len() as f64;
+        let selects = |bit: i32| self.normalization & bit != 0;
         let all = [
-            (LOG_OF_LENGTH, log_of_length(length + 1.0)),
-            (LENGTH, length),
-            (UNIQUE_WORDS, unique),
-            (LOG_OF_UNIQUE_WORDS, (unique + 1.0).log2()),
+            selects(LOG_OF_LENGTH).then(|| log_of_length(length() + 1.0)),
+            selects(LENGTH).then(length),
+            selects(UNIQUE_WORDS).then_some(unique),
+            selects(LOG_OF_UNIQUE_WORDS).then(|| (unique + 1.0).log2()),
         ];
-        all.into_iter().filter(|(bit, _)| self.normalization & bit != 0).map(|(_, divisor)| divisor)
+        all.into_iter().flatten()
+    }
+
+    fn entries_of(&self, term: &Term) -> impl DoubleEndedIterator<Item = EntryRef<'a>> + use<'a> {
+        self.vector.find(&term.lexeme, term.is_prefix)
     }
 
     /// Each occurrence of a lexeme counts less than the one before.
-    fn of_any_term(&self, terms: &[&[Entry]]) -> f32 {
+    fn of_any_term(&self, terms: &[&Term]) -> f32 {
         /// The sum of 1/n² over all n.
         const LIMIT: f64 = 1.644_934_066_85;
         let mut rank = 0.0_f32;
-        for entry in terms.iter().copied().flatten() {
+        for entry in terms.iter().flat_map(|term| self.entries_of(term)) {
             let (mut sum, mut best, mut best_divisor) = (0.0_f32, -1.0_f32, 1.0_f32);
             for (number, position) in positions_of(entry).iter().enumerate() {
                 let (weight, divisor) = (self.weight(position), (number + 1).pow(2) as f32);
@@ -91,11 +97,14 @@ impl<'a> Ranking<'a> {
     }
 
     /// Each pair of occurrences of two terms counts by its distance.
-    fn of_all_terms(&self, terms: &[&[Entry]], progress: &mut Progress<'_>) -> SqlResult<f32> {
+    fn of_all_terms(&self, terms: &[&Term], progress: &mut Progress<'_>) -> SqlResult<f32> {
         let mut rank = None;
-        for (number, entries) in terms.iter().enumerate() {
-            let earlier = || terms[..number].iter().filter_map(|entries| entries.last());
-            for (entry, other) in entries.iter().flat_map(|entry| earlier().map(move |other| (entry, other))) {
+        // The last entry of each preceding term.
+        let mut earlier: Vec<EntryRef<'a>> = Vec::new();
+        for term in terms {
+            for (entry, other) in
+                self.entries_of(term).flat_map(|entry| earlier.iter().map(move |other| (entry, *other)))
+            {
                 let is_stripped = entry.positions.is_empty() || other.positions.is_empty();
                 for (a, b) in positions_of(entry).iter().flat_map(|a| positions_of(other).iter().map(move |b| (a, b))) {
                     progress.advance(16)?;
@@ -110,6 +119,7 @@ impl<'a> Ranking<'a> {
                     );
                 }
             }
+            earlier.extend(self.entries_of(term).next_back());
         }
         Ok(rank.unwrap_or(1e-20))
     }
@@ -118,9 +128,9 @@ impl<'a> Ranking<'a> {
     fn hits(&self) -> Vec<(Position, &'a str)> {
         let mut hits = Vec::new();
         for term in self.query.terms() {
-            for entry in self.vector.find(&term.lexeme, term.is_prefix) {
+            for entry in self.entries_of(term) {
                 let positions = entry.positions.iter().filter(|position| term.accepts_weight(position.weight));
-                hits.extend(positions.map(|position| (*position, &entry.lexeme[..])));
+                hits.extend(positions.map(|position| (*position, entry.lexeme)));
             }
         }
         hits.sort_by_key(|(position, lexeme)| (position.index, position.weight, *lexeme));
@@ -153,9 +163,9 @@ impl<'a> Ranking<'a> {
 }
 
 /// A stripped lexeme counts as one occurrence of the lowest weight.
-fn positions_of(entry: &Entry) -> &[Position] {
+fn positions_of(entry: EntryRef<'_>) -> &[Position] {
     interrupt::checkpoint();
-    if entry.positions.is_empty() { &[Position { index: POSITION_MAX, weight: 0 }] } else { &entry.positions }
+    if entry.positions.is_empty() { &[Position { index: POSITION_MAX, weight: 0 }] } else { entry.positions }
 }
 
 fn weights_of(array: &ArrayValue) -> SqlResult<[f32; 4]> {
@@ -179,12 +189,11 @@ fn weights_of(array: &ArrayValue) -> SqlResult<[f32; 4]> {
 
 fn by_frequency(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let ranking = Ranking::of(args)?;
-    let mut terms: Vec<&Term> = ranking.query.terms().collect();
+    let mut terms: SmallVec<[&Term; 8]> = ranking.query.terms().collect();
     terms.sort_by_key(|term| &term.lexeme);
     terms.dedup_by_key(|term| &term.lexeme);
-    let terms: Vec<&[Entry]> = terms.iter().map(|term| ranking.vector.find(&term.lexeme, term.is_prefix)).collect();
     let rank = match &ranking.query.0 {
-        _ if terms.is_empty() || ranking.vector.0.is_empty() => return Ok(Datum::Float4(0.0)),
+        _ if terms.is_empty() || ranking.vector.is_empty() => return Ok(Datum::Float4(0.0)),
         Some(Node::Binary { operator, .. }) if *operator != Operator::Or && terms.len() > 1 => {
             ranking.of_all_terms(&terms, &mut Progress::new(call.ctx))?
         }

@@ -24,13 +24,13 @@ impl LexemeCounts {
     /// Counts a tsvector, and returns the bytes of memory that this took.
     pub fn add(&mut self, document: &Datum) -> SqlResult<usize> {
         let mut bytes = 0;
-        for entry in &<&TsVector>::from_datum(document)?.0 {
+        for entry in <&TsVector>::from_datum(document)?.entries() {
             let found = match self.weights[..] {
                 [] => entry.positions.len().max(1),
                 _ => entry.positions.iter().filter(|position| self.weights.contains(&position.weight)).count(),
             };
             if found > 0 {
-                let (documents, occurrences) = self.counts.entry(entry.lexeme.clone()).or_default();
+                let (documents, occurrences) = self.counts.entry(entry.lexeme.to_owned()).or_default();
                 bytes += if *documents == 0 { entry.lexeme.len() + 4 * size_of::<Datum>() } else { 0 };
                 (*documents, *occurrences) = (documents.saturating_add(1), occurrences.saturating_add(found as i32));
             }

@@ -28,14 +28,14 @@ struct Ends {
 impl TsQuery {
     pub fn matches(&self, vector: &TsVector) -> bool {
         self.matches_with(&|term| {
-            let entries = vector.find(&term.lexeme, term.is_prefix);
-            interrupt::advance(16 * entries.len());
-            if entries.iter().any(|entry| entry.positions.is_empty()) {
-                return Occurrences::WithoutPositions;
+            let mut indexes: Vec<i32> = Vec::new();
+            for entry in vector.find(&term.lexeme, term.is_prefix) {
+                if entry.positions.is_empty() {
+                    return Occurrences::WithoutPositions;
+                }
+                let accepted = entry.positions.iter().filter(|at| term.accepts_weight(at.weight));
+                indexes.extend(accepted.map(|at| i32::from(at.index)));
             }
-            let positions = entries.iter().flat_map(|entry| &entry.positions);
-            let mut indexes: Vec<i32> =
-                positions.filter(|at| term.accepts_weight(at.weight)).map(|at| at.index.into()).collect();
             indexes.sort_unstable();
             Occurrences::At(indexes)
         })

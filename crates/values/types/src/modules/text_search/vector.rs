@@ -1,6 +1,7 @@
 //! tsvector: sorted lexemes with their positions.
 
 use std::cmp::Reverse;
+use std::ops::Range;
 
 use keyspace::encoding;
 
@@ -14,7 +15,7 @@ pub(crate) const TYPE: CustomType = CustomType {
     is: |ty| ty == SqlType::TSVECTOR,
     parse: |text, _, _| parse(text).map(Datum::custom),
     receive: |input, _, _| receive(input).map(Datum::custom),
-    load: None,
+    load: Some(|body, _| load(body).map(Datum::custom)),
     ordered: true,
 };
 
@@ -28,21 +29,52 @@ pub struct Position {
     pub weight: u8,
 }
 
+/// A lexeme with its positions in any order, from which a vector is made.
 #[derive(Clone, Debug)]
 pub struct Entry {
     pub lexeme: String,
-    /// Ascending. Empty in a stripped vector.
     pub positions: Vec<Position>,
 }
 
-/// Sorted by lexeme, without duplicates.
+/// An entry of a vector.
+#[derive(Clone, Copy, Debug)]
+pub struct EntryRef<'a> {
+    pub lexeme: &'a str,
+    /// Ascending. Empty in a stripped vector.
+    pub positions: &'a [Position],
+}
+
+/// Sorted by lexeme, without duplicates. All entries share three allocations.
+#[derive(Clone, Debug, Default)]
+pub struct TsVector {
+    lexemes: String,
+    positions: Vec<Position>,
+    entries: Vec<EntryBounds>,
+}
+
+/// The parts of a vector's lexemes and positions that belong to one entry.
 #[derive(Clone, Debug)]
-pub struct TsVector(pub Vec<Entry>);
+struct EntryBounds {
+    lexeme: Range<usize>,
+    positions: Range<usize>,
+}
+
+impl EntryRef<'_> {
+    /// The lexeme with the positions that `change` returns.
+    pub fn with_positions(self, change: impl FnMut(Position) -> Option<Position>) -> Entry {
+        interrupt::checkpoint();
+        Entry { lexeme: self.lexeme.to_owned(), positions: self.positions.iter().copied().filter_map(change).collect() }
+    }
+}
 
 impl Position {
     /// Positions beyond the maximum are clamped to it.
     pub fn new(index: usize, weight: u8) -> Position {
         Position { index: index.min(usize::from(POSITION_MAX)) as u16, weight }
+    }
+
+    fn unpack(packed: u16) -> Position {
+        Position { index: packed & POSITION_MAX, weight: (packed >> 14) as u8 }
     }
 }
 
@@ -58,39 +90,73 @@ impl TsVector {
             }
             is_same
         });
-        for entry in &mut entries {
+        let mut vector = TsVector::default();
+        for mut entry in entries {
             entry.positions.sort_by_key(|position| (position.index, Reverse(position.weight)));
             entry.positions.dedup_by_key(|position| position.index);
             entry.positions.truncate(POSITIONS_PER_LEXEME_MAX);
+            let (lexeme, position) = (vector.lexemes.len(), vector.positions.len());
+            vector.lexemes.push_str(&entry.lexeme);
+            vector.positions.extend(entry.positions);
+            let bounds =
+                EntryBounds { lexeme: lexeme..vector.lexemes.len(), positions: position..vector.positions.len() };
+            vector.entries.push(bounds);
         }
-        TsVector(entries)
+        vector
+    }
+
+    pub fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    pub fn entries(&self) -> impl Iterator<Item = EntryRef<'_>> {
+        self.entries.iter().map(|bounds| self.entry(bounds))
     }
 
     pub fn lexemes(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(|entry| &entry.lexeme[..])
+        self.entries().map(|entry| entry.lexeme)
+    }
+
+    pub fn contains(&self, lexeme: &str) -> bool {
+        self.find(lexeme, false).next().is_some()
     }
 
     /// The entry of a lexeme, or those of all lexemes that begin with it.
-    pub fn find(&self, lexeme: &str, is_prefix: bool) -> &[Entry] {
-        let rest = &self.0[self.0.partition_point(|entry| *entry.lexeme < *lexeme)..];
-        let matches = |entry: &Entry| if is_prefix { entry.lexeme.starts_with(lexeme) } else { entry.lexeme == lexeme };
-        &rest[..rest.partition_point(matches)]
+    pub fn find<'a>(
+        &'a self,
+        lexeme: &str,
+        is_prefix: bool,
+    ) -> impl DoubleEndedIterator<Item = EntryRef<'a>> + use<'a> {
+        let (all, wanted) = (self.lexemes.as_bytes(), lexeme.as_bytes());
+        let rest = &self.entries[self.entries.partition_point(|bounds| all[bounds.lexeme.clone()] < *wanted)..];
+        let count = match is_prefix {
+            true => rest.partition_point(|bounds| all[bounds.lexeme.clone()].starts_with(wanted)),
+            false => usize::from(rest.first().is_some_and(|bounds| all[bounds.lexeme.clone()] == *wanted)),
+        };
+        interrupt::advance(16 * count);
+        rest[..count].iter().map(move |bounds| self.entry(bounds))
+    }
+
+    #[inline]
+    fn entry(&self, bounds: &EntryBounds) -> EntryRef<'_> {
+        EntryRef { lexeme: &self.lexemes[bounds.lexeme.clone()], positions: &self.positions[bounds.positions.clone()] }
     }
 
     /// The positions of `other` continue after the last one of `self`.
     pub fn concat(&self, other: &TsVector) -> TsVector {
-        let offset = self.0.iter().filter_map(|entry| entry.positions.last()).map(|last| last.index).max().unwrap_or(0);
-        let shift = |position: &Position| Position::new(usize::from(position.index + offset), position.weight);
-        let shifted = |entry: &Entry| Entry {
-            lexeme: entry.lexeme.clone(),
-            positions: entry.positions.iter().map(shift).collect(),
-        };
-        TsVector::new(self.0.iter().cloned().chain(other.0.iter().map(shifted)))
+        let offset = self.positions.iter().map(|position| position.index).max().unwrap_or(0);
+        let shift = |position: Position| Some(Position::new(usize::from(position.index + offset), position.weight));
+        let own = self.entries().map(|entry| entry.with_positions(Some));
+        TsVector::new(own.chain(other.entries().map(|entry| entry.with_positions(shift))))
     }
 
     /// The size in PostgreSQL's own format, by which it orders vectors first.
     fn postgres_size(&self) -> usize {
-        self.0.iter().fold(0, |size: usize, entry| match entry.positions.len() {
+        self.entries().fold(0, |size: usize, entry| match entry.positions.len() {
             0 => size + 4 + entry.lexeme.len(),
             count => (size + 4 + entry.lexeme.len()).next_multiple_of(2) + 2 + 2 * count,
         })
@@ -127,11 +193,31 @@ fn parse(text: &str) -> SqlResult<TsVector> {
 fn receive(input: &mut Input<'_>) -> SqlResult<TsVector> {
     let entries = (0..input.count(3)?).map(|_| {
         let lexeme = lexeme::receive(input)?;
-        let unpack = |packed: u16| Position { index: packed & POSITION_MAX, weight: (packed >> 14) as u8 };
-        let positions = (0..input.u16()?).map(|_| input.u16().map(unpack)).collect::<SqlResult<_>>()?;
+        let positions = (0..input.u16()?).map(|_| input.u16().map(Position::unpack)).collect::<SqlResult<_>>()?;
         Ok(Entry { lexeme, positions })
     });
     entries.collect::<SqlResult<Vec<_>>>().map(TsVector::new)
+}
+
+/// Reads the stored form, which is the binary form of a vector that is already sorted.
+fn load(body: &[u8]) -> Option<TsVector> {
+    let mut input = Input(body);
+    let count = input.count(3).ok()?;
+    interrupt::advance(body.len());
+    let mut lexemes = Vec::with_capacity(body.len() - 3 * count);
+    let (mut positions, mut entries) = (Vec::with_capacity(count), Vec::with_capacity(count));
+    for _ in 0..count {
+        let (lexeme, position) = (lexemes.len(), positions.len());
+        let length = input.0.iter().position(|byte| *byte == 0)?;
+        lexemes.extend_from_slice(&input.bytes(length + 1).ok()?[..length]);
+        for _ in 0..input.u16().ok()? {
+            positions.push(Position::unpack(input.u16().ok()?));
+        }
+        entries.push(EntryBounds { lexeme: lexeme..lexemes.len(), positions: position..positions.len() });
+    }
+    let lexemes = String::from_utf8(lexemes).ok()?;
+    let is_valid = input.0.is_empty() && entries.iter().all(|bounds| lexemes.is_char_boundary(bounds.lexeme.end));
+    is_valid.then_some(TsVector { lexemes, positions, entries })
 }
 
 impl CustomValue for TsVector {
@@ -140,9 +226,9 @@ impl CustomValue for TsVector {
     }
 
     fn write_text(&self, _: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
-        for (number, entry) in self.0.iter().enumerate() {
+        for (number, entry) in self.entries().enumerate() {
             out.push_str(if number > 0 { " " } else { "" });
-            lexeme::write(out, &entry.lexeme);
+            lexeme::write(out, entry.lexeme);
             for (number, position) in entry.positions.iter().enumerate() {
                 out.push(if number > 0 { ',' } else { ':' });
                 out.push_str(&position.index.to_string());
@@ -153,9 +239,9 @@ impl CustomValue for TsVector {
     }
 
     fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> SqlResult<()> {
-        out.extend((self.0.len() as i32).to_be_bytes());
-        for entry in &self.0 {
-            lexeme::send(out, &entry.lexeme);
+        out.extend((self.len() as i32).to_be_bytes());
+        for entry in self.entries() {
+            lexeme::send(out, entry.lexeme);
             out.extend((entry.positions.len() as u16).to_be_bytes());
             out.extend(entry.positions.iter().flat_map(|at| (u16::from(at.weight) << 14 | at.index).to_be_bytes()));
         }
@@ -164,8 +250,8 @@ impl CustomValue for TsVector {
 
     fn write_key(&self, out: &mut Vec<u8>) {
         encoding::put_uint(out, self.postgres_size() as u64);
-        encoding::put_uint(out, self.0.len() as u64);
-        for entry in &self.0 {
+        encoding::put_uint(out, self.len() as u64);
+        for entry in self.entries() {
             // PostgreSQL orders everything about positions in descending order.
             out.push(u8::from(entry.positions.is_empty()));
             encoding::put_bytes(out, entry.lexeme.as_bytes());
@@ -174,11 +260,7 @@ impl CustomValue for TsVector {
         }
     }
 
-    fn shallow_bytes(&self) -> usize {
-        size_of_val(&self.0[..])
-    }
-
     fn heap_bytes(&self) -> usize {
-        self.0.iter().map(|entry| size_of::<Entry>() + entry.lexeme.len() + size_of_val(&entry.positions[..])).sum()
+        size_of::<TsVector>() + self.lexemes.len() + size_of_val(&self.positions[..]) + size_of_val(&self.entries[..])
     }
 }
