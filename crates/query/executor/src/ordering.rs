@@ -90,8 +90,7 @@ impl ColumnOrder {
 
     fn abbreviation(&self, value: &Datum) -> u64 {
         let of_integer = |number: i64| number.cast_unsigned() ^ 1 << 63;
-        let is_bytewise =
-            || matches!(self.ty.base(), SqlType::TEXT | SqlType::VARCHAR) && !self.ty.collation.is_linguistic();
+        let is_plain_text = || matches!(self.ty.base(), SqlType::TEXT | SqlType::VARCHAR);
         let ascending = match value {
             Datum::Null => return if self.nulls_first { 0 } else { u64::MAX },
             Datum::Int2(number) => of_integer((*number).into()),
@@ -99,7 +98,10 @@ impl ColumnOrder {
             Datum::Int8(number) | Datum::Timestamp(number) | Datum::TimestampTz(number) => of_integer(*number),
             Datum::Float4(number) => of_float((*number).into()),
             Datum::Float8(number) => of_float(*number),
-            Datum::Text(text) if is_bytewise() => of_bytes(text.as_bytes()),
+            Datum::Text(text) if is_plain_text() && self.ty.collation.is_linguistic() => {
+                self.ty.collation.abbreviation(text)
+            }
+            Datum::Text(text) if is_plain_text() => of_bytes(text.as_bytes()),
             Datum::Bytea(bytes) => of_bytes(bytes),
             _ => 1,
         };

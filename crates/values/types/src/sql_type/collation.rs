@@ -164,6 +164,14 @@ impl Collation {
         key
     }
 
+    /// The first bytes of the sort key under a linguistic collation. Where two of these differ, they give the order.
+    pub fn abbreviation(self, text: &str) -> u64 {
+        let mut key = Vec::with_capacity(3 * text.len() + 8);
+        let Ok(()) = self.with_collator(|collator| collator.icu.write_sort_key_to(text, &mut key));
+        interrupt::advance(16 * text.len());
+        u64::from_be_bytes(std::array::from_fn(|index| key.get(index).copied().unwrap_or(0)))
+    }
+
     fn with_collator<T>(self, run: impl FnOnce(&Collator) -> T) -> T {
         let create = || {
             let locale = self.locale().unwrap_or_default();
