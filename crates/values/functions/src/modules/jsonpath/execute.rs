@@ -78,7 +78,13 @@ impl Evaluation<'_> {
             ctx,
             advance,
         };
-        evaluation.node(&path.root, &mut collector(items))
+        let outcome = evaluation.node(&path.root, &mut collector(items));
+        if evaluation.object_ids.get().is_some_and(|ids| ids.len() < count_objects(root)) {
+            // Objects within a part that occurs twice have one address, but need different ids.
+            items.clear();
+            return Evaluation::run(path, &without_sharing(root), variables, uses_zone, ctx, items);
+        }
+        outcome
     }
 
     fn node(&self, node: &Node, sink: Sink<'_>) -> SqlResult<()> {
@@ -368,6 +374,21 @@ fn descend(item: &Jsonb, level: u32, (from, to): (u32, u32), sink: Sink<'_>) -> 
         sink(Json(item))?;
     }
     children(item).filter(|_| level < to).try_for_each(|child| descend(child, level + 1, (from, to), sink))
+}
+
+fn count_objects(item: &Jsonb) -> usize {
+    usize::from(matches!(item, Jsonb::Object(_))) + children(item).map(count_objects).sum::<usize>()
+}
+
+fn without_sharing(item: &Jsonb) -> Jsonb {
+    interrupt::checkpoint();
+    match item {
+        Jsonb::Array(elements) => Jsonb::Array(elements.iter().map(without_sharing).collect()),
+        Jsonb::Object(pairs) => {
+            Jsonb::Object(pairs.iter().map(|(key, value)| (key.clone(), without_sharing(value))).collect())
+        }
+        scalar => scalar.clone(),
+    }
 }
 
 /// The id of an object is the number of values that precede it in the document.
