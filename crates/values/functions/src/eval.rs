@@ -142,9 +142,7 @@ impl Expr {
             Expr::Array { elements, ty } => Operand::Owned(array(elements, *ty, row, ctx)?.within_limits()?),
             Expr::Row { fields, ty } => Operand::Owned(record(fields, *ty, row, ctx)?.within_limits()?),
             Expr::Field { arg, index, .. } => Operand::Owned(field(arg, *index, row, ctx)?),
-            Expr::Subscript { array, indexes, .. } => {
-                Operand::Owned(subscript::element(array.operand(row, ctx)?.get(), &eval_all(indexes, row, ctx)?))
-            }
+            Expr::Subscript { array, indexes, .. } => Operand::Owned(element(array, indexes, row, ctx)?),
             Expr::Slice { array, bounds, .. } => {
                 Operand::Owned(subscript::slice(array.operand(row, ctx)?.get(), &eval_bounds(bounds, row, ctx)?))
             }
@@ -224,7 +222,7 @@ fn run(native: &Native, info: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     if native.strict && args.iter().any(|arg| arg.is_null()) {
         return Ok(Datum::Null);
     }
-    info.invoke(native.run, args)
+    if native.is_constant_time { (native.run)(info, args) } else { info.invoke(native.run, args) }
 }
 
 /// Calls a binary function on operands.
@@ -365,6 +363,18 @@ fn field(arg: &Expr, index: usize, row: &[Datum], ctx: &EvalContext<'_>) -> SqlR
         Datum::Record(fields) => fields.get(index).cloned().unwrap_or_default(),
         _ => Datum::Null,
     })
+}
+
+fn element(container: &Expr, indexes: &[Expr], row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Datum> {
+    let container = container.operand(row, ctx)?;
+    let indexes = indexes.iter().map(|index| index.eval(row, ctx)).collect::<SqlResult<SmallVec<[Datum; 2]>>>()?;
+    let find = || Ok(subscript::element(container.get(), &indexes));
+    // A stored document may have to be decoded.
+    if let Datum::Jsonb(_) = container.get() {
+        interrupt::scope(&|| ctx.environment.check_cancelled(), find)
+    } else {
+        find()
+    }
 }
 
 fn eval_all(exprs: &[Expr], row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Vec<Datum>> {

@@ -4,6 +4,7 @@
 //! * [`all`], [`by_id`] and [`by_name`] find the built-in functions. [`call`] runs a scalar one, [`set_returning`] one that
 //!   returns rows, and an [`Accumulator`] an aggregate.
 //! * [`ExprDefinitions`] adds the objects of the catalog, and [`resolve`] chooses among overloads.
+//! * [`in_place`] changes the variables of routines without copying their values.
 //! * [`inverted`] computes the entries and the queries of inverted indexes.
 //!
 //! The same code runs on the gateway and, through the crate `columnar`, on the node that holds a range.
@@ -15,6 +16,7 @@ mod definitions;
 mod eval;
 mod folding;
 mod formatting;
+pub mod in_place;
 pub mod inverted;
 mod modules;
 mod moments;

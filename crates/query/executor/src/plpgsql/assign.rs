@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use functions::Expr;
+use functions::in_place::Part;
+use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
 use syntax::plpgsql::ast::{Assignment, FragmentId, PathStep, Subscript, Target, VariableId};
 use types::{Datum, Row, RowType, SqlType};
@@ -15,8 +17,8 @@ use super::value::Value;
 /// A [`PathStep`] with its field resolved or its subscripts evaluated.
 enum Step {
     Field { index: usize, width: usize },
-    Element(Vec<Expr>),
-    Slice(Vec<(Option<Expr>, Option<Expr>)>),
+    Element(Vec<Datum>),
+    Slice(Vec<(Option<Datum>, Option<Datum>)>),
 }
 
 /// The columns of the rows that a query assigns to its targets.
@@ -127,6 +129,16 @@ impl<R: Runtime> Interpreter<'_, R> {
     }
 
     pub(super) async fn assignment(&mut self, assignment: &Assignment) -> SqlResult<()> {
+        if self.assign_directly(assignment)? {
+            return Ok(());
+        }
+        let may_extend = self.iterations > 0
+            && assignment.path.is_empty()
+            && self.simple_type(assignment.value)?.is_none()
+            && self.program.function().fragments[assignment.value].variables.contains(&assignment.variable);
+        if may_extend && Box::pin(self.update_by_query(assignment)).await? {
+            return Ok(());
+        }
         let value = self.evaluate(assignment.value).await?;
         if assignment.path.is_empty() {
             return self.assign(assignment.variable, value).await;
@@ -151,15 +163,12 @@ impl<R: Runtime> Interpreter<'_, R> {
             steps.push((resolved, ty));
         }
         let mut datum = self.evaluator.convert(value, declared).await?;
-        self.evaluator.context()?.eval().update_fields(self.frame.datum_mut(id), whole)?;
-        let has_constraints = self.evaluator.definitions()?.domain(self.frame.declared(id)).is_some();
-        if let ([(step, _)], false) = (&steps[..], has_constraints)
-            && is_small_part(&datum, self.frame.datum_mut(id))
-            && let Some(place) = place_in(self.frame.datum_mut(id), step)
+        if let Some(parts) = parts_of(whole, &steps)
+            && self.set_part(id, &parts, &datum)?
         {
-            *place = datum;
             return Ok(());
         }
+        self.evaluator.context()?.eval().update_fields(self.frame.datum_mut(id), whole)?;
         let container = constant(self.frame.get(id));
         let replaced = replace(container, &steps, constant(Value { datum, ty }));
         datum = replaced.eval(&[], &self.evaluator.context()?.eval())?;
@@ -180,10 +189,7 @@ impl<R: Runtime> Interpreter<'_, R> {
         let mut bounds = Vec::with_capacity(subscripts.len());
         for subscript in subscripts {
             bounds.push(match *subscript {
-                Subscript::Index(index) => {
-                    let first = constant(Value { datum: Datum::Int4(1), ty: SqlType::INT4 });
-                    (Some(first), self.bound(Some(index), index_type).await?)
-                }
+                Subscript::Index(index) => (Some(Datum::Int4(1)), self.bound(Some(index), index_type).await?),
                 Subscript::Slice(lower, upper) => {
                     (self.bound(lower, index_type).await?, self.bound(upper, index_type).await?)
                 }
@@ -198,12 +204,12 @@ impl<R: Runtime> Interpreter<'_, R> {
         Ok((Step::Slice(bounds), ty))
     }
 
-    async fn bound(&mut self, bound: Option<FragmentId>, ty: SqlType) -> SqlResult<Option<Expr>> {
+    async fn bound(&mut self, bound: Option<FragmentId>, ty: SqlType) -> SqlResult<Option<Datum>> {
         let Some(id) = bound else { return Ok(None) };
         let value = self.evaluate(id).await?;
         // An integer subscript of jsonb selects an array element.
         let ty = if value.ty == SqlType::INT4 { value.ty } else { ty };
-        Ok(Some(constant(Value { datum: self.evaluator.convert(value, ty).await?, ty })))
+        self.evaluator.convert(value, ty).await.map(Some)
     }
 
     pub(super) fn set_found(&mut self, found: bool) {
@@ -211,27 +217,22 @@ impl<R: Runtime> Interpreter<'_, R> {
     }
 }
 
-/// The field or element that `step` selects, if it can be changed in place. This makes filling an array linear.
-fn place_in<'d>(container: &'d mut Datum, step: &Step) -> Option<&'d mut Datum> {
-    match (container, step) {
-        (Datum::Record(row), Step::Field { index, .. }) => Arc::make_mut(row).fields.get_mut(*index),
-        (Datum::Array(array), Step::Element(indexes)) => {
-            let ([Expr::Const { value: Datum::Int4(index), .. }], &[(length, lower)]) =
-                (&indexes[..], &array.dimensions[..])
-            else {
-                return None;
-            };
-            let offset =
-                index.checked_sub(lower).filter(|offset| (0..=length).contains(offset) && *index < i32::MAX)?;
-            let array = Arc::make_mut(array);
-            if offset == length {
-                array.dimensions[0].0 += 1;
-                array.elements.push(Datum::Null);
-            }
-            array.elements.get_mut(offset as usize)
-        }
-        _ => None,
+/// The path of `steps` within a value of type `whole`. `None` if it has a slice.
+fn parts_of(mut whole: SqlType, steps: &[(Step, SqlType)]) -> Option<SmallVec<[Part<'_>; 2]>> {
+    let mut parts = SmallVec::new();
+    for (step, ty) in steps {
+        parts.push(match step {
+            Step::Field { index, .. } => Part::Field(whole, *index),
+            Step::Element(indexes) => Part::Element(whole, indexes),
+            Step::Slice(_) => return None,
+        });
+        whole = *ty;
     }
+    Some(parts)
+}
+
+fn subscript(value: &Datum) -> Expr {
+    Expr::Const { value: value.clone(), ty: value.natural_type() }
 }
 
 fn constant(value: Value) -> Expr {
@@ -249,22 +250,17 @@ fn replace(container: Expr, steps: &[(Step, SqlType)], value: Expr) -> Expr {
             Expr::SetField { row: container, index, width, value }
         }
         Step::Element(indexes) => {
+            let indexes: Vec<Expr> = indexes.iter().map(subscript).collect();
             let value = inner(Expr::Subscript { array: container.clone(), indexes: indexes.clone(), ty });
-            Expr::SetElement { container, indexes: indexes.clone(), value }
+            Expr::SetElement { container, indexes, value }
         }
         Step::Slice(bounds) => {
+            let bounds: Vec<_> = bounds
+                .iter()
+                .map(|(lower, upper)| (lower.as_ref().map(subscript), upper.as_ref().map(subscript)))
+                .collect();
             let value = inner(Expr::Slice { array: container.clone(), bounds: bounds.clone(), ty });
-            Expr::SetSlice { array: container, bounds: bounds.clone(), value }
+            Expr::SetSlice { array: container, bounds, value }
         }
-    }
-}
-
-/// True if `whole` would be within the size limit even if all its parts were like `part`. It then need not be measured.
-fn is_small_part(part: &Datum, whole: &Datum) -> bool {
-    match whole {
-        Datum::Array(array) => part.heap_bytes().saturating_mul(array.elements.len()) <= interrupt::VALUE_BYTES_MAX,
-        Datum::Record(_) if matches!(part, Datum::Record(_) | Datum::Array(_)) => false,
-        Datum::Record(fields) => part.heap_bytes().saturating_mul(fields.len()) <= interrupt::VALUE_BYTES_MAX,
-        _ => true,
     }
 }

@@ -56,12 +56,18 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         Ok(Flow::Next)
     }
 
-    /// Returns false, without an effect, unless a simple expression is assigned to a whole variable of its own type.
+    /// Returns false, without an effect, unless a simple expression is assigned to a variable or element of its own type.
     #[inline]
-    fn assign_directly(&mut self, assignment: &Assignment) -> SqlResult<bool> {
+    pub(super) fn assign_directly(&mut self, assignment: &Assignment) -> SqlResult<bool> {
         let (id, declared) = (assignment.variable, self.frame.declared(assignment.variable));
-        if !assignment.path.is_empty() || declared == SqlType::RECORD {
+        if !assignment.path.is_empty() {
+            return self.set_element_directly(assignment);
+        }
+        if declared == SqlType::RECORD {
             return Ok(false);
+        }
+        if self.update_directly(assignment)? {
+            return Ok(true);
         }
         let Some(datum) = self.evaluate_simple_as(assignment.value, declared)? else { return Ok(false) };
         self.store(id, Value { datum, ty: self.frame.base(id) })?;

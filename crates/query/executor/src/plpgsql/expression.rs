@@ -1,5 +1,6 @@
 //! Evaluates expressions: directly if they are simple, and otherwise as a query.
 
+use functions::in_place::Update;
 use sqlstate::{SqlError, SqlResult};
 use syntax::plpgsql::ast::FragmentId;
 use types::{Datum, SqlType};
@@ -7,6 +8,7 @@ use types::{Datum, SqlType};
 use super::call_stack::SqlText;
 use super::integer::IntegerExpression;
 use super::interpreter::{CheckedExpression, Interpreter, SimpleExpression};
+use super::query::ReadyStatement;
 use super::value::Value;
 use super::{Rows, Runtime};
 
@@ -14,7 +16,10 @@ impl<R: Runtime> Interpreter<'_, R> {
     pub(super) async fn evaluate(&mut self, id: FragmentId) -> SqlResult<Value> {
         match self.evaluate_simple(id)? {
             Some(value) => Ok(value),
-            None => Box::pin(self.evaluate_query(id)).await,
+            None => {
+                let statement = self.static_statement(id)?;
+                Box::pin(self.evaluate_query(id, statement)).await
+            }
         }
     }
 
@@ -58,7 +63,7 @@ impl<R: Runtime> Interpreter<'_, R> {
 
     /// The type of the expression, if it is simple.
     #[inline]
-    fn simple_type(&mut self, id: FragmentId) -> SqlResult<Option<SqlType>> {
+    pub(super) fn simple_type(&mut self, id: FragmentId) -> SqlResult<Option<SqlType>> {
         if self.expressions[id].epoch != self.frame.epoch() {
             self.check_expression(id)?;
         }
@@ -72,7 +77,8 @@ impl<R: Runtime> Interpreter<'_, R> {
         let simple = prepared.and_then(|prepared| self.runtime.simple_expression(&prepared.statement));
         let simple = simple.map_err(|error| SqlText::of(fragment).attribute(error))?.map(|expr| {
             let integer = (self.iterations > 0).then(|| IntegerExpression::compile(&expr, &fragment.variables));
-            SimpleExpression { ty: expr.ty(), integer: integer.flatten(), expr }
+            let update = if self.iterations > 0 { Update::of(&expr) } else { None };
+            SimpleExpression { ty: expr.ty(), integer: integer.flatten(), update, expr }
         });
         self.expressions[id] = CheckedExpression { epoch: self.frame.epoch(), simple };
         Ok(())
@@ -80,7 +86,7 @@ impl<R: Runtime> Interpreter<'_, R> {
 
     /// The value of an expression that was just found to be simple.
     #[inline]
-    fn compute(&mut self, id: FragmentId) -> SqlResult<Datum> {
+    pub(super) fn compute(&mut self, id: FragmentId) -> SqlResult<Datum> {
         let simple = self.expressions[id].simple.as_ref().expect("the expression is simple");
         if let Some(datum) = simple.integer.as_ref().and_then(|integer| integer.evaluate(&self.frame)) {
             return Ok(datum);
@@ -92,8 +98,7 @@ impl<R: Runtime> Interpreter<'_, R> {
         datum
     }
 
-    async fn evaluate_query(&mut self, id: FragmentId) -> SqlResult<Value> {
-        let statement = self.static_statement(id)?;
+    pub(super) async fn evaluate_query(&mut self, id: FragmentId, statement: ReadyStatement<R>) -> SqlResult<Value> {
         let mut query = self.start(statement).await?;
         let in_query =
             |error: SqlError| error.in_context(format!("query: {}", self.program.function().fragments[id].text()));

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use catalog::{Catalog, SearchPath};
+use functions::in_place::Variable;
 use sqlstate::SqlResult;
 use syntax::plpgsql::ast::VariableId;
 use types::{CompositeLayout, Datum, PartTypes, SqlType};
@@ -13,7 +14,7 @@ use super::value::Value;
 use super::{Program, Runtime};
 
 pub(super) struct Frame {
-    values: Vec<Datum>,
+    values: Vec<Variable>,
     /// The type of each value. It differs from the declared type for a domain and for a `record`.
     types: Vec<SqlType>,
     layout: Arc<Layout>,
@@ -39,21 +40,21 @@ impl Frame {
                 program.last_layout.lock().insert(layout).clone()
             }
         };
-        let mut values = Vec::with_capacity(layout.declared.len());
-        values.extend(arguments.into_iter().map(|argument| argument.datum));
+        let mut values: Vec<Variable> = Vec::with_capacity(layout.declared.len());
+        values.extend(arguments.into_iter().map(|argument| Variable::from(argument.datum)));
         // FOUND follows the arguments.
-        values.push(Datum::Bool(false));
-        values.resize(layout.declared.len(), Datum::Null);
+        values.push(Datum::Bool(false).into());
+        values.resize_with(layout.declared.len(), Variable::default);
         Ok(Frame { values, types: layout.base.clone(), layout, catalog, epoch: 1 })
     }
 
     #[inline]
     pub fn datum(&self, id: VariableId) -> &Datum {
-        &self.values[id]
+        self.values[id].get()
     }
 
     pub fn get(&self, id: VariableId) -> Value {
-        Value { datum: self.values[id].clone(), ty: self.types[id] }
+        Value { datum: self.datum(id).clone(), ty: self.types[id] }
     }
 
     /// Stores a value that has already been converted.
@@ -63,11 +64,16 @@ impl Frame {
             self.types[id] = value.ty;
             self.invalidate();
         }
-        self.values[id] = value.datum;
+        self.values[id] = value.datum.into();
     }
 
     #[inline]
     pub fn datum_mut(&mut self, id: VariableId) -> &mut Datum {
+        self.values[id].get_mut()
+    }
+
+    #[inline]
+    pub fn variable(&mut self, id: VariableId) -> &mut Variable {
         &mut self.values[id]
     }
 
@@ -101,18 +107,27 @@ impl Frame {
             Some(SqlType::record_of(columns.map(|column| (column.name.as_str().into(), column.ty))))
         };
         for (ty, _) in
-            self.types.iter_mut().zip(&self.values).filter(|(ty, value)| ty.is_composite() && !value.is_null())
+            self.types.iter_mut().zip(&self.values).filter(|(ty, value)| ty.is_composite() && !value.get().is_null())
         {
             *ty = columns(&self.catalog, *ty).filter(|former| Some(*former) != columns(&catalog, *ty)).unwrap_or(*ty);
         }
         for (ty, value) in self.types.iter().zip(&mut self.values).filter(|(ty, _)| ty.has_parts()) {
-            adjust_rows(value, *ty, &self.catalog, &catalog);
+            adjust_rows(value.get_mut(), *ty, &self.catalog, &catalog);
         }
         self.catalog = catalog;
     }
 
     pub fn values<'a>(&'a self, ids: &'a [VariableId]) -> impl Iterator<Item = Datum> {
-        ids.iter().map(|&id| self.values[id].clone())
+        ids.iter().map(|&id| self.datum(id).clone())
+    }
+
+    /// Like [`Frame::values`], with NULL in place of the variable `unread`.
+    pub fn values_without<'a>(
+        &'a self,
+        ids: &'a [VariableId],
+        unread: Option<VariableId>,
+    ) -> impl Iterator<Item = Datum> {
+        ids.iter().map(move |&id| if Some(id) == unread { Datum::Null } else { self.datum(id).clone() })
     }
 
     #[inline]

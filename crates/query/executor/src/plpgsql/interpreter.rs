@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use env::Reservation;
 use functions::Expr;
+use functions::in_place::Update;
 use sqlstate::SqlError;
 use syntax::plpgsql::ast::FragmentId;
 use types::{Datum, Row, SqlType};
@@ -74,6 +75,8 @@ pub(super) struct SimpleExpression {
     pub ty: SqlType,
     /// Only made within a loop.
     pub integer: Option<IntegerExpression>,
+    /// Likewise.
+    pub update: Option<Update>,
 }
 
 pub(super) struct RunningQuery<R: Runtime> {

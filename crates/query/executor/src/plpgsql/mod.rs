@@ -15,6 +15,7 @@ mod expression;
 mod extra_checks;
 mod flow;
 mod frame;
+mod in_place;
 mod integer;
 mod interpreter;
 mod program;

@@ -32,12 +32,16 @@ pub(super) struct ReadyStatement<R: Runtime> {
 
 impl<'a, R: Runtime> Interpreter<'a, R> {
     pub(super) fn static_statement(&self, id: FragmentId) -> SqlResult<ReadyStatement<R>> {
+        self.statement_with(id, self.frame.values(&self.program.function().fragments[id].variables).collect())
+    }
+
+    pub(super) fn statement_with(&self, id: FragmentId, params: Vec<Datum>) -> SqlResult<ReadyStatement<R>> {
         let origin = Origin::Fragment(id);
         let prepared = self.program.prepared(id, |variable| self.frame.type_in_sql(variable), self.runtime);
         let prepared = prepared.map_err(|error| origin.attribute(self.source(), error))?;
         Ok(ReadyStatement {
             statement: prepared.statement.clone(),
-            params: self.frame.values(&self.program.function().fragments[id].variables).collect(),
+            params,
             origin,
             sets_found: matches!(prepared.class, StatementClass::Query | StatementClass::Write),
             is_write: matches!(prepared.class, StatementClass::Write),

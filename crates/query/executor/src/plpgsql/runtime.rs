@@ -48,6 +48,9 @@ pub trait Runtime: Send + Sync {
     /// The expression of `SELECT expression`, if it can be evaluated without starting a statement.
     fn simple_expression(&self, statement: &Self::Statement) -> SqlResult<Option<PlanRef<Expr>>>;
 
+    /// The expression of `SELECT expression` if it reads no table. It may call routines.
+    fn expression(&self, statement: &Self::Statement) -> SqlResult<Option<PlanRef<Expr>>>;
+
     /// For each output parameter of a CALL, the parameter slot of the variable that is its argument.
     fn output_slots(&self, source: &str, call: &ast::Call, variables: &dyn Variables) -> SqlResult<Vec<usize>>;
 

@@ -167,6 +167,11 @@ impl Planned {
 
     /// The expression of `SELECT expression`, if it reads no table and calls no user function.
     pub fn simple_expression(&self) -> Option<&Expr> {
+        self.expression().filter(|expr| !expr.calls_routine())
+    }
+
+    /// The expression of `SELECT expression`, if it reads no table.
+    pub fn expression(&self) -> Option<&Expr> {
         let is_one_empty_row =
             |plan: &Plan| matches!(&plan.node, Node::Values { rows } if matches!(&rows[..], [row] if row.is_empty()));
         let exprs = match &self.plan.node {
@@ -175,7 +180,7 @@ impl Planned {
             _ => return None,
         };
         match &exprs[..] {
-            [expr] if !expr.calls_routine() => Some(expr),
+            [expr] => Some(expr),
             _ => None,
         }
     }

@@ -91,6 +91,10 @@ impl Runtime for StatementRuntime {
         simple_expression(&self.cx, statement)
     }
 
+    fn expression(&self, statement: &Arc<Prepared>) -> SqlResult<Option<PlanRef<Expr>>> {
+        Ok(PlanRef::within(self.cx.plan(statement)?, |planned| planned).try_map(|planned| planned.expression()))
+    }
+
     fn output_slots(&self, source: &str, call: &ast::Call, variables: &dyn Variables) -> SqlResult<Vec<usize>> {
         let bound = self.with_environment(source, |environment| {
             bind::bind_procedure_call(call, environment.with_variables(variables))

@@ -63,7 +63,7 @@ fn concat_ws(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
 }
 
 /// `value::text`, which spells out true and false.
-fn as_text(call: &Call<'_>, at: usize, value: &Datum) -> SqlResult<String> {
+pub(crate) fn as_text(call: &Call<'_>, at: usize, value: &Datum) -> SqlResult<String> {
     match value {
         Datum::Bool(value) => Ok(value.to_string()),
         value => value.text_form(call.arg_type(at), call.ctx),

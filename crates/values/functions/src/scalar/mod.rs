@@ -41,6 +41,7 @@ pub(crate) use array::split as split_text;
 pub use cast::apply_typmod;
 pub(crate) use cast::cast;
 pub use collation::check_collation;
+pub(crate) use compose::as_text;
 pub(crate) use json::elements_of;
 pub(crate) use json_build::{jsonb_of, key_of, write_json};
 pub(crate) use registry::call_environment;

@@ -13,7 +13,12 @@ use crate::native::{Call, ScalarFn, Table};
 pub struct Native {
     pub run: ScalarFn,
     pub strict: bool,
+    /// Its cost does not depend on the size of its arguments, so large ones need not move it off the worker.
+    pub is_constant_time: bool,
 }
+
+const CONSTANT_TIME: [&str; 7] =
+    ["array_length", "array_lower", "array_upper", "array_cardinality", "array_ndims", "textoctetlen", "byteaoctetlen"];
 
 /// The native functions, a table for each topic.
 static TABLES: &[&[Table]] = &[
@@ -60,7 +65,8 @@ static NATIVE: LazyLock<Vec<Option<Native>>> = LazyLock::new(|| {
     let mut by_id = vec![None; most as usize + 1];
     for entry in entries {
         if let Some(run) = by_source.get(entry.source).copied().or_else(|| super::input_output::implementation(entry)) {
-            by_id[entry.id.0 as usize] = Some(Native { run, strict: entry.strict });
+            let is_constant_time = CONSTANT_TIME.contains(&entry.source);
+            by_id[entry.id.0 as usize] = Some(Native { run, strict: entry.strict, is_constant_time });
         }
     }
     by_id
