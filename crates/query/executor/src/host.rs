@@ -10,7 +10,7 @@ use types::{Datum, Environment, EvalContext, FunctionId, Oid, Row, SqlType};
 
 use crate::shuffle::Shuffling;
 use crate::write::TriggerCall;
-use crate::{Context, SpillSpace};
+use crate::{Context, RoutineResult, SpillSpace};
 
 /// The session and the node, as a running statement sees them.
 pub trait Host: Send + Sync {
@@ -57,7 +57,7 @@ pub trait Host: Send + Sync {
         args: Vec<Datum>,
         arg_types: &'a [SqlType],
         ty: SqlType,
-    ) -> BoxFuture<'a, SqlResult<Vec<Datum>>>;
+    ) -> BoxFuture<'a, SqlResult<RoutineResult>>;
 
     fn call_trigger<'a>(&'a self, ctx: &'a Context, call: &'a TriggerCall<'a>)
     -> BoxFuture<'a, SqlResult<Option<Row>>>;

@@ -4,6 +4,7 @@ use planner::plan::{Node, SetCall};
 use types::Datum;
 
 use super::set_rows::SetRows;
+use crate::batch::BATCH_BYTES;
 use crate::expressions::Evaluator;
 use crate::plan_ref::node_part;
 use crate::{Batch, Context, NextBatch, Operator, PlanRef};
@@ -39,14 +40,16 @@ impl Operator for FunctionScan {
                     none.insert(SetRows::start(ctx, self.evaluator, &calls, &[]).await?)
                 }
             };
-            let mut batch = Batch::default();
+            let (mut batch, mut bytes) = (Batch::default(), 0);
             while !batch.is_full()
-                && let Some(mut row) = sets.next()?
+                && bytes < BATCH_BYTES
+                && let Some(mut row) = sets.next(ctx)?
             {
                 if let Some(ordinality) = &mut self.ordinality {
                     *ordinality += 1;
                     row.push(Datum::Int8(*ordinality));
                 }
+                bytes += row.iter().map(Datum::heap_bytes).sum::<usize>();
                 batch.push(row);
             }
             Ok(batch.non_empty())

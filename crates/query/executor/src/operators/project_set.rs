@@ -52,7 +52,7 @@ impl ProjectSet {
                 self.current = Some((row, sets));
                 continue;
             };
-            let Some(from_sets) = sets.next()? else {
+            let Some(from_sets) = sets.next(ctx)? else {
                 self.current = None;
                 continue;
             };

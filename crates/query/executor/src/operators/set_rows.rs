@@ -19,6 +19,8 @@ struct Running {
     /// `None` after its end.
     rows: Option<set_returning::Rows>,
     width: usize,
+    /// The composite type that a routine returns. The routine may have altered it.
+    composite: Option<SqlType>,
 }
 
 impl SetRows {
@@ -27,17 +29,22 @@ impl SetRows {
         let mut running = Vec::with_capacity(calls.len());
         for call in calls {
             let args = evaluator.row(ctx, &call.args, row).await?;
-            running.push(Running { rows: Some(rows_of(ctx, call, args).await?), width: call.columns.len() });
+            let is_routine = matches!(call.function, Callee::Routine(_));
+            let composite = call.columns.first().copied().filter(|ty| is_routine && ty.is_composite());
+            running.push(Running { rows: Some(rows_of(ctx, call, args).await?), width: call.columns.len(), composite });
         }
         Ok(SetRows { calls: running })
     }
 
     /// The next rows of all calls, concatenated; `None` when all have ended.
-    pub fn next(&mut self) -> SqlResult<Option<Row>> {
+    pub fn next(&mut self, ctx: &Context) -> SqlResult<Option<Row>> {
+        if let [only] = &mut self.calls[..] {
+            return only.next(ctx);
+        }
         let mut output = Row::new();
         let mut has_row = false;
         for call in &mut self.calls {
-            let row = call.next()?;
+            let row = call.next(ctx)?;
             has_row |= row.is_some();
             output.extend(row.unwrap_or_else(|| vec![Datum::Null; call.width]));
         }
@@ -46,17 +53,20 @@ impl SetRows {
 }
 
 impl Running {
-    fn next(&mut self) -> SqlResult<Option<Row>> {
+    fn next(&mut self, ctx: &Context) -> SqlResult<Option<Row>> {
         let Some(row) = self.rows.as_mut().and_then(Iterator::next) else {
             self.rows = None;
             return Ok(None);
         };
-        let row = row?;
+        let mut row = row?;
         if row.len() != self.width {
             return Err(SqlError::new(
                 sqlstate::INTERNAL_ERROR,
                 "a set-returning function returned a row of the wrong width",
             ));
+        }
+        if let Some(ty) = self.composite {
+            ctx.eval().update_fields(&mut row[0], ty)?;
         }
         Ok(Some(row))
     }
@@ -71,7 +81,7 @@ async fn rows_of(ctx: &Context, call: &SetCall, args: Row) -> SqlResult<set_retu
         Callee::Routine(routine) => {
             let types: Vec<SqlType> = call.args.iter().map(Expr::argument_type).collect();
             let values = host.call_routine_set(ctx, routine, args, &types, result).await?;
-            values.into_iter().map(|value| vec![value]).collect()
+            return Ok(Box::new(values.map(|value| value.map(|value| vec![value]))));
         }
         Callee::Builtin(function) if !functions::by_id(*function).is_some_and(|entry| entry.returns_set) => {
             vec![one_row(ctx, *function, call, args).await?]

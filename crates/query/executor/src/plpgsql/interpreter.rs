@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use env::Reservation;
 use functions::Expr;
 use functions::in_place::Update;
 use sqlstate::SqlError;
@@ -17,7 +16,7 @@ use super::program::Program;
 use super::result_spec::ResultSpec;
 use super::runtime::Runtime;
 use super::source::Source;
-use crate::PlanRef;
+use crate::{PlanRef, ReturnedRows};
 
 /// The state of one call.
 pub(super) struct Interpreter<'a, R: Runtime> {
@@ -41,7 +40,8 @@ pub(super) struct Interpreter<'a, R: Runtime> {
     pub handled_error: Option<HandledError>,
     /// `ROW_COUNT`
     pub row_count: u64,
-    pub returned: ResultRows,
+    /// The rows that a set-returning function has produced so far.
+    pub returned: Option<Box<ReturnedRows>>,
 }
 
 impl<R: Runtime> Interpreter<'_, R> {
@@ -117,11 +117,4 @@ pub(super) struct HandledError {
     pub error: SqlError,
     /// Where this call was when the error occurred.
     pub position: Position,
-}
-
-/// The rows that a set-returning function has produced so far, charged to the statement's memory budget.
-#[derive(Default)]
-pub(super) struct ResultRows {
-    pub rows: Vec<Datum>,
-    pub memory: Option<Reservation>,
 }

@@ -30,7 +30,6 @@ mod value;
 
 pub use self::value::Value;
 use sqlstate::SqlResult;
-use types::Datum;
 
 use self::call_stack::Position;
 use self::convert::Evaluator;
@@ -38,7 +37,7 @@ use self::flow::Flow;
 use self::frame::Frame;
 use self::interpreter::CheckedExpression;
 use self::interpreter::Interpreter;
-use self::interpreter::ResultRows;
+use crate::RoutineResult;
 
 pub use self::call_stack::CallStack;
 pub use self::extra_checks::check_shadowing;
@@ -55,7 +54,7 @@ pub async fn run<R: Runtime>(
     program: &Program<R>,
     arguments: Vec<Value>,
     result: &ResultSpec,
-) -> SqlResult<Vec<Datum>> {
+) -> SqlResult<RoutineResult> {
     let mut evaluator = Evaluator::new(runtime);
     let frame = Frame::new(program, arguments, runtime, &mut evaluator)?;
     let mut interpreter = Interpreter {
@@ -72,14 +71,14 @@ pub async fn run<R: Runtime>(
         loop_cursors: Vec::new(),
         handled_error: None,
         row_count: 0,
-        returned: ResultRows::default(),
+        returned: None,
     };
     let outcome = interpreter.run_body().await;
     outcome.map_err(|error| interpreter.with_position(error))
 }
 
 impl<R: Runtime> Interpreter<'_, R> {
-    async fn run_body(&mut self) -> SqlResult<Vec<Datum>> {
+    async fn run_body(&mut self) -> SqlResult<RoutineResult> {
         let body = std::slice::from_ref(&self.program.function().body);
         let value = match self.statements(body).await? {
             Flow::Return(value) => value,

@@ -12,7 +12,7 @@ use super::interpreter::Interpreter;
 use super::result_spec::ResultKind;
 use super::value::Value;
 use super::{Rows, Runtime};
-use crate::{BATCH_ROWS, datum_bytes};
+use crate::{BATCH_ROWS, RoutineResult};
 
 impl<R: Runtime> Interpreter<'_, R> {
     pub(super) async fn return_value(&mut self, value: Option<FragmentId>) -> SqlResult<Flow> {
@@ -37,7 +37,7 @@ impl<R: Runtime> Interpreter<'_, R> {
     }
 
     /// The result of the call, given the value of its RETURN statement.
-    pub(super) async fn finish(&mut self, returned: Option<Value>) -> SqlResult<Vec<Datum>> {
+    pub(super) async fn finish(&mut self, returned: Option<Value>) -> SqlResult<RoutineResult> {
         let is_trigger = self.result.kind == ResultKind::Trigger;
         self.position = match is_trigger {
             true => Position::during(0, "during function exit"),
@@ -47,8 +47,10 @@ impl<R: Runtime> Interpreter<'_, R> {
             true => "returned row structure does not match the structure of the triggering table",
             false => "returned record type does not match expected record type",
         };
-        Ok(vec![match returned {
-            _ if self.result.kind == ResultKind::Set => return Ok(std::mem::take(&mut self.returned.rows)),
+        Ok(RoutineResult::Value(Some(match returned {
+            _ if self.result.kind == ResultKind::Set => {
+                return Ok(RoutineResult::Set(self.returned.take().unwrap_or_default()));
+            }
             Some(value) => self.convert_result(value, mismatch).await?,
             None if !self.result.outputs.is_empty() => self.outputs()?,
             None if self.result.ty == SqlType::VOID => Datum::text(""),
@@ -58,7 +60,7 @@ impl<R: Runtime> Interpreter<'_, R> {
                 let message = format!("control reached end of {what} without RETURN");
                 return Err(SqlError::new(sqlstate::FUNCTION_EXECUTED_NO_RETURN_STATEMENT, message));
             }
-        }])
+        })))
     }
 
     fn outputs(&mut self) -> SqlResult<Datum> {
@@ -133,31 +135,26 @@ impl<R: Runtime> Interpreter<'_, R> {
         let columns = query.rows.columns().ok_or_else(no_rows)?;
         let checked = self.check_structure(&columns, "structure of query does not match function result type");
         checked.map_err(|error| origin.attribute(self.source(), error))?;
-        let (returns_rows, before) = (self.returns_rows()?, self.returned.rows.len());
+        let (returns_rows, mut count) = (self.returns_rows()?, 0);
         let row_type = self.evaluator.row_type(match self.result.ty {
             SqlType::RECORD => SqlType::record_of(columns.iter().cloned()),
             declared => declared,
         })?;
         while let Some(rows) = self.next_rows(&mut query, BATCH_ROWS).await? {
+            count += rows.len() as u64;
             for mut row in rows {
                 let row =
                     if returns_rows { Datum::record(row_type.clone(), row) } else { row.pop().unwrap_or_default() };
                 self.add_result_row(row)?;
             }
         }
-        self.row_count = (self.returned.rows.len() - before) as u64;
+        self.row_count = count;
         self.set_found(self.row_count > 0);
         Ok(())
     }
 
     fn add_result_row(&mut self, row: Datum) -> SqlResult<()> {
-        let memory = match &mut self.returned.memory {
-            Some(memory) => memory,
-            none => none.insert(self.evaluator.context()?.reservation()),
-        };
-        memory.grow(datum_bytes(&row))?;
-        self.returned.rows.push(row);
-        Ok(())
+        self.returned.get_or_insert_default().push(self.evaluator.context()?, row)
     }
 }
 

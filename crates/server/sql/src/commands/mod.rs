@@ -26,6 +26,7 @@ mod variable;
 use std::sync::Arc;
 
 use env::BoxFuture;
+use executor::RoutineResult;
 use executor::write::TriggerCall;
 use planner::plan::Field;
 use sqlstate::{SqlError, SqlResult};
@@ -69,7 +70,7 @@ impl Dispatch for Dispatcher {
         Box::pin(routines::call(cx, call.routine, call.args, call.arg_types, call.ty))
     }
 
-    fn call_set<'a>(&self, cx: &'a StatementContext, call: RoutineCall<'a>) -> BoxFuture<'a, SqlResult<Vec<Datum>>> {
+    fn call_set<'a>(&self, cx: &'a StatementContext, call: RoutineCall<'a>) -> BoxFuture<'a, SqlResult<RoutineResult>> {
         Box::pin(routines::call_set(cx, call.routine, call.args, call.arg_types, call.ty))
     }
 

@@ -16,6 +16,7 @@ mod validate;
 use std::sync::Arc;
 
 use catalog::{Language, RoutineDescriptor};
+use executor::RoutineResult;
 use executor::plpgsql::GrowStack;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Oid, Row, SqlType};
@@ -35,7 +36,7 @@ pub async fn call(
     arg_types: &[SqlType],
     ty: SqlType,
 ) -> SqlResult<Datum> {
-    Ok(call_set(cx, oid, args, arg_types, ty).await?.pop().unwrap_or_default())
+    call_set(cx, oid, args, arg_types, ty).await?.into_value()
 }
 
 /// Calls a function, and returns one value of type `ty` for each row of its result.
@@ -45,10 +46,10 @@ pub async fn call_set(
     args: Vec<Datum>,
     arg_types: &[SqlType],
     ty: SqlType,
-) -> SqlResult<Vec<Datum>> {
+) -> SqlResult<RoutineResult> {
     let routine = find(cx, oid)?;
     if routine.strict && args.iter().any(Datum::is_null) {
-        return Ok(Vec::new());
+        return Ok(RoutineResult::Value(None));
     }
     let signature = signature(cx, &routine, arg_types, Some(ty))?;
     let cx = cx.nested(routine.volatility)?;
@@ -70,9 +71,9 @@ pub async fn run_call(
     // Settings and the current user are restored when the call ends, which a commit would prevent.
     let may_commit = routine.language == Language::PlPgSql && routine.settings.is_empty() && !routine.security_definer;
     let cx = if may_commit { cx.nested_procedure()? } else { cx.nested(routine.volatility)? };
-    match GrowStack::new(run(cx, &routine, signature, args)).await?.pop() {
+    match GrowStack::new(run(cx, &routine, signature, args)).await?.into_value()? {
         _ if routine.outputs().next().is_none() => Ok(None),
-        Some(Datum::Record(outputs)) => Ok(Some(outputs.to_vec())),
+        Datum::Record(outputs) => Ok(Some(outputs.to_vec())),
         _ => Err(SqlError::new(sqlstate::INTERNAL_ERROR, "procedure returned null record")),
     }
 }
@@ -82,7 +83,7 @@ async fn run(
     routine: &Arc<RoutineDescriptor>,
     signature: Signature,
     args: Vec<Datum>,
-) -> SqlResult<Vec<Datum>> {
+) -> SqlResult<RoutineResult> {
     let _settings = cx.enter_routine(routine)?;
     match routine.language {
         Language::Sql => sql_function::call(&cx, routine, signature, args).await,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use catalog::RoutineDescriptor;
+use executor::RoutineResult;
 use executor::plpgsql::{self, GrowStack, ResultKind, ResultSpec, Value};
 use planner::bind::VariableConflict;
 use sqlstate::{SqlError, SqlResult};
@@ -24,7 +25,7 @@ pub(super) async fn call(
     routine: &Arc<RoutineDescriptor>,
     signature: Signature,
     args: Vec<Datum>,
-) -> SqlResult<Vec<Datum>> {
+) -> SqlResult<RoutineResult> {
     if routine.result == header::TRIGGER {
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "trigger functions can only be called as triggers"));
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use catalog::RoutineDescriptor;
-use executor::{BATCH_ROWS, datum_bytes};
+use executor::{BATCH_ROWS, ReturnedRows, RoutineResult};
 use parking_lot::Mutex;
 use planner::bind::{Environment, Variable, VariableConflict, Variables};
 use sqlstate::{SqlError, SqlResult};
@@ -36,7 +36,7 @@ pub(super) async fn call(
     routine: &Arc<RoutineDescriptor>,
     signature: Signature,
     args: Vec<Datum>,
-) -> SqlResult<Vec<Datum>> {
+) -> SqlResult<RoutineResult> {
     let at_startup = |error| in_sql_function(routine, " during startup", error);
     let cache = cx.session_cache::<RoutineCache<Signature, Body>>();
     let body = cache.get(routine, signature.clone(), || prepare(cx, routine, &signature)).map_err(at_startup)?;
@@ -52,7 +52,7 @@ pub(super) async fn call(
     if !returns_void {
         call.conversion(None).map_err(at_startup)?;
     }
-    Ok(Vec::new())
+    Ok(RoutineResult::Value(None))
 }
 
 fn prepare(cx: &StatementContext, routine: &RoutineDescriptor, signature: &Signature) -> SqlResult<Body> {
@@ -80,32 +80,33 @@ impl Call<'_> {
     }
 
     /// Runs the last statement: to its end for a set, and otherwise to its first row.
-    async fn result_of(&self, statement: &Arc<Prepared>) -> SqlResult<Vec<Datum>> {
+    async fn result_of(&self, statement: &Arc<Prepared>) -> SqlResult<RoutineResult> {
         // A result of plain `record` needs the names of the columns.
         if self.result != SqlType::RECORD
             && let Some(expr) = simple_expression(self.cx, statement)?
         {
             let conversion = self.conversion(Some(vec![expr.ty()]))?;
             let value = expr.eval(&[], &self.cx.evaluator()?.eval().with_params(self.args))?;
-            return Ok(vec![conversion.apply(self.cx, vec![value]).await?]);
+            return Ok(RoutineResult::Value(Some(conversion.apply(self.cx, vec![value]).await?)));
         }
         let mut execution = self.cx.start(statement, self.args).await?;
         let conversion =
             self.conversion(execution.fields().map(|fields| fields.iter().map(|field| field.ty).collect()))?;
         let conversion = conversion.with_fields(execution.fields().unwrap_or_default());
         if !self.routine.returns_set {
-            let Some(row) = execution.next(1).await?.into_iter().flatten().next() else { return Ok(Vec::new()) };
-            return Ok(vec![conversion.apply(self.cx, row).await?]);
+            let Some(row) = execution.next(1).await?.into_iter().flatten().next() else {
+                return Ok(RoutineResult::Value(None));
+            };
+            return Ok(RoutineResult::Value(Some(conversion.apply(self.cx, row).await?)));
         }
-        let (mut values, mut memory) = (Vec::new(), self.cx.evaluator()?.reservation());
+        let (mut values, resources) = (Box::<ReturnedRows>::default(), self.cx.evaluator()?);
         while let Some(rows) = execution.next(BATCH_ROWS).await? {
             for row in rows {
                 let value = conversion.apply(self.cx, row).await?;
-                memory.grow(datum_bytes(&value))?;
-                values.push(value);
+                values.push(&resources, value)?;
             }
         }
-        Ok(values)
+        Ok(RoutineResult::Set(values))
     }
 
     fn conversion(&self, columns: Option<Vec<SqlType>>) -> SqlResult<Arc<ResultConversion>> {

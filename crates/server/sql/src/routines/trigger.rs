@@ -28,8 +28,8 @@ pub async fn call_trigger(cx: &StatementContext, call: &TriggerCall<'_>) -> SqlR
     let variables = variables(&cx, call, |variable| program.may_read(variable));
     let result = ResultSpec { kind: ResultKind::Trigger, ty: row_type(call), outputs: Vec::new() };
     let runtime = StatementRuntime::new(cx, relations);
-    match GrowStack::new(plpgsql::run(&runtime, &program, variables, &result)).await?.pop() {
-        Some(Datum::Record(row)) => Ok(Some(row.to_vec())),
+    match GrowStack::new(plpgsql::run(&runtime, &program, variables, &result)).await?.into_value()? {
+        Datum::Record(row) => Ok(Some(row.to_vec())),
         _ => Ok(None),
     }
 }

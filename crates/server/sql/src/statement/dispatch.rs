@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use env::BoxFuture;
+use executor::RoutineResult;
 use executor::write::TriggerCall;
 use sqlstate::SqlResult;
 use types::{Datum, Oid, Row, SqlType};
@@ -23,7 +24,7 @@ pub trait Dispatch: Sync {
 
     fn call<'a>(&self, cx: &'a StatementContext, call: RoutineCall<'a>) -> BoxFuture<'a, SqlResult<Datum>>;
 
-    fn call_set<'a>(&self, cx: &'a StatementContext, call: RoutineCall<'a>) -> BoxFuture<'a, SqlResult<Vec<Datum>>>;
+    fn call_set<'a>(&self, cx: &'a StatementContext, call: RoutineCall<'a>) -> BoxFuture<'a, SqlResult<RoutineResult>>;
 
     fn call_trigger<'a>(
         &self,

@@ -6,7 +6,7 @@ use catalog::{Catalog, ColumnId, IndexDescriptor, IndexState, Privileges, Secura
 use env::BoxFuture;
 use executor::shuffle::Shuffling;
 use executor::write::TriggerCall;
-use executor::{Context, Host, SpillSpace};
+use executor::{Context, Host, RoutineResult, SpillSpace};
 use functions::{Expr, Routine};
 use sqlstate::SqlResult;
 use system_views::VirtualContext;
@@ -161,16 +161,14 @@ impl Host for SessionHost {
         args: Vec<Datum>,
         arg_types: &'a [SqlType],
         ty: SqlType,
-    ) -> BoxFuture<'a, SqlResult<Vec<Datum>>> {
+    ) -> BoxFuture<'a, SqlResult<RoutineResult>> {
         Box::pin(async move {
             let _as_owner = self.cx.restrict_call(|| self.owner_of_call(routine));
             self.authorize_call(routine)?;
             let cx = self.caller(ctx, None);
             let result =
                 cx.session.dispatch.call_set(&cx, RoutineCall { routine: routine.oid, args, arg_types, ty }).await;
-            let mut values = result.map_err(|error| cx.catalog().error_of_call(routine.oid, error))?;
-            values.iter_mut().try_for_each(|value| ctx.eval().update_fields(value, ty))?;
-            Ok(values)
+            result.map_err(|error| cx.catalog().error_of_call(routine.oid, error))
         })
     }
 

@@ -9,7 +9,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Environment, EvalContext, FunctionId, Oid, PushedDown, Row, Settings, SqlType};
 
 use crate::write::TriggerCall;
-use crate::{Context, Host, SpillSpace};
+use crate::{Context, Host, RoutineResult, SpillSpace};
 
 #[derive(Clone)]
 pub(super) struct TaskHost {
@@ -65,7 +65,7 @@ impl Host for TaskHost {
         _: Vec<Datum>,
         _: &'a [SqlType],
         _: SqlType,
-    ) -> BoxFuture<'a, SqlResult<Vec<Datum>>> {
+    ) -> BoxFuture<'a, SqlResult<RoutineResult>> {
         refuse()
     }
 
