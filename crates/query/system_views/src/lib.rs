@@ -17,6 +17,7 @@ mod description;
 mod fixed;
 mod index;
 mod information_schema;
+mod lookup_lists;
 mod node_tree;
 mod operator;
 mod partition;
@@ -57,6 +58,8 @@ pub use updatable::{UPDATE_AND_DELETE, updatable_events};
 pub use view::view_definition;
 
 /// The rows of a virtual relation in which the given columns have the given values, which must be of the columns' types.
+///
+/// An array lists the values that a column may have. Rows with other values may be returned too.
 pub fn rows<'a>(
     cx: &'a VirtualContext<'a>,
     table: Oid,
@@ -73,20 +76,30 @@ pub fn rows<'a>(
             return Ok(Vec::new());
         }
         let position = |id: &ColumnId| relation.table.columns.iter().position(|column| column.id == *id);
-        let pairs: Vec<(usize, Datum)> =
+        let mut pairs: Vec<(usize, Datum)> =
             equal.iter().filter_map(|(id, datum)| Some((position(id)?, datum.clone()))).collect();
-        let equal = Equal { relation, pairs: &pairs };
-        let mut rows = match access::rows(cx, &equal) {
-            Some(rows) => rows,
-            None => make(cx, &equal).await?,
+        let Some((position, values)) = lookup_lists::take_best(relation, &mut pairs) else {
+            return matching(cx, &Equal { relation, pairs: &pairs }).await;
         };
-        access::fill_acls(cx, relation, &mut rows);
-        visibility::restrict(cx, relation, &mut rows);
-        if !pairs.is_empty() {
-            rows.retain(|row| equal.holds(row));
+        let mut rows = Vec::new();
+        for value in values {
+            pairs.insert(0, (position, value));
+            rows.extend(matching(cx, &Equal { relation, pairs: &pairs }).await?);
+            pairs.remove(0);
         }
         Ok(rows)
     })
+}
+
+async fn matching(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    let mut rows = match access::rows(cx, equal) {
+        Some(rows) => rows,
+        None => make(cx, equal).await?,
+    };
+    access::fill_acls(cx, equal.relation, &mut rows);
+    visibility::restrict(cx, equal.relation, &mut rows);
+    rows.retain(|row| equal.holds(row));
+    Ok(rows)
 }
 
 async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {

@@ -1,16 +1,19 @@
 //! Scans a system view of `pg_catalog`, `information_schema` or `cairn`.
 //!
-//! The host generates all rows at the first call. It may use the plan's equalities to generate fewer.
+//! The host generates all rows at the first call. It may use the plan's equalities and IN lists to generate fewer.
 
 use catalog::{ColumnId, SystemColumn, Table};
 use env::FastPath;
+use functions::{Expr, Quantifier};
 use planner::plan::Node;
+use planner::plan::expression::is_row_free;
 use sqlstate::{SqlError, SqlResult};
-use types::{Datum, Row};
+use types::{Datum, Row, SqlType};
 
 use super::filter::Filter;
 use super::key_hint::KeyHint;
 use crate::batch::Rows;
+use crate::eval::may_wait;
 use crate::plan_ref::node_part;
 use crate::{BATCH_ROWS, Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 
@@ -36,7 +39,7 @@ enum Source {
 
 impl VirtualScan {
     async fn generate(&self, ctx: &Context) -> SqlResult<Batch> {
-        let Node::VirtualScan { table, columns, equal, .. } = &self.plan.node else {
+        let Node::VirtualScan { table, columns, equal, filter } = &self.plan.node else {
             unreachable!("the plan node is a virtual scan")
         };
         let mut values = Vec::with_capacity(equal.len());
@@ -52,7 +55,15 @@ impl VirtualScan {
         });
         let rows = match hinted.filter(|_| ctx.fast_paths().take(FastPath::CatalogKeyHint)) {
             Some((position, oids)) => rows_with_oids(ctx, table, values, position, oids).await?,
-            None => ctx.shared.host.virtual_rows(table.oid, &values).await?,
+            None => {
+                let conditions = if let Some(Expr::And(terms)) = filter { &terms[..] } else { filter.as_slice() };
+                for condition in conditions {
+                    let list =
+                        listed_values(ctx, condition).filter(|_| ctx.fast_paths().take(FastPath::CatalogKeyHint));
+                    values.extend(list.map(|(index, list)| (columns[index], list)));
+                }
+                ctx.shared.host.virtual_rows(table.oid, &values).await?
+            }
         };
         let value = |row: &Row, source: &Source| match source {
             Source::Position(position) => row[*position].clone(),
@@ -60,6 +71,35 @@ impl VirtualScan {
         };
         Ok(rows.into_iter().map(|row| sources.iter().map(|source| value(&row, source)).collect()).collect())
     }
+}
+
+/// The column index and an array of the values, if the condition is `column IN (…)` or `= ANY` over names or OIDs.
+fn listed_values(ctx: &Context, condition: &Expr) -> Option<(usize, Datum)> {
+    let (left, equals, operands) = match condition {
+        Expr::InList { left, list, equals, negated: false } => (left, *equals, &list[..]),
+        Expr::AnyAll { left, array, operator, quantifier: Quantifier::Any } => {
+            (left, *operator, std::slice::from_ref(&**array))
+        }
+        _ => return None,
+    };
+    let Expr::Column { index, .. } = **left else { return None };
+    let element = match functions::by_id(equals)?.source {
+        "oideq" => SqlType::OID,
+        "nameeq" | "nameeqtext" | "texteq" => SqlType::TEXT,
+        _ => return None,
+    };
+    let mut values = Vec::new();
+    for operand in operands {
+        if !is_row_free(operand) || may_wait(operand) || !operand.ty().collation.is_deterministic() {
+            return None;
+        }
+        // The filter raises an error if a row gets that far.
+        match operand.eval(&[], &ctx.eval()).ok()? {
+            Datum::Array(array) => values.extend_from_slice(&array.elements),
+            value => values.push(value),
+        }
+    }
+    Some((index, Datum::array(element, values)))
 }
 
 /// At least the rows that have one of `oids` in the column at `position`.
