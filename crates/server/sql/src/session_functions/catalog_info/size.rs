@@ -2,12 +2,17 @@
 //!
 //! The rows of a table are stored in its primary index. Its keys count as the size of the primary key, and its values
 //! as the size of the table.
+//!
+//! An index with one entry for each row is estimated from the statistics of its table while these are current. Others are read.
+
+use std::sync::Arc;
 
 use catalog::builtin::roles::READ_ALL_STATS;
-use catalog::{Catalog, Descriptor, Privileges, RelationKind, Securable, TableDescriptor};
+use catalog::{Catalog, Descriptor, IndexMethod, IndexState, Privileges, RelationKind, Securable, TableDescriptor};
 use env::BoxFuture;
 use executor::Context;
 use keyspace::{IndexId, Key, Span, TableId, index_span};
+use planner::statistics::TableStatistics;
 use sqlstate::{SqlError, SqlResult};
 use txn::ScanSpec;
 use types::{Datum, Oid};
@@ -19,6 +24,15 @@ use crate::session_functions::{Functions, oid, text};
 /// An index is scanned up to this size. Beyond it, ranges that hold nothing else are taken at the size they last
 /// reported, which lags a little and includes old versions.
 const EXACT_BYTES: u64 = 4 << 20;
+
+/// So many entries give the average size of an entry.
+const SAMPLE_ENTRIES: u64 = 128;
+
+/// A table with fewer rows is always read.
+const ESTIMATED_ROWS_MIN: f64 = 2000.0;
+
+/// The statistics of a table beyond [`EXACT_BYTES`] are used until this fraction of its rows has changed.
+const CHANGED_FRACTION_MAX: f64 = 0.1;
 
 /// Which parts of a relation are measured.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -34,6 +48,9 @@ struct Extent {
     storage: TableId,
     index: IndexId,
     counted: Counted,
+    /// The table, if the index has one entry for each of its rows.
+    rows_of: Option<Oid>,
+    holds_rows: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -115,7 +132,8 @@ fn of_database(functions: &Functions, database: Oid) -> SqlResult<Option<Request
 fn extents(table: &TableDescriptor, parts: Parts) -> Vec<Extent> {
     let Some(storage) = table.storage() else { return Vec::new() };
     if matches!(table.kind, RelationKind::Sequence(_)) {
-        let value = Extent { storage, index: IndexId::PRIMARY, counted: Counted::Both };
+        let value =
+            Extent { storage, index: IndexId::PRIMARY, counted: Counted::Both, rows_of: None, holds_rows: false };
         return (parts != Parts::Indexes).then_some(value).into_iter().collect();
     }
     let mut extents = Vec::new();
@@ -126,16 +144,30 @@ fn extents(table: &TableDescriptor, parts: Parts) -> Vec<Extent> {
             (Parts::All, _, _) | (Parts::Own, true, false) | (Parts::Indexes, false, _) => Counted::Both,
             (Parts::Own, false, _) | (Parts::Indexes, true, false) => continue,
         };
-        extents.push(Extent { storage, index: index.id, counted });
+        let is_dense = matches!(index.method, IndexMethod::BTree | IndexMethod::Hash)
+            && index.predicate.is_none()
+            && index.state == IndexState::Public;
+        let rows_of = is_dense.then_some(table.oid);
+        extents.push(Extent { storage, index: index.id, counted, rows_of, holds_rows: position == 0 });
     }
     extents
 }
 
-/// The sum of the extents' sizes, as the running transaction sees them.
-async fn measure(server: &Server, ctx: &Context, extents: &[Extent]) -> SqlResult<i64> {
+/// The sum of the extents' sizes.
+async fn measure(server: &Arc<Server>, ctx: &Context, extents: &[Extent]) -> SqlResult<i64> {
     let mut ranges: Option<Vec<RangeRow>> = None;
     let mut total = 0;
-    for extent in extents {
+    let mut statistics = None;
+    for (position, extent) in extents.iter().enumerate() {
+        if extents[..position].last().is_none_or(|previous| previous.rows_of != extent.rows_of) {
+            statistics = current_statistics(server, ctx, extent.rows_of).await?;
+        }
+        if let Some(statistics) = &statistics
+            && let Some(size) = Size::estimate(ctx, extent, statistics).await?
+        {
+            total += size.of(extent.counted);
+            continue;
+        }
         let Span { start, end } = index_span(extent.storage, extent.index);
         let mut size = Size::default();
         if let Some(mut from) = size.scan(ctx, Span::new(start, end.clone()), EXACT_BYTES).await? {
@@ -158,6 +190,19 @@ async fn measure(server: &Server, ctx: &Context, extents: &[Extent]) -> SqlResul
     Ok(i64::try_from(total).unwrap_or(i64::MAX))
 }
 
+/// The statistics of a table, if they are good enough for its size. Changes on other nodes show after their automatic ANALYZE.
+async fn current_statistics(
+    server: &Arc<Server>,
+    ctx: &Context,
+    table: Option<Oid>,
+) -> SqlResult<Option<Arc<TableStatistics>>> {
+    let Some(table) = table.and_then(|oid| ctx.shared.catalog.table(oid)) else { return Ok(None) };
+    server.stored_statistics(table).await?;
+    let Some((statistics, changes)) = server.statistics.get(table) else { return Ok(None) };
+    let changes_max = if statistics.bytes > EXACT_BYTES as f64 { statistics.rows * CHANGED_FRACTION_MAX } else { 0.0 };
+    Ok((statistics.rows >= ESTIMATED_ROWS_MIN && changes as f64 <= changes_max).then_some(statistics))
+}
+
 /// The bytes of one index.
 #[derive(Default)]
 struct Size {
@@ -168,6 +213,22 @@ struct Size {
 }
 
 impl Size {
+    /// Scales the first entries to the rows of the table. `None` if the index is empty.
+    async fn estimate(ctx: &Context, extent: &Extent, statistics: &TableStatistics) -> SqlResult<Option<Size>> {
+        let spec = ScanSpec::new(ctx.snapshot(), index_span(extent.storage, extent.index));
+        let sample = ctx.txn().scan(ScanSpec { untracked: true, rows_max: SAMPLE_ENTRIES, ..spec }).next_page().await?;
+        if sample.is_empty() {
+            return Ok(None);
+        }
+        let scaled = |bytes: usize| (bytes as f64 / sample.len() as f64 * statistics.rows) as u64;
+        let keys = scaled(sample.iter().map(|entry| entry.key.len()).sum());
+        let values = match extent.holds_rows {
+            true => (statistics.bytes as u64).saturating_sub(keys),
+            false => scaled(sample.iter().map(|entry| entry.value.len()).sum()),
+        };
+        Ok(Some(Size { keys, values, reported: 0 }))
+    }
+
     /// Adds the entries of a span until `limit` bytes are counted. Returns the key to resume at, if it stopped early.
     async fn scan(&mut self, ctx: &Context, span: Span, limit: u64) -> SqlResult<Option<Key>> {
         if span.is_empty() {
