@@ -123,9 +123,11 @@ impl Operator for LockEach {
 /// rows. Null-extended rows that remain are not locked.
 fn is_null_extended(plan: &Plan, column: usize) -> bool {
     match &plan.node {
-        Node::Project { input, exprs } => {
-            matches!(&exprs[column], Expr::Column { index, .. } if is_null_extended(input, *index))
-        }
+        Node::Project { input, exprs } => match &exprs[column] {
+            Expr::Column { index, .. } => is_null_extended(input, *index),
+            // The nullable side of a left join that has become an anti join.
+            other => matches!(other, Expr::Const { value: Datum::Null, .. }) && input.nodes().any(is_join),
+        },
         Node::Filter { input, .. } | Node::Sort { input, .. } => is_null_extended(input, column),
         Node::Join(join) => {
             let left = join.left.fields.len();
@@ -145,6 +147,10 @@ fn is_null_extended(plan: &Plan, column: usize) -> bool {
         },
         _ => false,
     }
+}
+
+fn is_join(node: &Node) -> bool {
+    matches!(node, Node::Join(_) | Node::LookupJoin { .. } | Node::Apply(_))
 }
 
 fn clause(mode: LockMode) -> &'static str {

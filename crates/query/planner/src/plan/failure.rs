@@ -1,18 +1,99 @@
-//! Which expressions can raise an error for some rows and not for others.
+//! Which expressions and plan nodes can raise an error for some rows and not for others.
 //!
 //! Such an expression must not be evaluated for rows that the query as written would never give it: `val::int` is fine
-//! for the rows of `WHERE kind = 'number'`, and fails for the others.
+//! for the rows of `WHERE kind = 'number'`, and fails for the others. It may always run on fewer rows. The matches here
+//! are exhaustive, so a new kind of expression or node does not compile until it is classified.
 
 use functions::{Aggregate, Expr, Volatility};
 use types::{CastMethod, Collation, FunctionId, SqlType, TypeCategory, operators};
 
 use super::expression::is_row_free;
+use super::{ApplyKind, Callee, FrameBound, Node, Plan, SetCall, WindowCall, WindowFunction};
+
+impl Plan {
+    /// Whether any node [can fail](Node::can_fail).
+    pub fn can_fail(&self) -> bool {
+        self.nodes().any(Node::can_fail)
+    }
+}
+
+impl Node {
+    /// False only if this node itself is known to succeed for any input rows and parameters.
+    pub fn can_fail(&self) -> bool {
+        let fails_itself = match self {
+            Node::FunctionScan { .. } | Node::ProjectSet { .. } => self.set_calls().any(set_call_can_fail),
+            Node::Aggregate { .. } => self.aggregates().any(aggregate_can_fail),
+            Node::Window { calls, .. } => calls.iter().any(window_can_fail),
+            Node::Apply(apply) => match &apply.kind {
+                // A second row is an error, and so are arrays of different dimensions.
+                ApplyKind::Scalar | ApplyKind::Array => true,
+                ApplyKind::Compare { operators, .. } => !operators.iter().copied().all(is_total),
+                ApplyKind::Exists | ApplyKind::Lateral { .. } => false,
+            },
+            // A count may be negative.
+            Node::Limit { limit, offset, .. } => limit.iter().chain(offset).any(|it| !matches!(it, Expr::Const { .. })),
+            // A recursion may not end.
+            Node::Recursive { .. } | Node::Sample { .. } | Node::LockRows { .. } | Node::Modify(_) => true,
+            Node::Values { .. }
+            | Node::Scan(_)
+            | Node::VirtualScan { .. }
+            | Node::Filter { .. }
+            | Node::Barrier { .. }
+            | Node::Project { .. }
+            | Node::Join(_)
+            | Node::LookupJoin { .. }
+            | Node::Sort { .. }
+            | Node::Distinct { .. }
+            | Node::Append(_)
+            | Node::SetOperation { .. }
+            | Node::WorkingTable { .. }
+            | Node::With { .. }
+            | Node::CteScan { .. }
+            | Node::InitPlan { .. } => false,
+        };
+        fails_itself || self.any_expr(can_fail)
+    }
+}
+
+fn set_call_can_fail(call: &SetCall) -> bool {
+    match call.function {
+        Callee::Builtin(_) => !matches!(call.function.name(), "unnest" | "generate_subscripts"),
+        Callee::Routine(_) => true,
+    }
+}
+
+fn window_can_fail(call: &WindowCall) -> bool {
+    let has_offset = |bound: &FrameBound| matches!(bound, FrameBound::Preceding(_) | FrameBound::Following(_));
+    let function_fails = match &call.function {
+        WindowFunction::Aggregate(aggregate) => aggregate_can_fail(aggregate),
+        WindowFunction::Builtin(function) => {
+            functions::by_id(*function).is_none_or(|entry| matches!(entry.name, "ntile" | "nth_value"))
+        }
+    };
+    function_fails || has_offset(&call.frame.start) || has_offset(&call.frame.end)
+}
 
 /// False only if evaluation is known to succeed for every row, or to fail for all rows alike.
 pub fn can_fail(expr: &Expr) -> bool {
-    let is_total = match expr {
-        Expr::Const { .. } | Expr::Column { .. } | Expr::Param { .. } => return false,
-        Expr::Cast { arg, .. } if matches!(**arg, Expr::Const { .. }) => return false,
+    let mut fails = !always_succeeds(expr);
+    expr.for_each_child(&mut |part| fails = fails || can_fail(part));
+    fails && !(matches!(expr, Expr::Call { .. }) && is_constant_time(expr))
+}
+
+/// Like [`can_fail`], but disregards an operand without columns that every row evaluates, such as `now() - $1`.
+pub fn can_fail_by_row(expr: &Expr) -> bool {
+    match expr {
+        _ if is_row_free(expr) => false,
+        Expr::Case { .. } | Expr::Coalesce { .. } | Expr::Or(_) => can_fail(expr),
+        _ => !always_succeeds(expr) || expr.children().into_iter().any(can_fail_by_row),
+    }
+}
+
+/// Whether the operation at the top of an expression accepts any operands.
+fn always_succeeds(expr: &Expr) -> bool {
+    match expr {
+        Expr::Const { .. } | Expr::Column { .. } | Expr::Param { .. } => true,
+        Expr::Cast { arg, .. } if matches!(**arg, Expr::Const { .. }) => true,
         Expr::Cast { arg, ty, .. } => keeps_value(expr) || ty.base() == SqlType::TEXT && arg.ty().is_string(),
         Expr::Call { function, .. }
         | Expr::AnyAll { operator: function, .. }
@@ -31,11 +112,16 @@ pub fn can_fail(expr: &Expr) -> bool {
         | Expr::Row { .. }
         | Expr::Field { .. }
         | Expr::Subscript { .. } => true,
-        _ => false,
-    };
-    let mut fails = !is_total;
-    expr.for_each_child(&mut |part| fails = fails || can_fail(part));
-    fails && !(matches!(expr, Expr::Call { .. }) && is_constant_time(expr))
+        // Arrays in an array must have the same dimensions.
+        Expr::Array { elements, .. } => elements.iter().all(|element| element.ty().element().is_none()),
+        Expr::Routine { .. }
+        | Expr::CheckDomain { .. }
+        | Expr::Let { .. }
+        | Expr::Slice { .. }
+        | Expr::SetElement { .. }
+        | Expr::SetSlice { .. }
+        | Expr::SetField { .. } => false,
+    }
 }
 
 /// Whether an expression is arithmetic on constant dates and times, which is not folded because it depends on settings.
@@ -125,10 +211,12 @@ pub fn sort_alike(a: Collation, b: Collation) -> bool {
 
 fn is_total(function: FunctionId) -> bool {
     if let Some(operator) = operators::by_function(function) {
-        return matches!(
-            operator.name,
-            "=" | "<>" | "<" | "<=" | ">" | ">=" | "~~" | "!~~" | "~~*" | "!~~*" | "@>" | "<@" | "&&" | "?"
-        );
+        let reads_jsonb = operator.left == Some(SqlType::JSONB.oid) && matches!(operator.name, "->" | "->>");
+        return reads_jsonb
+            || matches!(
+                operator.name,
+                "=" | "<>" | "<" | "<=" | ">" | ">=" | "~~" | "!~~" | "~~*" | "!~~*" | "@>" | "<@" | "&&" | "?"
+            );
     }
     // A stale ctid is an error wherever the statement meets it, so its check may run for any row.
     functions::by_id(function).is_some_and(|entry| {

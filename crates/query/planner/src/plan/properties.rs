@@ -81,7 +81,7 @@ impl Node {
             || matches!(self, Node::Sample { sample, .. } if sample.seed.is_none())
     }
 
-    fn set_calls(&self) -> impl Iterator<Item = &SetCall> {
+    pub(super) fn set_calls(&self) -> impl Iterator<Item = &SetCall> {
         let (in_from, in_select): (&[SetCall], &[SetExpr]) = match self {
             Node::FunctionScan { calls, .. } => (calls, &[]),
             Node::ProjectSet { exprs, .. } => (&[], exprs),
@@ -90,7 +90,7 @@ impl Node {
         in_from.iter().chain(in_select.iter().filter_map(SetExpr::call))
     }
 
-    fn aggregates(&self) -> impl Iterator<Item = &Aggregate> {
+    pub(super) fn aggregates(&self) -> impl Iterator<Item = &Aggregate> {
         let (grouped, windowed) = match self {
             Node::Aggregate { aggregates, .. } => (&aggregates[..], &[][..]),
             Node::Window { calls, .. } => (&[][..], &calls[..]),
@@ -147,6 +147,16 @@ impl SetExpr {
 }
 
 impl JoinKind {
+    /// Whether a left row without a match has no effect on the output.
+    pub fn drops_unmatched_left(self) -> bool {
+        matches!(self, JoinKind::Inner | JoinKind::Right | JoinKind::Semi)
+    }
+
+    /// Whether a right row without a match has no effect on the output.
+    pub fn drops_unmatched_right(self) -> bool {
+        !matches!(self, JoinKind::Right | JoinKind::Full)
+    }
+
     /// Whether the output has the columns of the right input.
     pub fn returns_right(self) -> bool {
         !matches!(self, JoinKind::Semi | JoinKind::Anti)

@@ -14,3 +14,4 @@ mod set_functions;
 pub mod sides;
 pub mod simplify;
 pub mod slots;
+pub mod uniqueness;

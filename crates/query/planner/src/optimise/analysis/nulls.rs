@@ -3,6 +3,9 @@
 use functions::{Expr, Quantifier};
 use types::{Datum, FunctionId};
 
+use crate::optimise::logical::ColumnSet;
+use crate::plan::expression::columns;
+use crate::plan::failure::can_fail;
 use crate::plan::{JoinKind, Node, Plan};
 use catalog::SystemColumn;
 
@@ -22,6 +25,38 @@ pub fn rejects_nulls(condition: &Expr, column: &dyn Fn(usize) -> bool) -> bool {
     }
 }
 
+/// Adds the columns that are not NULL where the condition is true.
+pub fn add_rejected_columns(condition: &Expr, rejected: &mut ColumnSet) {
+    let mut tested = rejected.clone();
+    columns(condition, &mut |id| {
+        if tested.insert(id) && rejects_nulls(condition, &|column| column == id) {
+            rejected.insert(id);
+        }
+    });
+}
+
+/// Whether the expression is NULL, and does not fail, whenever all these columns are NULL.
+pub fn propagates_nulls(expr: &Expr, column: &dyn Fn(usize) -> bool) -> bool {
+    let is_harmless = |operand: &Expr| !can_fail(operand) || propagates_nulls(operand, column);
+    is_null_with(expr, column) && expr.children().into_iter().all(is_harmless)
+}
+
+/// A test that is true for the rows of `side` that meet the condition of an outer join, and false for a row of NULLs.
+pub fn match_test(side: &Plan, condition: Option<&Expr>) -> Option<Expr> {
+    let mut compared = ColumnSet::default();
+    condition.into_iter().for_each(|condition| add_rejected_columns(condition, &mut compared));
+    // IS NULL of a row value tests its fields.
+    let mut candidates = side.outputs().into_iter().filter(|column| !column.field.ty.is_row());
+    let witness = candidates.clone().find(|column| compared.contains(column.id));
+    let witness = witness.or_else(|| candidates.find(|column| is_not_null(side, column.id)))?;
+    Some(Expr::IsNull { arg: Box::new(witness.expr()), negated: true })
+}
+
+/// `value` where `test` is true, and NULL elsewhere.
+pub fn only_if(test: Expr, value: Expr) -> Expr {
+    Expr::Case { ty: value.ty(), whens: vec![(test, value)], otherwise: None }
+}
+
 /// Whether the expression is NULL whenever all these columns are.
 fn is_null_with(expr: &Expr, column: &dyn Fn(usize) -> bool) -> bool {
     match expr {
@@ -32,6 +67,7 @@ fn is_null_with(expr: &Expr, column: &dyn Fn(usize) -> bool) -> bool {
         Expr::Cast { arg, .. } | Expr::Collate { arg, .. } | Expr::Not(arg) | Expr::Field { arg, .. } => {
             is_null_with(arg, column)
         }
+        Expr::Case { whens, otherwise: None, .. } => whens.iter().all(|(when, _)| rejects_nulls(when, column)),
         Expr::InList { left, .. } => is_null_with(left, column),
         Expr::AnyAll { array, .. } | Expr::Subscript { array, .. } | Expr::Slice { array, .. } => {
             is_null_with(array, column)
@@ -51,11 +87,22 @@ pub fn is_not_null(plan: &Plan, id: usize) -> bool {
     let is_rejected = |condition: &Expr| rejects_nulls(condition, &|column| column == id);
     match (&plan.node, plan.own_position(id)) {
         (Node::Scan(scan), Some(position)) => {
-            scan.table.column(scan.columns[position]).is_some_and(|column| column.not_null)
+            // The hidden row id of a partitioned table is NULL in a partition that has a primary key.
+            let is_partitioned = scan.table.partition_scheme().is_some();
+            scan.table
+                .column(scan.columns[position])
+                .is_some_and(|it| it.not_null && (it.attnum != 0 || !is_partitioned))
                 || SystemColumn::of(scan.columns[position]).is_some()
                 || scan.filter.as_ref().is_some_and(is_rejected)
         }
         (Node::Project { input, exprs }, Some(position)) => is_never_null(&exprs[position], input),
+        (Node::Aggregate { input, keys, grouping_sets: None, .. }, Some(position)) => {
+            keys.get(position).is_some_and(|key| is_never_null(key, input))
+        }
+        (Node::Append(append), Some(position)) => {
+            append.inputs.iter().all(|input| is_not_null(input, input.outputs()[position].id))
+        }
+        (Node::Apply(apply), None) => is_not_null(&apply.outer, id),
         (Node::Values { rows }, Some(position)) => {
             rows.iter().all(|row| matches!(&row[position], Expr::Const { value, .. } if !value.is_null()))
         }

@@ -34,8 +34,41 @@ pub fn simplify_expr(expr: &mut Expr) {
         Expr::Call { function, args, ty } if args.iter().any(is_null) && is_strict(*function) => {
             *expr = constant(Datum::Null, *ty);
         }
-        _ => fold(expr),
+        _ => match selected_operand(expr).filter(|operand| has_same_type(operand, expr)).cloned() {
+            Some(operand) => *expr = operand,
+            None => fold(expr),
+        },
     }
+}
+
+/// The operand that is the value of the expression for every row, if there is one.
+fn selected_operand(expr: &Expr) -> Option<&Expr> {
+    match expr {
+        Expr::Field { arg, index, .. } => match &**arg {
+            Expr::Row { fields, .. } if !is_volatile(arg) => fields.get(*index),
+            _ => None,
+        },
+        Expr::Case { whens, otherwise, .. } => {
+            let is_skipped = |when: &Expr| matches!(when, Expr::Const { value: Datum::Bool(false) | Datum::Null, .. });
+            match whens.iter().find(|(when, _)| !is_skipped(when)) {
+                Some((Expr::Const { .. }, then)) => Some(then),
+                Some(_) => None,
+                None => otherwise.as_deref(),
+            }
+        }
+        Expr::Coalesce { args, .. } => {
+            let mut candidates = args.iter().filter(|arg| !is_null(arg));
+            let first = candidates.next()?;
+            (matches!(first, Expr::Const { .. }) || candidates.next().is_none()).then_some(first)
+        }
+        _ => None,
+    }
+}
+
+/// The modifier of a record type names its fields. Any other modifier does not affect the use of a value.
+fn has_same_type(a: &Expr, b: &Expr) -> bool {
+    let (a, b) = (a.argument_type(), b.argument_type());
+    a == b || a.oid == b.oid && a.collation == b.collation && !element_of(a).is_row()
 }
 
 fn is_null(expr: &Expr) -> bool {

@@ -8,9 +8,10 @@ use sqlstate::SqlResult;
 
 use super::push_filters::push_filters;
 use crate::optimise::analysis::indexes::is_indexed;
-use crate::optimise::analysis::sargs::conditions_of;
+use crate::optimise::analysis::sargs::{conditions_of, is_scan_constant};
 use crate::optimise::logical::{PassContext, refers_to};
-use crate::plan::{ApplyKind, Node, Plan};
+use crate::plan::expression::conjunction;
+use crate::plan::{ApplyKind, JoinKind, Node, Plan};
 
 pub fn hoist_key_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     if let Node::Filter { input, condition } = &mut plan.node
@@ -19,6 +20,9 @@ pub fn hoist_key_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlRes
         let (slot, mut value) = (cx.new_slot(), input.take());
         let parameter = Expr::Param { index: slot, ty: value.fields[0].ty };
         let rows = std::mem::replace(value.node.inputs_mut().swap_remove(0), Plan::one_row());
+        if let Node::Apply(apply) = &mut value.node {
+            apply.guard = conjunction(one_time_conditions(&rows).cloned());
+        }
         **input = rows.forwarding(|_| true).with_column(value.ids[0], parameter);
         push_filters(plan, cx)?;
         *plan = Plan::passing(Node::InitPlan { slot, value: Box::new(value), body: Box::new(plan.take()) });
@@ -35,4 +39,18 @@ fn gives_key(input: &Plan, condition: &Expr) -> bool {
         && apply.guard.is_none()
         && matches!(apply.kind, ApplyKind::Scalar | ApplyKind::Array)
         && conditions_of(condition).iter().any(compares)
+}
+
+/// Conditions without columns that hold if the plan has any row. They have moved to its leftmost scan.
+fn one_time_conditions(mut plan: &Plan) -> impl Iterator<Item = &Expr> {
+    loop {
+        plan = match &plan.node {
+            Node::Filter { input, .. } | Node::Project { input, .. } | Node::Barrier { input } => input,
+            Node::Join(join) if !matches!(join.kind, JoinKind::Right | JoinKind::Full) => &join.left,
+            Node::Apply(apply) => &apply.outer,
+            _ => break,
+        };
+    }
+    let filter = plan.node.scan().and_then(|scan| scan.filter.as_ref());
+    filter.into_iter().flat_map(conditions_of).filter(|term| is_scan_constant(term))
 }

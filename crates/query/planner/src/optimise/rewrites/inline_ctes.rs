@@ -14,7 +14,9 @@ pub fn inline_ctes(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     for index in (0..ctes.len()).rev() {
         cx.check_cancelled()?;
         let id = ctes[index].id;
-        let readers = reads(body, id) + ctes[index + 1..].iter().map(|cte| reads(&cte.plan, id)).sum::<usize>();
+        let per_row = if is_plain_join(&ctes[index].plan) { 1 } else { 2 };
+        let later = ctes[index + 1..].iter().map(|cte| reads(&cte.plan, id, per_row));
+        let readers = reads(body, id, per_row) + later.sum::<usize>();
         if readers <= 1 && !ctes[index].materialized && is_inlinable(&ctes[index].plan) {
             let mut definition = Some(ctes.remove(index).plan);
             replace(body, id, &mut definition);
@@ -27,15 +29,29 @@ pub fn inline_ctes(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     Ok(())
 }
 
-/// How often a CTE is read. A reader in a recursive step or a correlated subquery counts as two.
-fn reads(plan: &Plan, id: usize) -> usize {
+/// How often a CTE is read. A reader counts as two in a recursive step, and as `per_row` in a correlated subquery.
+fn reads(plan: &Plan, id: usize, per_row: usize) -> usize {
+    let of = |input: &Plan| reads(input, id, per_row);
     deeper(|| match &plan.node {
         Node::CteScan { id: read } => usize::from(*read == id),
-        Node::Recursive { base, step, .. } => reads(base, id) + 2 * reads(step, id).min(1),
-        Node::Apply(apply) if !apply.bindings.is_empty() => {
-            reads(&apply.outer, id) + 2 * reads(&apply.inner, id).min(1)
-        }
-        node => node.input_list().into_iter().map(|input| reads(input, id)).sum(),
+        Node::Recursive { base, step, .. } => of(base) + 2 * of(step).min(1),
+        Node::Apply(apply) if !apply.bindings.is_empty() => of(&apply.outer) + per_row * of(&apply.inner).min(2),
+        node => node.input_list().into_iter().map(of).sum(),
+    })
+}
+
+/// Whether the conditions of a correlated subquery would reach the tables of the plan, so that no run computes it whole.
+fn is_plain_join(plan: &Plan) -> bool {
+    plan.nodes().all(|node| {
+        matches!(
+            node,
+            Node::Scan(_)
+                | Node::Filter { .. }
+                | Node::Project { .. }
+                | Node::Join(_)
+                | Node::Append(_)
+                | Node::Barrier { .. }
+        )
     })
 }
 

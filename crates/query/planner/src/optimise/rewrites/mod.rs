@@ -1,12 +1,58 @@
-//! The rewrites: changes of a logical plan that need no comparison of costs.
+//! The rewrites: changes of a logical plan that need neither statistics nor a comparison of costs.
+//!
+//! Together they give the search one form of a query, however it was written:
+//!
+//! * Views, derived tables and the subqueries of conditions are part of one tree of joins, which has no right joins.
+//! * Each condition is as close to the scans as it can be, and each computed column as far from them.
+//! * A join, column or DISTINCT that cannot affect the result is gone.
+//!
+//! A volatile expression never moves past a node that changes the number of rows. [`crate::plan::failure`] tells which
+//! expressions and nodes must not see additional rows.
 
-pub mod barriers;
-pub mod decorrelate;
-pub mod implied_conditions;
-pub mod init_plans;
-pub mod inline_ctes;
+mod barriers;
+mod decorrelate;
+mod duplicates;
+mod implied_conditions;
+mod init_plans;
+mod inline_ctes;
 pub mod invariant_subqueries;
-pub mod late_subqueries;
+mod late_columns;
 pub mod order_filters;
+mod outer_joins;
 pub mod prune;
+mod pull_up;
 pub mod push_filters;
+mod simplify;
+mod substitution;
+mod window_limits;
+
+use sqlstate::SqlResult;
+
+pub use self::decorrelate::{Link, Uncorrelated, uncorrelated_form};
+pub use self::invariant_subqueries::share_invariant_subqueries;
+pub use self::order_filters::order_filters;
+pub use self::prune::{drop_scan_columns, prune};
+pub use self::push_filters::{push_filters, restrict_partitions};
+use super::logical::PassContext;
+use crate::plan::Plan;
+
+pub type Pass = fn(&mut Plan, &mut PassContext<'_>) -> SqlResult<()>;
+
+/// The rewrites in the order in which they run. Conditions must have stopped moving before barriers are removed.
+pub const REWRITES: &[(&str, Pass)] = &[
+    ("simplify", simplify::simplify),
+    ("inline ctes", inline_ctes::inline_ctes),
+    ("push filters", push_filters),
+    ("pull up", pull_up::pull_up),
+    ("duplicates", duplicates::remove_needless_distinct),
+    ("decorrelate", decorrelate::decorrelate),
+    ("init plans", init_plans::hoist_key_subqueries),
+    ("pull up", pull_up::pull_up),
+    ("outer joins", outer_joins::reduce_outer_joins),
+    ("push filters", push_filters),
+    ("implied conditions", implied_conditions::add_implied_conditions),
+    ("security barriers", barriers::remove_scan_barriers),
+    ("window limits", window_limits::limit_ranked_rows),
+    ("late columns", late_columns::postpone_costly_columns),
+    ("prune", prune),
+];

@@ -1,4 +1,4 @@
-//! Drops the columns that nothing reads.
+//! Drops the columns that nothing reads, and the subqueries, left joins and group keys that only provide such columns.
 //!
 //! Only the ancestors of a node can read its columns. So one walk from the root, which collects the columns that it has
 //! seen read, knows at each node which ones are needed.
@@ -6,9 +6,11 @@
 use functions::{Aggregate, Expr};
 use sqlstate::SqlResult;
 
+use crate::optimise::analysis::sargs::plain_column;
+use crate::optimise::analysis::uniqueness::{determined_by, matches_at_most_one};
 use crate::optimise::logical::{ColumnSet, InputUse, PassContext, forwards, retain_marked};
 use crate::plan::expression::{columns, is_volatile};
-use crate::plan::{ApplyKind, Node, Plan};
+use crate::plan::{Apply, ApplyKind, Join, JoinKind, Node, Plan};
 
 pub fn prune(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     cx.needed = plan.output_set();
@@ -25,12 +27,10 @@ enum Consumer {
 }
 
 fn prune_node(plan: &mut Plan, consumer: Consumer, cx: &mut PassContext<'_>) -> SqlResult<()> {
-    while let Node::Apply(apply) = &mut plan.node
-        && !matches!(apply.kind, ApplyKind::Lateral { .. })
-        && !cx.needed.contains(plan.ids[0])
-        && apply.inner.is_repeatable()
-    {
-        *plan = apply.outer.take();
+    while only_adds_unread_columns(plan, &cx.needed) {
+        cx.check_cancelled()?;
+        let rows = plan.node.inputs_mut().swap_remove(0).take();
+        *plan = rows;
     }
     drop_own_columns(plan, &cx.needed);
     if let Node::Window { input, calls, .. } = &mut plan.node
@@ -62,6 +62,30 @@ fn prune_node(plan: &mut Plan, consumer: Consumer, cx: &mut PassContext<'_>) -> 
         remove_forwarding_projection(plan, consumer);
     }
     Ok(())
+}
+
+/// Whether a node returns each row of its first input once, and nothing else that is needed.
+fn only_adds_unread_columns(plan: &Plan, needed: &ColumnSet) -> bool {
+    match &plan.node {
+        Node::Join(Join { kind: JoinKind::Left, left, right, condition, .. })
+        | Node::Apply(Apply {
+            outer: left,
+            inner: right,
+            kind: ApplyKind::Lateral { left_join: true, condition },
+            ..
+        }) => {
+            !right.outputs().iter().any(|column| needed.contains(column.id))
+                && !plan.node.is_volatile()
+                && right.is_repeatable()
+                && matches_at_most_one(right, &left.output_set(), condition.as_slice())
+        }
+        Node::Apply(apply) => {
+            !matches!(apply.kind, ApplyKind::Lateral { .. })
+                && !needed.contains(plan.ids[0])
+                && apply.inner.is_repeatable()
+        }
+        _ => false,
+    }
 }
 
 /// Removes the final sort of a plan of which only the number of rows matters.
@@ -99,12 +123,16 @@ fn drop_own_columns(plan: &mut Plan, needed: &ColumnSet) {
             keep.iter_mut().zip(&*exprs).for_each(|(keep, expr)| *keep = *keep || is_volatile(expr));
             retain_marked(exprs, &keep);
         }
-        Node::Aggregate { keys, aggregates, .. } => {
-            keep[..keys.len()].fill(true);
+        Node::Aggregate { input, keys, grouping_sets, aggregates, .. } => {
+            match grouping_sets {
+                Some(_) => keep[..keys.len()].fill(true),
+                None => keep_determining_keys(input, keys, &mut keep[..keys.len()]),
+            }
             for (keep, call) in keep[keys.len()..].iter_mut().zip(&*aggregates) {
                 *keep = *keep || has_volatile_input(call);
             }
             retain_marked(aggregates, &keep[keys.len()..]);
+            retain_marked(keys, &keep);
         }
         Node::Window { calls, .. } => {
             for (keep, call) in keep.iter_mut().zip(&*calls) {
@@ -122,6 +150,19 @@ fn drop_own_columns(plan: &mut Plan, needed: &ColumnSet) {
         _ => return,
     }
     plan.retain_own(&keep);
+}
+
+/// Adds to the group keys that are kept those that they do not determine. One stays in any case, since an aggregation
+/// without keys has a row even for an empty input.
+fn keep_determining_keys(input: &Plan, keys: &[Expr], keep: &mut [bool]) {
+    for (position, key) in keys.iter().enumerate() {
+        if !keep[position] {
+            let kept = keys.iter().zip(&*keep).filter(|(_, keep)| **keep).filter_map(|(key, _)| plain_column(key));
+            let is_determined = keep.contains(&true)
+                && plain_column(key).is_some_and(|id| determined_by(input, &kept.collect()).contains(id));
+            keep[position] = !is_determined;
+        }
+    }
 }
 
 fn has_volatile_input(call: &Aggregate) -> bool {

@@ -1,33 +1,33 @@
 //! Moves conditions down to the nodes that define their columns.
 //!
-//! A condition above an outer join that rejects null-extended rows makes the join an inner one on that side. A volatile
-//! condition never moves past a node that changes the number of rows.
+//! A condition above an outer join that rejects null-extended rows makes the join an inner one on that side, and one that
+//! accepts only such rows makes it an anti join. A right join becomes a left one. A volatile condition never moves past a
+//! node that changes the number of rows.
 
 use functions::Expr;
 use sqlstate::SqlResult;
-use types::{Datum, operators};
+use types::Datum;
 
+use super::outer_joins::reduced_kind;
+use super::substitution::{has_room, inline};
 use crate::optimise::analysis::fit::Fit;
-use crate::optimise::analysis::nulls::rejects_nulls;
-use crate::optimise::analysis::sargs::Keys;
+use crate::optimise::analysis::nulls::{is_not_null, rejects_nulls};
+use crate::optimise::analysis::sargs::{Keys, conditions_of};
 use crate::optimise::analysis::sides::{Side, side_of};
-use crate::optimise::logical::{ColumnSet, Definitions, PassContext, forwards, refers_to};
-use crate::plan::expression::{boolean, columns, conjunction, conjuncts, is_volatile, node_count};
+use crate::optimise::analysis::uniqueness::may_tell_equals_apart;
+use crate::optimise::logical::{Column, Definitions, PassContext, forwards, refers_to};
+use crate::plan::expression::{boolean, conjunction, conjuncts, constant, is_row_free, is_volatile};
 use crate::plan::failure::{can_fail, is_leakproof};
 use crate::plan::{
     Append, Apply, ApplyKind, Join, JoinKind, KeyRanges, Node, Partitioning, Plan, Scan, SetExpr, SetKind,
 };
-
-/// The most expression nodes that substitution may add to a condition. Otherwise it could double in size with each
-/// level of `SELECT a + a AS a FROM (…)`.
-const COPIED_NODES_MAX: usize = 1000;
 
 pub fn push_filters(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     push(plan, Vec::new(), cx)
 }
 
 /// Makes `conditions` hold for all rows of the plan.
-fn push(plan: &mut Plan, mut conditions: Vec<Expr>, cx: &mut PassContext<'_>) -> SqlResult<()> {
+pub fn push(plan: &mut Plan, mut conditions: Vec<Expr>, cx: &mut PassContext<'_>) -> SqlResult<()> {
     while let Node::Filter { input, condition } = &mut plan.node {
         // The inner condition comes first: the outer ones may fail for rows that it removes.
         conditions.splice(..0, conjuncts(std::mem::replace(condition, boolean(true))));
@@ -39,6 +39,7 @@ fn push(plan: &mut Plan, mut conditions: Vec<Expr>, cx: &mut PassContext<'_>) ->
         *plan = empty;
         return Ok(());
     }
+    reduce_outer_join(plan, &mut conditions);
     let remaining = cx.step(|cx| push_into_node(plan, conditions, cx))?;
     if !remaining.is_empty() {
         *plan = plan.take().filtered(remaining);
@@ -48,10 +49,17 @@ fn push(plan: &mut Plan, mut conditions: Vec<Expr>, cx: &mut PassContext<'_>) ->
 
 /// Returns the conditions that must stay above the node.
 fn push_into_node(plan: &mut Plan, conditions: Vec<Expr>, cx: &mut PassContext<'_>) -> SqlResult<Vec<Expr>> {
+    if matches!(plan.node, Node::Window { .. } | Node::Distinct { on: Some(_), .. }) {
+        let (pushed, remaining) = split(conditions, |condition| keeps_whole_groups(&plan.node, condition));
+        return push(plan.node.inputs_mut().swap_remove(0), pushed, cx).map(|()| remaining);
+    }
     let ids = &plan.ids;
     match &mut plan.node {
         Node::Scan(Scan { filter, .. }) | Node::VirtualScan { filter, .. } => {
-            *filter = conjunction(filter.take().into_iter().chain(conditions));
+            let known = filter.as_ref().map_or(&[][..], conditions_of);
+            let is_new = |term: &Expr| !known.iter().any(|known| known.same_as(term)) || is_volatile(term);
+            let new: Vec<Expr> = conditions.into_iter().filter(is_new).collect();
+            *filter = conjunction(filter.take().into_iter().chain(new));
             Ok(Vec::new())
         }
         Node::Project { input, exprs } => {
@@ -68,12 +76,6 @@ fn push_into_node(plan: &mut Plan, conditions: Vec<Expr>, cx: &mut PassContext<'
         Node::Aggregate { input, keys, grouping_sets: None, .. } if !keys.is_empty() => {
             let keys = Definitions::new(ids, keys.iter());
             push_through(input, conditions, &keys, |id| keys.get(id).is_some(), cx)
-        }
-        Node::Window { input, calls, .. } => {
-            let partitions_by = |id| calls.iter().all(|call| call.partition_by.iter().any(|key| forwards(key, id)));
-            let is_constant = |it: &Expr| !refers_to(it, |id| !partitions_by(id)) && !may_tell_equals_apart(it);
-            let (pushed, remaining) = split(conditions, is_constant);
-            push(input, pushed, cx).map(|()| remaining)
         }
         Node::Sort { input, limit: None, .. } | Node::Distinct { input, on: None, .. } => {
             push_through(input, conditions, &Definitions::new(&[], []), |_| true, cx)
@@ -97,17 +99,16 @@ fn push_into_node(plan: &mut Plan, conditions: Vec<Expr>, cx: &mut PassContext<'
     }
 }
 
-/// Whether the result may differ for rows whose columns are equal but not identical, like 1.0 and 1.00.
-fn may_tell_equals_apart(expr: &Expr) -> bool {
-    if let Expr::Column { ty, .. } = expr {
-        return !types::keys::restores(*ty);
-    }
-    let operator = expr.builtin_function().and_then(operators::by_function);
-    let compares = matches!(expr, Expr::IsNull { .. })
-        || expr.ty() == types::SqlType::BOOL
-            && operator.is_some_and(|it| matches!(it.name, "=" | "<>" | "<" | "<=" | ">" | ">="));
-    let is_compared = |operand: &Expr| compares && matches!(operand, Expr::Column { .. });
-    expr.children().into_iter().any(|operand| !is_compared(operand) && may_tell_equals_apart(operand))
+/// Whether a condition on the input of a node that works on groups of rows has one value for all rows of a group.
+pub fn keeps_whole_groups(node: &Node, condition: &Expr) -> bool {
+    let reads_only = |keys: &[Expr]| !refers_to(condition, |id| !keys.iter().any(|key| forwards(key, id)));
+    let reads_only_keys = match node {
+        Node::Window { calls, .. } => calls.iter().all(|call| reads_only(&call.partition_by)),
+        Node::Distinct { on, .. } => on.as_deref().is_none_or(reads_only),
+        Node::Aggregate { keys, grouping_sets: None, .. } => !keys.is_empty() && reads_only(keys),
+        _ => false,
+    };
+    reads_only_keys && !may_tell_equals_apart(condition)
 }
 
 /// Pushes the conditions that read only `available` columns into `input`, with `definitions` substituted.
@@ -119,13 +120,10 @@ fn push_through(
     cx: &mut PassContext<'_>,
 ) -> SqlResult<Vec<Expr>> {
     let is_blocked = |id| !available(id) || definitions.get(id).is_some_and(is_volatile);
-    let (mut pushed, remaining) = split(conditions, |condition| {
-        let mut copied = 0;
-        columns(condition, &mut |id| definitions.get(id).iter().for_each(|expr| copied += node_count(expr) - 1));
-        copied <= COPIED_NODES_MAX && !refers_to(condition, is_blocked)
-    });
-    pushed.iter_mut().for_each(|condition| definitions.substitute(condition));
-    push(input, pushed, cx).map(|()| remaining)
+    let (mut pushed, remaining) =
+        split(conditions, |condition| has_room(condition, definitions) && !refers_to(condition, is_blocked));
+    pushed.iter_mut().for_each(|condition| inline(condition, definitions));
+    push(input, pushed.into_iter().flat_map(conjuncts).collect(), cx).map(|()| remaining)
 }
 
 fn push_into_set_operation(plan: &mut Plan, conditions: Vec<Expr>, cx: &mut PassContext<'_>) -> SqlResult<Vec<Expr>> {
@@ -144,16 +142,31 @@ fn push_into_set_operation(plan: &mut Plan, conditions: Vec<Expr>, cx: &mut Pass
         }
         push(input, conditions, cx)?;
     }
+    if let Node::Append(Append { inputs, partitioning: None, .. }) = &mut plan.node
+        && !inputs.iter().all(is_empty)
+    {
+        inputs.retain(|input| !is_empty(input));
+    }
     Ok(remaining)
 }
 
+fn is_empty(mut plan: &Plan) -> bool {
+    while let Node::Project { input, .. } = &plan.node {
+        plan = input;
+    }
+    matches!(&plan.node, Node::Values { rows } if rows.is_empty())
+}
+
 /// Records the values of the partition key that the conditions allow, so that the executor can skip partitions.
-fn restrict_partitions(partitioning: &mut Partitioning, ids: &[usize], conditions: &[Expr]) {
+pub fn restrict_partitions(partitioning: &mut Partitioning, ids: &[usize], conditions: &[Expr]) {
     let (KeyRanges::All, Some(scheme)) = (&partitioning.ranges, partitioning.table.partition_scheme()) else { return };
     let keys = Keys::new(&partitioning.table, &partitioning.columns, ids)
         .with_expressions(&scheme.expressions)
         .with_limits(Some(&partitioning.key_limits));
-    let fit = Fit::of(&scheme.columns, keys.sargs(conditions, 0).iter());
+    // Partitions are chosen before their scans test the conditions without columns.
+    let has_guard = conditions.iter().any(is_row_free);
+    let usable = conditions.iter().filter(|condition| !has_guard || !may_need_guard(condition));
+    let fit = Fit::of(&scheme.columns, keys.sargs(usable, 0).iter());
     if !fit.is_whole() && keys.is_searchable(&scheme.columns) {
         partitioning.ranges = KeyRanges::Some(fit.ranges);
     }
@@ -161,18 +174,15 @@ fn restrict_partitions(partitioning: &mut Partitioning, ids: &[usize], condition
 
 fn push_into_join(join: &mut Join, conditions: Vec<Expr>, cx: &mut PassContext<'_>) -> SqlResult<Vec<Expr>> {
     let right = join.right.output_set();
-    for condition in &conditions {
-        join.kind = reduced_kind(join.kind, condition, &right);
-    }
     let (mut to_left, mut to_right, mut on, mut above) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for condition in join.condition.take().into_iter().flat_map(conjuncts) {
         match (join.kind, side_of(&condition, &right)) {
             _ if is_volatile(&condition) => on.push(condition),
-            (JoinKind::Inner | JoinKind::Right | JoinKind::Semi, Side::Left) => to_left.push(condition),
+            (JoinKind::Inner | JoinKind::Semi, Side::Left | Side::Neither) => to_left.push(condition),
             (JoinKind::Inner | JoinKind::Left | JoinKind::Semi | JoinKind::Anti, Side::Right) => {
                 to_right.push(condition)
             }
-            (JoinKind::Inner | JoinKind::Semi, Side::Neither) => to_left.push(condition),
+            (JoinKind::Left | JoinKind::Anti, Side::Neither) => to_right.push(condition),
             _ => on.push(condition),
         }
     }
@@ -180,33 +190,61 @@ fn push_into_join(join: &mut Join, conditions: Vec<Expr>, cx: &mut PassContext<'
         match (join.kind, side_of(&condition, &right)) {
             _ if is_volatile(&condition) => above.push(condition),
             (JoinKind::Inner, Side::Both) => on.push(condition),
-            (JoinKind::Inner | JoinKind::Right, Side::Right) | (JoinKind::Right, Side::Neither) => {
-                to_right.push(condition)
-            }
+            (JoinKind::Inner, Side::Right) => to_right.push(condition),
             (JoinKind::Right | JoinKind::Full, _) | (_, Side::Right | Side::Both) => above.push(condition),
             (_, Side::Left | Side::Neither) => to_left.push(condition),
         }
+    }
+    // Either side may run first, so each needs the conditions that guard its use of a parameter.
+    if to_left.iter().any(is_row_free)
+        && (to_right.iter().chain(&on).any(may_need_guard) || join.right.any_expr(may_need_guard))
+    {
+        to_right.splice(..0, to_left.iter().filter(|condition| is_row_free(condition)).cloned());
     }
     join.condition = conjunction(on.into_iter().filter(|condition| !is_true(condition)));
     push(&mut join.left, to_left, cx)?;
     push(&mut join.right, to_right, cx).map(|()| above)
 }
 
-/// The kind of join that gives the same rows below a filter with `condition`.
-fn reduced_kind(kind: JoinKind, condition: &Expr, right: &ColumnSet) -> JoinKind {
-    let needs_left = || rejects_nulls(condition, &|id| !right.contains(id));
-    let needs_right = || rejects_nulls(condition, &|id| right.contains(id));
-    match kind {
-        JoinKind::Left if needs_right() => JoinKind::Inner,
-        JoinKind::Right if needs_left() => JoinKind::Inner,
-        JoinKind::Full => match (needs_left(), needs_right()) {
-            (true, true) => JoinKind::Inner,
-            (true, false) => JoinKind::Left,
-            (false, true) => JoinKind::Right,
-            (false, false) => JoinKind::Full,
-        },
-        kind => kind,
+/// Whether a part without columns can fail, as `$1::int` does unless `$1 ~ '^[0-9]+$'`.
+fn may_need_guard(expr: &Expr) -> bool {
+    expr.any(&mut |part| is_row_free(part) && can_fail(part))
+}
+
+/// Gives an outer join the simplest kind that has the same rows below the conditions. Removes one that it then ensures.
+fn reduce_outer_join(plan: &mut Plan, conditions: &mut Vec<Expr>) {
+    let Node::Join(join) = &mut plan.node else { return };
+    let is_needed = |side: &Plan| {
+        !conditions.is_empty() && {
+            let own = side.output_set();
+            conditions.iter().any(|condition| rejects_nulls(condition, &|id| own.contains(id)))
+        }
+    };
+    join.kind = reduced_kind(join.kind, || is_needed(&join.left), || is_needed(&join.right));
+    if join.kind == JoinKind::Right {
+        std::mem::swap(&mut join.left, &mut join.right);
+        join.kind = JoinKind::Left;
     }
+    let Some(position) = conditions.iter().position(|condition| means_no_match(condition, join)) else { return };
+    conditions.remove(position);
+    join.kind = JoinKind::Anti;
+    let (left, right) = (join.left.outputs(), join.right.outputs());
+    let nulls = right.iter().map(|column| constant(Datum::Null, column.field.ty));
+    let exprs = left.iter().copied().map(Column::expr).chain(nulls).collect();
+    let columns = Plan::defining(Node::Values { rows: Vec::new() }, left.into_iter().chain(right));
+    *plan = Plan { node: Node::Project { input: Box::new(plan.take()), exprs }, ..columns };
+}
+
+/// Whether the condition holds exactly for the null-extended rows of a left join.
+fn means_no_match(condition: &Expr, join: &Join) -> bool {
+    let (JoinKind::Left, Expr::IsNull { arg, negated: false }) = (join.kind, condition) else { return false };
+    let Expr::Column { index, ty } = **arg else { return false };
+    let is_compared = || join.condition.as_ref().is_some_and(|on| rejects_nulls(on, &|id| id == index));
+    !ty.is_row()
+        && join.right.output_set().contains(index)
+        && (is_compared() || is_not_null(&join.right, index))
+        && !join.condition.as_ref().is_some_and(is_volatile)
+        && join.right.is_repeatable()
 }
 
 fn push_into_apply(

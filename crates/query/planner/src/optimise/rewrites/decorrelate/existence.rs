@@ -1,0 +1,49 @@
+//! Removes the steps of a subquery that EXISTS, ANY and ALL cannot observe.
+
+use functions::Expr;
+use types::Datum;
+
+use crate::plan::{Append, ApplyKind, Node, Plan, SetKind, deeper};
+
+/// Removes the nodes that cannot change whether there is a row.
+pub fn keep_existence(plan: &mut Plan) {
+    let is_positive = |limit: &Expr| matches!(limit, Expr::Const { value: Datum::Int8(1..) | Datum::Int4(1..), .. });
+    if !plan.is_repeatable() {
+        return;
+    }
+    loop {
+        *plan = match &mut plan.node {
+            Node::Project { input, .. }
+            | Node::Sort { input, .. }
+            | Node::Distinct { input, .. }
+            | Node::Window { input, .. } => input.take(),
+            Node::Aggregate { input, keys, grouping_sets: None, .. } if !keys.is_empty() => input.take(),
+            Node::Apply(apply) if !matches!(apply.kind, ApplyKind::Lateral { .. }) => apply.outer.take(),
+            Node::Limit { input, limit, offset: None, with_ties: None } if limit.as_ref().is_none_or(is_positive) => {
+                input.take()
+            }
+            _ => return keep_duplicates(plan),
+        };
+    }
+}
+
+/// Turns UNION into UNION ALL.
+fn keep_duplicates(plan: &mut Plan) {
+    if let Node::SetOperation { kind: SetKind::Union, left, right, .. } = &mut plan.node {
+        let mut inputs = vec![left.take(), right.take()];
+        inputs.iter_mut().for_each(|input| deeper(|| keep_duplicates(input)));
+        plan.node = Node::Append(Append { inputs, partitioning: None, order: Vec::new() });
+    }
+}
+
+/// Removes a final sort, which cannot change the set of rows.
+pub fn keep_values(plan: &mut Plan) {
+    if plan.node.is_volatile() {
+        return;
+    }
+    match &mut plan.node {
+        Node::Sort { input, limit: None, .. } => *plan = input.take(),
+        Node::Project { input, .. } => keep_values(input),
+        _ => {}
+    }
+}
