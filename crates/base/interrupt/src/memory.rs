@@ -4,7 +4,8 @@
 //!   down to zero. They are a lower bound of the values, syntax trees and plans that it holds. Caches that it fills and
 //!   messages that it sends are made outside scopes, and do not count.
 //! * **The process's heap** is exact but for 64 KiB a thread. At its limit, each statement fails that has allocated a MiB
-//!   more than it has freed. Those with large computed values fail first.
+//!   more than it has freed. Those with large computed values fail first. While the heap stays beyond the limit, the statements
+//!   of a session count together, so that many small ones cannot fill it either.
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::sync::atomic::Ordering::Relaxed;
@@ -165,7 +166,9 @@ pub fn begin_statement(budget_bytes: usize) {
     THREAD.with(|thread| {
         thread.computed_bytes.set(0);
         thread.computed_bytes_max.set(budget_bytes.saturating_add(VALUE_BYTES_MAX));
-        thread.origin_bytes.set(thread.net_bytes());
+        if heap_bytes() <= heap_limit() {
+            thread.origin_bytes.set(thread.net_bytes());
+        }
     });
 }
 

@@ -51,6 +51,11 @@ impl SyntaxError {
 
 /// Runs a parser under the limits of `interrupt`. A tree can be a hundred times as large as its text.
 pub(crate) fn limited<T>(source: &str, parse: impl FnOnce() -> SyntaxResult<T>) -> SyntaxResult<T> {
+    /// A session that is out of memory must still be able to say ROLLBACK or DISCARD ALL.
+    const SHORT_BYTES: usize = 16;
+    if source.len() <= SHORT_BYTES {
+        return interrupt::uninterrupted(parse);
+    }
     interrupt::process(source.len(), &interrupt::never_cancelled, || Ok(parse())).unwrap_or_else(|error| {
         let kept = [sqlstate::OUT_OF_MEMORY, sqlstate::QUERY_CANCELED, sqlstate::ADMIN_SHUTDOWN];
         let state = kept.into_iter().find(|state| *state == error.state()).unwrap_or(sqlstate::STATEMENT_TOO_COMPLEX);

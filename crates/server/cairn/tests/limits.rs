@@ -110,6 +110,18 @@ fn compiled_patterns_cannot_fill_the_heap() {
 }
 
 #[test]
+fn many_small_statements_cannot_fill_the_heap() {
+    let (_folder, node) = small_node();
+    let wire = &mut Wire::session(&node.sql);
+    check(wire, "", "BEGIN");
+    let keeps_a_value = "SELECT set_config('my.s', repeat('x', 200000), true) IS NULL; SAVEPOINT s";
+    assert!((0..600).any(|_| wire.query(keeps_a_value).state() == "53200"));
+    check(&mut Wire::session(&node.sql), "", "SELECT count(*) FROM pg_stat_activity");
+    check(wire, "", "ROLLBACK");
+    check(wire, "", "SELECT length(repeat('x', 5000000))");
+}
+
+#[test]
 fn the_column_lists_of_records_cannot_fill_the_heap() {
     let (_folder, node) = small_node();
     let wire = &mut Wire::session(&node.sql);
