@@ -311,6 +311,9 @@ impl<'a> RunCursor<'a> {
 }
 
 fn cannot_write(error: std::io::Error) -> TxnError {
+    if error.kind() == std::io::ErrorKind::StorageFull {
+        return TxnError::DiskFull { why: "The transaction's writes do not fit into a temporary file.".to_owned() };
+    }
     TxnError::OutOfMemory { why: format!("the write buffer is full and cannot be written out: {error}") }
 }
 
