@@ -157,6 +157,17 @@ async fn a_rolling_restart_after_a_lost_disk_keeps_every_quorum() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_member_that_returns_at_the_address_of_a_dead_one_becomes_ready() {
+    let mut cluster = start_in_virtual_time(options(3)).await;
+    cluster.stop(2).await;
+    cluster.stop(1).await;
+    cluster.set_address(1, "node3");
+    limited("returning", cluster.restart(1)).await.unwrap();
+    until_healthy(&cluster, 1).await;
+    assert!(cluster.node(0).may_stop().await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_drained_node_counts_for_no_quorum() {
     let cluster = start_in_virtual_time(options(3)).await;
     set_mode(&cluster, 3, NodeMode::Draining { life: Default::default() }).await;

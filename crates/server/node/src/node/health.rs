@@ -48,9 +48,11 @@ impl Node {
         let Replication { state, lagging } = self.0.quorums.replication().await?;
         let at_this_address = state.nodes.iter().filter(|info| info.rpc_address == self.info().rpc_address);
         let replaced: Vec<NodeId> = at_this_address.map(|info| info.node).filter(|node| *node != self.id()).collect();
-        // A range that has lost its majority with those nodes cannot be repaired by waiting.
+        // A range that has lost its majority with those nodes cannot be repaired by waiting. Nor can this node replace them
+        // where it votes beside them, as it does if it has only taken over their address.
         let awaits_repair = |range: &&RangeSummary| {
             voters(range).any(|voter| replaced.contains(&voter))
+                && voters(range).all(|voter| voter != self.id())
                 && has_majority(range, |voter| !replaced.contains(&voter))
         };
         let unrepaired: BTreeSet<RangeId> =
