@@ -6,6 +6,7 @@
 mod effectful;
 
 use functions::Expr;
+use planner::plan::expression::{is_row_free, is_volatile};
 use sqlstate::SqlResult;
 use types::{Datum, EvalContext, FunctionId, Row};
 
@@ -37,6 +38,18 @@ impl Context {
     /// True if the condition is neither false nor NULL.
     pub async fn holds(&self, condition: &Expr, row: &[Datum]) -> SqlResult<bool> {
         Ok(matches!(self.value(condition, row).await?, Datum::Bool(true)))
+    }
+
+    /// Whether the terms of a filter that have one value for all rows are true. If not, the rows need not be read, and
+    /// the other terms must not be evaluated.
+    pub(crate) async fn passes_one_time_conditions(&self, filter: &Expr) -> SqlResult<bool> {
+        let terms = if let Expr::And(terms) = filter { &terms[..] } else { std::slice::from_ref(filter) };
+        for term in terms {
+            if is_row_free(term) && !is_volatile(term) && !Box::pin(self.holds(term, &[])).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     pub async fn compute<'e>(&self, exprs: impl IntoIterator<Item = &'e Expr>, row: &[Datum]) -> SqlResult<Row> {

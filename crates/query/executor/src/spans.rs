@@ -47,6 +47,11 @@ impl Targets {
 
 /// The part of `index` that the ranges of `scan` describe. Their expressions are over the row `outer`.
 pub async fn scan_targets(ctx: &Context, scan: &Scan, index: &IndexFormat, outer: &[Datum]) -> SqlResult<Targets> {
+    if let Some(filter) = &scan.filter
+        && !ctx.passes_one_time_conditions(filter).await?
+    {
+        return Ok(Targets::Points(Vec::new()));
+    }
     let table = || ctx.shared.formats.get(&scan.table, &ctx.shared.catalog);
     match &scan.ranges {
         KeyRanges::All => Ok(Targets::of_index(index)),

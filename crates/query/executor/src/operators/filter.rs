@@ -11,6 +11,8 @@ use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 pub struct Filter {
     input: BufferedInput,
     predicate: Predicate,
+    /// The condition, until its terms without columns are known to hold.
+    untested: Option<PlanRef<Expr>>,
     demand: Demand,
     error: DeferredError,
 }
@@ -20,6 +22,7 @@ impl Filter {
         Filter {
             input: BufferedInput::new(input),
             demand: demand.for_exprs(std::slice::from_ref(&condition)),
+            untested: Some(condition.clone()),
             predicate: Predicate::new(condition),
             error: DeferredError::default(),
         }
@@ -34,6 +37,12 @@ impl Operator for Filter {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             self.error.raise()?;
+            if let Some(condition) = &self.untested
+                && !ctx.passes_one_time_conditions(condition).await?
+            {
+                return Ok(None);
+            }
+            self.untested = None;
             while let Some(mut batch) = self.input.next(ctx, self.demand.rows()).await? {
                 let outcome = self.predicate.retain(ctx, &mut batch).await;
                 if let Some(batch) = self.error.batch(batch, outcome)? {
