@@ -51,6 +51,11 @@ fast_paths! {
     SortedList: "sorted list", 9;
     // Estimated outer rows. With fewer, no values are expected to repeat.
     SubqueryMemo: "subquery memo", 20;
+    SubqueryBatch: "subquery batch", 1;
+    SharedRequest: "shared request", 1;
+    OffsetSkip: "offset skip", 1;
+    // Own deletions that a scan has passed.
+    EmptiedSpan: "emptied span", 16;
     CatalogKeyHint: "catalog key hint", 1;
     PointUpdate: "point update", 1;
     PlainRow: "plain row", 1;

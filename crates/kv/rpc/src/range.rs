@@ -173,8 +173,8 @@ pub struct LockSpec {
 
 #[derive(Clone, Debug, Default)]
 pub struct ReadReply {
-    /// One result for each entry of `reads`, in order. If `bytes_max` is reached, the remaining reads are neither
-    /// executed nor locked.
+    /// One result for each entry of `reads`, in order. If `bytes_max` or the range's limit on work is reached, the
+    /// remaining reads are neither executed nor locked. The first one always is.
     pub results: Vec<ReadResult>,
     /// The newest version above `at` of any locked key. The locks are held, and the statement must restart at a later
     /// timestamp, or fail with 40001.
@@ -246,6 +246,15 @@ pub struct ReadResult {
     pub rows: Vec<KeyValue>,
     /// The rest of the scan's span, if a limit was reached.
     pub resume: Option<Span>,
+    /// The rows that were read besides those returned, because a program has filtered them out or reduced them.
+    pub filtered: u64,
+}
+
+impl ReadResult {
+    /// The result of a read of one key.
+    pub fn of_key(row: Option<KeyValue>) -> ReadResult {
+        ReadResult { rows: row.into_iter().collect(), resume: None, filtered: 0 }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

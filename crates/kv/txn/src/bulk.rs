@@ -100,7 +100,7 @@ impl Core {
             RangeBody::Read(self.read_request(at, None, reads))
         };
         for (_, response) in self.client.router.scatter(scattered, request).await {
-            if results_of(response?)?.iter().any(|result| !result.rows.is_empty()) {
+            if self.results_of(response?)?.iter().any(|result| !result.rows.is_empty()) {
                 return Ok(false);
             }
         }
@@ -117,18 +117,21 @@ impl Core {
             let scan = || ReadOp::Scan(ScanOp { span: span.clone(), reverse: false, rows_max: 1, program: None });
             let request = || RangeBody::Read(self.read_request(at, None, vec![scan()]));
             let Sent::Reply(reply) = router.send(&route, &mut backoff, request).await? else { continue };
-            let result = results_of(reply)?.pop();
-            let ReadResult { mut rows, resume } =
+            let result = self.results_of(reply)?.pop();
+            let ReadResult { mut rows, resume, .. } =
                 result.ok_or_else(|| TxnError::Corrupt { what: "a response to a scan has no result".to_owned() })?;
             let end = rows.pop().map(|row| row.key).or(resume.map(|rest| rest.start));
             return Ok(Span::new(span.start, end.unwrap_or(span.end)));
         }
     }
-}
 
-fn results_of(reply: RangeReply) -> TxnResult<Vec<ReadResult>> {
-    match reply {
-        RangeReply::Read(reply) => Ok(reply.results),
-        other => Err(unexpected(&other)),
+    fn results_of(&self, reply: RangeReply) -> TxnResult<Vec<ReadResult>> {
+        match reply {
+            RangeReply::Read(reply) => {
+                self.count_read(&reply);
+                Ok(reply.results)
+            }
+            other => Err(unexpected(&other)),
+        }
     }
 }

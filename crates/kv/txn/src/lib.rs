@@ -30,6 +30,7 @@
 //! | `buffer/`, `scratch.rs` | the write buffer, in memory and spilled |
 //! | `bulk.rs`, `implicit_locks.rs` | writes in batches, and inserts without explicit locks |
 //! | `read.rs`, `scan.rs`, `read_ahead.rs` | point reads and scans |
+//! | `together.rs`, `read_group.rs` | concurrent reads that share their requests |
 //! | `delegate.rs` | reads that other nodes make for a transaction |
 //! | `skip_locked.rs`, `sequence.rs` | job queues and sequences |
 //! | `export.rs`, `changes.rs` | all versions of a span, for backups and change streams |
@@ -64,9 +65,12 @@ mod export;
 mod lock_row;
 mod read;
 mod read_ahead;
+mod read_counts;
+mod read_group;
 mod scan;
 mod sequence;
 mod skip_locked;
+mod together;
 mod weak_locks;
 
 mod copies;
@@ -105,6 +109,8 @@ pub use hold::{Keep, LockHandle, TxnSummary};
 pub use options::{Isolation, TxnOptions};
 pub use oracle::{CatalogTimestamp, GuardedTxn, Oracle, SchemaGuard};
 pub use owned::AheadRows;
+pub use read_counts::ReadCounts;
+pub use read_group::yield_now;
 pub use readers::ReadProtection;
 pub use registered_snapshot::RegisteredSnapshot;
 pub use route::Directory;

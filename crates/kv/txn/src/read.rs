@@ -15,6 +15,7 @@ use rpc::range::{
 use smallvec::SmallVec;
 
 use crate::error::unexpected;
+use crate::read_group::ReadGroup;
 use crate::route::{Route, Sent};
 use crate::state::Core;
 use crate::{Conflict, Isolation, Snapshot, TxnError, TxnResult};
@@ -54,7 +55,9 @@ impl Core {
             }
             for tries in 1.. {
                 let found = match (&ask[..], lock) {
-                    ([position], Some(lock)) if !untracked && self.may_queue_for(lock) => {
+                    ([position], Some(lock))
+                        if !untracked && self.may_queue_for(lock) && ReadGroup::of(self).is_none() =>
+                    {
                         let (value, newer) = self.lock_row(&keys[*position], at, lock).await?;
                         Found {
                             rows: value.map(|value| (*position, value)).into_iter().collect(),
@@ -118,6 +121,7 @@ impl Core {
                     other => return Err(unexpected(&other)),
                 };
                 self.note_waits(reply.waits);
+                self.count_read(&reply);
                 let rows = reply.results.into_iter().flat_map(|result| result.rows);
                 writers.extend(rows.map(|row| (row.key, TxnId(row.at.0))));
             }
@@ -231,7 +235,7 @@ impl Core {
                 let get = |position: &usize| ReadOp::Get { key: keys[*position].clone(), program: None };
                 self.read_request(at, lock_now(), ask.iter().map(get).collect())
             };
-            let reply = match self.send_read(route, backoff, request).await? {
+            let reply = match self.send_read(ReadGroup::of(self), route, lock, backoff, request).await? {
                 Sent::Reply(RangeReply::Read(reply)) => reply,
                 Sent::Reply(other) => return Err(unexpected(&other)),
                 Sent::Rerouted => {
@@ -272,8 +276,34 @@ impl Core {
         ReadRequest { at, txn: self.reader(), reads, lock, bytes_max: self.client.env.knobs().scan_page_bytes }
     }
 
-    /// Sends a read to the leader. A read far enough in the past first tries a follower on this node.
+    /// Sends a read, with others of its group if it has one. `lock` is that of the request, with its whole timeout.
     pub(crate) async fn send_read(
+        &self,
+        group: Option<ReadGroup>,
+        route: &Arc<Route>,
+        lock: Option<LockSpec>,
+        backoff: &mut Backoff,
+        request: impl Fn() -> ReadRequest,
+    ) -> KvResult<Sent> {
+        let share = match group.map(|group| group.enqueue(route, ReadRequest { lock, ..request() }, backoff)) {
+            Some(share) => share.await.ok(),
+            None => None,
+        };
+        let (sent, requests) = match share {
+            Some(share) => {
+                *backoff = share.backoff;
+                (share.outcome?, u64::from(share.is_first))
+            }
+            None => (self.send_read_now(route, backoff, request).await?, 1),
+        };
+        if let Sent::Reply(RangeReply::Read(reply)) = &sent {
+            self.state.lock().reads_sent.add_reply(reply, requests);
+        }
+        Ok(sent)
+    }
+
+    /// Sends a read to the leader. A read far enough in the past first tries a follower on this node.
+    pub(crate) async fn send_read_now(
         &self,
         route: &Arc<Route>,
         backoff: &mut Backoff,
@@ -285,22 +315,14 @@ impl Core {
         {
             let read = FollowerReadRequest { read: request(), further: settled };
             if let Some(reply) = Box::pin(router.read_here(route, read)).await {
-                self.count_read(&reply);
                 return Ok(Sent::Reply(RangeReply::Read(reply)));
             }
         }
-        let sent = router.send(route, backoff, move || RangeBody::Read(request())).await?;
-        if let Sent::Reply(RangeReply::Read(reply)) = &sent {
-            self.count_read(reply);
-        }
-        Ok(sent)
+        router.send(route, backoff, move || RangeBody::Read(request())).await
     }
 
     pub(crate) fn count_read(&self, reply: &ReadReply) {
-        let rows = reply.results.iter().flat_map(|result| &result.rows);
-        let bytes: usize = rows.map(|row| row.key.len() + row.value.len()).sum();
-        let (requests, total) = &mut self.state.lock().reads_sent;
-        (*requests, *total) = (*requests + 1, *total + bytes as u64);
+        self.state.lock().reads_sent.add_reply(reply, 1);
     }
 
     pub(crate) fn reader(&self) -> Option<TxnId> {
@@ -334,7 +356,14 @@ impl Core {
 
     /// Fetches a fresh timestamp for a constraint check. The transaction then commits above it.
     pub(crate) async fn fresh_timestamp_for_check(&self) -> TxnResult<Timestamp> {
-        let at = self.client.fresh().await?.at;
+        let shared = match ReadGroup::of(self).map(|group| group.enqueue_for_timestamp()) {
+            Some(shared) => shared.await.ok(),
+            None => None,
+        };
+        let at = match shared {
+            Some(at) => at?,
+            None => self.client.fresh().await?.at,
+        };
         self.state.lock().raise_commit_floor(at);
         Ok(at)
     }

@@ -5,18 +5,21 @@
 //!
 //! Pages start small and grow, so that a short scan reads little and a long one needs few requests.
 
+mod emptied;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use env::BoxFuture;
+use env::{BoxFuture, FastPath};
 use keyspace::{Key, Span, Timestamp};
 use rpc::leader::Backoff;
-use rpc::range::{KeyValue, LockSpec, Newer, RangeReply, ReadOp, ReadReply, ScanOp};
+use rpc::range::{KeyValue, LockSpec, LockWait, Newer, RangeReply, ReadOp, ReadReply, ScanOp};
 
 use crate::error::unexpected;
 use crate::read::CHECK_TRIES_MAX;
 use crate::read_ahead::{ReadAhead, Reply};
+use crate::read_group::{ReadGroup, yield_now};
 use crate::route::{Route, Sent};
 use crate::state::Core;
 use crate::{Conflict, Isolation, RegisteredSnapshot, Snapshot, TxnError, TxnResult};
@@ -41,6 +44,11 @@ impl ScanSpec {
         ScanSpec { span, reverse: false, rows_max: 0, program: None, lock: None, snapshot, untracked: false }
     }
 
+    /// True if the scan returns just the rows that its snapshot sees.
+    fn returns_every_row(&self) -> bool {
+        self.program.is_none() && !self.untracked && self.lock.is_none_or(|lock| lock.wait != LockWait::SkipLocked)
+    }
+
     fn comes_before(&self, a: &Key, b: &Key) -> bool {
         if self.reverse { a > b } else { a < b }
     }
@@ -57,6 +65,8 @@ pub struct Scan {
     page_rows: u64,
     /// The own deletions that the scan has passed.
     deletions: u64,
+    /// No row has been returned yet, and the span may begin with rows that the transaction has deleted.
+    may_be_emptied: bool,
     /// Rows that were fetched but not yet returned. `covered` is their span.
     fetched: VecDeque<KeyValue>,
     covered: Option<Span>,
@@ -77,10 +87,13 @@ const OWN_ROWS_MAX: usize = 4096;
 
 impl Scan {
     pub(crate) fn new(core: Arc<Core>, spec: ScanSpec) -> Scan {
-        let reads_candidates = {
+        let (reads_candidates, has_deleted) = {
             let mut state = core.state.lock();
             state.copies.note_read(&spec.span.start);
-            state.reads.is_untracked(&spec.span)
+            (
+                state.reads.is_untracked(&spec.span),
+                core.fast_paths.allow(FastPath::EmptiedSpan, state.buffer.emptied.deletions()),
+            )
         };
         Scan {
             snapshot: RegisteredSnapshot::new(core.clone(), spec.snapshot),
@@ -88,6 +101,7 @@ impl Scan {
             rows_left: if spec.rows_max == 0 { u64::MAX } else { spec.rows_max },
             page_rows: if reads_candidates { FIRST_PAGE_CANDIDATES } else { FIRST_PAGE_ROWS },
             deletions: 0,
+            may_be_emptied: has_deleted && spec.returns_every_row(),
             fetched: VecDeque::new(),
             covered: None,
             check_timestamp: None,
@@ -97,11 +111,31 @@ impl Scan {
         }
     }
 
-    /// The next rows; empty at the end.
+    /// Makes the first page smaller, for a caller that probably needs only so many rows.
+    #[must_use]
+    pub fn expecting(mut self, rows: usize) -> Scan {
+        self.page_rows = self.page_rows.min(rows.max(1) as u64);
+        self
+    }
+
+    /// True if the end is known without a further request.
+    pub fn has_ended(&self) -> bool {
+        self.rows_left == 0 || self.left.is_none() && self.covered.is_none()
+    }
+
+    /// The next rows; empty at the end. If the future is dropped, the next call returns them.
     pub async fn next_page(&mut self) -> TxnResult<Vec<KeyValue>> {
+        if std::mem::take(&mut self.may_be_emptied) {
+            self.first_page_after_deletions().await
+        } else {
+            self.read_page().await
+        }
+    }
+
+    async fn read_page(&mut self) -> TxnResult<Vec<KeyValue>> {
         while self.rows_left > 0 {
             if self.covered.is_none() {
-                let Some(left) = self.left.take() else { break };
+                let Some(left) = self.left.clone() else { break };
                 self.fetch(left).await?;
             }
             let page = self.merge()?;
@@ -111,7 +145,7 @@ impl Scan {
             }
             if self.left.is_some() {
                 // A range on this node answers without suspending the task, which must notice a cancellation.
-                tokio::task::yield_now().await;
+                yield_now().await;
             }
         }
         Ok(Vec::new())
@@ -136,7 +170,7 @@ impl Scan {
         Box::pin(async move {
             if self.core.state.lock().owned.contains_span(&left) {
                 // An owned span has only buffered rows.
-                self.covered = Some(left);
+                (self.covered, self.left) = (Some(left), None);
                 return Ok(());
             }
             let lock = self.core.with_lock_timeout(self.spec.lock)?;
@@ -182,7 +216,7 @@ impl Scan {
             return response;
         }
         let page_request = self.page_request(route, piece.clone(), at, lock, self.rows_wanted().min(self.page_rows));
-        page_request.ask(&self.core, backoff).await
+        page_request.ask(&self.core, ReadGroup::of(&self.core), backoff).await
     }
 
     /// The rows to look at next. That grows with the own deletions, so that a scan for one row does not pass them with a
@@ -195,7 +229,12 @@ impl Scan {
     /// its first page or has a filtering program.
     fn read_ahead(&mut self, piece: &Span, left: &Span, at: Timestamp) {
         let is_under_way = self.page_rows > FIRST_PAGE_ROWS || self.spec.program.is_some();
-        if self.rows_left < u64::MAX - MANY_ROWS || !is_under_way || self.spec.lock.is_some() || self.is_check() {
+        if piece == left
+            || self.rows_left < u64::MAX - MANY_ROWS
+            || !is_under_way
+            || self.spec.lock.is_some()
+            || self.is_check()
+        {
             return;
         }
         while self.ahead.has_room() {
@@ -213,7 +252,7 @@ impl Scan {
             }
             let rows_max = self.core.client.env.knobs().scan_page_rows as u64;
             let (page_request, core) = (self.page_request(route, next.clone(), at, None, rows_max), self.core.clone());
-            let request = Box::pin(async move { page_request.ask(&core, &mut Backoff::new()).await });
+            let request = Box::pin(async move { page_request.ask(&core, None, &mut Backoff::new()).await });
             self.ahead.push(&self.core.client.env, next, at, request);
         }
     }
@@ -367,10 +406,10 @@ struct PageRequest {
 }
 
 impl PageRequest {
-    async fn ask(self, core: &Core, backoff: &mut Backoff) -> Reply {
+    async fn ask(self, core: &Core, group: Option<ReadGroup>, backoff: &mut Backoff) -> Reply {
         let lock = core.within_time_limit(self.lock);
         let request = || core.read_request(self.at, lock(), vec![ReadOp::Scan(self.scan.clone())]);
-        match core.send_read(&self.route, backoff, request).await? {
+        match core.send_read(group, &self.route, self.lock, backoff, request).await? {
             Sent::Reply(RangeReply::Read(reply)) => Ok(Some(reply)),
             Sent::Reply(other) => Err(unexpected(&other)),
             Sent::Rerouted => Ok(None),

@@ -54,7 +54,7 @@ impl Transaction {
                 let Sent::Reply(reply) = core.client.router.send(&route, &mut backoff, request).await? else {
                     continue;
                 };
-                let Some(ReadResult { rows, resume }) = core.note_granted(reply, at, mode)?.pop() else {
+                let Some(ReadResult { rows, resume, filtered }) = core.note_granted(reply, at, mode)?.pop() else {
                     return Err(TxnError::Corrupt { what: "a reply to a scan has no result".to_owned() });
                 };
                 core.state.lock().locks.answered(&piece);
@@ -63,7 +63,7 @@ impl Transaction {
                 } else {
                     Span::new(resume.map_or(piece.end, |resume| resume.start), scan.span.end.clone())
                 };
-                return Ok(ReadResult { rows, resume: (!rest.is_empty()).then_some(rest) });
+                return Ok(ReadResult { rows, resume: (!rest.is_empty()).then_some(rest), filtered });
             }
         })
     }
@@ -139,6 +139,7 @@ impl Core {
             RangeReply::Read(reply) => reply,
             other => return Err(unexpected(&other)),
         };
+        self.count_read(&reply);
         let state = &mut *self.state.lock();
         for row in reply.results.iter().flat_map(|result| &result.rows) {
             if !state.locks.grant(&row.key, mode, at, state.command, reply.lock_table) {

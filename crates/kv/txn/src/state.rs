@@ -14,6 +14,7 @@ use crate::inserts::Inserts;
 use crate::load_control::Slot;
 use crate::lock_set::LockSet;
 use crate::owned::Owned;
+use crate::read_counts::ReadCounts;
 use crate::read_set::ReadSet;
 use crate::shared::Client;
 use crate::snapshot::Boundaries;
@@ -75,7 +76,7 @@ pub(crate) struct State {
     /// The time that statements have spent waiting.
     pub waits: Waits,
     /// See [`Transaction::reads_sent`].
-    pub reads_sent: (u64, u64),
+    pub reads_sent: ReadCounts,
     /// The count of statement restarts.
     pub restarts: u64,
     pub lock_timeout: Option<Duration>,
@@ -139,7 +140,7 @@ impl State {
             unrefreshed: Vec::new(),
             is_locker: false,
             waits: Waits::default(),
-            reads_sent: (0, 0),
+            reads_sent: ReadCounts::default(),
             restarts: 0,
             lock_timeout,
             guard: None,

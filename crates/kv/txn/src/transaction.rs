@@ -10,6 +10,7 @@ use rpc::range::{LockMode, LockSpec, Waits};
 
 use crate::buffer::Write;
 use crate::owned::AheadRows;
+use crate::read_counts::ReadCounts;
 use crate::readers::ReadProtection;
 use crate::registered_snapshot::RegisteredSnapshot;
 use crate::scan::{Scan, ScanSpec};
@@ -438,8 +439,8 @@ impl Transaction {
         (state.waits, state.restarts)
     }
 
-    /// The count of read requests so far, and the bytes of the keys and values in their responses.
-    pub fn reads_sent(&self) -> (u64, u64) {
+    /// The cost of all reads so far.
+    pub fn reads_sent(&self) -> ReadCounts {
         self.core.state.lock().reads_sent
     }
 

@@ -53,7 +53,7 @@ impl Network for Instant {
         let reply = match request.body {
             RangeBody::Read(read) => {
                 let row = KeyValue { key: Key::from("k"), value: Bytes::from_static(b"v"), at: Timestamp(1) };
-                let results = read.reads.iter().map(|_| ReadResult { rows: vec![row.clone()], resume: None }).collect();
+                let results = read.reads.iter().map(|_| ReadResult::of_key(Some(row.clone()))).collect();
                 Ok(RangeReply::Read(ReadReply { results, ..ReadReply::default() }))
             }
             RangeBody::CommitOneRange(commit) => Ok(RangeReply::Committed { at: commit.writes.at }),

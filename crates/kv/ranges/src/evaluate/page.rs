@@ -209,7 +209,7 @@ impl Page<'_> {
     fn single_row(&mut self, key: &Key, row: Option<(Bytes, Timestamp)>) -> ReadResult {
         let row = row.map(|(value, at)| KeyValue { key: key.clone(), value, at });
         self.bytes += row.as_ref().map_or(0, row_bytes);
-        ReadResult { rows: row.into_iter().collect(), resume: None }
+        ReadResult::of_key(row)
     }
 }
 

@@ -40,7 +40,7 @@ pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> KvResult<Option<
             }
         }
         bytes += row.as_ref().map_or(0, |row| key.len() + row.value.len() + ROW_OVERHEAD);
-        reply.results.push(ReadResult { rows: row.into_iter().collect(), resume: None });
+        reply.results.push(ReadResult::of_key(row));
         if read.bytes_max > 0 && bytes >= read.bytes_max {
             break;
         }

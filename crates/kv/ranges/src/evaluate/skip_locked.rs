@@ -100,7 +100,7 @@ impl Locker<'_> {
         let limits = Limits { rows: scan.rows_max, bytes: shared.env.knobs().scan_page_bytes };
         // The newest versions: a row that was changed above the timestamp is skipped in any case.
         let resume = scan_occupied(&empty, &latest, &scan.span, Timestamp::MAX, direction(scan), limits, visit)?;
-        Ok(ReadResult { rows, resume })
+        Ok(ReadResult { rows, resume, filtered: 0 })
     }
 
     fn lock_keys(&self, keys: &[Key], rows_max: u64) -> KvResult<Vec<ReadResult>> {

@@ -39,7 +39,7 @@ pub use wire::{Input, Output, Wire};
 use crate::{Lane, RaftEnvelope, Request, Response};
 
 /// The version of the messages that this build writes.
-pub const VERSION: u8 = 2;
+pub const VERSION: u8 = 3;
 
 /// The lowest version that this build can still read and write.
 pub const VERSION_MIN: u8 = 2;
@@ -253,6 +253,14 @@ mod tests {
         let mut bytes = encode_request(&Request::sample(&mut wire::Choices::new(&[]))).to_vec();
         bytes.push(0);
         assert_eq!(decode_request(bytes.into()).unwrap_err(), DecodeError::TrailingBytes { bytes: 1 });
+    }
+
+    #[test]
+    fn an_older_peer_gets_no_newer_field() {
+        let result = crate::range::ReadResult { filtered: 7, ..Default::default() };
+        assert_eq!(encode(&result, 2)[..], [2, 0, 0]);
+        let received = |version| decode::<crate::range::ReadResult>(encode(&result, version)).unwrap().filtered;
+        assert_eq!([2, 3].map(received), [0, 7]);
     }
 
     #[test]

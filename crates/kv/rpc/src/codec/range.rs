@@ -88,7 +88,7 @@ wire_struct!(ReadReply { results, newer, waited, waits, lock_table });
 wire_struct!(Reread { first, timestamp, second });
 wire_struct!(Newer { at, key, by });
 wire_struct!(Waits { locks, writers });
-wire_struct!(ReadResult { rows, resume });
+wire_struct!(ReadResult { rows, resume } since 3 { filtered });
 wire_struct!(KeyValue { key, value, at });
 
 wire_struct!(SkipLockedRequest { at, txn, mode, candidates });

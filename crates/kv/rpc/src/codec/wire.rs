@@ -95,17 +95,20 @@ impl Input {
 }
 
 /// A struct is its fields, in the order given here.
+/// A field that exists `since` a version has its default value in older messages.
 macro_rules! wire_struct {
-    ($name:ident { $($field:ident),+ $(,)? }) => {
+    ($name:ident { $($field:ident),+ $(,)? } $(since $version:literal { $added:ident })*) => {
         impl $crate::codec::Wire for $name {
             fn put(&self, out: &mut $crate::codec::Output<'_>) {
-                let $name { $($field),+ } = self;
+                let $name { $($field),+ $(, $added)* } = self;
                 $( $field.put(out); )+
+                $( if out.version >= $version { $added.put(out); } )*
             }
 
             fn take(input: &mut $crate::codec::Input) -> Result<Self, $crate::codec::DecodeError> {
                 $( let $field = $crate::codec::Wire::take(input)?; )+
-                Ok($name { $($field),+ })
+                $( let $added = if input.version >= $version { $crate::codec::Wire::take(input)? } else { Default::default() }; )*
+                Ok($name { $($field),+ $(, $added)* })
             }
         }
 
@@ -113,7 +116,8 @@ macro_rules! wire_struct {
         impl $crate::codec::wire::Sample for $name {
             fn sample(choices: &mut $crate::codec::wire::Choices<'_>) -> Self {
                 $( let $field = $crate::codec::wire::Sample::sample(choices); )+
-                $name { $($field),+ }
+                $( let $added = $crate::codec::wire::Sample::sample(choices); )*
+                $name { $($field),+ $(, $added)* }
             }
         }
     };

@@ -89,7 +89,11 @@ mod tests {
         let newer = proto::Greeting { protocol_min: 5, protocol_max: 9, ..greeting };
         assert_eq!(
             check((0xab, 1), newer),
-            format!("it speaks the protocol versions 5 to 9, this node speaks {0} to {0}", codec::VERSION)
+            format!(
+                "it speaks the protocol versions 5 to 9, this node speaks {} to {}",
+                codec::VERSION_MIN,
+                codec::VERSION
+            )
         );
         let overlapping = proto::Greeting { protocol_max: 9, ..greeting };
         assert_eq!(check((0xab, 1), overlapping), format!("n2 in version {}", codec::VERSION));

@@ -9,6 +9,7 @@
 //! records an interval of commands to ignore.
 
 mod backlog;
+mod emptied;
 mod filter;
 mod merge;
 mod run;
@@ -24,6 +25,7 @@ use keyspace::{Key, PackedWrite, Span};
 use smallvec::SmallVec;
 
 use self::backlog::Backlog;
+use self::emptied::EmptiedSpans;
 use self::run::{PackedVersion, Run};
 use self::tail::Tail;
 use crate::scratch::Scratch;
@@ -118,6 +120,7 @@ pub(crate) struct Buffer {
     fast_paths: Option<FastPaths>,
     /// The commands in `runs` and `tails` that were rolled back, as ordered, disjoint, inclusive intervals.
     undone: Vec<(CommandId, CommandId)>,
+    pub emptied: EmptiedSpans,
 }
 
 /// A page of own writes, in scan order.
@@ -148,6 +151,7 @@ impl Buffer {
             backlog_writes_min: FastPath::BufferBacklog.threshold(),
             fast_paths: Some(FastPaths::ALWAYS_ON),
             undone: Vec::new(),
+            emptied: EmptiedSpans::default(),
         }
     }
 
@@ -204,6 +208,7 @@ impl Buffer {
             return Err(TxnError::KeyExists { key });
         }
         self.spill_if_full(version_bytes(&key, &write))?;
+        self.emptied.note_write(&key, write.value.is_none(), command);
         if !self.append(&key, write.packed(), command, author) {
             self.insert(key, Version { command, author, write }, Some(boundaries));
         }
@@ -224,6 +229,7 @@ impl Buffer {
             self.sort_backlog()?;
         }
         self.spill_if_full(key.len() + write.bytes() + VERSION_BYTES)?;
+        self.emptied.note_write(key, write.value.is_none(), command);
         if !self.append(key, write, command, author) && !self.postpone(key, write, command, author) {
             self.insert(key.into(), Version { command, author, write: Write::copy_of(write) }, Some(boundaries));
         }
@@ -277,6 +283,7 @@ impl Buffer {
         let bytes = writes.iter().map(|(key, write)| version_bytes(key, write)).sum();
         self.spill_if_full(bytes)?;
         self.bytes = bytes;
+        writes.iter().for_each(|(key, write)| self.emptied.note_write(key, write.value.is_none(), command));
         self.journal = writes.iter().map(|(key, _)| (command, key.clone())).collect();
         let versions = |write| SmallVec::from_buf([Version { command, author: command, write }]);
         self.keys = writes.into_iter().map(|(key, write)| (key, versions(write))).collect();
@@ -346,6 +353,7 @@ impl Buffer {
 
     /// Forgets every write at or above `from`, the running command being `to`.
     pub fn undo(&mut self, from: CommandId, to: CommandId) {
+        self.emptied.undo(from);
         self.backlog.take_if(|backlog| backlog.command >= from);
         while let Some((_, key)) = self.journal.pop_if(|(command, _)| *command >= from) {
             let Some(versions) = self.keys.get_mut(&key) else { continue };

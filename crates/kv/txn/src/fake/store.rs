@@ -133,7 +133,7 @@ impl Store {
             self.lock_row(request, &lock, key, newer)?;
         }
         let rows = self.lock_rows(request, rows, newer)?;
-        Ok(ReadResult { rows, resume: None })
+        Ok(ReadResult { rows, resume: None, filtered: 0 })
     }
 
     fn writer(&mut self, request: &ReadRequest, key: &Key) -> Outcome<ReadResult> {
@@ -141,7 +141,7 @@ impl Store {
         let versions = self.versions.get(key).map(Vec::as_slice).unwrap_or_default();
         let visible = versions.iter().find(|version| version.at <= request.at).filter(|found| found.value.is_some());
         let row = visible.map(|version| KeyValue { key: key.clone(), value: Bytes::new(), at: version.start.start() });
-        Ok(ReadResult { rows: row.into_iter().collect(), resume: None })
+        Ok(ReadResult::of_key(row))
     }
 
     fn scan(
@@ -180,6 +180,7 @@ impl Store {
             (Some(rest), true) => Span::new(rest.end.clone(), scan.span.end.clone()),
         };
         self.prepare_read(request, &covered)?;
+        let read: Vec<Key> = rows.iter().map(|row| row.key.clone()).collect();
         let mut rows = self.run(scan.program.as_ref(), rows)?;
         let resume = match rows.get(rows_max) {
             None => resume,
@@ -188,8 +189,11 @@ impl Store {
             Some(next) => Some(Span::new(next.key.clone(), scan.span.end.clone())),
         };
         rows.truncate(rows_max);
+        // A real range stops at the last row within the limit.
+        let last = rows.get(rows_max - 1).and_then(|last| read.iter().position(|key| *key == last.key));
+        let filtered = last.map_or(read.len(), |last| last + 1).saturating_sub(rows.len()) as u64;
         let rows = self.lock_rows(request, rows, newer)?;
-        Ok(ReadResult { rows, resume })
+        Ok(ReadResult { rows, resume, filtered })
     }
 
     /// Raises the cache, and waits for writes that may still commit at or below the timestamp.

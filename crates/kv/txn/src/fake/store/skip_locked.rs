@@ -39,7 +39,7 @@ impl Store {
         });
         rows.truncate(rows_max);
         rows.iter().for_each(|row| self.grant(request, &row.key));
-        Ok(ReadResult { rows, resume })
+        Ok(ReadResult { rows, resume, filtered: 0 })
     }
 
     fn lock_keys(&mut self, request: &SkipLockedRequest, keys: &[Key], rows_max: u64) -> Vec<ReadResult> {
@@ -53,7 +53,7 @@ impl Store {
                 self.grant(request, key);
                 locked += 1;
             }
-            results.push(ReadResult { rows: row.into_iter().collect(), resume: None });
+            results.push(ReadResult::of_key(row));
         }
         results
     }

@@ -1,0 +1,32 @@
+//! What the reads of a transaction have cost, for EXPLAIN ANALYZE.
+
+use rpc::range::ReadReply;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReadCounts {
+    pub requests: u64,
+    /// Of the keys and values in the responses.
+    pub bytes: u64,
+    /// The entries that the ranges have read, whether or not they returned them.
+    pub entries: u64,
+}
+
+impl ReadCounts {
+    /// What has been added to the `earlier` counts.
+    #[must_use]
+    pub fn since(self, earlier: ReadCounts) -> ReadCounts {
+        ReadCounts {
+            requests: self.requests.saturating_sub(earlier.requests),
+            bytes: self.bytes.saturating_sub(earlier.bytes),
+            entries: self.entries.saturating_sub(earlier.entries),
+        }
+    }
+
+    pub(crate) fn add_reply(&mut self, reply: &ReadReply, requests: u64) {
+        self.requests += requests;
+        for result in &reply.results {
+            self.entries = self.entries.saturating_add(result.filtered).saturating_add(result.rows.len() as u64);
+            self.bytes += result.rows.iter().map(|row| (row.key.len() + row.value.len()) as u64).sum::<u64>();
+        }
+    }
+}
