@@ -135,6 +135,8 @@ pub const PROBES_ELSEWHERE: &[&str] = &[
     "run_ingested",
     "run_prewritten",
     "run_resolved",
+    "read_a_committed_run",
+    "request_shared",
     "rows_locked_together",
     "ended_the_locks_of_a_committed_transaction",
     "notification_dropped",

@@ -54,24 +54,21 @@ pub fn scan<E: From<Error>>(
     limits: Limits,
     visit: impl FnMut(Row<'_>) -> std::result::Result<Visit, E>,
 ) -> std::result::Result<Option<Span>, E> {
-    let (rest, _runs) = scan_parts(snapshot, span, vec![span.clone()], at, direction, limits, visit)?;
+    let (rest, _runs) = scan_parts(snapshot, span, [span.clone()], at, direction, limits, visit)?;
     Ok(rest)
 }
 
-/// [`scan`] for a caller that knows that all rows of `span` are in `parts`, which are in key order. Also returns the runs of
+/// [`scan`] for a caller that knows that all rows of `span` are in `parts`, which are in scan order. Also returns the runs of
 /// deleted keys that the scan stepped over.
 pub fn scan_parts<E: From<Error>>(
     snapshot: &dyn Snapshot,
     span: &Span,
-    mut parts: Vec<Span>,
+    parts: impl IntoIterator<Item = Span>,
     at: Timestamp,
     direction: Direction,
     limits: Limits,
     mut visit: impl FnMut(Row<'_>) -> std::result::Result<Visit, E>,
 ) -> std::result::Result<(Option<Span>, Vec<DeletedRun>), E> {
-    if direction == Direction::Reverse {
-        parts.reverse();
-    }
     let (mut rows, mut bytes, mut runs) = (0, 0, Vec::new());
     let mut step = |row: Row<'_>| -> Step<E> {
         let keeps_row = match visit(row)? {

@@ -17,6 +17,7 @@ mod clear;
 mod close;
 mod commit_colocated;
 mod commit_one_range;
+mod committed_runs;
 pub mod consistency;
 mod context;
 mod export;

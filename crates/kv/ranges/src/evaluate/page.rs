@@ -2,20 +2,19 @@
 
 mod fragment;
 mod invariants;
+mod row_filter;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::{Bytes, BytesMut};
-use columnar::fragment::Fragment;
-use columnar::program::{Program, Runner};
+use bytes::Bytes;
 use env::probe;
-use keyspace::{Key, Span, Timestamp, TxnId};
+use keyspace::{Block, Key, PackedWrite, Span, Timestamp, TxnId};
 use mvcc::{Direction, Limits, Row, Version, Visit};
 use rpc::range::{KeyValue, LockSpec, LockWait, ReadOp, ReadRequest, ReadResult, ScanOp};
 use rpc::{KvError, KvResult};
-use sqlstate::SqlError;
 use storage::Snapshot;
 
+pub use self::row_filter::{RowFilter, RowFilters, evaluation_error};
 use super::fence::Fenced;
 use super::prefetch::read_ahead;
 use super::{Evaluation, engine_error};
@@ -25,11 +24,28 @@ use crate::replica::leadership::Ticket;
 /// The intents that a reader does not wait for.
 #[derive(Default)]
 pub struct KnownIntents {
-    /// Intents that the reader sees as versions, each with its transaction and timestamp: its own, and those of committed
+    /// Intents that the reader sees as versions: its own, and those of committed
     /// transactions. The snapshot has either the intent or the version that it became.
-    pub visible: BTreeMap<Key, (TxnId, Timestamp)>,
+    pub visible: BTreeMap<Key, VisibleIntent>,
     /// Undecided intents that `SKIP LOCKED` passes over. The versions below them must not be returned.
     pub skipped: BTreeSet<Key>,
+}
+
+pub struct VisibleIntent {
+    pub writer: TxnId,
+    pub at: Timestamp,
+    /// The encoded write, if it is part of a run.
+    pub packed: Option<Bytes>,
+}
+
+impl KnownIntents {
+    /// Makes the writes of a committed run visible within `span`.
+    pub fn add_run(&mut self, rows: &Block, span: &Span, writer: TxnId, at: Timestamp) {
+        let entries = rows.entries();
+        for (key, write) in entries.within(span).map(|position| entries.get(position)) {
+            self.visible.insert(key.into(), VisibleIntent { writer, at, packed: Some(rows.bytes().slice_ref(write)) });
+        }
+    }
 }
 
 /// The bytes that a row takes in a response besides its key and value.
@@ -51,7 +67,9 @@ pub struct Page<'p> {
     snapshot: &'p dyn Snapshot,
     empty: View<'p>,
     intents: KnownIntents,
+    /// Of the rows in the response, and of all that its scans have read.
     bytes: usize,
+    visited_bytes: usize,
 }
 
 impl Page<'_> {
@@ -62,12 +80,13 @@ impl Page<'_> {
         read: &ReadRequest,
         intents: KnownIntents,
         reads: &[Narrowed<'_>],
-        programs: &mut [RowFilter],
+        programs: &mut RowFilters,
     ) -> KvResult<Vec<ReadResult>> {
         let scans = reads.iter().any(|read| matches!(read.op, ReadOp::Scan(_)));
         let empty = if scans { fenced.empty_spans(ticket) } else { View::default() };
         let latest = fenced.latest();
-        Page { request: fenced.request(), read, snapshot: &latest, empty, intents, bytes: 0 }.fill(reads, programs)
+        Page { request: fenced.request(), read, snapshot: &latest, empty, intents, bytes: 0, visited_bytes: 0 }
+            .fill(reads, programs)
     }
 
     /// Reads at a timestamp that was closed before `snapshot` was taken.
@@ -76,18 +95,19 @@ impl Page<'_> {
         snapshot: &dyn Snapshot,
         read: &ReadRequest,
         reads: &[Narrowed<'_>],
-        programs: &mut [RowFilter],
+        programs: &mut RowFilters,
     ) -> KvResult<Vec<ReadResult>> {
         let (empty, intents) = (View::default(), KnownIntents::default());
-        Page { request, read, snapshot, empty, intents, bytes: 0 }.fill(reads, programs)
+        Page { request, read, snapshot, empty, intents, bytes: 0, visited_bytes: 0 }.fill(reads, programs)
     }
 
-    fn fill(mut self, reads: &[Narrowed<'_>], programs: &mut [RowFilter]) -> KvResult<Vec<ReadResult>> {
+    fn fill(mut self, reads: &[Narrowed<'_>], programs: &mut RowFilters) -> KvResult<Vec<ReadResult>> {
         let mut results = Vec::with_capacity(reads.len());
-        for (Narrowed { op, span }, program) in reads.iter().zip(programs) {
+        for (position, Narrowed { op, span }) in reads.iter().enumerate() {
             if self.is_full() {
                 break;
             }
+            let program = programs.at(position);
             results.push(match op {
                 ReadOp::Get { key, .. } => self.get(key, program)?,
                 ReadOp::Scan(scan) => self.scan(scan, span, program)?,
@@ -98,7 +118,7 @@ impl Page<'_> {
     }
 
     fn is_full(&self) -> bool {
-        self.read.bytes_max > 0 && self.bytes >= self.read.bytes_max
+        self.read.bytes_max > 0 && self.bytes >= self.read.bytes_max || self.visited_bytes >= VISITED_BYTES_MAX
     }
 
     fn scan(&mut self, scan: &ScanOp, narrowed: &Span, program: &mut RowFilter) -> KvResult<ReadResult> {
@@ -108,13 +128,13 @@ impl Page<'_> {
         self.check_empty_spans(narrowed)?;
         let bytes_left = if self.read.bytes_max == 0 { 0 } else { (self.read.bytes_max - self.bytes).max(1) };
         let (narrowed, from_intents) = self.rows_with_intents(scan, narrowed, bytes_left)?;
-        if let Some(Pushed::Fragment(fragment)) = &program.pushed {
+        if let Some(fragment) = program.fragment() {
             return self.reduce(scan, &narrowed, from_intents, fragment);
         }
         let limits = Limits { rows: scan.rows_max, bytes: bytes_left };
         let mut rows: Vec<KeyValue> = Vec::new();
         let (request, read, intents) = (self.request, self.read, &self.intents);
-        let mut visited = 0;
+        let (mut visited, mut filtered) = (0, 0);
         let visit = |row: Row<'_>| {
             if visited >= VISITED_BYTES_MAX {
                 return Ok(Visit::StopBefore);
@@ -123,7 +143,10 @@ impl Page<'_> {
             if intents.visible.contains_key(row.key) || intents.skipped.contains(row.key) {
                 return Ok(Visit::Drop);
             }
-            let Some(value) = program.pass(row.key, row.value).map_err(Failure)? else { return Ok(Visit::Drop) };
+            let Some(value) = program.pass(row.key, row.value).map_err(Failure)? else {
+                filtered += 1;
+                return Ok(Visit::Drop);
+            };
             let row = KeyValue { key: Key::from(row.key), value, at: row.at };
             if skips(request, read, &row.key)? {
                 return Ok(Visit::Drop);
@@ -139,7 +162,10 @@ impl Page<'_> {
         }
         let from_versions = rows.len();
         for row in from_intents.into_iter().filter(|row| resume.as_ref().is_none_or(|rest| !rest.contains(&row.key))) {
-            rows.extend(program.pass(&row.key, &row.value)?.map(|value| KeyValue { value, ..row }));
+            match program.pass(&row.key, &row.value)? {
+                Some(value) => rows.push(KeyValue { value, ..row }),
+                None => filtered += 1,
+            }
         }
         if rows.len() > from_versions {
             rows.sort_by(|a, b| if scan.reverse { b.key.cmp(&a.key) } else { a.key.cmp(&b.key) });
@@ -149,13 +175,20 @@ impl Page<'_> {
             rows.truncate(scan.rows_max as usize);
         }
         self.bytes += rows.iter().map(row_bytes).sum::<usize>();
-        Ok(ReadResult { rows, resume })
+        self.visited_bytes += visited;
+        Ok(ReadResult { rows, resume, filtered })
     }
 
     /// The rows at the keys of `span` that have a visible intent, up to about `bytes_max` (0 means no limit), with the part of
     /// `span` that they cover.
     fn rows_with_intents(&self, scan: &ScanOp, span: &Span, bytes_max: usize) -> KvResult<(Span, Vec<KeyValue>)> {
-        let mut keys: Vec<&Key> = self.intents.visible.keys().filter(|key| span.contains(key)).collect();
+        let mut keys: Vec<&Key> = self
+            .intents
+            .visible
+            .range::<Key, _>(&span.start..)
+            .map(|(key, _)| key)
+            .take_while(|key| **key < span.end)
+            .collect();
         if scan.reverse {
             keys.reverse();
         }
@@ -178,7 +211,12 @@ impl Page<'_> {
         if self.intents.skipped.contains(key) {
             return Ok(None);
         }
-        if let Some((writer, at)) = self.intents.visible.get(key).copied()
+        let visible = self.intents.visible.get(key);
+        if let Some(VisibleIntent { writer, at, packed: Some(write) }) = visible {
+            let value = PackedWrite::decode(write).value.map(Bytes::copy_from_slice);
+            return Ok(value.map(|value| Version { value, at: *at, writer: *writer }));
+        }
+        if let Some(&VisibleIntent { writer, at, .. }) = visible
             && let Some(intent) = mvcc::get_intent(self.snapshot, key).map_err(engine_error)?
             && intent.txn == writer
         {
@@ -231,7 +269,7 @@ pub fn scan_occupied(
     limits: Limits,
     visit: impl FnMut(Row<'_>) -> Result<Visit, Failure>,
 ) -> KvResult<Option<Span>> {
-    let parts = empty.occupied_parts(span, at);
+    let parts = empty.occupied_parts(span, at, direction);
     let (rest, runs) =
         mvcc::scan_parts(snapshot, span, parts, at, direction, limits, visit).map_err(|failure| failure.0)?;
     empty.record(runs);
@@ -276,91 +314,4 @@ fn skips(request: &Evaluation<'_>, read: &ReadRequest, key: &Key) -> Result<bool
         return Ok(true);
     }
     Ok(!request.lock_unless_busy(txn, key, mode).map_err(Failure)?.is_ok())
-}
-
-/// The push-down program or the fragment of one read, if it has one.
-pub struct RowFilter {
-    pushed: Option<Pushed>,
-    tuple: Vec<u8>,
-    values: Values,
-}
-
-/// Copies the values of a response into shared buffers, which is cheaper than an allocation for each.
-#[derive(Default)]
-struct Values {
-    buffer: BytesMut,
-    total_bytes: usize,
-}
-
-impl Values {
-    /// A value that is kept keeps this much memory alive.
-    const BUFFER_BYTES_MAX: usize = 8 << 10;
-
-    #[inline]
-    fn copy(&mut self, value: &[u8]) -> Bytes {
-        let earlier_bytes = self.total_bytes;
-        self.total_bytes += value.len();
-        if self.buffer.capacity() < value.len() {
-            let bytes = (2 * earlier_bytes).min(Values::BUFFER_BYTES_MAX);
-            if bytes < 8 * value.len() {
-                return Bytes::copy_from_slice(value);
-            }
-            self.buffer = BytesMut::with_capacity(bytes);
-        }
-        self.buffer.extend_from_slice(value);
-        self.buffer.split().freeze()
-    }
-}
-
-enum Pushed {
-    Program(Box<Runner>),
-    Fragment(Box<Fragment>),
-}
-
-impl RowFilter {
-    pub fn of(op: &ReadOp) -> KvResult<RowFilter> {
-        RowFilter::new(match op {
-            ReadOp::Get { program, .. } | ReadOp::Scan(ScanOp { program, .. }) => program.as_ref(),
-            ReadOp::Writer { .. } => None,
-        })
-    }
-
-    pub fn new(program: Option<&Bytes>) -> KvResult<RowFilter> {
-        let pushed = program.map(|bytes| Pushed::decode(bytes)).transpose()?;
-        Ok(RowFilter { pushed, tuple: Vec::new(), values: Values::default() })
-    }
-
-    pub fn is_present(&self) -> bool {
-        self.pushed.is_some()
-    }
-
-    /// The value to return for a row, or `None` if the program filters it out. A fragment returns no row by itself.
-    pub fn pass(&mut self, key: &[u8], value: &[u8]) -> KvResult<Option<Bytes>> {
-        let runner = match &mut self.pushed {
-            None => return Ok(Some(self.values.copy(value))),
-            Some(Pushed::Fragment(_)) => return Ok(None),
-            Some(Pushed::Program(runner)) => runner,
-        };
-        self.tuple.clear();
-        let passes = runner.run(key, value, &mut self.tuple).map_err(evaluation_error)?;
-        Ok(passes.then(|| self.values.copy(&self.tuple)))
-    }
-}
-
-impl Pushed {
-    fn decode(bytes: &[u8]) -> KvResult<Pushed> {
-        let refused = |what: &str| KvError::NotSupported { what: what.to_owned() };
-        let malformed = |_| refused("a push-down program that cannot be read");
-        if let Some(fragment) = Fragment::decode(bytes).map_err(malformed)? {
-            return Ok(Pushed::Fragment(Box::new(fragment)));
-        }
-        let program = Program::decode(bytes).map_err(malformed)?;
-        Ok(Pushed::Program(Box::new(Runner::new(
-            program.ok_or_else(|| refused("push-down programs of this version"))?,
-        ))))
-    }
-}
-
-pub fn evaluation_error(error: SqlError) -> KvError {
-    KvError::Evaluation { error: error.encode().into() }
 }

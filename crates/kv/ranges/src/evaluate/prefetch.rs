@@ -34,7 +34,7 @@ pub async fn prefetch(request: &Evaluation<'_>, read: &ReadRequest) {
         return;
     }
     let at = read.at;
-    load_elsewhere(request, move |engine| load(engine, &missing, at)).await;
+    load_elsewhere(request, move |engine| load(engine, &missing, at, SCAN_BYTES_MAX)).await;
 }
 
 /// Like [`prefetch`] for the versions that a commit, a refresh or a recovery checks.
@@ -71,7 +71,7 @@ async fn prefetch_refresh(request: &Evaluation<'_>, refresh: &RefreshRequest) {
         let scan =
             |span: &Span| ReadOp::Scan(ScanOp { span: span.clone(), reverse: false, rows_max: 0, program: None });
         let scans: Vec<ReadOp> = refresh.spans.iter().map(scan).collect();
-        load_elsewhere(request, move |engine| load(engine, &scans, to)).await;
+        load_elsewhere(request, move |engine| load(engine, &scans, to, usize::MAX)).await;
     }
 }
 
@@ -109,14 +109,19 @@ pub fn read_ahead(request: &Evaluation<'_>, visited: usize, rest: &Span) {
     });
 }
 
-fn load(engine: &dyn Engine, reads: &[ReadOp], at: Timestamp) -> storage::Result<()> {
+/// Scans are left out once they have loaded `bytes_left` together.
+fn load(engine: &dyn Engine, reads: &[ReadOp], at: Timestamp, mut bytes_left: usize) -> storage::Result<()> {
     let latest = Latest::new(engine);
     reads.iter().try_for_each(|op| match op {
         ReadOp::Get { key, .. } | ReadOp::Writer { key } => mvcc::get(&latest, key, at).map(drop),
-        ReadOp::Scan(scan) if scan.span.is_empty() => Ok(()),
+        ReadOp::Scan(scan) if scan.span.is_empty() || bytes_left == 0 => Ok(()),
         ReadOp::Scan(scan) => {
             let limits = Limits { rows: scan.rows_max, bytes: SCAN_BYTES_MAX };
-            let visit = |row: Row<'_>| Ok(Visit::Take { bytes: row.key.len() + row.value.len() });
+            let visit = |row: Row<'_>| {
+                let bytes = row.key.len() + row.value.len();
+                bytes_left = bytes_left.saturating_sub(bytes);
+                Ok(Visit::Take { bytes })
+            };
             mvcc::scan(&latest, &scan.span, at, direction(scan), limits, visit).map(drop)
         }
     })

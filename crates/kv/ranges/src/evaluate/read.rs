@@ -8,10 +8,14 @@ use rpc::range::{LockSpec, LockTableId, LockWait, ReadOp, ReadReply, ReadRequest
 use rpc::{KvError, KvResult};
 use storage::Snapshot;
 
+use super::committed_runs::CommittedRuns;
 use super::fence::Covered;
 use super::lock::BRIEF_WAIT;
 use super::locking_read::Locking;
-use super::page::{KnownIntents, Narrowed, Page, ROW_OVERHEAD, RowFilter, direction, scan_occupied};
+use super::page::{
+    KnownIntents, Narrowed, Page, ROW_OVERHEAD, RowFilter, RowFilters, VISITED_BYTES_MAX, VisibleIntent, direction,
+    scan_occupied,
+};
 use super::prefetch::prefetch;
 use super::resolve::resolve_in_background;
 use super::{Evaluation, Obstacle};
@@ -20,6 +24,8 @@ use crate::replica::timestamp_cache::Read;
 
 /// A scan with a row limit up to this is narrowed. A larger limit is just the page size of a long scan.
 const NARROWED_ROWS_MAX: u64 = 256;
+/// Among this many reads, the scans of one key prefix are not narrowed. They are short, and that would double their cost.
+const LOOKUPS_MIN: usize = 16;
 /// Intents in the span of one page. The work for a page then does not grow with the size of an unresolved transaction.
 const PAGE_INTENTS_MAX: usize = 4000;
 /// The most bytes that narrowing visits, since they are then read again.
@@ -29,7 +35,7 @@ pub async fn read(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadR
     if read.lock.is_some() && read.txn.is_none() {
         return Err(KvError::NotSupported { what: "a lock without a transaction".to_owned() });
     }
-    let mut programs = read.reads.iter().map(RowFilter::of).collect::<KvResult<Vec<RowFilter>>>()?;
+    let mut programs = RowFilters::of(&read.reads)?;
     let mut waited = false;
     let mut waits = Waits::default();
     let (mut passed_over, env) = (Vec::new(), &request.shared.env);
@@ -37,13 +43,17 @@ pub async fn read(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadR
     loop {
         let ticket = request.admit().await?;
         prefetch(request, &read).await;
-        let reads = within_range(request, &ticket, &read, &mut programs)?;
+        let mut reads = within_range(request, &ticket, &read, &mut programs)?;
+        let runs = match read.lock.is_none() && request.replica.intents.has_runs() {
+            true => Box::pin(CommittedRuns::load(request, &read, &mut reads)).await?,
+            false => CommittedRuns::default(),
+        };
         // Taken before the first lock, so that the commit notices if the table is lost meanwhile.
         let lock_table = read.lock.map_or(LockTableId::NONE, |_| request.replica.locks.table());
         let fenced = request.fence(
             Read { at: read.at, reader: read.txn },
             reads.iter().map(|read| Covered::Span(&read.span)),
-            || look(request, &read, &reads, &passed_over),
+            || look(request, &read, &reads, &runs, &passed_over),
         );
         match fenced {
             Err(obstacle) => {
@@ -97,24 +107,31 @@ async fn wait_out(
 }
 
 /// Checks that the reads are within the range. A scan with a row limit is narrowed to where it will end, so that it
-/// does not raise the timestamp cache over keys that it never reads.
+/// does not raise the timestamp cache over keys that it never reads. The reads beyond the limit on that work are left out.
 fn within_range<'r>(
     request: &Evaluation<'_>,
     ticket: &Ticket,
     read: &'r ReadRequest,
-    programs: &mut [RowFilter],
+    programs: &mut RowFilters,
 ) -> KvResult<Vec<Narrowed<'r>>> {
     let descriptor = request.replica.descriptor();
     let mut reads = Vec::with_capacity(read.reads.len());
-    for (op, program) in read.reads.iter().zip(programs) {
+    let (mut visited, skips_locked) = (0, read.lock.is_some_and(|lock| lock.wait == LockWait::SkipLocked));
+    let is_narrowed = |scan: &ScanOp| {
+        let is_one_of_many_lookups = read.reads.len() >= LOOKUPS_MIN && scan.span.end == scan.span.start.prefix_end();
+        (1..=NARROWED_ROWS_MAX).contains(&scan.rows_max) && !skips_locked && !is_one_of_many_lookups
+    };
+    for (position, op) in read.reads.iter().enumerate() {
+        if visited >= VISITED_BYTES_MAX {
+            break;
+        }
         if !is_within(op, &descriptor.span) {
             return Err(request.stale_epoch());
         }
-        let skips_locked = read.lock.is_some_and(|lock| lock.wait == LockWait::SkipLocked);
-        let limited =
-            matches!(op, ReadOp::Scan(scan) if (1..=NARROWED_ROWS_MAX).contains(&scan.rows_max) && !skips_locked);
         let span = match op {
-            ReadOp::Scan(scan) if limited => narrow(request, ticket, scan, read, program)?,
+            ReadOp::Scan(scan) if is_narrowed(scan) => {
+                narrow(request, ticket, scan, read, programs.at(position), &mut visited)?
+            }
             _ => span_of(op),
         };
         let span = match op {
@@ -147,11 +164,13 @@ fn narrow(
     scan: &ScanOp,
     read: &ReadRequest,
     program: &mut RowFilter,
+    all_visited: &mut usize,
 ) -> KvResult<Span> {
     let empty = request.replica.empty_spans.view(ticket);
     let limits = Limits { rows: scan.rows_max, bytes: read.bytes_max };
     let mut visited = 0;
     let visit = |row: Row<'_>| {
+        *all_visited += row.key.len() + row.value.len() + ROW_OVERHEAD;
         if !program.is_present() {
             return Ok(Visit::Take { bytes: row.key.len() + row.value.len() + ROW_OVERHEAD });
         }
@@ -178,6 +197,7 @@ fn look(
     request: &Evaluation<'_>,
     read: &ReadRequest,
     reads: &[Narrowed<'_>],
+    runs: &CommittedRuns,
     passed_over: &[TxnId],
 ) -> Result<KnownIntents, Box<Obstacle>> {
     let (index, mut known) = (&request.replica.intents, KnownIntents::default());
@@ -186,9 +206,7 @@ fn look(
     for Narrowed { span, .. } in reads {
         while let Some(mut obstacle) = request.obstacle_besides(span, read.at, read.txn, &ignored) {
             let Obstacle::Intent { intent, until, .. } = &mut obstacle else { return Err(Box::new(obstacle)) };
-            // The intents of a run cannot be read before they are resolved.
-            let is_readable = read.lock.is_none() && !index.has_runs_of(intent.txn);
-            let Some(at) = request.shared.committed.at(intent.txn).filter(|_| is_readable) else {
+            let Some(at) = request.shared.committed.at(intent.txn).filter(|_| read.lock.is_none()) else {
                 // One log entry then resolves the transaction's intents for all keys of the request.
                 *until = reads.iter().map(|read| &read.span.end).max().unwrap_or(until).clone();
                 return Err(Box::new(obstacle));
@@ -200,10 +218,25 @@ fn look(
         for txn in passed_over {
             known.skipped.extend(index.of_txn(span, *txn, usize::MAX));
         }
+        // Runs come before single intents, because one may be expanded meanwhile.
+        for (txn, at) in committed.iter().filter(|(_, at)| *at <= read.at) {
+            for (run, intent) in index.runs_in(span).into_iter().filter(|(run, _)| run.txn == *txn) {
+                let Some(rows) = runs.rows_of(&run) else {
+                    let (key, until) = (run.first.max(span.start.clone()), span.end.clone());
+                    return Err(Box::new(Obstacle::Intent { key, intent, until }));
+                };
+                known.add_run(rows, span, *txn, *at);
+            }
+        }
         // The reader's own intents are visible at any timestamp.
         let own = read.txn.map(|txn| (txn, txn.start()));
         for (txn, at) in committed.iter().copied().filter(|(_, at)| *at <= read.at).chain(own) {
-            known.visible.extend(index.of_txn(span, txn, usize::MAX).into_iter().map(|key| (key, (txn, at))));
+            known.visible.extend(
+                index
+                    .of_txn(span, txn, usize::MAX)
+                    .into_iter()
+                    .map(|key| (key, VisibleIntent { writer: txn, at, packed: None })),
+            );
         }
     }
     Ok(known)
@@ -211,7 +244,7 @@ fn look(
 
 /// Reads at a closed timestamp (`follower.rs`), which needs neither the timestamp cache nor any wait.
 pub fn read_final(request: &Evaluation<'_>, read: &ReadRequest, snapshot: &dyn Snapshot) -> KvResult<ReadReply> {
-    let mut programs = read.reads.iter().map(RowFilter::of).collect::<KvResult<Vec<RowFilter>>>()?;
+    let mut programs = RowFilters::of(&read.reads)?;
     let reads: Vec<Narrowed<'_>> = read.reads.iter().map(|op| Narrowed { op, span: span_of(op) }).collect();
     let results = Page::read_closed(request, snapshot, read, &reads, &mut programs)?;
     Ok(ReadReply { results, ..ReadReply::default() })

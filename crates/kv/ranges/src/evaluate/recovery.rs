@@ -107,6 +107,11 @@ pub fn settle<'r>(
     })
 }
 
+/// True if the intent's transaction has committed. It does not wait for a decision.
+pub async fn has_committed(request: &Evaluation<'_>, intent: &IntentHead) -> KvResult<bool> {
+    Ok(matches!(fate(request, intent, Duration::ZERO).await?, Fate::Committed(_)))
+}
+
 enum Fate {
     Committed(Timestamp),
     Aborted,

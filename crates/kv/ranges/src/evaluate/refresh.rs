@@ -63,7 +63,7 @@ fn find_change(
     }
     let empty = fenced.empty_spans(ticket);
     let latest = fenced.latest();
-    let mut parts = spans.iter().flat_map(|span| empty.occupied_parts(span, from));
+    let mut parts = spans.iter().flat_map(|span| empty.occupied_parts(span, from, mvcc::Direction::Forward));
     parts.find_map(|part| mvcc::changed_in(&latest, &part, from, to).transpose()).transpose().map_err(engine_error)
 }
 

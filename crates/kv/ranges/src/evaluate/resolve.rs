@@ -69,19 +69,20 @@ pub fn resolve_in_background(request: &Evaluation<'_>, txn: TxnId, commit_at: Ti
     let env = request.shared.env.clone();
     request.shared.env.spawn("resolve leftover intents", async move {
         let span = replica.descriptor().span.clone();
-        let mut first = replica.intents.of_txn(&span, txn, 1);
-        while !first.is_empty() {
+        let first_left = || (replica.intents.run_of_txn(&span, txn), replica.intents.of_txn(&span, txn, 1).pop());
+        let mut first = first_left();
+        while first != (None, None) {
             env.sleep(COORDINATOR_GRACE).await;
-            let before = std::mem::replace(&mut first, replica.intents.of_txn(&span, txn, 1));
+            let before = std::mem::replace(&mut first, first_left());
             if first == before {
                 break;
             }
         }
         if let Some(shared) = shared.upgrade()
-            && !first.is_empty()
+            && first != (None, None)
             && let Ok(request) = Evaluation::local(&shared, replica.range)
         {
-            let all = ResolveRequest { txn, commit_at: Some(commit_at), keys: ResolveKeys::Within(span) };
+            let all = ResolveRequest { txn, commit_at: Some(commit_at), keys: ResolveKeys::Within(span.clone()) };
             let _the_next_reader_retries = resolve(&request, all).await;
         }
         replica.intents.end_cleanup();

@@ -149,8 +149,16 @@ impl IntentIndex {
         self.intents.read().runs_in(span).find(|(_, run)| run.txn == txn).and_then(RunIntent::of)
     }
 
-    pub fn has_runs_of(&self, txn: TxnId) -> bool {
-        self.intents.read().runs.values().any(|run| run.txn == txn)
+    pub fn has_runs(&self) -> bool {
+        !self.is_empty() && !self.intents.read().runs.is_empty()
+    }
+
+    /// The runs that overlap `span`, in key order.
+    pub fn runs_in(&self, span: &Span) -> Vec<(RunIntent, IntentHead)> {
+        if self.is_empty() || span.is_empty() {
+            return Vec::new();
+        }
+        self.intents.read().runs_in(span).filter_map(|run| Some((RunIntent::of(run)?, run.1.clone()))).collect()
     }
 
     /// Shortens a scan's span, from the end that the scan reaches last, until it holds at most `intents_max` intents and

@@ -259,6 +259,15 @@ impl Segments {
     }
 
     fn raise(&mut self, span: &Span, read: Read) {
+        // Most spans are new or repeat a segment, which one search finds out.
+        match self.0.range_mut::<Key, _>(..&span.end).next_back() {
+            Some((start, last)) if *start == span.start && last.end == span.end => last.read = last.read.merge(read),
+            Some((_, last)) if last.end > span.start => self.raise_overlapping(span, read),
+            _ => drop(self.0.insert(span.start.clone(), Segment { end: span.end.clone(), read })),
+        }
+    }
+
+    fn raise_overlapping(&mut self, span: &Span, read: Read) {
         self.cut(&span.start);
         self.cut(&span.end);
         // Now every segment is either inside the span or outside it.

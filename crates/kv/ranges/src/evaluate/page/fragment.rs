@@ -57,15 +57,23 @@ impl Page<'_> {
         }
         let mut unread = Unread { span: span.clone(), direction: direction(scan), from_intents: from_intents.into() };
         let mut reducer = Reducer::new(fragment).map_err(evaluation_error)?;
-        self.add_blocks(&mut unread, fragment, &mut reducer)?;
+        let (rows, bytes) = self.add_blocks(&mut unread, fragment, &mut reducer)?;
+        self.visited_bytes += bytes.max(rows);
         let result = reducer.finish().map_err(evaluation_error)?;
         let row = result.map(|value| KeyValue { key: span.start.clone(), value: value.into(), at: self.read.at });
         self.bytes += row.as_ref().map_or(0, row_bytes);
         let rest = Some(unread.span).filter(|rest| !rest.is_empty());
-        Ok(ReadResult { rows: row.into_iter().collect(), resume: rest_of(scan, span, rest) })
+        let filtered = rows.saturating_sub(usize::from(row.is_some())) as u64;
+        Ok(ReadResult { rows: row.into_iter().collect(), resume: rest_of(scan, span, rest), filtered })
     }
 
-    fn add_blocks(&self, unread: &mut Unread, fragment: &Fragment, reducer: &mut Reducer<'_>) -> KvResult<()> {
+    /// Returns the number of rows, and the bytes of those that were not cached.
+    fn add_blocks(
+        &self,
+        unread: &mut Unread,
+        fragment: &Fragment,
+        reducer: &mut Reducer<'_>,
+    ) -> KvResult<(usize, usize)> {
         let layout = &fragment.program.layout;
         let snapshot: &dyn Snapshot = if fragment.is_one_off { &OneOff(self.snapshot) } else { self.snapshot };
         let (shared, is_unchanged) = (self.request.shared, |span: &Span, at| self.is_unchanged(span, at));
@@ -77,7 +85,7 @@ impl Page<'_> {
             sources: ColumnSource::all_of(layout),
             is_unchanged: &is_unchanged,
         };
-        let (began, mut bytes) = (shared.env.now(), 0);
+        let (began, mut rows, mut bytes) = (shared.env.now(), 0, 0);
         for number in 0..BLOCKS_MAX {
             let is_due =
                 || reducer.is_full() || bytes >= VISITED_BYTES_MAX || shared.env.now().since(began) >= PAGE_TIME;
@@ -104,9 +112,10 @@ impl Page<'_> {
                     block
                 }
             };
+            rows += block.len;
             reducer.add(&block).map_err(evaluation_error)?;
         }
-        Ok(())
+        Ok((rows, bytes))
     }
 
     /// Whether the read sees in `span` the rows of another timestamp. A transaction may commit at the timestamp at which it

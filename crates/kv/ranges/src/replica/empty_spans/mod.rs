@@ -11,13 +11,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use keyspace::{Block, Key, Span, Timestamp};
-use mvcc::DeletedRun;
+use mvcc::{DeletedRun, Direction};
 use parking_lot::Mutex;
 
 use crate::replica::leadership::Ticket;
 
 /// Spans remembered for one range. Those with the fewest keys are evicted first.
-const SEGMENTS_MAX: usize = 256;
+const SEGMENTS_MAX: usize = 4096;
 
 /// A reader can use a segment only if it is newer than all of its deletions. So neighbours merge only if their deletions
 /// differ in age by at most this factor. That keeps a logarithmic number of segments, and makes an old reader step over
@@ -144,9 +144,9 @@ impl State {
 }
 
 impl View<'_> {
-    /// The parts of `span` that may hold a row at or above `at`, in key order.
-    pub fn occupied_parts(&self, span: &Span, at: Timestamp) -> Vec<Span> {
-        uncovered(self.segments(), span, at)
+    /// The parts of `span` that may hold a row at or above `at`, in scan order.
+    pub fn occupied_parts(&self, span: &Span, at: Timestamp, direction: Direction) -> impl Iterator<Item = Span> {
+        uncovered(self.segments(), span, at, direction)
     }
 
     /// The other parts of `span`.
@@ -169,15 +169,19 @@ impl View<'_> {
         self.registration.as_ref().map_or(&[][..], |view| &view.segments[..])
     }
 
-    /// Adds runs that were found in a snapshot taken after this view.
-    pub fn record(&self, runs: Vec<DeletedRun>) {
+    /// Adds disjoint runs that were found in a snapshot taken after this view.
+    pub fn record(&self, mut runs: Vec<DeletedRun>) {
         let Some(view) = self.registration.as_ref().filter(|_| !runs.is_empty()) else { return };
         let state = &mut *view.cache.state.lock();
         if state.valid_for != view.valid_for {
             return;
         }
+        retain_admitted(&state.segments, &mut runs);
+        if runs.is_empty() {
+            return;
+        }
         let segments = Arc::make_mut(&mut state.segments);
-        runs.iter().for_each(|run| insert(segments, run));
+        insert(segments, &runs);
         merge_neighbours(segments);
         evict(segments);
         for keys in state.scans[&view.id].iter().filter(|_| !env::sabotage("cache_overtaken_empty_spans")) {
@@ -199,29 +203,45 @@ impl Drop for PendingWrite {
 }
 
 /// The parts of `span` outside the segments that are empty at `at`.
-fn uncovered(segments: &[Segment], span: &Span, at: Timestamp) -> Vec<Span> {
-    let first = segments.partition_point(|segment| segment.run.span.end <= span.start);
-    let overlapping = segments[first..].iter().map(|segment| &segment.run).take_while(|run| run.span.start < span.end);
-    let (mut parts, mut from) = (Vec::new(), &span.start);
-    for run in overlapping.filter(|run| run.since <= at) {
-        if *from < run.span.start {
-            parts.push(Span::new(from.clone(), run.span.start.clone()));
-        }
-        from = &run.span.end;
-    }
-    if *from < span.end {
-        parts.push(Span::new(from.clone(), span.end.clone()));
-    }
-    parts
+fn uncovered(segments: &[Segment], span: &Span, at: Timestamp, direction: Direction) -> impl Iterator<Item = Span> {
+    let segments = &segments[segments.partition_point(|segment| segment.run.span.end <= span.start)..];
+    let overlapping = &segments[..segments.partition_point(|segment| segment.run.span.start < span.end)];
+    let mut empty = overlapping.iter().filter(move |segment| segment.run.since <= at).map(|segment| &segment.run.span);
+    let (is_forward, mut left) = (direction == Direction::Forward, Some(span.clone()));
+    let parts = std::iter::from_fn(move || {
+        let whole = left.take()?;
+        let Some(next) = (if is_forward { empty.next() } else { empty.next_back() }) else { return Some(whole) };
+        let (low, high) = (Span::new(whole.start, next.start.clone()), Span::new(next.end.clone(), whole.end));
+        let (part, rest) = if is_forward { (low, high) } else { (high, low) };
+        left = Some(rest);
+        Some(part)
+    });
+    parts.filter(|part| !part.is_empty())
 }
 
-/// Adds the parts of `run` that no segment covers.
-fn insert(segments: &mut Vec<Segment>, run: &DeletedRun) {
-    for span in uncovered(segments, &run.span, Timestamp::MAX) {
-        let position = segments.partition_point(|segment| segment.run.span.start < span.start);
-        let part = DeletedRun { deleted: run.deleted.intersection(&span), span, ..*run };
-        segments.insert(position, Segment { run: part, oldest: run.since });
+/// A full list takes only the runs that extend a segment or are longer than one. The others would be evicted at once.
+fn retain_admitted(segments: &[Segment], runs: &mut Vec<DeletedRun>) {
+    if segments.len() < SEGMENTS_MAX {
+        return;
     }
+    let fewest = segments.iter().map(|segment| segment.run.keys).min().unwrap_or(0);
+    runs.retain(|run| {
+        let next = segments.get(segments.partition_point(|segment| segment.run.span.end < run.span.start));
+        run.keys > fewest || next.is_some_and(|next| next.run.span.start <= run.span.end)
+    });
+}
+
+/// Adds the parts of `runs` that no segment covers.
+fn insert(segments: &mut Vec<Segment>, runs: &[DeletedRun]) {
+    let mut added = Vec::with_capacity(runs.len());
+    for run in runs {
+        for span in uncovered(segments, &run.span, Timestamp::MAX, Direction::Forward) {
+            let part = DeletedRun { deleted: run.deleted.intersection(&span), span, ..*run };
+            added.push(Segment { run: part, oldest: run.since });
+        }
+    }
+    segments.append(&mut added);
+    segments.sort_by(|a, b| a.run.span.start.cmp(&b.run.span.start));
 }
 
 fn merge_neighbours(segments: &mut Vec<Segment>) {
@@ -262,10 +282,13 @@ fn remove_key(segments: &mut Arc<Vec<Segment>>, key: &Key) {
 }
 
 fn evict(segments: &mut Vec<Segment>) {
-    while segments.len() > SEGMENTS_MAX {
-        let smallest = (0..segments.len()).min_by_key(|position| segments[*position].run.keys);
-        segments.remove(smallest.expect("the list is not empty"));
-    }
+    let Some(last) = segments.len().checked_sub(SEGMENTS_MAX + 1) else { return };
+    let mut sizes: Vec<(u64, usize)> = segments.iter().map(|segment| segment.run.keys).zip(1..).collect();
+    let (largest_evicted, mut number) = (*sizes.select_nth_unstable(last).1, 0);
+    segments.retain(|segment| {
+        number += 1;
+        (segment.run.keys, number) > largest_evicted
+    });
 }
 
 #[cfg(test)]

@@ -57,14 +57,14 @@ impl Table {
 
     /// The keys, deleted or not, that a scan at `at` still has to look at.
     fn keys_to_visit(&self, keys: std::ops::Range<u16>, at: Timestamp) -> usize {
-        let parts = self.cache.view_for(TERM).occupied_parts(&Span::all(), at);
+        let parts: Vec<Span> = self.cache.view_for(TERM).occupied_parts(&Span::all(), at, Direction::Forward).collect();
         keys.filter(|number| parts.iter().any(|part| part.contains(&key(*number)))).count()
     }
 }
 
 fn scan_through(view: &View<'_>, snapshot: &dyn Snapshot, at: Timestamp, direction: Direction, rows: u64) -> Vec<Key> {
     let (span, mut found) = (Span::all(), Vec::new());
-    let (parts, limits) = (view.occupied_parts(&span, at), Limits { rows, bytes: 0 });
+    let (parts, limits) = (view.occupied_parts(&span, at, direction), Limits { rows, bytes: 0 });
     let scanned = mvcc::scan_parts::<mvcc::Error>(snapshot, &span, parts, at, direction, limits, |row| {
         found.push(Key::from(row.key));
         Ok(Visit::Take { bytes: 0 })
@@ -85,6 +85,31 @@ fn the_second_scan_jumps_over_deleted_rows() {
         assert_eq!(table.keys_to_visit(0..201, table.now()), 101);
         assert_eq!(table.scan(before, direction, 0).len(), 201, "an older reader still sees them");
     }
+}
+
+#[test]
+fn the_gaps_between_scattered_rows_are_all_remembered() {
+    let table = Table::new();
+    table.write(0..6_000, false);
+    (0..6_000).step_by(20).for_each(|row| table.write(row..row + 1, true));
+    assert_eq!(table.scan(table.now(), Direction::Reverse, 0).len(), 300);
+    assert_eq!(table.keys_to_visit(0..6_000, table.now()), 300);
+}
+
+#[test]
+fn a_full_cache_keeps_the_longest_runs() {
+    let run = |number: u16, keys| {
+        let span = Span::point(key(number));
+        DeletedRun { deleted: span.clone(), span, since: Timestamp(1), keys }
+    };
+    let (table, full) = (Table::new(), SEGMENTS_MAX as u16);
+    table.cache.view_for(TERM).record((0..full).map(|number| run(number, 20)).collect());
+    table.cache.view_for(TERM).record(vec![run(full, 20), run(full + 1, 21)]);
+    table.cache.view_for(TERM).check_invariants();
+    assert_eq!(
+        [0, 1, full, full + 1].map(|number| table.keys_to_visit(number..number + 1, Timestamp(1))),
+        [1, 0, 1, 0]
+    );
 }
 
 #[test]
@@ -155,7 +180,9 @@ fn another_term_starts_without_spans() {
     let table = Table::new();
     table.write(0..100, false);
     table.scan(table.now(), Direction::Forward, 0);
-    assert_eq!(table.cache.view_for((2, 1)).occupied_parts(&Span::all(), table.now()), [Span::all()]);
+    assert!(
+        table.cache.view_for((2, 1)).occupied_parts(&Span::all(), table.now(), Direction::Forward).eq([Span::all()])
+    );
 }
 
 proptest! {
