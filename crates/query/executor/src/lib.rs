@@ -39,6 +39,7 @@ mod scan;
 mod scope;
 mod shard;
 mod spans;
+mod speculation;
 mod spill;
 pub mod statistics;
 pub mod verify;

@@ -24,6 +24,12 @@ pub trait Operator: Send {
     /// leave any of them out. Only an operator that has no effects, and whose expressions cannot fail, is told.
     fn restrict(&mut self, _column: usize, _filter: &KeyFilter) {}
 
+    /// Before the first `next`, passes over at most so many rows without producing them, and returns their number. `None` if
+    /// the operator cannot, or if producing them could fail or have an effect.
+    fn skip<'a>(&'a mut self, _ctx: &'a Context, _rows: usize) -> Option<BoxFuture<'a, SqlResult<usize>>> {
+        None
+    }
+
     /// The number of rows changed so far, if this operator modifies a table.
     fn changed(&self) -> Option<u64> {
         None
@@ -91,6 +97,11 @@ impl BufferedInput {
     /// See [`Operator::restrict`].
     pub fn restrict(&mut self, column: usize, filter: &KeyFilter) {
         self.operator.restrict(column, filter);
+    }
+
+    /// See [`Operator::skip`].
+    pub fn skip<'a>(&'a mut self, ctx: &'a Context, rows: usize) -> Option<BoxFuture<'a, SqlResult<usize>>> {
+        self.operator.skip(ctx, rows)
     }
 
     /// Between one and `rows_max` rows; `None` at the end.

@@ -33,9 +33,9 @@ pub struct Pace {
 /// Counts an event, and says whether it is the last of its period.
 #[inline]
 fn completes(counter: &AtomicU32, period: u32) -> bool {
-    let count = (counter.load(Relaxed) + 1) % period;
+    let count = counter.load(Relaxed).wrapping_add(1);
     counter.store(count, Relaxed);
-    count == 0
+    count.is_multiple_of(period)
 }
 
 impl Pace {
@@ -49,9 +49,14 @@ impl Pace {
         let is_over = completes(&self.checks, CHECKS_PER_SLICE) || now.since(began) >= TIME_SLICE;
         self.slice_began.store(if is_over { 0 } else { began.0 }, Relaxed);
         if is_over {
-            tokio::task::yield_now().await;
+            txn::yield_now().await;
         }
         Ok(())
+    }
+
+    /// The calls of [`Pace::yield_if_due`] so far, which measure work without a clock. The count wraps around.
+    pub(crate) fn checks(&self) -> u32 {
+        self.checks.load(Relaxed)
     }
 
     /// Counts a step, and says whether it is time for [`Pace::yield_if_due`].

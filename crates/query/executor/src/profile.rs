@@ -1,14 +1,19 @@
-//! Per-operator row counts, timings and use of memory, for EXPLAIN ANALYZE.
+//! Per-operator row counts, timings, reads and use of memory, for EXPLAIN ANALYZE.
 
 use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use columnar::fragment::KeyFilter;
+use env::{BoxFuture, Mono};
 use parking_lot::Mutex;
 use planner::plan::Plan;
 use planner::plan::explain::Actual;
+use sqlstate::SqlResult;
+use txn::ReadCounts;
 
+use crate::batch::Batch;
 use crate::context::Context;
 use crate::operator::{BoxOperator, NextBatch, Operator};
 use crate::spill::Meter;
@@ -73,7 +78,40 @@ impl Profile {
     }
 }
 
+/// The clock and the transaction's reads at one moment.
+struct Measurement(Mono, ReadCounts);
+
+impl Measurement {
+    fn begin(ctx: &Context) -> Measurement {
+        Measurement(ctx.shared.env.now(), ctx.txn().reads_sent())
+    }
+}
+
 impl Recorder {
+    /// Records the time and the reads of a call. If others run while it waits, only those of its polls count.
+    async fn measure(&self, ctx: &Context, mut call: NextBatch<'_>) -> SqlResult<Option<Batch>> {
+        let mut waiting = None;
+        let poll = std::future::poll_fn(|task| {
+            let began = waiting.take().unwrap_or_else(|| Measurement::begin(ctx));
+            let outcome = Pin::new(&mut call).poll(task);
+            match outcome.is_ready() || ctx.txn().shares_requests() {
+                true => self.add_since(ctx, began),
+                false => waiting = Some(began),
+            }
+            outcome
+        });
+        poll.await
+    }
+
+    fn add_since(&self, ctx: &Context, Measurement(time, reads): Measurement) {
+        let (time, reads) = (ctx.shared.env.now().since(time), ctx.txn().reads_sent().since(reads));
+        self.profile.update(self.plan, |actual, _| {
+            actual.time += time;
+            actual.requests += reads.requests;
+            actual.entries += reads.entries;
+        });
+    }
+
     pub fn record(&self, rows: u64, time: Duration) {
         self.profile.update(self.plan, |actual, _| {
             actual.rows += rows;
@@ -98,12 +136,24 @@ impl Operator for Instrumented {
 
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
-            let start = ctx.shared.env.now();
-            let result = self.operator.next(ctx).await;
-            let rows = if let Ok(Some(batch)) = &result { batch.len() } else { 0 };
-            self.recorder.record(rows as u64, ctx.shared.env.now().since(start));
-            result
+            let batch = self.recorder.measure(ctx, self.operator.next(ctx)).await?;
+            self.recorder.record(batch.as_ref().map_or(0, |batch| batch.len() as u64), Duration::ZERO);
+            Ok(batch)
         })
+    }
+
+    fn skip<'a>(&'a mut self, ctx: &'a Context, rows: usize) -> Option<BoxFuture<'a, SqlResult<usize>>> {
+        let (skip, recorder) = (self.operator.skip(ctx, rows)?, &self.recorder);
+        Some(Box::pin(async move {
+            let began = Measurement::begin(ctx);
+            let skipped = skip.await?;
+            recorder.record(skipped as u64, Duration::ZERO);
+            // Beside other runs, the time and the reads since then are also theirs.
+            if !ctx.txn().shares_requests() {
+                recorder.add_since(ctx, began);
+            }
+            Ok(skipped)
+        }))
     }
 
     fn changed(&self) -> Option<u64> {

@@ -1,6 +1,6 @@
 //! Reads the rows of a table through one of its indexes.
 //!
-//! Point keys are looked up together. Spans are read page by page, and those of several shards in parallel ([`merge`]).
+//! Point keys are looked up together. Spans are read page by page, many of them in one request ([`source`]).
 //! If the index is not covering, the rows of each page are fetched by their primary keys.
 //!
 //! A large scan whose consumer reads all rows runs as a [`fragment`].
@@ -12,23 +12,25 @@ mod fragment;
 mod merge;
 mod push_down;
 mod reader;
+mod request;
 mod skip_locked;
-
-use std::collections::VecDeque;
+mod source;
 
 use bytes::Bytes;
 use columnar::fragment::{KeyFilter, Reduction};
-use keyspace::{Key, Span};
+use env::{BoxFuture, FastPath};
+use keyspace::Key;
 use planner::plan::{self, failure::can_fail};
 use sqlstate::SqlResult;
-use txn::{LockMode, LockSpec, LockWait, ScanSpec};
+use txn::{LockMode, LockSpec, LockWait};
 
-use self::merge::Merge;
+use self::request::{Page, Request};
+use self::source::Source;
 use crate::deferred_error::DeferredError;
 use crate::expressions::Predicate;
 use crate::operator::KeyFilters;
 use crate::spans::{Targets, scan_targets};
-use crate::{BATCH_ROWS, Batch, Context, Demand, NextBatch, Operator, PlanRef};
+use crate::{Batch, Context, Demand, NextBatch, Operator, PlanRef};
 
 pub use self::fragment::{FragmentScan, Part, Wanted, plan_fragment, wanted_columns};
 pub use self::push_down::{fragment_over, program_over, self_contained};
@@ -59,29 +61,6 @@ struct Running {
     /// The entries of a page whose rows have not been fetched yet, and how many were fetched last.
     unfetched: Vec<(Key, Bytes)>,
     fetched_last: usize,
-}
-
-#[expect(clippy::large_enum_variant, reason = "there is one for each scan of a plan")]
-enum Source {
-    Points(VecDeque<Key>),
-    Spans { left: VecDeque<Span>, open: Option<OpenSpan> },
-    Shards(Box<Merge>),
-}
-
-/// A span that is being read.
-struct OpenSpan {
-    scan: txn::Scan,
-    /// The ranges have filtered the rows and sent only the scan's columns.
-    is_pushed: bool,
-    /// The rows are locked already.
-    is_locked: bool,
-}
-
-/// The response to one request.
-struct Page {
-    entries: Vec<(Key, Bytes)>,
-    is_pushed: bool,
-    is_locked: bool,
 }
 
 impl Scan {
@@ -140,14 +119,8 @@ impl Scan {
         {
             reader.push_down(ctx, filter, self.lock.is_some()).await;
         }
-        let source = match targets {
-            Targets::Points(keys) => Source::Points(in_order(keys, self.node.reverse)),
-            Targets::Spans(spans) if self.node.shards_read().is_some() => {
-                let request = Request { node: &self.node, reader: &reader, lock: self.lock };
-                Source::Shards(Box::new(Merge::new(ctx, &request, &spans)))
-            }
-            Targets::Spans(spans) => Source::Spans { left: in_order(spans, self.node.reverse), open: None },
-        };
+        let request = Request { node: &self.node, reader: &reader, lock: self.lock, demand: self.demand.rows() };
+        let source = Source::open(ctx, &request, targets).await?;
         Ok(State::Running(Running { reader, source, unfetched: Vec::new(), fetched_last: 0 }))
     }
 
@@ -191,7 +164,7 @@ impl Running {
         ctx.yield_if_due().await?;
         let mut page = Page { entries: std::mem::take(&mut self.unfetched), is_pushed: false, is_locked: false };
         if page.entries.is_empty() {
-            let request = Request { node, reader: &self.reader, lock };
+            let request = Request { node, reader: &self.reader, lock, demand: demand.rows() };
             let Some(read) = self.source.next(ctx, &request).await? else { return Ok(None) };
             ctx.shared.host.count_reads(node, 0, read.entries.len() as u64);
             page = read;
@@ -203,93 +176,22 @@ impl Running {
         Ok(Some(page))
     }
 
+    /// Drops up to `count` entries of a scan without a filter or a lock. Returns their number.
+    async fn skip(&mut self, ctx: &Context, node: &plan::Scan, count: usize) -> SqlResult<usize> {
+        let (request, mut left) = (Request { node, reader: &self.reader, lock: None, demand: count }, count);
+        while left > 0 {
+            ctx.yield_if_due().await?;
+            let Some(mut page) = self.source.next(ctx, &request).await? else { break };
+            ctx.shared.host.count_reads(node, 0, page.entries.len() as u64);
+            self.unfetched = page.entries.split_off(left.min(page.entries.len()));
+            left -= page.entries.len();
+        }
+        Ok(count - left)
+    }
+
     /// Whether the end is known without a further request.
     fn has_ended(&self) -> bool {
-        self.unfetched.is_empty() && matches!(&self.source, Source::Points(keys) if keys.is_empty())
-    }
-}
-
-fn in_order<T>(list: Vec<T>, reverse: bool) -> VecDeque<T> {
-    if reverse { list.into_iter().rev().collect() } else { list.into() }
-}
-
-/// The options of a scan's read requests.
-struct Request<'r> {
-    node: &'r plan::Scan,
-    reader: &'r Reader,
-    lock: Option<(LockMode, LockWait)>,
-}
-
-impl Request<'_> {
-    /// The lock to take while reading, if every row that is read passes the filter.
-    fn lock_spec(&self, is_filtered: bool) -> Option<LockSpec> {
-        let (mode, wait) = self.lock?;
-        let all_wanted = is_filtered || self.node.filter.is_none();
-        (all_wanted && self.reader.index().is_primary()).then_some(LockSpec { mode, wait, absent_too: false })
-    }
-
-    fn open(&self, ctx: &Context, span: Span) -> OpenSpan {
-        let program = self.program(ctx, &span);
-        let is_pushed = program.is_some();
-        let lock = self.lock_spec(is_pushed);
-        let spec = ScanSpec {
-            reverse: self.node.reverse,
-            rows_max: self.rows_max(is_pushed),
-            program,
-            lock,
-            ..ScanSpec::new(ctx.snapshot(), span)
-        };
-        OpenSpan { scan: ctx.txn().scan(spec), is_pushed, is_locked: lock.is_some() }
-    }
-
-    /// The most rows to fetch; 0 for no limit. If the gateway filters, the number of rows needed is unknown.
-    fn rows_max(&self, is_pushed: bool) -> u64 {
-        let all_wanted = is_pushed || self.node.filter.is_none();
-        if all_wanted { self.node.limit_hint.unwrap_or(0) } else { 0 }
-    }
-
-    fn program(&self, ctx: &Context, span: &Span) -> Option<Bytes> {
-        self.reader.program(ctx, span)
-    }
-}
-
-impl Source {
-    /// Entries, at least one; `None` at the end.
-    async fn next(&mut self, ctx: &Context, request: &Request<'_>) -> SqlResult<Option<Page>> {
-        match self {
-            Source::Points(keys) => {
-                while !keys.is_empty() {
-                    ctx.yield_if_due().await?;
-                    let now: Vec<Key> = keys.drain(..keys.len().min(BATCH_ROWS)).collect();
-                    let lock = request.lock_spec(false);
-                    let values = ctx.txn().get(ctx.snapshot(), &now, lock).await?;
-                    let found = now.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?)));
-                    let entries: Vec<_> = found.collect();
-                    if !entries.is_empty() {
-                        return Ok(Some(Page { entries, is_pushed: false, is_locked: lock.is_some() }));
-                    }
-                }
-                Ok(None)
-            }
-            Source::Spans { left, open } => loop {
-                let current = match open {
-                    Some(current) => current,
-                    None => match left.pop_front() {
-                        Some(span) => open.insert(request.open(ctx, span)),
-                        None => return Ok(None),
-                    },
-                };
-                let page = current.scan.next_page().await?;
-                if !page.is_empty() {
-                    let entries = page.into_iter().map(|entry| (entry.key, entry.value)).collect();
-                    let (is_pushed, is_locked) = (current.is_pushed, current.is_locked);
-                    return Ok(Some(Page { entries, is_pushed, is_locked }));
-                }
-                *open = None;
-                ctx.step().await?;
-            },
-            Source::Shards(merge) => merge.next(ctx, request.reader.index()).await,
-        }
+        self.unfetched.is_empty() && self.source.has_ended()
     }
 }
 
@@ -330,6 +232,18 @@ async fn locked_rows(
 impl Operator for Scan {
     fn restrict(&mut self, column: usize, filter: &KeyFilter) {
         self.key_filters.push((column, filter.clone()));
+    }
+
+    fn skip<'a>(&'a mut self, ctx: &'a Context, rows: usize) -> Option<BoxFuture<'a, SqlResult<usize>>> {
+        debug_assert!(matches!(self.state, State::NotStarted), "only the first rows are skipped");
+        if self.node.filter.is_some() || self.lock.is_some() || !ctx.fast_paths().take(FastPath::OffsetSkip) {
+            return None;
+        }
+        Some(Box::pin(async move {
+            self.state = self.start(ctx).await?;
+            let State::Running(running) = &mut self.state else { return Ok(0) };
+            running.skip(ctx, &self.node, rows).await
+        }))
     }
 
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {

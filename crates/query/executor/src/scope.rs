@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use planner::plan::Plan;
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 
 use crate::PlanRef;
 use crate::batch::Batch;
@@ -21,6 +21,8 @@ use crate::write::StatementWrites;
 pub struct Scope {
     innermost: Option<Arc<Binding>>,
     profile: Option<Profile>,
+    /// How many runs of this part of the plan may be open at once, if it is in a batch of subqueries.
+    pub(crate) runs: Option<usize>,
     pub(crate) on_newer: OnNewer,
     pub(crate) writes: StatementWrites,
 }
@@ -87,11 +89,14 @@ impl Scope {
     }
 
     pub(crate) fn cte(&self, id: usize) -> SharedCte {
-        let found = self.sources(id).find_map(|source| match source {
+        self.find_cte(id).expect("a plan reads only CTEs that are in scope")
+    }
+
+    pub(crate) fn find_cte(&self, id: usize) -> Option<SharedCte> {
+        self.sources(id).find_map(|source| match source {
             Source::Cte(cte) => Some(cte.clone()),
             Source::WorkingTable(_) => None,
-        });
-        found.expect("a plan reads only CTEs that are in scope")
+        })
     }
 
     pub(crate) fn working_table(&self, id: usize) -> Arc<Spool> {
@@ -110,17 +115,33 @@ pub(crate) struct CteBuffer {
     demand: Demand,
     rows: Spool,
     is_done: bool,
+    /// Shared with the guards of [`CteBuffer::freeze`].
+    freezers: Arc<()>,
 }
 
 impl CteBuffer {
     pub fn shared(operator: BoxOperator, demand: Demand, meter: &Meter) -> SharedCte {
-        Arc::new(tokio::sync::Mutex::new(CteBuffer { operator, demand, rows: Spool::new(meter), is_done: false }))
+        Arc::new(tokio::sync::Mutex::new(CteBuffer {
+            operator,
+            demand,
+            rows: Spool::new(meter),
+            is_done: false,
+            freezers: Arc::default(),
+        }))
+    }
+
+    /// Until the guard is dropped, a reader fails if it needs more rows than are buffered. Computing them cannot be undone.
+    pub fn freeze(&self) -> Arc<()> {
+        self.freezers.clone()
     }
 
     /// The batch that starts at `position`, for a reader that needs `rows_needed` rows. Advances `position`.
     pub async fn read(&mut self, ctx: &Context, position: &mut usize, rows_needed: usize) -> SqlResult<Option<Batch>> {
         self.demand.set(rows_needed);
         while !self.is_done && self.rows.len() <= *position {
+            if Arc::strong_count(&self.freezers) > 1 {
+                return Err(SqlError::new(sqlstate::INTERNAL_ERROR, "a subquery has run ahead of a WITH query"));
+            }
             match self.operator.next(ctx).await? {
                 Some(batch) => self.rows.append(ctx, batch)?,
                 None => self.is_done = true,

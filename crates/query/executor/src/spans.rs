@@ -5,6 +5,8 @@ mod convert;
 mod entries;
 mod interval;
 mod inverted;
+mod scans;
+mod skip;
 
 use functions::Expr;
 use keyspace::{Key, Span};
@@ -15,6 +17,8 @@ use types::{Datum, Row, SqlType};
 use self::convert::Position;
 pub use self::entries::Entries;
 use self::interval::Interval;
+pub use self::scans::SpanScans;
+pub use self::skip::SkipScan;
 use super::row_format::IndexFormat;
 use crate::Context;
 use planner::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Scan};
@@ -32,6 +36,13 @@ pub enum Targets {
 impl Targets {
     pub fn of_index(index: &IndexFormat) -> Targets {
         Targets::Spans(vec![index.span()])
+    }
+
+    pub fn count(&self) -> usize {
+        match self {
+            Targets::Points(keys) => keys.len(),
+            Targets::Spans(spans) => spans.len(),
+        }
     }
 
     fn of(index: &IndexFormat, mut points: Vec<Key>, mut spans: Vec<Span>) -> Targets {
@@ -93,6 +104,9 @@ async fn range_targets(ctx: &Context, index: &IndexFormat, list: &[KeyRange], ou
     let key: SmallVec<[KeyColumn; 4]> = index.key.iter().map(|(column, _)| *column).collect();
     let (mut points, mut spans) = (Vec::new(), Vec::new());
     for range in list {
+        // Only a `SkipScan` uses what follows a skipped part.
+        let leading = skip::leading_parts(range);
+        let range = leading.as_ref().unwrap_or(range);
         if let [KeyBound::Range { relation, value }, ..] = &range.bounds[..] {
             debug_assert!(index.is_range_part(range.equal.len()));
             let windows = relation.windows(&ctx.value(value, outer).await?);
@@ -134,6 +148,7 @@ pub async fn combinations(
     let mut all: SmallVec<[Row; 1]> = smallvec![Row::with_capacity(range.equal.len())];
     for (part, column) in range.equal.iter().zip(key) {
         let (values, ty): (SmallVec<[Datum; 1]>, SqlType) = match part {
+            KeyMatch::Any => unreachable!("a skipped part has no values"),
             KeyMatch::Null => {
                 all.iter_mut().for_each(|values| values.push(Datum::Null));
                 continue;

@@ -3,6 +3,8 @@
 mod lateral;
 mod membership;
 mod memo;
+mod outer_rows;
+mod started;
 mod subquery;
 mod value;
 

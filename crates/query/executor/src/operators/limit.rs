@@ -91,13 +91,24 @@ async fn count(ctx: &Context, expr: &Option<Expr>, state: &'static str, clause: 
 
 impl Operator for Limit {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        if self.is_done {
+            return NextBatch::end();
+        }
         NextBatch::new(async move {
             let remaining = match &mut self.remaining {
                 Some(remaining) => remaining,
                 none => {
                     let to_return = limit_count(ctx, &self.limit).await?;
                     self.is_done = to_return == 0;
-                    none.insert(Remaining { to_skip: offset_count(ctx, &self.offset).await?, to_return })
+                    let mut to_skip = offset_count(ctx, &self.offset).await?;
+                    self.input_demand.set(to_return.min(self.demand.rows()).saturating_add(to_skip));
+                    if to_skip > 0
+                        && !self.is_done
+                        && let Some(skipped) = self.input.skip(ctx, to_skip)
+                    {
+                        to_skip -= skipped.await?;
+                    }
+                    none.insert(Remaining { to_skip, to_return })
                 }
             };
             while !self.is_done {

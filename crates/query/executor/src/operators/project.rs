@@ -1,11 +1,14 @@
 //! Computes an output row from each input row.
 
 use columnar::fragment::KeyFilter;
+use env::BoxFuture;
 use functions::Expr;
 use planner::plan::Node;
+use planner::plan::failure::can_fail;
 use sqlstate::SqlResult;
 
 use crate::deferred_error::DeferredError;
+use crate::eval::may_wait;
 use crate::expressions::Projection;
 use crate::operator::BufferedInput;
 use crate::plan_ref::node_part;
@@ -61,6 +64,11 @@ impl Operator for Project {
         if let Some(column) = input_column(self.projection.exprs(), column) {
             self.input.restrict(column, filter);
         }
+    }
+
+    fn skip<'a>(&'a mut self, ctx: &'a Context, rows: usize) -> Option<BoxFuture<'a, SqlResult<usize>>> {
+        let is_silent = self.projection.exprs().iter().all(|expr| !can_fail(expr) && !may_wait(expr));
+        if is_silent { self.input.skip(ctx, rows) } else { None }
     }
 
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {

@@ -22,7 +22,7 @@ pub use self::part::Part;
 use self::prefetch::Prefetch;
 use super::{Reader, push_down};
 use crate::operator::KeyFilters;
-use crate::spans::{Targets, scan_targets};
+use crate::spans::{SkipScan, Targets, scan_targets};
 use crate::{Batch, Context, PlanRef};
 
 /// A part stops reading ahead at this much, or at this fraction of the statement's free memory.
@@ -34,6 +34,9 @@ const SPARE_BYTES_MIN: usize = 4 << 20;
 
 /// The pages that are read without tasks, so that a consumer that needs only the first rows costs little.
 const INLINE_PAGES: usize = 2;
+
+/// The most spans of a fragment if each alone would be too short for one.
+const SHORT_SPANS_MAX: usize = 4;
 
 /// What the ranges are to do with the rows of a scan.
 pub struct Wanted<'w> {
@@ -72,6 +75,7 @@ pub async fn plan_fragment(
 ) -> SqlResult<Option<(Fragment, Vec<Vec<Span>>)>> {
     let is_plain = ctx.is_large(node)
         && matches!(node.ranges, KeyRanges::All | KeyRanges::Some(_))
+        && SkipScan::range_of(node).is_none()
         && !(node.ordered && node.shards_read().is_some());
     if !is_plain {
         return Ok(None);
@@ -80,7 +84,10 @@ pub async fn plan_fragment(
     let fragment = |layout| push_down::fragment_over(wanted.filter, wanted.reduction, layout, ctx);
     let Some(mut fragment) = reader.entry_layout().and_then(fragment) else { return Ok(None) };
     let Targets::Spans(spans) = scan_targets(ctx, node, reader.index(), &[]).await? else { return Ok(None) };
-    if spans.iter().any(|span| ctx.txn().has_own_writes(ctx.snapshot(), span)) {
+    // Each span of a fragment takes a request.
+    let are_short = spans.len() > SHORT_SPANS_MAX
+        && !ctx.fast_paths().allow(FastPath::Fragment, node.bulk_rows().div_ceil(spans.len()));
+    if are_short || spans.iter().any(|span| ctx.txn().has_own_writes(ctx.snapshot(), span)) {
         return Ok(None);
     }
     if host.is_version_active(V6).await {
@@ -148,11 +155,12 @@ impl FragmentScan {
         std::mem::take(&mut self.rows_passed)
     }
 
-    /// Without memory to spare, the parts are read in turn by the consumer's task.
+    /// Without memory to spare, or beside other scans that share its requests, the parts are read in turn by the consumer's task.
     fn start_tasks(&mut self, ctx: &Context) {
         let (env, memory) = (&ctx.shared.env, &ctx.shared.memory);
         let bytes_max = (memory.available_bytes() / AHEAD_MEMORY_DIVISOR).clamp(1, AHEAD_BYTES_MAX);
         while self.inline_pages == 0
+            && !ctx.txn().shares_requests()
             && self.started.len() < env.knobs().scan_tasks
             && memory.available_bytes() >= SPARE_BYTES_MIN
             && let Some(part) = self.waiting.pop_front()

@@ -8,11 +8,10 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use env::Reservation;
-use futures::future::try_join_all;
 use keyspace::{Key, Span};
 use txn::ScanSpec;
 
-use super::{Page, Request};
+use super::request::{Page, Request, in_order};
 use crate::Context;
 use crate::row_format::IndexFormat;
 use sqlstate::SqlResult;
@@ -44,10 +43,10 @@ impl Merge {
     pub fn new(ctx: &Context, request: &Request<'_>, spans: &[Span]) -> Merge {
         let index = request.reader.index();
         // All entries have one form: the ranges evaluate the filter for every shard or for none.
-        let program = request.program(ctx, &index.span());
+        let program = request.reader.program(ctx, &[index.span()]);
         let wanted = request.rows_max(program.is_some());
         let reverse = request.node.reverse;
-        let shard = |spans| Shard { left: super::in_order(spans, reverse), scan: None, entries: VecDeque::new() };
+        let shard = |spans| Shard { left: in_order(spans, reverse), scan: None, entries: VecDeque::new() };
         let shards: Vec<Shard> = index.by_shard(spans).into_iter().map(shard).collect();
         let rows_each = ROWS_AHEAD / (shards.len() as u64).max(1);
         let pages = ScanSpec {
@@ -68,7 +67,7 @@ impl Merge {
             for shard in self.shards.iter_mut().filter(|shard| shard.is_low()) {
                 reads.push(shard.read_page(ctx, &self.pages));
             }
-            try_join_all(reads).await?;
+            ctx.txn().together(reads).await.into_iter().collect::<SqlResult<()>>()?;
         }
         self.held.clear();
         self.held.grow(self.shards.iter().map(Shard::bytes).sum())?;

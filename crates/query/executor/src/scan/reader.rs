@@ -73,9 +73,10 @@ impl Reader {
         }
     }
 
-    /// The program for `span`. Ranges cannot see buffered writes.
-    pub fn program(&self, ctx: &Context, span: &Span) -> Option<Bytes> {
-        let program = self.program.clone().filter(|_| !ctx.txn().has_own_writes(ctx.snapshot(), span));
+    /// The program for `spans`. Ranges cannot see buffered writes.
+    pub fn program(&self, ctx: &Context, spans: &[Span]) -> Option<Bytes> {
+        let program =
+            self.program.clone().filter(|_| !spans.iter().any(|span| ctx.txn().has_own_writes(ctx.snapshot(), span)));
         program.inspect(|_| ctx.fast_paths().count(FastPath::FilterPushDown))
     }
 

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use keyspace::Span;
 use txn::{LockMode, ScanOp};
 
-use super::{Reader, in_order};
+use super::Reader;
+use super::request::in_order;
 use crate::spans::{Targets, scan_targets};
 use crate::{BATCH_ROWS, Context, Demand, NextBatch, Operator, PlanRef};
 use planner::plan;
@@ -37,7 +38,7 @@ impl SkipLockedScan {
         if let Some(filter) = &node.filter {
             reader.push_down(ctx, filter, false).await;
         }
-        let program = reader.program(ctx, &reader.index().span());
+        let program = reader.program(ctx, &[reader.index().span()]);
         if program.is_none() && node.filter.is_some() {
             return Ok(None);
         }

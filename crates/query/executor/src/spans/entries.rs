@@ -1,51 +1,67 @@
 //! Reads the entries of an index, without a filter and without locks.
 
-use std::collections::VecDeque;
-
 use bytes::Bytes;
 use keyspace::{Key, Span};
 use sqlstate::SqlResult;
 use txn::ScanSpec;
 
-use super::Targets;
+use super::{SpanScans, Targets};
 use crate::{BATCH_ROWS, Context};
 
 pub struct Entries {
-    points: VecDeque<Key>,
-    spans: VecDeque<Span>,
-    open: Option<txn::Scan>,
-    /// Each span is read backwards.
+    /// The keys from `position` on have not been read.
+    points: Vec<Key>,
+    position: usize,
+    /// The spans move to `scans` with the first read.
+    spans: Vec<Span>,
+    scans: Option<SpanScans>,
     reverse: bool,
+    expected: usize,
 }
 
 impl Entries {
     pub fn new(targets: Targets, reverse: bool) -> Entries {
-        let (points, spans) = match targets {
+        let (mut points, spans) = match targets {
             Targets::Points(keys) => (keys, Vec::new()),
             Targets::Spans(spans) => (Vec::new(), spans),
         };
-        Entries { points: points.into(), spans: spans.into(), open: None, reverse }
+        if reverse {
+            points.reverse();
+        }
+        Entries { points, position: 0, spans, scans: None, reverse, expected: usize::MAX }
     }
 
-    /// The next entries, perhaps none; `None` at the end.
+    /// See [`SpanScans::expect`].
+    pub fn expecting(self, entries: usize) -> Entries {
+        Entries { expected: entries.max(1), ..self }
+    }
+
+    /// Whether the end is known without a further request.
+    pub fn has_ended(&self) -> bool {
+        self.position == self.points.len()
+            && self.spans.is_empty()
+            && self.scans.as_ref().is_none_or(SpanScans::has_ended)
+    }
+
+    /// The next entries, perhaps none; `None` at the end. If the future is dropped, the next call returns them.
     pub async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<(Key, Bytes)>>> {
+        if self.has_ended() {
+            return Ok(None);
+        }
         ctx.yield_if_due().await?;
-        if !self.points.is_empty() {
-            let keys: Vec<Key> = self.points.drain(..self.points.len().min(BATCH_ROWS)).collect();
-            let values = ctx.txn().get(ctx.snapshot(), &keys, None).await?;
-            return Ok(Some(keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))).collect()));
+        if self.position < self.points.len() {
+            let count = self.expected.max(4 * self.position).min(BATCH_ROWS);
+            let keys = &self.points[self.position..self.points.len().min(self.position + count)];
+            let values = ctx.txn().get(ctx.snapshot(), keys, None).await?;
+            self.position += keys.len();
+            return Ok(Some(keys.iter().zip(values).filter_map(|(key, value)| Some((key.clone(), value?))).collect()));
         }
-        let scan = match &mut self.open {
-            Some(scan) => scan,
-            none => {
-                let Some(span) = self.spans.pop_front() else { return Ok(None) };
-                none.insert(ctx.txn().scan(ScanSpec { reverse: self.reverse, ..ScanSpec::new(ctx.snapshot(), span) }))
-            }
-        };
-        let page = scan.next_page().await?;
-        if page.is_empty() {
-            self.open = None;
-        }
-        Ok(Some(page.into_iter().map(|entry| (entry.key, entry.value)).collect()))
+        let scans = self.scans.get_or_insert_with(|| {
+            let spec = ScanSpec { reverse: self.reverse, ..ScanSpec::new(ctx.snapshot(), Span::default()) };
+            let mut scans = SpanScans::new(spec, std::mem::take(&mut self.spans));
+            scans.expect(self.expected);
+            scans
+        });
+        scans.next(ctx).await.map(Some)
     }
 }

@@ -10,11 +10,12 @@ use std::time::Duration;
 use catalog::Deparser;
 use env::FastPath;
 use executor::{PlanRef, Profile};
-use planner::plan::explain::explain_json;
 use planner::plan::explain::json::{Object, Value, document};
+use planner::plan::explain::{Actual, explain_json};
 use planner::plan::{ExplainStyle, Field, Plan, explain};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Explain, ExplainFormat, Statement, Utility};
+use txn::ReadCounts;
 use types::{Datum, SqlType};
 
 use self::fast_paths::Uses;
@@ -72,9 +73,8 @@ pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_
         }
         summary.execution = elapsed(began);
         summary.fast_paths = uses.map(|uses| uses.taken_since(cx.fast_paths()));
-        let (requests, bytes) = snapshot.open.txn.reads_sent();
-        let reads = (requests.saturating_sub(reads_before.0), bytes.saturating_sub(reads_before.1));
-        summary.reads = Some(reads).filter(|(requests, _)| statement.timing && *requests > 0);
+        let reads = snapshot.open.txn.reads_sent().since(reads_before);
+        summary.reads = Some(reads).filter(|reads| (statement.timing || statement.buffers) && reads.requests > 0);
         summary.add_waits(cx, &snapshot, statement.timing);
     }
     let path = cx.search_path(&snapshot.catalog);
@@ -106,8 +106,7 @@ async fn explained(
 struct Summary {
     fragments: Vec<Fragment>,
     fast_paths: Option<BTreeSet<FastPath>>,
-    /// The requests that ranges have answered, and the bytes of their rows.
-    reads: Option<(u64, u64)>,
+    reads: Option<ReadCounts>,
     /// For locks, and for in-flight writes.
     waits: Option<(f64, f64)>,
     restarts: u64,
@@ -127,7 +126,8 @@ fn describe(
     profile: &Profile,
     summary: &Summary,
 ) -> Vec<String> {
-    let actual = |plan: &Plan| profile.of(plan);
+    let shown = |actual: Actual| if statement.buffers { actual } else { Actual { requests: 0, entries: 0, ..actual } };
+    let actual = |plan: &Plan| profile.of(plan).map(shown);
     let style = ExplainStyle {
         catalog,
         costs: statement.costs,
@@ -171,9 +171,9 @@ impl Summary {
         if let Some(names) = self.fast_path_names() {
             lines.push(format!("Fast Paths: {}", if names.is_empty() { "none".to_owned() } else { names.join(", ") }));
         }
-        lines.extend(
-            self.reads.iter().map(|(requests, bytes)| format!("Range Reads: requests={requests} bytes={bytes}")),
-        );
+        lines.extend(self.reads.iter().map(|ReadCounts { requests, bytes, entries }| {
+            format!("Range Reads: requests={requests} bytes={bytes} entries={entries}")
+        }));
         let waits = self.waits.iter();
         lines.extend(waits.map(|(locks, writers)| format!("Waits: locks={locks:.3} ms writers={writers:.3} ms")));
         if self.restarts > 0 {
@@ -189,8 +189,9 @@ impl Summary {
             object.push(("Fragments", Value::Objects(self.fragments.iter().map(Fragment::to_json).collect())));
         }
         object.extend(self.fast_path_names().map(|names| ("Fast Paths", Value::Texts(names))));
-        if let Some((requests, bytes)) = self.reads {
+        if let Some(ReadCounts { requests, bytes, entries }) = self.reads {
             object.extend([("Range Requests", Value::Count(requests)), ("Range Bytes", Value::Count(bytes))]);
+            object.push(("Range Entries", Value::Count(entries)));
         }
         if let Some((locks, writers)) = self.waits {
             object.extend([("Lock Wait Time", time(locks)), ("Writer Wait Time", time(writers))]);

@@ -6,15 +6,16 @@ use planner::plan::{ApplyKind, JoinKind};
 use sqlstate::SqlResult;
 use types::Row;
 
+use super::outer_rows::OuterRows;
+use super::started::StartedRun;
 use super::subquery::Subquery;
 use crate::batch::{COMPUTED_BYTES, copy_batch};
 use crate::deferred_error::DeferredError;
-use crate::operator::BufferedInput;
 use crate::operators::join::{JoinCondition, push_left_only};
 use crate::{Batch, BoxOperator, Context, Demand, HeldRows, NextBatch, Operator};
 
 pub struct LateralJoin {
-    outer: BufferedInput,
+    outer: OuterRows,
     subquery: Subquery,
     kind: JoinKind,
     condition: JoinCondition,
@@ -27,6 +28,8 @@ pub struct LateralJoin {
 struct Current {
     outer: Row,
     inner: Inner,
+    /// The rows of the subquery have been computed already.
+    is_complete: bool,
     has_match: bool,
 }
 
@@ -42,7 +45,7 @@ impl LateralJoin {
             _ => None,
         });
         LateralJoin {
-            outer: BufferedInput::new(outer),
+            outer: OuterRows::new(outer, demand),
             subquery,
             kind: if is_left_join { JoinKind::Left } else { JoinKind::Inner },
             condition: JoinCondition::new(condition),
@@ -53,24 +56,28 @@ impl LateralJoin {
     }
 
     async fn start(&mut self, ctx: &Context, outer: Row) -> SqlResult<Current> {
+        let is_complete = self.subquery.started.as_ref().is_some_and(StartedRun::is_complete);
         let inner = match self.subquery.is_correlated() {
             true => Inner::Running(self.subquery.open(ctx, &outer, &Demand::default()).await?),
             false => Inner::Cached { rows: self.subquery.rows(ctx, &outer).await?, position: 0 },
         };
-        Ok(Current { outer, inner, has_match: false })
+        Ok(Current { outer, inner, is_complete, has_match: false })
     }
 
     async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
         let mut bytes = 0;
         while !output.is_full() && bytes < COMPUTED_BYTES {
             let Some(current) = &mut self.current else {
-                if output.len() >= self.demand.rows() {
+                if !self.outer.is_next_due(output.len()) {
                     break;
                 }
-                let Some(outer) = self.outer.next_row(ctx).await? else { break };
+                let Some(outer) = self.outer.next(ctx, &mut self.subquery, None).await? else { break };
                 self.current = Some(self.start(ctx, outer).await?);
                 continue;
             };
+            if !current.is_complete && output.len() >= self.demand.rows() {
+                break;
+            }
             ctx.yield_if_due().await?;
             let batch = match &mut current.inner {
                 Inner::Running(operator) => operator.next(self.subquery.context()).await?,

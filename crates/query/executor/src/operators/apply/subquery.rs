@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use planner::plan::Apply;
+use planner::plan::{Apply, Node};
 use sqlstate::SqlResult;
 use types::Datum;
 
+use super::started::StartedRun;
 use crate::expressions::Evaluator;
-use crate::scope::Opener;
+use crate::scope::{Opener, SharedCte};
 use crate::{BoxOperator, Context, Demand, HeldRows, PlanRef, Scope, collect};
 
 pub struct Subquery {
@@ -15,7 +16,9 @@ pub struct Subquery {
     /// For the node's expressions over the outer row.
     pub evaluator: Evaluator,
     inner: PlanRef,
-    scope: Scope,
+    pub scope: Scope,
+    /// The run for the current outer row, if it has begun in a batch.
+    pub started: Option<StartedRun>,
     opener: Opener,
     /// Has the slots of the current outer row.
     ctx: Option<Context>,
@@ -31,6 +34,7 @@ impl Subquery {
             evaluator,
             scope: scope.clone(),
             opener,
+            started: None,
             ctx: None,
             cached: None,
         }
@@ -60,8 +64,21 @@ impl Subquery {
     }
 
     /// Like [`Subquery::open`], for the row that has been bound.
-    pub fn open_bound(&self, demand: &Demand) -> SqlResult<BoxOperator> {
-        (self.opener)(&self.inner, &self.scope, demand)
+    pub fn open_bound(&mut self, demand: &Demand) -> SqlResult<BoxOperator> {
+        match self.started.take() {
+            Some(run) => Ok(Box::new(run)),
+            None => self.open_in(&self.scope, demand),
+        }
+    }
+
+    pub fn open_in(&self, scope: &Scope, demand: &Demand) -> SqlResult<BoxOperator> {
+        (self.opener)(&self.inner, scope, demand)
+    }
+
+    /// The CTEs that the inner plan reads and does not define.
+    pub fn outer_ctes(&self) -> Vec<SharedCte> {
+        let ids = self.inner.nodes().filter_map(|node| if let Node::CteScan { id } = node { Some(*id) } else { None });
+        ids.filter_map(|id| self.scope.find_cte(id)).collect()
     }
 
     pub fn context(&self) -> &Context {

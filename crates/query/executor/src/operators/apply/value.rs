@@ -8,16 +8,15 @@ use types::{Datum, FunctionId, SqlType};
 
 use super::membership::Membership;
 use super::memo::Memo;
+use super::outer_rows::OuterRows;
 use super::subquery::Subquery;
 use crate::deferred_error::DeferredError;
 use crate::eval::{array_of, is_inequality};
-use crate::operator::BufferedInput;
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, collect};
 
 pub struct SubqueryValue {
-    outer: BufferedInput,
+    outer: OuterRows,
     subquery: Subquery,
-    demand: Demand,
     /// The value of an uncorrelated scalar, EXISTS or ARRAY subquery.
     cached: Option<Datum>,
     memo: Option<Memo>,
@@ -29,21 +28,24 @@ pub struct SubqueryValue {
 
 impl SubqueryValue {
     pub fn new(outer: BoxOperator, subquery: Subquery, demand: &Demand) -> SubqueryValue {
-        let (outer, demand, error) = (BufferedInput::new(outer), demand.clone(), DeferredError::default());
-        SubqueryValue { outer, subquery, demand, cached: None, memo: None, is_started: false, members: None, error }
+        let (outer, error) = (OuterRows::new(outer, demand), DeferredError::default());
+        SubqueryValue { outer, subquery, cached: None, memo: None, is_started: false, members: None, error }
     }
 
-    /// Produces no more rows than are demanded, since each may cost a query.
+    /// Starts no subquery once the demand is met.
     async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
         if !std::mem::replace(&mut self.is_started, true) {
             self.memo = Memo::of(&self.subquery.node, ctx.fast_paths());
         }
-        for mut row in self.outer.next(ctx, self.demand.rows()).await?.unwrap_or_default() {
+        while let Some(row) = self.outer.next(ctx, &mut self.subquery, self.memo.as_mut()).await? {
             ctx.step().await?;
             let value = self.value(ctx, &row).await?;
-            row.push(value);
-            output.push(row);
+            output.push(row.into_iter().chain([value]));
+            if self.outer.is_drained() || !self.outer.is_next_due(output.len()) {
+                break;
+            }
         }
+        self.memo.take_if(|memo| memo.is_useless());
         Ok(())
     }
 
@@ -78,9 +80,10 @@ impl SubqueryValue {
 
     /// The value of a scalar, EXISTS or ARRAY subquery for the row that has been bound.
     async fn run(&mut self) -> SqlResult<Datum> {
+        let needed = self.subquery.node.kind.rows_needed();
+        let mut inner =
+            self.subquery.open_bound(&needed.map_or_else(Demand::default, |rows| Demand::at_most(rows as usize)))?;
         let (node, ctx) = (&self.subquery.node, self.subquery.context());
-        let demand = node.kind.rows_needed().map_or_else(Demand::default, |rows| Demand::at_most(rows as usize));
-        let mut inner = self.subquery.open_bound(&demand)?;
         match node.kind {
             ApplyKind::Scalar => only_value(&mut *inner, ctx).await,
             ApplyKind::Exists => Ok(Datum::Bool(inner.next(ctx).await?.is_some())),

@@ -91,7 +91,7 @@ impl<'k> ChildAccess<'k> {
         }
         let mut reader = Reader::new(ctx, &Scan::new(key.child.table().clone(), key.descriptor.columns.clone()))?;
         reader.push_down(ctx, &filter, false).await;
-        Ok(reader.program(ctx, &span))
+        Ok(reader.program(ctx, std::slice::from_ref(&span)))
     }
 
     /// The condition that column number `at` of a reference equals that of one of the parents.

@@ -69,6 +69,12 @@ pub(super) fn node(shown: &Shown<'_>, style: &ExplainStyle<'_>, relationship: Op
         }
         object.push(("Actual Rows", Value::Real(actual.rows_per_loop(), 0)));
         object.push(("Actual Loops", Value::Count(actual.loops)));
+        if actual.requests + actual.entries > 0 {
+            object.extend([
+                ("Read Requests", Value::Count(actual.requests)),
+                ("Read Entries", Value::Count(actual.entries)),
+            ]);
+        }
         object.extend(actual.sizes(style).map(|(name, size)| (name, Value::Count(size))));
         object.extend((actual.is_reduced && style.timing).then_some(("Reduced at Ranges", Value::Flag(true))));
         object.extend((actual.partitions > 0).then_some(("Shuffle Partitions", Value::Count(actual.partitions))));

@@ -46,6 +46,9 @@ pub struct Actual {
     pub is_reduced: bool,
     /// The number of tasks among which a shuffle has divided the node, or 0.
     pub partitions: u64,
+    /// The read requests of all loops and the entries that ranges read for them, with those of the inputs.
+    pub requests: u64,
+    pub entries: u64,
 }
 
 impl Actual {

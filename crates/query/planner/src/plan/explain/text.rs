@@ -26,6 +26,9 @@ fn node(shown: &Shown<'_>, style: &ExplainStyle<'_>, depth: usize, lines: &mut V
     let inner = " ".repeat(if depth == 0 { 2 } else { depth * 6 + 2 });
     lines.extend(shown.details.iter().map(|(name, texts)| format!("{inner}{name}: {}", texts.join(", "))));
     if let Some(actual) = style.actual.and_then(|actual| actual(plan)) {
+        if actual.requests + actual.entries > 0 {
+            lines.push(format!("{inner}Reads: requests={} entries={}", actual.requests, actual.entries));
+        }
         lines.extend(actual.sizes(style).map(|(name, size)| format!("{inner}{name}: {size} kB")));
         lines.extend((actual.is_reduced && style.timing).then(|| format!("{inner}Reduced at Ranges: true")));
         lines.extend((actual.partitions > 0).then(|| format!("{inner}Shuffle Partitions: {}", actual.partitions)));

@@ -1,0 +1,177 @@
+//! Reads the table rows for a batch of input rows: one round of requests for their index entries, and one for the rows.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use keyspace::Key;
+use planner::plan::Scan;
+use sqlstate::{SqlError, SqlResult};
+
+use crate::scan::{KeyedRow, Reader};
+use crate::spans::{Entries, Targets, scan_targets};
+use crate::speculation::run_ahead;
+use crate::{Batch, Context, PlanRef};
+
+/// No further input row is looked up beside this many keys and spans.
+const TARGETS_MAX: usize = 4096;
+
+/// An input row with more keys reads them page by page.
+const POINTS_MAX: usize = 16;
+
+/// The most rows that are fetched at a time.
+const ROWS_MAX: usize = 4096;
+
+/// The factor by which a quota grows each time that it is not enough.
+const GROWTH: usize = 4;
+
+pub struct Lookups {
+    scan: PlanRef<Scan>,
+    reader: Reader,
+    /// For consecutive input rows.
+    pub pending: VecDeque<Matches>,
+    quota: Quota,
+}
+
+/// How many table rows to fetch next.
+#[derive(Clone, Copy)]
+pub enum Quota {
+    ForEach(usize),
+    /// For the first input rows.
+    InAll(usize),
+}
+
+/// The table rows for one input row, before the filter and the join condition are applied. In scan order, they are `rows`,
+/// the rows of `entries`, and those of `rest`.
+#[derive(Default)]
+pub struct Matches {
+    pub rows: Vec<KeyedRow>,
+    entries: VecDeque<(Key, Bytes)>,
+    rest: Option<Box<Entries>>,
+    pub has_match: bool,
+    /// It is raised when the join reaches the input row.
+    pub error: Option<SqlError>,
+}
+
+impl Matches {
+    /// Whether all rows have been fetched.
+    pub fn has_ended(&self) -> bool {
+        self.entries.is_empty() && self.rest.is_none()
+    }
+
+    pub fn end(&mut self) {
+        (self.entries, self.rest) = (VecDeque::new(), None);
+    }
+
+    pub fn fail(&mut self, error: SqlError) {
+        self.end();
+        self.error = Some(error);
+    }
+
+    async fn read_entries(&mut self, ctx: &Context) -> SqlResult<()> {
+        if let Some(rest) = &mut self.rest {
+            self.entries = rest.next(ctx).await?.unwrap_or_default().into();
+        }
+        self.rest.take_if(|rest| rest.has_ended());
+        Ok(())
+    }
+}
+
+impl Lookups {
+    pub fn new(ctx: &Context, scan: PlanRef<Scan>) -> SqlResult<Lookups> {
+        Ok(Lookups { reader: Reader::new(ctx, &scan)?, scan, pending: VecDeque::new(), quota: Quota::InAll(0) })
+    }
+
+    /// Begins the lookups for at least one row of `outer`, from `first` on.
+    pub async fn begin(&mut self, ctx: &Context, outer: &Batch, first: usize, quota: Quota) -> SqlResult<()> {
+        debug_assert!(self.pending.is_empty(), "the earlier input rows have been joined");
+        self.quota = match (self.quota, quota) {
+            (Quota::InAll(reached), Quota::InAll(rows)) => Quota::InAll(reached.max(rows.saturating_mul(GROWTH))),
+            _ => quota,
+        };
+        let (Quota::ForEach(expected) | Quota::InAll(expected)) = self.quota;
+        let (mut points, mut targets) = (Vec::new(), 0);
+        self.pending.reserve(outer.len() - first);
+        for at in first..outer.len() {
+            let mut matches = Matches::default();
+            match scan_targets(ctx, &self.scan, self.reader.index(), outer.row(at)).await {
+                Ok(Targets::Points(mut keys)) if keys.len() <= POINTS_MAX => {
+                    if self.scan.reverse {
+                        keys.reverse();
+                    }
+                    points.extend(keys.into_iter().map(|key| (at - first, key)));
+                }
+                Ok(many) => {
+                    targets += many.count();
+                    matches.rest = Some(Box::new(Entries::new(many, self.scan.reverse).expecting(expected)));
+                }
+                Err(error) => matches.fail(error),
+            }
+            let is_last = matches.error.is_some() || targets + points.len() >= TARGETS_MAX;
+            self.pending.push_back(matches);
+            if is_last {
+                break;
+            }
+        }
+        let rows = if points.is_empty() { 0 } else { self.read_points(ctx, points).await? };
+        ctx.shared.host.count_reads(&self.scan, self.pending.len() as u64, rows);
+        Ok(())
+    }
+
+    /// Continues the first lookup, and others in the same requests.
+    pub async fn read_more(&mut self, ctx: &Context) -> SqlResult<()> {
+        ctx.yield_if_due().await?;
+        let mut reads = Vec::new();
+        for matches in self.pending.iter_mut().take_while(|matches| matches.entries.is_empty()) {
+            if matches.rest.is_some() {
+                reads.push(matches.read_entries(ctx));
+            }
+        }
+        run_ahead(ctx, reads).await.into_iter().collect::<SqlResult<()>>()?;
+        let (entries, owners) = self.take_entries();
+        let rows = self.fetch(ctx, entries, owners).await?;
+        ctx.shared.host.count_reads(&self.scan, 0, rows);
+        Ok(())
+    }
+
+    /// The entries within the quota, and for each the position of its lookup. The rows that are held count against it.
+    fn take_entries(&mut self) -> (Vec<(Key, Bytes)>, Vec<usize>) {
+        let (each, mut left) = match self.quota {
+            Quota::ForEach(rows) => (rows, ROWS_MAX),
+            Quota::InAll(rows) => (ROWS_MAX, rows.min(ROWS_MAX)),
+        };
+        let (Quota::ForEach(rows) | Quota::InAll(rows)) = &mut self.quota;
+        *rows = rows.saturating_mul(GROWTH);
+        let (mut entries, mut owners) = (Vec::new(), Vec::new());
+        for (at, matches) in self.pending.iter_mut().enumerate() {
+            left = left.saturating_sub(matches.rows.len());
+            let count = matches.entries.len().min(each).min(left);
+            left -= count;
+            entries.extend(matches.entries.drain(..count));
+            owners.resize(entries.len(), at);
+        }
+        (entries, owners)
+    }
+
+    /// `points` are pairs of the position of a lookup and a key. Returns the number of rows found.
+    async fn read_points(&mut self, ctx: &Context, points: Vec<(usize, Key)>) -> SqlResult<u64> {
+        // Rows of a batch often have the same key.
+        let mut keys: Vec<Key> = points.iter().map(|(_, key)| key.clone()).collect();
+        keys.sort_unstable();
+        keys.dedup();
+        let values = ctx.txn().get(ctx.snapshot(), &keys, None).await?;
+        let (mut entries, mut owners) = (Vec::new(), Vec::new());
+        for (at, key) in points {
+            if let Some(value) = &values[keys.binary_search(&key).expect("all keys were requested")] {
+                entries.push((key, value.clone()));
+                owners.push(at);
+            }
+        }
+        self.fetch(ctx, entries, owners).await
+    }
+
+    async fn fetch(&mut self, ctx: &Context, entries: Vec<(Key, Bytes)>, owners: Vec<usize>) -> SqlResult<u64> {
+        let rows = self.reader.rows(ctx, entries, self.scan.lock.is_some()).await?;
+        owners.iter().zip(rows).for_each(|(at, row)| self.pending[*at].rows.push(row));
+        Ok(owners.len() as u64)
+    }
+}

@@ -1,0 +1,103 @@
+//! Where the entries of a scan come from: single keys, spans, or the shards of an index.
+
+use std::collections::VecDeque;
+
+use keyspace::{Key, Span};
+use sqlstate::SqlResult;
+use txn::ScanSpec;
+
+use super::merge::Merge;
+use super::request::{Page, Request, in_order};
+use crate::spans::{SkipScan, SpanScans, Targets};
+use crate::{BATCH_ROWS, Context};
+
+/// A first page has this many entries for each row that is wanted, since filters and joins discard some.
+const ENTRIES_PER_ROW: usize = 4;
+
+/// The smallest first page that has a request to itself.
+const PAGE_ENTRIES_MIN: usize = 64;
+
+#[allow(clippy::large_enum_variant, reason = "there is one for each scan of a plan")]
+pub(super) enum Source {
+    Points(VecDeque<Key>),
+    Spans { scans: SpanScans, skip: Option<Box<SkipScan>> },
+    Shards(Box<Merge>),
+}
+
+impl Source {
+    pub async fn open(ctx: &Context, request: &Request<'_>, targets: Targets) -> SqlResult<Source> {
+        let Request { node, reader, .. } = *request;
+        let spans = match targets {
+            Targets::Points(keys) => return Ok(Source::Points(in_order(keys, node.reverse))),
+            Targets::Spans(spans) if node.shards_read().is_some() => {
+                return Ok(Source::Shards(Box::new(Merge::new(ctx, request, &spans))));
+            }
+            Targets::Spans(spans) => spans,
+        };
+        let skip = match SkipScan::range_of(node) {
+            Some(range) => Box::pin(SkipScan::open(ctx, reader.index(), range, node.reverse)).await?.map(Box::new),
+            None => None,
+        };
+        let program = reader.program(ctx, &spans);
+        let (lock, rows_max) = (request.lock_spec(program.is_some()), request.rows_max(program.is_some()));
+        let spec = ScanSpec {
+            reverse: node.reverse,
+            rows_max,
+            program,
+            lock,
+            ..ScanSpec::new(ctx.snapshot(), Span::default())
+        };
+        let has_many_spans = spans.len() > 1 || skip.is_some();
+        let mut scans = SpanScans::new(spec, if skip.is_some() { Vec::new() } else { spans });
+        match request.rows_wanted().map(|rows| rows.saturating_mul(ENTRIES_PER_ROW)) {
+            Some(entries) if has_many_spans || ctx.txn().shares_requests() => scans.expect(entries),
+            Some(entries) if node.filter.is_none() => scans.expect(entries.max(PAGE_ENTRIES_MIN)),
+            _ => {}
+        }
+        Ok(Source::Spans { scans, skip })
+    }
+
+    /// Whether the end is known without a further request.
+    pub fn has_ended(&self) -> bool {
+        match self {
+            Source::Points(keys) => keys.is_empty(),
+            Source::Spans { scans, skip } => scans.has_ended() && skip.as_deref().is_none_or(SkipScan::has_ended),
+            Source::Shards(_) => false,
+        }
+    }
+
+    /// Entries, at least one; `None` at the end.
+    pub async fn next(&mut self, ctx: &Context, request: &Request<'_>) -> SqlResult<Option<Page>> {
+        match self {
+            Source::Points(keys) => {
+                while !keys.is_empty() {
+                    ctx.yield_if_due().await?;
+                    let now: Vec<Key> = keys.drain(..keys.len().min(BATCH_ROWS)).collect();
+                    let lock = request.lock_spec(false);
+                    let values = ctx.txn().get(ctx.snapshot(), &now, lock).await?;
+                    let found = now.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?)));
+                    let entries: Vec<_> = found.collect();
+                    if !entries.is_empty() {
+                        return Ok(Some(Page { entries, is_pushed: false, is_locked: lock.is_some() }));
+                    }
+                }
+                Ok(None)
+            }
+            Source::Spans { scans, skip } => loop {
+                let entries = scans.next(ctx).await?;
+                if !entries.is_empty() {
+                    let spec = scans.spec();
+                    return Ok(Some(Page {
+                        entries,
+                        is_pushed: spec.program.is_some(),
+                        is_locked: spec.lock.is_some(),
+                    }));
+                }
+                let Some(skip) = skip.as_mut().filter(|skip| !skip.has_ended()) else { return Ok(None) };
+                let spans = Box::pin(skip.next_spans(ctx, request.rows_wanted().is_some())).await?;
+                scans.extend(spans);
+            },
+            Source::Shards(merge) => Box::pin(merge.next(ctx, request.reader.index())).await,
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! Reads a list of spans in order. The first pages of many spans share a request.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use keyspace::{Key, Span};
+use sqlstate::SqlResult;
+use txn::{KeyValue, ScanSpec, TxnError};
+
+use crate::speculation::{WIDTH_MAX, run_ahead};
+use crate::{BATCH_ROWS, Context};
+
+/// So many spans cost less than a further request.
+const WIDTH_MIN: usize = 8;
+
+pub struct SpanScans {
+    /// The options of each scan, without the span.
+    spec: ScanSpec,
+    /// In scan order: the spans that are being read, and the others.
+    open: VecDeque<OpenSpan>,
+    left: VecDeque<Span>,
+    /// The size of each first page, and the number of spans to open next.
+    page_rows: usize,
+    width: usize,
+}
+
+struct OpenSpan {
+    scan: txn::Scan,
+    page: Vec<KeyValue>,
+    /// It is raised when the consumer reaches the span.
+    error: Option<Box<TxnError>>,
+}
+
+impl SpanScans {
+    /// `spans` are in key order.
+    pub fn new(spec: ScanSpec, mut spans: Vec<Span>) -> SpanScans {
+        if spec.reverse {
+            spans.reverse();
+        }
+        SpanScans { spec, open: VecDeque::new(), left: spans.into(), page_rows: usize::MAX, width: WIDTH_MAX }
+    }
+
+    /// Begins with small requests, for a consumer that may need only so many entries. No span is locked ahead of it.
+    pub fn expect(&mut self, entries: usize) {
+        match self.spec.lock {
+            Some(_) => self.width = 1,
+            None => (self.page_rows, self.width) = (entries, entries.clamp(WIDTH_MIN, WIDTH_MAX)),
+        }
+    }
+
+    pub fn spec(&self) -> &ScanSpec {
+        &self.spec
+    }
+
+    /// Adds spans, in scan order, that follow all others.
+    pub fn extend(&mut self, spans: Vec<Span>) {
+        self.left.extend(spans);
+    }
+
+    pub fn has_ended(&self) -> bool {
+        self.open.is_empty() && self.left.is_empty()
+    }
+
+    /// The next entries; empty at the end. If the future is dropped, the next call returns them.
+    pub async fn next(&mut self, ctx: &Context) -> SqlResult<Vec<(Key, Bytes)>> {
+        loop {
+            let entries = self.take_entries();
+            if !entries.is_empty() || self.has_ended() {
+                return Ok(entries);
+            }
+            if self.open.is_empty() {
+                self.open_next(ctx);
+            }
+            if let Some(error) = self.open[0].error.take() {
+                return Err((*error).into());
+            }
+            ctx.step().await?;
+            match self.open.len() {
+                1 => self.open[0].read().await,
+                _ => Box::pin(self.read_ahead(ctx)).await,
+            }
+        }
+    }
+
+    fn take_entries(&mut self) -> Vec<(Key, Bytes)> {
+        let mut entries = Vec::new();
+        while entries.len() < BATCH_ROWS
+            && let Some(first) = self.open.front_mut()
+        {
+            entries.extend(first.page.drain(..).map(|entry| (entry.key, entry.value)));
+            if first.error.is_some() || !first.scan.has_ended() {
+                break;
+            }
+            self.open.pop_front();
+        }
+        entries
+    }
+
+    fn open_next(&mut self, ctx: &Context) {
+        let count = self.left.len().min(if ctx.fast_paths().are_enabled() { self.width } else { 1 });
+        self.open.reserve_exact(count);
+        for span in self.left.drain(..count) {
+            let scan = ctx.txn().scan(ScanSpec { span, ..self.spec.clone() }).expecting(self.page_rows);
+            self.open.push_back(OpenSpan { scan, page: Vec::new(), error: None });
+        }
+        if self.spec.lock.is_none() {
+            (self.page_rows, self.width) = (self.page_rows.saturating_mul(4), (self.width * 4).min(WIDTH_MAX));
+        }
+    }
+
+    /// Reads the spans before the first one that has a page.
+    async fn read_ahead(&mut self, ctx: &Context) {
+        let mut reads = Vec::with_capacity(self.open.len());
+        for span in self.open.iter_mut().take_while(|span| span.page.is_empty() && span.error.is_none()) {
+            reads.push(span.read());
+        }
+        run_ahead(ctx, reads).await;
+    }
+}
+
+impl OpenSpan {
+    async fn read(&mut self) {
+        match self.scan.next_page().await {
+            Ok(page) => self.page = page,
+            Err(error) => self.error = Some(Box::new(error)),
+        }
+    }
+}
