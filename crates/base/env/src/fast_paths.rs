@@ -39,6 +39,7 @@ fast_paths! {
     StatementCache: "statement cache", 2;
     LiteralLifting: "literal lifting", 2;
     PlanCache: "plan cache", 1;
+    EarlyPruning: "early pruning", 1;
     SimpleExpression: "simple expression", 1;
     InPlaceAssignment: "in-place assignment", 1;
     PointRead: "point read", 1;

@@ -38,7 +38,7 @@ pub use snapshot::{
     Requirement, RoleUse, SearchPath,
 };
 pub use system_column::SystemColumn;
-pub use table_use::TableUse;
+pub use table_use::{TableUse, TableUses};
 
 /// A hash map whose iteration order is the same in every run.
 pub type Map<K, V> = hashbrown::HashMap<K, V, foldhash::fast::FixedState>;

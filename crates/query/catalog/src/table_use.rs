@@ -1,5 +1,15 @@
 //! How a statement uses a table. It decides which concurrent schema changes conflict with its transaction.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use types::Oid;
+
+use crate::descriptor::Table;
+
+/// A list of up to this many tables is copied and not shared.
+const COPIED_MAX: usize = 8;
+
 /// How a table was used, from the weakest to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TableUse {
@@ -9,4 +19,81 @@ pub enum TableUse {
     Write,
     /// Its descriptor row was changed by this transaction under a lock, which the commit validates.
     Define,
+}
+
+/// The tables that a statement uses.
+///
+/// A long list, such as that of all partitions of a table, is shared. Plans and transactions then handle it in constant time,
+/// and look into it only if there is a concurrent schema change.
+#[derive(Clone, Debug, Default)]
+pub struct TableUses {
+    own: Vec<(Table, TableUse)>,
+    /// Positions in `own`. A read of a partitioned table is listed by itself, because only a read is affected by a new
+    /// partition.
+    positions: BTreeMap<(Oid, bool), usize>,
+    /// The tables among `own` that only foreign key checks use.
+    only_checked: BTreeSet<Oid>,
+    /// These share no further lists.
+    shared: Vec<Arc<TableUses>>,
+}
+
+impl TableUses {
+    pub fn add(&mut self, table: &Table, how: TableUse) {
+        self.only_checked.remove(&table.oid);
+        let reads_partitions = how == TableUse::Read && table.partition_scheme().is_some();
+        let position = *self.positions.entry((table.oid, reads_partitions)).or_insert(self.own.len());
+        match self.own.get_mut(position) {
+            Some((_, known)) => *known = how.max(*known),
+            None => self.own.push((table.clone(), how)),
+        }
+    }
+
+    /// Adds a table that a foreign key check reads.
+    pub fn add_for_check(&mut self, table: &Table) {
+        let is_only_checked = !self.has_own_use(table.oid);
+        self.add(table, TableUse::Lock);
+        self.only_checked.extend(is_only_checked.then_some(table.oid));
+    }
+
+    /// Adds all uses of another list.
+    pub fn share(&mut self, other: Arc<TableUses>) {
+        assert!(other.shared.is_empty(), "shared lists are not nested");
+        if other.own.len() > COPIED_MAX || other.own.iter().any(|(table, _)| table.partition_scheme().is_some()) {
+            return self.shared.push(other);
+        }
+        for (table, how) in &other.own {
+            if other.only_checked.contains(&table.oid) { self.add_for_check(table) } else { self.add(table, *how) }
+        }
+    }
+
+    /// The uses outside shared lists. They include the relations that the statement names.
+    pub fn own(&self) -> &[(Table, TableUse)] {
+        &self.own
+    }
+
+    pub fn shared(&self) -> &[Arc<TableUses>] {
+        &self.shared
+    }
+
+    /// A table may be listed more than once.
+    pub fn iter(&self) -> impl Iterator<Item = &(Table, TableUse)> {
+        self.lists().flat_map(|list| &list.own)
+    }
+
+    /// True if the table is used for more than foreign key checks.
+    pub fn is_in_use(&self, table: Oid) -> bool {
+        self.lists().any(|list| list.has_own_use(table))
+    }
+
+    pub fn is_only_checked(&self, table: Oid) -> bool {
+        !self.is_in_use(table) && self.lists().any(|list| list.only_checked.contains(&table))
+    }
+
+    fn has_own_use(&self, table: Oid) -> bool {
+        self.positions.range((table, false)..=(table, true)).next().is_some() && !self.only_checked.contains(&table)
+    }
+
+    fn lists(&self) -> impl Iterator<Item = &TableUses> {
+        std::iter::once(self).chain(self.shared.iter().map(|list| &**list))
+    }
 }

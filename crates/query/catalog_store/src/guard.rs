@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catalog::{Catalog, DescriptorKind, RelationKind, Table, TableUse};
+use catalog::{Catalog, DescriptorKind, RelationKind, Table, TableUse, TableUses};
 use env::BoxFuture;
 use parking_lot::Mutex;
 use smallvec::SmallVec;
@@ -19,6 +19,9 @@ use types::Oid;
 use crate::cache::CatalogCache;
 use crate::schema_diff::{changed_definition, child_with_new_key, conflict_on, is_unchanged};
 
+/// The most shared lists of one transaction. The tables of further ones are recorded one by one.
+const SHARED_MAX: usize = 32;
+
 /// There is one for each transaction, which gets it through `Transaction::set_schema_guard`.
 pub struct UsedTables {
     cache: Arc<CatalogCache>,
@@ -26,11 +29,14 @@ pub struct UsedTables {
     from: TableUse,
     /// The uses of each version of a table.
     used: Mutex<BTreeMap<Oid, SmallVec<[Used; 1]>>>,
+    /// More uses: the [shared lists](TableUses::shared) of plans, each with the catalog under which it was first used.
+    shared: Mutex<Vec<(Arc<TableUses>, Arc<Catalog>)>>,
     /// The tables whose descriptors the transaction has written, numbered in that order. Their row locks guard them.
     defined: Mutex<BTreeMap<Oid, (usize, Table)>>,
     locks: Mutex<TableModes>,
 }
 
+#[derive(Clone)]
 struct Used {
     table: Table,
     how: TableUse,
@@ -46,9 +52,12 @@ impl Used {
     }
 }
 
-/// The tables to which one statement has added a use.
+/// The uses that one statement has added.
 #[must_use]
-pub struct Recorded(SmallVec<[Oid; 4]>);
+pub struct Recorded {
+    tables: SmallVec<[Oid; 4]>,
+    shared_lists: usize,
+}
 
 /// The table locks of a transaction.
 #[derive(Clone, Debug, Default)]
@@ -64,27 +73,42 @@ pub struct TableModes {
 impl UsedTables {
     pub fn new(cache: Arc<CatalogCache>, isolation: Isolation) -> Arc<UsedTables> {
         let from = if isolation == Isolation::Serializable { TableUse::Read } else { TableUse::Lock };
-        let (used, defined, locks) = Default::default();
-        Arc::new(UsedTables { cache, from, used, defined, locks })
+        let (used, shared, defined, locks) = Default::default();
+        Arc::new(UsedTables { cache, from, used, shared, defined, locks })
     }
 
     /// Records the tables of a plan before it runs. The result allows an undo if the statement has to be planned again.
-    pub fn record_all<'t>(
-        &self,
-        catalog: &Arc<Catalog>,
-        tables: impl IntoIterator<Item = &'t (Table, TableUse)>,
-    ) -> Recorded {
+    pub fn record_all(&self, catalog: &Arc<Catalog>, tables: &TableUses) -> Recorded {
         let record = |(table, how): &(Table, TableUse)| {
             let catalog = (*how == TableUse::Write).then_some(catalog);
             self.add(table, *how, catalog).then_some(table.oid)
         };
-        Recorded(tables.into_iter().filter_map(record).collect())
+        let mut recorded = Recorded { tables: tables.own().iter().filter_map(record).collect(), shared_lists: 0 };
+        for list in tables.shared() {
+            // The list may otherwise have descriptors that a rollback to a savepoint discards.
+            let is_committed = self.defined.lock().is_empty();
+            let mut shared = self.shared.lock();
+            if shared.iter().any(|(known, _)| Arc::ptr_eq(known, list)) {
+                continue;
+            }
+            if is_committed && shared.len() < SHARED_MAX {
+                shared.push((list.clone(), catalog.clone()));
+                recorded.shared_lists += 1;
+            } else {
+                drop(shared);
+                recorded.tables.extend(list.iter().filter_map(record));
+            }
+        }
+        recorded
     }
 
     /// Undoes [`UsedTables::record_all`] for a statement that has not run.
     pub fn take_back(&self, recorded: Recorded) {
+        for _ in 0..recorded.shared_lists {
+            self.shared.lock().pop();
+        }
         let mut used = self.used.lock();
-        for table in recorded.0 {
+        for table in recorded.tables {
             used.entry(table).or_default().pop();
         }
     }
@@ -96,7 +120,7 @@ impl UsedTables {
 
     /// Returns true if the use is new.
     fn add(&self, table: &Table, how: TableUse, catalog: Option<&Arc<Catalog>>) -> bool {
-        if matches!(table.kind, RelationKind::Virtual) || table.is_temporary() || self.is_defined(table.oid) {
+        if !can_change(table) || self.is_defined(table.oid) {
             return false;
         }
         let mut used = self.used.lock();
@@ -121,9 +145,20 @@ impl UsedTables {
 
     /// The uses so far. A table may have several.
     pub fn uses(&self) -> Vec<(Table, TableUse)> {
-        let mut uses: Vec<_> = self.used.lock().values().flatten().map(|used| (used.table.clone(), used.how)).collect();
+        let mut uses: Vec<_> = self.all_used().into_iter().map(|used| (used.table, used.how)).collect();
         uses.extend(self.defined.lock().values().map(|(_, table)| (table.clone(), TableUse::Define)));
         uses
+    }
+
+    fn all_used(&self) -> Vec<Used> {
+        let mut all: Vec<Used> = self.used.lock().values().flatten().cloned().collect();
+        for (list, catalog) in self.shared.lock().iter() {
+            for (table, how) in list.iter().filter(|(table, _)| can_change(table)) {
+                let catalog = (*how == TableUse::Write).then(|| catalog.clone());
+                all.push(Used { table: table.clone(), how: *how, catalog });
+            }
+        }
+        all
     }
 
     /// Describes a change that keeps the transaction from moving to a timestamp with this catalog.
@@ -142,7 +177,7 @@ impl UsedTables {
             let mut row_types = types.filter(|(kind, oid)| *kind == DescriptorKind::Relation && !is_own(*oid));
             row_types.find_map(|id| changed_definition(then, now, id))
         };
-        self.used.lock().values().flatten().filter(|it| it.how >= self.from && !is_own(it.table.oid)).find_map(changed)
+        self.all_used().iter().filter(|it| it.how >= self.from && !is_own(it.table.oid)).find_map(changed)
     }
 
     // ---- table locks ----
@@ -180,6 +215,11 @@ impl UsedTables {
     pub fn cache(&self) -> &Arc<CatalogCache> {
         &self.cache
     }
+}
+
+/// Whether another session can change the table.
+fn can_change(table: &Table) -> bool {
+    !matches!(table.kind, RelationKind::Virtual) && !table.is_temporary()
 }
 
 fn join(modes: &mut BTreeMap<Oid, LockMode>, table: Oid, mode: LockMode) {

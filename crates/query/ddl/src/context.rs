@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, Lsn, Principal, RoutineDescriptor, SearchPath, StandardBody, Table, TableUse};
+use catalog::{Catalog, ColumnId, Lsn, Principal, RoutineDescriptor, SearchPath, StandardBody, Table, TableUses};
 use catalog_store::UsedTables;
 use env::BoxFuture;
 use functions::Expr;
@@ -47,7 +47,7 @@ pub trait DdlHost: Send + Sync {
     ) -> BoxFuture<'a, SqlResult<u64>>;
 
     /// Records the tables of a user's query, and takes their weak locks. A wait restarts the statement.
-    fn lock_for_query<'a>(&'a self, tables: &'a [(Table, TableUse)]) -> BoxFuture<'a, SqlResult<()>>;
+    fn lock_for_query<'a>(&'a self, tables: &'a TableUses) -> BoxFuture<'a, SqlResult<()>>;
 
     /// The planner's statistics of a table, if it has any.
     fn statistics<'a>(&'a self, table: &'a Table) -> BoxFuture<'a, SqlResult<Option<Arc<TableStatistics>>>>;

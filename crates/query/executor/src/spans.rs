@@ -14,9 +14,9 @@ use smallvec::{SmallVec, smallvec};
 use types::keys::KeyColumn;
 use types::{Datum, Row, SqlType};
 
-use self::convert::Position;
+pub use self::convert::Position;
 pub use self::entries::Entries;
-use self::interval::Interval;
+pub use self::interval::Interval;
 pub use self::scans::SpanScans;
 pub use self::skip::SkipScan;
 use super::row_format::IndexFormat;
@@ -185,17 +185,9 @@ pub async fn bounds_of<'k>(
     let Some(column) = column.filter(|_| !range.bounds.is_empty()) else { return Ok(None) };
     let mut interval = Interval::default();
     for bound in &range.bounds {
-        let (KeyBound::Lower { value: expr, .. } | KeyBound::Upper { value: expr, .. } | KeyBound::Like(expr)) = bound
-        else {
-            continue;
-        };
-        let position = |value| Position::of(value, expr.ty(), column.ty, &ctx.eval());
-        match (bound, ctx.value(expr, outer).await?) {
-            (_, Datum::Null) => interval.is_empty = true,
-            (KeyBound::Lower { inclusive, .. }, value) => interval.above(position(value), *inclusive),
-            (KeyBound::Upper { inclusive, .. }, value) => interval.below(position(value), *inclusive),
-            (_, Datum::Text(pattern)) => interval.like(&pattern),
-            (_, other) => unreachable!("a LIKE pattern is text, not {other:?}"),
+        if let Some(expr) = Interval::operand(bound) {
+            let value = ctx.value(expr, outer).await?;
+            interval.restrict(bound, value, expr.ty(), column, &ctx.eval());
         }
     }
     Ok(Some((interval, column)))

@@ -44,7 +44,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
 /// the keys of a view.
 fn action(cx: &VirtualContext<'_>, view: &Table) -> String {
     let bind = |query| bind::bind_stored_query(query, bind::Environment::new(cx.catalog, cx.path, "")).ok();
-    let fields = view.query().and_then(bind).map(|bound| bound.plan.fields).unwrap_or_default();
+    let fields = view.query().and_then(bind).map(|bound| bound.plan.result_fields().to_vec()).unwrap_or_default();
     let entry = |(number, field): (usize, &Field)| {
         let (table, column) = field.origin.unwrap_or_default();
         format!("{{TARGETENTRY :resno {number} :resorigtbl {table} :resorigcol {column}}}")

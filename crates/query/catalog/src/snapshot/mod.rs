@@ -9,6 +9,7 @@ mod changes;
 mod current_privileges;
 mod definitions;
 mod dependencies;
+mod derived;
 mod edges;
 mod key_limits;
 mod lookup;

@@ -8,6 +8,7 @@ use keyspace::Timestamp;
 use smallvec::SmallVec;
 use types::{Oid, UserType};
 
+use super::derived::DerivedValues;
 use super::edges::edges_of;
 use crate::descriptor::{Dependency, Descriptor, DescriptorId, NameClass, NameEntry, ObjectId};
 
@@ -21,11 +22,12 @@ pub(super) struct Entry {
     pub descriptor: Descriptor,
     /// The type that the descriptor defines, computed on first use.
     pub defined_type: Arc<OnceLock<Arc<UserType>>>,
+    pub derived: Arc<DerivedValues>,
 }
 
 impl Entry {
     pub fn new(committed: Timestamp, descriptor: Descriptor) -> Entry {
-        Entry { committed, descriptor, defined_type: Arc::default() }
+        Entry { committed, descriptor, defined_type: Arc::default(), derived: Arc::default() }
     }
 }
 

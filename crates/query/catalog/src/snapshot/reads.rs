@@ -1,6 +1,7 @@
 //! What planning read from the catalog. A plan stays valid while the same reads give the same results.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use types::Oid;
@@ -15,6 +16,8 @@ pub(super) struct Lookups {
     pub descriptors: BTreeMap<DescriptorId, Option<Descriptor>>,
     pub names: BTreeMap<(NameClass, Oid, String), Oids>,
     pub children: BTreeMap<(NameClass, Oid), Vec<Oid>>,
+    /// The lookups behind each [`Catalog::derived`] value that was used.
+    pub derived: Vec<Arc<CatalogReads>>,
     /// A lookup that is not tracked individually was made, so any change may matter.
     pub everything: bool,
 }
@@ -27,6 +30,7 @@ impl Lookups {
             (then, now) => then.is_none() && now.is_none(),
         };
         !self.everything
+            && self.derived.iter().all(|reads| reads.repeat_on(objects))
             && self.descriptors.iter().all(is_unchanged)
             && self.names.iter().all(|((class, parent, name), oids)| objects.named(*class, *parent, name) == &oids[..])
             && self.children.iter().all(|((class, parent), oids)| objects.children(*class, *parent) == *oids)
@@ -46,11 +50,16 @@ impl CatalogReads {
     /// True if every recorded lookup gives the same result in `catalog`. It is one comparison if the catalog has not changed
     /// since the last call.
     pub fn is_valid(&self, catalog: &Catalog) -> bool {
-        let generation = catalog.objects.generation();
+        self.valid_for.load(Ordering::Relaxed) == catalog.objects.generation()
+            || self.temporary_schema == catalog.temporary_schema() && self.repeat_on(&catalog.objects)
+    }
+
+    pub(super) fn repeat_on(&self, objects: &Objects) -> bool {
+        let generation = objects.generation();
         if self.valid_for.load(Ordering::Relaxed) == generation {
             return true;
         }
-        let is_valid = self.temporary_schema == catalog.temporary_schema() && self.lookups.repeat_on(&catalog.objects);
+        let is_valid = self.lookups.repeat_on(objects);
         if is_valid {
             self.valid_for.store(generation, Ordering::Relaxed);
         }

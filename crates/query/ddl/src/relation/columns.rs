@@ -54,7 +54,7 @@ impl ColumnType {
 
     /// The type of a column that stores a column of a query's result.
     pub fn of_output(editor: &Editor<'_>, query: &Plan, column: usize) -> ColumnType {
-        let field = &query.fields[column];
+        let field = &query.result_fields()[column];
         let declared = match field.ty {
             SqlType::UNKNOWN => SqlType::TEXT,
             // The modifier of `record` is valid only in this process.

@@ -8,11 +8,12 @@ use std::collections::BTreeMap;
 
 use catalog::{
     CheckDescriptor, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, Table, TableDescriptor,
+    TableUse,
 };
 use functions::Expr;
 use keyspace::{IndexId, index_span, table_span};
 use planner::bind::{self, Bound};
-use planner::optimise::{Planning, optimise};
+use planner::optimise::{Partitions, Planning, optimise};
 use planner::plan::write::{Modify, Operation};
 use planner::plan::{Field, Node, Plan, Scan};
 use sqlstate::{SqlError, SqlResult};
@@ -91,15 +92,24 @@ pub async fn build_index(editor: &mut Editor<'_>, table: &Table, index: IndexId)
 pub async fn load_query(editor: &mut Editor<'_>, table: &Table, mut query: Bound) -> SqlResult<u64> {
     editor.catalog.authorize(&editor.path, &query.privileges)?;
     let mut statistics = BTreeMap::new();
+    let named = query.tables.own().iter().filter(|(_, how)| *how == TableUse::Read);
+    let read: Vec<Table> = named.flat_map(|(table, _)| editor.catalog.partition_tree(table)).cloned().collect();
+    read.iter().for_each(|source| query.tables.add(source, TableUse::Read));
     editor.cx.host.lock_for_query(&query.tables).await?;
-    for (source, _) in &query.tables {
+    for (source, _) in query.tables.own() {
         statistics.insert(source.oid, editor.cx.host.statistics(source).await?);
     }
     query.plan.attach_statistics(&mut |source| statistics.get(&source.oid)?.clone());
     let has_effects = query.plan.nodes().any(|node| node.is_volatile() || matches!(node, Node::Modify(_)));
     let plan = bind::load_rows(table, query.plan, None);
-    let plan =
-        optimise(plan, &mut Planning { slots: query.slots, cancellation: &|| editor.cx.host.check_cancellation() })?;
+    let plan = {
+        let statistics_of = |source: &Table| statistics.get(&source.oid)?.clone();
+        let partitions = &Partitions::new(&editor.catalog, &statistics_of, None);
+        optimise(
+            plan,
+            &mut Planning { slots: query.slots, cancellation: &|| editor.cx.host.check_cancellation(), partitions },
+        )?
+    };
     let txn = editor.cx.txn;
     let reads = txn.snapshot_reads();
     let rows = load(editor, table, &plan).await?;

@@ -29,10 +29,10 @@ pub async fn create_from(
     query: Bound,
 ) -> SqlResult<()> {
     let mut table = table::create::start(editor, destination, &create.name.name, kind, &create.storage).await?;
-    if create.columns.len() > query.plan.fields.len() {
+    if create.columns.len() > query.plan.result_fields().len() {
         return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "too many column names were specified"));
     }
-    for (position, field) in query.plan.fields.iter().enumerate() {
+    for (position, field) in query.plan.result_fields().iter().enumerate() {
         let name = create.columns.get(position).map_or(field.name.as_str(), Name::as_str);
         let ty = ColumnType::of_output(editor, &query.plan, position);
         columns::check_storable(editor, ty.declared, name)?;

@@ -74,7 +74,7 @@ pub fn uses_temporary(editor: &Editor<'_>, query: &StoredQuery) -> bool {
 
 /// A replaced view keeps its columns, and can get more at the end.
 fn set_columns(editor: &Editor<'_>, view: &mut TableDescriptor, query: &Plan, names: &[Name]) -> SqlResult<()> {
-    let fields = &query.fields;
+    let fields = query.result_fields();
     if names.len() > fields.len() {
         return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "CREATE VIEW specifies more column names than columns"));
     }

@@ -1,26 +1,25 @@
 //! Returns the rows of several inputs. Unless they are merged, an input is opened only when its turn comes.
 
 mod merge;
-mod pruning;
 
 use std::collections::VecDeque;
 
 use columnar::fragment::KeyFilter;
-use planner::plan::{Node, Partitioning};
+use planner::plan::{self, Node};
 use sqlstate::SqlResult;
 
 use self::merge::MergeAppend;
-use self::pruning::pruned_partitions;
 use crate::operator::KeyFilters;
 use crate::ordering::SortKeys;
 use crate::plan_ref::node_part;
+use crate::pruning::wanted_inputs;
 use crate::scope::Opener;
 use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
 pub struct Append {
     pending: VecDeque<PlanRef>,
-    /// Set until the inputs have been pruned.
-    partitioning: Option<PlanRef<Partitioning>>,
+    /// An `Append` node, until its inputs have been chosen.
+    node: Option<PlanRef<plan::Append>>,
     /// Set until the inputs have been opened, if they are to be merged.
     order: Option<SortKeys>,
     width: usize,
@@ -34,14 +33,10 @@ pub struct Append {
 impl Append {
     /// `plan` is an `Append` or a UNION.
     pub fn new(plan: &PlanRef, scope: &Scope, opener: Opener, demand: &Demand) -> Append {
-        let pending = match plan.node {
-            Node::Append(_) => node_part!(plan, Node::Append(append) => append.inputs.as_slice()).each().collect(),
-            _ => [plan.input(0), plan.input(1)].into(),
+        let (pending, node) = match plan.node {
+            Node::Append(_) => (VecDeque::new(), Some(node_part!(plan, Node::Append(append) => append))),
+            _ => ([plan.input(0), plan.input(1)].into(), None),
         };
-        let partitioning = plan.try_map(|plan| match &plan.node {
-            Node::Append(append) => append.partitioning.as_deref(),
-            _ => None,
-        });
         let order = plan.try_map(|plan| match &plan.node {
             Node::Append(append) if !append.order.is_empty() => Some(append.order.as_slice()),
             _ => None,
@@ -50,7 +45,7 @@ impl Append {
             order: order.map(|keys| SortKeys::new(keys, plan.width())),
             width: plan.width(),
             pending,
-            partitioning,
+            node,
             current: None,
             scope: scope.clone(),
             opener,
@@ -64,13 +59,6 @@ impl Append {
         self.key_filters.iter().for_each(|(column, filter)| input.restrict(*column, filter));
         Ok(input)
     }
-
-    async fn prune(&mut self, ctx: &Context, partitioning: &Partitioning) -> SqlResult<()> {
-        let pruned = pruned_partitions(ctx, partitioning).await?;
-        let mut partitions = partitioning.partitions.iter();
-        self.pending.retain(|_| partitions.next().is_none_or(|partition| pruned.binary_search(partition).is_err()));
-        Ok(())
-    }
 }
 
 impl Operator for Append {
@@ -80,8 +68,12 @@ impl Operator for Append {
 
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
-            if let Some(partitioning) = self.partitioning.take() {
-                self.prune(ctx, &partitioning).await?;
+            if let Some(node) = self.node.take() {
+                let wanted = match &node.partitioning {
+                    Some(partitioning) => wanted_inputs(ctx, partitioning).await?,
+                    None => (0..node.inputs.len()).collect(),
+                };
+                self.pending.extend(wanted.into_iter().map(|input| node.map(|node| &node.inputs[input])));
             }
             if let Some(keys) = self.order.take() {
                 let inputs =

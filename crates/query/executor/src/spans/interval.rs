@@ -1,11 +1,12 @@
 //! The values of one index column that a scan's bounds allow.
 
+use functions::Expr;
 use keyspace::{Key, Span};
-use types::Datum;
 use types::keys::{self, KeyColumn};
+use types::{Datum, EvalContext, SqlType};
 
 use super::convert::Position;
-use planner::plan::like_prefix;
+use planner::plan::{KeyBound, like_prefix};
 use sqlstate::SqlResult;
 
 /// It never contains NULL.
@@ -18,6 +19,33 @@ pub struct Interval {
 }
 
 impl Interval {
+    /// The expression of a bound that narrows an interval.
+    pub fn operand(bound: &KeyBound) -> Option<&Expr> {
+        match bound {
+            KeyBound::Lower { value, .. } | KeyBound::Upper { value, .. } | KeyBound::Like(value) => Some(value),
+            _ => None,
+        }
+    }
+
+    /// Applies a bound whose [operand](Interval::operand) has the type `ty` and this value.
+    pub fn restrict(
+        &mut self,
+        bound: &KeyBound,
+        value: Datum,
+        ty: SqlType,
+        column: &KeyColumn,
+        eval: &EvalContext<'_>,
+    ) {
+        let position = |value| Position::of(value, ty, column.ty, eval);
+        match (bound, value) {
+            (_, Datum::Null) => self.is_empty = true,
+            (KeyBound::Lower { inclusive, .. }, value) => self.above(position(value), *inclusive),
+            (KeyBound::Upper { inclusive, .. }, value) => self.below(position(value), *inclusive),
+            (_, Datum::Text(pattern)) => self.like(&pattern),
+            (_, other) => unreachable!("a LIKE pattern is text, not {other:?}"),
+        }
+    }
+
     pub fn above(&mut self, position: Position, inclusive: bool) {
         match position {
             Position::At(value) => self.lower.push((value, inclusive)),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{IndexDescriptor, PartitionBound, PartitionScheme, PartitionStrategy, RangeDatum, StoredExpr, Table};
+use catalog::{IndexDescriptor, PartitionScheme, Table};
 use functions::Expr;
 use keyspace::{IndexId, Key};
 use sqlstate::{SqlError, SqlResult};
@@ -14,15 +14,10 @@ use super::named_key::part_name;
 use super::plan::{ParentLink, Partitioning, WritePlan, missing, position_of};
 use super::planning::evaluable;
 use crate::Context;
-use crate::partition_key::PartitionKey;
+use crate::partition_bounds::PartitionBounds;
 use crate::row_format::decode_row;
 
 pub use crate::partition_key::supports_hash_partitioning;
-
-/// These bytes precede each part of an encoded key, so that MINVALUE and MAXVALUE sort around all values.
-const MIN_VALUE: u8 = 0;
-const VALUE: u8 = 1;
-const MAX_VALUE: u8 = 2;
 
 impl Partitioning {
     pub fn of(ctx: &Context, table: &Table, scheme: &PartitionScheme) -> SqlResult<Partitioning> {
@@ -34,77 +29,14 @@ impl Partitioning {
                 (None, None) => return Err(missing("column")),
             });
         }
-        let (lists, ranges, hashes) = Default::default();
-        let format = PartitionKey::of(&ctx.shared.catalog, table, scheme);
-        let mut partitioning =
-            Partitioning { strategy: scheme.strategy, key, format, lists, ranges, hashes, default: None };
-        scheme.partitions.iter().try_for_each(|partition| partitioning.add(partition.table, &partition.bound))?;
-        Ok(partitioning)
-    }
-
-    fn add(&mut self, table: Oid, bound: &PartitionBound) -> SqlResult<()> {
-        match bound {
-            PartitionBound::Default => self.default = Some(table),
-            PartitionBound::Hash { modulus, remainder } => self.hashes.push((*modulus, *remainder, table)),
-            PartitionBound::List(values) => {
-                for value in values {
-                    self.lists.insert(self.encode(std::slice::from_ref(constant(value)?))?, table);
-                }
-            }
-            PartitionBound::Range { from, to } => {
-                self.ranges.insert(self.encode_bound(from)?, (self.encode_bound(to)?, table));
-            }
-        }
-        Ok(())
-    }
-
-    fn encode(&self, values: &[Datum]) -> SqlResult<Vec<u8>> {
-        let mut out = Vec::new();
-        values.iter().enumerate().try_for_each(|(part, value)| self.put_value(&mut out, part, value))?;
-        Ok(out)
-    }
-
-    fn encode_bound(&self, bound: &[RangeDatum]) -> SqlResult<Vec<u8>> {
-        let mut out = Vec::new();
-        for (part, datum) in bound.iter().enumerate() {
-            match datum {
-                RangeDatum::MinValue => out.push(MIN_VALUE),
-                RangeDatum::Value(value) => self.put_value(&mut out, part, constant(value)?)?,
-                RangeDatum::MaxValue => out.push(MAX_VALUE),
-            }
-        }
-        Ok(out)
-    }
-
-    fn put_value(&self, out: &mut Vec<u8>, part: usize, value: &Datum) -> SqlResult<()> {
-        out.push(VALUE);
-        self.format.put(out, part, value)
+        Ok(Partitioning { table: table.clone(), key, bounds: PartitionBounds::of(&ctx.shared.catalog, table, scheme)? })
     }
 
     async fn find(&self, ctx: &Context, row: &Row) -> SqlResult<Option<Oid>> {
         let values = ctx.compute(&self.key, row).await?;
-        let found = match self.strategy {
-            PartitionStrategy::List => self.lists.get(&self.encode(&values)?).copied(),
-            PartitionStrategy::Range if values.iter().any(Datum::is_null) => None,
-            PartitionStrategy::Range => {
-                let key = self.encode(&values)?;
-                let below = self.ranges.range::<Vec<u8>, _>(..=&key).next_back();
-                below.filter(|(_, (upper, _))| key < *upper).map(|(_, (_, table))| *table)
-            }
-            PartitionStrategy::Hash => {
-                let hash = self.format.hash(&values)?;
-                let mut partitions = self.hashes.iter();
-                let found =
-                    partitions.find(|(modulus, remainder, _)| hash % u64::from(*modulus) == u64::from(*remainder));
-                found.map(|(.., table)| *table)
-            }
-        };
-        Ok(found.or(self.default))
+        let found = self.bounds.find(&values)?.zip(self.table.partition_scheme());
+        Ok(found.map(|(position, scheme)| scheme.partitions[position].table))
     }
-}
-
-fn constant(stored: &StoredExpr) -> SqlResult<&Datum> {
-    stored.value().ok_or_else(|| missing("partition bound"))
 }
 
 impl ParentLink {

@@ -6,9 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 
-use catalog::{
-    Catalog, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, PartitionStrategy, Table, TriggerEvent, TriggerTiming,
-};
+use catalog::{Catalog, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, Table, TriggerEvent, TriggerTiming};
 use functions::Expr;
 use functions::inverted::OperatorClass;
 use keyspace::Key;
@@ -116,8 +114,14 @@ impl WritePlan {
 
 /// Whether the table, or a partition of it, has a BEFORE or INSTEAD OF row trigger for the event.
 pub(super) fn has_before_row_trigger(catalog: &Catalog, table: &Table, event: TriggerEvent) -> bool {
-    let mut triggers = catalog.partition_tree(table).into_iter().flat_map(|table| &table.triggers);
-    triggers.any(|it| it.for_each_row && it.timing != TriggerTiming::After && it.events.contains(&event))
+    #[derive(PartialEq)]
+    struct FiresBefore(TriggerEvent);
+    catalog.any_partition(table, FiresBefore(event), |table| {
+        table
+            .triggers
+            .iter()
+            .any(|it| it.for_each_row && it.timing != TriggerTiming::After && it.events.contains(&event))
+    })
 }
 
 /// The position of a column in a table row.
@@ -157,16 +161,9 @@ pub(super) struct Triggers(pub Vec<Option<Expr>>);
 
 /// Finds the partition of a partitioned table that a row belongs to.
 pub(super) struct Partitioning {
-    pub strategy: PartitionStrategy,
+    pub table: Table,
     pub key: Vec<Expr>,
-    pub format: crate::partition_key::PartitionKey,
-    /// List partitions by encoded value.
-    pub lists: BTreeMap<Vec<u8>, Oid>,
-    /// Range partitions by encoded lower bound, with their upper bound.
-    pub ranges: BTreeMap<Vec<u8>, (Vec<u8>, Oid)>,
-    /// Hash partitions: modulus, remainder and table.
-    pub hashes: Vec<(u32, u32, Oid)>,
-    pub default: Option<Oid>,
+    pub bounds: Arc<crate::partition_bounds::PartitionBounds>,
 }
 
 /// A partition's link to its partitioned table. The two have the same columns, but perhaps in another order.

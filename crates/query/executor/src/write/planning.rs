@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use catalog::{PublishedAction, SearchPath, StoredExpr, Table};
+use catalog::{Catalog, PublishedAction, SearchPath, StoredExpr, Table};
 use functions::Expr;
 use sqlstate::SqlResult;
 use types::Oid;
@@ -14,6 +14,13 @@ use super::plan::{Check, WritePlan, missing};
 use super::plan::{ParentLink, Partitioning};
 use super::stages::{Stage, Stages, may_run_statements};
 use crate::Context;
+
+/// The keys under which the catalog keeps facts about all partitions of a table.
+#[derive(PartialEq)]
+enum TreeProperty {
+    BeforeTriggers,
+    RoutesByRoutine,
+}
 
 impl WritePlan {
     pub fn of(ctx: &Context, table: &Table) -> SqlResult<Arc<WritePlan>> {
@@ -36,13 +43,14 @@ impl WritePlan {
         let format = table.stores_rows().then(|| ctx.shared.formats.get(table, &ctx.shared.catalog)).transpose()?;
         let indexes = format.as_ref().map(|format| IndexPlan::all(ctx, format)).transpose()?;
         let (checks, generated) = (checks_of(ctx, table)?, generated_columns(ctx, table)?);
-        let has_before_triggers = |table: &&Table| {
+        let has_before_triggers = |table: &Table| {
             table.triggers.iter().any(|trigger| Stages::of_trigger(trigger).has_any(Stage::NestedStatements))
         };
         let triggers = Triggers::of(ctx, table)?;
-        let is_row_at_a_time = ctx.shared.catalog.partition_tree(table).iter().any(has_before_triggers)
-            || triggers.0.iter().flatten().any(may_run_statements)
-            || checks.iter().any(|check| may_run_statements(&check.condition));
+        let is_row_at_a_time =
+            ctx.shared.catalog.any_partition(table, TreeProperty::BeforeTriggers, has_before_triggers)
+                || triggers.0.iter().flatten().any(may_run_statements)
+                || checks.iter().any(|check| may_run_statements(&check.condition));
         let not_null = table.visible_columns().enumerate().filter(|(_, column)| column.not_null);
         let types = table.visible_columns().map(|column| column.ty).enumerate();
         Ok(WritePlan {
@@ -57,12 +65,10 @@ impl WritePlan {
             indexes: indexes.unwrap_or_default(),
             triggers,
             partitioning: table.partition_scheme().map(|scheme| Partitioning::of(ctx, table, scheme)).transpose()?,
-            routes_by_routine: ctx
-                .shared
-                .catalog
-                .partition_tree(table)
-                .into_iter()
-                .any(|it| may_route_differently(ctx, it)),
+            routes_by_routine: table.partition_scheme().is_some()
+                && *ctx.shared.catalog.derived(table, TreeProperty::RoutesByRoutine, |catalog| {
+                    catalog.partition_tree(table).into_iter().any(|it| may_route_differently(catalog, it))
+                }),
             parent: table.partition_of.map(|parent| ParentLink::of(ctx, table, parent)).transpose()?,
             stages: Stages::of_table(&ctx.shared.catalog, table, |_| true)
                 | Stage::NestedStatements.when(is_row_at_a_time),
@@ -95,8 +101,8 @@ impl WritePlan {
 }
 
 /// Whether a stored row may have had another partition key: from a user function, or under an earlier release.
-fn may_route_differently(ctx: &Context, table: &Table) -> bool {
-    if table.partition_scheme().is_some_and(|scheme| ctx.shared.catalog.partition_limits(table, scheme).is_unreliable) {
+fn may_route_differently(catalog: &Catalog, table: &Table) -> bool {
+    if table.partition_scheme().is_some_and(|scheme| catalog.partition_limits(table, scheme).is_unreliable) {
         return true;
     }
     let mut expressions = table.partition_scheme().into_iter().flat_map(|scheme| &scheme.expressions);

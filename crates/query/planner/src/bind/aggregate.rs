@@ -55,9 +55,9 @@ impl Binder<'_> {
         at: ast::At,
     ) -> SqlResult<Expr> {
         let depth = self.move_to_own_level(aggregate_exprs(&mut aggregate), known_slots, at)?;
-        self.check_clause(self.levels[depth].clause, at)?;
+        self.check_clause(self.scopes.levels[depth].clause, at)?;
         let ty = aggregate.ty;
-        let level = &mut self.levels[depth];
+        let level = &mut self.scopes.levels[depth];
         let number = level.pending.add_aggregate(aggregate, level.clause);
         let value = Placeholder::Aggregate(number).expr(ty);
         Ok(self.reach(depth, value, at))
@@ -173,12 +173,12 @@ impl Binder<'_> {
         at: ast::At,
     ) -> SqlResult<Expr> {
         let oid = Oid(function.id().0);
-        let is_called_directly = self.needs.routines.contains(&oid);
+        let is_called_directly = self.findings.needs.routines.contains(&oid);
         let mut call = self.call_function(function, args, at)?;
         if !is_called_directly {
-            self.needs.routines.remove(&oid);
+            self.findings.needs.routines.remove(&oid);
         }
-        self.needs.support_functions.insert((oid, owner));
+        self.findings.needs.support_functions.insert((oid, owner));
         if let Expr::Routine { routine, .. } = &mut call
             && routine.oid == oid
         {
@@ -201,13 +201,13 @@ impl Binder<'_> {
 
     /// The deepest level whose columns an expression of the innermost level uses.
     pub(super) fn depth_of(&self, expr: &Expr) -> Option<usize> {
-        let own = self.levels.len() - 1;
+        let own = self.scopes.levels.len() - 1;
         let mut depth: Option<usize> = None;
         expr.walk(&mut |part| {
             let here = match part {
                 Expr::Column { index, .. } => match Placeholder::of(*index) {
                     Some(Placeholder::Subquery(number)) => {
-                        self.depth_of_subquery(&self.levels[own].pending.subqueries[number])
+                        self.depth_of_subquery(&self.scopes.levels[own].pending.subqueries[number])
                     }
                     _ => Some(own),
                 },
@@ -221,7 +221,7 @@ impl Binder<'_> {
 
     fn depth_of_subquery(&self, subquery: &PendingSubquery) -> Option<usize> {
         if !subquery.bindings.is_empty() {
-            return Some(self.levels.len() - 1);
+            return Some(self.scopes.levels.len() - 1);
         }
         let mut depth = subquery.operands().iter().filter_map(|operand| self.depth_of(operand)).max();
         subquery.inner.all_exprs(&mut |expr| {
@@ -236,12 +236,12 @@ impl Binder<'_> {
 
     /// The level that fills a slot; `None` for the statement's own parameters, and for slots within a subquery.
     fn depth_of_slot(&self, slot: usize) -> Option<usize> {
-        self.levels.iter().position(|level| level.bindings.iter().any(|(known, _)| *known == slot))
+        self.scopes.levels.iter().position(|level| level.bindings.iter().any(|(known, _)| *known == slot))
     }
 
     /// The number of correlated columns of each level.
     pub(super) fn known_slots(&self) -> Vec<usize> {
-        self.levels.iter().map(|level| level.bindings.len()).collect()
+        self.scopes.levels.iter().map(|level| level.bindings.len()).collect()
     }
 
     /// Finds the level that a call with these arguments belongs to, and rewrites them over that level's columns.
@@ -252,7 +252,7 @@ impl Binder<'_> {
         known_slots: &[usize],
         at: ast::At,
     ) -> SqlResult<usize> {
-        let innermost = self.levels.len() - 1;
+        let innermost = self.scopes.levels.len() - 1;
         let depth = args.iter().filter_map(|arg| self.depth_of(arg)).max().unwrap_or(innermost);
         if depth == innermost {
             return Ok(depth);
@@ -261,7 +261,7 @@ impl Binder<'_> {
             let message = "a subquery in the arguments of an outer query's aggregate is not supported";
             return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
-        let bindings = &mut self.levels[depth].bindings;
+        let bindings = &mut self.scopes.levels[depth].bindings;
         args.iter_mut().for_each(|arg| fill_slots(arg, bindings));
         // The remaining slots served only the arguments.
         bindings.truncate(known_slots[depth]);
@@ -275,16 +275,16 @@ impl Binder<'_> {
 
     /// Whether an expression of the innermost level uses that level's aggregates, directly or in a subquery.
     pub(super) fn holds_aggregate(&self, expr: &Expr) -> bool {
-        let own = self.levels.len() - 1;
+        let own = self.scopes.levels.len() - 1;
         any_column(expr, &mut |index| match Placeholder::of(index) {
             Some(Placeholder::Aggregate(_) | Placeholder::Grouping(_)) => true,
             Some(Placeholder::Subquery(number)) => {
-                let subquery = &self.levels[own].pending.subqueries[number];
+                let subquery = &self.scopes.levels[own].pending.subqueries[number];
                 let bound = subquery.bindings.iter().map(|(_, expr)| expr);
                 bound.chain(subquery.operands()).any(|expr| self.holds_aggregate(expr))
             }
             Some(Placeholder::Set(number)) => {
-                self.levels[own].pending.sets[number].args.iter().any(|arg| self.holds_aggregate(arg))
+                self.scopes.levels[own].pending.sets[number].args.iter().any(|arg| self.holds_aggregate(arg))
             }
             _ => false,
         })

@@ -249,9 +249,9 @@ impl Binder<'_> {
             let ty = self.array_type(elements.first().map_or(SqlType::TEXT, |element| element.ty().base()), at)?;
             args.push(Expr::Array { elements, ty });
         }
-        self.needs.routines.insert(Oid(found.function.id().0));
+        self.findings.needs.routines.insert(Oid(found.function.id().0));
         if let Function::User(function) = &found.function {
-            self.calls_volatile_routine |= function.volatility == Volatility::Volatile;
+            self.findings.calls_volatile_routine |= function.volatility == Volatility::Volatile;
         }
         Ok(FunctionCall { ty: self.result_type(&found, &args), found, args })
     }

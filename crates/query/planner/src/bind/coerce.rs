@@ -158,13 +158,14 @@ impl Binder<'_> {
     /// Gives a literal, a parameter or NULL the type that its context requires.
     fn type_unknown(&mut self, expr: Expr, to: SqlType, context: CastContext, at: ast::At) -> SqlResult<Expr> {
         match expr {
-            Expr::Param { index, .. } if index < self.params.len() => match self.params[index] {
+            Expr::Param { index, .. } if let Some(parameter) = self.parameter_in(index) => match self.params[parameter]
+            {
                 // The parameter got its type elsewhere in the statement, after this reference was bound.
                 Some(known) if known != SqlType::UNKNOWN => {
                     self.coerce(Expr::Param { index, ty: known }, to, context, at)
                 }
                 _ => {
-                    self.params[index] = Some(to.base());
+                    self.params[parameter] = Some(to.base());
                     Ok(with_modifier(Expr::Param { index, ty: to.base() }, to, context))
                 }
             },

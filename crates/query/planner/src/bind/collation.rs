@@ -20,7 +20,7 @@ impl Binder<'_> {
         let bound = self.expr(arg)?;
         let bound = self.settle(bound, arg.at)?;
         let ty = self.collatable(bound.ty(), at)?;
-        self.has_explicit_collation = true;
+        self.findings.has_explicit_collation = true;
         Ok(Expr::Collate { ty: ty.with_collation(self.collation(name, at)?), arg: Box::new(bound) })
     }
 
@@ -85,7 +85,8 @@ impl Binder<'_> {
     /// by itself. Decorrelation and inlining fill the slots that follow the statement's parameters with columns.
     fn stays_constant(&self, operand: &Expr) -> bool {
         is_row_free(operand)
-            && !operand.any(&mut |node| matches!(node, Expr::Param { index, .. } if *index >= self.params.len()))
+            && !operand
+                .any(&mut |node| matches!(node, Expr::Param { index, .. } if self.parameter_in(*index).is_none()))
     }
 
     /// The collation that results from `operands`, unless that is the default by omission.
@@ -97,7 +98,7 @@ impl Binder<'_> {
         let (mut explicit, mut implicit) = (Vec::new(), None);
         for operand in operands {
             let collation = operand.ty().collation;
-            if self.has_explicit_collation && is_explicit(operand) {
+            if self.findings.has_explicit_collation && is_explicit(operand) {
                 explicit.push(collation);
             } else if collation != Collation::DEFAULT {
                 implicit.get_or_insert(collation);

@@ -82,10 +82,10 @@ impl Binder<'_> {
         at: ast::At,
     ) -> SqlResult<Expr> {
         let name: QualifiedName<'n> = name.into();
-        let inlined_before = self.inlined_calls;
+        let inlined_before = self.findings.inlined_calls;
         let mut bound = self.compare(name, left.0, right.0, at)?;
         // The body of an inlined operator may copy or reorder the operands, and has constants of its own.
-        if self.inlined_calls == inlined_before {
+        if self.findings.inlined_calls == inlined_before {
             self.lift_operands(&mut bound, name.name, left.1, right.1);
         }
         Ok(bound)

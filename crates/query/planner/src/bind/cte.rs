@@ -35,7 +35,7 @@ enum CteState {
     /// It waits for another CTE of its clause, to which it refers.
     Waiting,
     /// `order` is the number of CTEs of the statement that were bound before it.
-    Bound { plan: Box<Plan>, order: usize, returns_rows: bool },
+    Bound { plan: Box<Plan>, order: usize, returns_rows: bool, has_reader: bool },
 }
 
 #[derive(Clone, Copy)]
@@ -49,7 +49,7 @@ enum Part {
 /// A WITH RECURSIVE clause, and the scope at its position.
 struct RecursiveWith {
     ctes: Vec<ast::Cte>,
-    /// The position of its first CTE in `Binder::ctes`.
+    /// The position of its first CTE in `Scopes::ctes`.
     first: usize,
     /// The number of enclosing levels.
     levels: usize,
@@ -71,16 +71,16 @@ impl Binder<'_> {
         with: Option<&ast::With>,
         bind: impl FnOnce(&mut Self) -> SqlResult<Plan>,
     ) -> SqlResult<Plan> {
-        let outside = self.ctes.len();
-        self.nesting += 1;
+        let outside = self.scopes.ctes.len();
+        self.scopes.nesting += 1;
         if let Some(with) = with {
             self.check_with(with)?;
             if with.recursive { self.recursive_with(with)? } else { self.plain_with(with)? }
         }
         let body = bind(self)?;
-        self.nesting -= 1;
+        self.scopes.nesting -= 1;
         let mut ctes = Vec::new();
-        for CteInScope { name, id, state } in self.ctes.drain(outside..) {
+        for CteInScope { name, id, state } in self.scopes.ctes.drain(outside..) {
             if let CteState::Bound { plan, order, .. } = state {
                 let mut written = with.iter().flat_map(|with| &with.ctes);
                 let materialized = written.any(|cte| cte.name.text == name && cte.materialized == Some(true));
@@ -105,7 +105,7 @@ impl Binder<'_> {
                     "MERGE not supported in WITH query",
                 ));
             }
-            if self.nesting > 1 && !matches!(cte.statement, PreparableStatement::Query(_)) {
+            if self.scopes.nesting > 1 && !matches!(cte.statement, PreparableStatement::Query(_)) {
                 let message = "WITH clause containing a data-modifying statement must be at the top level";
                 return Err(self.error_at(cte.name.at, sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
@@ -118,7 +118,7 @@ impl Binder<'_> {
             let id = self.new_cte();
             let plan = self.cte_statement(cte)?;
             let state = self.bound_state(cte, plan)?;
-            self.ctes.push(CteInScope { name: cte.name.text.clone(), id, state });
+            self.scopes.ctes.push(CteInScope { name: cte.name.text.clone(), id, state });
         }
         Ok(())
     }
@@ -134,13 +134,18 @@ impl Binder<'_> {
     }
 
     fn bound_state(&mut self, cte: &ast::Cte, mut plan: Plan) -> SqlResult<CteState> {
-        self.rename(&mut plan.fields, cte)?;
+        self.rename(&mut plan.result_node_mut().fields, cte)?;
         if has_traversal(cte) && !is_recursion(&plan) {
             return Err(self.error_at(cte.name.at, sqlstate::SYNTAX_ERROR, "WITH query is not recursive"));
         }
-        let returns_rows = matches!(cte.statement, PreparableStatement::Query(_)) || plan.width() > 0;
-        self.finished_ctes += 1;
-        Ok(CteState::Bound { plan: Box::new(plan), order: self.finished_ctes - 1, returns_rows })
+        let returns_rows = matches!(cte.statement, PreparableStatement::Query(_)) || !plan.result_fields().is_empty();
+        self.scopes.finished_ctes += 1;
+        Ok(CteState::Bound {
+            plan: Box::new(plan),
+            order: self.scopes.finished_ctes - 1,
+            returns_rows,
+            has_reader: false,
+        })
     }
 
     /// Applies a CTE's column name list.
@@ -161,16 +166,21 @@ impl Binder<'_> {
 
     /// The rows of the CTE with this name, if there is one in scope.
     pub(super) fn cte(&mut self, name: &ast::Name) -> SqlResult<Option<Plan>> {
-        let Some(position) = self.ctes.iter().rposition(|cte| cte.name == name.text) else { return Ok(None) };
+        let Some(position) = self.scopes.ctes.iter().rposition(|cte| cte.name == name.text) else { return Ok(None) };
         self.bind_if_unbound(position)?;
-        let CteInScope { id, state, .. } = &mut self.ctes[position];
+        let CteInScope { id, state, .. } = &mut self.scopes.ctes[position];
         let (code, message) = match state {
-            CteState::Bound { plan, returns_rows: true, .. } => {
-                return Ok(Some(Plan::new(Node::CteScan { id: *id }, plan.fields.clone())));
+            CteState::Bound { plan, returns_rows: true, has_reader, .. } => {
+                let node = Node::CteScan { id: *id };
+                // The first reader shares the ids of the CTE, which can then be inlined without a projection.
+                return Ok(Some(match std::mem::replace(has_reader, true) {
+                    false => Plan::defining(node, plan.outputs()),
+                    true => self.ids.define(node, plan.result_fields().to_vec()),
+                }));
             }
             CteState::RecursiveTerm { fields, references, .. } => {
                 references.push(name.at);
-                return Ok(Some(Plan::new(Node::WorkingTable { id: *id }, fields.clone())));
+                return Ok(Some(self.ids.define(Node::WorkingTable { id: *id }, fields.clone())));
             }
             CteState::Bound { .. } => {
                 (sqlstate::FEATURE_NOT_SUPPORTED, format!("WITH query \"{name}\" does not have a RETURNING clause"))
@@ -196,7 +206,7 @@ impl Binder<'_> {
 
     /// The ids and plans of the CTEs in scope that have been bound.
     pub(super) fn bound_ctes(&self) -> impl Iterator<Item = (usize, &Plan)> {
-        self.ctes.iter().filter_map(|cte| match &cte.state {
+        self.scopes.ctes.iter().filter_map(|cte| match &cte.state {
             CteState::Bound { plan, .. } => Some((cte.id, &**plan)),
             _ => None,
         })
@@ -204,49 +214,54 @@ impl Binder<'_> {
 
     /// The number of trailing columns of the CTE `name` that `*` leaves out.
     pub(super) fn unexpanded_columns(&self, name: &ast::Name) -> usize {
-        match self.ctes.iter().rfind(|cte| cte.name == name.text) {
+        match self.scopes.ctes.iter().rfind(|cte| cte.name == name.text) {
             Some(CteInScope { state: CteState::RecursiveTerm { added, .. }, .. }) => *added,
             _ => 0,
         }
     }
 
     fn recursive_with(&mut self, with: &ast::With) -> SqlResult<()> {
-        let first = self.ctes.len();
-        let clause = Rc::new(RecursiveWith { ctes: with.ctes.clone(), first, levels: self.levels.len() });
+        let first = self.scopes.ctes.len();
+        let clause = Rc::new(RecursiveWith { ctes: with.ctes.clone(), first, levels: self.scopes.levels.len() });
         for cte in &with.ctes {
             let id = self.new_cte();
-            self.ctes.push(CteInScope { name: cte.name.text.clone(), id, state: CteState::Unbound(clause.clone()) });
+            self.scopes.ctes.push(CteInScope {
+                name: cte.name.text.clone(),
+                id,
+                state: CteState::Unbound(clause.clone()),
+            });
         }
-        (first..self.ctes.len()).try_for_each(|position| self.bind_if_unbound(position))
+        (first..self.scopes.ctes.len()).try_for_each(|position| self.bind_if_unbound(position))
     }
 
     /// Binds a CTE of WITH RECURSIVE in the scope of its clause, whatever is being bound at the moment.
     fn bind_if_unbound(&mut self, position: usize) -> SqlResult<()> {
-        let CteState::Unbound(clause) = &self.ctes[position].state else { return Ok(()) };
+        let CteState::Unbound(clause) = &self.scopes.ctes[position].state else { return Ok(()) };
         let clause = clause.clone();
-        let inner_ctes = self.ctes.split_off(clause.first + clause.ctes.len());
-        let inner_levels = self.levels.split_off(clause.levels);
-        let is_active =
-            |other: &usize| matches!(self.ctes[*other].state, CteState::Binding(_) | CteState::RecursiveTerm { .. });
-        let active = (clause.first..self.ctes.len()).find(is_active);
+        let inner_ctes = self.scopes.ctes.split_off(clause.first + clause.ctes.len());
+        let inner_levels = self.scopes.levels.split_off(clause.levels);
+        let is_active = |other: &usize| {
+            matches!(self.scopes.ctes[*other].state, CteState::Binding(_) | CteState::RecursiveTerm { .. })
+        };
+        let active = (clause.first..self.scopes.ctes.len()).find(is_active);
         let waiting = active.map(|other| (other, self.set_state(other, CteState::Waiting)));
         let cte = &clause.ctes[position - clause.first];
         let state = stacker::maybe_grow(128 << 10, 2 << 20, || self.recursive_cte(position, cte))
             .and_then(|plan| self.bound_state(cte, plan));
         // Callers that unwind from an error still expect their levels.
-        self.levels.truncate(clause.levels);
-        self.levels.extend(inner_levels);
-        self.ctes[position].state = state?;
+        self.scopes.levels.truncate(clause.levels);
+        self.scopes.levels.extend(inner_levels);
+        self.scopes.ctes[position].state = state?;
         if let Some((other, state)) = waiting {
-            self.ctes[other].state = state;
+            self.scopes.ctes[other].state = state;
         }
-        self.ctes.extend(inner_ctes);
+        self.scopes.ctes.extend(inner_ctes);
         Ok(())
     }
 
     /// Returns the previous state.
     fn set_state(&mut self, position: usize, state: CteState) -> CteState {
-        std::mem::replace(&mut self.ctes[position].state, state)
+        std::mem::replace(&mut self.scopes.ctes[position].state, state)
     }
 
     fn recursive_cte(&mut self, position: usize, cte: &ast::Cte) -> SqlResult<Plan> {
@@ -266,7 +281,7 @@ impl Binder<'_> {
     fn recursive_union(&mut self, position: usize, cte: &ast::Cte, union: &Union<'_>) -> SqlResult<Plan> {
         self.set_state(position, CteState::Binding(Part::NonRecursiveTerm));
         let base = self.open_query(union.left)?;
-        let mut fields = base.fields.clone();
+        let mut fields = base.result_fields().to_vec();
         self.rename(&mut fields, cte)?;
         for field in &mut fields {
             *field = new_field(&field.name, if field.ty == SqlType::UNKNOWN { SqlType::TEXT } else { field.ty });
@@ -280,7 +295,7 @@ impl Binder<'_> {
             right = Cow::Owned(traversal.passing_on(&cte.name, union.right)?);
             fields.extend(traversal.fields.iter().cloned());
         }
-        let added = fields.len() - base.width();
+        let added = fields.len() - base.result_fields().len();
         self.set_state(position, CteState::RecursiveTerm { fields, added, references: Vec::new() });
         let step = self.open_query(&right)?;
         let (fields, references) = match self.set_state(position, CteState::Binding(Part::Subquery)) {
@@ -290,16 +305,18 @@ impl Binder<'_> {
                 return self.sorted_and_limited(plan, union.query);
             }
         };
-        let id = self.ctes[position].id;
+        let id = self.scopes.ctes[position].id;
         self.check_recursive_term(&cte.name, id, &step, &references)?;
         self.check_recursive_union(&cte.name, union, &fields, &step)?;
         let types: Vec<SqlType> = fields.iter().map(|field| field.ty).collect();
         let mut base = self.convert(base, &types[..types.len() - added], union.at)?;
         let mut step = self.convert(step, &types, union.at)?;
         if let Some(traversal) = &traversal {
-            (base, step) = (traversal.start(base), self.extend_traversal(traversal, step)?);
+            (base, step) = (traversal.start(base, &self.ids), self.extend_traversal(traversal, step)?);
         }
-        Ok(Plan::new(Node::Recursive { id, base: Box::new(base), step: Box::new(step), distinct: !union.all }, fields))
+        Ok(self
+            .ids
+            .define(Node::Recursive { id, base: Box::new(base), step: Box::new(step), distinct: !union.all }, fields))
     }
 
     fn check_recursive_union(
@@ -320,11 +337,11 @@ impl Binder<'_> {
             let message = format!("{clause} in a recursive query is not implemented");
             return Err(self.error_at(union.at, sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
-        if step.width() != fields.len() {
+        if step.result_fields().len() != fields.len() {
             let message = "each UNION query must have the same number of columns";
             return Err(self.error_at(column_position(union.right, 0), sqlstate::SYNTAX_ERROR, message));
         }
-        for (column, (field, given)) in fields.iter().zip(&step.fields).enumerate() {
+        for (column, (field, given)) in fields.iter().zip(step.result_fields()).enumerate() {
             self.check_recursive_type(name, column, field.ty, given.ty, column_position(union.left, column))?;
             if !union.all {
                 self.require_equality(field.ty, union.at)?;
@@ -439,6 +456,5 @@ pub(super) fn with_ctes(ctes: Vec<Cte>, body: Plan) -> Plan {
     if ctes.is_empty() {
         return body;
     }
-    let fields = body.fields.clone();
-    Plan::new(Node::With { ctes, body: Box::new(body) }, fields)
+    Plan::passing(Node::With { ctes, body: Box::new(body) })
 }

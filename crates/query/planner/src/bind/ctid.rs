@@ -1,8 +1,8 @@
 //! Makes a stale `ctid` an error.
 //!
 //! A `ctid` is valid only in the transaction that has read it. Any other value would equal no row, so a write would silently
-//! do nothing, or with `NOT IN` change everything. A statement that reads `ctid` therefore checks each `tid` that it tests
-//! for equality. Orderings are not checked, because clients use arbitrary values as bounds.
+//! do nothing, or with `NOT IN` change everything. Once a statement has named `ctid`, it therefore checks each `tid` that it
+//! tests for equality. Orderings are not checked, because clients use arbitrary values as bounds.
 
 use catalog::SystemColumn;
 use functions::Expr;
@@ -18,7 +18,7 @@ impl Binder<'_> {
     pub(super) fn checked_ctid(&self, operand: Expr, symbol: &str) -> Expr {
         let origin = match &operand {
             Expr::Column { index, ty: SqlType::TID } => {
-                self.levels.last().and_then(|level| level.scope.column_at(*index)?.origin)
+                self.scopes.levels.last().and_then(|level| level.scope.column_by_id(*index)?.origin)
             }
             _ => None,
         };
@@ -28,7 +28,7 @@ impl Binder<'_> {
     /// The same for an operand that is the table column `origin`, or none.
     pub(super) fn checked_ctid_from(&self, origin: Option<(Oid, i16)>, operand: Expr, symbol: &str) -> Expr {
         let ty = operand.ty();
-        let needs_check = self.system_columns.contains(&SystemColumn::Ctid)
+        let needs_check = self.findings.names_ctid
             && matches!(symbol, "=" | "<>" | "<@" | "@>" | "&&")
             && ty.element().unwrap_or(ty).base() == SqlType::TID
             && origin.is_none_or(|(_, attnum)| attnum != SystemColumn::Ctid.attnum());

@@ -35,7 +35,7 @@ pub struct CurrentOf {
     pub slots: Vec<usize>,
 }
 
-/// A table, and the positions of its key in a row.
+/// A table, and the ids of its key columns.
 pub(super) struct TableKey {
     pub table: Oid,
     pub columns: Vec<usize>,
@@ -63,31 +63,34 @@ fn key_positions(table: &Table) -> Vec<usize> {
 impl Binder<'_> {
     /// Whether the SELECT being bound is the whole query of a cursor.
     pub(super) fn is_cursor_query(&self) -> bool {
-        self.environment.is_cursor && self.nesting == 1
+        self.environment.is_cursor && self.scopes.nesting == 1
     }
 
     /// The key of the only item of FROM, if that is a table.
     pub(super) fn key_of_only_table(&self, from: &[ast::TableRef]) -> Option<TableKey> {
-        let ([ast::TableRef::Relation { .. }], [relation]) = (from, &self.levels.last()?.scope.relations[..]) else {
+        let ([ast::TableRef::Relation { .. }], [relation]) = (from, &self.scopes.levels.last()?.scope.relations[..])
+        else {
             return None;
         };
         let table = self.catalog().table(relation.table?).filter(|table| table.is_table())?;
-        Some(TableKey { table: table.oid, columns: key_positions(table) })
+        let columns = key_positions(table).into_iter().map(|position| relation.columns[position].id).collect();
+        Some(TableKey { table: table.oid, columns })
     }
 
     /// Keeps the first `width` columns of a query, followed by `keys`.
     pub(super) fn with_cursor_keys(&mut self, plan: Plan, width: usize, keys: Vec<TableKey>) -> Plan {
         if keys.is_empty() {
-            return plan.keep(width);
+            let row = plan.row_ids();
+            return plan.with_row(&row[..width]);
         }
-        let columns = plan.columns();
-        let mut kept = columns[..width].to_vec();
+        let (mut kept, fields) = (plan.row_exprs(), plan.fields_by_id());
+        kept.truncate(width);
         for key in keys {
             let first = kept.len();
-            kept.extend(key.columns.iter().map(|index| columns[*index].clone()));
-            self.cursor_keys.push(CursorKey { table: key.table, columns: first..kept.len() });
+            kept.extend(key.columns.iter().map(|id| Expr::Column { index: *id, ty: fields[id].ty }));
+            self.findings.cursor_keys.push(CursorKey { table: key.table, columns: first..kept.len() });
         }
-        plan.project(kept)
+        self.ids.project(plan, kept)
     }
 
     /// Keeps the rows of `plan` that begin with the row of `table` on which the cursor is positioned.
@@ -99,20 +102,16 @@ impl Binder<'_> {
             ));
         }
         let (mut slots, mut conditions) = (Vec::new(), Vec::new());
-        for index in key_positions(table) {
-            let (slot, ty) = (self.new_slot(), plan.fields[index].ty);
-            conditions.push(self.binary(
-                "=",
-                Expr::Column { index, ty },
-                Expr::Param { index: slot, ty },
-                cursor.at,
-            )?);
+        let row = plan.row_exprs();
+        for position in key_positions(table) {
+            let (slot, ty) = (self.new_slot(), row[position].ty());
+            conditions.push(self.binary("=", row[position].clone(), Expr::Param { index: slot, ty }, cursor.at)?);
             slots.push(slot);
         }
         let variable = self.variable(std::slice::from_ref(cursor), cursor.at)?.filter(|it| it.ty().oid == REFCURSOR);
         let cursor = variable.unwrap_or_else(|| Expr::Const { value: Datum::text(cursor.as_str()), ty: SqlType::TEXT });
-        self.current_of.push(CurrentOf { cursor, table: table.clone(), slots });
+        self.findings.current_of.push(CurrentOf { cursor, table: table.clone(), slots });
         let no_key = || SqlError::not_supported(format!("WHERE CURRENT OF on \"{}\", which has no key,", table.name));
-        Ok(plan.filter(conjunction(conditions).ok_or_else(no_key)?))
+        Ok(plan.filtered([conjunction(conditions).ok_or_else(no_key)?]))
     }
 }

@@ -127,21 +127,22 @@ impl catalog::Converter for TextConverter {
 }
 
 impl Binder<'_> {
+    /// These are the first ids that the binder allocates, so they equal the positions of the columns.
     fn definition_scope(&self, kind: Definition<'_>) -> Scope {
         match kind {
             Definition::Default | Definition::PartitionBound => Scope::default(),
             Definition::DomainCheck(ty) => {
-                let value = Column::of_field(0, &new_field("value", self.definitions().erase_domain(ty)));
-                Scope::of(Relation { anonymous: true, ..Relation::derived("", vec![value]) }, 1)
+                let value =
+                    Column::of_field(self.ids.allocate(), &new_field("value", self.definitions().erase_domain(ty)));
+                Scope::of(Relation { anonymous: true, ..Relation::derived("", vec![value]) })
             }
             Definition::TriggerWhen(table) => {
-                Binder::table_scope(table, Some("old")).joined(Binder::table_scope(table, Some("new")))
+                self.table_scope(table, Some("old")).joined(self.table_scope(table, Some("new")))
             }
             Definition::Check(table) => {
                 let mut scope = self.insert_scope(table, None);
-                let table_oid = Column::of_field(scope.width, &system_field(table, SystemColumn::TableOid));
+                let table_oid = Column::of_field(self.ids.allocate(), &system_field(table, SystemColumn::TableOid));
                 scope.relations[0].columns.push(Column { hidden: true, ..table_oid });
-                scope.width += 1;
                 scope
             }
             Definition::Generated(table)
@@ -179,8 +180,8 @@ impl Binder<'_> {
         }
         stored.walk_mut(&mut |node| match node {
             Expr::Routine { routine, .. } => {
-                self.needs.routines.insert(routine.oid);
-                self.calls_volatile_routine |= routine.volatility == Volatility::Volatile;
+                self.findings.needs.routines.insert(routine.oid);
+                self.findings.calls_volatile_routine |= routine.volatility == Volatility::Volatile;
             }
             Expr::Let { slot, body, .. } => {
                 let (old, new) = (*slot, self.slots.for_let());

@@ -17,8 +17,8 @@ const STEPS_MAX: usize = 256;
 
 /// The declared type of an output column of a plan that the binder has made.
 pub fn declared_output_type(catalog: &Catalog, plan: &Plan, column: usize) -> SqlType {
-    let ty = plan.fields[column].ty;
-    Tracer { catalog, ctes: Vec::new(), steps_left: STEPS_MAX }.column(plan, column).unwrap_or(ty)
+    let ty = plan.result_fields()[column].ty;
+    Tracer { catalog, ctes: Vec::new(), steps_left: STEPS_MAX }.result(plan, column).unwrap_or(ty)
 }
 
 impl Binder<'_> {
@@ -27,26 +27,26 @@ impl Binder<'_> {
         domain_of(self.catalog(), expr, &mut |input| self.input_domain(input)).unwrap_or_else(|| expr.ty())
     }
 
-    pub(super) fn output_domain(&self, plan: &Plan, column: usize) -> Option<SqlType> {
-        Tracer { catalog: self.catalog(), ctes: self.bound_ctes().collect(), steps_left: STEPS_MAX }
-            .column(plan, column)
+    pub(super) fn output_domain(&self, plan: &Plan, id: usize) -> Option<SqlType> {
+        Tracer { catalog: self.catalog(), ctes: self.bound_ctes().collect(), steps_left: STEPS_MAX }.column(plan, id)
     }
 
     fn input_domain(&self, input: &Expr) -> Option<SqlType> {
-        let level = self.levels.last()?;
+        let level = self.scopes.levels.last()?;
         match input {
             Expr::Column { index, .. } => match Placeholder::of(*index) {
                 None => {
-                    let column = level.scope.column_at(*index)?;
+                    let column = level.scope.column_by_id(*index)?;
                     column.domain.or_else(|| column_domain(self.catalog(), column.origin?))
                 }
                 Some(Placeholder::Subquery(number)) => {
                     let subquery = level.pending.subqueries.get(number)?;
-                    matches!(subquery.kind, ApplyKind::Scalar).then(|| self.output_domain(&subquery.inner, 0))?
+                    matches!(subquery.kind, ApplyKind::Scalar)
+                        .then(|| self.output_domain(&subquery.inner, subquery.inner.result_node().ids[0]))?
                 }
                 Some(_) => None,
             },
-            Expr::Param { index, .. } => self.variables_read.get(index).copied(),
+            Expr::Param { index, .. } => self.findings.variables_read.get(index).copied(),
             _ => None,
         }
     }
@@ -103,9 +103,15 @@ struct Tracer<'a> {
 }
 
 impl<'a> Tracer<'a> {
-    fn column(&mut self, plan: &'a Plan, column: usize) -> Option<SqlType> {
+    /// The result column of a query at this position.
+    fn result(&mut self, query: &'a Plan, position: usize) -> Option<SqlType> {
+        self.column(query, *query.result_node().ids.get(position)?)
+    }
+
+    fn column(&mut self, plan: &'a Plan, id: usize) -> Option<SqlType> {
         self.steps_left = self.steps_left.checked_sub(1)?;
-        if let Some(origin) = plan.fields.get(column)?.origin {
+        let (plan, column) = self.definition(plan, id)?;
+        if let Some(origin) = plan.fields[column].origin {
             return column_domain(self.catalog, origin);
         }
         match &plan.node {
@@ -115,40 +121,33 @@ impl<'a> Tracer<'a> {
             Node::Values { rows } => {
                 shared(rows.iter().map(|row| domain_of(self.catalog, &row[column], &mut |_| None)))
             }
-            Node::Filter { input, .. }
-            | Node::Sort { input, .. }
-            | Node::Limit { input, .. }
-            | Node::Distinct { input, .. }
-            | Node::LockRows { input, .. }
-            | Node::Window { input, .. }
-            | Node::Recursive { base: input, .. } => self.column(input, column),
-            Node::Join(join) => self.either(&join.left, &join.right, column),
-            Node::Apply(apply) => match apply.kind {
-                ApplyKind::Scalar | ApplyKind::Lateral { .. } => self.either(&apply.outer, &apply.inner, column),
-                _ => self.column(&apply.outer, column),
-            },
+            Node::Recursive { base, .. } => self.result(base, column),
+            Node::Apply(apply) if matches!(apply.kind, ApplyKind::Scalar) => self.result(&apply.inner, 0),
             Node::SetOperation { left, right, .. } => {
-                shared([left, right].into_iter().map(|it| self.column(it, column)))
+                shared([left, right].into_iter().map(|it| self.result(it, column)))
             }
-            Node::Append(append) => shared(append.inputs.iter().map(|input| self.column(input, column))),
-            Node::With { ctes, body } => {
-                self.ctes.extend(ctes.iter().map(|cte| (cte.id, &cte.plan)));
-                self.column(body, column)
-            }
+            Node::Append(append) => shared(append.inputs.iter().map(|input| self.result(input, column))),
             Node::CteScan { id } => {
                 let (_, cte) = *self.ctes.iter().find(|(known, _)| known == id)?;
-                self.column(cte, column)
+                self.result(cte, column)
             }
             _ => None,
         }
     }
 
-    /// A column of two rows side by side.
-    fn either(&mut self, left: &'a Plan, right: &'a Plan, column: usize) -> Option<SqlType> {
-        match column.checked_sub(left.width()) {
-            Some(column) => self.column(right, column),
-            None => self.column(left, column),
+    /// The node that defines an output column of `plan`, and the column's position in it.
+    fn definition(&mut self, plan: &'a Plan, id: usize) -> Option<(&'a Plan, usize)> {
+        let mut pending = vec![plan];
+        while let Some(plan) = pending.pop() {
+            if let Some(position) = plan.own_position(id) {
+                return Some((plan, position));
+            }
+            if let Node::With { ctes, .. } = &plan.node {
+                self.ctes.extend(ctes.iter().map(|cte| (cte.id, &cte.plan)));
+            }
+            pending.extend(plan.node.passed_through());
         }
+        None
     }
 
     fn expr(&mut self, expr: &Expr, input: &'a Plan) -> Option<SqlType> {

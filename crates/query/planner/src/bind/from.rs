@@ -1,21 +1,22 @@
 //! The FROM clause: tables, views, CTEs and subqueries. Joins are in `join.rs`, functions in `from_function.rs`.
 
 use catalog::{
-    ColumnDescriptor, ColumnId, PartitionScheme, PolicyCommand, Privileges, Referent, RelationKind, SystemColumn,
-    Table, TableDescriptor, TableUse,
+    ColumnDescriptor, PolicyCommand, Privileges, Referent, RelationKind, SystemColumn, Table, TableDescriptor, TableUse,
 };
 use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use syntax::DEPTH_MAX;
 use syntax::ast::{self, TableRef};
+use types::SqlType;
 use types::casts::CastContext;
-use types::{Datum, SqlType};
 
 use super::join::cross_join;
 use super::lookup::{QualifiedName, dotted};
 use super::scope::{Clause, Column, Level, Relation, Scope};
+use super::stage::any_column;
 use super::{Binder, literal};
-use crate::plan::{Append, Field, JoinKind, KeyRanges, Node, Partitioning, Plan, SampleMethod, Scan, TableSample};
+use crate::optimise::logical::ColumnSet;
+use crate::plan::{Field, JoinKind, Node, Plan, SampleMethod, Scan, TableSample};
 
 /// An item of FROM: its rows, its names, and the columns of preceding items that it refers to laterally.
 pub(super) struct Item {
@@ -36,11 +37,10 @@ impl Binder<'_> {
             ));
         }
         let (mut plans, mut scope) = target.map(|target| (vec![target.plan], target.scope)).unwrap_or_default();
-        let target_width = scope.width;
-        let is_of_target = |expr: &Expr| matches!(expr, Expr::Column { index, .. } if *index < target_width);
+        let of_target = plans.first().map(Plan::output_set).unwrap_or_default();
         for written in items {
             let mut item = self.table_ref(written, &scope)?;
-            if item.bindings.iter().any(|(_, expr)| is_of_target(expr)) {
+            if item.bindings.iter().any(|(_, expr)| self.reads_any(expr, &of_target)) {
                 let message =
                     format!("invalid reference to FROM-clause entry for table \"{}\"", scope.relations[0].name);
                 return Err(SqlError::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
@@ -57,10 +57,15 @@ impl Binder<'_> {
         Ok(cross_join(plans))
     }
 
+    /// Whether `expr` refers to a FROM item that has `columns`.
+    pub(super) fn reads_any(&self, expr: &Expr, columns: &ColumnSet) -> bool {
+        any_column(expr, &mut |id| columns.contains(self.late.anchor_of(id)))
+    }
+
     /// Only tables of different schemas, both without an alias, may share a name.
     pub(super) fn refuse_same_names(&self, left: &Scope, right: &Scope) -> SqlResult<()> {
         let collide = |a: &Relation, b: &Relation| {
-            self.stored.is_none()
+            self.expansion.stored.is_none()
                 && a.name == b.name
                 && (a.schema.is_none() || b.schema.is_none() || a.schema == b.schema)
         };
@@ -131,7 +136,7 @@ impl Binder<'_> {
         let (id, relation) = relations.find(|(_, relation)| relation.name == name.text)?;
         let columns = relation.table.visible_columns();
         let fields = columns.map(|column| Field { name: column.name.clone(), ty: column.ty, origin: None });
-        Some(Plan::new(Node::WorkingTable { id }, fields.collect()))
+        Some(self.ids.define(Node::WorkingTable { id }, fields.collect()))
     }
 
     fn catalog_relation(
@@ -147,7 +152,7 @@ impl Binder<'_> {
             true => (Privileges::SELECT | Privileges::UPDATE, &[PolicyCommand::Update, PolicyCommand::Select]),
             false => (Privileges::SELECT, &[PolicyCommand::Select]),
         };
-        let mention = self.needs.mention(&table, self.role, privileges);
+        let mention = self.findings.needs.mention(&table, self.expansion.role, privileges);
         let mut plan = match table.kind {
             RelationKind::View { .. } => self.view(&table, is_locked)?,
             _ if only => without_partitions(self.rows_of(&table, name.at())?),
@@ -157,19 +162,17 @@ impl Binder<'_> {
             if !table.stores_rows() && !table.is_table() {
                 return Err(self.cannot_sample(name));
             }
-            plan = plan.sample(self.sample(sample)?);
+            plan = Plan::passing(Node::Sample { input: Box::new(plan), sample: Box::new(self.sample(sample)?) });
         }
-        let scope = Scope::of(self.relation_names(&table, &plan.fields, name, alias)?, plan.width());
-        let plan = self.visible_rows(&table, plan, self.role, commands)?;
+        let scope = Scope::of(self.relation_names(&table, &plan, name, alias)?);
+        let plan = self.visible_rows(&table, plan, self.expansion.role, commands)?;
         Ok(Item { plan, scope: scope.needing_select(mention), bindings: Vec::new() })
     }
 
-    /// Reads a relation: its [`TableDescriptor::row_columns`], then the system columns that the statement needs. Its own
-    /// privileges and policies are left to the caller.
+    /// Reads the [`TableDescriptor::row_columns`] of a relation. Its own privileges and policies are left to the caller.
     pub(super) fn rows_of(&mut self, table: &Table, at: ast::At) -> SqlResult<Plan> {
         match &table.kind {
             RelationKind::View { .. } => self.view(table, false),
-            RelationKind::Partitioned(scheme) => self.partitioned(table, scheme, at),
             RelationKind::Composite => {
                 Err(self.error_at(at, sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is a composite type", table.name)))
             }
@@ -180,40 +183,21 @@ impl Binder<'_> {
             }
             _ => {
                 self.uses(table, TableUse::Read);
-                Ok(scan(self.catalog(), table, &self.system_columns))
+                Ok(self.scan(table))
             }
         }
     }
 
-    /// The rows of all partitions, in the column order of the partitioned table.
-    fn partitioned(&mut self, table: &Table, scheme: &PartitionScheme, at: ast::At) -> SqlResult<Plan> {
-        self.uses(table, TableUse::Read);
-        let (columns, fields) = scanned_columns(table, &self.system_columns);
-        let partitions: Vec<_> = scheme.partitions.iter().filter_map(|it| self.catalog().table(it.table)).collect();
-        let mut inputs = Vec::with_capacity(partitions.len());
-        for partition in &partitions {
-            let input = self.rows_of(partition, at)?;
-            // Only the hidden row id can be missing, in a partition that has a primary key of its own.
-            let is_row_id = |field: &Field| field.origin.is_some_and(|(_, attnum)| attnum == 0);
-            let column = |field: &Field| {
-                let is_same = |own: &Field| own.name == field.name && is_row_id(own) == is_row_id(field);
-                let index = input.fields.iter().position(is_same);
-                index.map_or(Expr::Const { value: Datum::Null, ty: field.ty }, |index| Expr::Column {
-                    index,
-                    ty: field.ty,
-                })
-            };
-            let exprs = fields.iter().map(column).collect();
-            inputs.push(Plan::new(Node::Project { input: Box::new(input), exprs }, fields.clone()));
-        }
-        let partitions = partitions.iter().map(|partition| partition.oid).collect();
-        let key_limits = self.catalog().partition_limits(table, scheme);
-        let partitioning =
-            Partitioning { table: table.clone(), columns, partitions, ranges: KeyRanges::All, key_limits };
-        Ok(Plan::new(
-            Node::Append(Append { inputs, partitioning: Some(Box::new(partitioning)), order: Vec::new() }),
-            fields,
-        ))
+    /// A full scan. The optimiser replaces that of a partitioned table by scans of the partitions that may have wanted rows.
+    pub(super) fn scan(&self, table: &Table) -> Plan {
+        let columns = table.row_columns().map(|column| column.id).collect();
+        let node = match &table.kind {
+            RelationKind::Sequence(_) | RelationKind::Virtual => {
+                Node::VirtualScan { table: table.clone(), columns, equal: Vec::new(), filter: None }
+            }
+            _ => Node::Scan(Scan::with_key_limits(self.catalog(), table, columns)),
+        };
+        self.ids.define(node, stored_fields(table))
     }
 
     fn cannot_sample(&self, name: &ast::ObjectName) -> SqlError {
@@ -249,15 +233,15 @@ impl Binder<'_> {
         Ok(TableSample { method, percent, seed })
     }
 
-    /// The names by which a query refers to a catalog relation and its columns, which are `fields`.
+    /// The names by which a query refers to a catalog relation and its columns, which `rows` returns.
     pub(super) fn relation_names(
         &self,
         table: &Table,
-        fields: &[Field],
+        rows: &Plan,
         name: &ast::ObjectName,
         alias: Option<&ast::Alias>,
     ) -> SqlResult<Relation> {
-        let mut columns = columns_of(fields);
+        let mut columns = columns_of(rows);
         let width = table.visible_columns().count();
         columns.iter_mut().skip(width).for_each(|column| column.hidden = true);
         match (self.referent(name.at()), alias) {
@@ -282,21 +266,22 @@ impl Binder<'_> {
         };
         let key = table.primary().filter(|_| table.stores_rows()).and_then(|primary| primary.columns.first());
         let witness = key.and_then(|key| table.row_columns().position(|column| column.id == key.column));
+        let (witness, scan) = (witness.map(|position| columns[position].id), scan_anchor(table, rows));
         let name = alias.map_or(&name.name, |alias| &alias.name);
-        Ok(Relation { schema, table: Some(table.oid), witness, ..Relation::derived(name.as_str(), columns) })
+        Ok(Relation { schema, table: Some(table.oid), witness, scan, ..Relation::derived(name.as_str(), columns) })
     }
 
     /// The names of a subquery's columns under its alias.
     pub(super) fn named_scope(&self, plan: &Plan, alias: Option<&ast::Alias>, at: ast::At) -> SqlResult<Scope> {
-        let mut columns = columns_of(&plan.fields);
-        columns.iter_mut().for_each(|column| column.domain = self.output_domain(plan, column.index));
+        let mut columns = columns_of(plan);
+        columns.iter_mut().for_each(|column| column.domain = self.output_domain(plan, column.id));
         let Some(alias) = alias else {
             return Err(self
                 .error_at(at, sqlstate::SYNTAX_ERROR, "subquery in FROM must have an alias")
                 .with_hint("For example, FROM (SELECT ...) [AS] foo."));
         };
         self.rename_columns(&mut columns, alias)?;
-        Ok(Scope::of(Relation::derived(alias.name.as_str(), columns), plan.width()))
+        Ok(Scope::of(Relation::derived(alias.name.as_str(), columns)))
     }
 
     pub(super) fn rename_columns(&self, columns: &mut [Column], alias: &ast::Alias) -> SqlResult<()> {
@@ -315,26 +300,21 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// The scope of a table's row, for definitions and RETURNING.
-    pub(super) fn table_scope(table: &TableDescriptor, alias: Option<&str>) -> Scope {
-        let columns: Vec<Column> = table
-            .row_columns()
-            .enumerate()
-            .map(|(index, column)| Column {
-                hidden: column.hidden,
-                ..Column::of_field(index, &stored_field(table, column))
-            })
-            .collect();
-        let width = columns.len();
-        Scope::of(
-            Relation { table: Some(table.oid), ..Relation::derived(alias.unwrap_or(&table.name), columns) },
-            width,
-        )
+    /// The names of a table's row, with new ids. This is for definitions and writes.
+    pub(super) fn table_scope(&self, table: &TableDescriptor, alias: Option<&str>) -> Scope {
+        let columns = table.row_columns().map(|column| Column {
+            hidden: column.hidden,
+            ..Column::of_field(self.ids.allocate(), &stored_field(table, column))
+        });
+        Scope::of(Relation {
+            table: Some(table.oid),
+            ..Relation::derived(alias.unwrap_or(&table.name), columns.collect())
+        })
     }
 
     /// The names of the table that an INSERT writes to. Without an alias it may be qualified by its schema.
     pub(super) fn insert_scope(&self, table: &TableDescriptor, alias: Option<&ast::Name>) -> Scope {
-        let mut scope = Binder::table_scope(table, alias.map(ast::Name::as_str));
+        let mut scope = self.table_scope(table, alias.map(ast::Name::as_str));
         if alias.is_none() {
             scope.relations[0].schema = self.catalog().schema_by_oid(table.schema).map(|schema| schema.name.clone());
         }
@@ -348,9 +328,9 @@ impl Binder<'_> {
         clause: Clause,
         bind: impl FnOnce(&mut Self) -> SqlResult<T>,
     ) -> SqlResult<(T, Level)> {
-        self.levels.push(Level { scope, clause, ..Level::default() });
+        self.scopes.levels.push(Level { scope, clause, ..Level::default() });
         let result = bind(self);
-        let level = self.levels.pop().expect("it was pushed above");
+        let level = self.scopes.levels.pop().expect("it was pushed above");
         Ok((result?, level))
     }
 }
@@ -358,32 +338,9 @@ impl Binder<'_> {
 /// Applies ONLY. It leaves nothing of a partitioned table, which stores no rows itself.
 pub(super) fn without_partitions(rows: Plan) -> Plan {
     match &rows.node {
-        Node::Append(Append { partitioning: Some(_), .. }) => rows.filter(literal::boolean(false)),
+        Node::Scan(scan) if scan.table.partition_scheme().is_some() => rows.filtered([literal::boolean(false)]),
         _ => rows,
     }
-}
-
-/// The columns that a scan of a table produces: [`TableDescriptor::row_columns`], then the system columns.
-pub(super) fn scanned_columns(table: &Table, system_columns: &[SystemColumn]) -> (Vec<ColumnId>, Vec<Field>) {
-    let own = table.row_columns().map(|column| (column.id, stored_field(table, column)));
-    let system = system_columns.iter().filter(|_| table.has_system_columns());
-    own.chain(system.map(|column| (column.id(), system_field(table, *column)))).unzip()
-}
-
-/// A full scan of a table.
-fn scan(catalog: &catalog::Catalog, table: &Table, system_columns: &[SystemColumn]) -> Plan {
-    let (columns, fields) = scanned_columns(table, system_columns);
-    let node = match &table.kind {
-        RelationKind::Sequence(_) | RelationKind::Virtual => {
-            Node::VirtualScan { table: table.clone(), columns, equal: Vec::new(), filter: None }
-        }
-        _ => {
-            let limits = table.indexes.iter().map(|index| (index.id, catalog.index_limits(table, index)));
-            let key_limits = limits.filter(|(_, limits)| !limits.is_empty()).collect();
-            Node::Scan(Scan { key_limits, ..Scan::new(table.clone(), columns) })
-        }
-    };
-    Plan::new(node, fields)
 }
 
 /// The fields of a table row.
@@ -399,6 +356,12 @@ pub(super) fn system_field(table: &TableDescriptor, column: SystemColumn) -> Fie
     Field { name: column.name().to_owned(), ty: column.ty(), origin: Some((table.oid, column.attnum())) }
 }
 
-pub(super) fn columns_of(fields: &[Field]) -> Vec<Column> {
-    fields.iter().enumerate().map(|(index, field)| Column::of_field(index, field)).collect()
+pub(super) fn columns_of(plan: &Plan) -> Vec<Column> {
+    plan.outputs().into_iter().map(|column| Column::of_field(column.id, column.field)).collect()
+}
+
+/// The [`Relation::scan`] of rows that begin with a row of `table`. Rows that are about to be written have none.
+pub(super) fn scan_anchor(table: &TableDescriptor, rows: &Plan) -> Option<usize> {
+    let is_stored = table.has_system_columns() && !matches!(rows.node, Node::WorkingTable { .. });
+    rows.outputs().first().map(|column| column.id).filter(|_| is_stored)
 }

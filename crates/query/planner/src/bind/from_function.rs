@@ -16,12 +16,13 @@ use super::stage::{Applied, apply_subqueries, new_field, substitute, substitute_
 use super::subquery::PendingSubquery;
 use super::target::column_name;
 use super::{Binder, placeholder};
+use crate::plan::expression::map_columns;
 use crate::plan::{Apply, ApplyKind, Node, Plan, SetCall};
 
 /// One function of a FROM item.
 struct TableFunction {
     call: SetCall,
-    /// The name and value of each column, over the columns of `call`.
+    /// The name and value of each column, over positions among the columns of `call`.
     columns: Vec<(String, Expr)>,
     /// The function returns a scalar, not a row.
     is_scalar: bool,
@@ -201,7 +202,7 @@ impl Binder<'_> {
             fold_fields(&mut value);
             exprs.push(value);
         }
-        Some(Plan::new(Node::Project { input: Box::new(query), exprs }, fields))
+        Some(self.ids.project_as(query, exprs, fields))
     }
 
     /// Scans the functions side by side. Subqueries in their arguments run first and are passed in as parameters.
@@ -213,12 +214,12 @@ impl Binder<'_> {
     ) -> Plan {
         let (mut calls, columns): (Vec<_>, Vec<_>) = functions.into_iter().map(|it| (it.call, it.columns)).unzip();
         let args = calls.iter_mut().flat_map(|call| &mut call.args);
-        let outer = apply_subqueries(Plan::one_row(), args, subqueries, &mut Applied::default());
+        let outer = apply_subqueries(Plan::one_row(), args, subqueries, &mut Applied::new(&self.ids));
         let mut bindings = Vec::new();
         calls.iter_mut().flat_map(|call| &mut call.args).for_each(|arg| self.columns_to_slots(arg, &mut bindings));
         let (mut scanned, mut exprs, mut fields) = (Vec::new(), Vec::new(), Vec::new());
         for (call, columns) in calls.iter().zip(columns) {
-            let first = outer.width() + scanned.len();
+            let first = scanned.len();
             for (name, mut value) in columns {
                 substitute(&mut value, &mut |index| {
                     Some(Expr::Column { index: first + index, ty: call.columns[index] })
@@ -229,25 +230,25 @@ impl Binder<'_> {
             scanned.extend(call.columns.iter().map(|ty| new_field("?column?", *ty)));
         }
         if ordinality {
-            exprs.push(Expr::Column { index: outer.width() + scanned.len(), ty: SqlType::INT8 });
+            exprs.push(Expr::Column { index: scanned.len(), ty: SqlType::INT8 });
             scanned.push(new_field("ordinality", SqlType::INT8));
             fields.extend(scanned.last().cloned());
         }
-        let node = Node::FunctionScan { calls, ordinality };
-        if outer.width() == 0
+        let (node, has_subqueries) = (Node::FunctionScan { calls, ordinality }, !outer.outputs().is_empty());
+        if !has_subqueries
             && exprs.len() == scanned.len()
             && exprs.iter().all(|expr| matches!(expr, Expr::Column { .. }))
         {
-            return Plan::new(node, fields);
+            return self.ids.define(node, fields);
         }
-        let mut input = Plan::new(node, scanned);
-        if outer.width() > 0 {
-            let both = [&outer.fields[..], &input.fields].concat();
+        let mut input = self.ids.define(node, scanned);
+        exprs.iter_mut().for_each(|expr| map_columns(expr, &mut |position| input.ids[position]));
+        if has_subqueries {
             let kind = ApplyKind::Lateral { left_join: false, condition: None };
             let apply = Apply { outer: Box::new(outer), inner: Box::new(input), bindings, kind, guard: None };
-            input = Plan::new(Node::Apply(apply), both);
+            input = Plan::passing(Node::Apply(apply));
         }
-        Plan::new(Node::Project { input: Box::new(input), exprs }, fields)
+        self.ids.project_as(input, exprs, fields)
     }
 
     /// Replaces columns by parameter slots, and adds those to `bindings`. Placeholders stay.

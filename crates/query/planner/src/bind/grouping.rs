@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use functions::Expr;
 use types::SqlType;
 
+use super::columns::ColumnIds;
 use super::pending::{Pending, same_value};
 use super::placeholder::Placeholder;
 use super::scope::{Clause, Level};
@@ -23,6 +24,8 @@ const SETS_MAX: usize = 4096;
 pub(super) struct Grouping {
     /// Expressions over the input of the aggregation.
     pub keys: Vec<Expr>,
+    /// The id of each key in the output of the aggregation.
+    pub key_ids: Vec<usize>,
     /// The grouping sets, as positions in `keys`. `None` is a plain GROUP BY.
     pub sets: Option<Vec<Vec<usize>>>,
     /// The select list entry that each key refers to. Equal entries that are referenced separately are separate keys.
@@ -38,22 +41,23 @@ impl Grouping {
     }
 
     fn column(&self, key: usize) -> Expr {
-        Expr::Column { index: key, ty: self.keys[key].ty() }
+        Expr::Column { index: self.key_ids[key], ty: self.keys[key].ty() }
     }
 
     fn find(&self, expr: &Expr, pending: &Pending) -> Option<usize> {
         self.keys.iter().position(|key| same_value(key, expr, &pending.subqueries))
     }
 
-    fn push(&mut self, expr: Expr, target: Option<usize>) -> usize {
+    fn push(&mut self, expr: Expr, target: Option<usize>, ids: &ColumnIds) -> usize {
+        self.key_ids.push(ids.allocate());
         self.keys.push(expr);
         self.targets.push(target);
         self.keys.len() - 1
     }
 
     /// Adds a functionally dependent key to the sets that contain the key `beside`, or to all sets. Returns its column.
-    fn add_dependent(&mut self, expr: Expr, beside: Option<usize>) -> Expr {
-        let key = self.push(expr, None);
+    fn add_dependent(&mut self, expr: Expr, beside: Option<usize>, ids: &ColumnIds) -> Expr {
+        let key = self.push(expr, None, ids);
         for set in self.sets.iter_mut().flatten().filter(|set| beside.is_none_or(|beside| set.contains(&beside))) {
             set.push(key);
         }
@@ -166,7 +170,7 @@ impl Binder<'_> {
             Some(_) => grouping.targets.iter().position(|known| *known == target),
             None => grouping.find(&bound, &self.level().pending),
         };
-        Ok(vec![known.unwrap_or_else(|| grouping.push(bound, target))])
+        Ok(vec![known.unwrap_or_else(|| grouping.push(bound, target, &self.ids))])
     }
 
     /// Binds `GROUPING(…)` to a placeholder.
@@ -178,7 +182,7 @@ impl Binder<'_> {
         let start = args.first().map_or(at, ast::Expr::start);
         let mut args = self.exprs(args)?;
         let depth = self.move_to_own_level(args.iter_mut().collect(), &known_slots, at)?;
-        let Level { clause, pending, .. } = &mut self.levels[depth];
+        let Level { clause, pending, .. } = &mut self.scopes.levels[depth];
         if !clause.is_over_groups() {
             let message = format!("grouping operations are not allowed in {}", clause.name());
             return Err(self.error_at(at, sqlstate::GROUPING_ERROR, message));
@@ -199,7 +203,7 @@ impl Binder<'_> {
                 return Err(self.error_at(*at, sqlstate::GROUPING_ERROR, message));
             };
             if grouping.sets.is_some() {
-                let present = grouping.add_dependent(literal::boolean(true), Some(key));
+                let present = grouping.add_dependent(literal::boolean(true), Some(key), &self.ids);
                 let whens =
                     vec![(Expr::IsNull { arg: Box::new(present), negated: false }, literal::integer(1 << shift))];
                 let bit = Expr::Case { whens, otherwise: Some(Box::new(literal::integer(0))), ty: SqlType::INT4 };
@@ -223,7 +227,7 @@ impl Binder<'_> {
             return Ok(());
         }
         if let Some(key) = grouping.find(expr, pending) {
-            *expr = Expr::Column { index: key, ty: expr.ty() };
+            *expr = Expr::Column { index: grouping.key_ids[key], ty: expr.ty() };
             return Ok(());
         }
         let Expr::Column { index, .. } = *expr else {
@@ -245,7 +249,7 @@ impl Binder<'_> {
             }
             Some(Placeholder::Grouping(number)) => *expr = self.grouping_bits(number, grouping, pending)?,
             None if self.depends_on_keys(index, &grouping.common_keys()) => {
-                *expr = grouping.add_dependent(expr.clone(), None);
+                *expr = grouping.add_dependent(expr.clone(), None, &self.ids);
             }
             None => return Err(self.ungrouped(index, start)),
         }
@@ -257,7 +261,7 @@ impl Binder<'_> {
         let catalog = self.catalog();
         let scope = &self.level().scope;
         let Some(relation) =
-            scope.relations.iter().find(|relation| relation.columns.iter().any(|other| other.index == column))
+            scope.relations.iter().find(|relation| relation.columns.iter().any(|other| other.id == column))
         else {
             return false;
         };
@@ -269,12 +273,12 @@ impl Binder<'_> {
         };
         let is_grouped = primary.columns.iter().all(|part| {
             let attnum = table.column(part.column).map(|column| column.attnum);
-            let position = relation
+            let id = relation
                 .columns
                 .iter()
                 .find(|other| other.origin.map(|(_, attnum)| attnum) == attnum)
-                .map(|other| other.index);
-            keys.iter().any(|key| matches!(key, Expr::Column { index, .. } if Some(*index) == position))
+                .map(|other| other.id);
+            keys.iter().any(|key| matches!(key, Expr::Column { index, .. } if Some(*index) == id))
         });
         if is_grouped {
             self.depend_on(primary.constraint.map(|constraint| ObjectId::Constraint { table: table.oid, constraint }));
@@ -290,7 +294,7 @@ impl Binder<'_> {
         let first = positions.iter().filter(|at| **at >= start).min();
         let at = first.or(positions.iter().max()).copied().unwrap_or(start);
         let named = scope.relations.iter().find_map(|relation| {
-            let column = relation.columns.iter().find(|other| other.index == column)?;
+            let column = relation.columns.iter().find(|other| other.id == column)?;
             Some(if relation.anonymous { column.name.clone() } else { format!("{}.{}", relation.name, column.name) })
         });
         let name = named.unwrap_or_else(|| "?column?".to_owned());

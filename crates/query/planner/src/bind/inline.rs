@@ -5,12 +5,12 @@
 
 use std::sync::Arc;
 
-use catalog::{Language, RoutineDescriptor, StoredQuery};
+use catalog::{Language, RoutineDescriptor, StoredQuery, Table};
 use functions::{Expr, Function};
 use sqlstate::SqlResult;
 use syntax::ast::{self, Distinctness, QueryBody, Statement};
 use types::casts::CastContext;
-use types::{CastMethod, SqlType, Volatility};
+use types::{CastMethod, Oid, SqlType, Volatility};
 
 use super::call::FunctionCall;
 use super::row::holds_records;
@@ -25,6 +25,10 @@ const DEPTH_MAX: usize = 4;
 
 /// An argument with more nodes than this is not duplicated.
 const CHEAP_NODES_MAX: usize = 10;
+
+/// The key under which the catalog keeps whether an index of a partition calls this routine.
+#[derive(PartialEq)]
+struct IndexCalls(Oid);
 
 /// The arguments of the function being inlined. They have consecutive slots until they are filled in.
 pub(super) struct Arguments<'a> {
@@ -103,7 +107,7 @@ impl Variables for Arguments<'_> {
 impl<'a> Binder<'a> {
     pub(super) fn may_inline(&self, routine: &RoutineDescriptor) -> bool {
         let is_plain = routine.language == Language::Sql && !routine.security_definer && routine.settings.is_empty();
-        is_plain && !self.is_definition && self.inline_depth < DEPTH_MAX
+        is_plain && !self.is_definition && self.expansion.inline_depth < DEPTH_MAX
     }
 
     pub(super) fn body_environment<'b>(&self, body: &Body<'b>, arguments: &'b Arguments<'b>) -> Environment<'b>
@@ -144,7 +148,7 @@ impl<'a> Binder<'a> {
             return None;
         }
         arguments.fill(&mut body);
-        self.inlined_calls += 1;
+        self.findings.inlined_calls += 1;
         // Neither the modifier nor the domain of an argument is part of the declared result.
         let ty = body.ty();
         if call.found.result == ty.oid
@@ -160,25 +164,32 @@ impl<'a> Binder<'a> {
         let body = only_statement(arguments.routine)?;
         let written = only_expression(&body.statement)?;
         let environment = self.body_environment(&body, arguments);
-        let mut binder = Binder { inline_depth: self.inline_depth + 1, ..Binder::new(environment) };
+        let mut binder = Binder::new(environment);
+        binder.expansion.inline_depth = self.expansion.inline_depth + 1;
         let bound = binder.in_level(Scope::default(), Clause::SelectList, |binder| {
             let value = binder.expr(written)?;
             let value = binder.settle(value, written.at)?;
             binder.coerce(value, result, CastContext::Assignment, written.at)
         });
-        self.needs.routines.append(&mut binder.needs.routines);
+        self.findings.needs.routines.append(&mut binder.findings.needs.routines);
         bound.ok().filter(|(_, level)| level.pending.is_empty()).map(|(body, _)| body)
     }
 
     /// Index definitions keep their calls, and the optimiser can match only an equal expression.
     fn is_indexed(&self, routine: &RoutineDescriptor) -> bool {
-        let indexes = self.tables.iter().flat_map(|(table, _)| &table.indexes);
-        let mut exprs = indexes.flat_map(|index| index.expressions.iter().chain(&index.predicate));
-        exprs.any(|expr| expr.objects().contains(&catalog::ObjectId::Routine(routine.oid)))
+        let calls = |table: &Table| {
+            let mut exprs = table.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate));
+            exprs.any(|expr| expr.objects().contains(&catalog::ObjectId::Routine(routine.oid)))
+        };
+        self.findings
+            .tables
+            .own()
+            .iter()
+            .any(|(table, _)| self.catalog().any_partition(table, IndexCalls(routine.oid), calls))
     }
 
     fn returns_set(&self, expr: &Expr) -> bool {
-        self.levels.last().is_some_and(|level| needs_sets(expr, &level.pending.sets, &level.pending.subqueries))
+        self.scopes.levels.last().is_some_and(|level| needs_sets(expr, &level.pending.sets, &level.pending.subqueries))
     }
 }
 

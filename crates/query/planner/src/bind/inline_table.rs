@@ -8,9 +8,9 @@ use functions::Expr;
 use syntax::ast::Statement;
 use types::{Definitions, SqlType, Volatility};
 
+use super::Binder;
 use super::inline::{Arguments, only_statement};
 use super::row::field_of;
-use super::{Binder, bind_until_stable};
 use crate::plan::expression::is_volatile;
 use crate::plan::{Callee, Plan, SetCall, deeper};
 
@@ -30,21 +30,20 @@ impl Binder<'_> {
         let body = only_statement(routine)?;
         let Statement::Query(query) = &body.statement else { return None };
         let arguments = Arguments { routine, values: &call.args, first_slot: self.slots.count() };
-        let (inner, mut plan) = bind_until_stable(self.body_environment(&body, &arguments), |inner| {
-            (inner.inline_depth, inner.next_cte) = (self.inline_depth + 1, self.next_cte);
-            inner.query(query)
-        })
-        .ok()?;
-        if inner.tables.iter().any(|(_, how)| *how != TableUse::Read) {
+        let environment = self.body_environment(&body, &arguments);
+        let mut inner = Binder { ids: self.ids.clone(), next_cte: self.next_cte, ..Binder::new(environment) };
+        inner.expansion.inline_depth = self.expansion.inline_depth + 1;
+        let mut plan = inner.run(|inner| inner.query(query)).ok()?;
+        if inner.findings.tables.iter().any(|(_, how)| *how != TableUse::Read) {
             return None;
         }
         let value = self.result_over(&plan, routine, ty)?;
         fill_arguments(&mut plan, &arguments);
-        inner.tables.iter().for_each(|(table, how)| self.uses(table, *how));
+        inner.findings.tables.iter().for_each(|(table, how)| self.uses(table, *how));
         self.slots.skip_to(inner.slots.count());
         self.next_cte = inner.next_cte;
-        self.calls_volatile_routine |= inner.calls_volatile_routine;
-        self.needs.append(inner.needs);
+        self.findings.calls_volatile_routine |= inner.findings.calls_volatile_routine;
+        self.findings.needs.append(inner.findings.needs);
         Some((plan, value))
     }
 
@@ -55,7 +54,7 @@ impl Binder<'_> {
             return None;
         }
         let fits = |value: &Expr, to: &SqlType| value.ty() == *to || value.ty().with_typmod(-1) == *to;
-        let mut fields = plan.columns();
+        let mut fields = plan.row_exprs();
         if matches!(&fields[..], [only] if fits(only, &ty)) {
             return fields.pop();
         }

@@ -2,13 +2,13 @@
 
 use functions::Expr;
 
+use super::Binder;
 use super::collation::under_collation;
 use super::from::Item;
 use super::join_subquery::Condition;
 use super::scope::{Clause, Column, Relation, Scope};
-use super::{Binder, literal};
 use crate::plan::expression::conjunction;
-use crate::plan::{Apply, ApplyKind, Join, JoinKind, Node, Plan};
+use crate::plan::{Apply, ApplyKind, JoinKind, Node, Plan};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, JoinConstraint, JoinType, TableRef};
 
@@ -27,12 +27,10 @@ impl Binder<'_> {
             JoinType::Right => JoinKind::Right,
             JoinType::Full => JoinKind::Full,
         };
-        // In the right side's scope, the left side's columns follow those of the FROM items before the join.
-        let (own, further): (Vec<_>, Vec<_>) = right
-            .bindings
-            .into_iter()
-            .partition(|(_, expr)| matches!(expr, Expr::Column { index, .. } if *index >= outer.width));
-        let own = own.into_iter().map(|(slot, expr)| (slot, shifted(expr, outer.width))).collect();
+        // The right side may also refer to the FROM items before the join.
+        let of_left = if right.bindings.is_empty() { Default::default() } else { left.plan.output_set() };
+        let (own, further): (Vec<_>, Vec<_>) =
+            right.bindings.into_iter().partition(|(_, expr)| self.reads_any(expr, &of_left));
         let mut bindings = left.bindings;
         bindings.extend(further);
         let mut left = Item { plan: left.plan, scope: left.scope, bindings: Vec::new() };
@@ -61,25 +59,23 @@ impl Binder<'_> {
         if let Some(alias) = &join.alias {
             let mut columns = item.scope.visible.clone();
             self.rename_columns(&mut columns, alias)?;
-            item.scope = Scope::of(Relation::derived(alias.name.as_str(), columns), item.scope.width);
+            item.scope = Scope::of(Relation::derived(alias.name.as_str(), columns));
         }
         item.bindings.extend(bindings);
         Ok(item)
     }
 
-    /// Notes that the join may fill the item with NULLs, and adds a witness column where one is wanted and missing.
-    fn nullable_side(&self, mut item: Item) -> Item {
-        item.scope.relations.iter_mut().for_each(|relation| relation.nullable = true);
-        if !self.adds_witnesses || item.scope.relations.iter().all(|relation| relation.witness.is_some()) {
-            return item;
-        }
+    /// Notes that the join may fill the item with NULLs, and offers a witness column where one is missing.
+    fn nullable_side(&mut self, mut item: Item) -> Item {
+        let mut offered = None;
         for relation in &mut item.scope.relations {
-            relation.witness.get_or_insert(item.scope.width);
+            relation.nullable = true;
+            if relation.witness.is_none() {
+                offered = offered.or_else(|| Some(self.late.offer_witness(&mut item.plan, &self.ids)));
+                relation.witness = offered;
+            }
         }
-        item.scope.width += 1;
-        let mut exprs = item.plan.columns();
-        exprs.push(literal::boolean(true));
-        Item { plan: item.plan.project(exprs), ..item }
+        item
     }
 
     /// Joins two items. A right side with lateral references makes the join an `Apply`.
@@ -119,14 +115,13 @@ impl Binder<'_> {
         condition: Option<Expr>,
     ) -> SqlResult<Plan> {
         if right.bindings.is_empty() {
-            return Ok(plain_join(left, right.plan, kind, condition));
+            return Ok(left.joined(kind, right.plan, condition));
         }
         if !matches!(kind, JoinKind::Inner | JoinKind::Left) {
             let error =
                 SqlError::new(sqlstate::INVALID_COLUMN_REFERENCE, "invalid reference to FROM-clause entry in LATERAL");
             return Err(error.with_detail("The combining JOIN type must be INNER or LEFT for a LATERAL reference."));
         }
-        let fields = [&left.fields[..], &right.plan.fields].concat();
         let kind = ApplyKind::Lateral { left_join: kind == JoinKind::Left, condition };
         let node = Node::Apply(Apply {
             outer: Box::new(left),
@@ -135,7 +130,7 @@ impl Binder<'_> {
             kind,
             guard: None,
         });
-        Ok(Plan::new(node, fields))
+        Ok(Plan::passing(node))
     }
 
     /// USING and NATURAL: each join column appears once, before the other columns.
@@ -167,7 +162,7 @@ impl Binder<'_> {
             conditions.push(self.binary("=", a.expr(), b.expr(), join.at)?);
         }
         if let JoinConstraint::Using { alias: Some(alias), .. } = &join.constraint {
-            let named = Scope::of(Relation::derived(alias.as_str(), visible.clone()), 0);
+            let named = Scope::of(Relation::derived(alias.as_str(), visible.clone()));
             self.refuse_same_names(&scope, &named)?;
             scope.relations.extend(named.relations);
         }
@@ -215,19 +210,13 @@ impl Binder<'_> {
     }
 }
 
-fn plain_join(left: Plan, right: Plan, kind: JoinKind, condition: Option<Expr>) -> Plan {
-    let fields = [&left.fields[..], &right.fields].concat();
-    let (left, right) = (Box::new(left), Box::new(right));
-    Plan::new(Node::Join(Join { kind, left, right, equal: Vec::new(), condition }), fields)
-}
-
-/// The product of `plans`. Each join lists all columns below it, so the tree is balanced to keep its size near linear.
+/// The product of `plans`. The tree is balanced to keep it shallow.
 pub(super) fn cross_join(mut plans: Vec<Plan>) -> Plan {
     if plans.len() < 2 {
         return plans.pop().unwrap_or_else(Plan::one_row);
     }
     let right = plans.split_off(plans.len().div_ceil(2));
-    plain_join(cross_join(plans), cross_join(right), JoinKind::Inner, None)
+    cross_join(plans).joined(JoinKind::Inner, cross_join(right), None)
 }
 
 /// Whether the item can refer to the items before it.
@@ -238,13 +227,6 @@ fn may_be_lateral(item: &TableRef) -> bool {
         TableRef::Functions(_) => true,
         TableRef::Join(join) => may_be_lateral(&join.right) || may_be_lateral(&join.left),
     }
-}
-
-fn shifted(mut expr: Expr, by: usize) -> Expr {
-    if let Expr::Column { index, .. } = &mut expr {
-        *index -= by;
-    }
-    expr
 }
 
 fn common_names(left: &Scope, right: &Scope, at: ast::At) -> Vec<(String, ast::At)> {

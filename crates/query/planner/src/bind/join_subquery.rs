@@ -3,21 +3,20 @@
 //! An inner join is filtered afterwards. In an outer join, a part of the condition that needs only a preserved side is
 //! computed on that side first. If subqueries remain, the nullable side is scanned and filtered for each preserved row.
 
-use std::ops::Range;
-
 use functions::Expr;
 use sqlstate::SqlResult;
 use syntax::ast;
 
+use super::Binder;
+use super::columns::ColumnIds;
 use super::from::Item;
 use super::placeholder::Placeholder;
 use super::stage::{Applied, any_column, apply_filter_subqueries, apply_subqueries, has_subquery, substitute_typed};
 use super::subquery::PendingSubquery;
-use super::{Binder, placeholder};
-use crate::plan::expression::map_columns;
+use crate::optimise::logical::ColumnSet;
 use crate::plan::{Apply, ApplyKind, JoinKind, Node, Plan};
 
-/// An ON clause, over the left row followed by the right row.
+/// An ON clause.
 pub(super) struct Condition {
     pub expr: Expr,
     pub subqueries: Vec<PendingSubquery>,
@@ -29,43 +28,25 @@ impl Condition {
         self.subqueries.iter_mut().flat_map(PendingSubquery::outer_exprs).chain([&mut self.expr])
     }
 
-    /// Computes the parts that contain subqueries and need only the columns `side` as further columns of `plan`, which
-    /// produces that side. The condition then refers to those columns.
-    fn precompute(&mut self, plan: Plan, side: Range<usize>) -> Plan {
-        let mut parts = Vec::new();
-        find_parts(&mut self.expr, &side, &self.subqueries, &mut parts);
+    /// Computes the parts that contain subqueries and need only one side of the join as further columns of that side. The
+    /// condition then refers to those columns.
+    fn precompute(&mut self, side: Plan, ids: &ColumnIds) -> Plan {
+        let (own, mut parts) = (side.output_set(), Vec::new());
+        find_parts(&mut self.expr, &own, &self.subqueries, &mut parts);
         if parts.is_empty() {
-            return plan;
+            return side;
         }
-        let mut values: Vec<Expr> = parts.iter().map(|part| (**part).clone()).collect();
-        // Until the real columns have been renumbered, the new ones count down from the first placeholder.
-        for (number, part) in parts.into_iter().enumerate() {
-            *part = Expr::Column { index: placeholder::FIRST - 1 - number, ty: part.ty() };
-        }
-        let mut subqueries = self.subqueries.clone();
-        for expr in subqueries.iter_mut().flat_map(PendingSubquery::outer_exprs).chain(&mut values) {
-            map_columns(expr, &mut |index| if side.contains(&index) { index - side.start } else { index });
-        }
-        let added = values.len();
-        for expr in self.exprs() {
-            map_columns(expr, &mut |index| match (placeholder::FIRST - 1).checked_sub(index) {
-                Some(number) if number < added => side.end + number,
-                Some(_) if index >= side.end => index + added,
-                _ => index,
-            });
-        }
-        let own = plan.columns();
-        apply_subqueries(plan, &mut values, &subqueries, &mut Applied::default()).project([own, values].concat())
+        let values = parts.iter_mut().map(|part| &mut **part);
+        let side = apply_subqueries(side, values, &self.subqueries, &mut Applied::new(ids));
+        parts.into_iter().fold(side.forwarding(|id| own.contains(id)), |side, part| {
+            let (index, ty) = (ids.allocate(), part.ty());
+            side.with_column(index, std::mem::replace(part, Expr::Column { index, ty }))
+        })
     }
 }
 
 /// Collects the conjuncts, or operands of a conjunct, that contain subqueries and need only the columns `side`.
-fn find_parts<'e>(
-    expr: &'e mut Expr,
-    side: &Range<usize>,
-    subqueries: &[PendingSubquery],
-    out: &mut Vec<&'e mut Expr>,
-) {
+fn find_parts<'e>(expr: &'e mut Expr, side: &ColumnSet, subqueries: &[PendingSubquery], out: &mut Vec<&'e mut Expr>) {
     if !has_subquery(expr) {
         return;
     }
@@ -77,14 +58,14 @@ fn find_parts<'e>(
     }
 }
 
-fn needs_only(expr: &Expr, side: &Range<usize>, subqueries: &[PendingSubquery]) -> bool {
+fn needs_only(expr: &Expr, side: &ColumnSet, subqueries: &[PendingSubquery]) -> bool {
     !any_column(expr, &mut |index| match Placeholder::of(index) {
         Some(Placeholder::Subquery(number)) => {
             let subquery = &subqueries[number];
             let mut used = subquery.bindings.iter().map(|(_, column)| column).chain(subquery.operands());
             !used.all(|expr| needs_only(expr, side, subqueries))
         }
-        _ => !side.contains(&index),
+        _ => !side.contains(index),
     })
 }
 
@@ -96,64 +77,49 @@ impl Binder<'_> {
         kind: JoinKind,
         mut on: Condition,
     ) -> SqlResult<Plan> {
-        let (left_width, right_width) = (left.width(), right.plan.width());
+        self.late.supply(&mut left);
+        self.late.supply(&mut right.plan);
+        let row = [left.row_ids(), right.plan.row_ids()].concat();
         if kind == JoinKind::Inner {
             let plan = self.join_plans(left, right, kind, None)?;
-            let plan = apply_filter_subqueries(plan, &mut on.expr, &on.subqueries, &mut Applied::default());
-            return Ok(plan.filter(on.expr).keep(left_width + right_width));
+            let plan = apply_filter_subqueries(plan, &mut on.expr, &on.subqueries, &mut Applied::new(&self.ids));
+            return Ok(plan.filtered([on.expr]).with_row(&row));
         }
         if kind != JoinKind::Right {
-            left = on.precompute(left, 0..left_width);
+            left = on.precompute(left, &self.ids);
         }
-        let right_columns = left.width()..left.width() + right_width;
         if kind != JoinKind::Left {
-            right.plan = on.precompute(right.plan, right_columns.clone());
+            right.plan = on.precompute(right.plan, &self.ids);
         }
         let plan = match has_subquery(&on.expr) {
             true => self.join_row_by_row(left, right, kind, on)?,
             false => self.join_plans(left, right, kind, Some(on.expr))?,
         };
-        Ok(with_columns(plan, (0..left_width).chain(right_columns)))
+        Ok(plan.with_row(&row))
     }
 
     fn join_row_by_row(&mut self, left: Plan, right: Item, kind: JoinKind, mut on: Condition) -> SqlResult<Plan> {
-        let (left_width, width) = (left.width(), left.width() + right.plan.width());
-        let (preserved, nullable, preserved_columns, nullable_start) = match kind {
-            JoinKind::Left => (left, right.plan, 0..left_width, left_width),
-            JoinKind::Right if right.bindings.is_empty() => (right.plan, left, left_width..width, 0),
+        let (preserved, nullable) = match kind {
+            JoinKind::Left => (left, right.plan),
+            JoinKind::Right if right.bindings.is_empty() => (right.plan, left),
             _ => {
                 let message = "a subquery that refers to both sides of a FULL JOIN is not supported";
                 return Err(self.error_at(on.at, sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
         };
-        let mut bindings = right.bindings;
+        let (mut bindings, of_preserved) = (right.bindings, preserved.output_set());
         for expr in on.exprs() {
             substitute_typed(expr, &mut |index, ty| {
-                if !preserved_columns.contains(&index) {
-                    return (index < placeholder::FIRST).then(|| Expr::Column { index: index - nullable_start, ty });
-                }
-                let slot = self.new_slot();
-                bindings.push((slot, Expr::Column { index: index - preserved_columns.start, ty }));
+                let slot = of_preserved.contains(index).then(|| self.new_slot())?;
+                bindings.push((slot, Expr::Column { index, ty }));
                 Some(Expr::Param { index: slot, ty })
             });
         }
-        let nullable_width = nullable.width();
-        let inner = apply_filter_subqueries(nullable, &mut on.expr, &on.subqueries, &mut Applied::default());
-        let inner = Box::new(inner.filter(on.expr).keep(nullable_width));
-        let fields = [&preserved.fields[..], &inner.fields].concat();
+        let row = nullable.row_ids();
+        let inner = apply_filter_subqueries(nullable, &mut on.expr, &on.subqueries, &mut Applied::new(&self.ids));
+        let inner = Box::new(inner.filtered([on.expr]).with_row(&row));
         let lateral = ApplyKind::Lateral { left_join: true, condition: None };
         let apply = Apply { outer: Box::new(preserved), inner, bindings, kind: lateral, guard: None };
-        let plan = Plan::new(Node::Apply(apply), fields);
-        let split = if kind == JoinKind::Left { 0 } else { preserved_columns.len() };
-        Ok(with_columns(plan, (split..width).chain(0..split)))
+        Ok(Plan::passing(Node::Apply(apply)))
     }
-}
-
-/// Projects the plan to these columns, unless that changes nothing.
-fn with_columns(plan: Plan, columns: impl Iterator<Item = usize> + Clone) -> Plan {
-    if columns.clone().eq(0..plan.width()) {
-        return plan;
-    }
-    let exprs = columns.map(|index| Expr::Column { index, ty: plan.fields[index].ty }).collect();
-    plan.project(exprs)
 }

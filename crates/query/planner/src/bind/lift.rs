@@ -70,14 +70,14 @@ impl Binder<'_> {
         if self.environment.lifts_literals
             && let Some((at, _)) = literal_token(written, self.environment.source)
         {
-            *self.constant_copies.entry(at).or_default() += added.cast_signed();
+            *self.literals.constant_copies.entry(at).or_default() += added.cast_signed();
         }
     }
 
     /// Marks the lifted literals of which some copy has stayed a constant.
     pub(super) fn mark_constant_copies(&mut self) {
-        for lifted in &mut self.lifted {
-            lifted.has_constant_copy = self.constant_copies.get(&lifted.at).is_some_and(|copies| *copies > 0);
+        for lifted in &mut self.literals.lifted {
+            lifted.has_constant_copy = self.literals.constant_copies.get(&lifted.at).is_some_and(|copies| *copies > 0);
         }
     }
 
@@ -118,8 +118,8 @@ impl Binder<'_> {
             return;
         }
         let (slot, ty) = (self.new_slot(), bound.ty());
-        self.lifted.push(Lifted { at, slot, ty, has_constant_copy: false, kind, source, conversion });
-        *self.constant_copies.entry(at).or_default() -= 1;
+        self.literals.lifted.push(Lifted { at, slot, ty, has_constant_copy: false, kind, source, conversion });
+        *self.literals.constant_copies.entry(at).or_default() -= 1;
         *bound = Expr::Param { index: slot, ty };
     }
 
@@ -127,28 +127,29 @@ impl Binder<'_> {
     fn may_lift(&self) -> bool {
         use Clause::{FromQuery, JoinCondition, SingleRow, Update, Values, Where};
         let allows = |clause| matches!(clause, Where | JoinCondition | FromQuery | Update | Values | SingleRow);
-        self.environment.lifts_literals && self.levels.iter().all(|level| allows(level.clause))
+        self.environment.lifts_literals && self.scopes.levels.iter().all(|level| allows(level.clause))
     }
 
-    /// Whether the optimiser may need the constant beside `operand`, to match an index or to prune partitions.
+    /// Whether the optimiser may need the constant beside `operand`, to match an index or a partition key.
     fn needs_constant(&self, operand: &Expr) -> bool {
-        let Some(level) = self.levels.last() else { return false };
+        let Some(level) = self.scopes.levels.last() else { return false };
         any_column(operand, &mut |index| {
             let mut columns = level.scope.relations.iter().flat_map(|relation| &relation.columns);
-            let origin = columns.find(|column| column.index == index).and_then(|column| column.origin);
+            let origin = columns.find(|column| column.id == index).and_then(|column| column.origin);
             let base = origin.and_then(|(oid, attnum)| {
-                let (table, _) = self.tables.iter().find(|(table, _)| table.oid == oid && table.query().is_none())?;
+                let (table, _) =
+                    self.findings.tables.own().iter().find(|(table, _)| table.oid == oid && table.query().is_none())?;
                 Some((table, table.columns.iter().find(|column| column.attnum == attnum)?.id))
             });
             match base {
                 Some((table, column)) => columns_matched_by_value(table).contains(&column),
-                None => self.tables.iter().any(|(table, _)| !columns_matched_by_value(table).is_empty()),
+                None => self.findings.tables.own().iter().any(|(table, _)| !columns_matched_by_value(table).is_empty()),
             }
         })
     }
 }
 
-/// The columns of the partition key, and those that occur beside a constant in an index predicate.
+/// The columns that occur beside a constant in an index predicate or in a partition key.
 fn columns_matched_by_value(table: &Table) -> Vec<ColumnId> {
     let has_constant = |stored: &&StoredExpr| {
         stored.to_expr().is_ok_and(|expr| expr.any(&mut |node| matches!(node, Expr::Const { .. })))
@@ -159,8 +160,7 @@ fn columns_matched_by_value(table: &Table) -> Vec<ColumnId> {
     let mut columns: Vec<ColumnId> =
         predicates.chain(keys).filter(has_constant).flat_map(StoredExpr::columns).collect();
     if let Some(scheme) = table.partition_scheme() {
-        columns.extend(scheme.columns.iter().map(|part| part.column));
-        columns.extend(scheme.expressions.iter().flat_map(StoredExpr::columns));
+        columns.extend(scheme.expressions.iter().filter(has_constant).flat_map(StoredExpr::columns));
     }
     columns
 }

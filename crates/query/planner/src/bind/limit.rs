@@ -22,7 +22,7 @@ impl Binder<'_> {
         keys: &[SortKey],
         of_select: bool,
     ) -> SqlResult<Plan> {
-        let own = of_select.then(|| self.levels.len() - 1);
+        let own = of_select.then(|| self.scopes.levels.len() - 1);
         let (mut limit, of_limit) = self.row_count(around.limit, Clause::Limit, own)?;
         let (mut offset, of_offset) = self.row_count(around.offset, Clause::Offset, own)?;
         if limit.is_none() && offset.is_none() {
@@ -36,8 +36,7 @@ impl Binder<'_> {
         for (count, subqueries) in [(&mut limit, &of_limit), (&mut offset, &of_offset)] {
             count.iter_mut().for_each(|count| self.compute_upfront(count, subqueries, &mut upfront));
         }
-        let fields = plan.fields.clone();
-        Ok(upfront.around(Plan::new(Node::Limit { input: Box::new(plan), limit, offset, with_ties }, fields)))
+        Ok(upfront.around(Plan::passing(Node::Limit { input: Box::new(plan), limit, offset, with_ties })))
     }
 
     /// Binds a count, and returns it with its subqueries.
@@ -49,12 +48,12 @@ impl Binder<'_> {
     ) -> SqlResult<(Option<Expr>, Vec<PendingSubquery>)> {
         let Some(written) = written else { return Ok((None, Vec::new())) };
         let outside = own.map(|own| {
-            self.levels[own].clause = clause;
-            std::mem::take(&mut self.levels[own].bindings)
+            self.scopes.levels[own].clause = clause;
+            std::mem::take(&mut self.scopes.levels[own].bindings)
         });
         let (bound, level) = self.in_level(Scope::default(), clause, |binder| binder.expr(written))?;
         if let (Some(own), Some(outside)) = (own, outside) {
-            let asked_for = std::mem::replace(&mut self.levels[own].bindings, outside);
+            let asked_for = std::mem::replace(&mut self.scopes.levels[own].bindings, outside);
             if !asked_for.is_empty() {
                 let message = format!("argument of {} must not contain variables", clause.name());
                 return Err(self.error_at(written.at, sqlstate::INVALID_COLUMN_REFERENCE, message));

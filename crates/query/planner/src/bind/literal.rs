@@ -49,7 +49,7 @@ impl Binder<'_> {
     /// A string literal. Its position is remembered, because errors in it appear only when it gets a type.
     pub(super) fn text(&mut self, text: &str, at: ast::At) -> Expr {
         let text: Arc<str> = text.into();
-        self.literals.insert(Arc::as_ptr(&text).addr(), (text.clone(), at));
+        self.literals.positions.insert(Arc::as_ptr(&text).addr(), (text.clone(), at));
         Expr::Const { value: Datum::Text(text), ty: SqlType::UNKNOWN }
     }
 
@@ -64,7 +64,7 @@ impl Binder<'_> {
         context: CastContext,
         at: ast::At,
     ) -> SqlResult<Expr> {
-        let own_position = self.literals.get(&Arc::as_ptr(&text).addr()).map(|(_, at)| *at);
+        let own_position = self.literals.positions.get(&Arc::as_ptr(&text).addr()).map(|(_, at)| *at);
         // The modifier of an interval affects how its text is parsed. Other modifiers apply to the parsed value.
         let ty = if to.oid == SqlType::INTERVAL.oid { to } else { to.base() };
         let value = match own_position.and_then(|at| self.referent(at)) {

@@ -92,7 +92,7 @@ impl<'a> Binder<'a> {
 
     /// What the token at `at` of the stored query being expanded was bound to.
     pub(super) fn referent(&self, at: ast::At) -> Option<&Referent> {
-        self.stored.as_ref()?.referent(at)
+        self.expansion.stored.as_ref()?.referent(at)
     }
 
     /// Splits `[[database.]schema.]name`.
@@ -115,7 +115,7 @@ impl<'a> Binder<'a> {
     /// Rejects a name, made of `parts`, that is qualified by a database other than the current one.
     pub(super) fn check_database(&self, database: &ast::Name, parts: &[ast::Name], at: ast::At) -> SqlResult<()> {
         let current = self.catalog().database_by_oid(self.environment.path.database);
-        if self.stored.is_some() || current.is_some_and(|current| current.name == database.text) {
+        if self.expansion.stored.is_some() || current.is_some_and(|current| current.name == database.text) {
             return Ok(());
         }
         let message = format!("cross-database references are not implemented: {}", dotted(parts));
@@ -128,7 +128,7 @@ impl<'a> Binder<'a> {
             return denied;
         }
         let exists = |schema| {
-            self.stored.is_some()
+            self.expansion.stored.is_some()
                 || schema == "pg_temp"
                 || self.catalog().schema(self.environment.path.database, schema).is_some()
         };
@@ -142,7 +142,7 @@ impl<'a> Binder<'a> {
 
     /// Lookups find nothing in a schema without USAGE. This tells that case apart.
     fn check_usage(&self, schema: Option<&str>, at: ast::At) -> SqlResult<()> {
-        let schema = schema.filter(|_| self.stored.is_none());
+        let schema = schema.filter(|_| self.expansion.stored.is_none());
         self.catalog().check_schema_usage(self.environment.path, schema).map_err(self.placed(at))
     }
 
@@ -185,14 +185,16 @@ impl<'a> Binder<'a> {
     pub(super) fn find_type(&self, name: QualifiedName<'_>, at: ast::At) -> Option<Oid> {
         match self.referent(at) {
             Some(Referent::Type(oid)) => Some(*oid),
-            _ if self.stored.is_some() => self.catalog().resolve_type(self.environment.path, PG_CATALOG, name.name),
+            _ if self.expansion.stored.is_some() => {
+                self.catalog().resolve_type(self.environment.path, PG_CATALOG, name.name)
+            }
             _ => self.catalog().resolve_type(self.environment.path, name.schema, name.name),
         }
     }
 
     /// Like [`Binder::find_type`], for the name in a function call. A temporary type must not stand in for a function.
     pub(super) fn find_called_type(&self, name: QualifiedName<'_>, at: ast::At) -> Option<Oid> {
-        if self.stored.is_some() || matches!(self.referent(at), Some(Referent::Type(_))) {
+        if self.expansion.stored.is_some() || matches!(self.referent(at), Some(Referent::Type(_))) {
             return self.find_type(name, at);
         }
         self.catalog().resolve_called_type(self.environment.path, name.schema, name.name)
@@ -255,7 +257,7 @@ impl<'a> Binder<'a> {
         let found = match self.referent(at) {
             Some(Referent::Routine(oid)) => return definitions.function(FunctionId(oid.0)).into_iter().collect(),
             Some(Referent::Type(_)) => return Vec::new(),
-            _ if self.stored.is_some() => definitions.functions(PG_CATALOG, name.name),
+            _ if self.expansion.stored.is_some() => definitions.functions(PG_CATALOG, name.name),
             _ => definitions.functions(name.schema, name.name),
         };
         if !found.is_empty() || !matches!(name.schema, None | PG_CATALOG) {
@@ -299,7 +301,7 @@ impl<'a> Binder<'a> {
         at: ast::At,
     ) -> SqlResult<OperatorMatch> {
         let (definitions, left) = (self.definitions(), left.map(|left| left.oid));
-        let found = match &self.stored {
+        let found = match &self.expansion.stored {
             None => Resolver::new(&definitions).operator(name.schema, name.name, left, right.oid),
             Some(query) => {
                 let operators = self.operators_of_stored(query, name.name, at);

@@ -4,6 +4,9 @@
 //! naive: a `Scan` reads its whole table, conditions are `Filter`s, and each subquery is an `Apply`. The optimiser makes
 //! it fast.
 //!
+//! The plan is in the logical form: each column has an id that is unique in the statement ([`columns`]). A column that is
+//! discovered late therefore disturbs no other ([`late_columns`]), and a statement is bound in one pass.
+//!
 //! ## How a SELECT is bound
 //!
 //! ```text
@@ -22,6 +25,7 @@ mod call;
 mod clause;
 mod coerce;
 mod collation;
+mod columns;
 mod comparison;
 mod cte;
 mod ctid;
@@ -38,6 +42,7 @@ mod inline;
 mod inline_table;
 mod join;
 mod join_subquery;
+mod late_columns;
 mod lift;
 mod limit;
 mod literal;
@@ -56,9 +61,11 @@ mod scope;
 mod search_cycle;
 mod select;
 mod sets;
+mod shape;
 mod slots;
 mod stage;
 mod standalone;
+mod state;
 mod subquery;
 mod subscript;
 mod target;
@@ -70,25 +77,24 @@ mod view;
 mod window;
 mod write;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-
-use catalog::{Catalog, Requirement, StoredQuery, SystemColumn, Table, TableUse};
+use catalog::{Catalog, Requirement, Table, TableUse, TableUses};
 use sqlstate::{SqlError, SqlResult};
 use syntax::{ast, position};
-use types::{Oid, SqlType};
+use types::SqlType;
 
+use self::columns::ColumnIds;
 pub use self::cursor::{CurrentOf, CursorKey};
 pub use self::definition::{Definition, TextConverter, bind_definition, coerce_definition, column_default};
 pub use self::domain::declared_output_type;
 pub use self::environment::{Environment, NamedRelation};
+use self::late_columns::LateColumns;
 pub use self::lift::Lifted;
 pub use self::lookup::{bind_collation, bind_type};
 pub use self::policy::bind_policy;
-use self::privileges::Needs;
 pub use self::procedure::{BoundCall, bind_procedure_call};
 use self::slots::Slots;
 pub use self::standalone::{BoundExpr, bind_alone, bind_conversion, bind_expression};
+use self::state::{Expansion, Findings, Literals, Scopes};
 pub use self::variables::{Variable, VariableConflict, Variables};
 pub use self::view::{bind_stored_query, bind_view};
 pub use self::write::{ViewUpdatability, load_rows, view_updatability};
@@ -98,15 +104,17 @@ use crate::plan::Plan;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Bound {
+    /// In the logical form. It must be optimised or lowered before it runs.
     pub plan: Plan,
     /// The types of `$1`, `$2` …. Empty if the environment has variables.
     pub params: Vec<SqlType>,
     /// The total number of parameter slots: parameters or variables first, then the binder's own.
     pub slots: usize,
-    /// The relations that it uses, for locks and the check against concurrent DDL.
-    pub tables: Vec<(Table, TableUse)>,
-    /// The tables among `tables` that only foreign key checks use.
-    pub only_checked: Vec<Oid>,
+    /// The number of slots for parameters or variables.
+    pub caller_slots: usize,
+    /// The relations that it uses, for locks and the check against concurrent DDL. The partitions that it reads are not
+    /// among them, because the optimiser chooses those.
+    pub tables: TableUses,
     /// The caller must check these before it runs the plan.
     pub privileges: Vec<Requirement>,
     /// The slots of the variables that it reads, in ascending order.
@@ -124,39 +132,10 @@ pub struct Bound {
 /// Binds SELECT, VALUES, INSERT, UPDATE, DELETE or MERGE.
 pub fn bind(statement: &ast::Statement, environment: Environment<'_>) -> SqlResult<Bound> {
     let system_time = statement.system_time().filter(|_| environment.allows_system_time);
-    let (binder, plan) = bind_until_stable(environment, |binder| {
-        binder.system_time = system_time.map(|written| written.text.clone());
-        binder.statement(statement)
-    })?;
+    let mut binder =
+        Binder { system_time: system_time.map(|written| written.text.clone()), ..Binder::new(environment) };
+    let plan = binder.run(|binder| binder.statement(statement))?;
     binder.finish(plan)
-}
-
-/// Runs `bind`, and repeats it if it discovers a need that had to be known from the start: a system column, a witness
-/// column, a parameter whose slot was taken, or a write that SELECT policies do not restrict. These are rare, so the first
-/// attempt assumes none.
-fn bind_until_stable<'a, T>(
-    environment: Environment<'a>,
-    bind: impl Fn(&mut Binder<'a>) -> SqlResult<T>,
-) -> SqlResult<(Binder<'a>, T)> {
-    let mut binder = Binder::new(environment);
-    loop {
-        let known_unread = binder.unread_targets.len();
-        let bound = interrupt::scope(environment.cancellation, || Ok(bind(&mut binder)))?;
-        let lacks_witnesses = binder.missed_witness && !binder.adds_witnesses;
-        let is_stable = binder.missed.is_empty() && !lacks_witnesses && binder.unread_targets.len() == known_unread;
-        if is_stable && !binder.slots.collided() {
-            // This error comes first: any other may be caused by a descriptor that this release does not understand.
-            binder.tables.iter().try_for_each(|(table, _)| table.check_supported())?;
-            return Ok((binder, bound?));
-        }
-        binder = Binder {
-            slots: Slots::new(binder.slots.reserved()),
-            system_columns: [binder.system_columns, binder.missed].concat(),
-            adds_witnesses: binder.adds_witnesses || binder.missed_witness,
-            unread_targets: binder.unread_targets,
-            ..Binder::new(environment)
-        };
-    }
 }
 
 /// The state of binding one statement.
@@ -165,57 +144,19 @@ struct Binder<'a> {
     /// The type of each `$n`; `None` until it is inferred.
     params: Vec<Option<SqlType>>,
     slots: Slots,
-    /// The enclosing queries, outermost first. The last one is being bound.
-    levels: Vec<scope::Level>,
-    /// The CTEs in scope, innermost last.
-    ctes: Vec<cte::CteInScope>,
+    ids: ColumnIds,
     next_cte: usize,
-    /// The number of CTEs that have been bound completely.
-    finished_ctes: usize,
-    /// The number of queries and data-modifying statements around the current position.
-    nesting: usize,
-    /// The views being expanded, to detect recursion.
-    views: Vec<Oid>,
-    /// The row-security policies being expanded, likewise.
-    policies: Vec<Oid>,
-    /// The owner of the view being expanded, for whom privileges and policies are checked. `None` is the current role.
-    role: Option<Oid>,
-    needs: Needs,
-    /// The positions of the targets with row security of which the statement reads no column.
-    unread_targets: BTreeSet<ast::At>,
-    tables: Vec<(Table, TableUse)>,
-    only_checked: Vec<Oid>,
+    late: LateColumns,
+    scopes: Scopes,
+    expansion: Expansion,
+    literals: Literals,
+    findings: Findings,
     /// The statement's AS OF SYSTEM TIME clause. Subqueries may only repeat it.
     system_time: Option<String>,
-    /// The system columns that every scan produces.
-    system_columns: Vec<SystemColumn>,
-    /// System columns that the statement names but that are not in `system_columns`.
-    missed: Vec<SystemColumn>,
-    /// Subqueries on the nullable side of an outer join get a [`scope::Relation::witness`].
-    adds_witnesses: bool,
-    /// The statement uses the whole row of such a subquery, which has no witness.
-    missed_witness: bool,
-    /// String literals and their positions, by the address of their text. The entry keeps that address in use.
-    literals: BTreeMap<usize, (Arc<str>, ast::At)>,
-    /// The stored query whose bindings resolve names, if one is being expanded.
-    stored: Option<Arc<StoredQuery>>,
     /// Set while binding a query that is about to be stored.
     recorder: Option<view::Recorder>,
     /// The result will be stored in the catalog, not run.
     is_definition: bool,
-    /// The number of SQL functions that are being inlined around this binder.
-    inline_depth: usize,
-    has_explicit_collation: bool,
-    /// The declared types of the variables that the statement reads, by slot.
-    variables_read: BTreeMap<usize, SqlType>,
-    lifted: Vec<Lifted>,
-    /// For each literal, by the position of its token, the number of its copies that are not parameters.
-    constant_copies: BTreeMap<ast::At, isize>,
-    /// The number of calls that were replaced by the function's body.
-    inlined_calls: usize,
-    calls_volatile_routine: bool,
-    cursor_keys: Vec<CursorKey>,
-    current_of: Vec<CurrentOf>,
 }
 
 impl<'a> Binder<'a> {
@@ -226,37 +167,26 @@ impl<'a> Binder<'a> {
             environment,
             slots: Slots::new(environment.variables.map_or(params.len(), |variables| variables.slots())),
             params,
-            levels: Vec::new(),
-            ctes: Vec::new(),
+            ids: ColumnIds::default(),
             next_cte: environment.relations.len(),
-            finished_ctes: 0,
-            nesting: 0,
-            views: Vec::new(),
-            policies: Vec::new(),
-            role: None,
-            needs: Needs::default(),
-            unread_targets: BTreeSet::new(),
-            tables: Vec::new(),
-            only_checked: Vec::new(),
+            late: LateColumns::default(),
+            scopes: Scopes::default(),
+            expansion: Expansion { stored: environment.bindings.cloned(), ..Expansion::default() },
+            literals: Literals::default(),
+            findings: Findings::default(),
             system_time: None,
-            system_columns: Vec::new(),
-            missed: Vec::new(),
-            adds_witnesses: false,
-            missed_witness: false,
-            literals: BTreeMap::new(),
-            stored: environment.bindings.cloned(),
             recorder: None,
             is_definition: false,
-            inline_depth: 0,
-            has_explicit_collation: false,
-            variables_read: BTreeMap::new(),
-            lifted: Vec::new(),
-            constant_copies: BTreeMap::new(),
-            inlined_calls: 0,
-            calls_volatile_routine: false,
-            cursor_keys: Vec::new(),
-            current_of: Vec::new(),
         }
+    }
+
+    /// Runs `bind` so that it can be cancelled.
+    fn run<T>(&mut self, bind: impl FnOnce(&mut Self) -> SqlResult<T>) -> SqlResult<T> {
+        let cancellation = self.environment.cancellation;
+        let bound = interrupt::scope(cancellation, || Ok(bind(self)))?;
+        // This error comes first: any other may be caused by a descriptor that this release does not understand.
+        self.findings.tables.own().iter().try_for_each(|(table, _)| table.check_supported())?;
+        bound
     }
 
     fn statement(&mut self, statement: &ast::Statement) -> SqlResult<Plan> {
@@ -271,21 +201,27 @@ impl<'a> Binder<'a> {
         }
     }
 
-    fn finish(mut self, plan: Plan) -> SqlResult<Bound> {
+    fn finish(mut self, mut plan: Plan) -> SqlResult<Bound> {
         plan.check_depth()?;
+        shape::normalise(&mut plan);
         self.mark_constant_copies();
+        self.slots.settle_plan(&mut plan);
+        let of_cursors = self.findings.current_of.iter_mut().flat_map(|clause| &mut clause.slots);
+        for slot in self.literals.lifted.iter_mut().map(|lifted| &mut lifted.slot).chain(of_cursors) {
+            *slot = self.slots.settled(*slot);
+        }
         Ok(Bound {
             plan,
             params: self.param_types()?,
-            slots: self.slots.count(),
-            tables: self.tables,
-            only_checked: self.only_checked,
-            privileges: self.needs.requirements(),
-            variables: self.variables_read.into_keys().collect(),
-            lifted: self.lifted,
-            calls_volatile_routine: self.calls_volatile_routine,
-            cursor_keys: self.cursor_keys,
-            current_of: self.current_of,
+            slots: self.slots.settled(self.slots.count()),
+            caller_slots: self.slots.of_caller(),
+            tables: self.findings.tables,
+            privileges: self.findings.needs.requirements(),
+            variables: self.findings.variables_read.into_keys().collect(),
+            lifted: self.literals.lifted,
+            calls_volatile_routine: self.findings.calls_volatile_routine,
+            cursor_keys: self.findings.cursor_keys,
+            current_of: self.findings.current_of,
         })
     }
 
@@ -315,14 +251,7 @@ impl<'a> Binder<'a> {
     }
 
     fn uses(&mut self, table: &Table, how: TableUse) {
-        self.only_checked.retain(|oid| *oid != table.oid);
-        // A read of a partitioned table is listed by itself, because only a read is affected by a new partition.
-        let merges_with =
-            |known| table.partition_scheme().is_none() || (known == TableUse::Read) == (how == TableUse::Read);
-        match self.tables.iter_mut().find(|(known, known_how)| known.oid == table.oid && merges_with(*known_how)) {
-            Some((_, known)) => *known = how.max(*known),
-            None => self.tables.push((table.clone(), how)),
-        }
+        self.findings.tables.add(table, how);
     }
 
     /// Allocates the id of a CTE or of a working table.

@@ -39,9 +39,9 @@ impl Binder<'_> {
         for operand in [&mut left, &mut right] {
             if let Expr::Param { index, ty } = operand
                 && *ty == SqlType::UNKNOWN
-                && let Some(Some(known)) = self.params.get(*index)
+                && let Some(known) = self.parameter_in(*index).and_then(|parameter| self.params[parameter])
             {
-                *ty = *known;
+                *ty = known;
             }
         }
         // Only a user-defined operator can be declared for a domain.

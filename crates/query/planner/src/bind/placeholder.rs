@@ -6,7 +6,7 @@
 use functions::Expr;
 use types::SqlType;
 
-/// The indexes of real columns are below this.
+/// The ids of real columns are below this.
 pub(super) const FIRST: usize = 1 << 40;
 
 const KIND: u32 = 40;

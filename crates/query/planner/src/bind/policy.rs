@@ -15,8 +15,7 @@ use super::from::stored_fields;
 use super::scope::{Clause, Scope};
 use super::stage::{Applied, apply_filter_subqueries};
 use super::subquery::PendingSubquery;
-use super::view::Recorder;
-use super::{Binder, Environment, bind_until_stable, literal};
+use super::{Binder, Environment, literal};
 use crate::plan::write::{CheckedRow, PolicyCheck, RowQuery};
 use crate::plan::{Node, Plan};
 
@@ -28,8 +27,8 @@ const TABLE_NAME_AT: ast::At = ast::At::MAX / 2;
 /// Binds a USING or WITH CHECK condition, whose text is `environment.source`, and records its bindings.
 pub fn bind_policy(table: &Table, environment: Environment<'_>) -> SqlResult<StoredQuery> {
     let written = syntax::parse_expression(environment.source)?;
-    let (mut binder, _) = bind_until_stable(environment, |binder| {
-        (binder.recorder, binder.is_definition) = (Some(Recorder::default()), true);
+    let mut binder = Binder::recording(environment);
+    binder.run(|binder| {
         binder.record_relation(table, TABLE_AT);
         let name = ColumnUse { qualifier: Some(table.name.clone()), name: String::new(), relation: Some(table.oid) };
         binder.record(TABLE_NAME_AT, None, || Referent::Column(name));
@@ -115,7 +114,26 @@ impl<'a> Binder<'a> {
         for test in tests(&principal, table, &parts) {
             rows = self.passing(table, rows, role, &test)?;
         }
-        Ok(rows.barrier())
+        Ok(rows.under_barrier())
+    }
+
+    /// Adds the SELECT policies to `rows`, which those for `command` have filtered already. The columns stay the same.
+    pub(super) fn selectable_rows(
+        &mut self,
+        table: &Table,
+        mut rows: Plan,
+        role: Option<Oid>,
+        command: Option<PolicyCommand>,
+    ) -> SqlResult<Plan> {
+        let Some(principal) = self.restricted(table, role)? else { return Ok(rows) };
+        let mut parts = Vec::from_iter(command.map(|command| (command, Part::Using)));
+        let (row, applied) = (rows.row_ids(), tests(&principal, table, &parts).len());
+        parts.push((PolicyCommand::Select, Part::Using));
+        for test in &tests(&principal, table, &parts)[applied..] {
+            rows = self.passing(table, rows, role, test)?;
+        }
+        self.late.supply(&mut rows);
+        Ok(rows.with_row(&row))
     }
 
     /// The checks of one kind of row that a statement writes.
@@ -129,7 +147,7 @@ impl<'a> Binder<'a> {
         let Some(principal) = self.restricted(table, role)? else { return Ok(Vec::new()) };
         let check = |test: Test<'_>| {
             let id = self.new_cte();
-            let rows = Plan::new(Node::WorkingTable { id }, stored_fields(table));
+            let rows = self.ids.define(Node::WorkingTable { id }, stored_fields(table));
             let passing = RowQuery { id, plan: Box::new(self.passing(table, rows, role, &test)?) };
             Ok(PolicyCheck { row, policy: test.name.map(str::to_owned), passing })
         };
@@ -139,14 +157,14 @@ impl<'a> Binder<'a> {
     fn passing(&mut self, table: &Table, rows: Plan, role: Option<Oid>, test: &Test<'_>) -> SqlResult<Plan> {
         let (mut conditions, mut subqueries) = (Vec::new(), Vec::new());
         for (policy, stored) in &test.any_of {
-            if self.policies.contains(policy) {
+            if self.expansion.policies.contains(policy) {
                 let message = format!("infinite recursion detected in policy for relation \"{}\"", table.name);
                 return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
             }
             let written = syntax::parse_expression(&stored.text)?;
-            self.policies.push(*policy);
+            self.expansion.policies.push(*policy);
             let bound = self.in_stored(stored, role, |it| it.policy_condition(table, &rows, &written, &mut subqueries));
-            self.policies.pop();
+            self.expansion.policies.pop();
             conditions.push(bound?);
         }
         let mut condition = match conditions.len() {
@@ -154,10 +172,10 @@ impl<'a> Binder<'a> {
             1 => conditions.remove(0),
             _ => Expr::Or(conditions),
         };
-        let width = rows.width();
-        Ok(apply_filter_subqueries(rows, &mut condition, &subqueries, &mut Applied::default())
-            .filter(condition)
-            .keep(width))
+        let row = rows.row_ids();
+        Ok(apply_filter_subqueries(rows, &mut condition, &subqueries, &mut Applied::new(&self.ids))
+            .filtered([condition])
+            .with_row(&row))
     }
 
     /// Binds a condition over `rows`. Its subqueries are added to `subqueries`.
@@ -173,7 +191,7 @@ impl<'a> Binder<'a> {
             _ => &table.name,
         };
         let name = ast::ObjectName::unqualified(ast::Name::new(name, TABLE_AT));
-        let scope = Scope::of(self.relation_names(table, &rows.fields, &name, None)?, rows.width());
+        let scope = Scope::of(self.relation_names(table, rows, &name, None)?);
         let (condition, level) = self.in_level(scope, Clause::Policy, |binder| {
             binder.level().pending.subqueries = std::mem::take(subqueries);
             let bound = binder.expr(written)?;

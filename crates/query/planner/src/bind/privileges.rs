@@ -118,14 +118,14 @@ impl Binder<'_> {
     /// Notes that an operator calls this function. A user-defined one is noted when its call is bound.
     pub(super) fn calls_operator(&mut self, function: FunctionId) {
         if self.catalog().is_restricted_builtin(self.environment.path.database, function) {
-            self.needs.routines.insert(Oid(function.0));
+            self.findings.needs.routines.insert(Oid(function.0));
         }
     }
 
     /// Notes that the statement refers to the column.
     pub(super) fn reads_column(&mut self, column: &Column) {
         if let Some((mention, (_, attnum))) = column.mention.zip(column.origin) {
-            self.needs.add_column(mention, Privileges::SELECT, attnum);
+            self.findings.needs.add_column(mention, Privileges::SELECT, attnum);
         }
     }
 }

@@ -8,7 +8,7 @@ use syntax::ast;
 use types::{Oid, SqlType};
 
 use super::scope::{Clause, Scope};
-use super::{Binder, Environment, bind_until_stable};
+use super::{Binder, Environment};
 
 /// A bound CALL statement.
 #[derive(Clone, Debug)]
@@ -30,10 +30,15 @@ pub struct BoundCall {
 }
 
 pub fn bind_procedure_call(call: &ast::Call, environment: Environment<'_>) -> SqlResult<BoundCall> {
-    let (binder, (bound, _)) = bind_until_stable(environment, |binder| {
-        binder.in_level(Scope::default(), Clause::CallArguments, |binder| binder.procedure_call(call))
-    })?;
-    Ok(BoundCall { params: binder.param_types()?, variables: binder.variables_read.into_keys().collect(), ..bound })
+    let mut binder = Binder::new(environment);
+    let (mut bound, _) = binder
+        .run(|binder| binder.in_level(Scope::default(), Clause::CallArguments, |binder| binder.procedure_call(call)))?;
+    bound.args.iter_mut().for_each(|arg| binder.slots.settle_expr(arg));
+    Ok(BoundCall {
+        params: binder.param_types()?,
+        variables: binder.findings.variables_read.into_keys().collect(),
+        ..bound
+    })
 }
 
 impl Binder<'_> {
@@ -61,7 +66,7 @@ impl Binder<'_> {
             args: call.args,
             params: Vec::new(),
             variables: Vec::new(),
-            privileges: self.needs.requirements(),
+            privileges: self.findings.needs.requirements(),
         })
     }
 }

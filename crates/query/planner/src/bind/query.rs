@@ -5,11 +5,13 @@ use types::SqlType;
 
 use super::Binder;
 use super::collation::under_collation;
+use super::columns::ColumnIds;
 use super::from::columns_of;
 use super::row::is_star;
 use super::scope::{Clause, Level, Relation, Scope};
 use super::select::Around;
-use crate::plan::{Field, Node, Plan, SetKind};
+use super::stage::{Applied, apply_subqueries};
+use crate::plan::{Append, Field, Node, Plan, SetKind};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, QueryBody};
 
@@ -23,7 +25,7 @@ impl Binder<'_> {
     pub(super) fn query_in_from(&mut self, query: &ast::Query, is_locked: bool) -> SqlResult<Plan> {
         let plan = self.with_and_body(query, is_locked)?;
         let types: Vec<SqlType> = plan
-            .fields
+            .result_fields()
             .iter()
             .map(|field| if field.ty == SqlType::UNKNOWN { SqlType::TEXT } else { field.ty })
             .collect();
@@ -63,12 +65,13 @@ impl Binder<'_> {
             return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("{} {what}", locking.strength.sql())));
         }
         let is_union = matches!(query.body, QueryBody::SetOperation { .. });
-        let (plan, keys, width) = self.sort_output(plan, &query.order_by, is_union)?;
-        Ok(self.limited(plan, &Around::of(query), &keys, false)?.keep(width))
+        let row = plan.row_ids();
+        let (plan, keys) = self.sort_output(plan, &query.order_by, is_union)?;
+        Ok(self.limited(plan, &Around::of(query), &keys, false)?.with_row(&row))
     }
 
     fn values(&mut self, rows: &[Vec<ast::Expr>], at: ast::At) -> SqlResult<Plan> {
-        self.levels.push(Level { clause: Clause::Values, ..Level::default() });
+        self.scopes.levels.push(Level { clause: Clause::Values, ..Level::default() });
         let mut columns: Vec<Vec<(Expr, ast::At)>> = Vec::new();
         for (number, row) in rows.iter().enumerate() {
             let entries = self.row_entries(row)?;
@@ -91,25 +94,21 @@ impl Binder<'_> {
         }
         let mut rows: Vec<Vec<Expr>> =
             (0..rows.len()).map(|_| cells.iter_mut().filter_map(Iterator::next).collect()).collect();
-        let level = self.levels.pop().expect("it was pushed above");
+        let level = self.scopes.levels.pop().expect("it was pushed above");
         let field =
             |(number, ty): (usize, &SqlType)| Field { name: format!("column{}", number + 1), ty: *ty, origin: None };
         let fields: Vec<Field> = types.iter().enumerate().map(field).collect();
         if level.pending.subqueries.is_empty() {
-            return Ok(Plan::new(Node::Values { rows }, fields));
+            return Ok(self.ids.define(Node::Values { rows }, fields));
         }
         // With subqueries each row is a query of its own.
         let mut plans = Vec::with_capacity(rows.len());
         for mut row in rows.drain(..) {
-            let input = super::stage::apply_subqueries(
-                Plan::one_row(),
-                &mut row,
-                &level.pending.subqueries,
-                &mut super::stage::Applied::default(),
-            );
-            plans.push(Plan::new(Node::Project { input: Box::new(input), exprs: row }, fields.clone()));
+            let input =
+                apply_subqueries(Plan::one_row(), &mut row, &level.pending.subqueries, &mut Applied::new(&self.ids));
+            plans.push(self.ids.project_as(input, row, fields.clone()));
         }
-        Ok(concatenated(plans, fields))
+        Ok(concatenated(plans, fields, &self.ids))
     }
 
     /// `written` is the right operand, for error positions.
@@ -127,12 +126,12 @@ impl Binder<'_> {
             SetKind::Except => "EXCEPT",
         };
         let place = |column| column_position(written, column);
-        if left.width() != right.width() {
+        if left.result_fields().len() != right.result_fields().len() {
             let message = format!("each {word} query must have the same number of columns");
             return Err(self.error_at(place(0), sqlstate::SYNTAX_ERROR, message));
         }
-        let mut types = Vec::with_capacity(left.width());
-        for (column, (a, b)) in left.fields.iter().zip(&right.fields).enumerate() {
+        let mut types = Vec::with_capacity(left.result_fields().len());
+        for (column, (a, b)) in left.result_fields().iter().zip(right.result_fields()).enumerate() {
             let common = self.common_type(&[a.ty, b.ty], word, |_| place(column))?;
             if kind != SetKind::Union || !all {
                 self.require_equality(common, place(column))?;
@@ -140,9 +139,9 @@ impl Binder<'_> {
             types.push(common);
         }
         let (left, right) = (self.convert(left, &types, at)?, self.convert(right, &types, at)?);
-        let named = left.fields.iter().zip(&types);
+        let named = left.result_fields().iter().zip(&types);
         let fields = named.map(|(field, ty)| Field { name: field.name.clone(), ty: *ty, origin: None }).collect();
-        Ok(Plan::new(Node::SetOperation { kind, all, left: Box::new(left), right: Box::new(right) }, fields))
+        Ok(self.ids.define(Node::SetOperation { kind, all, left: Box::new(left), right: Box::new(right) }, fields))
     }
 
     /// The plan with its columns converted to `types`.
@@ -152,58 +151,54 @@ impl Binder<'_> {
         }
         let needs_collation =
             |from: SqlType, to: &SqlType| to.collation.is_linguistic() && from.collation != to.collation;
-        if plan.fields.iter().zip(types).all(|(field, ty)| field.ty.oid == ty.oid && !needs_collation(field.ty, ty)) {
+        if plan
+            .result_fields()
+            .iter()
+            .zip(types)
+            .all(|(field, ty)| field.ty.oid == ty.oid && !needs_collation(field.ty, ty))
+        {
             return Ok(plan);
         }
         let mut exprs = Vec::with_capacity(types.len());
-        for (column, ty) in plan.columns().into_iter().zip(types) {
+        for (column, ty) in plan.row_exprs().into_iter().zip(types) {
             let value = self.implicit(column, ty.base(), at)?;
             exprs.push(if needs_collation(value.ty(), ty) { under_collation(value, ty.collation) } else { value });
         }
-        Ok(plan.project(exprs))
+        Ok(self.ids.project(plan, exprs))
     }
 
     /// Gives the literals and parameters behind a column of unknown type the type `ty`.
     fn type_literals(&mut self, plan: &mut Plan, column: usize, ty: SqlType, at: ast::At) -> SqlResult<()> {
-        if plan.fields[column].ty != SqlType::UNKNOWN {
+        if plan.result_fields()[column].ty != SqlType::UNKNOWN {
             return Ok(());
         }
-        match &mut plan.node {
-            Node::Project { input, exprs } => {
-                if let Expr::Column { index, ty: passed } = &mut exprs[column] {
-                    self.type_literals(input, *index, ty, at)?;
-                    *passed = input.fields[*index].ty;
-                }
-                exprs[column] = self.implicit(exprs[column].clone(), ty, at)?;
-            }
-            Node::Limit { input, .. }
-            | Node::Sort { input, .. }
-            | Node::Distinct { input, .. }
-            | Node::LockRows { input, .. }
-            | Node::With { body: input, .. } => {
-                self.type_literals(input, column, ty, at)?;
-                plan.fields[column].ty = input.fields[column].ty;
-                return Ok(());
-            }
-            _ => return Ok(()),
+        let result = plan.result_node_mut();
+        let Node::Project { input, exprs } = &mut result.node else { return Ok(()) };
+        if let Expr::Column { index, ty: passed } = &mut exprs[column] {
+            let below = input.result_node();
+            let is_projected = matches!(below.node, Node::Project { .. });
+            let Some(position) = below.own_position(*index).filter(|_| is_projected) else { return Ok(()) };
+            self.type_literals(input, position, ty, at)?;
+            *passed = input.result_fields()[position].ty;
+            result.fields[column].ty = *passed;
+        } else {
+            exprs[column] = self.implicit(exprs[column].clone(), ty, at)?;
+            result.fields[column].ty = ty;
         }
-        plan.fields[column].ty = ty;
         Ok(())
     }
 
-    /// Applies ORDER BY to a query's output. Returns the plan, the keys and the original width, since keys may add
-    /// columns.
+    /// Applies ORDER BY to a query's output. Returns the plan and the keys, which may add columns.
     fn sort_output(
         &mut self,
         plan: Plan,
         order_by: &[ast::OrderItem],
         is_union: bool,
-    ) -> SqlResult<(Plan, Vec<SortKey>, usize)> {
-        let width = plan.width();
+    ) -> SqlResult<(Plan, Vec<SortKey>)> {
         if order_by.is_empty() {
-            return Ok((plan, Vec::new(), width));
+            return Ok((plan, Vec::new()));
         }
-        let columns = columns_of(&plan.fields);
+        let columns = columns_of(&plan);
         let targets: Vec<super::target::BoundTarget> = columns
             .iter()
             .map(|column| super::target::BoundTarget {
@@ -213,8 +208,8 @@ impl Binder<'_> {
                 at: 0,
             })
             .collect();
-        let scope = Scope::of(Relation { anonymous: true, ..Relation::derived("*VALUES*", columns) }, width);
-        self.levels.push(Level { scope, clause: Clause::OrderBy, ..Level::default() });
+        let scope = Scope::of(Relation { anonymous: true, ..Relation::derived("*VALUES*", columns) });
+        self.scopes.levels.push(Level { scope, clause: Clause::OrderBy, ..Level::default() });
         let mut keys = Vec::with_capacity(order_by.len());
         for item in order_by {
             let expr = match self.target_reference(&item.expr, &targets, Clause::OrderBy)? {
@@ -244,25 +239,23 @@ impl Binder<'_> {
             };
             keys.push(self.sort_key(item, expr)?);
         }
-        let level = self.levels.pop().expect("it was pushed above");
+        let level = self.scopes.levels.pop().expect("it was pushed above");
         if level.pending.is_more_than_subqueries() {
             let message = "aggregate, window and set-returning functions in ORDER BY are only supported for a SELECT";
             return Err(self.error_at(order_by[0].expr.start(), sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         let exprs = keys.iter_mut().map(|key| &mut key.expr);
-        let plan = super::stage::apply_subqueries(
-            plan,
-            exprs,
-            &level.pending.subqueries,
-            &mut super::stage::Applied::default(),
-        );
-        Ok((plan.sort(keys.clone()), keys, width))
+        let plan = apply_subqueries(plan, exprs, &level.pending.subqueries, &mut Applied::new(&self.ids));
+        Ok((plan.under_sort(keys.clone()), keys))
     }
 }
 
 /// The rows of a VALUES list, each of which has a plan of its own.
-pub(super) fn concatenated(mut rows: Vec<Plan>, fields: Vec<Field>) -> Plan {
-    if rows.len() == 1 { rows.remove(0) } else { Plan::append(rows, fields) }
+pub(super) fn concatenated(mut rows: Vec<Plan>, fields: Vec<Field>, ids: &ColumnIds) -> Plan {
+    if rows.len() == 1 {
+        return rows.remove(0);
+    }
+    ids.define(Node::Append(Append { inputs: rows, partitioning: None, order: Vec::new() }), fields)
 }
 
 /// The position of an output column in the source. For a column that may come from `*`, it is that of the star.

@@ -76,15 +76,11 @@ impl Binder<'_> {
         };
         columns.iter().for_each(|column| self.reads_column(column));
         let mut row = Expr::Row { fields: columns.iter().map(|column| column.expr()).collect(), ty };
-        match relation.witness {
-            _ if !relation.nullable => {}
-            None => self.missed_witness = true,
-            Some(index) => {
-                let column = relation.columns.iter().find(|column| column.index == index);
-                let witness = Expr::Column { index, ty: column.map_or(SqlType::BOOL, |column| column.ty) };
-                let exists = Expr::IsNull { arg: Box::new(witness), negated: true };
-                row = Expr::Case { whens: vec![(exists, row)], otherwise: None, ty };
-            }
+        if let Some(index) = relation.witness.filter(|_| relation.nullable) {
+            let column = relation.columns.iter().find(|column| column.id == index);
+            let witness = Expr::Column { index, ty: column.map_or(SqlType::BOOL, |column| column.ty) };
+            let exists = Expr::IsNull { arg: Box::new(witness), negated: true };
+            row = Expr::Case { whens: vec![(exists, row)], otherwise: None, ty };
         }
         Ok(self.reach(depth, row, at))
     }

@@ -5,6 +5,7 @@ use types::{Oid, SqlType};
 
 use super::Binder;
 pub(super) use super::clause::Clause;
+use super::from::system_field;
 use super::pending::Pending;
 use super::privileges::Mention;
 use super::select::Locked;
@@ -37,8 +38,6 @@ pub(super) struct Scope {
     pub relations: Vec<Relation>,
     /// The columns that unqualified names and `*` see, in order. A column merged by USING appears once.
     pub visible: Vec<Column>,
-    /// The number of columns in the underlying row.
-    pub width: usize,
 }
 
 #[derive(Clone, Debug)]
@@ -57,6 +56,8 @@ pub(super) struct Relation {
     pub nullable: bool,
     /// A column that is NULL only where an outer join found no row. It distinguishes a missing row from a row of NULLs.
     pub witness: Option<usize>,
+    /// The first column of the scan that can supply its system columns, if there is one.
+    pub scan: Option<usize>,
 }
 
 impl Relation {
@@ -71,6 +72,7 @@ impl Relation {
             is_scalar: false,
             nullable: false,
             witness: None,
+            scan: None,
         }
     }
 }
@@ -79,7 +81,7 @@ impl Relation {
 pub(super) struct Column {
     pub name: String,
     pub ty: SqlType,
-    pub index: usize,
+    pub id: usize,
     pub origin: Option<(Oid, i16)>,
     /// Set if a reference to the column needs the SELECT privilege.
     pub mention: Option<Mention>,
@@ -89,38 +91,36 @@ pub(super) struct Column {
     pub hidden: bool,
     /// Can be named, but `*` leaves it out: the columns that SEARCH and CYCLE add, within the recursive term.
     pub unexpanded: bool,
-    /// The value of a column that USING merges, where it is not simply the column at `index`.
+    /// The value of a column that USING merges, where it is not simply the column `id`.
     pub computed: Option<Expr>,
 }
 
 impl Scope {
-    /// The names of one relation, in a row of `width` columns.
-    pub fn of(relation: Relation, width: usize) -> Scope {
-        Scope { visible: relation.columns.clone(), relations: vec![relation], width }
+    /// The names of one relation.
+    pub fn of(relation: Relation) -> Scope {
+        Scope { visible: relation.columns.clone(), relations: vec![relation] }
     }
 
-    /// The names of two joined rows; the right row's columns follow the left row's.
+    /// The names of two joined rows.
     pub fn joined(mut self, mut right: Scope) -> Scope {
-        let shift = self.width;
-        let moved = right.relations.iter_mut().flat_map(|relation| &mut relation.columns).chain(&mut right.visible);
-        for column in moved {
-            column.index += shift;
-            if let Some(computed) = &mut column.computed {
-                map_columns(computed, &mut |index| index + shift);
-            }
-        }
-        for witness in right.relations.iter_mut().filter_map(|relation| relation.witness.as_mut()) {
-            *witness += shift;
-        }
         self.relations.append(&mut right.relations);
         self.visible.append(&mut right.visible);
-        self.width += right.width;
         self
     }
 
-    /// The column at a position of the underlying row.
-    pub fn column_at(&self, index: usize) -> Option<&Column> {
-        self.relations.iter().flat_map(|relation| &relation.columns).find(|column| column.index == index)
+    /// The same names for other columns.
+    pub fn renumbered(mut self, number: &mut dyn FnMut(usize) -> usize) -> Scope {
+        for column in self.relations.iter_mut().flat_map(|relation| &mut relation.columns).chain(&mut self.visible) {
+            match &mut column.computed {
+                Some(computed) => map_columns(computed, number),
+                None => column.id = number(column.id),
+            }
+        }
+        self
+    }
+
+    pub fn column_by_id(&self, id: usize) -> Option<&Column> {
+        self.relations.iter().flat_map(|relation| &relation.columns).find(|column| column.id == id)
     }
 
     fn relation(&self, schema: Option<&str>, name: &str) -> Vec<&Relation> {
@@ -130,11 +130,11 @@ impl Scope {
 }
 
 impl Column {
-    pub fn of_field(index: usize, field: &Field) -> Column {
+    pub fn of_field(id: usize, field: &Field) -> Column {
         Column {
             name: field.name.clone(),
             ty: field.ty,
-            index,
+            id,
             origin: field.origin,
             mention: None,
             domain: None,
@@ -145,29 +145,27 @@ impl Column {
     }
 
     pub fn expr(&self) -> Expr {
-        self.computed.clone().unwrap_or(Expr::Column { index: self.index, ty: self.ty })
+        self.computed.clone().unwrap_or(Expr::Column { index: self.id, ty: self.ty })
     }
 
     pub fn is(&self, other: &Column) -> bool {
-        self.index == other.index && self.computed.is_some() == other.computed.is_some()
+        self.id == other.id && self.computed.is_some() == other.computed.is_some()
     }
 }
 
 impl Binder<'_> {
     pub(super) fn level(&mut self) -> &mut Level {
-        self.levels.last_mut().expect("an expression is bound within a level")
+        self.scopes.levels.last_mut().expect("an expression is bound within a level")
     }
 
     /// `a`, `t.a`, `s.t.a`; a relation's name alone is its whole row.
     pub(super) fn column(&mut self, names: &[ast::Name], at: ast::At) -> SqlResult<Expr> {
-        if let Some(place) = self.levels.last().and_then(|level| level.clause.without_columns()) {
+        if let Some(place) = self.scopes.levels.last().and_then(|level| level.clause.without_columns()) {
             let message = format!("cannot use column reference in {place}");
             return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
-        let system_column = names.last().and_then(|name| SystemColumn::named(name.as_str()));
-        let is_at_hand = |column: &SystemColumn| self.system_columns.contains(column) || self.missed.contains(column);
-        if let Some(column) = system_column.filter(|column| !is_at_hand(column)) {
-            self.missed.push(column);
+        if let Some(column) = names.last().and_then(|name| SystemColumn::named(name.as_str())) {
+            self.offer_system_column(column);
         }
         if let [database, _, _, _] = names {
             self.check_database(database, names, at)?;
@@ -184,8 +182,28 @@ impl Binder<'_> {
         })
     }
 
+    /// Adds a system column to the names of each table in scope.
+    fn offer_system_column(&mut self, column: SystemColumn) {
+        self.findings.names_ctid |= column == SystemColumn::Ctid;
+        let catalog = self.catalog();
+        for relation in self.scopes.levels.iter_mut().flat_map(|level| &mut level.scope.relations) {
+            let Some((anchor, table)) = relation.scan.zip(relation.table.and_then(|oid| catalog.table(oid))) else {
+                continue;
+            };
+            let id = self.late.offer_system(anchor, column, &self.ids);
+            if relation.columns.iter().all(|known| known.id != id) {
+                let mention = relation.columns.first().and_then(|first| first.mention);
+                relation.columns.push(Column {
+                    hidden: true,
+                    mention,
+                    ..Column::of_field(id, &system_field(table, column))
+                });
+            }
+        }
+    }
+
     fn find_column(&mut self, names: &[ast::Name], at: ast::At) -> SqlResult<Expr> {
-        for depth in (0..self.levels.len()).rev() {
+        for depth in (0..self.scopes.levels.len()).rev() {
             let found = match names {
                 [name] => self.unqualified(depth, name.as_str(), at)?,
                 [relation, name] => self.qualified(depth, None, relation, name, at)?,
@@ -213,7 +231,7 @@ impl Binder<'_> {
 
     /// Whether an unqualified name refers to a relation. A column of any level takes precedence.
     pub(super) fn names_relation(&self, name: &ast::Name) -> bool {
-        let mut scopes = self.levels.iter().map(|level| &level.scope);
+        let mut scopes = self.scopes.levels.iter().map(|level| &level.scope);
         let is_column = |column: &Column| !column.hidden && column.name == name.text;
         !scopes.clone().any(|scope| scope.visible.iter().any(is_column))
             && scopes.any(|scope| !scope.relation(None, name.as_str()).is_empty())
@@ -222,7 +240,7 @@ impl Binder<'_> {
     /// The innermost relation called `t` or `s.t`, and its level.
     pub(super) fn find_relation(&self, names: &[ast::Name], at: ast::At) -> SqlResult<Option<(usize, &Relation)>> {
         let Some((name, qualifiers)) = names.split_last() else { return Ok(None) };
-        for depth in (0..self.levels.len()).rev() {
+        for depth in (0..self.scopes.levels.len()).rev() {
             if let Some(relation) = self.relation_at(depth, qualifiers.last(), name, at)? {
                 return Ok(Some((depth, relation)));
             }
@@ -245,10 +263,10 @@ impl Binder<'_> {
         name: &ast::Name,
         at: ast::At,
     ) -> SqlResult<Option<&Relation>> {
-        let scope = &self.levels[depth].scope;
+        let scope = &self.scopes.levels[depth].scope;
         let mut found = scope.relation(schema.map(ast::Name::as_str), name.as_str());
         // The schema in the text of a stored query may have been renamed since.
-        if found.is_empty() && self.stored.is_some() {
+        if found.is_empty() && self.expansion.stored.is_some() {
             found = scope.relation(None, name.as_str());
             found.retain(|relation| relation.schema.is_some());
         }
@@ -260,7 +278,7 @@ impl Binder<'_> {
     }
 
     fn unqualified(&self, depth: usize, name: &str, at: ast::At) -> SqlResult<Option<Column>> {
-        let scope = &self.levels[depth].scope;
+        let scope = &self.scopes.levels[depth].scope;
         let mut system_columns: Vec<&Column> = Vec::new();
         if let Some(column) = SystemColumn::named(name) {
             for relation in &scope.relations {
@@ -334,24 +352,25 @@ impl Binder<'_> {
     pub(super) fn reach(&mut self, depth: usize, mut expr: Expr, at: ast::At) -> Expr {
         substitute_typed(&mut expr, &mut |index, ty| {
             self.note_reference(depth, index, at);
-            (depth + 1 < self.levels.len()).then(|| Expr::Param { index: self.slot_for(depth, index, ty), ty })
+            (depth + 1 < self.scopes.levels.len()).then(|| Expr::Param { index: self.slot_for(depth, index, ty), ty })
         });
         expr
     }
 
     fn slot_for(&mut self, depth: usize, index: usize, ty: SqlType) -> usize {
-        let mut bindings = self.levels[depth].bindings.iter();
+        let mut bindings = self.scopes.levels[depth].bindings.iter();
         let known = bindings.find(|(_, bound)| matches!(bound, Expr::Column { index: other, .. } if *other == index));
         if let Some((slot, _)) = known {
             return *slot;
         }
         let slot = self.new_slot();
-        self.levels[depth].bindings.push((slot, Expr::Column { index, ty }));
+        self.scopes.levels[depth].bindings.push((slot, Expr::Column { index, ty }));
         slot
     }
 
     fn note_reference(&mut self, depth: usize, column: usize, at: ast::At) {
-        let level = &mut self.levels[depth];
+        self.late.note_use(column);
+        let level = &mut self.scopes.levels[depth];
         if level.clause.is_over_groups() {
             level.references.push((column, at));
         }
@@ -368,7 +387,7 @@ impl Binder<'_> {
 
     fn missing_relation(&self, names: &[ast::Name], at: ast::At) -> sqlstate::SqlError {
         let name = names.last().map_or("", ast::Name::as_str);
-        let aliased = self.levels.iter().flat_map(|level| &level.scope.relations).find(|other| {
+        let aliased = self.scopes.levels.iter().flat_map(|level| &level.scope.relations).find(|other| {
             let table = other.table.and_then(|oid| self.catalog().table(oid));
             table.is_some_and(|table| table.name == name) && other.name != name
         });
@@ -388,7 +407,7 @@ impl Binder<'_> {
 
     /// The qualified name of the column most similar to `name`, for a hint.
     fn similar_column(&self, name: &str) -> Option<String> {
-        let scope = &self.levels.last()?.scope;
+        let scope = &self.scopes.levels.last()?.scope;
         let columns = scope.relations.iter().flat_map(|relation| {
             relation.columns.iter().filter(|column| !column.hidden).map(move |column| (relation, column))
         });
@@ -417,7 +436,7 @@ impl Binder<'_> {
                     "SELECT * with no tables specified is not valid",
                 ));
             }
-            (self.levels.len() - 1, self.level().scope.visible.clone())
+            (self.scopes.levels.len() - 1, self.level().scope.visible.clone())
         } else {
             let (depth, relation) = self.named_relation(qualifier, at)?;
             (depth, relation.columns)

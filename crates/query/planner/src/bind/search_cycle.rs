@@ -8,11 +8,13 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind, QueryBody, TableRef};
 use types::{Datum, SqlType};
 
+use super::columns::ColumnIds;
 use super::row::{anonymous_row, field_of};
 use super::scope::{Clause, Scope};
 use super::stage::new_field;
 use super::{Binder, literal};
-use crate::plan::{Field, Node, Plan};
+use crate::plan::expression::substitute;
+use crate::plan::{Field, Plan};
 
 /// The bound clauses of one CTE.
 pub(super) struct Traversal {
@@ -24,7 +26,7 @@ pub(super) struct Traversal {
 
 struct Search {
     breadth_first: bool,
-    /// Over the CTE's own columns.
+    /// Positions among the CTE's own columns.
     keys: Vec<Expr>,
 }
 
@@ -100,26 +102,28 @@ impl Binder<'_> {
     /// Computes the added columns for the rows of the recursive term, which ends with their previous values. A row that
     /// follows a cycle is dropped.
     pub(super) fn extend_traversal(&mut self, traversal: &Traversal, mut step: Plan) -> SqlResult<Plan> {
-        let mut exprs = step.columns();
+        let mut exprs = step.row_exprs();
         let mut previous = exprs.split_off(exprs.len() - traversal.fields.len()).into_iter();
         if let Some(search) = &traversal.search
             && let Some(sequence) = previous.next()
         {
+            let keys = over_row(search.keys.clone(), &exprs);
             exprs.push(if search.breadth_first {
                 let depth = self.binary("+", field_of(&sequence, 0, SqlType::INT8), literal::integer(1), 0)?;
-                depth_and_keys(depth, &search.keys)
+                depth_and_keys(depth, &keys)
             } else {
-                self.catalog_function("array_cat", vec![sequence, path_of(&search.keys)], 0)?
+                self.catalog_function("array_cat", vec![sequence, path_of(&keys)], 0)?
             });
         }
         if let (Some(cycle), Some(mark), Some(path)) = (&traversal.cycle, previous.next(), previous.next()) {
-            step = step.filter(self.binary("<>", mark, cycle.mark.clone(), cycle.at)?);
-            let seen = self.any_array("=", anonymous_row(cycle.keys.clone()), path.clone(), false, cycle.at)?;
+            let keys = over_row(cycle.keys.clone(), &exprs);
+            step = step.filtered([self.binary("<>", mark, cycle.mark.clone(), cycle.at)?]);
+            let seen = self.any_array("=", anonymous_row(keys.clone()), path.clone(), false, cycle.at)?;
             let (whens, otherwise) = (vec![(seen, cycle.mark.clone())], Some(Box::new(cycle.default.clone())));
             exprs.push(Expr::Case { whens, otherwise, ty: cycle.mark.ty() });
-            exprs.push(self.catalog_function("array_cat", vec![path, path_of(&cycle.keys)], cycle.at)?);
+            exprs.push(self.catalog_function("array_cat", vec![path, path_of(&keys)], cycle.at)?);
         }
-        Ok(step.project(exprs))
+        Ok(self.ids.project(step, exprs))
     }
 }
 
@@ -133,10 +137,11 @@ impl Traversal {
     }
 
     /// Adds the columns to the non-recursive term.
-    pub fn start(&self, base: Plan) -> Plan {
-        let exprs = [base.columns(), self.initial_values()].concat();
-        let fields = [&base.fields[..], &self.fields].concat();
-        Plan::new(Node::Project { input: Box::new(base), exprs }, fields)
+    pub fn start(&self, base: Plan, ids: &ColumnIds) -> Plan {
+        let own = base.row_exprs();
+        let added = over_row(self.initial_values(), &own);
+        let fields = [base.result_fields(), &self.fields[..]].concat();
+        ids.project_as(base, [own, added].concat(), fields)
     }
 
     /// The recursive term of the CTE `name`, with the added columns of the working table appended to its select list.
@@ -183,4 +188,10 @@ fn path_of(keys: &[Expr]) -> Expr {
 
 fn depth_and_keys(depth: Expr, keys: &[Expr]) -> Expr {
     anonymous_row([&[depth], keys].concat())
+}
+
+/// Replaces positions by the columns of `row`.
+fn over_row(mut exprs: Vec<Expr>, row: &[Expr]) -> Vec<Expr> {
+    exprs.iter_mut().for_each(|expr| substitute(expr, row));
+    exprs
 }

@@ -7,6 +7,7 @@ use types::Datum;
 
 pub(super) use self::locking::Locked;
 use super::Binder;
+use super::columns::ColumnIds;
 use super::cursor::TableKey;
 use super::grouping::Grouping;
 use super::pending::{Pending, aggregate_exprs, same_value, window_exprs};
@@ -82,9 +83,9 @@ impl Binder<'_> {
         if let Some(written) = &select.system_time {
             self.check_system_time(written)?;
         }
-        self.levels.push(Level { locked: Locked::new(around.locking, is_locked), ..Level::default() });
+        self.scopes.levels.push(Level { locked: Locked::new(around.locking, is_locked), ..Level::default() });
         let plan = self.select_in_level(select, around);
-        self.levels.pop();
+        self.scopes.levels.pop();
         plan
     }
 
@@ -110,6 +111,7 @@ impl Binder<'_> {
         self.named_windows(&select.windows)?;
         let mut upper = self.upper(select, around)?;
         let mut grouping = self.group_by(select, &mut upper.targets)?;
+        self.late.supply(&mut plan);
         let mut pending = std::mem::take(&mut self.level().pending);
         let has_aggregates = !pending.aggregates.is_empty() || !pending.groupings.is_empty();
         let grouped = !select.group_by.is_empty() || has_aggregates || upper.having.is_some();
@@ -124,13 +126,13 @@ impl Binder<'_> {
             // Subqueries and set-returning calls in keys and aggregates run below the aggregation, as they were bound.
             let (subqueries, sets) = (pending.subqueries.clone(), pending.sets.clone());
             self.regroup_all(upper.written(select, around), &mut grouping, &mut pending)?;
-            plan = below_groups(plan, &mut grouping, &mut pending, subqueries, &sets);
-            plan = aggregated(plan, grouping, &mut upper, &mut pending);
+            plan = below_groups(plan, &mut grouping, &mut pending, subqueries, &sets, &self.ids);
+            plan = aggregated(plan, grouping, &mut upper, &mut pending, &self.ids);
         }
-        let mut applied = Applied::default();
+        let mut applied = Applied::new(&self.ids);
         if let Some(mut having) = upper.having.take() {
             plan = apply_filter_subqueries(plan, &mut having, &pending.subqueries, &mut applied);
-            plan = plan.filter(having);
+            plan = plan.filtered([having]);
         }
         plan = self.windows(plan, &mut upper, &mut pending, &mut applied);
         plan = self.distinct_before_sets(plan, &mut upper, &pending, &mut applied)?;
@@ -144,8 +146,8 @@ impl Binder<'_> {
         let bound = self.in_clause(clause, |binder| binder.expr(written))?;
         let mut condition = self.condition(bound, clause.name(), written.at)?;
         let subqueries = std::mem::take(&mut self.level().pending.subqueries);
-        let plan = apply_filter_subqueries(plan, &mut condition, &subqueries, &mut Applied::default());
-        Ok(plan.filter(condition))
+        let plan = apply_filter_subqueries(plan, &mut condition, &subqueries, &mut Applied::new(&self.ids));
+        Ok(plan.filtered([condition]))
     }
 
     fn upper(&mut self, select: &ast::Select, around: &Around<'_>) -> SqlResult<Upper> {
@@ -236,14 +238,13 @@ impl Binder<'_> {
             }
         }
         plan = apply_subqueries(plan, calls.iter_mut().flat_map(window_exprs), &pending.subqueries, applied);
-        let width = plan.width();
+        let fields = calls.iter().map(|call| Field::unnamed(call.ty)).collect();
+        let plan = self.ids.define(Node::Window { input: Box::new(plan), calls, ordered: false }, fields);
         replace_placeholders(upper, pending, |placeholder| match placeholder {
-            Placeholder::Window(number) => Some(Expr::Column { index: width + number, ty: calls[number].ty }),
+            Placeholder::Window(number) => Some(own_column(&plan, number)),
             _ => None,
         });
-        let mut fields = plan.fields.clone();
-        fields.extend(calls.iter().map(|call| Field::unnamed(call.ty)));
-        upfront.around(Plan::new(Node::Window { input: Box::new(plan), calls, ordered: false }, fields))
+        upfront.around(plan)
     }
 
     /// With ORDER BY, DISTINCT ON chooses its rows before set-returning functions multiply them, unless a key contains
@@ -265,15 +266,17 @@ impl Binder<'_> {
             return Ok(plan);
         }
         let plan = apply_subqueries(plan, keys.iter_mut().map(|(key, _)| &mut **key), &pending.subqueries, applied);
-        let mut exprs = plan.columns();
-        for (key, position) in keys {
-            *key = Expr::Column { index: place(&mut exprs, key.clone(), None), ty: key.ty() };
+        let mut exprs = plan.row_exprs();
+        let computed: Vec<usize> = keys.iter().map(|(key, _)| place(&mut exprs, (**key).clone(), None)).collect();
+        let plan = self.ids.project(plan, exprs);
+        for ((key, position), computed) in keys.into_iter().zip(computed) {
+            *key = Expr::Column { index: plan.ids[computed], ty: key.ty() };
             if let Some(position) = position {
                 targets[position].expr = key.clone();
             }
         }
         let keys = order_by.iter().map(|(key, _)| key.clone()).collect();
-        self.first_of_each(plan.project(exprs), distinct_on.drain(..).map(|(expr, _)| expr).collect(), keys)
+        self.first_of_each(plan, distinct_on.drain(..).map(|(expr, _)| expr).collect(), keys)
     }
 
     /// Adds the select list, DISTINCT, ORDER BY, row locks and LIMIT. Columns needed only for sorting or locking are
@@ -284,12 +287,13 @@ impl Binder<'_> {
         select: &ast::Select,
         around: &Around<'_>,
         upper: Upper,
-        mut locks: Vec<LockTarget>,
-        mut cursor_keys: Vec<TableKey>,
+        locks: Vec<LockTarget>,
+        cursor_keys: Vec<TableKey>,
     ) -> SqlResult<Plan> {
         let width = upper.targets.len();
         let mut exprs: Vec<Expr> = upper.targets.iter().map(|target| target.expr.clone()).collect();
         let distinct = matches!(select.distinct, Distinctness::Distinct);
+        // Until the projection has its ids, `keys`, `on` and `late` refer to positions in it.
         let mut keys = Vec::with_capacity(upper.order_by.len());
         for ((key, position), item) in upper.order_by.into_iter().zip(around.order_by) {
             let ty = key.expr.ty();
@@ -305,10 +309,9 @@ impl Binder<'_> {
             let ty = expr.ty();
             on.push(Expr::Column { index: place(&mut exprs, expr, position), ty });
         }
-        let locked = locks.iter_mut().flat_map(|target| &mut target.key);
-        for column in locked.chain(cursor_keys.iter_mut().flat_map(|key| &mut key.columns)) {
-            let ty = plan.fields[*column].ty;
-            *column = place(&mut exprs, Expr::Column { index: *column, ty }, None);
+        let locked = locks.iter().flat_map(|target| &target.key);
+        for id in locked.chain(cursor_keys.iter().flat_map(|key| &key.columns)) {
+            place(&mut exprs, Expr::Column { index: *id, ty: plan.fields_by_id()[id].ty }, None);
         }
         let mut fields: Vec<Field> = exprs
             .iter()
@@ -319,26 +322,28 @@ impl Binder<'_> {
             })
             .collect();
         let sorted_by: Vec<&Expr> = keys.iter().map(|key| &key.expr).chain(&on).collect();
-        let late = if distinct || sorted_by.is_empty() {
+        let mut late = if distinct || sorted_by.is_empty() {
             None
         } else {
             postponed(&plan, &mut exprs, &mut fields, width, &sorted_by)
         };
-        let mut plan = Plan::new(Node::Project { input: Box::new(plan), exprs }, fields);
+        let mut plan = self.ids.project_as(plan, exprs, fields);
+        for expr in keys.iter_mut().map(|key| &mut key.expr).chain(&mut on).chain(late.iter_mut().flatten()) {
+            map_columns(expr, &mut |position| plan.ids[position]);
+        }
         if distinct {
-            plan = distinct_rows(plan, None).sort(keys.clone());
+            plan = distinct_rows(plan, None).under_sort(keys.clone());
         } else if on.is_empty() {
-            plan = plan.sort(keys.clone());
+            plan = plan.under_sort(keys.clone());
         } else {
             plan = self.first_of_each(plan, on, keys.clone())?;
         }
         if let Some(exprs) = late {
-            let fields = plan.fields[..exprs.len()].to_vec();
-            plan = Plan::new(Node::Project { input: Box::new(plan), exprs }, fields);
+            let fields = plan.result_fields()[..exprs.len()].to_vec();
+            plan = self.ids.project_as(plan, exprs, fields);
         }
         if !locks.is_empty() {
-            let fields = plan.fields.clone();
-            plan = Plan::new(Node::LockRows { input: Box::new(plan), targets: locks, limit: None }, fields);
+            plan = Plan::passing(Node::LockRows { input: Box::new(plan), targets: locks, limit: None });
         }
         plan = self.limited(plan, around, &keys, true)?;
         Ok(self.with_cursor_keys(plan, width, cursor_keys))
@@ -360,7 +365,7 @@ impl Binder<'_> {
             descending: false,
             nulls_first: false,
         }));
-        Ok(distinct_rows(plan.sort(keys), Some(on)))
+        Ok(distinct_rows(plan.under_sort(keys), Some(on)))
     }
 }
 
@@ -401,7 +406,7 @@ fn postponed(
 fn pass_on(column: usize, input: &Plan, exprs: &mut Vec<Expr>, fields: &mut Vec<Field>) -> usize {
     let known = exprs.iter().position(|expr| matches!(expr, Expr::Column { index, .. } if *index == column));
     known.unwrap_or_else(|| {
-        let field = input.fields[column].clone();
+        let field = input.fields_by_id()[&column].clone();
         exprs.push(Expr::Column { index: column, ty: field.ty });
         fields.push(field);
         exprs.len() - 1
@@ -409,15 +414,11 @@ fn pass_on(column: usize, input: &Plan, exprs: &mut Vec<Expr>, fields: &mut Vec<
 }
 
 fn distinct_rows(input: Plan, on: Option<Vec<Expr>>) -> Plan {
-    let fields = input.fields.clone();
-    Plan::new(Node::Distinct { input: Box::new(input), on, ordered: false }, fields)
+    Plan::passing(Node::Distinct { input: Box::new(input), on, ordered: false })
 }
 
-fn key_field(plan: &Plan, key: &Expr) -> Field {
-    match key {
-        Expr::Column { index, .. } => plan.fields[*index].clone(),
-        other => Field { name: "?column?".to_owned(), ty: other.ty(), origin: None },
-    }
+fn own_column(plan: &Plan, position: usize) -> Expr {
+    Expr::Column { index: plan.ids[position], ty: plan.fields[position].ty }
 }
 
 /// Adds the subqueries and set-returning calls that grouping keys and aggregate arguments need.
@@ -427,27 +428,37 @@ fn below_groups(
     pending: &mut Pending,
     mut subqueries: Vec<PendingSubquery>,
     sets: &[SetCall],
+    ids: &ColumnIds,
 ) -> Plan {
-    let mut applied = Applied::default();
-    plan = project_sets(plan, grouping.keys.iter_mut().collect(), sets, &mut subqueries, &mut applied);
+    let mut applied = Applied::new(ids);
+    let exprs = pending.aggregates.iter_mut().flat_map(aggregate_exprs).chain(&mut grouping.keys);
+    plan = project_sets(plan, exprs.collect(), sets, &mut subqueries, &mut applied);
     let exprs = pending.aggregates.iter_mut().flat_map(aggregate_exprs).chain(&mut grouping.keys);
     apply_subqueries(plan, exprs, &subqueries, &mut applied)
 }
 
 /// Adds the aggregation, whose output is the keys followed by the aggregates.
-fn aggregated(plan: Plan, grouping: Grouping, upper: &mut Upper, pending: &mut Pending) -> Plan {
+fn aggregated(plan: Plan, grouping: Grouping, upper: &mut Upper, pending: &mut Pending, ids: &ColumnIds) -> Plan {
     let aggregates = std::mem::take(&mut pending.aggregates);
     let first = grouping.keys.len();
     // Without keys and aggregates the groups do not depend on any row, so FROM and WHERE are not evaluated.
     let plan = if first + aggregates.len() == 0 { Plan::one_row() } else { plan };
+    let known = plan.fields_by_id();
+    let key_field = |key: &Expr| match key {
+        Expr::Column { index, .. } => known[index].clone(),
+        other => Field::unnamed(other.ty()),
+    };
+    let fields =
+        grouping.keys.iter().map(key_field).chain(aggregates.iter().map(|call| Field::unnamed(call.ty))).collect();
+    let Grouping { keys, key_ids, sets: grouping_sets, .. } = grouping;
+    let ids = key_ids.into_iter().chain(aggregates.iter().map(|_| ids.allocate())).collect();
+    let node = Node::Aggregate { input: Box::new(plan), keys, grouping_sets, aggregates, ordered: false };
+    let plan = Plan { ids, ..Plan::new(node, fields) };
     replace_placeholders(upper, pending, |placeholder| match placeholder {
-        Placeholder::Aggregate(number) => Some(Expr::Column { index: first + number, ty: aggregates[number].ty }),
+        Placeholder::Aggregate(number) => Some(own_column(&plan, first + number)),
         _ => None,
     });
-    let mut fields: Vec<Field> = grouping.keys.iter().map(|key| key_field(&plan, key)).collect();
-    fields.extend(aggregates.iter().map(|call| Field { name: "?column?".to_owned(), ty: call.ty, origin: None }));
-    let Grouping { keys, sets: grouping_sets, .. } = grouping;
-    Plan::new(Node::Aggregate { input: Box::new(plan), keys, grouping_sets, aggregates, ordered: false }, fields)
+    plan
 }
 
 /// Replaces the placeholders of one stage in the expressions of all later stages.

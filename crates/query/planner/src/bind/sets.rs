@@ -3,19 +3,21 @@
 use std::collections::BTreeMap;
 
 use functions::Expr;
-use types::SqlType;
 
+use super::columns::ColumnIds;
 use super::placeholder::Placeholder;
 use super::stage::{Applied, apply_subqueries, substitute_typed};
 use super::subquery::PendingSubquery;
-use crate::plan::expression::columns;
+use crate::plan::expression::{columns, map_columns};
 use crate::plan::{Field, Node, Plan, SetCall, SetExpr};
 
-/// For each call: the position of its first column, and the types of its columns.
-type Outputs = BTreeMap<usize, (usize, Vec<SqlType>)>;
+/// The columns of each call.
+type Outputs = BTreeMap<usize, Vec<Expr>>;
 
 /// Adds the calls that `exprs` need to the plan, and replaces their placeholders. Calls at the same nesting depth share
 /// a `ProjectSet`; calls in the arguments of others go into a lower one.
+///
+/// That node gives all columns new ids, so `exprs` must be all the expressions that read the result.
 pub(super) fn project_sets(
     mut plan: Plan,
     mut exprs: Vec<&mut Expr>,
@@ -28,29 +30,39 @@ pub(super) fn project_sets(
     }
     let mut layers = BTreeMap::new();
     let count = exprs.iter().map(|expr| count_layers(expr, calls, subqueries, &mut layers)).max().unwrap_or(0);
-    let mut outputs = Outputs::new();
-    for layer in 0..count {
-        let numbers = layers.iter().filter(|(_, its_layer)| **its_layer == layer).map(|(number, _)| *number);
-        let mut layer: Vec<(usize, SetCall)> = numbers.map(|number| (number, calls[number].clone())).collect();
+    let mut waiting: Vec<(usize, SetCall)> = layers.keys().map(|number| (*number, calls[*number].clone())).collect();
+    for depth in 0..count {
+        let mut layer: Vec<_> = waiting.extract_if(.., |(number, _)| layers[&*number] == depth).collect();
         for (_, call) in &mut layer {
-            call.args.iter_mut().for_each(|arg| replace_placeholders(arg, &outputs));
             plan = apply_subqueries(plan, &mut call.args, subqueries, applied);
         }
-        let mut fields = plan.fields.clone();
-        let mut entries: Vec<SetExpr> = plan.columns().into_iter().map(SetExpr::Scalar).collect();
-        for (number, call) in layer {
-            outputs.insert(number, (fields.len(), call.columns.clone()));
-            fields.extend(call.columns.iter().map(|ty| Field { name: "?column?".to_owned(), ty: *ty, origin: None }));
-            entries.push(SetExpr::Set(call));
+        let (input_ids, outputs) = (plan.row_ids(), add_layer(&mut plan, layer, &applied.ids));
+        let new_ids: BTreeMap<usize, usize> = input_ids.into_iter().zip(plan.ids.iter().copied()).collect();
+        let mut new_id = |id: usize| new_ids.get(&id).copied().unwrap_or(id);
+        applied.renumber(&mut new_id);
+        let readers = waiting.iter_mut().flat_map(|(_, call)| &mut call.args);
+        let readers = readers.chain(subqueries.iter_mut().flat_map(PendingSubquery::outer_exprs));
+        for expr in readers.chain(exprs.iter_mut().map(|expr| &mut **expr)) {
+            map_columns(expr, &mut new_id);
+            replace_placeholders(expr, &outputs);
         }
-        plan = Plan::new(Node::ProjectSet { input: Box::new(plan), exprs: entries }, fields);
-        subqueries
-            .iter_mut()
-            .flat_map(PendingSubquery::outer_exprs)
-            .for_each(|expr| replace_placeholders(expr, &outputs));
     }
-    exprs.iter_mut().for_each(|expr| replace_placeholders(expr, &outputs));
     plan
+}
+
+/// Adds a `ProjectSet` that returns the columns of the plan, followed by those of the numbered calls.
+fn add_layer(plan: &mut Plan, calls: Vec<(usize, SetCall)>, ids: &ColumnIds) -> Outputs {
+    let mut fields: Vec<Field> = plan.outputs().iter().map(|column| column.field.clone()).collect();
+    let mut exprs: Vec<SetExpr> = plan.row_exprs().into_iter().map(SetExpr::Scalar).collect();
+    let mut positions = Vec::with_capacity(calls.len());
+    for (number, call) in calls {
+        positions.push((number, fields.len()..fields.len() + call.columns.len()));
+        fields.extend(call.columns.iter().map(|ty| Field::unnamed(*ty)));
+        exprs.push(SetExpr::Set(call));
+    }
+    *plan = ids.define(Node::ProjectSet { input: Box::new(plan.take()), exprs }, fields);
+    let row = plan.row_exprs();
+    positions.into_iter().map(|(number, range)| (number, row[range].to_vec())).collect()
 }
 
 /// Whether the expression needs a set-returning call.
@@ -85,8 +97,7 @@ fn count_layers(
 fn replace_placeholders(expr: &mut Expr, outputs: &Outputs) {
     substitute_typed(expr, &mut |index, ty| {
         let Some(Placeholder::Set(number)) = Placeholder::of(index) else { return None };
-        let (first, types) = outputs.get(&number)?;
-        let mut fields = types.iter().enumerate().map(|(offset, ty)| Expr::Column { index: first + offset, ty: *ty });
-        if types.len() == 1 { fields.next() } else { Some(Expr::Row { fields: fields.collect(), ty }) }
+        let mut fields = outputs.get(&number)?.clone();
+        if fields.len() == 1 { fields.pop() } else { Some(Expr::Row { fields, ty }) }
     });
 }

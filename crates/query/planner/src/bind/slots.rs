@@ -2,29 +2,47 @@
 //!
 //! `$n` occupies slot `n - 1`, or a routine's variables occupy the first slots. The binder's own slots follow: they hold
 //! correlated columns, lifted literals and the values of `Expr::Let`.
+//!
+//! An undeclared parameter can appear after its slot has been allocated for something else. It is then *displaced* to a
+//! temporary number, and the binder's own slots make room for it once the statement is bound.
+
+use functions::Expr;
+
+use crate::plan::{Node, Plan, deeper};
+
+/// The temporary slot of `$1`.
+const FIRST_DISPLACED: usize = 1 << 40;
 
 pub(super) struct Slots {
     /// Slots below this belong to the caller.
     reserved: usize,
     next: usize,
-    /// A parameter has appeared whose slot was already allocated for something else.
-    collided: bool,
+    /// The number of parameters after `reserved` that are displaced.
+    displaced: usize,
     /// The slot that all `Let` expressions share. The body of one never refers to the value of another.
     shared_let: Option<usize>,
 }
 
 impl Slots {
     pub fn new(reserved: usize) -> Slots {
-        Slots { reserved, next: reserved, collided: false, shared_let: None }
+        Slots { reserved, next: reserved, displaced: 0, shared_let: None }
     }
 
-    /// Reserves the first `count` slots for the caller.
-    pub fn reserve(&mut self, count: usize) {
-        if count > self.reserved {
-            self.collided |= self.next > self.reserved;
-            self.reserved = count;
-            self.next = self.next.max(count);
+    /// The slot of the parameter with this index.
+    pub fn for_parameter(&mut self, index: usize) -> usize {
+        if index >= self.reserved && self.next == self.reserved {
+            (self.reserved, self.next) = (index + 1, index + 1);
         }
+        if index < self.reserved {
+            return index;
+        }
+        self.displaced = self.displaced.max(index + 1 - self.reserved);
+        FIRST_DISPLACED + index
+    }
+
+    /// The inverse of [`Slots::for_parameter`].
+    pub fn parameter_in(&self, slot: usize) -> Option<usize> {
+        if slot < self.reserved { Some(slot) } else { slot.checked_sub(FIRST_DISPLACED) }
     }
 
     pub fn allocate(&mut self) -> usize {
@@ -42,13 +60,33 @@ impl Slots {
         *self.shared_let.insert(slot)
     }
 
-    pub fn reserved(&self) -> usize {
-        self.reserved
+    /// The number of slots that belong to the caller in the end.
+    pub fn of_caller(&self) -> usize {
+        self.reserved + self.displaced
     }
 
-    /// If true, the statement must be bound again with [`Slots::reserved`] slots reserved from the start.
-    pub fn collided(&self) -> bool {
-        self.collided
+    /// The final number of a slot.
+    pub fn settled(&self, slot: usize) -> usize {
+        self.parameter_in(slot).unwrap_or(slot + self.displaced)
+    }
+
+    pub fn settle_expr(&self, expr: &mut Expr) {
+        expr.walk_mut(&mut |node| {
+            if let Expr::Param { index: slot, .. } | Expr::Let { slot, .. } = node {
+                *slot = self.settled(*slot);
+            }
+        });
+    }
+
+    pub fn settle_plan(&self, plan: &mut Plan) {
+        if self.displaced == 0 {
+            return;
+        }
+        plan.node.exprs_mut(&mut |expr| self.settle_expr(expr));
+        if let Node::Apply(apply) = &mut plan.node {
+            apply.bindings.iter_mut().for_each(|(slot, _)| *slot = self.settled(*slot));
+        }
+        plan.node.inputs_mut().into_iter().for_each(|input| deeper(|| self.settle_plan(input)));
     }
 
     pub fn count(&self) -> usize {

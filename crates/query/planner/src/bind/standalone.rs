@@ -9,7 +9,7 @@ use types::{CastMethod, Definitions, SqlType};
 
 use super::coerce::cast;
 use super::scope::{Clause, Scope};
-use super::{Binder, Environment, bind_until_stable};
+use super::{Binder, Environment};
 
 /// An expression that can be evaluated without a plan.
 #[derive(Clone, Debug)]
@@ -30,17 +30,19 @@ pub fn bind_expression(
     ty: Option<SqlType>,
     environment: Environment<'_>,
 ) -> SqlResult<Option<BoundExpr>> {
-    let (binder, expr) = bind_until_stable(environment, |binder| {
-        let (expr, level) = binder.in_level(Scope::default(), Clause::SelectList, |binder| {
+    let mut binder = Binder::new(environment);
+    let expr = binder.run(|binder| {
+        let (mut expr, level) = binder.in_level(Scope::default(), Clause::SelectList, |binder| {
             let expr = binder.expr(written)?;
             match ty {
                 Some(ty) => binder.convert_for_variable(expr, ty, written.at),
                 None => binder.settle(expr, written.at),
             }
         })?;
+        binder.slots.settle_expr(&mut expr);
         Ok(level.pending.is_empty().then_some(expr))
     })?;
-    Ok(expr.map(|expr| BoundExpr { expr, privileges: binder.needs.requirements() }))
+    Ok(expr.map(|expr| BoundExpr { expr, privileges: binder.findings.needs.requirements() }))
 }
 
 /// An expression that converts column 0 from `from` to `to` by PL/pgSQL's rules: with an assignment cast if there is

@@ -1,9 +1,13 @@
 //! Subqueries in expressions. Each is a placeholder column until its stage adds an `Apply`.
 
+use std::cell::Cell;
+use std::rc::Rc;
+
 use functions::Expr;
 use functions::resolve::OperatorMatch;
 use types::SqlType;
 
+use super::columns::ColumnIds;
 use super::comparison::Operand;
 use super::lookup::QualifiedName;
 use super::pending::same_value;
@@ -27,9 +31,20 @@ pub(super) struct PendingSubquery {
     /// The number of the first subquery of the level that is written like this one.
     pub first_alike: usize,
     fingerprint: u64,
+    /// Whether the statement's plan has a copy of `inner` already. Clones share this.
+    is_in_plan: Rc<Cell<bool>>,
 }
 
 impl PendingSubquery {
+    /// A copy of its plan whose column ids no other copy has.
+    pub fn instance(&self, ids: &ColumnIds) -> Plan {
+        let mut plan = self.inner.clone();
+        if self.is_in_plan.replace(true) {
+            ids.renew(&mut plan);
+        }
+        plan
+    }
+
     /// Its expressions over the row of the enclosing level.
     pub fn outer_exprs(&mut self) -> impl Iterator<Item = &mut Expr> {
         let operands: &mut [Expr] = match &mut self.kind {
@@ -83,7 +98,8 @@ impl Binder<'_> {
     ) -> Expr {
         let subqueries = &mut self.level().pending.subqueries;
         let number = subqueries.len();
-        let mut new = PendingSubquery { inner, bindings, kind, ty, first_alike: number, fingerprint };
+        let mut new =
+            PendingSubquery { inner, bindings, kind, ty, first_alike: number, fingerprint, is_in_plan: Rc::default() };
         new.first_alike = subqueries.iter().position(|other| other.is_like(&new, subqueries)).unwrap_or(number);
         subqueries.push(new);
         Placeholder::Subquery(number).expr(ty)
@@ -99,7 +115,7 @@ impl Binder<'_> {
     }
 
     fn single_column(&self, plan: &Plan, at: ast::At) -> SqlResult<SqlType> {
-        match &plan.fields[..] {
+        match plan.result_fields() {
             [field] => Ok(field.ty),
             _ => Err(self.error_at(at, sqlstate::SYNTAX_ERROR, "subquery must return only one column")),
         }
@@ -114,9 +130,9 @@ impl Binder<'_> {
     /// The columns of a query's only row. They are NULL if it has none.
     pub(super) fn row_query(&mut self, query: &ast::Subquery) -> SqlResult<Vec<Expr>> {
         let (inner, bindings) = self.inner_query(query)?;
-        let types: Vec<SqlType> = inner.fields.iter().map(|field| field.ty).collect();
-        let columns = types.iter().enumerate().map(|(index, ty)| Expr::Column { index, ty: *ty }).collect();
-        let inner = inner.project(vec![Expr::Row { fields: columns, ty: SqlType::RECORD }]);
+        let columns = inner.row_exprs();
+        let types: Vec<SqlType> = columns.iter().map(Expr::ty).collect();
+        let inner = self.ids.project(inner, vec![Expr::Row { fields: columns, ty: SqlType::RECORD }]);
         let row = self.pend(query.fingerprint, inner, bindings, ApplyKind::Scalar, SqlType::RECORD);
         let field = |(index, ty)| Expr::Field { arg: Box::new(row.clone()), index, ty };
         Ok(types.into_iter().enumerate().map(field).collect())
@@ -190,9 +206,9 @@ impl Binder<'_> {
             Operand::Value(value) => vec![value],
         };
         let (inner, bindings) = self.inner_query(query)?;
-        self.check_subquery_width(left.len(), inner.width(), at)?;
+        self.check_subquery_width(left.len(), inner.result_fields().len(), at)?;
         let mut matches = Vec::with_capacity(left.len());
-        for (operand, field) in left.iter().zip(&inner.fields) {
+        for (operand, field) in left.iter().zip(inner.result_fields()) {
             matches.push(self.use_operator(name, Some(operand.ty()), field.ty, at)?);
         }
         // `ApplyKind::Compare` evaluates built-in operators, and compares rows only for IN and NOT IN.
@@ -204,16 +220,16 @@ impl Binder<'_> {
             return self.compare_inside(name, left, inner, bindings, all, at);
         }
         let (mut operands, mut columns) = (Vec::with_capacity(left.len()), Vec::with_capacity(left.len()));
-        for ((operand, column), found) in left.into_iter().zip(inner.columns()).zip(&matches) {
+        for ((operand, column), found) in left.into_iter().zip(inner.row_exprs()).zip(&matches) {
             let wanted = found.left.map_or_else(|| operand.ty(), SqlType::from);
             let mut operand = self.implicit(operand, wanted, at)?;
             let mut column = self.implicit(column, found.right.into(), at)?;
             self.align_collations(&mut [&mut operand, &mut column], name.name, at)?;
             operands.push(self.checked_ctid(operand, name.name));
-            columns.push(self.checked_ctid_from(inner.fields[columns.len()].origin, column, name.name));
+            columns.push(self.checked_ctid_from(inner.result_fields()[columns.len()].origin, column, name.name));
         }
         let is_converted = columns.iter().any(|column| !matches!(column, Expr::Column { .. }));
-        let inner = if is_converted { inner.project(columns) } else { inner };
+        let inner = if is_converted { self.ids.project(inner, columns) } else { inner };
         let operators = matches.iter().map(|found| found.operator.function).collect();
         Ok(self.pend(
             query.fingerprint,
@@ -241,7 +257,7 @@ impl Binder<'_> {
         let argument = self.correlated(array.clone(), &mut bindings, at)?;
         let call = self.builtin_call("unnest", vec![argument], at)?.into_set_call();
         let fields = call.columns.iter().map(|ty| Field::unnamed(*ty)).collect();
-        let elements = Plan::new(Node::FunctionScan { calls: vec![call], ordinality: false }, fields);
+        let elements = self.ids.define(Node::FunctionScan { calls: vec![call], ordinality: false }, fields);
         let test = self.compare_inside(name, vec![left], elements, bindings, all, at)?;
         let exists = Expr::IsNull { arg: Box::new(array), negated: true };
         Ok(Expr::Case { whens: vec![(exists, test)], otherwise: None, ty: SqlType::BOOL })
@@ -259,10 +275,10 @@ impl Binder<'_> {
     ) -> SqlResult<Expr> {
         let fields =
             left.into_iter().map(|field| self.correlated(field, &mut bindings, at)).collect::<SqlResult<_>>()?;
-        let test = self.compare_rows(name, fields, inner.columns(), at)?;
+        let test = self.compare_rows(name, fields, inner.row_exprs(), at)?;
         let (always, _, equals) = self.equality(literal::boolean(true), literal::boolean(true), "ANY", at)?;
         let kind = ApplyKind::Compare { left: vec![always], operators: vec![equals], all };
         // The subquery now includes the left operand, so its position identifies it, not its text.
-        Ok(self.pend(at.into(), inner.project(vec![test]), bindings, kind, SqlType::BOOL))
+        Ok(self.pend(at.into(), self.ids.project(inner, vec![test]), bindings, kind, SqlType::BOOL))
     }
 }

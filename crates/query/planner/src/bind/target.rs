@@ -61,7 +61,7 @@ impl Binder<'_> {
         if let (ExprKind::Subquery(_), Expr::Column { index, .. }) = (written, bound)
             && let Some(Placeholder::Subquery(number)) = Placeholder::of(*index)
         {
-            return self.level().pending.subqueries[number].inner.fields[0].name.clone();
+            return self.level().pending.subqueries[number].inner.result_fields()[0].name.clone();
         }
         column_name(written).unwrap_or_else(|| "?column?".to_owned())
     }
@@ -69,7 +69,7 @@ impl Binder<'_> {
     /// The table column that an expression of the current level is, if it is one.
     pub(super) fn origin_of(&self, expr: &Expr) -> Option<(Oid, i16)> {
         let Expr::Column { index, .. } = expr else { return None };
-        self.levels.last()?.scope.column_at(*index)?.origin
+        self.scopes.levels.last()?.scope.column_by_id(*index)?.origin
     }
 
     /// Binds an item of ORDER BY, DISTINCT ON or GROUP BY, and finds the select list entry that it refers to or

@@ -25,12 +25,10 @@ impl Upfront {
     /// Runs `plan` once the slots are filled. Its columns stay as they are.
     pub fn around(self, plan: Plan) -> Plan {
         let Some(row) = self.row else { return plan };
-        let columns = plan.fields.iter().enumerate();
-        let columns = columns.map(|(index, field)| Expr::Column { index: row.width() + index, ty: field.ty }).collect();
-        let fields = [&row.fields[..], &plan.fields].concat();
+        let columns = plan.row_ids();
         let kind = ApplyKind::Lateral { left_join: false, condition: None };
         let apply = Apply { outer: Box::new(row), inner: Box::new(plan), bindings: self.bindings, kind, guard: None };
-        Plan::new(Node::Apply(apply), fields).project(columns)
+        Plan::passing(Node::Apply(apply)).with_row(&columns)
     }
 }
 
@@ -41,11 +39,10 @@ impl Binder<'_> {
             return;
         }
         let row = upfront.row.take().unwrap_or_else(Plan::one_row);
-        let row = apply_subqueries(row, [&mut *value], subqueries, &mut Applied::default());
-        let (index, slot, ty) = (row.width(), self.new_slot(), value.ty());
-        let mut exprs = row.columns();
-        exprs.push(std::mem::replace(value, Expr::Param { index: slot, ty }));
-        upfront.row = Some(row.project(exprs));
-        upfront.bindings.push((slot, Expr::Column { index, ty }));
+        let row = apply_subqueries(row, [&mut *value], subqueries, &mut Applied::new(&self.ids));
+        let (slot, ty) = (self.new_slot(), value.ty());
+        let (row, column) = self.ids.extend(row, std::mem::replace(value, Expr::Param { index: slot, ty }));
+        upfront.row = Some(row);
+        upfront.bindings.push((slot, column));
     }
 }

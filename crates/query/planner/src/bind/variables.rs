@@ -63,10 +63,15 @@ impl Binder<'_> {
         let index = number as usize - 1;
         if self.params.len() <= index {
             self.params.resize(index + 1, None);
-            self.slots.reserve(index + 1);
         }
         let declared = self.params[index].unwrap_or(SqlType::UNKNOWN);
-        self.implicit(Expr::Param { index, ty: self.erase_domain(declared) }, declared, at)
+        let slot = self.slots.for_parameter(index);
+        self.implicit(Expr::Param { index: slot, ty: self.erase_domain(declared) }, declared, at)
+    }
+
+    /// The index in `params` of the parameter that occupies a slot.
+    pub(super) fn parameter_in(&self, slot: usize) -> Option<usize> {
+        self.slots.parameter_in(slot).filter(|index| *index < self.params.len())
     }
 
     /// Binds a possibly qualified name: a column, a whole row, a variable or a field of a variable.
@@ -131,7 +136,7 @@ impl Binder<'_> {
     }
 
     fn read_variable(&mut self, variable: Variable) -> Expr {
-        self.variables_read.insert(variable.slot, variable.ty);
+        self.findings.variables_read.insert(variable.slot, variable.ty);
         let mut ty = self.erase_domain(variable.ty);
         if variable.ty.collation != Collation::DEFAULT {
             ty = ty.with_collation(variable.ty.collation);

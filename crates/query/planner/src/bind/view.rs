@@ -13,7 +13,7 @@ use types::{Oid, SqlType};
 
 use super::privileges::role_within;
 use super::scope::Column;
-use super::{Binder, Bound, Environment, bind_until_stable};
+use super::{Binder, Bound, Environment};
 use crate::plan::Plan;
 
 /// How deeply views may be nested.
@@ -36,11 +36,8 @@ pub fn bind_view(environment: Environment<'_>) -> SqlResult<(Bound, StoredQuery)
     if matches!(statement, Statement::Ddl(_)) {
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "views must not contain SELECT INTO"));
     }
-    let (mut binder, plan) = bind_until_stable(environment, |binder| {
-        binder.recorder = Some(Recorder::default());
-        binder.is_definition = true;
-        binder.statement(&statement)
-    })?;
+    let mut binder = Binder::recording(environment);
+    let plan = binder.run(|binder| binder.statement(&statement))?;
     let stored = binder.take_stored_query()?;
     Ok((binder.finish(plan)?, stored))
 }
@@ -59,6 +56,11 @@ fn parse_one(text: &str) -> SqlResult<Statement> {
 }
 
 impl<'a> Binder<'a> {
+    /// A binder for a text that is about to be stored.
+    pub(super) fn recording(environment: Environment<'a>) -> Binder<'a> {
+        Binder { recorder: Some(Recorder::default()), is_definition: true, ..Binder::new(environment) }
+    }
+
     /// The statement that has been bound, with the bindings that were recorded.
     pub(super) fn take_stored_query(&mut self) -> SqlResult<StoredQuery> {
         if !self.params.is_empty() {
@@ -74,9 +76,9 @@ impl<'a> Binder<'a> {
         self.uses(view, TableUse::Read);
         let mut plan = self.in_view(view, |binder, query| binder.query_in_from(query, is_locked))?;
         if view.is_security_barrier() {
-            plan = plan.barrier();
+            plan = plan.under_barrier();
         }
-        for (field, column) in plan.fields.iter_mut().zip(view.visible_columns()) {
+        for (field, column) in plan.result_node_mut().fields.iter_mut().zip(view.visible_columns()) {
             field.name.clone_from(&column.name);
             field.origin = Some((view.oid, column.attnum));
         }
@@ -89,16 +91,16 @@ impl<'a> Binder<'a> {
         view: &TableDescriptor,
         bind: impl FnOnce(&mut Self, &ast::Query) -> SqlResult<T>,
     ) -> SqlResult<T> {
-        if self.views.contains(&view.oid) || self.views.len() > VIEW_DEPTH_MAX {
+        if self.expansion.views.contains(&view.oid) || self.expansion.views.len() > VIEW_DEPTH_MAX {
             let message = format!("infinite recursion detected in rules for relation \"{}\"", view.name);
             return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
         }
         let no_query = || SqlError::new(sqlstate::INTERNAL_ERROR, format!("\"{}\" has no query", view.name));
         let stored = view.query().ok_or_else(no_query)?;
         let Statement::Query(query) = parse_one(&stored.text)? else { return Err(no_query()) };
-        self.views.push(view.oid);
+        self.expansion.views.push(view.oid);
         let bound = self.in_stored(stored, role_within(view), |binder| bind(binder, &query));
-        self.views.pop();
+        self.expansion.views.pop();
         bound
     }
 
@@ -114,14 +116,21 @@ impl<'a> Binder<'a> {
             .with_row_security(self.environment.row_security);
         let outside = (
             std::mem::replace(&mut self.environment, inner),
-            std::mem::replace(&mut self.stored, stored.is_bound.then(|| stored.clone())),
-            std::mem::replace(&mut self.role, role),
+            std::mem::replace(&mut self.expansion.stored, stored.is_bound.then(|| stored.clone())),
+            std::mem::replace(&mut self.expansion.role, role),
             self.recorder.take(),
-            std::mem::take(&mut self.levels),
-            std::mem::take(&mut self.ctes),
+            std::mem::take(&mut self.scopes.levels),
+            std::mem::take(&mut self.scopes.ctes),
         );
         let bound = bind(self);
-        (self.environment, self.stored, self.role, self.recorder, self.levels, self.ctes) = outside;
+        (
+            self.environment,
+            self.expansion.stored,
+            self.expansion.role,
+            self.recorder,
+            self.scopes.levels,
+            self.scopes.ctes,
+        ) = outside;
         // A position would point into the stored text, which the client did not send.
         bound.map_err(|error| error.at(None))
     }
@@ -150,7 +159,7 @@ impl<'a> Binder<'a> {
 
     /// The catalog relation behind a composite type, if a stored query is being recorded or expanded.
     fn tracked_composite(&self, ty: SqlType) -> Option<&'a Table> {
-        let is_tracked = self.recorder.is_some() || self.stored.is_some();
+        let is_tracked = self.recorder.is_some() || self.expansion.stored.is_some();
         self.catalog().relation_of_type(ty.oid).filter(|table| is_tracked && ObjectId::of_relation(table.oid).is_some())
     }
 
@@ -212,7 +221,7 @@ impl<'a> Binder<'a> {
 
     fn column_use(&mut self, depth: usize, column: &Column) -> ColumnUse {
         self.depend_on_column(column);
-        let mut relations = self.levels[depth].scope.relations.iter();
+        let mut relations = self.scopes.levels[depth].scope.relations.iter();
         let relation = relations.find(|relation| relation.columns.iter().any(|other| other.is(column)));
         ColumnUse {
             qualifier: relation.filter(|relation| !relation.anonymous).map(|relation| relation.name.clone()),

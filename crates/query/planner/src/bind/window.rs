@@ -182,7 +182,7 @@ impl Binder<'_> {
     fn frame_offset(&mut self, written: &ast::Expr, unit: FrameUnit, order_by: &[SortKey]) -> SqlResult<Expr> {
         let offset = self.in_clause(Clause::WindowFrame, |binder| binder.expr(written))?;
         let word = format!("{unit:?}").to_uppercase();
-        if self.depth_of(&offset) == Some(self.levels.len() - 1) {
+        if self.depth_of(&offset) == Some(self.scopes.levels.len() - 1) {
             return Err(self.error_at(
                 written.at,
                 sqlstate::INVALID_COLUMN_REFERENCE,

@@ -10,7 +10,8 @@
 
 mod analysis;
 mod hints;
-mod logical;
+pub(crate) mod logical;
+mod partitions;
 mod passes;
 mod rewrites;
 mod sensitivity;
@@ -22,6 +23,7 @@ use sqlstate::SqlResult;
 
 pub use self::hints::Hints;
 use self::logical::PassContext;
+pub use self::partitions::{DependentScans, FindPartitions, PartitionChoice, Partitions, Pruning, StatisticsOf};
 use self::passes::PASSES;
 pub use self::sensitivity::{ParameterClass, Sensitivity};
 use crate::plan::Plan;
@@ -32,6 +34,15 @@ pub struct Planning<'a> {
     pub slots: usize,
     /// Fails once the statement is cancelled or has timed out.
     pub cancellation: &'a dyn Fn() -> SqlResult<()>,
+    pub partitions: &'a Partitions<'a>,
+}
+
+/// The bound plan as it is, in the form that the executor runs.
+pub fn unoptimised(mut plan: Plan, planning: &Planning<'_>) -> SqlResult<Plan> {
+    let cx = &mut PassContext::new(&plan, planning.slots, Hints::default(), planning.partitions, planning.cancellation);
+    partitions::expand(&mut plan, cx)?;
+    logical::lower(&mut plan, cx)?;
+    Ok(plan)
 }
 
 /// An equivalent plan that costs less.
@@ -52,9 +63,11 @@ fn optimise_traced(
     hints: Hints<'_>,
     mut trace: impl FnMut(&'static str, &Plan, &mut PassContext<'_>) -> SqlResult<()>,
 ) -> SqlResult<(Plan, Sensitivity)> {
-    let fields = plan.fields.clone();
-    let cx = &mut PassContext::new(planning.slots, hints, planning.cancellation);
-    logical::assign_ids(&mut plan, cx)?;
+    let fields = plan.result_fields().to_vec();
+    let cx = &mut PassContext::new(&plan, planning.slots, hints, planning.partitions, planning.cancellation);
+    if cfg!(debug_assertions) {
+        logical::validate(&plan, "bind", cx)?;
+    }
     for (name, pass) in PASSES {
         pass(&mut plan, cx)?;
         if cfg!(debug_assertions) {

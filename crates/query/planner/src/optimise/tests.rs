@@ -10,7 +10,7 @@ use std::fmt::Write;
 use keyspace::{IndexId, TableId};
 use types::{Oid, SqlType};
 
-use super::{Hints, Planning, logical, optimise_traced};
+use super::{Hints, Partitions, Planning, logical, optimise_traced, unoptimised};
 use crate::bind::{self, Definition, Environment};
 use crate::plan::{ExplainStyle, Plan, explain};
 use catalog::{Catalog, IndexColumn, IndexDescriptor, IndexMethod, RelationKind, StoredExpr, TableDescriptor, testing};
@@ -68,12 +68,13 @@ impl Script {
         };
         let text = |plan: &Plan| explain(plan, &style).join("\n");
         let trace = context.tags.contains("trace");
-        let mut before = text(&bound.plan);
+        let partitions = &Partitions::new(&catalog, &|_| None, None);
+        let mut planning = Planning { slots: bound.slots, cancellation: &|| Ok(()), partitions };
+        let mut before = text(&unoptimised(bound.plan.clone(), &planning)?);
         if trace {
             writeln!(out, "bound:\n{before}")?;
         }
-        let fields = bound.plan.fields.clone();
-        let mut planning = Planning { slots: bound.slots, cancellation: &|| Ok(()) };
+        let fields = bound.plan.result_fields().to_vec();
         let (plan, _) = optimise_traced(bound.plan, &mut planning, Hints::default(), |pass, plan, cx| {
             let mut plan = plan.clone();
             logical::lower(&mut plan, cx)?;

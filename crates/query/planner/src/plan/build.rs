@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use catalog::{ColumnId, Table};
-use functions::{Expr, SortKey};
+use catalog::{Catalog, ColumnId, Table};
+use functions::Expr;
 use keyspace::IndexId;
 use types::SqlType;
 
-use super::{Append, Field, KeyRanges, Node, Plan, Scan, TableSample, deeper};
+use super::{Field, KeyRanges, Node, Plan, Scan, deeper};
 use crate::statistics::TableStatistics;
 
 impl Plan {
@@ -20,51 +20,14 @@ impl Plan {
         Plan::new(Node::Values { rows: vec![Vec::new()] }, Vec::new())
     }
 
-    /// UNION ALL of any number of inputs, whose columns have the types of `fields`.
-    pub fn append(inputs: Vec<Plan>, fields: Vec<Field>) -> Plan {
-        Plan::new(Node::Append(Append { inputs, partitioning: None, order: Vec::new() }), fields)
-    }
-
     pub fn filter(self, condition: Expr) -> Plan {
-        self.below(|input| Node::Filter { input, condition })
+        let fields = self.fields.clone();
+        Plan::new(Node::Filter { input: Box::new(self), condition }, fields)
     }
 
-    /// Hides the rows that this plan filters out from the expressions of the nodes above it.
-    pub fn barrier(self) -> Plan {
-        self.below(|input| Node::Barrier { input })
-    }
-
-    pub fn sort(self, keys: Vec<SortKey>) -> Plan {
-        if keys.is_empty() { self } else { self.below(|input| Node::Sort { input, keys, limit: None, presorted: 0 }) }
-    }
-
-    /// TABLESAMPLE over the scan of a table.
-    pub fn sample(self, sample: TableSample) -> Plan {
-        self.below(|input| Node::Sample { input, sample: Box::new(sample) })
-    }
-
-    /// A plain column keeps its name and origin.
     pub fn project(self, exprs: Vec<Expr>) -> Plan {
-        let field = |expr: &Expr| match expr {
-            Expr::Column { index, .. } => self.fields[*index].clone(),
-            Expr::Cast { arg, ty, .. } => match &**arg {
-                Expr::Column { index, .. } => Field { ty: *ty, origin: None, ..self.fields[*index].clone() },
-                _ => Field::unnamed(*ty),
-            },
-            other => Field::unnamed(other.ty()),
-        };
-        let fields = exprs.iter().map(field).collect();
+        let fields = exprs.iter().map(|expr| Field::of_expr(expr, |position| &self.fields[position])).collect();
         Plan::new(Node::Project { input: Box::new(self), exprs }, fields)
-    }
-
-    /// Keeps the first `width` columns.
-    pub fn keep(self, width: usize) -> Plan {
-        if self.width() == width {
-            return self;
-        }
-        let mut columns = self.columns();
-        columns.truncate(width);
-        self.project(columns)
     }
 
     /// Gives each table scan the statistics of its table. Those of a table that was empty say nothing, and are left out.
@@ -84,21 +47,34 @@ impl Plan {
         }
         self.node.inputs_mut().into_iter().for_each(|input| deeper(|| input.attach_below(is_protected, statistics_of)));
     }
-
-    /// Makes this plan the input of a node that returns the same columns.
-    fn below(self, node: impl FnOnce(Box<Plan>) -> Node) -> Plan {
-        let fields = self.fields.clone();
-        Plan::new(node(Box::new(self)), fields)
-    }
 }
 
 impl Field {
+    /// The column that `expr` computes. A plain column keeps its name and origin, which `input` looks up.
+    pub(crate) fn of_expr<'f>(expr: &Expr, input: impl Fn(usize) -> &'f Field) -> Field {
+        match expr {
+            Expr::Column { index, .. } => input(*index).clone(),
+            Expr::Cast { arg, ty, .. } => match &**arg {
+                Expr::Column { index, .. } => Field { ty: *ty, origin: None, ..input(*index).clone() },
+                _ => Field::unnamed(*ty),
+            },
+            other => Field::unnamed(other.ty()),
+        }
+    }
+
     pub fn unnamed(ty: SqlType) -> Field {
         Field { name: "?column?".to_owned(), ty, origin: None }
     }
 }
 
 impl Scan {
+    /// Like [`Scan::new`], for a scan whose index is yet to be chosen.
+    pub(crate) fn with_key_limits(catalog: &Catalog, table: &Table, columns: Vec<ColumnId>) -> Scan {
+        let limits = table.indexes.iter().map(|index| (index.id, catalog.index_limits(table, index)));
+        let key_limits = limits.filter(|(_, limits)| !limits.is_empty()).collect();
+        Scan { key_limits, ..Scan::new(table.clone(), columns) }
+    }
+
     /// Reads `columns` of all rows through the primary index.
     pub fn new(table: Table, columns: Vec<ColumnId>) -> Scan {
         Scan {

@@ -1,7 +1,7 @@
 //! Plans: one tree type for queries and writes, from the binder through the optimiser to the executor.
 //!
 //! Expressions refer to the columns of a node's input by position. The input of a join is the left row followed by the
-//! right one. Only inside the optimiser do they refer to plan-wide column ids instead.
+//! right one. Until the optimiser lowers a bound plan, they refer to plan-wide column ids instead.
 //!
 //! A correlated subquery is a [`Node::Apply`]: for each outer row it fills parameter slots and runs the inner plan. The
 //! optimiser turns most of them into joins.
@@ -39,7 +39,7 @@ use crate::statistics::TableStatistics;
 pub struct Plan {
     pub node: Node,
     pub fields: Vec<Field>,
-    /// Empty outside the optimiser: the ids of the columns that this node defines.
+    /// Empty once the plan is lowered: the ids of the columns that this node defines.
     pub(crate) ids: Vec<usize>,
     /// Estimates for EXPLAIN and for choosing joins.
     pub rows: f64,
@@ -249,8 +249,8 @@ pub struct Partitioning {
     pub table: Table,
     /// The column of `table` that each output column is.
     pub columns: Vec<ColumnId>,
-    /// The partition that each input reads.
-    pub partitions: Vec<Oid>,
+    /// For each input, the position of its partition in the table's scheme. They ascend.
+    pub partitions: Vec<usize>,
     /// The wanted values of the partition key.
     pub ranges: KeyRanges,
     pub key_limits: KeyLimits,

@@ -57,7 +57,8 @@ fn tables_named(cx: &StatementContext, name: &ObjectName, mode: LockMode, catalo
                 let role = read.role.unwrap_or_else(|| cx.state().role().oid);
                 catalog.principal(path.database, role).require(&read.object, privileges_for(mode))?;
             }
-            Ok(bound.tables.into_iter().map(|(table, _)| table).filter(|table| table.is_table()).collect())
+            let tables = bound.tables.own().iter().flat_map(|(table, _)| catalog.partition_tree(table));
+            Ok(tables.filter(|table| table.is_table()).cloned().collect())
         }
         RelationKind::Virtual => Ok(Vec::new()),
         _ => Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table or view", relation.name))),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, Lsn, Principal, Table, TableUse};
+use catalog::{Catalog, Lsn, Principal, Table, TableUses};
 use catalog::{RoutineDescriptor, SearchPath, StandardBody, TriggerTiming};
 use changes::subscribe;
 use changes::subscribe::Progress;
@@ -235,7 +235,7 @@ impl DdlHost for Host<'_> {
         })
     }
 
-    fn lock_for_query<'a>(&'a self, tables: &'a [(Table, TableUse)]) -> BoxFuture<'a, SqlResult<()>> {
+    fn lock_for_query<'a>(&'a self, tables: &'a TableUses) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(lock_for_query(self.cx, &self.ctx.shared.catalog, tables))
     }
 

@@ -5,7 +5,7 @@ use std::collections::btree_map::Entry as Slot;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
-use catalog::{Catalog, Deparser, SearchPath, Table, TableUse};
+use catalog::{Catalog, Deparser, SearchPath, TableUses};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use types::Oid;
@@ -48,7 +48,7 @@ pub(crate) struct Run<'a> {
 pub(crate) struct RunPlan<'a> {
     pub id: u64,
     pub plan: &'a planner::plan::Plan,
-    pub tables: &'a [(Table, TableUse)],
+    pub tables: &'a TableUses,
     /// It is called only when the plan is first seen.
     pub catalog: &'a dyn Fn() -> Arc<Catalog>,
 }
@@ -159,8 +159,10 @@ impl StatementStatistics {
 impl RunPlan<'_> {
     /// `statement` is normalized, so an apostrophe in it is a part of a name.
     fn describe(&self, statement: &str, now: i64) -> Plan {
-        let columns = self.tables.iter().flat_map(|(table, _)| table.columns.iter().map(|column| column.name.as_str()));
-        let mut names = self.tables.iter().map(|(table, _)| table.name.as_str()).chain(columns).chain([statement]);
+        let scanned = || self.plan.nodes().filter_map(|node| Some(&node.scan()?.table));
+        let tables = || self.tables.own().iter().map(|(table, _)| table).chain(scanned());
+        let columns = tables().flat_map(|table| table.columns.iter().map(|column| column.name.as_str()));
+        let mut names = tables().map(|table| table.name.as_str()).chain(columns).chain([statement]);
         let (catalog, path) = ((self.catalog)(), SearchPath::default());
         let text = plans::text(Deparser::new(&catalog, &path), self.plan, !names.any(|name| name.contains('\'')));
         Plan { id: self.id, text, first_seen: now, ..Plan::default() }
@@ -216,7 +218,7 @@ impl Entry {
         statement.max_micros = statement.max_micros.max(micros);
         statement.square_micros += (micros as f64).powi(2);
         let Some(used) = &run.plan else { return };
-        let tables = used.tables.iter().take(TABLES_MAX).map(|(table, _)| table.oid.0);
+        let tables = used.tables.own().iter().take(TABLES_MAX).map(|(table, _)| table.oid.0);
         statement.tables.clear();
         statement.tables.extend(tables);
         if let Some(plan) = statement.plans.iter_mut().find(|plan| plan.id == used.id) {

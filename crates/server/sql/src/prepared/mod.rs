@@ -2,6 +2,7 @@
 
 mod cache;
 mod literals;
+mod partition_plans;
 mod plan_statistics;
 mod planned;
 
@@ -18,7 +19,7 @@ use types::{Oid, SqlType};
 pub use self::cache::{Lookup, StatementCache};
 pub use self::literals::Literals;
 use self::literals::TemplateLiteral;
-pub use self::plan_statistics::PlanStatistics;
+pub use self::plan_statistics::{Optimiser, PlanStatistics};
 pub use self::planned::{PlanSettings, Planned};
 
 /// Plans kept for one statement. Sessions share statements, and each role, database and search path needs its own plan.

@@ -1,16 +1,20 @@
 //! The statistics from which a plan was made, and its variants for parameters that change the estimates.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
+use catalog::{Catalog, Table};
+use env::{FastPath, FastPaths};
 use executor::statistics::{StatisticsCache, StatisticsEntry};
 use parking_lot::Mutex;
 use planner::bind::Bound;
-use planner::optimise::{Hints, ParameterClass, Planning, Sensitivity, optimise_for};
-use planner::plan::{Node, Plan};
+use planner::optimise::{Hints, ParameterClass, Partitions, Planning, Pruning, Sensitivity, optimise_for, unoptimised};
+use planner::plan::{KeyRange, Node, Plan};
 use sqlstate::SqlResult;
 use types::EvalContext;
 
 use super::Planned;
+use super::partition_plans::PartitionPlans;
 
 /// The most variants of one plan. The oldest makes room for a new one.
 const VARIANTS_MAX: usize = 16;
@@ -22,35 +26,70 @@ pub struct PlanStatistics {
     has_join: bool,
     /// The plan reads a system view that shows statistics.
     pub shows_statistics: bool,
+    pub partition_plans: PartitionPlans,
     sensitivity: Sensitivity,
+    /// The class of the values for which the plan was made; `None` for a generic plan.
+    class: Option<ParameterClass>,
     variants: Mutex<Vec<(ParameterClass, Arc<Planned>)>>,
 }
 
-impl PlanStatistics {
-    /// Optimises a statement with the node's statistics.
-    pub fn optimise(
-        bound: &mut Bound,
-        cache: &StatisticsCache,
-        hints: Hints<'_>,
-        cancellation: &dyn Fn() -> SqlResult<()>,
-    ) -> SqlResult<PlanStatistics> {
-        let mut entries = Vec::new();
-        bound.plan.attach_statistics(&mut |table| {
-            let entry = cache.entry_of(table)?;
-            entries.push((entry.clone(), entry.generation()));
+/// What a statement is optimised with.
+pub struct Optimiser<'a> {
+    pub catalog: &'a Catalog,
+    pub statistics: &'a StatisticsCache,
+    pub hints: Hints<'a>,
+    /// `hints` has the parameters of an execution, so the plan is not the generic one.
+    pub has_values: bool,
+    /// `cairn.optimizer`
+    pub is_enabled: bool,
+    pub fast_paths: &'a FastPaths,
+    pub cancellation: &'a dyn Fn() -> SqlResult<()>,
+}
+
+impl Optimiser<'_> {
+    /// Makes the plan of `bound` ready to run, and adds the partitions that it reads to its tables.
+    pub fn run(&self, bound: &mut Bound) -> SqlResult<PlanStatistics> {
+        let entries = RefCell::new(Vec::new());
+        let mut statistics_of = |table: &Table| {
+            let entry = self.statistics.entry_of(table).filter(|_| self.is_enabled)?;
+            entries.borrow_mut().push((entry.clone(), entry.generation()));
             entry.current()
-        });
+        };
+        let mut plan = std::mem::replace(&mut bound.plan, Plan::one_row());
+        plan.attach_statistics(&mut statistics_of);
+        let find = |table: &Table, ranges: &[KeyRange]| {
+            self.fast_paths.count(FastPath::EarlyPruning);
+            executor::wanted_partitions(self.catalog, table, ranges, &self.hints.eval)
+        };
+        let is_known_slot = |slot: usize| slot < bound.caller_slots || bound.lifted.iter().any(|it| it.slot == slot);
+        let pruning = Pruning { find: &find, is_known_slot: &is_known_slot, has_values: self.has_values };
+        let partitions =
+            Partitions::new(self.catalog, &statistics_of, self.fast_paths.are_enabled().then_some(pruning));
+        let mut planning = Planning { slots: bound.slots, cancellation: self.cancellation, partitions: &partitions };
+        let (plan, sensitivity) = match self.is_enabled {
+            true => optimise_for(plan, &mut planning, self.hints)?,
+            false => (unoptimised(plan, &planning)?, Sensitivity::default()),
+        };
+        (bound.plan, bound.slots) = (plan, planning.slots);
+        let (read, dependent) = partitions.finish();
+        bound.tables.share(Arc::new(read));
+        let entries: Vec<(Arc<StatisticsEntry>, u64)> = entries.take();
         if entries.iter().any(|(entry, _)| entry.current().is_some()) {
             entries.iter().for_each(|(entry, _)| entry.want_statistics());
         }
-        let mut planning = Planning { slots: bound.slots, cancellation };
-        let (plan, sensitivity) =
-            optimise_for(std::mem::replace(&mut bound.plan, Plan::one_row()), &mut planning, hints)?;
-        let (has_join, shows_statistics) = (entries.len() > 1, plan.nodes().any(shows_statistics));
-        (bound.plan, bound.slots) = (plan, planning.slots);
-        Ok(PlanStatistics { entries, has_join, shows_statistics, sensitivity, variants: Mutex::default() })
+        Ok(PlanStatistics {
+            has_join: entries.len() > 1,
+            entries,
+            shows_statistics: self.is_enabled && bound.plan.nodes().any(shows_statistics),
+            partition_plans: PartitionPlans::new(dependent),
+            class: self.has_values.then(|| sensitivity.classify(&self.hints.eval)),
+            sensitivity,
+            variants: Mutex::default(),
+        })
     }
+}
 
+impl PlanStatistics {
     pub fn is_current(&self) -> bool {
         self.entries.iter().all(|(entry, generation)| entry.generation() == *generation)
     }
@@ -75,15 +114,18 @@ impl PlanStatistics {
         !self.sensitivity.is_empty()
     }
 
-    /// The plan for the parameters in `eval`. `make` plans it if no similar values have been seen.
+    /// The plan for the parameters in `eval`, unless it is this one. `make` plans it if no similar values have been seen.
     pub fn variant(
         &self,
         eval: &EvalContext<'_>,
         make: impl FnOnce() -> SqlResult<Arc<Planned>>,
-    ) -> SqlResult<Arc<Planned>> {
+    ) -> SqlResult<Option<Arc<Planned>>> {
         let class = self.sensitivity.classify(eval);
+        if self.class.as_ref() == Some(&class) {
+            return Ok(None);
+        }
         if let Some((_, planned)) = self.variants.lock().iter().find(|(known, _)| *known == class) {
-            return Ok(planned.clone());
+            return Ok(Some(planned.clone()));
         }
         let planned = make()?;
         let mut variants = self.variants.lock();
@@ -91,7 +133,7 @@ impl PlanStatistics {
             variants.remove(0);
         }
         variants.push((class, planned.clone()));
-        Ok(planned)
+        Ok(Some(planned))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use catalog::{Catalog, CatalogReads, Securable, Table, TableUse};
+use catalog::{Catalog, CatalogReads, Securable, TableUses};
 use executor::{Formats, PointRead, PointUpdate};
 use functions::Expr;
 use planner::bind::{Bound, CurrentOf, CursorKey};
@@ -20,9 +20,7 @@ pub struct Planned {
     pub slots: usize,
     /// The memory that planning left allocated. Zero where the allocator does not measure it.
     pub bytes: usize,
-    pub tables: Vec<(Table, TableUse)>,
-    /// The tables among `tables` that only foreign key checks use.
-    pub only_checked: Vec<Oid>,
+    pub tables: TableUses,
     /// The command tag without its row count.
     pub tag: &'static str,
     /// The statement itself is an INSERT, UPDATE, DELETE or MERGE.
@@ -85,18 +83,7 @@ impl Planned {
             _ => None,
         });
         let routines: Vec<Oid> = routines.collect();
-        let Bound {
-            plan,
-            params,
-            slots,
-            tables,
-            only_checked,
-            lifted,
-            calls_volatile_routine,
-            cursor_keys,
-            current_of,
-            ..
-        } = bound;
+        let Bound { plan, params, slots, tables, lifted, calls_volatile_routine, cursor_keys, current_of, .. } = bound;
         let writes = plan.nodes().any(Node::is_write);
         let locks = writes || plan.nodes().any(locks);
         let shows_session = plan.nodes().any(shows_session);
@@ -128,7 +115,6 @@ impl Planned {
             params,
             slots,
             tables,
-            only_checked,
         }
     }
 

@@ -106,7 +106,8 @@ fn is_plannable(statement: &Statement) -> bool {
 }
 
 fn result_columns(bound: &Bound) -> Option<Vec<SqlType>> {
-    Some(bound.plan.fields.iter().map(|field| field.ty).collect()).filter(|columns: &Vec<_>| !columns.is_empty())
+    Some(bound.plan.result_fields().iter().map(|field| field.ty).collect())
+        .filter(|columns: &Vec<_>| !columns.is_empty())
 }
 
 fn check_result(

@@ -132,16 +132,14 @@ impl StatementContext {
     /// True if a statement that encloses this one is reading or writing the table, other than to check a foreign key.
     pub fn is_in_use(&self, table: Oid) -> bool {
         std::iter::successors(self.caller.as_deref(), |caller| caller.outer.as_deref()).any(|caller| {
-            let plan = caller.planned.iter().filter(|planned| !planned.only_checked.contains(&table));
-            let mut used = plan.flat_map(|planned| &planned.tables);
-            caller.trigger_table == Some(table) || used.any(|(used, _)| used.oid == table)
+            caller.trigger_table == Some(table) || caller.planned.iter().any(|planned| planned.tables.is_in_use(table))
         })
     }
 
     /// True if a statement that encloses this one uses the table only to check a foreign key.
     pub fn is_being_checked(&self, table: Oid) -> bool {
         std::iter::successors(self.caller.as_deref(), |caller| caller.outer.as_deref())
-            .any(|caller| caller.planned.iter().any(|planned| planned.only_checked.contains(&table)))
+            .any(|caller| caller.planned.iter().any(|planned| planned.tables.is_only_checked(table)))
     }
 
     pub fn notice(&self, notice: Notice) {

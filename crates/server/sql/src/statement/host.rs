@@ -84,7 +84,7 @@ impl SessionHost {
 
     /// The owner of the tables that the statement writes, or else of the routine.
     fn owner_of_call(&self, routine: &Routine) -> Option<Oid> {
-        let tables = self.functions.planned.iter().flat_map(|planned| &planned.tables);
+        let tables = self.functions.planned.iter().flat_map(|planned| planned.tables.iter());
         let mut owners = tables.filter(|(_, how)| *how == TableUse::Write).map(|(table, _)| table.owner);
         let common = owners.next().filter(|first| owners.all(|other| other == *first));
         common.or_else(|| Some(self.functions.catalog.routine(routine.oid)?.owner))

@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, DescriptorKind, Table, TableUse};
+use catalog::{Catalog, DescriptorKind, Table, TableUse, TableUses};
 use catalog_store::schema_diff::{changed_definition, is_unchanged, missed_by_use};
 use sqlstate::{Retry, SqlError, SqlResult};
 use txn::{Isolation, TxnError};
@@ -65,7 +65,7 @@ pub(super) fn misses_online_change(planned: &Planned, catalog: &Catalog, latest:
 }
 
 /// Notes it if a plan that is about to run under `catalog` writes by an outdated definition.
-pub(super) fn check_write(cx: &StatementContext, tables: &[(Table, TableUse)], catalog: &Catalog, latest: &Catalog) {
+pub(super) fn check_write(cx: &StatementContext, tables: &TableUses, catalog: &Catalog, latest: &Catalog) {
     if tables.iter().any(|(_, how)| *how == TableUse::Write) {
         note(cx, tables.iter().find_map(|(table, how)| missed_by_use(catalog, latest, table, *how)));
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::{Catalog, Table, TableUse};
+use catalog::{Catalog, Table, TableUses};
 use catalog_store::rows::table_lock_key;
 use keyspace::{Span, table_span};
 use sqlstate::{Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
@@ -87,11 +87,7 @@ pub async fn lock_for_plan(
 }
 
 /// Like [`lock_for_plan`], for the query in a schema change, which can be planned again only by a restart.
-pub async fn lock_for_query(
-    cx: &StatementContext,
-    catalog: &Arc<Catalog>,
-    tables: &[(Table, TableUse)],
-) -> SqlResult<()> {
+pub async fn lock_for_query(cx: &StatementContext, catalog: &Arc<Catalog>, tables: &TableUses) -> SqlResult<()> {
     let open = snapshot::open_transaction(cx).await?;
     let recorded = open.used.record_all(catalog, tables);
     let mut has_waited = false;
@@ -110,7 +106,7 @@ pub async fn lock_for_query(
     Ok(())
 }
 
-fn weak_locks_of(tables: &[(Table, TableUse)]) -> Vec<(Oid, LockMode)> {
+fn weak_locks_of(tables: &TableUses) -> Vec<(Oid, LockMode)> {
     tables.iter().flat_map(|(table, how)| modes_of(table, *how)).collect()
 }
 

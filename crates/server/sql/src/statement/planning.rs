@@ -10,7 +10,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::Datum;
 
 use super::StatementContext;
-use crate::prepared::{Literals, PlanSettings, PlanStatistics, Planned, Prepared};
+use crate::prepared::{Literals, Optimiser, PlanSettings, Planned, Prepared};
 
 /// A statement with the values of its parameters.
 #[derive(Clone, Copy)]
@@ -92,7 +92,10 @@ fn plan_with_literals(
     };
     match lifted().inspect(|_| cx.fast_paths().count(FastPath::LiteralLifting)) {
         Some(invocation) => Ok(invocation),
-        None => Ok(Invocation::new(plan(cx, &*cache.prepare(literals.text(), &[], cx.fast_paths())?, catalog)?, &[])),
+        None => {
+            let prepared = cache.prepare(literals.text(), &[], cx.fast_paths())?;
+            with_partitions(cx, &prepared, catalog, Invocation::new(plan(cx, &prepared, catalog)?, &[]))
+        }
     }
 }
 
@@ -103,37 +106,61 @@ fn specialise(
     catalog: &Arc<Catalog>,
     generic: Invocation,
 ) -> SqlResult<Invocation> {
+    let generic = with_partitions(cx, prepared, catalog, generic)?;
     let statistics = &generic.planned.statistics;
     // The parameters of WHERE CURRENT OF are filled later.
     if !statistics.depends_on_parameters() || statistics.must_load() || !generic.planned.current_of.is_empty() {
         return Ok(generic);
     }
-    let make = || make_plan(cx, prepared, catalog, plan_settings(cx), &generic.slots);
+    let make = || make_plan(cx, prepared, catalog, plan_settings(cx), Some(&generic.slots));
     let planned = statistics.variant(&cx.eval_scope().eval().with_params(&generic.slots), make)?;
+    Ok(planned.map(|planned| Invocation::new(planned, &generic.slots)).unwrap_or(generic))
+}
+
+/// Replaces a generic plan by one that has the partitions which this execution reads.
+fn with_partitions(
+    cx: &StatementContext,
+    prepared: &Prepared,
+    catalog: &Arc<Catalog>,
+    generic: Invocation,
+) -> SqlResult<Invocation> {
+    let plans = &generic.planned.statistics.partition_plans;
+    if !plans.are_needed() {
+        return Ok(generic);
+    }
+    let settings = plan_settings(cx);
+    let make = || make_plan(cx, prepared, catalog, settings.clone(), Some(&generic.slots));
+    let planned = plans.plan_for(catalog, &settings, &cx.eval_scope().eval().with_params(&generic.slots), make)?;
+    note_use(cx, &planned);
     Ok(Invocation::new(planned, &generic.slots))
 }
 
-/// The generic plan of a query or of a statement that changes rows.
+/// The generic plan of a query or of a statement that changes rows. It may lack partitions, so it only describes the
+/// statement: [`Request::plan`] returns the plan to run.
 pub fn plan(cx: &StatementContext, prepared: &Prepared, catalog: &Arc<Catalog>) -> SqlResult<Arc<Planned>> {
     let settings = plan_settings(cx);
     let planned = match prepared.plan_for(catalog, &settings) {
         Some(planned) if cx.fast_paths().take(FastPath::PlanCache) => planned,
-        _ if !cx.fast_paths().are_enabled() => make_plan(cx, prepared, catalog, settings, &[])?,
-        _ => make_plan(cx, prepared, catalog, settings, &[]).inspect(|planned| prepared.keep_plan(planned.clone()))?,
+        _ if !cx.fast_paths().are_enabled() => make_plan(cx, prepared, catalog, settings, None)?,
+        _ => make_plan(cx, prepared, catalog, settings, None).inspect(|planned| prepared.keep_plan(planned.clone()))?,
     };
-    if planned.statistics.note_use() {
-        cx.server().schedule_statistics_refresh();
-    }
+    note_use(cx, &planned);
     Ok(planned)
 }
 
-/// `params` guide the estimates only.
+fn note_use(cx: &StatementContext, planned: &Planned) {
+    if planned.statistics.note_use() {
+        cx.server().schedule_statistics_refresh();
+    }
+}
+
+/// `params` guide the estimates, and select partitions.
 fn make_plan(
     cx: &StatementContext,
     prepared: &Prepared,
     catalog: &Arc<Catalog>,
     settings: Arc<PlanSettings>,
-    params: &[Datum],
+    params: Option<&[Datum]>,
 ) -> SqlResult<Arc<Planned>> {
     if interrupt::is_memory_scarce() {
         cx.server().statements.clear();
@@ -152,7 +179,7 @@ fn bind_and_optimise(
     prepared: &Prepared,
     catalog: &Arc<Catalog>,
     settings: Arc<PlanSettings>,
-    params: &[Datum],
+    params: Option<&[Datum]>,
 ) -> SqlResult<Planned> {
     let Some(statement) = &prepared.statement else {
         return Err(SqlError::new(sqlstate::INTERNAL_ERROR, "an empty statement has no plan"));
@@ -165,12 +192,21 @@ fn bind_and_optimise(
     let environment = if cx.is_nested() { environment } else { environment.allow_system_time() };
     let mut bound = bind::bind(statement, environment)?;
     let denial = catalog.authorize(&path, &bound.privileges).err();
-    let mut statistics = PlanStatistics::default();
-    if settings.optimizer {
-        let scope = cx.eval_scope();
-        let hints = Hints { eval: scope.eval().with_params(params), avoids_seq_scans: settings.avoids_seq_scans };
-        statistics = PlanStatistics::optimise(&mut bound, &cx.server().statistics, hints, cancellation)?;
-    }
+    let scope = cx.eval_scope();
+    let hints = Hints {
+        eval: scope.eval().with_params(params.unwrap_or_default()),
+        avoids_seq_scans: settings.avoids_seq_scans,
+    };
+    let optimiser = Optimiser {
+        catalog,
+        statistics: &cx.server().statistics,
+        hints,
+        has_values: params.is_some(),
+        is_enabled: settings.optimizer,
+        fast_paths: cx.fast_paths(),
+        cancellation,
+    };
+    let statistics = optimiser.run(&mut bound)?;
     Ok(Planned::new(prepared, bound, catalog, settings, statistics, denial))
 }
 

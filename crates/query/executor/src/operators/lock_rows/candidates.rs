@@ -20,8 +20,12 @@ pub(super) struct Candidates {
 impl Candidates {
     /// `input` runs `plan`.
     pub fn new(ctx: &Context, input: BoxOperator, plan: &Plan, targets: &[LockTarget]) -> Candidates {
-        let skipping = targets.iter().filter(|target| target.wait == LockWait::SkipLocked);
-        let tables = skipping.flat_map(|target| ctx.shared.catalog.partition_tree(&target.table));
+        let is_skipping = |table: &Table| {
+            let mut ancestors =
+                std::iter::successors(Some(table), |table| ctx.shared.catalog.table(table.partition_of?));
+            ancestors.any(|table| targets.iter().any(|it| it.wait == LockWait::SkipLocked && it.table.oid == table.oid))
+        };
+        let tables = plan.nodes().filter_map(Node::scan).map(|scan| &scan.table).filter(|table| is_skipping(table));
         // A second use of the table, in a subquery or a self-join, is an ordinary read.
         let untracked =
             tables.filter(|it| is_only_read(plan, it)).filter_map(|it| it.storage()).map(table_span).collect();

@@ -5,16 +5,19 @@
 
 use functions::Expr;
 
-use super::{Pending, pass_on};
+use super::Pending;
 use crate::bind::Binder;
-use crate::plan::expression::map_columns;
-use crate::plan::{Append, Apply, ApplyKind, Join, LockTarget, Node, Plan, Scan};
-use catalog::{Table, TableUse};
+use crate::plan::{Apply, ApplyKind, Join, LockTarget, Node, Plan, Scan};
+use catalog::{Table, TableUse, TableUses};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Distinctness, LockStrength, Locking};
 
-/// Which columns of a plan belong to the relation that OF names. `None` means every table below the plan.
-type Named = Option<Vec<bool>>;
+/// The columns of the relation that OF names. `None` means every table below the plan.
+type Named<'n> = Option<&'n [usize]>;
+
+/// The key under which the catalog keeps the uses of a locking clause.
+#[derive(PartialEq)]
+struct LockedPartitions;
 
 /// The items of FROM that locking clauses apply to. They need the UPDATE privilege, and UPDATE policies restrict them.
 #[derive(Default)]
@@ -60,8 +63,7 @@ fn not_applicable(locking: &Locking, what: &str) -> SqlError {
 }
 
 impl Binder<'_> {
-    /// The tables that the clause locks, with the positions of their keys in the row of FROM. Key columns may be
-    /// appended to that row.
+    /// The tables that the clause locks. Their key columns are added to the output of `from` where they are missing.
     pub(super) fn locked_tables(&mut self, from: &mut Plan, locking: &Locking) -> SqlResult<Vec<LockTarget>> {
         if locking.of.is_empty() {
             return self.locked_below(from, None, locking);
@@ -69,8 +71,7 @@ impl Binder<'_> {
         let mut targets = Vec::new();
         for name in &locking.of {
             let columns = self.columns_to_lock(name, locking)?;
-            let named = (0..from.width()).map(|column| columns.contains(&column)).collect();
-            targets.extend(self.locked_below(from, Some(named), locking)?);
+            targets.extend(self.locked_below(from, Some(&columns), locking)?);
         }
         Ok(targets)
     }
@@ -83,22 +84,23 @@ impl Binder<'_> {
             return Err(self.error_at(name.at(), sqlstate::SYNTAX_ERROR, message));
         }
         let relation = self.level().scope.relations.iter().find(|relation| relation.name == name.name.text);
-        let columns = relation.map(|relation| relation.columns.iter().map(|column| column.index).collect::<Vec<_>>());
+        let columns = relation.map(|relation| relation.columns.iter().map(|column| column.id).collect::<Vec<_>>());
         columns.ok_or_else(|| {
             let message = format!("relation \"{}\" in {clause} clause not found in FROM clause", name.name);
             self.error_at(name.at(), sqlstate::UNDEFINED_TABLE, message)
         })
     }
 
-    fn locked_below(&mut self, plan: &mut Plan, named: Named, locking: &Locking) -> SqlResult<Vec<LockTarget>> {
+    fn locked_below(&mut self, plan: &mut Plan, named: Named<'_>, locking: &Locking) -> SqlResult<Vec<LockTarget>> {
         stacker::maybe_grow(64 << 10, 1 << 20, || self.locked_here(plan, named, locking))
     }
 
-    fn locked_here(&mut self, plan: &mut Plan, named: Named, locking: &Locking) -> SqlResult<Vec<LockTarget>> {
+    fn locked_here(&mut self, plan: &mut Plan, named: Named<'_>, locking: &Locking) -> SqlResult<Vec<LockTarget>> {
+        let is_join = matches!(plan.node, Node::Join(_) | Node::Apply(_));
         let named = match named {
-            Some(named) if !named.contains(&true) => return Ok(Vec::new()),
+            Some(named) if !returns_any(plan, named) => return Ok(Vec::new()),
             // The relation is further down, or it is a join.
-            Some(named) if named.contains(&false) || matches!(plan.node, Node::Join(_) | Node::Apply(_)) => Some(named),
+            Some(named) if is_join || plan.row_ids().iter().any(|id| !named.contains(id)) => Some(named),
             Some(_) => {
                 check_named(&plan.node, locking)?;
                 None
@@ -106,10 +108,9 @@ impl Binder<'_> {
             None => None,
         };
         match &mut plan.node {
-            Node::Scan(scan) => Ok(vec![self.lock_target(&scan.table, key_of_scan(scan)?, locking)]),
-            Node::Append(Append { partitioning: Some(partitioning), .. }) => {
-                let row = (0..partitioning.table.row_columns().count()).collect();
-                Ok(vec![self.lock_target(&partitioning.table, row, locking)])
+            Node::Scan(scan) => {
+                let key = key_of_scan(scan)?.into_iter().map(|position| plan.ids[position]).collect();
+                Ok(vec![self.lock_target(&scan.table, key, locking)])
             }
             Node::VirtualScan { table, .. } => {
                 let what = format!("{} of \"{}\", which is not a table,", locking.strength.sql(), table.name);
@@ -120,64 +121,30 @@ impl Binder<'_> {
             | Node::Sample { input, .. }
             | Node::Sort { input, .. }
             | Node::LockRows { input, .. }
-            | Node::With { body: input, .. } => {
-                let width = input.width();
-                let targets = self.locked_below(input, named, locking)?;
-                plan.fields.extend_from_slice(&input.fields[width..]);
-                Ok(targets)
-            }
+            | Node::With { body: input, .. } => self.locked_below(input, named, locking),
             Node::Project { input, exprs } => {
-                let named = named.map(|named| named_below(&named, exprs, input.width()));
-                let mut targets = self.locked_below(input, named, locking)?;
-                for column in targets.iter_mut().flat_map(|target| &mut target.key) {
-                    *column = pass_on(*column, input, exprs, &mut plan.fields);
+                let named = named.map(|named| named_below(named, &plan.ids, exprs));
+                let targets = self.locked_below(input, named.as_deref(), locking)?;
+                targets.iter().flat_map(|target| &target.key).for_each(|id| plan.pass_on(*id));
+                Ok(targets)
+            }
+            Node::Join(Join { left, right, .. })
+            | Node::Apply(Apply { outer: left, inner: right, kind: ApplyKind::Lateral { .. }, .. }) => {
+                if named.is_some_and(|named| returns_any(left, named) && returns_any(right, named)) {
+                    return Err(not_applicable(locking, "a join"));
                 }
+                let mut targets = self.locked_below(left, named, locking)?;
+                targets.extend(self.locked_below(right, named, locking)?);
                 Ok(targets)
             }
-            Node::Join(Join { left, right, condition, .. })
-            | Node::Apply(Apply { outer: left, inner: right, kind: ApplyKind::Lateral { condition, .. }, .. }) => {
-                let (before, width) = (left.width(), right.width());
-                let (of_left, of_right) = match named {
-                    None => (None, None),
-                    Some(mut named) => {
-                        let of_right = named.split_off(before);
-                        if named.contains(&true) && of_right.contains(&true) {
-                            return Err(not_applicable(locking, "a join"));
-                        }
-                        (Some(named), Some(of_right))
-                    }
-                };
-                let mut targets = self.locked_below(left, of_left, locking)?;
-                let mut more = self.locked_below(right, of_right, locking)?;
-                let after = left.width();
-                more.iter_mut().flat_map(|target| &mut target.key).for_each(|column| *column += after);
-                targets.append(&mut more);
-                if let Some(condition) = condition {
-                    let shift = after - before;
-                    map_columns(condition, &mut |column| if column < before { column } else { column + shift });
-                }
-                plan.fields = left.fields.iter().chain(&right.fields).cloned().collect();
-                put_back(plan, before..after, width, &mut targets);
-                Ok(targets)
-            }
-            // The tables of a subquery in a condition are not locked. Its result is the last column.
-            Node::Apply(Apply { outer, .. }) => {
-                let before = outer.width();
-                let named = named.map(|named| named[..before].to_vec());
-                let mut targets = self.locked_below(outer, named, locking)?;
-                let after = outer.width();
-                plan.fields.splice(before..before, outer.fields[before..].iter().cloned());
-                put_back(plan, before..after, 1, &mut targets);
-                Ok(targets)
-            }
+            // The tables of a subquery in a condition are not locked.
+            Node::Apply(Apply { outer, .. }) => self.locked_below(outer, named, locking),
             Node::Limit { input, .. } => {
-                let width = input.width();
+                let row = input.row_ids();
                 let targets = self.locked_below(input, None, locking)?;
                 if !targets.is_empty() {
-                    let rows = std::mem::replace(&mut **input, Plan::one_row());
-                    let fields = rows.fields.clone();
-                    let node = Node::LockRows { input: Box::new(rows), targets, limit: None };
-                    **input = Plan::new(node, fields).keep(width);
+                    let node = Node::LockRows { input: Box::new(input.take()), targets, limit: None };
+                    **input = Plan::passing(node).with_row(&row);
                 }
                 Ok(Vec::new())
             }
@@ -200,8 +167,14 @@ impl Binder<'_> {
             LockStrength::NoKeyUpdate => keyspace::LockMode::NoKeyUpdate,
             LockStrength::Update => keyspace::LockMode::Update,
         };
-        for partition in self.catalog().partition_tree(table) {
-            self.uses(partition, TableUse::Lock);
+        self.uses(table, TableUse::Lock);
+        if table.partition_scheme().is_some() {
+            let partitions = self.catalog().derived(table, LockedPartitions, |catalog| {
+                let mut uses = TableUses::default();
+                catalog.partition_tree(table).into_iter().for_each(|partition| uses.add(partition, TableUse::Lock));
+                uses
+            });
+            self.findings.tables.share(partitions);
         }
         let wait = match locking.wait {
             ast::LockWait::Block => keyspace::LockWait::Block { timeout: None },
@@ -212,8 +185,11 @@ impl Binder<'_> {
     }
 }
 
-/// The positions of the primary key in the output of a scan.
+/// The positions of a [`LockTarget::key`] in the output of a scan.
 fn key_of_scan(scan: &Scan) -> SqlResult<Vec<usize>> {
+    if scan.table.partition_scheme().is_some() {
+        return Ok((0..scan.table.row_columns().count()).collect());
+    }
     let parts = scan.table.primary().into_iter().flat_map(|primary| &primary.columns);
     let key = parts.map(|part| scan.columns.iter().position(|column| *column == part.column)).collect::<Option<_>>();
     key.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a table's key is not among its columns"))
@@ -229,28 +205,14 @@ fn check_named(node: &Node, locking: &Locking) -> SqlResult<()> {
 }
 
 /// Maps `named` from a projection's output to its input.
-fn named_below(named: &[bool], exprs: &[Expr], width: usize) -> Vec<bool> {
-    let mut below = vec![false; width];
-    for (expr, is_named) in exprs.iter().zip(named) {
-        if let Expr::Column { index, .. } = expr {
-            below[*index] |= *is_named;
-        }
-    }
-    below
+fn named_below(named: &[usize], ids: &[usize], exprs: &[Expr]) -> Vec<usize> {
+    let source = |(id, expr): (&usize, &Expr)| match expr {
+        Expr::Column { index, .. } if named.contains(id) => Some(*index),
+        _ => None,
+    };
+    ids.iter().zip(exprs).filter_map(source).collect()
 }
 
-/// Moves the columns `new`, which were appended to the left side of a row, behind the `width` columns of the right
-/// side.
-fn put_back(plan: &mut Plan, new: std::ops::Range<usize>, width: usize, targets: &mut [LockTarget]) {
-    if new.is_empty() {
-        return;
-    }
-    let behind = new.end + width;
-    let order = (0..new.start).chain(new.end..behind).chain(new.clone()).chain(behind..plan.width());
-    let order: Vec<usize> = order.collect();
-    for column in targets.iter_mut().flat_map(|target| &mut target.key) {
-        *column = order.iter().position(|old| old == column).expect("the order is a permutation");
-    }
-    let exprs = order.iter().map(|index| Expr::Column { index: *index, ty: plan.fields[*index].ty }).collect();
-    *plan = std::mem::replace(plan, Plan::one_row()).project(exprs);
+fn returns_any(plan: &Plan, ids: &[usize]) -> bool {
+    plan.outputs().iter().any(|column| ids.contains(&column.id))
 }

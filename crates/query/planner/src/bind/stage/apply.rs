@@ -8,14 +8,32 @@ use std::collections::BTreeMap;
 use functions::Expr;
 
 use super::{any_column, children};
+use crate::bind::columns::ColumnIds;
 use crate::bind::placeholder::Placeholder;
 use crate::bind::subquery::PendingSubquery;
-use crate::plan::expression::{conjunction, is_volatile, with_slot_filled};
+use crate::plan::expression::{conjunction, is_volatile, map_columns, with_slot_filled};
 use crate::plan::{Apply, ApplyKind, Field, Node, Plan};
 
-/// The subqueries that have an `Apply` already, by number.
-#[derive(Default)]
-pub(in crate::bind) struct Applied(BTreeMap<usize, Output>);
+/// The subqueries that have an `Apply` already.
+pub(in crate::bind) struct Applied {
+    /// By the number of the subquery.
+    outputs: BTreeMap<usize, Output>,
+    pub ids: ColumnIds,
+}
+
+impl Applied {
+    pub fn new(ids: &ColumnIds) -> Applied {
+        Applied { outputs: BTreeMap::new(), ids: ids.clone() }
+    }
+
+    /// Follows a node that returns its input under other ids.
+    pub fn renumber(&mut self, number: &mut dyn FnMut(usize) -> usize) {
+        for output in self.outputs.values_mut() {
+            output.column = number(output.column);
+            output.guard.iter_mut().for_each(|condition| map_columns(condition, number));
+        }
+    }
+}
 
 /// The column that holds a subquery's value, in the rows for which all conditions of `guard` hold.
 struct Output {
@@ -130,20 +148,19 @@ impl Planner<'_> {
         if !is_volatile(operand) {
             return plan;
         }
-        let ty = operand.ty();
-        let value = std::mem::replace(operand, Expr::Column { index: plan.width(), ty });
+        let (value, ty) = (operand.clone(), operand.ty());
         let value = match conjunction(self.guard.iter().cloned()) {
             Some(reached) => Expr::Case { whens: vec![(reached, value)], otherwise: None, ty },
             None => value,
         };
-        let columns = plan.fields.iter().enumerate().map(|(index, field)| Expr::Column { index, ty: field.ty });
-        let exprs = columns.chain([value]).collect();
-        plan.project(exprs)
+        let (plan, column) = self.applied.ids.extend(plan, value);
+        *operand = column;
+        plan
     }
 
-    /// Sets `column` to the position of the value of subquery `number`.
+    /// Sets `column` to the id of the value of subquery `number`.
     fn apply(&mut self, mut plan: Plan, number: usize, column: &mut usize) -> Plan {
-        if let Some(output) = self.applied.0.get(&number)
+        if let Some(output) = self.applied.outputs.get(&number)
             && output.guard.len() <= self.guard.len()
             && output.guard.iter().zip(&self.guard).all(|(earlier, now)| earlier.same_as(now))
         {
@@ -155,23 +172,22 @@ impl Planner<'_> {
         if let ApplyKind::Compare { left, .. } = &mut kind {
             plan = left.iter_mut().fold(plan, |plan, operand| self.visit(plan, operand));
         }
-        *column = plan.width();
-        self.applied.0.insert(number, Output { column: *column, guard: self.guard.clone() });
+        *column = self.applied.ids.allocate();
+        self.applied.outputs.insert(number, Output { column: *column, guard: self.guard.clone() });
         let name = match &kind {
             ApplyKind::Exists => "exists",
             ApplyKind::Array => "array",
-            _ => subquery.inner.fields.first().map_or("?column?", |field| &field.name),
+            _ => subquery.inner.result_fields().first().map_or("?column?", |field| &field.name),
         };
-        let mut fields = plan.fields.clone();
-        fields.push(Field { name: name.to_owned(), ty: subquery.ty, origin: None });
+        let fields = vec![Field { name: name.to_owned(), ty: subquery.ty, origin: None }];
         let apply = Apply {
             outer: Box::new(plan),
-            inner: Box::new(subquery.inner.clone()),
+            inner: Box::new(subquery.instance(&self.applied.ids)),
             bindings: subquery.bindings.clone(),
             kind,
             guard: conjunction(self.guard.iter().cloned()),
         };
-        Plan::new(Node::Apply(apply), fields)
+        Plan { ids: vec![*column], ..Plan::new(Node::Apply(apply), fields) }
     }
 }
 

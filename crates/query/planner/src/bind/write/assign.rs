@@ -30,8 +30,8 @@ struct Assigned<'t> {
 pub(super) struct Destination<'t, 's> {
     pub column: TargetColumn<'t>,
     pub indirection: &'s [Indirection],
-    /// Whether the row has an old value of the column, at the column's position.
-    pub has_old_value: bool,
+    /// The id of the column's old value, if it has one.
+    pub old_value: Option<usize>,
     pub at: ast::At,
 }
 
@@ -49,7 +49,7 @@ impl Binder<'_> {
         })
     }
 
-    /// Binds a SET list. The old table row begins the row that is in scope.
+    /// Binds a SET list. The row that is in scope includes [`Target::old_row`].
     pub(super) fn set_list(&mut self, target: &Target, written: &[ast::Assignment]) -> SqlResult<Vec<Assignment>> {
         let mut assignments = Assignments::default();
         for assignment in written {
@@ -126,7 +126,7 @@ impl Binder<'_> {
         let ordinal = self.assigned_ordinal(target, &left.column)?;
         self.assigns_column(target, ordinal, Privileges::UPDATE);
         let column = target.column(ordinal, TriggerEvent::Update)?;
-        Ok(Destination { column, indirection: &left.indirection, has_old_value: true, at })
+        Ok(Destination { column, indirection: &left.indirection, old_value: Some(target.old_row[column.position]), at })
     }
 
     fn check_updatable(&self, destination: Destination<'_, '_>) -> SqlResult<()> {
@@ -176,11 +176,11 @@ impl Binder<'_> {
         at: ast::At,
         assignments: &mut Assignments<'t>,
     ) -> SqlResult<()> {
-        let TargetColumn { position, descriptor } = destination.column;
+        let descriptor = destination.column.descriptor;
         let earlier = self.take_earlier(destination, assignments)?;
         let is_partial = !destination.indirection.is_empty();
         let value = if is_partial {
-            let old = destination.has_old_value.then_some(Expr::Column { index: position, ty: descriptor.ty });
+            let old = destination.old_value.map(|index| Expr::Column { index, ty: descriptor.ty });
             let container = earlier.or(old).unwrap_or_else(|| null_of(descriptor.ty));
             self.assign_part(container, &descriptor.name, destination.indirection, value, destination.at)?
         } else {

@@ -9,6 +9,7 @@ use types::SqlType;
 
 use super::target::Target;
 use crate::bind::Binder;
+use crate::bind::columns::Positions;
 use crate::bind::scope::{Clause, Scope};
 use crate::bind::stage::{Applied, apply_subqueries};
 use crate::bind::subquery::PendingSubquery;
@@ -21,10 +22,16 @@ impl Binder<'_> {
     pub(super) fn on_conflict(
         &mut self,
         clause: &ast::OnConflict,
-        target: &Target,
+        target: &mut Target,
         alias: Option<&ast::Name>,
     ) -> SqlResult<OnConflict> {
-        let scope = self.new_row_scope(target, alias)?;
+        // The existing row, the proposed row and an ordinal.
+        let (id, row) = (self.new_cte(), target.row_fields());
+        let ordinal = Field { name: "ordinal".to_owned(), ty: SqlType::INT8, origin: None };
+        let rows = self.ids.define(Node::WorkingTable { id }, [&row[..], &row[..], &[ordinal][..]].concat());
+        target.old_row = rows.ids[..row.len()].to_vec();
+        let (target, positions) = (&*target, Positions::in_output_of(&rows));
+        let scope = self.new_row_scope(target, alias, rows.clone())?;
         let arbiters = match &clause.target {
             None if clause.update.is_some() => {
                 let message = "ON CONFLICT DO UPDATE requires inference specification or constraint name";
@@ -38,13 +45,13 @@ impl Binder<'_> {
                 vec![arbiter.id]
             }
             Some(ConflictTarget::Columns { items, filter, at }) => {
-                self.inferred_arbiters(items, filter.as_ref(), *at, &target.table, scope.clone())?
+                self.inferred_arbiters(items, filter.as_ref(), *at, &target.table, scope.clone(), &positions)?
             }
         };
         check_arbiters(&target.table, &arbiters, clause.update.is_some())?;
         let action = match &clause.update {
             None => ConflictAction::DoNothing,
-            Some(update) => self.conflict_update(update, target, scope)?,
+            Some(update) => self.conflict_update(update, target, scope, RowQuery { id, plan: Box::new(rows) })?,
         };
         Ok(OnConflict { arbiters, action })
     }
@@ -54,49 +61,53 @@ impl Binder<'_> {
         update: &ast::ConflictUpdate,
         target: &Target,
         scope: Scope,
+        rows: RowQuery,
     ) -> SqlResult<ConflictAction> {
-        let mut excluded = scope.clone();
+        // The ids of the two rows are consecutive.
+        let mut excluded = scope.clone().renumbered(&mut |id| id + target.old_row.len());
         (excluded.relations[0].name, excluded.relations[0].schema) = ("excluded".to_owned(), None);
-        let ((assignments, condition), level) = self.in_level(scope.joined(excluded), Clause::Update, |binder| {
-            let assignments = binder.set_list(target, &update.assignments)?;
-            let Some(written) = &update.filter else { return Ok((assignments, None)) };
-            let condition = binder.in_clause(Clause::Where, |binder| binder.expr(written))?;
-            Ok((assignments, Some(binder.condition(condition, "WHERE", written.at)?)))
-        })?;
+        let ((mut assignments, mut condition), level) =
+            self.in_level(scope.joined(excluded), Clause::Update, |binder| {
+                let assignments = binder.set_list(target, &update.assignments)?;
+                let Some(written) = &update.filter else { return Ok((assignments, None)) };
+                let condition = binder.in_clause(Clause::Where, |binder| binder.expr(written))?;
+                Ok((assignments, Some(binder.condition(condition, "WHERE", written.at)?)))
+            })?;
         Ok(match &level.pending.subqueries[..] {
-            [] => ConflictAction::Update { assignments, condition },
-            subqueries => self.update_by_query(target, assignments, condition, subqueries),
+            [] => {
+                let exprs = assignments.iter_mut().map(|it| &mut it.value).chain(&mut condition);
+                Positions::in_output_of(&rows.plan).resolve(exprs);
+                ConflictAction::Update { assignments, condition }
+            }
+            subqueries => self.update_by_query(rows, assignments, condition, subqueries),
         })
     }
 
     fn update_by_query(
-        &mut self,
-        target: &Target,
+        &self,
+        RowQuery { id, plan }: RowQuery,
         assignments: Vec<Assignment>,
         condition: Option<Expr>,
         subqueries: &[PendingSubquery],
     ) -> ConflictAction {
-        let id = self.new_cte();
-        let mut fields = [target.row_fields(), target.row_fields()].concat();
-        let ordinal = Expr::Column { index: fields.len(), ty: SqlType::INT8 };
-        fields.push(Field { name: "ordinal".to_owned(), ty: SqlType::INT8, origin: None });
-        let mut rows = Plan::new(Node::WorkingTable { id }, fields);
-        let mut applied = Applied::default();
+        let ordinal = plan.row_exprs().pop();
+        let mut rows = *plan;
+        let mut applied = Applied::new(&self.ids);
         if let Some(mut condition) = condition {
-            rows = apply_subqueries(rows, [&mut condition], subqueries, &mut applied).filter(condition);
+            rows = apply_subqueries(rows, [&mut condition], subqueries, &mut applied).filtered([condition]);
         }
         let (columns, mut values): (Vec<usize>, Vec<Expr>) =
             assignments.into_iter().map(|it| (it.column, it.value)).unzip();
         rows = apply_subqueries(rows, &mut values, subqueries, &mut applied);
-        let plan = Box::new(rows.project(std::iter::once(ordinal).chain(values).collect()));
+        let plan = Box::new(self.ids.project(rows, ordinal.into_iter().chain(values).collect()));
         ConflictAction::UpdateByQuery { columns, query: RowQuery { id, plan } }
     }
 
     /// A conflict reveals that a key exists, so it needs SELECT on the key's columns.
     fn reads_key(&mut self, target: &Target, index: &IndexDescriptor) {
-        self.needs.add(target.mentions[0], Privileges::SELECT);
+        self.findings.needs.add(target.mentions[0], Privileges::SELECT);
         for column in index.columns.iter().filter_map(|part| target.table.column(part.column)) {
-            self.needs.add_column(target.mentions[target.views.len()], Privileges::SELECT, column.attnum);
+            self.findings.needs.add_column(target.mentions[target.views.len()], Privileges::SELECT, column.attnum);
         }
     }
 
@@ -120,17 +131,19 @@ impl Binder<'_> {
         at: ast::At,
         table: &Table,
         scope: Scope,
+        positions: &Positions,
     ) -> SqlResult<Vec<IndexId>> {
         if items.iter().any(|item| item.direction != ast::Direction::Default || item.nulls_first.is_some()) {
             let message = "ASC/DESC and NULLS FIRST/LAST are not allowed in ON CONFLICT clause";
             return Err(self.error_at(at, sqlstate::INVALID_COLUMN_REFERENCE, message));
         }
-        let ((keys, known), _) = self.in_level(scope, Clause::Check, |binder| {
+        let ((mut keys, mut known), _) = self.in_level(scope, Clause::Check, |binder| {
             let keys = items.iter().map(|item| binder.expr(&item.expr)).collect::<SqlResult<Vec<_>>>()?;
             let Some(written) = filter else { return Ok((keys, Vec::new())) };
             let condition = binder.expr(written)?;
             Ok((keys, conjuncts(binder.condition(condition, "WHERE", written.at)?)))
         })?;
+        positions.resolve(keys.iter_mut().chain(&mut known));
         let mut arbiters = Vec::new();
         for index in table.named_indexes().filter(|index| index.unique && index.state != IndexState::WriteOnly) {
             if has_keys(table, index, &keys)? && has_implied_predicate(table, index, &known)? {

@@ -32,7 +32,7 @@ impl<'t, 's> InsertColumns<'t, 's> {
         let column = self.target.column(self.ordinals[number], TriggerEvent::Insert)?;
         let written = self.written.get(number);
         let indirection = written.map_or(&[][..], |it| &it.indirection);
-        Ok(Destination { column, indirection, has_old_value: false, at: written.map_or(0, |it| it.column.at) })
+        Ok(Destination { column, indirection, old_value: None, at: written.map_or(0, |it| it.column.at) })
     }
 
     fn fields(&self) -> Vec<Field> {
@@ -62,13 +62,13 @@ impl Binder<'_> {
     }
 
     fn insert_body(&mut self, insert: &ast::Insert) -> SqlResult<Plan> {
-        let target = self.write_target(&insert.table, TriggerEvent::Insert)?;
+        let mut target = self.write_target(&insert.table, TriggerEvent::Insert)?;
         target.views.iter().try_for_each(UpdatableView::check_defaults)?;
         let columns = self.insert_columns(&target, &insert.columns, insert.overriding)?;
         let input = match &insert.source {
             None => {
                 let row = self.complete_row(&target, Assignments::default())?;
-                Plan::new(Node::Values { rows: vec![row] }, columns.fields())
+                self.ids.define(Node::Values { rows: vec![row] }, columns.fields())
             }
             Some(source) => match plain_values(source) {
                 Some(rows) => self.insert_values(&columns, rows)?,
@@ -76,7 +76,7 @@ impl Binder<'_> {
             },
         };
         let alias = insert.alias.as_ref();
-        let on_conflict = insert.on_conflict.as_ref().map(|it| self.on_conflict(it, &target, alias)).transpose()?;
+        let on_conflict = insert.on_conflict.as_ref().map(|it| self.on_conflict(it, &mut target, alias)).transpose()?;
         let may_update = on_conflict.as_ref().is_some_and(|it| !matches!(it.action, ConflictAction::DoNothing));
         let returning = self.returning_of_insert(insert, &target, may_update)?;
         let node = self.modify(&target, input, Operation::Insert(on_conflict))?;
@@ -132,15 +132,15 @@ impl Binder<'_> {
         })?;
         let (mut pending, fields) = (level.pending, columns.fields());
         if pending.subqueries.is_empty() && pending.sets.is_empty() {
-            return Ok(Plan::new(Node::Values { rows: bound }, fields));
+            return Ok(self.ids.define(Node::Values { rows: bound }, fields));
         }
         let rows = bound.into_iter().map(|mut row| {
-            let (exprs, mut applied) = (row.iter_mut().collect(), Applied::default());
+            let (exprs, mut applied) = (row.iter_mut().collect(), Applied::new(&self.ids));
             let input = project_sets(Plan::one_row(), exprs, &pending.sets, &mut pending.subqueries, &mut applied);
             let input = apply_subqueries(input, &mut row, &pending.subqueries, &mut applied);
-            Plan::new(Node::Project { input: Box::new(input), exprs: row }, fields.clone())
+            self.ids.project_as(input, row, fields.clone())
         });
-        Ok(concatenated(rows.collect(), fields))
+        Ok(concatenated(rows.collect(), fields, &self.ids))
     }
 
     /// Binds one list of VALUES and fills in the defaults.
@@ -165,20 +165,20 @@ impl Binder<'_> {
 
     fn insert_query(&mut self, columns: &InsertColumns<'_, '_>, source: &ast::Query) -> SqlResult<Plan> {
         let plan = self.open_query(source)?;
-        self.check_count(columns, plan.width(), source.at)?;
-        let destinations =
-            (0..plan.width()).map(|number| columns.destination(number)).collect::<SqlResult<Vec<_>>>()?;
+        let width = plan.result_fields().len();
+        self.check_count(columns, width, source.at)?;
+        let destinations = (0..width).map(|number| columns.destination(number)).collect::<SqlResult<Vec<_>>>()?;
         // An untyped parameter or literal in the select list takes the type of its column.
         let resolved = |(field, destination): (&Field, &Destination<'_, '_>)| match field.ty {
             SqlType::UNKNOWN => self.destination_type(*destination).map(SqlType::base),
             ty => Ok(ty),
         };
-        let types = plan.fields.iter().zip(&destinations).map(resolved).collect::<SqlResult<Vec<_>>>()?;
+        let types = plan.result_fields().iter().zip(&destinations).map(resolved).collect::<SqlResult<Vec<_>>>()?;
         let plan = self.convert(plan, &types, source.at)?;
-        let (mut row, level) =
-            self.in_level(Scope::default(), Clause::Values, |it| it.assigned_row(columns, plan.columns(), source.at))?;
-        let input = apply_subqueries(plan, &mut row, &level.pending.subqueries, &mut Applied::default());
-        Ok(Plan::new(Node::Project { input: Box::new(input), exprs: row }, columns.fields()))
+        let (mut row, level) = self
+            .in_level(Scope::default(), Clause::Values, |it| it.assigned_row(columns, plan.row_exprs(), source.at))?;
+        let input = apply_subqueries(plan, &mut row, &level.pending.subqueries, &mut Applied::new(&self.ids));
+        Ok(self.ids.project_as(input, row, columns.fields()))
     }
 
     /// Converts bound values to the types of their columns, and fills in the defaults.

@@ -9,6 +9,7 @@ use types::SqlType;
 use super::assign::Assignments;
 use super::returning::Returning;
 use super::target::{Target, WrittenTarget};
+use crate::bind::columns::{ColumnIds, Positions};
 use crate::bind::from::Item;
 use crate::bind::row::is_star;
 use crate::bind::scope::{Clause, Scope};
@@ -35,8 +36,8 @@ impl Binder<'_> {
             return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "WITH RECURSIVE is not supported for MERGE statement"));
         }
         self.in_statement(merge.with.as_ref(), |binder| {
-            let target = binder.merge_target(&merge.table)?;
-            let joined = binder.merge_join(merge, &target)?;
+            let mut target = binder.merge_target(&merge.table)?;
+            let joined = binder.merge_join(merge, &mut target)?;
             let (mut whens, mut actions) = (Vec::new(), Vec::new());
             for clause in &merge.clauses {
                 let scope = if clause.matched { &joined.matched_scope } else { &joined.unmatched_scope };
@@ -66,7 +67,7 @@ impl Binder<'_> {
             .with_detail(format!("This operation is not supported for {kind}.")))
     }
 
-    fn merge_join(&mut self, merge: &ast::Merge, target: &Target) -> SqlResult<Joined> {
+    fn merge_join(&mut self, merge: &ast::Merge, target: &mut Target) -> SqlResult<Joined> {
         let written = WrittenTarget { name: &merge.table, alias: merge.alias.as_ref(), only: merge.only };
         let mut rows = self.target_rows(target, written, None)?;
         let source = self.table_ref(&merge.source, &Scope::default())?;
@@ -75,16 +76,16 @@ impl Binder<'_> {
             let detail = "The name is used both as MERGE target table and data source.";
             return Err(SqlError::new(sqlstate::DUPLICATE_ALIAS, message).with_detail(detail));
         }
-        let witness = witness_column(&mut rows);
+        let witness = witness_column(&mut rows, &self.ids);
         let matched_scope = rows.scope.clone().joined(source.scope.clone());
-        let unmatched_scope = Scope { width: rows.scope.width, ..Scope::default() }.joined(source.scope.clone());
+        let unmatched_scope = source.scope.clone();
         // The source is the outer side, so that the optimiser can look the target up by key.
         let kind = if merge.clauses.iter().all(|clause| clause.matched) { JoinKind::Inner } else { JoinKind::Left };
-        let source_width = source.plan.width();
+        let of_target = rows.plan.output_set();
         let plan = self.joined(source, rows, kind, Some(&merge.condition))?.plan;
-        let mut columns = plan.columns();
-        columns.rotate_left(source_width);
-        Ok(Joined { plan: plan.project(columns), matched_scope, unmatched_scope, witness })
+        let mut row = plan.row_ids();
+        row.sort_by_key(|id| !of_target.contains(*id));
+        Ok(Joined { plan: plan.with_row(&row), matched_scope, unmatched_scope, witness })
     }
 
     fn merge_condition(&mut self, clause: &ast::MergeClause, witness: &Expr) -> SqlResult<Expr> {
@@ -117,20 +118,19 @@ impl Binder<'_> {
         }))
     }
 
-    /// The rows that have an action, followed by the results of its subqueries and the action's index.
-    fn merge_input(&mut self, plan: Plan, mut choice: Expr, actions: &mut [MergeAction]) -> SqlResult<Plan> {
+    /// The rows that have an action, followed by the results of its subqueries and the action's index. The actions then
+    /// refer to positions in these rows.
+    fn merge_input(&mut self, mut plan: Plan, mut choice: Expr, actions: &mut [MergeAction]) -> SqlResult<Plan> {
+        self.late.supply(&mut plan);
         let subqueries = std::mem::take(&mut self.level().pending.subqueries);
-        let mut applied = Applied::default();
+        let mut applied = Applied::new(&self.ids);
         let plan = apply_subqueries(plan, [&mut choice], &subqueries, &mut applied);
-        let chosen = Expr::Column { index: plan.width(), ty: SqlType::INT4 };
-        let mut plan = with_column(plan, choice).filter(Expr::IsNull { arg: Box::new(chosen.clone()), negated: true });
+        let (plan, chosen) = self.ids.extend(plan, choice);
+        let mut plan = plan.filtered([Expr::IsNull { arg: Box::new(chosen.clone()), negated: true }]);
         for (number, action) in actions.iter_mut().enumerate() {
-            let values: Vec<&mut Expr> = match action {
-                MergeAction::Insert(values) => values.iter_mut().collect(),
-                MergeAction::Update(assignments) => assignments.iter_mut().map(|it| &mut it.value).collect(),
-                MergeAction::Delete => Vec::new(),
-            };
-            for value in values.into_iter().filter(|value| any_column(value, &mut |index| index >= placeholder::FIRST))
+            for value in values_of(action)
+                .into_iter()
+                .filter(|value| any_column(value, &mut |index| index >= placeholder::FIRST))
             {
                 // The subquery runs only for rows that take this action.
                 let is_chosen = self.binary("=", chosen.clone(), literal::integer(number as i32), 0)?;
@@ -138,7 +138,8 @@ impl Binder<'_> {
                 plan = apply_subqueries(plan, [value], &subqueries, &mut applied);
             }
         }
-        Ok(with_column(plan, chosen))
+        Positions::in_output_of(&plan).resolve(actions.iter_mut().flat_map(values_of));
+        Ok(self.ids.extend(plan, chosen).0)
     }
 }
 
@@ -147,20 +148,22 @@ fn guarded(condition: Expr, value: Expr) -> Expr {
     Expr::Case { ty: value.ty(), whens: vec![(condition, value)], otherwise: None }
 }
 
-fn with_column(plan: Plan, value: Expr) -> Plan {
-    let mut columns = plan.columns();
-    columns.push(value);
-    plan.project(columns)
+fn values_of(action: &mut MergeAction) -> Vec<&mut Expr> {
+    match action {
+        MergeAction::Insert(values) => values.iter_mut().collect(),
+        MergeAction::Update(assignments) => assignments.iter_mut().map(|it| &mut it.value).collect(),
+        MergeAction::Delete => Vec::new(),
+    }
 }
 
 /// A column of the target that is never NULL. It is added if the target has none.
-fn witness_column(rows: &mut Item) -> Expr {
-    let index = rows.scope.relations[0].witness.unwrap_or_else(|| {
-        rows.plan = with_column(rows.plan.clone(), literal::boolean(true));
-        rows.scope.width += 1;
-        rows.scope.width - 1
-    });
-    Expr::Column { index, ty: rows.plan.fields[index].ty }
+fn witness_column(rows: &mut Item, ids: &ColumnIds) -> Expr {
+    if let Some(key) = rows.scope.relations[0].witness.and_then(|id| rows.scope.column_by_id(id)) {
+        return key.expr();
+    }
+    let (plan, witness) = ids.extend(rows.plan.take(), literal::boolean(true));
+    rows.plan = plan;
+    witness
 }
 
 fn check_clauses_are_reachable(clauses: &[ast::MergeClause]) -> SqlResult<()> {

@@ -8,6 +8,8 @@
 //!   Project ─ Apply (SELECT …) ─ CTE Scan on changed
 //! ```
 
+use std::collections::BTreeMap;
+
 use catalog::{SystemColumn, TriggerEvent};
 use functions::Expr;
 use sqlstate::SqlResult;
@@ -16,12 +18,13 @@ use types::{CastMethod, Datum, FunctionId, SqlType};
 
 use super::target::Target;
 use super::view::redirect;
-use crate::bind::from::system_field;
-use crate::bind::scope::{Clause, Column, Scope};
+use crate::bind::columns::Positions;
+use crate::bind::from::scan_anchor;
+use crate::bind::scope::{Clause, Scope};
 use crate::bind::stage::{Applied, apply_subqueries, substitute};
 use crate::bind::{Binder, cte};
 use crate::plan::write::LocationColumns;
-use crate::plan::{Cte, Field, Modify, Node, Plan};
+use crate::plan::{Cte, Field, Modify, Node, Plan, deeper};
 
 #[derive(Default)]
 pub(super) struct Returning {
@@ -71,20 +74,15 @@ impl Binder<'_> {
         &mut self,
         targets: &[ast::Target],
         target: &Target,
-        input: &Plan,
+        input: &mut Plan,
     ) -> SqlResult<Returning> {
         if targets.is_empty() {
             return Ok(Returning::default());
         }
-        let is_update = target.event == TriggerEvent::Update;
         let scope = self.level().scope.clone();
-        let row = &input.fields[..scope.width];
-        let mut returning = self.returning(targets, target, scope, row)?;
+        let mut returning = self.returning(targets, target, scope, input)?;
         // The input has the system columns of the old row.
-        let outdated = |column| {
-            let at = self.system_columns.iter().position(|it| *it == column)?;
-            (is_update && target.table.has_system_columns()).then(|| target.table.row_columns().count() + at)
-        };
+        let outdated = |column| self.system_position(input, column).filter(|_| target.event == TriggerEvent::Update);
         returning.location =
             LocationColumns { table_oid: outdated(SystemColumn::TableOid), ctid: outdated(SystemColumn::Ctid) };
         if let Some(xmin) = outdated(SystemColumn::Xmin) {
@@ -105,24 +103,19 @@ impl Binder<'_> {
         if insert.returning.is_empty() {
             return Ok(Returning::default());
         }
-        let mut scope = self.insert_scope(target.relation(), insert.alias.as_ref()).needing_select(target.mentions[0]);
-        let mut row = target.row_fields();
-        let width = row.len();
-        scope.width = width;
-        let mut system_values = Vec::new();
-        for column in &self.system_columns {
-            let field = system_field(&target.table, *column);
-            let mention = Some(target.mentions[0]);
-            scope.relations[0].columns.push(Column { hidden: true, mention, ..Column::of_field(scope.width, &field) });
-            scope.width += 1;
-            row.push(field);
-            system_values.push(inserted_value(*column, width, may_update));
-        }
-        let mut returning = self.returning(&insert.returning, target, scope, &row)?;
+        // This scan never runs. It stands for the new rows, and collects the system columns that the list reads.
+        let mut rows = self.scan(&target.table);
+        let width = rows.ids.len();
+        let own = if target.views.is_empty() { rows.row_exprs() } else { Vec::new() };
+        let mut scope = self.target_scope(target, insert.alias.as_ref(), &own);
+        scope.relations[0].scan = scan_anchor(target.relation(), &rows);
+        let mut returning = self.returning(&insert.returning, target, scope, &mut rows)?;
+        let position = |column| Some((self.system_position(&rows, column)?, column));
+        let read: BTreeMap<usize, SystemColumn> = SystemColumn::ALL.into_iter().filter_map(position).collect();
         for expr in &mut returning.exprs {
-            substitute(expr, &mut |index: usize| system_values.get(index.checked_sub(width)?).cloned());
+            substitute(expr, &mut |index| read.get(&index).map(|column| inserted_value(*column, width, may_update)));
         }
-        let is_read = |column: SystemColumn| self.system_columns.contains(&column);
+        let is_read = |column: SystemColumn| read.values().any(|other| *other == column);
         returning.location = LocationColumns {
             table_oid: is_read(SystemColumn::TableOid).then_some(width + 1),
             ctid: is_read(SystemColumn::Ctid).then_some(width + 2),
@@ -130,16 +123,23 @@ impl Binder<'_> {
         Ok(returning)
     }
 
-    /// Binds the list over rows that have the fields `row`, and the names in `scope`.
+    /// The position of a system column of the table with whose row `rows` begins, if the statement reads it.
+    fn system_position(&self, rows: &Plan, column: SystemColumn) -> Option<usize> {
+        let row = rows.row_ids();
+        let id = self.late.system_id(*row.first()?, column)?;
+        row.iter().position(|other| *other == id)
+    }
+
+    /// Binds the list over the columns of `input`, which have the names in `scope`.
     fn returning(
         &mut self,
         targets: &[ast::Target],
         target: &Target,
         mut scope: Scope,
-        row: &[Field],
+        input: &mut Plan,
     ) -> SqlResult<Returning> {
         let id = self.new_cte();
-        let mut rows = Plan::new(Node::CteScan { id }, row.to_vec());
+        let mut rows = Plan::defining(Node::CteScan { id }, input.outputs());
         // The columns of a view are computed from the new table row.
         if !target.views.is_empty() && target.event != TriggerEvent::Delete {
             let columns;
@@ -156,20 +156,35 @@ impl Binder<'_> {
             }
             Ok((exprs, fields))
         })?;
-        let rows = apply_subqueries(rows, &mut exprs, &level.pending.subqueries, &mut Applied::default());
+        let mut rows = apply_subqueries(rows, &mut exprs, &level.pending.subqueries, &mut Applied::new(&self.ids));
+        self.late.supply(input);
         if matches!(rows.node, Node::CteScan { .. }) {
+            Positions::in_output_of(input).resolve(&mut exprs);
             return Ok(Returning { exprs, fields, ..Returning::default() });
         }
-        let whole = row.iter().enumerate().map(|(index, field)| Expr::Column { index, ty: field.ty }).collect();
-        let above = Some(QueryAbove { id, plan: Plan::new(Node::Project { input: Box::new(rows), exprs }, fields) });
-        Ok(Returning { exprs: whole, fields: row.to_vec(), location: LocationColumns::default(), above })
+        read_all_of(input, &mut rows);
+        let mut plan = self.ids.project_as(rows, exprs, fields);
+        self.ids.renew(&mut plan);
+        let fields: Vec<Field> = input.outputs().iter().map(|column| column.field.clone()).collect();
+        let exprs = fields.iter().enumerate().map(|(index, field)| Expr::Column { index, ty: field.ty }).collect();
+        Ok(Returning { exprs, fields, location: LocationColumns::default(), above: Some(QueryAbove { id, plan }) })
     }
 
     /// The plan of a whole statement.
     pub(super) fn with_returning(&mut self, node: Modify, returning: Returning) -> Plan {
         let node = Modify { returning: returning.exprs, location: returning.location, ..node };
-        let changed = Plan::new(Node::Modify(Box::new(node)), returning.fields);
+        let changed = self.ids.define(Node::Modify(Box::new(node)), returning.fields);
         let Some(QueryAbove { id, plan }) = returning.above else { return changed };
         cte::with_ctes(vec![Cte { id, name: "changed".to_owned(), plan: changed, materialized: true }], plan)
     }
+}
+
+/// Gives the CTE scan at the bottom of `rows` the columns that `input` has now, and passes them up.
+fn read_all_of(input: &Plan, rows: &mut Plan) {
+    if let Node::CteScan { id } = rows.node {
+        *rows = Plan::defining(Node::CteScan { id }, input.outputs());
+        return;
+    }
+    deeper(|| read_all_of(input, rows.node.inputs_mut().swap_remove(0)));
+    input.row_ids().into_iter().for_each(|id| rows.pass_on(id));
 }

@@ -9,9 +9,10 @@ use types::Oid;
 
 use super::target::Target;
 use crate::bind::Binder;
+use crate::bind::late_columns::input_with;
 use crate::bind::policy::Part;
-use crate::plan::Plan;
 use crate::plan::write::{CheckedRow, Operation, PolicyCheck};
+use crate::plan::{Node, Plan, deeper};
 
 impl Binder<'_> {
     /// Notes an assignment to a visible column of the relation that the statement names.
@@ -19,14 +20,14 @@ impl Binder<'_> {
         let relations = target.views.iter().map(|view| &view.view).chain([&target.table]);
         for (depth, (relation, mention)) in relations.zip(&target.mentions).enumerate() {
             let Some(column) = relation.visible_columns().nth(ordinal) else { return };
-            self.needs.add_column(*mention, privilege, column.attnum);
+            self.findings.needs.add_column(*mention, privilege, column.attnum);
             let Some(below) = target.views.get(depth).and_then(|view| view.base_columns[ordinal]) else { return };
             ordinal = below;
         }
     }
 
     /// To be called once all clauses of the statement have been bound.
-    pub(super) fn require_write_privileges(&mut self, target: &Target, operation: &Operation) -> SqlResult<()> {
+    pub(super) fn require_write_privileges(&mut self, target: &Target, operation: &Operation) {
         let privileges = operation.events().into_iter().map(|event| match event {
             TriggerEvent::Insert => Privileges::INSERT,
             TriggerEvent::Update => Privileges::UPDATE,
@@ -34,32 +35,38 @@ impl Binder<'_> {
         });
         // A MERGE without actions only reads.
         let privileges = privileges.reduce(|a, b| a | b).unwrap_or(Privileges::SELECT);
-        target.mentions.iter().for_each(|mention| self.needs.add(*mention, privileges));
-        if self.needs.is_read(target.mentions[0]) {
-            target.mentions.iter().for_each(|mention| self.needs.add(*mention, Privileges::SELECT));
-            return Ok(());
+        target.mentions.iter().for_each(|mention| self.findings.needs.add(*mention, privileges));
+        if self.findings.needs.is_read(target.mentions[0]) {
+            target.mentions.iter().for_each(|mention| self.findings.needs.add(*mention, Privileges::SELECT));
+        } else {
+            target.mentions.iter().for_each(|mention| self.findings.needs.forget_reads(*mention));
         }
-        target.mentions.iter().for_each(|mention| self.needs.forget_reads(*mention));
-        if target.event != TriggerEvent::Insert && self.restricted(&target.table, self.role_at_table(target))?.is_some()
-        {
-            self.unread_targets.insert(target.at);
-        }
-        Ok(())
     }
 
-    fn role_at_table(&self, target: &Target) -> Option<Oid> {
-        self.needs.role(target.mentions[target.views.len()])
+    pub(super) fn role_at_table(&self, target: &Target) -> Option<Oid> {
+        self.findings.needs.role(target.mentions[target.views.len()])
     }
 
-    pub(super) fn visible_target_rows(
+    /// Hides the rows of the target that the role may not select, if the statement has turned out to read it.
+    pub(super) fn apply_select_policies(
         &mut self,
         target: &Target,
-        rows: Plan,
-        command: Option<PolicyCommand>,
-    ) -> SqlResult<Plan> {
-        let reads = (!self.unread_targets.contains(&target.at)).then_some(PolicyCommand::Select);
-        let commands: Vec<_> = command.into_iter().chain(reads).collect();
-        self.visible_rows(&target.table, rows, self.role_at_table(target), &commands)
+        input: &mut Plan,
+        operation: &Operation,
+    ) -> SqlResult<()> {
+        let command = match operation {
+            Operation::Update(_) => Some(PolicyCommand::Update),
+            Operation::Delete => Some(PolicyCommand::Delete),
+            Operation::Merge(_) => None,
+            Operation::Insert(_) | Operation::Load | Operation::BuildIndex(_) => return Ok(()),
+        };
+        let role = self.role_at_table(target);
+        if self.findings.needs.is_read(target.mentions[0]) && self.restricted(&target.table, role)?.is_some() {
+            let mut restrict = |rows: Plan| self.selectable_rows(&target.table, rows, role, command);
+            let is_restricted = below_lowest_barrier(input, target.old_row[0], &mut restrict)?;
+            assert!(is_restricted, "the rows of a restricted table pass through a barrier");
+        }
+        Ok(())
     }
 
     /// The checks of the rows that policies do not simply hide. A statement that reads its target may not write a row
@@ -70,7 +77,7 @@ impl Binder<'_> {
         operation: &Operation,
     ) -> SqlResult<Vec<PolicyCheck>> {
         use {CheckedRow as Row, PolicyCommand as Command};
-        let is_read = self.needs.is_read(target.mentions[0]);
+        let is_read = self.findings.needs.is_read(target.mentions[0]);
         let mut kinds = Vec::new();
         for event in operation.events() {
             match (event, operation) {
@@ -96,4 +103,21 @@ impl Binder<'_> {
         }
         Ok(checks)
     }
+}
+
+/// Replaces the input of the lowest barrier that the column `id` passes through. Returns false if there is none.
+fn below_lowest_barrier(
+    plan: &mut Plan,
+    id: usize,
+    replace: &mut dyn FnMut(Plan) -> SqlResult<Plan>,
+) -> SqlResult<bool> {
+    let is_barrier = matches!(plan.node, Node::Barrier { .. });
+    let Some(input) = input_with(&mut plan.node, id) else { return Ok(false) };
+    if deeper(|| below_lowest_barrier(input, id, replace))? {
+        return Ok(true);
+    }
+    if is_barrier {
+        *input = replace(input.take())?;
+    }
+    Ok(is_barrier)
 }

@@ -7,6 +7,7 @@ use syntax::ast;
 
 use super::view::{UpdatableView, computed_scope, has_instead_of_trigger};
 use crate::bind::Binder;
+use crate::bind::columns::ColumnIds;
 use crate::bind::from::{Item, without_partitions};
 use crate::bind::privileges::{Mention, role_within};
 use crate::bind::scope::Scope;
@@ -23,6 +24,8 @@ pub(super) struct Target {
     pub mentions: Vec<Mention>,
     /// The position of the relation's name.
     pub at: ast::At,
+    /// The ids of the existing table row, once the statement has one.
+    pub old_row: Vec<usize>,
 }
 
 /// How UPDATE, DELETE or MERGE names its target.
@@ -77,8 +80,8 @@ impl Target {
     }
 
     /// A plan that reads table rows from the working table `id`.
-    pub fn working_table(&self, id: usize) -> Plan {
-        Plan::new(Node::WorkingTable { id }, self.row_fields())
+    pub fn working_table(&self, id: usize, ids: &ColumnIds) -> Plan {
+        ids.define(Node::WorkingTable { id }, self.row_fields())
     }
 }
 
@@ -99,8 +102,8 @@ pub(super) fn verb(event: TriggerEvent) -> &'static str {
 impl Binder<'_> {
     pub(super) fn write_target(&mut self, name: &ast::ObjectName, event: TriggerEvent) -> SqlResult<Target> {
         let table = self.resolve_table(name)?;
-        let mentions = vec![self.needs.mention(&table, self.role, Privileges::NONE)];
-        let mut target = Target { table, views: Vec::new(), event, mentions, at: name.at() };
+        let mentions = vec![self.findings.needs.mention(&table, self.expansion.role, Privileges::NONE)];
+        let mut target = Target { table, views: Vec::new(), event, mentions, at: name.at(), old_row: Vec::new() };
         loop {
             check_writable(&target.table)?;
             self.uses(&target.table, TableUse::Write);
@@ -108,59 +111,57 @@ impl Binder<'_> {
                 return Ok(target);
             }
             let (view, base) = self.updatable_view(&target.table, event, &target.views)?;
-            target.mentions.push(self.needs.mention(&base, role_within(&view.view), Privileges::NONE));
+            target.mentions.push(self.findings.needs.mention(&base, role_within(&view.view), Privileges::NONE));
             target.views.push(view);
             target.table = base;
         }
     }
 
     /// The existing rows of the target under the names that the statement uses. The table row comes first. `command`
-    /// selects the policies that hide rows, besides those for SELECT.
+    /// selects the policies that hide rows. Those for SELECT are added once the statement is known to read the target.
     pub(super) fn target_rows(
         &mut self,
-        target: &Target,
+        target: &mut Target,
         written: WrittenTarget<'_>,
         command: Option<PolicyCommand>,
     ) -> SqlResult<Item> {
         let WrittenTarget { name, alias, only } = written;
         let only = if target.views.is_empty() { only } else { self.selects_only(target)? };
         let rows = self.rows_of(&target.table, target.at)?;
-        let rows = self.visible_target_rows(target, if only { without_partitions(rows) } else { rows }, command)?;
+        target.old_row = rows.row_ids();
+        let rows = if only { without_partitions(rows) } else { rows };
+        let rows = self.visible_rows(&target.table, rows, self.role_at_table(target), command.as_slice())?;
         if target.views.is_empty() {
             let alias = alias.map(|name| ast::Alias { name: name.clone(), columns: Vec::new() });
-            let scope =
-                Scope::of(self.relation_names(&target.table, &rows.fields, name, alias.as_ref())?, rows.width());
+            let scope = Scope::of(self.relation_names(&target.table, &rows, name, alias.as_ref())?);
             return Ok(Item { plan: rows, scope: scope.needing_select(target.mentions[0]), bindings: Vec::new() });
         }
         let (plan, columns) = self.through_views(target, 0, rows, &|_| true)?;
-        let scope = self.view_scope(target, alias, columns, plan.width());
+        let scope = self.target_scope(target, alias, &columns);
         Ok(Item { plan, scope, bindings: Vec::new() })
     }
 
-    /// The names that the statement uses for a table row in ON CONFLICT.
-    pub(super) fn new_row_scope(&mut self, target: &Target, alias: Option<&ast::Name>) -> SqlResult<Scope> {
-        if target.views.is_empty() {
-            return Ok(self.insert_scope(&target.table, alias).needing_select(target.mentions[0]));
-        }
-        let rows = target.working_table(self.new_cte());
-        let width = rows.width();
+    /// The names that the statement uses in ON CONFLICT for the table row with which `rows` begins.
+    pub(super) fn new_row_scope(&mut self, target: &Target, alias: Option<&ast::Name>, rows: Plan) -> SqlResult<Scope> {
+        let width = rows.ids.len();
         let (plan, columns) = self.through_views(target, 0, rows, &|_| false)?;
-        if plan.width() > width {
+        if plan.outputs().len() > width {
             return Err(SqlError::not_supported("ON CONFLICT on a view with a subquery as a column"));
         }
-        Ok(self.view_scope(target, alias, columns, width))
+        Ok(self.target_scope(target, alias, &columns))
     }
 
-    fn view_scope(&self, target: &Target, alias: Option<&ast::Name>, columns: Vec<Expr>, width: usize) -> Scope {
-        let names = self.insert_scope(target.relation(), alias).needing_select(target.mentions[0]);
-        computed_scope(names, &columns, width)
+    /// The names of the relation that the statement names, whose columns have the values `columns`.
+    pub(super) fn target_scope(&self, target: &Target, alias: Option<&ast::Name>, columns: &[Expr]) -> Scope {
+        computed_scope(self.insert_scope(target.relation(), alias).needing_select(target.mentions[0]), columns)
     }
 
-    /// The node that writes to `target`, without RETURNING.
-    pub(super) fn modify(&mut self, target: &Target, input: Plan, operation: Operation) -> SqlResult<Modify> {
+    /// The node that writes to `target`, without RETURNING. The expressions of `operation` refer to positions.
+    pub(super) fn modify(&mut self, target: &Target, mut input: Plan, operation: Operation) -> SqlResult<Modify> {
         let view_checks = if target.event == TriggerEvent::Delete { Vec::new() } else { self.view_checks(target)? };
         let conflict_checks = self.conflict_checks(target, &operation)?;
-        self.require_write_privileges(target, &operation)?;
+        self.require_write_privileges(target, &operation);
+        self.apply_select_policies(target, &mut input, &operation)?;
         let mut policy_checks = self.write_policy_checks(target, &operation)?;
         policy_checks.extend(conflict_checks);
         let node = Modify { view_checks, policy_checks, ..Modify::new(target.table.clone(), input, operation) };

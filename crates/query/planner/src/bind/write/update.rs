@@ -5,6 +5,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ExprKind, TableRef};
 
 use super::target::{Target, WrittenTarget};
+use crate::bind::columns::Positions;
 use crate::bind::from::Item;
 use crate::bind::scope::{Clause, Scope};
 use crate::bind::stage::{Applied, any_column, apply_subqueries};
@@ -15,15 +16,15 @@ use crate::plan::write::Operation;
 impl Binder<'_> {
     pub(in crate::bind) fn update(&mut self, update: &ast::Update) -> SqlResult<Plan> {
         self.in_statement(update.with.as_ref(), |binder| {
-            let target = binder.write_target(&update.table, TriggerEvent::Update)?;
+            let mut target = binder.write_target(&update.table, TriggerEvent::Update)?;
             let written = WrittenTarget { name: &update.table, alias: update.alias.as_ref(), only: update.only };
-            let rows = binder.target_rows(&target, written, Some(PolicyCommand::Update))?;
+            let rows = binder.target_rows(&mut target, written, Some(PolicyCommand::Update))?;
             let plan = binder.qualifying_rows(&target, rows, &update.from, update.filter.as_ref())?;
             binder.level().clause = Clause::Update;
             let mut assignments = binder.set_list(&target, &update.assignments)?;
             let subqueries = std::mem::take(&mut binder.level().pending.subqueries);
             let values = assignments.iter_mut().map(|assignment| &mut assignment.value);
-            let plan = apply_subqueries(plan, values, &subqueries, &mut Applied::default());
+            let plan = apply_subqueries(plan, values, &subqueries, &mut Applied::new(&binder.ids));
             if assignments.iter().any(|it| any_column(&it.value, &mut |index| index >= placeholder::FIRST)) {
                 let message = "set-returning functions are not allowed in UPDATE";
                 return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
@@ -34,9 +35,9 @@ impl Binder<'_> {
 
     pub(in crate::bind) fn delete(&mut self, delete: &ast::Delete) -> SqlResult<Plan> {
         self.in_statement(delete.with.as_ref(), |binder| {
-            let target = binder.write_target(&delete.table, TriggerEvent::Delete)?;
+            let mut target = binder.write_target(&delete.table, TriggerEvent::Delete)?;
             let written = WrittenTarget { name: &delete.table, alias: delete.alias.as_ref(), only: delete.only };
-            let rows = binder.target_rows(&target, written, Some(PolicyCommand::Delete))?;
+            let rows = binder.target_rows(&mut target, written, Some(PolicyCommand::Delete))?;
             let plan = binder.qualifying_rows(&target, rows, &delete.using, delete.filter.as_ref())?;
             binder.change_rows(&target, plan, Operation::Delete, &delete.returning)
         })
@@ -71,11 +72,15 @@ impl Binder<'_> {
     fn change_rows(
         &mut self,
         target: &Target,
-        input: Plan,
-        operation: Operation,
+        mut input: Plan,
+        mut operation: Operation,
         returning: &[ast::Target],
     ) -> SqlResult<Plan> {
-        let returning = self.returning_of_change(returning, target, &input)?;
+        self.late.supply(&mut input);
+        let returning = self.returning_of_change(returning, target, &mut input)?;
+        if let Operation::Update(assignments) = &mut operation {
+            Positions::in_output_of(&input).resolve(assignments.iter_mut().map(|it| &mut it.value));
+        }
         let node = self.modify(target, input, operation)?;
         Ok(self.with_returning(node, returning))
     }

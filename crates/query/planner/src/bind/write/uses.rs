@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{ColumnId, PartitionBound, ReferentialAction, Table, TableUse};
+use catalog::{Catalog, ColumnId, PartitionBound, ReferentialAction, Table, TableUse, TableUses, TriggerEvent};
 use types::Oid;
 
 use crate::bind::Binder;
@@ -18,27 +18,60 @@ enum Effect {
     Move,
 }
 
+/// What a statement does to the table that it names.
+#[derive(Clone, PartialEq)]
+struct Change {
+    inserts: bool,
+    deletes: bool,
+    /// Positions among the visible columns.
+    assigned: Vec<usize>,
+}
+
 impl Binder<'_> {
     pub(super) fn use_affected_tables(&mut self, node: &Modify) {
-        self.use_default_partition_bounds(&node.table);
-        let assigned = node.operation.assigned_columns();
-        let assigned = assigned.iter().filter_map(|position| node.table.visible_columns().nth(*position));
+        let (table, events) = (&node.table, node.operation.events());
+        let is_in_tree = table.partition_scheme().is_some() || table.partition_of.is_some();
+        if !is_in_tree && table.foreign_keys.is_empty() && table.referenced_by.is_empty() {
+            return;
+        }
+        let change = Change {
+            inserts: events.contains(&TriggerEvent::Insert),
+            deletes: events.contains(&TriggerEvent::Delete),
+            assigned: node.operation.assigned_columns().into_vec(),
+        };
+        let affected = self.catalog().derived(table, change.clone(), |catalog| {
+            let mut affected = Affected { catalog, uses: TableUses::default() };
+            affected.use_changed_tables(table, &change);
+            affected.uses
+        });
+        self.findings.tables.share(affected);
+    }
+}
+
+/// Collects the tables that a [`Change`] affects.
+struct Affected<'a> {
+    catalog: &'a Catalog,
+    uses: TableUses,
+}
+
+impl Affected<'_> {
+    fn use_changed_tables(&mut self, root: &Table, change: &Change) {
+        self.use_default_partition_bounds(root);
+        let assigned = change.assigned.iter().filter_map(|position| root.visible_columns().nth(*position));
         let assigned: Vec<_> = assigned.map(|column| &column.name).collect();
-        let inserts = node.operation.events().contains(&catalog::TriggerEvent::Insert);
-        let deletes = node.operation.events().contains(&catalog::TriggerEvent::Delete);
         let mut effects = Vec::new();
-        for table in self.catalog().partition_tree(&node.table) {
-            self.uses(table, TableUse::Write);
-            if inserts {
+        for table in self.catalog.partition_tree(root) {
+            self.uses.add(table, TableUse::Write);
+            if change.inserts {
                 effects.push((table.clone(), Effect::Insert));
             }
-            if deletes {
+            if change.deletes {
                 effects.push((table.clone(), Effect::Delete));
             }
             if !assigned.is_empty() {
                 let columns = table.visible_columns().filter(|column| assigned.contains(&&column.name));
                 effects.push((table.clone(), Effect::Update(columns.map(|column| column.id).collect())));
-                effects.extend((table.oid != node.table.oid).then(|| (table.clone(), Effect::Move)));
+                effects.extend((table.oid != root.oid).then(|| (table.clone(), Effect::Move)));
             }
         }
         self.use_foreign_keys(effects);
@@ -46,28 +79,18 @@ impl Binder<'_> {
 
     /// The bounds of a default partition change when a sibling is attached.
     fn use_default_partition_bounds(&mut self, table: &Table) {
-        let mut next = self.catalog().partition_bound(table);
+        let mut next = self.catalog.partition_bound(table);
         while let Some((parent, bound)) = next {
             if *bound == PartitionBound::Default {
-                self.uses(parent, TableUse::Lock);
+                self.uses.add(parent, TableUse::Lock);
             }
-            next = self.catalog().partition_bound(parent);
-        }
-    }
-
-    /// Records a table that a foreign key check reads.
-    fn use_for_check(&mut self, table: &Table) {
-        let is_only_checked =
-            self.only_checked.contains(&table.oid) || self.tables.iter().all(|(known, _)| known.oid != table.oid);
-        self.uses(table, TableUse::Lock);
-        if is_only_checked {
-            self.only_checked.push(table.oid);
+            next = self.catalog.partition_bound(parent);
         }
     }
 
     /// The tables in which the effect makes foreign key checks look for parent rows, and lock them.
     fn use_referenced_tables(&mut self, table: &Table, effect: &Effect, visited: &mut BTreeSet<Oid>) {
-        let catalog = self.catalog();
+        let catalog = self.catalog;
         for key in table.foreign_keys.iter().filter(|key| !table.is_derived_key(key)) {
             let is_checked = match effect {
                 Effect::Insert | Effect::Move => true,
@@ -76,7 +99,7 @@ impl Binder<'_> {
             };
             if let Some(target) = catalog.table(key.target).filter(|_| is_checked && visited.insert(key.target)) {
                 for member in catalog.partition_tree(target) {
-                    self.use_for_check(member);
+                    self.uses.add_for_check(member);
                 }
             }
         }
@@ -87,7 +110,7 @@ impl Binder<'_> {
         let (mut followed, mut referenced) = (BTreeSet::new(), BTreeSet::new());
         while let Some((parent, effect)) = effects.pop() {
             self.use_referenced_tables(&parent, &effect, &mut referenced);
-            let catalog = self.catalog();
+            let catalog = self.catalog;
             for child in parent.referenced_by.iter().filter_map(|child| catalog.table(*child)) {
                 for key in child.foreign_keys.iter().filter(|key| key.target == parent.oid) {
                     let (action, is_delete) = match &effect {
@@ -101,7 +124,7 @@ impl Binder<'_> {
                     let effect = match action {
                         ReferentialAction::NoAction | ReferentialAction::Restrict => {
                             if child.stores_rows() {
-                                self.use_for_check(child);
+                                self.uses.add_for_check(child);
                             }
                             continue;
                         }
@@ -109,7 +132,7 @@ impl Binder<'_> {
                         _ => Effect::Update(key.columns.clone()),
                     };
                     if followed.insert((key.oid, is_delete)) {
-                        self.uses(child, TableUse::Write);
+                        self.uses.add(child, TableUse::Write);
                         if matches!(effect, Effect::Update(_)) && child.partition_of.is_some() {
                             effects.push((child.clone(), Effect::Move));
                         }

@@ -6,7 +6,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Distinctness, QueryBody, TableRef};
 
 use super::target::{Target, verb};
-use crate::bind::from::scanned_columns;
+use crate::bind::from::scan_anchor;
 use crate::bind::pending::Pending;
 use crate::bind::scope::{Clause, Column, Scope};
 use crate::bind::stage::{Applied, apply_subqueries};
@@ -101,13 +101,13 @@ impl Binder<'_> {
                 return Ok(ViewUpdatability::ReadOnly(NOT_ONE_RELATION));
             }
             let scope = binder.base_names(select)?;
+            let ids: Vec<usize> = scope.visible.iter().take(base.visible_columns().count()).map(|it| it.id).collect();
             let (targets, level) = binder.in_level(scope, Clause::SelectList, |it| it.targets(&select.targets))?;
             if let Some(reason) = obstacle_in_select_list(&level.pending) {
                 return Ok(ViewUpdatability::ReadOnly(reason));
             }
-            let width = base.visible_columns().count();
             let base_column = |expr: &Expr| match expr {
-                Expr::Column { index, .. } if *index < width => Some(*index),
+                Expr::Column { index, .. } => ids.iter().position(|id| id == index),
                 _ => None,
             };
             let base_columns = targets.iter().map(|target| base_column(&target.expr)).collect();
@@ -119,8 +119,7 @@ impl Binder<'_> {
     fn base_names(&mut self, select: &ast::Select) -> SqlResult<Scope> {
         let TableRef::Relation { name, alias, .. } = &select.from[0] else { unreachable!("the view is updatable") };
         let base = self.resolve_table(name)?;
-        let (_, fields) = scanned_columns(&base, &self.system_columns);
-        Ok(Scope::of(self.relation_names(&base, &fields, name, alias.as_ref())?, fields.len()))
+        Ok(Scope::of(self.relation_names(&base, &self.scan(&base), name, alias.as_ref())?))
     }
 
     /// Whether the innermost view selects from its table with ONLY.
@@ -140,17 +139,19 @@ impl Binder<'_> {
         mut plan: Plan,
         is_filtered: &dyn Fn(&Table) -> bool,
     ) -> SqlResult<(Plan, Vec<Expr>)> {
-        let mut columns = plan.columns();
+        let (mut columns, mut scan) = (plan.row_exprs(), scan_anchor(&target.table, &plan));
         for (depth, UpdatableView { view, .. }) in target.views.iter().enumerate().skip(first).rev() {
             (plan, columns) = self.in_view(view, |binder, query| {
                 let select = updatable_select(query);
                 let names = binder.base_names(select)?.needing_select(target.mentions[depth + 1]);
-                let scope = computed_scope(names, &columns, plan.width());
+                let mut scope = computed_scope(names, &columns);
+                // Only the innermost view selects from the table.
+                scope.relations[0].scan = scan.take();
                 let filter = select.filter.as_ref().filter(|_| is_filtered(view));
                 Ok(binder.in_level(scope, Clause::SelectList, |it| it.apply_view(select, filter, plan))?.0)
             })?;
             if view.is_security_barrier() && is_filtered(view) {
-                plan = plan.barrier();
+                plan = plan.under_barrier();
             }
         }
         Ok((plan, columns))
@@ -163,15 +164,15 @@ impl Binder<'_> {
         mut plan: Plan,
     ) -> SqlResult<(Plan, Vec<Expr>)> {
         if let Some(filter) = filter {
-            let width = plan.width();
-            plan = self.filtered(plan, filter, Clause::Where)?.keep(width);
+            let row = plan.row_ids();
+            plan = self.filtered(plan, filter, Clause::Where)?.with_row(&row);
         }
         let mut columns = Vec::new();
         for target in self.targets(&select.targets)? {
             columns.push(self.settle(target.expr, target.at)?);
         }
         let subqueries = std::mem::take(&mut self.level().pending.subqueries);
-        Ok((apply_subqueries(plan, &mut columns, &subqueries, &mut Applied::default()), columns))
+        Ok((apply_subqueries(plan, &mut columns, &subqueries, &mut Applied::new(&self.ids)), columns))
     }
 
     /// The conditions of the views that have a CHECK OPTION, or are below a view with a cascaded one.
@@ -211,25 +212,25 @@ impl Binder<'_> {
     /// Reads table rows, and returns those that satisfy the WHERE clause of the target's view at `depth`.
     fn rows_in_view(&mut self, target: &Target, depth: usize) -> SqlResult<RowQuery> {
         let (id, view) = (self.new_cte(), target.views[depth].view.oid);
-        let (plan, _) = self.through_views(target, depth, target.working_table(id), &|other| other.oid == view)?;
+        let (plan, _) =
+            self.through_views(target, depth, target.working_table(id, &self.ids), &|other| other.oid == view)?;
         Ok(RowQuery { id, plan: Box::new(plan) })
     }
 }
 
-/// The names of one relation, redirected to `columns`, which are expressions over a row of `width` columns.
-pub(super) fn computed_scope(mut scope: Scope, columns: &[Expr], width: usize) -> Scope {
+/// The names of one relation, redirected to `columns`.
+pub(super) fn computed_scope(mut scope: Scope, columns: &[Expr]) -> Scope {
     let mut relation = scope.relations.swap_remove(0);
-    relation.columns.truncate(columns.len());
     redirect(&mut relation.columns, columns);
     relation.witness = None;
-    Scope::of(relation, width)
+    Scope::of(relation)
 }
 
 /// Gives the first of `columns` other values.
 pub(super) fn redirect(columns: &mut [Column], values: &[Expr]) {
     for (column, value) in columns.iter_mut().zip(values) {
         match value {
-            Expr::Column { index, .. } => (column.index, column.computed) = (*index, None),
+            Expr::Column { index, .. } => (column.id, column.computed) = (*index, None),
             computed => column.computed = Some(computed.clone()),
         }
     }

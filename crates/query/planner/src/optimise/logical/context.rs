@@ -5,6 +5,7 @@ use sqlstate::SqlResult;
 use super::ColumnSet;
 use crate::optimise::Hints;
 use crate::optimise::analysis::selectivity::{Estimator, Sources};
+use crate::optimise::partitions::Partitions;
 use crate::optimise::sensitivity::Sensitivity;
 use crate::plan::{Plan, deeper};
 
@@ -21,14 +22,31 @@ pub struct PassContext<'a> {
     pub sources: Sources,
     pub sensitivity: Sensitivity,
     pub hints: Hints<'a>,
+    pub partitions: &'a Partitions<'a>,
     cancellation: &'a dyn Fn() -> SqlResult<()>,
     steps: u32,
 }
 
 impl<'a> PassContext<'a> {
-    pub fn new(slots: usize, hints: Hints<'a>, cancellation: &'a dyn Fn() -> SqlResult<()>) -> PassContext<'a> {
+    pub fn new(
+        plan: &Plan,
+        slots: usize,
+        hints: Hints<'a>,
+        partitions: &'a Partitions<'a>,
+        cancellation: &'a dyn Fn() -> SqlResult<()>,
+    ) -> PassContext<'a> {
         let (needed, sources, sensitivity) = Default::default();
-        PassContext { slots, columns: 0, needed, sources, sensitivity, hints, cancellation, steps: 0 }
+        PassContext {
+            slots,
+            columns: columns_in(plan),
+            partitions,
+            needed,
+            sources,
+            sensitivity,
+            hints,
+            cancellation,
+            steps: 0,
+        }
     }
 
     pub fn estimator(&self) -> Estimator<'_> {
@@ -64,4 +82,10 @@ impl<'a> PassContext<'a> {
     ) -> SqlResult<()> {
         plan.node.inputs_mut().into_iter().try_for_each(|input| self.step(|cx| pass(input, cx)))
     }
+}
+
+/// One more than the highest column id.
+fn columns_in(plan: &Plan) -> usize {
+    let below = plan.node.input_list().into_iter().map(|input| deeper(|| columns_in(input)));
+    below.chain(plan.ids.iter().map(|id| id + 1)).max().unwrap_or(0)
 }

@@ -3,8 +3,7 @@
 use smallvec::SmallVec;
 use sqlstate::SqlResult;
 
-use super::assign::renumber;
-use super::{InputUse, PassContext, forwards};
+use super::{InputUse, PassContext, forwards, renumber};
 use crate::plan::expression::map_columns;
 use crate::plan::{Node, Plan};
 

@@ -8,7 +8,6 @@
 //! Some inputs are read by position ([`InputUse::ByPosition`]), such as those of a UNION. Their columns must stay in
 //! order, so a join below them always has a projection on top. The expressions of a write stay positional throughout.
 
-mod assign;
 mod column_set;
 mod context;
 mod lower;
@@ -18,7 +17,6 @@ use functions::Expr;
 use smallvec::{SmallVec, smallvec};
 use types::SqlType;
 
-pub use self::assign::assign_ids;
 pub use self::column_set::ColumnSet;
 pub use self::context::PassContext;
 pub use self::lower::lower;
@@ -55,7 +53,7 @@ pub enum InputUse {
 
 impl Node {
     /// `index` counts as in [`Node::inputs`].
-    pub(super) fn input_use(&self, index: usize) -> InputUse {
+    pub(crate) fn input_use(&self, index: usize) -> InputUse {
         match (self, index) {
             (Node::Join(join), 1) if !join.kind.returns_right() => InputUse::ById,
             (Node::Apply(apply), 1) => match apply.kind {
@@ -73,11 +71,11 @@ impl Node {
     }
 
     /// Whether the node depends on exactly the columns that the input has.
-    pub(super) fn reads_whole_input(&self, index: usize) -> bool {
+    pub(crate) fn reads_whole_input(&self, index: usize) -> bool {
         self.input_use(index) == InputUse::ByPosition || matches!(self, Node::Distinct { on: None, .. })
     }
 
-    pub(super) fn passed_through(&self) -> impl DoubleEndedIterator<Item = &Plan> {
+    pub(crate) fn passed_through(&self) -> impl DoubleEndedIterator<Item = &Plan> {
         let inputs = self.input_list().into_iter().enumerate();
         inputs.filter(|(index, _)| self.input_use(*index) == InputUse::PassedThrough).map(|(_, input)| input)
     }
@@ -88,7 +86,7 @@ impl Node {
     }
 
     /// Visits the id of every column that the node itself refers to.
-    pub(super) fn column_refs(&self, visit: &mut dyn FnMut(usize)) {
+    pub(crate) fn column_refs(&self, visit: &mut dyn FnMut(usize)) {
         if let Node::LockRows { targets, .. } = self {
             targets.iter().flat_map(|target| &target.key).for_each(|id| visit(*id));
         }
@@ -100,31 +98,31 @@ impl Node {
 
 impl Plan {
     /// A node that defines no columns.
-    pub(super) fn passing(node: Node) -> Plan {
+    pub(crate) fn passing(node: Node) -> Plan {
         Plan::new(node, Vec::new())
     }
 
-    pub(super) fn defining<'c>(node: Node, columns: impl IntoIterator<Item = Column<'c>>) -> Plan {
+    pub(crate) fn defining<'c>(node: Node, columns: impl IntoIterator<Item = Column<'c>>) -> Plan {
         let (ids, fields) = columns.into_iter().map(|column| (column.id, column.field.clone())).unzip();
         Plan { ids, ..Plan::new(node, fields) }
     }
 
     /// Moves the plan out, and leaves a placeholder that is about to be overwritten.
-    pub(super) fn take(&mut self) -> Plan {
+    pub(crate) fn take(&mut self) -> Plan {
         std::mem::replace(self, Plan::passing(Node::Values { rows: Vec::new() }))
     }
 
-    pub(super) fn own_columns(&self) -> impl Iterator<Item = Column<'_>> {
+    pub(crate) fn own_columns(&self) -> impl Iterator<Item = Column<'_>> {
         self.ids.iter().zip(&self.fields).map(|(id, field)| Column { id: *id, field })
     }
 
     /// The position of a column among those that this node defines.
-    pub(super) fn own_position(&self, id: usize) -> Option<usize> {
+    pub(crate) fn own_position(&self, id: usize) -> Option<usize> {
         self.ids.iter().position(|own| *own == id)
     }
 
     /// The output columns, in order.
-    pub(super) fn outputs(&self) -> Vec<Column<'_>> {
+    pub(crate) fn outputs(&self) -> Vec<Column<'_>> {
         let mut reversed = Vec::new();
         let mut pending: SmallVec<[&Plan; 8]> = smallvec![self];
         while let Some(plan) = pending.pop() {
@@ -139,12 +137,12 @@ impl Plan {
         reversed
     }
 
-    pub(super) fn output_set(&self) -> ColumnSet {
+    pub(crate) fn output_set(&self) -> ColumnSet {
         self.outputs().iter().map(|column| column.id).collect()
     }
 
     /// The plan below a filter with these conditions, if there are any.
-    pub(super) fn filtered(self, conditions: impl IntoIterator<Item = Expr>) -> Plan {
+    pub(crate) fn filtered(self, conditions: impl IntoIterator<Item = Expr>) -> Plan {
         match conjunction(conditions) {
             Some(condition) => Plan::passing(Node::Filter { input: Box::new(self), condition }),
             None => self,
@@ -152,13 +150,13 @@ impl Plan {
     }
 
     /// A join whose keys are not chosen yet.
-    pub(super) fn joined(self, kind: JoinKind, right: Plan, conditions: impl IntoIterator<Item = Expr>) -> Plan {
+    pub(crate) fn joined(self, kind: JoinKind, right: Plan, conditions: impl IntoIterator<Item = Expr>) -> Plan {
         let (left, right, condition) = (Box::new(self), Box::new(right), conjunction(conditions));
         Plan::passing(Node::Join(Join { kind, left, right, equal: Vec::new(), condition }))
     }
 
     /// A projection that forwards the columns of this plan for which `keep` holds.
-    pub(super) fn forwarding(self, mut keep: impl FnMut(usize) -> bool) -> Plan {
+    pub(crate) fn forwarding(self, mut keep: impl FnMut(usize) -> bool) -> Plan {
         let mut columns = self.outputs();
         columns.retain(|column| keep(column.id));
         let exprs = columns.iter().map(|column| column.expr()).collect();
@@ -167,7 +165,7 @@ impl Plan {
     }
 
     /// Adds a column to a projection.
-    pub(super) fn with_column(mut self, id: usize, expr: Expr) -> Plan {
+    pub(crate) fn with_column(mut self, id: usize, expr: Expr) -> Plan {
         let Node::Project { exprs, .. } = &mut self.node else { unreachable!("only a projection computes columns") };
         self.ids.push(id);
         self.fields.push(Field::unnamed(expr.ty()));
@@ -176,13 +174,13 @@ impl Plan {
     }
 
     /// Keeps those of the node's own columns for which `keep` is true.
-    pub(super) fn retain_own(&mut self, keep: &[bool]) {
+    pub(crate) fn retain_own(&mut self, keep: &[bool]) {
         retain_marked(&mut self.ids, keep);
         retain_marked(&mut self.fields, keep);
     }
 
     /// Merges a projection with the projections directly below it, unless that would repeat work or side effects.
-    pub(super) fn merge_projections(&mut self) {
+    pub(crate) fn merge_projections(&mut self) {
         let is_trivial = |expr: &Expr| matches!(expr, Expr::Column { .. } | Expr::Const { .. } | Expr::Param { .. });
         while let Node::Project { input, exprs } = &mut self.node
             && let Node::Project { input: below, exprs: computed } = &mut input.node
@@ -193,6 +191,16 @@ impl Plan {
             let below = below.take();
             **input = below;
         }
+    }
+}
+
+/// Changes the numbers by which a node refers to columns.
+pub fn renumber(node: &mut Node, number: &dyn Fn(usize) -> usize) {
+    if let Node::LockRows { targets, .. } = node {
+        targets.iter_mut().flat_map(|target| &mut target.key).for_each(|column| *column = number(*column));
+    }
+    if !node.is_write() {
+        node.exprs_mut(&mut |expr| crate::plan::expression::map_columns(expr, &mut |column| number(column)));
     }
 }
 

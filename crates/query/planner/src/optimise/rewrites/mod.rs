@@ -54,5 +54,6 @@ pub const REWRITES: &[(&str, Pass)] = &[
     ("security barriers", barriers::remove_scan_barriers),
     ("window limits", window_limits::limit_ranked_rows),
     ("late columns", late_columns::postpone_costly_columns),
+    ("expand partitions", super::partitions::expand),
     ("prune", prune),
 ];

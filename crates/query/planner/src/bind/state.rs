@@ -1,0 +1,66 @@
+//! The parts of the binder's state.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use catalog::{StoredQuery, TableUses};
+use syntax::ast;
+use types::{Oid, SqlType};
+
+use super::cte::CteInScope;
+use super::privileges::Needs;
+use super::scope::Level;
+use super::{CurrentOf, CursorKey, Lifted};
+
+/// What names can refer to at the current position.
+#[derive(Default)]
+pub(super) struct Scopes {
+    /// The enclosing queries, outermost first. The last one is being bound.
+    pub levels: Vec<Level>,
+    /// The CTEs in scope, innermost last.
+    pub ctes: Vec<CteInScope>,
+    /// The number of CTEs that have been bound completely.
+    pub finished_ctes: usize,
+    /// The number of queries and data-modifying statements around the current position.
+    pub nesting: usize,
+}
+
+/// The stored definitions whose text is being bound.
+#[derive(Default)]
+pub(super) struct Expansion {
+    /// The views being expanded, to detect recursion.
+    pub views: Vec<Oid>,
+    /// The row-security policies being expanded, likewise.
+    pub policies: Vec<Oid>,
+    /// The owner of the view being expanded, for whom privileges and policies are checked. `None` is the current role.
+    pub role: Option<Oid>,
+    /// The stored query whose bindings resolve names.
+    pub stored: Option<Arc<StoredQuery>>,
+    /// The number of SQL functions that are being inlined around this binder.
+    pub inline_depth: usize,
+}
+
+#[derive(Default)]
+pub(super) struct Literals {
+    /// String literals and their positions, by the address of their text. The entry keeps that address in use.
+    pub positions: BTreeMap<usize, (Arc<str>, ast::At)>,
+    pub lifted: Vec<Lifted>,
+    /// For each literal, by the position of its token, the number of its copies that are not parameters.
+    pub constant_copies: BTreeMap<ast::At, isize>,
+}
+
+/// What the statement has been found to use so far.
+#[derive(Default)]
+pub(super) struct Findings {
+    pub needs: Needs,
+    pub tables: TableUses,
+    /// The declared types of the variables that the statement reads, by slot.
+    pub variables_read: BTreeMap<usize, SqlType>,
+    pub cursor_keys: Vec<CursorKey>,
+    pub current_of: Vec<CurrentOf>,
+    /// The number of calls that were replaced by the function's body.
+    pub inlined_calls: usize,
+    pub calls_volatile_routine: bool,
+    pub has_explicit_collation: bool,
+    pub names_ctid: bool,
+}
