@@ -252,7 +252,12 @@ impl IndexFormat {
 
     /// The value of a row's entry.
     pub fn value_of(&self, row: &[Datum]) -> bytes::Bytes {
-        let mut out = Vec::with_capacity(1 + 12 * self.value.len());
+        let string_bytes = self.value.iter().map(|(_, position)| match &row[*position] {
+            Datum::Text(text) => text.len(),
+            Datum::Bytea(bytes) => bytes.len(),
+            _ => 0,
+        });
+        let mut out = Vec::with_capacity(1 + 12 * self.value.len() + string_bytes.sum::<usize>());
         self.put_value(&mut out, row);
         out.into()
     }
