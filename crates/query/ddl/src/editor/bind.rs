@@ -24,6 +24,11 @@ impl Editor<'_> {
         Environment::new(&self.catalog, &self.path, self.cx.source)
     }
 
+    /// Whether an expression may compute a key or a generated column.
+    pub fn is_immutable(&self, expr: Expr) -> bool {
+        bind::is_immutable_when_inlined(expr, self.environment())
+    }
+
     /// Binds a part of a definition. Its literals are read at once, so that they mean the same in every session.
     pub fn bind_stored<T>(&self, source: &str, bind: impl FnOnce(Environment<'_>) -> SqlResult<T>) -> SqlResult<T> {
         let session = self.cx.host.executor_context(&self.snapshot())?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use catalog::{
     ColumnDescriptor, ColumnId, DependencyKind, Descriptor, Identity, ObjectId, OnCommit, Persistence, RelationKind,
-    StoredExpr, SystemColumn, TableDescriptor, TypeDefinition, Volatility,
+    StoredExpr, SystemColumn, TableDescriptor, TypeDefinition,
 };
 use keyspace::TableId;
 use planner::bind::Definition;
@@ -275,7 +275,7 @@ pub fn add_generated(
             let ColumnConstraintKind::GeneratedStored(written) = &constraint.kind else { continue };
             let column = named(table, definition.name.as_str())?;
             let bound = editor.bind_expr(&written.expr, Definition::Generated(table))?;
-            if bound.volatility() != Volatility::Immutable {
+            if !editor.is_immutable(bound.clone()) {
                 return Err(SqlError::new(
                     sqlstate::INVALID_OBJECT_DEFINITION,
                     "generation expression is not immutable",

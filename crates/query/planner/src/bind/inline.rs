@@ -126,8 +126,13 @@ impl<'a> Binder<'a> {
         let Function::User(function) = &call.found.function else { return None };
         let routine = self.catalog().routine(function.oid)?;
         let returns_scalar = !call.ty.is_row() && call.ty != SqlType::VOID;
-        if !self.may_inline(routine) || !returns_scalar || self.is_indexed(routine) {
+        if !self.may_inline(routine) || !returns_scalar {
             return None;
+        }
+        if self.is_indexed(routine) {
+            let mut kept = call.found.function.call(call.args.clone(), call.ty);
+            self.take_volatility_of_body(&mut kept);
+            return Some(kept);
         }
         let arguments = Arguments { routine, values: &call.args, first_slot: 0 };
         let mut body = self.bind_body(&arguments, call.found.result.into())?;
@@ -158,6 +163,19 @@ impl<'a> Binder<'a> {
             body = Expr::Cast { arg: Box::new(body), method: CastMethod::Relabel, ty, explicit: false };
         }
         Some(body)
+    }
+
+    /// Gives a call that could be inlined the volatility of the function's body, if that is lower than the declared one.
+    fn take_volatility_of_body(&mut self, call: &mut Expr) {
+        if let Expr::Routine { routine: called, args, ty } = call
+            && called.volatility != Volatility::Immutable
+            && let Some(routine) = self.catalog().routine(called.oid)
+            && self.may_inline(routine)
+            && let Some(body) = self.bind_body(&Arguments { routine, values: args, first_slot: 0 }, *ty)
+            && !(routine.strict && body.any(&mut |node| !is_strict(node)))
+        {
+            Arc::make_mut(called).volatility = body.volatility().min(routine.volatility);
+        }
     }
 
     fn bind_body(&mut self, arguments: &Arguments<'_>, result: SqlType) -> Option<Expr> {
@@ -191,6 +209,13 @@ impl<'a> Binder<'a> {
     fn returns_set(&self, expr: &Expr) -> bool {
         self.scopes.levels.last().is_some_and(|level| needs_sets(expr, &level.pending.sets, &level.pending.subqueries))
     }
+}
+
+/// Whether the expression of a definition would be immutable with its SQL functions inlined.
+pub fn is_immutable_when_inlined(mut expr: Expr, environment: Environment<'_>) -> bool {
+    let mut binder = Binder::new(environment);
+    expr.walk_mut(&mut |node| binder.take_volatility_of_body(node));
+    expr.volatility() == Volatility::Immutable
 }
 
 /// The expression of `SELECT expression` without any other clause.

@@ -87,6 +87,7 @@ pub use self::cursor::{CurrentOf, CursorKey};
 pub use self::definition::{Definition, TextConverter, bind_definition, coerce_definition, column_default};
 pub use self::domain::declared_output_type;
 pub use self::environment::{Environment, NamedRelation};
+pub use self::inline::is_immutable_when_inlined;
 use self::late_columns::LateColumns;
 pub use self::lift::Lifted;
 pub use self::lookup::{bind_collation, bind_type};

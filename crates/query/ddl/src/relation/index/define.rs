@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use catalog::{
     ColumnDescriptor, ColumnId, IndexColumn, IndexDescriptor, IndexMethod, IndexState, SHARDED_SINCE, StoredExpr,
-    SystemColumn, TableDescriptor, Volatility,
+    SystemColumn, TableDescriptor,
 };
 use functions::Expr;
 use keyspace::IndexId;
@@ -130,7 +130,7 @@ pub fn bind_key(
 pub fn check_keys(editor: &Editor<'_>, table: &TableDescriptor, index: &IndexDescriptor) -> SqlResult<()> {
     let keys = index.expressions.iter().map(|key| ("expression", key));
     for (what, expr) in index.predicate.iter().map(|predicate| ("predicate", predicate)).chain(keys) {
-        if expr.to_expr()?.volatility() != Volatility::Immutable {
+        if !editor.is_immutable(expr.to_expr()?) {
             let message = format!("functions in index {what} must be marked IMMUTABLE");
             return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
         }

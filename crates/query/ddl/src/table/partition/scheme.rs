@@ -2,7 +2,6 @@
 
 use catalog::{
     IndexColumn, IndexMethod, PartitionScheme, PartitionStrategy, RelationKind, SystemColumn, TableDescriptor,
-    Volatility,
 };
 use planner::bind::Definition;
 use sqlstate::{SqlError, SqlResult};
@@ -68,7 +67,7 @@ pub fn set_key(editor: &Editor<'_>, table: &mut TableDescriptor, clause: &Partit
         scheme.columns.push(part);
     }
     for expression in &scheme.expressions {
-        if expression.to_expr()?.volatility() != Volatility::Immutable {
+        if !editor.is_immutable(expression.to_expr()?) {
             return Err(SqlError::new(
                 sqlstate::INVALID_OBJECT_DEFINITION,
                 "functions in partition key expression must be marked IMMUTABLE",
