@@ -52,7 +52,11 @@ fn empty(is_array: bool) -> Jsonb {
 /// A new document that has `value` at the end of `steps`.
 fn created(steps: &[String], position: usize, value: Jsonb) -> SqlResult<Jsonb> {
     let Some(step) = steps.first() else { return Ok(value) };
-    let mut container = empty(step.parse::<i32>().is_ok());
+    let index = step.parse::<i32>().ok();
+    if index.is_some_and(i32::is_negative) {
+        return Ok(Jsonb::Array(vec![created(&steps[1..], position + 1, value)?].into()));
+    }
+    let mut container = empty(index.is_some());
     set(&mut container, steps, position, value)?;
     Ok(container)
 }
