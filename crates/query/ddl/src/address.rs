@@ -10,7 +10,7 @@ use crate::relation::{columns, triggers};
 use crate::removal::cascade;
 use crate::routine::{cast, operator, signature};
 use crate::user_type::domain;
-use crate::{Editor, collation, command, extension, policy};
+use crate::{Editor, collation, command, extension, policy, statistics};
 
 pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<ObjectId> {
     let name = &object.name;
@@ -61,6 +61,7 @@ pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<Objec
         ObjectKind::Operator => operator::resolve(editor, object).map(ObjectId::Operator),
         ObjectKind::Cast => cast::resolve(editor, object).map(ObjectId::Cast),
         ObjectKind::Collation => collation::named(editor, name).map(|found| ObjectId::Collation(found.oid)),
+        ObjectKind::Statistics => statistics::named(editor, name).map(|found| ObjectId::Statistics(found.oid)),
         ObjectKind::Publication => {
             let found = editor.catalog.require_publication(editor.database(), name.name.as_str());
             found.map(|publication| ObjectId::Publication(publication.oid))

@@ -42,6 +42,7 @@ mod routine;
 mod schema;
 mod sequence;
 mod settings;
+mod statistics;
 mod subscription;
 mod table;
 mod trigger;
@@ -160,7 +161,9 @@ async fn dispatch(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
         Ddl::Comment { object, text } => object::comment::set(editor, object, text.as_deref()),
         Ddl::Access(statement) => access::run(editor, statement).await,
         Ddl::CreateCollation(create) => collation::create(editor, create).await,
+        Ddl::CreateStatistics(create) => statistics::create(editor, create).await,
         Ddl::RefreshCollationVersion(name) => collation::refresh_version(editor, name),
+        Ddl::AlterStatistics { name, if_exists, target } => statistics::set_target(editor, name, *if_exists, *target),
         Ddl::CreatePublication(create) => publication::create(editor, create).await,
         Ddl::AlterPublication { name, change } => publication::alter(editor, name, change).await,
         Ddl::CreateSubscription(create) => subscription::create(editor, create).await,

@@ -183,6 +183,7 @@ fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
                 }
             }
         }
+        Ddl::CreateStatistics(create) => found(&create.table, LockMode::ShareUpdateExclusive),
         Ddl::CreateTrigger(create) => found(&create.table, LockMode::ShareRowExclusive),
         Ddl::RefreshMaterializedView { name, .. } => found(name, ACCESS_EXCLUSIVE),
         Ddl::AlterSequence { name, .. } => found(name, LockMode::ShareRowExclusive),

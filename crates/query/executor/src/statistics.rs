@@ -3,6 +3,7 @@
 mod cache;
 mod pages;
 mod sample;
+mod subjects;
 
 pub use self::cache::{StatisticsCache, StatisticsEntry};
 pub use self::sample::Analysis;

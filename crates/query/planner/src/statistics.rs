@@ -4,14 +4,20 @@
 //! version, so a refresh is no schema change and a truncated table starts without any.
 
 mod encoding;
+mod groups;
 mod summary;
+mod terms;
 
-use catalog::{ColumnDescriptor, ColumnId};
+use std::sync::OnceLock;
+
+use catalog::{Catalog, ColumnDescriptor, ColumnId, StatisticsDescriptor, StoredExpr, TableDescriptor};
 use keyspace::Timestamp;
-use types::{Datum, Oid, SqlType};
+use types::{Datum, Oid, SqlType, keys};
 
 pub use self::encoding::{key_of, parse_key, span};
+pub use self::groups::{Combination, Dependency, GroupStatistics, Members};
 pub use self::summary::summarise;
+pub use self::terms::TermStatistics;
 
 #[derive(Clone, Debug)]
 pub struct TableStatistics {
@@ -24,12 +30,16 @@ pub struct TableStatistics {
     /// When the last manual and the last automatic ANALYZE ran, in microseconds since 2000.
     pub analyzed_at: Option<i64>,
     pub auto_analyzed_at: Option<i64>,
+    /// Of columns, and of the expressions of indexes and statistics objects.
     pub columns: Vec<ColumnStatistics>,
+    pub groups: Vec<GroupStatistics>,
 }
 
 #[derive(Clone, Debug)]
 pub struct ColumnStatistics {
+    /// For an expression, a [`ColumnId::of_expression`] that is unique among the table's statistics.
     pub column: ColumnId,
+    pub expression: Option<StoredExpr>,
     /// The column's type at the time. The values are useless once it changes.
     pub ty: SqlType,
     pub null_fraction: f64,
@@ -43,6 +53,10 @@ pub struct ColumnStatistics {
     pub histogram: Vec<Datum>,
     /// How well the order of the values agrees with that of the primary key, from -1 to 1.
     pub correlation: Option<f64>,
+    /// A random value of each group of the histogram. Its bounds are too regular to test a condition such as `id % 10 = 0`.
+    pub examples: Vec<Datum>,
+    pub terms: Option<TermStatistics>,
+    common_keys: OnceLock<Vec<(Vec<u8>, f64)>>,
 }
 
 impl TableStatistics {
@@ -53,10 +67,60 @@ impl TableStatistics {
     pub(crate) fn column_position(&self, column: &ColumnDescriptor) -> Option<usize> {
         self.columns.iter().position(|own| own.column == column.id && own.describes(column.ty))
     }
+
+    pub fn expression(&self, expr: &StoredExpr) -> Option<&ColumnStatistics> {
+        self.columns.iter().find(|own| own.expression.as_ref() == Some(expr))
+    }
+
+    /// Whether a group was collected for an object with this definition. The OID would not survive a restore.
+    pub fn is_group_of(&self, group: &GroupStatistics, object: &StatisticsDescriptor) -> bool {
+        let expressions = object.expressions.iter().map(|expr| self.expression(expr).map(|known| known.column));
+        let members = object.columns.iter().copied().map(Some).chain(expressions);
+        group.kinds == object.kinds && members.eq(group.members.iter().map(|(id, _)| Some(*id)))
+    }
+
+    /// A copy without the groups whose objects have been dropped; `None` if there are no such groups.
+    pub fn without_dropped_groups(&self, catalog: &Catalog, table: &TableDescriptor) -> Option<TableStatistics> {
+        let objects = if self.groups.is_empty() { Vec::new() } else { catalog.statistics_for(table) };
+        let is_wanted = |group: &GroupStatistics| objects.iter().any(|object| self.is_group_of(group, object));
+        (!self.groups.iter().all(is_wanted)).then(|| {
+            let mut copy = self.clone();
+            copy.groups.retain(is_wanted);
+            copy
+        })
+    }
+
+    /// Keeps some columns and expressions, and the groups that have all their members.
+    pub fn retain(&mut self, keep: impl FnMut(&ColumnStatistics) -> bool) {
+        self.columns.retain(keep);
+        let is_known =
+            |(id, ty): &(ColumnId, SqlType)| self.columns.iter().any(|it| it.column == *id && it.describes(*ty));
+        self.groups.retain(|group| group.members.iter().all(is_known));
+    }
 }
 
 impl ColumnStatistics {
-    fn describes(&self, ty: SqlType) -> bool {
+    /// The table columns from which the values come.
+    pub fn used_columns(&self) -> Vec<ColumnId> {
+        self.expression.as_ref().map_or_else(|| vec![self.column], StoredExpr::columns)
+    }
+
+    /// The grouping keys of the common values with their fractions, sorted, so that two lists can be merged.
+    pub(crate) fn common_keys(&self) -> &[(Vec<u8>, f64)] {
+        self.common_keys.get_or_init(|| {
+            let mut keys: Vec<_> = self.common.iter().map(|(value, it)| (grouping_key(value, self.ty), *it)).collect();
+            keys.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+            keys
+        })
+    }
+
+    pub(crate) fn describes(&self, ty: SqlType) -> bool {
         self.ty.oid == ty.oid && self.ty.collation == ty.collation
     }
+}
+
+fn grouping_key(value: &Datum, ty: SqlType) -> Vec<u8> {
+    let mut key = Vec::new();
+    keys::put_grouping(&mut key, value, ty);
+    key
 }

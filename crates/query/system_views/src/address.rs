@@ -28,6 +28,7 @@ pub(crate) mod class {
     pub const OPERATOR_FAMILY: Oid = Oid(2753);
     pub const EXTENSION: Oid = Oid(3079);
     pub const POLICY: Oid = Oid(3256);
+    pub const STATISTICS: Oid = Oid(3381);
     pub const COLLATION: Oid = Oid(3456);
     pub const SUBSCRIPTION: Oid = Oid(6100);
     pub const PUBLICATION: Oid = Oid(6104);
@@ -74,6 +75,7 @@ impl Address {
             ObjectId::OperatorClass(_) => class::OPERATOR_CLASS,
             ObjectId::Cast(_) => class::CAST,
             ObjectId::Collation(_) => class::COLLATION,
+            ObjectId::Statistics(_) => class::STATISTICS,
             ObjectId::Subscription(_) => class::SUBSCRIPTION,
             ObjectId::Publication(_) => class::PUBLICATION,
             ObjectId::PublicationMember { publication, member } => {

@@ -45,27 +45,18 @@ impl Attributes<'_> {
 
     fn add_index(&mut self, table: &Table, index: &IndexDescriptor) {
         let included = index.include.iter().map(|column| catalog::IndexColumn::new(*column));
-        let mut names: Vec<String> = Vec::new();
-        for part in index.columns.iter().copied().chain(included) {
+        let parts = index.columns.iter().copied().chain(included);
+        for ((part, name), attnum) in parts.zip(index_column_names(table, index)).zip(1..) {
             let (expression, source) = (index.expression(&part), table.column(part.column));
-            let base = source.map_or_else(|| expression_name(expression), |column| column.name.clone());
-            let numbered = (1..).map(|number| format!("{base}{number}"));
-            let name =
-                [base.clone()].into_iter().chain(numbered).find(|name| !names.contains(name)).unwrap_or_default();
             let key = Key { table, part, expression };
             let stored = key.stored_type(index.method);
             let column = ColumnDescriptor {
                 domain: source.and_then(|column| column.domain).filter(|_| stored.is_none()),
+                statistics_target: index.statistics_target(&part),
                 collation: Some(key.collation()),
-                ..ColumnDescriptor::new(
-                    part.column,
-                    names.len() as i16 + 1,
-                    &name,
-                    stored.unwrap_or(table.key_type(&part, expression)),
-                )
+                ..ColumnDescriptor::new(part.column, attnum, &name, stored.unwrap_or(table.key_type(&part, expression)))
             };
             self.add(index.oid, &column, false);
-            names.push(name);
         }
     }
 
@@ -157,4 +148,18 @@ pub(super) fn defaults(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     tables
         .flat_map(|table| table.columns.iter().filter(|it| has_default(it)).map(move |column| make(table, column)))
         .collect()
+}
+
+/// The names of the key parts and the included columns of an index.
+pub(super) fn index_column_names(table: &Table, index: &IndexDescriptor) -> Vec<String> {
+    let included = index.include.iter().map(|column| catalog::IndexColumn::new(*column));
+    let mut names: Vec<String> = Vec::new();
+    for part in index.columns.iter().copied().chain(included) {
+        let source = table.column(part.column);
+        let base = source.map_or_else(|| expression_name(index.expression(&part)), |column| column.name.clone());
+        let numbered = (1..).map(|number| format!("{base}{number}"));
+        let name = [base.clone()].into_iter().chain(numbered).find(|name| !names.contains(name)).unwrap_or_default();
+        names.push(name);
+    }
+    names
 }

@@ -14,6 +14,7 @@ mod context;
 mod database;
 mod depend;
 mod description;
+mod extended_statistics;
 mod fixed;
 mod index;
 mod information_schema;
@@ -157,6 +158,9 @@ async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>>
         "pg_views" => view::views(cx, equal),
         "pg_indexes" => view::indexes(cx, equal),
         "pg_sequences" => return view::sequences(cx, equal).await,
+        "pg_statistic_ext" => extended_statistics::objects(cx, equal),
+        "pg_stats_ext" => extended_statistics::groups(cx, equal),
+        "pg_stats_ext_exprs" => extended_statistics::expressions(cx, equal),
         "pg_stats" => statistics::rows(cx, equal),
         "pg_publication" | "pg_publication_rel" | "pg_publication_namespace" | "pg_publication_tables" => {
             publication::rows(cx, equal)

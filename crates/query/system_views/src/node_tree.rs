@@ -16,6 +16,7 @@ pub enum NodeTree {
     Check(Oid),
     IndexKeys(Oid),
     IndexPredicate(Oid),
+    StatisticsKeys(Oid),
     TriggerCondition(Oid),
     PartitionKeys(Oid),
     PartitionBound(Oid),
@@ -36,6 +37,7 @@ impl ToDatum for NodeTree {
             NodeTree::Check(oid) => ("CHECK", oid),
             NodeTree::IndexKeys(oid) => ("INDEXKEYS", oid),
             NodeTree::IndexPredicate(oid) => ("INDEXPREDICATE", oid),
+            NodeTree::StatisticsKeys(oid) => ("STATISTICSKEYS", oid),
             NodeTree::TriggerCondition(oid) => ("TRIGGERCONDITION", oid),
             NodeTree::PartitionKeys(oid) => ("PARTITIONKEYS", oid),
             NodeTree::PartitionBound(oid) => ("PARTITIONBOUND", oid),
@@ -59,6 +61,7 @@ impl NodeTree {
             "CHECK" => NodeTree::Check(oid),
             "INDEXKEYS" => NodeTree::IndexKeys(oid),
             "INDEXPREDICATE" => NodeTree::IndexPredicate(oid),
+            "STATISTICSKEYS" => NodeTree::StatisticsKeys(oid),
             "TRIGGERCONDITION" => NodeTree::TriggerCondition(oid),
             "PARTITIONKEYS" => NodeTree::PartitionKeys(oid),
             "PARTITIONBOUND" => NodeTree::PartitionBound(oid),
@@ -93,6 +96,7 @@ impl NodeTree {
             NodeTree::IndexPredicate(oid) => catalog
                 .index(oid)
                 .and_then(|(table, index)| Some(deparser.expression(index.predicate.as_ref()?, table))),
+            NodeTree::StatisticsKeys(oid) => deparser.statistics_expressions(oid).map(|keys| keys.join(", ")),
             NodeTree::TriggerCondition(oid) => catalog
                 .trigger(oid)
                 .and_then(|(table, trigger)| Some(deparser.trigger_condition(trigger.condition.as_ref()?, table))),

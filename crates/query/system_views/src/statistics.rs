@@ -1,11 +1,12 @@
 //! The statistics of ANALYZE in `pg_stats` and `pg_class`.
 
-use catalog::{ColumnDescriptor, TableDescriptor};
+use catalog::TableDescriptor;
 use planner::statistics::ColumnStatistics;
 use types::{Datum, Row, SqlType};
 
 use crate::VirtualContext;
-use crate::row::{Equal, array, row};
+use crate::attribute::index_column_names;
+use crate::row::{Equal, ToDatum, array, positions, row};
 
 const PAGE_BYTES: f64 = 8192.0;
 
@@ -18,40 +19,57 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
     for table in cx.own_relations() {
         let Some(statistics) = cx.host.statistics(table) else { continue };
-        let readable = table.visible_columns().filter(|column| principal.may_see_values(table, &[column.id]));
-        let known = readable.filter_map(|column| Some((column, statistics.column(column)?)));
-        rows.extend(known.map(|(column, known)| column_row(cx, equal, table, column, known, statistics.rows)));
+        let mut add = |relation: &str, name: &str, known: &ColumnStatistics| {
+            let names =
+                row! { equal.relation; schemaname: cx.schema_name(table.schema), tablename: relation, attname: name };
+            rows.push(with_distribution(names, equal, known, statistics.rows));
+        };
+        for column in table.visible_columns().filter(|column| principal.may_see_values(table, &[column.id])) {
+            statistics.column(column).into_iter().for_each(|known| add(&table.name, &column.name, known));
+        }
+        for index in table.indexes.iter().filter(|index| !index.expressions.is_empty()) {
+            for (part, name) in index.columns.iter().zip(index_column_names(table, index)) {
+                let readable = index.expression(part).filter(|key| principal.may_see_values(table, &key.columns()));
+                readable
+                    .and_then(|key| statistics.expression(key))
+                    .into_iter()
+                    .for_each(|known| add(&index.name, &name, known));
+            }
+        }
     }
     rows
 }
 
-fn column_row(
-    cx: &VirtualContext<'_>,
-    equal: &Equal<'_>,
-    table: &TableDescriptor,
-    column: &ColumnDescriptor,
-    known: &ColumnStatistics,
-    rows: f64,
-) -> Row {
+/// Fills in the columns that `pg_stats` and `pg_stats_ext_exprs` share.
+pub(super) fn with_distribution(mut row: Row, equal: &Equal<'_>, known: &ColumnStatistics, rows: f64) -> Row {
     // An array cannot hold arrays.
     let list = |ty: SqlType, values: Vec<Datum>| {
-        (!values.is_empty() && column.ty.element().is_none()).then(|| array(ty.base(), values))
+        (!values.is_empty() && ty.element().is_none()).then(|| array(ty.base(), values))
+    };
+    let with_frequencies = |ty: SqlType, pairs: &[(Datum, f64)]| {
+        let values = list(ty, pairs.iter().map(|(value, _)| value.clone()).collect());
+        let frequencies = list(SqlType::FLOAT4, pairs.iter().map(|(_, it)| Datum::Float4(*it as f32)).collect());
+        values.zip(frequencies).unwrap_or((Datum::Null, Datum::Null))
     };
     let distinct = if known.distinct > rows * SCALING_FRACTION { -known.distinct / rows } else { known.distinct };
-    let frequencies = known.common.iter().map(|(_, fraction)| Datum::Float4(*fraction as f32)).collect();
-    row! { equal.relation;
-        schemaname: cx.schema_name(table.schema),
-        tablename: &table.name,
-        attname: &column.name,
-        inherited: false,
-        null_frac: known.null_fraction as f32,
-        avg_width: known.width as i32,
-        n_distinct: distinct as f32,
-        most_common_vals: list(column.ty, known.common.iter().map(|(value, _)| value.clone()).collect()),
-        most_common_freqs: list(SqlType::FLOAT4, frequencies),
-        histogram_bounds: list(column.ty, known.histogram.clone()),
-        correlation: known.correlation.map(|correlation| correlation as f32),
+    let common = with_frequencies(known.ty, &known.common);
+    let elements = with_frequencies(known.ty.element().unwrap_or(SqlType::TEXT), &known.common_elements());
+    let columns = [
+        ("inherited", Datum::Bool(false)),
+        ("null_frac", Datum::Float4(known.null_fraction as f32)),
+        ("avg_width", Datum::Int4(known.width as i32)),
+        ("n_distinct", Datum::Float4(distinct as f32)),
+        ("most_common_vals", common.0),
+        ("most_common_freqs", common.1),
+        ("histogram_bounds", list(known.ty, known.histogram.clone()).to_datum()),
+        ("correlation", known.correlation.map(|correlation| correlation as f32).to_datum()),
+        ("most_common_elems", elements.0),
+        ("most_common_elem_freqs", elements.1),
+    ];
+    for (name, value) in columns {
+        row[positions(equal.relation, &[name])[0]] = value;
     }
+    row
 }
 
 /// `relpages` and `reltuples`, if the table has been analysed. A partitioned table has the rows of its partitions.

@@ -1,9 +1,12 @@
-//! Restoring one table, with its partitions and the sequences that it owns.
+//! Restoring one table, with its partitions, its statistics objects and the sequences that it owns.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::{Catalog, Descriptor, DescriptorKind, ObjectId, SchemaDescriptor, Table, TableDescriptor, builtin};
+use catalog::{
+    Catalog, Descriptor, DescriptorKind, ObjectId, SchemaDescriptor, StatisticsDescriptor, Table, TableDescriptor,
+    builtin,
+};
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
@@ -15,11 +18,12 @@ use super::{Restored, dependencies, omissions};
 pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult<Restored> {
     let schema = target_schema(oids.target, &scope.target)?;
     let mut tables = members(oids.source, source_table(oids.source, &scope.source)?);
-    let own: BTreeSet<Oid> = tables.iter().map(|table| table.oid).collect();
+    let objects = statistics_objects(&oids, &tables, scope, schema.oid);
+    let own: BTreeSet<Oid> = tables.iter().map(|table| table.oid).chain(objects.iter().map(Descriptor::oid)).collect();
     let links = omissions::links_to(oids.source, &tables[0], &own, oids.target, schema);
     let omissions = tables.iter_mut().flat_map(|table| detach(table, &own)).chain(links).collect();
     rename(&mut tables, scope, &|name| is_taken(oids.target, schema.oid, name));
-    let members: Vec<Descriptor> = tables.into_iter().map(Descriptor::from).collect();
+    let members: Vec<Descriptor> = tables.into_iter().map(Descriptor::from).chain(objects).collect();
     renumber(&mut oids, &members, &own, schema.database)?;
     oids.depend_on((DescriptorKind::Schema, schema.oid));
     let mut restored = oids.finish(&members);
@@ -27,6 +31,9 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult
         if let Descriptor::Relation(table) = descriptor {
             let table = Arc::make_mut(table);
             (table.database, table.schema) = (schema.database, schema.oid);
+        } else if let Descriptor::Statistics(object) = descriptor {
+            let object = Arc::make_mut(object);
+            (object.database, object.schema) = (schema.database, schema.oid);
         }
     }
     Ok(Restored { omissions, ..restored })
@@ -92,13 +99,9 @@ fn detach(table: &mut TableDescriptor, own: &BTreeSet<Oid>) -> Vec<String> {
 
 /// Gives the root its new name, and its indexes, sequences and partitions free names that begin with it.
 fn rename(tables: &mut [TableDescriptor], scope: &TableScope, is_taken: &dyn Fn(&str) -> bool) {
-    let (old, new) = (&scope.source.name, &scope.target.name);
+    let new = &scope.target.name;
     let mut chosen = BTreeSet::from([new.clone()]);
-    let mut choose = |name: &mut String| {
-        let wanted = name.strip_prefix(old).map_or_else(|| name.clone(), |suffix| format!("{new}{suffix}"));
-        let mut candidates = (0..).map(|number| numbered(&wanted, number));
-        *name = candidates.find(|it| !is_taken(it) && chosen.insert(it.clone())).expect("the numbers do not end");
-    };
+    let mut choose = |name: &mut String| *name = free_name(name, scope, &mut chosen, is_taken);
     for (position, table) in tables.iter_mut().enumerate() {
         if position == 0 {
             table.name.clone_from(new);
@@ -107,6 +110,29 @@ fn rename(tables: &mut [TableDescriptor], scope: &TableScope, is_taken: &dyn Fn(
         }
         table.indexes.iter_mut().filter(|index| index.oid != Oid(0)).for_each(|index| choose(&mut index.name));
     }
+}
+
+/// The objects on the tables, without a database and a schema, under names that are free in `schema`.
+fn statistics_objects(
+    oids: &Renumbering<'_>,
+    tables: &[TableDescriptor],
+    scope: &TableScope,
+    schema: Oid,
+) -> Vec<Descriptor> {
+    let (mut objects, mut chosen) = (Vec::new(), BTreeSet::new());
+    for object in tables.iter().flat_map(|table| oids.source.statistics_on(table.oid)) {
+        let name =
+            free_name(&object.name, scope, &mut chosen, &|name| oids.target.statistics_in(schema, name).is_some());
+        objects.push(StatisticsDescriptor { name, database: Oid(0), schema: Oid(0), ..(**object).clone() }.into());
+    }
+    objects
+}
+
+fn free_name(name: &str, scope: &TableScope, chosen: &mut BTreeSet<String>, is_taken: &dyn Fn(&str) -> bool) -> String {
+    let (old, new) = (&scope.source.name, &scope.target.name);
+    let wanted = name.strip_prefix(old).map_or_else(|| name.to_owned(), |suffix| format!("{new}{suffix}"));
+    let mut candidates = (0..).map(|number| numbered(&wanted, number));
+    candidates.find(|it| !is_taken(it) && chosen.insert(it.clone())).expect("the numbers do not end")
 }
 
 fn numbered(name: &str, number: u32) -> String {

@@ -5,6 +5,7 @@ use keyspace::TableId;
 use planner::statistics::{TableStatistics, key_of};
 use sqlstate::SqlResult;
 use txn::Transaction;
+use types::{Datum, SqlType};
 
 use super::catalog_history::Source;
 use crate::selection::{Restored, translate};
@@ -36,14 +37,25 @@ pub(super) fn restore(
 }
 
 fn translated(old: &TableStatistics, source: &Catalog, table: &Table, restored: &Restored) -> Option<TableStatistics> {
-    let mut columns = Vec::new();
-    for known in source.table(old.table)?.visible_columns().filter_map(|column| old.column(column)) {
-        let mut column = known.clone();
-        column.ty = table.column(column.column)?.ty;
-        for value in column.common.iter_mut().map(|(value, _)| value).chain(&mut column.histogram) {
-            value.remap(known.ty, &mut |oid| translate(&restored.types, oid));
-        }
-        columns.push(column);
+    let (then, mut new) = (source.table(old.table)?, TableStatistics { table: table.oid, ..old.clone() });
+    // An expression on user-defined objects waits for the next ANALYZE.
+    new.retain(|known| match &known.expression {
+        Some(expression) => expression.objects().is_empty() && known.ty.user_id().is_none(),
+        None => then.visible_columns().any(|column| column.id == known.column && old.column(column).is_some()),
+    });
+    let remap = |value: &mut Datum, ty: SqlType| {
+        value.remap(ty, &mut |oid| translate(&restored.types, oid));
+    };
+    for column in new.columns.iter_mut().filter(|column| column.expression.is_none()) {
+        let ty = std::mem::replace(&mut column.ty, table.column(column.column)?.ty);
+        let values = column.common.iter_mut().map(|(value, _)| value);
+        values.chain(&mut column.histogram).chain(&mut column.examples).for_each(|value| remap(value, ty));
     }
-    Some(TableStatistics { table: table.oid, columns, ..*old })
+    for group in &mut new.groups {
+        for (at, (id, ty)) in group.members.iter_mut().enumerate() {
+            group.common.iter_mut().for_each(|combination| remap(&mut combination.values[at], *ty));
+            *ty = table.column(*id).map_or(*ty, |column| column.ty);
+        }
+    }
+    Some(new)
 }

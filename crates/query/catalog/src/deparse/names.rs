@@ -211,6 +211,7 @@ impl<'a> Deparser<'a> {
                 format!("operator class {} for access method {}", self.operator_class_name(class), class.method.name())
             }
             ObjectId::Collation(oid) => format!("collation {}", self.collation_name(oid)?),
+            ObjectId::Statistics(oid) => format!("statistics object {}", self.statistics_name(oid)?),
             ObjectId::Publication(oid) => format!("publication {}", catalog.publication_by_oid(oid)?.name),
             ObjectId::PublicationMember { publication, member } => {
                 let publication = catalog.publication_by_oid(publication)?;

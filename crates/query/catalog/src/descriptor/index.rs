@@ -33,6 +33,8 @@ pub struct IndexDescriptor {
     pub options: Vec<(String, String)>,
     /// The index of the partitioned table to which this one is attached.
     pub parent: Option<Oid>,
+    /// `SET STATISTICS` of key expressions, by [`ColumnId::of_expression`].
+    pub statistics_targets: Vec<(ColumnId, i32)>,
     /// `CLUSTER ON`.
     pub clustered: bool,
     /// The version of the collation data that made the sort keys in its entries; `None` without a linguistic collation.
@@ -93,6 +95,7 @@ impl IndexDescriptor {
             shards: None,
             options: Vec::new(),
             parent: None,
+            statistics_targets: Vec::new(),
             clustered: false,
             collation_version: None,
             key_format: KeyFormat::Untyped,
@@ -108,6 +111,10 @@ impl IndexDescriptor {
     /// The expression of a key part; `None` if the part is a plain column.
     pub fn expression(&self, part: &IndexColumn) -> Option<&StoredExpr> {
         self.expressions.get(part.column.expression_position()?)
+    }
+
+    pub fn statistics_target(&self, part: &IndexColumn) -> Option<i32> {
+        self.statistics_targets.iter().find(|(id, _)| *id == part.column).map(|(_, target)| *target)
     }
 
     /// The table columns that the key, the INCLUDE list and the predicate read, sorted.

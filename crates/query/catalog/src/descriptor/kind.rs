@@ -18,13 +18,14 @@ pub enum DescriptorKind {
     Collation = 11,
     Publication = 12,
     Subscription = 13,
+    Statistics = 14,
 }
 
 /// Identifies a descriptor.
 pub type DescriptorId = (DescriptorKind, Oid);
 
 impl DescriptorKind {
-    pub const ALL: [DescriptorKind; 13] = [
+    pub const ALL: [DescriptorKind; 14] = [
         DescriptorKind::Role,
         DescriptorKind::Database,
         DescriptorKind::Schema,
@@ -38,6 +39,7 @@ impl DescriptorKind {
         DescriptorKind::Collation,
         DescriptorKind::Publication,
         DescriptorKind::Subscription,
+        DescriptorKind::Statistics,
     ];
 
     pub fn from_code(code: u64) -> Option<DescriptorKind> {

@@ -32,6 +32,7 @@ impl Descriptor {
             | Descriptor::Cast(_)
             | Descriptor::Collation(_) => Some(USER_OBJECTS_SINCE),
             Descriptor::Publication(_) | Descriptor::Subscription(_) => Some(V6),
+            Descriptor::Statistics(_) => Some(V8),
             Descriptor::Database(_)
             | Descriptor::Schema(_)
             | Descriptor::Role(_)

@@ -23,6 +23,7 @@ mod relation;
 mod role;
 mod routine;
 mod row_expr;
+mod statistics;
 mod stored_expr;
 mod stored_query;
 mod subscription;
@@ -50,6 +51,7 @@ pub use self::publication::*;
 pub use self::relation::*;
 pub use self::role::*;
 pub use self::routine::*;
+pub use self::statistics::*;
 pub use self::stored_expr::*;
 pub use self::stored_query::*;
 pub use self::subscription::*;
@@ -70,6 +72,7 @@ pub enum Descriptor {
     Operator(Arc<OperatorDescriptor>),
     Cast(Arc<CastDescriptor>),
     Collation(Arc<CollationDescriptor>),
+    Statistics(Arc<StatisticsDescriptor>),
     Publication(Arc<PublicationDescriptor>),
     Subscription(Arc<SubscriptionDescriptor>),
 }
@@ -101,6 +104,8 @@ pub enum NameClass {
     Publication = 11,
     /// The parent is a database.
     Subscription = 12,
+    /// The parent is a schema.
+    Statistics = 13,
 }
 
 /// A name that a descriptor occupies.
@@ -126,6 +131,7 @@ impl Descriptor {
             Descriptor::Operator(operator) => (DescriptorKind::Operator, operator.oid),
             Descriptor::Cast(cast) => (DescriptorKind::Cast, cast.oid),
             Descriptor::Collation(collation) => (DescriptorKind::Collation, collation.oid),
+            Descriptor::Statistics(statistics) => (DescriptorKind::Statistics, statistics.oid),
             Descriptor::Publication(publication) => (DescriptorKind::Publication, publication.oid),
             Descriptor::Subscription(subscription) => (DescriptorKind::Subscription, subscription.oid),
         }
@@ -148,6 +154,7 @@ impl Descriptor {
             Descriptor::Routine(routine) => Some(routine.schema),
             Descriptor::Operator(operator) => Some(operator.schema),
             Descriptor::Collation(collation) => Some(collation.schema),
+            Descriptor::Statistics(statistics) => Some(statistics.schema),
             Descriptor::Database(_)
             | Descriptor::Schema(_)
             | Descriptor::Role(_)
@@ -179,6 +186,7 @@ impl Descriptor {
             Descriptor::Routine(routine) => Some(routine.owner),
             Descriptor::Operator(operator) => Some(operator.owner),
             Descriptor::Collation(collation) => Some(collation.owner),
+            Descriptor::Statistics(statistics) => Some(statistics.owner),
             Descriptor::Publication(publication) => Some(publication.owner),
             Descriptor::Subscription(subscription) => Some(subscription.owner),
             Descriptor::Role(_) | Descriptor::Comment(_) | Descriptor::Extension(_) | Descriptor::Cast(_) => None,
@@ -212,6 +220,7 @@ impl Descriptor {
             Descriptor::Operator(operator) => own(NameClass::Operator, operator.schema, &operator.name),
             Descriptor::Cast(cast) => own(NameClass::Cast, cast.database, &CastDescriptor::key(cast.from, cast.to)),
             Descriptor::Collation(collation) => own(NameClass::Collation, collation.schema, &collation.name),
+            Descriptor::Statistics(statistics) => own(NameClass::Statistics, statistics.schema, &statistics.name),
             Descriptor::Publication(it) => own(NameClass::Publication, it.database, &it.name),
             Descriptor::Subscription(it) => own(NameClass::Subscription, it.database, &it.name),
         }
@@ -235,6 +244,7 @@ impl Descriptor {
             Descriptor::Operator(operator) => Arc::as_ptr(operator).cast(),
             Descriptor::Cast(cast) => Arc::as_ptr(cast).cast(),
             Descriptor::Collation(collation) => Arc::as_ptr(collation).cast(),
+            Descriptor::Statistics(statistics) => Arc::as_ptr(statistics).cast(),
             Descriptor::Publication(publication) => Arc::as_ptr(publication).cast(),
             Descriptor::Subscription(subscription) => Arc::as_ptr(subscription).cast(),
         }
@@ -281,6 +291,7 @@ variants! {
     Operator: OperatorDescriptor,
     Cast: CastDescriptor,
     Collation: CollationDescriptor,
+    Statistics: StatisticsDescriptor,
     Publication: PublicationDescriptor,
     Subscription: SubscriptionDescriptor,
 }

@@ -57,6 +57,7 @@ pub enum ObjectId {
         member: Oid,
     },
     Subscription(Oid),
+    Statistics(Oid),
     Collation(Oid),
 }
 
@@ -141,6 +142,7 @@ impl ObjectId {
             ObjectId::Operator(oid) | ObjectId::OperatorClass(oid) => (DescriptorKind::Operator, oid),
             ObjectId::Cast(oid) => (DescriptorKind::Cast, oid),
             ObjectId::Collation(oid) => (DescriptorKind::Collation, oid),
+            ObjectId::Statistics(oid) => (DescriptorKind::Statistics, oid),
             ObjectId::Publication(oid) | ObjectId::PublicationMember { publication: oid, .. } => {
                 (DescriptorKind::Publication, oid)
             }

@@ -40,6 +40,7 @@ impl Descriptor {
             Descriptor::Operator(operator) => operator.write(&mut out),
             Descriptor::Cast(cast) => cast.write(&mut out),
             Descriptor::Collation(collation) => collation.write(&mut out),
+            Descriptor::Statistics(statistics) => statistics.write(&mut out),
             Descriptor::Publication(publication) => publication.write(&mut out),
             Descriptor::Subscription(subscription) => subscription.write(&mut out),
         }
@@ -61,6 +62,7 @@ impl Descriptor {
             DescriptorKind::Operator => OperatorDescriptor::read(body)?.into(),
             DescriptorKind::Cast => CastDescriptor::read(body)?.into(),
             DescriptorKind::Collation => CollationDescriptor::read(body)?.into(),
+            DescriptorKind::Statistics => StatisticsDescriptor::read(body)?.into(),
             DescriptorKind::Publication => PublicationDescriptor::read(body)?.into(),
             DescriptorKind::Subscription => SubscriptionDescriptor::read(body)?.into(),
         })
@@ -136,7 +138,7 @@ codes!(Identity { 1 Always, 2 ByDefault });
 record!(IndexDescriptor {
     1 id, 2 oid, 3 name, 4 unique, 5 primary, 6 columns, 7 include, 8 constraint, 9 state, 10 shards, 11 method,
     12 nulls_not_distinct, 13 expressions, 14 predicate, 15 exclusion, 16 deferrable, 17 initially_deferred, 18 options,
-    19 parent, 20 clustered, 21 collation_version, 30 key_format,
+    19 parent, 20 clustered, 21 collation_version, 30 key_format, 31 statistics_targets,
 });
 codes!(KeyFormat { 1 Untyped, 2 Typed } or Untyped);
 record!(IndexColumn { 1 column, 2 descending, 3 nulls_first, 4 operator_class, 5 collation });
@@ -154,6 +156,10 @@ record!(TriggerDescriptor {
 codes!(TriggerTiming { 1 Before, 2 After, 3 InsteadOf });
 codes!(TriggerEvent { 1 Insert, 2 Delete, 3 Update, 4 Truncate });
 codes!(TriggerFiring { 1 Origin, 2 Replica, 3 Always, 4 Disabled });
+record!(StatisticsDescriptor {
+    1 oid, 2 database, 3 schema, 4 name, 5 owner, 6 table, 7 columns, 8 expressions, 9 kinds, 10 target,
+});
+codes!(StatisticsKind { 1 Distinct, 2 Dependencies, 3 CommonValues });
 record!(PartitionScheme { 1 strategy, 2 columns, 3 expressions, 4 partitions, 5 key_format });
 codes!(PartitionStrategy { 1 Range, 2 List, 3 Hash });
 record!(Partition { 1 table, 2 bound });
@@ -270,6 +276,7 @@ variants!(ObjectId {
     12 Operator { 1 0: oid }, 13 Cast { 1 0: oid }, 14 Collation { 1 0: oid }, 15 OperatorClass { 1 0: oid },
     16 Policy { 1 table: table, 2 policy: policy }, 17 Publication { 1 0: oid },
     18 PublicationMember { 1 publication: publication, 2 member: member }, 19 Subscription { 1 0: oid },
+    20 Statistics { 1 0: oid },
 });
 
 // ---- types, routines, operators and casts ----

@@ -93,6 +93,11 @@ impl Catalog {
             Descriptor::Comment(comment) => {
                 is_known(descriptor.id()) || self.object(comment.object).map(ObjectId::descriptor).is_some_and(is_known)
             }
+            Descriptor::Statistics(it)
+                if is_known(descriptor.id()) || is_known((DescriptorKind::Relation, it.table)) =>
+            {
+                true
+            }
             // No other session could resolve its signature.
             Descriptor::Routine(routine) if self.has_temporary_signature(routine) => true,
             other => other.schema().is_some() && other.schema() == self.temporary_schema,

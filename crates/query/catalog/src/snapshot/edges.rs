@@ -16,6 +16,7 @@ pub(super) fn edges_of(descriptor: &Descriptor) -> Vec<Dependency> {
         Descriptor::Cast(cast) => edges.cast(cast),
         Descriptor::Extension(extension) => ObjectId::Extension(extension.oid),
         Descriptor::Collation(collation) => ObjectId::Collation(collation.oid),
+        Descriptor::Statistics(statistics) => edges.statistics(statistics),
         Descriptor::Publication(publication) => edges.publication(publication),
         Descriptor::Subscription(subscription) => ObjectId::Subscription(subscription.oid),
         Descriptor::Database(_) | Descriptor::Schema(_) | Descriptor::Role(_) | Descriptor::Comment(_) => {
@@ -84,6 +85,13 @@ impl Edges {
             self.add_part(constraint, table.oid, &check.columns);
             self.add_expressions(constraint, [&check.condition]);
         }
+        this
+    }
+
+    fn statistics(&mut self, statistics: &StatisticsDescriptor) -> ObjectId {
+        let this = ObjectId::Statistics(statistics.oid);
+        self.add_part(this, statistics.table, &statistics.used_columns());
+        self.add_expressions(this, &statistics.expressions);
         this
     }
 

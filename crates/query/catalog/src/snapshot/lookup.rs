@@ -186,6 +186,7 @@ impl Catalog {
             ObjectId::Operator,
             ObjectId::Cast,
             ObjectId::Collation,
+            ObjectId::Statistics,
             ObjectId::Publication,
             ObjectId::Subscription,
         ];

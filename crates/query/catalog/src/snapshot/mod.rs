@@ -21,6 +21,7 @@ mod reads;
 mod requirement;
 mod role_uses;
 mod search_path;
+mod statistics;
 #[cfg(test)]
 mod tests;
 

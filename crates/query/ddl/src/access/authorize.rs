@@ -73,6 +73,8 @@ impl Check<'_, '_> {
             Ddl::UpdateExtension { name, .. } => {
                 self.own_named(ObjectKind::Extension, &ObjectName::unqualified(name.clone()))
             }
+            Ddl::CreateStatistics(create) => self.own_relation(&create.table).map(drop),
+            Ddl::AlterStatistics { name, .. } => self.own_named(ObjectKind::Statistics, name),
             Ddl::RefreshCollationVersion(name) => self.own_named(ObjectKind::Collation, name),
             Ddl::RefreshMaterializedView { name, .. } => self.own_relation(name).map(drop),
             Ddl::Rename(rename) => self.rename(&rename.object),
@@ -191,6 +193,8 @@ impl Check<'_, '_> {
         };
         let kind = if object.member.is_some() {
             "relation".to_owned()
+        } else if object.kind == Statistics {
+            "statistics object".to_owned()
         } else {
             crate::command::keywords(object.kind).to_lowercase()
         };

@@ -121,6 +121,7 @@ fn entries_of(index: &IndexDescriptor) -> IndexDescriptor {
         primary: false,
         constraint: None,
         parent: None,
+        statistics_targets: Vec::new(),
         clustered: false,
         options: Vec::new(),
         // Saving the table records these.

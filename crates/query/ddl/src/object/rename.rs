@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use catalog::{
-    CollationDescriptor, ColumnId, Descriptor, ObjectId, RelationKind, RoutineDescriptor, SubscriptionDescriptor,
-    Table, TableDescriptor, TypeDescriptor,
+    CollationDescriptor, ColumnId, Descriptor, ObjectId, RelationKind, RoutineDescriptor, StatisticsDescriptor,
+    SubscriptionDescriptor, Table, TableDescriptor, TypeDescriptor,
 };
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ObjectKind, Rename};
@@ -14,7 +14,7 @@ use crate::editor::lookup;
 use crate::relation::{checks, columns, partitions};
 use crate::routine::signature;
 use crate::user_type::domain;
-use crate::{Editor, address, collation, database, publication, role, schema, trigger};
+use crate::{Editor, address, collation, database, publication, role, schema, statistics, trigger};
 
 pub fn rename(editor: &mut Editor<'_>, rename: &Rename) -> SqlResult<()> {
     let (object, to) = (&rename.object, rename.to.as_str());
@@ -50,6 +50,9 @@ pub fn rename(editor: &mut Editor<'_>, rename: &Rename) -> SqlResult<()> {
         }
         (_, Some(Descriptor::Collation(old))) => {
             collation::save_moved(editor, CollationDescriptor { name: to.to_owned(), ..Arc::unwrap_or_clone(old) })
+        }
+        (_, Some(Descriptor::Statistics(old))) => {
+            statistics::save_moved(editor, StatisticsDescriptor { name: to.to_owned(), ..Arc::unwrap_or_clone(old) })
         }
         (_, Some(Descriptor::Publication(old))) => publication::rename(editor, &old, to),
         (_, Some(Descriptor::Subscription(old))) => subscription(editor, &old, to),

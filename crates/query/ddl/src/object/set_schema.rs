@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use catalog::{
     CollationDescriptor, Descriptor, ExtensionDescriptor, ObjectId, OperatorDescriptor, RelationKind,
-    RoutineDescriptor, SequenceDescriptor, Table, TableDescriptor, TypeDescriptor, builtin,
+    RoutineDescriptor, SequenceDescriptor, StatisticsDescriptor, Table, TableDescriptor, TypeDescriptor, builtin,
 };
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, ObjectReference};
@@ -12,7 +12,7 @@ use types::Oid;
 
 use crate::editor::lookup::in_schema;
 use crate::routine::{operator, signature};
-use crate::{Editor, address, collation};
+use crate::{Editor, address, collation, statistics};
 
 pub fn set_schema(editor: &mut Editor<'_>, object: &ObjectReference, if_exists: bool, to: &Name) -> SqlResult<()> {
     let Some(id) = address::resolve_for_alter(editor, object, if_exists)? else { return Ok(()) };
@@ -45,6 +45,9 @@ pub fn set_schema(editor: &mut Editor<'_>, object: &ObjectReference, if_exists: 
         }
         Descriptor::Collation(old) => {
             return collation::save_moved(editor, CollationDescriptor { schema, ..Arc::unwrap_or_clone(old) });
+        }
+        Descriptor::Statistics(old) => {
+            return statistics::save_moved(editor, StatisticsDescriptor { schema, ..Arc::unwrap_or_clone(old) });
         }
         Descriptor::Type(old) => {
             for name in old.multirange().map(|(_, name)| name).into_iter().chain([old.name.as_str()]) {

@@ -39,7 +39,10 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTable) -> SqlResult<
     }
     add_constraints(editor, &mut table, create, &sources).await?;
     let table = finish(editor, table);
-    sources.iter().for_each(|source| source.copy_comments(editor, &table));
+    for source in &sources {
+        source.copy_comments(editor, &table);
+        source.copy_statistics(editor, &table).await?;
+    }
     derived_keys::update(editor, table.oid).await?;
     match parent.zip(create.partition_of.as_ref()) {
         Some((parent, clause)) => attach::link(editor, parent.oid, table.oid, &clause.bound).await,

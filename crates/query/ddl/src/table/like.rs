@@ -4,12 +4,12 @@ use catalog::{RelationKind, Table, TableDescriptor};
 use sqlstate::SqlResult;
 use syntax::ast::{LikeOption, ObjectName, SequenceOption};
 
-use crate::Editor;
 use crate::editor::comments::CommentKey;
 use crate::editor::{comments, lookup};
 use crate::relation::columns::ColumnType;
 use crate::relation::index::define;
 use crate::relation::{checks, columns};
+use crate::{Editor, statistics};
 
 pub struct LikeSource<'a> {
     source: Table,
@@ -68,6 +68,18 @@ impl<'a> LikeSource<'a> {
             self.copy_comment(editor, (index.oid, 0), (copy.oid, 0));
             if let Some((from, to)) = index.constraint.zip(copy.constraint) {
                 self.copy_comment(editor, (from, 0), (to, 0));
+            }
+        }
+        Ok(())
+    }
+
+    /// Copies the statistics objects, with their comments, to a table that has been saved.
+    pub async fn copy_statistics(&self, editor: &mut Editor<'_>, table: &TableDescriptor) -> SqlResult<()> {
+        let objects: Vec<_> = editor.catalog.statistics_on(self.source.oid).into_iter().cloned().collect();
+        if self.includes("statistics") {
+            for object in objects {
+                let copy = statistics::copy(editor, &object, table).await?;
+                self.copy_comment(editor, (object.oid, 0), (copy, 0));
             }
         }
         Ok(())

@@ -1,22 +1,23 @@
-//! ANALYZE of one table: counts its rows, draws a uniform sample of them, and summarises each column.
+//! ANALYZE of one table: counts its rows, draws a uniform sample of them, and summarises each of its [`Subjects`].
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catalog::{Catalog, ColumnDescriptor, Table};
-use env::{Budget, Env, Priority};
+use catalog::{Catalog, ColumnDescriptor, ColumnId, SearchPath, StoredExpr, Table};
+use env::{Budget, Env, Priority, Reservation};
 use keyspace::Key;
-use planner::statistics::{ColumnStatistics, TableStatistics, summarise};
+use planner::statistics::{GroupStatistics, TableStatistics};
 use sqlstate::SqlResult;
 use txn::{Snapshot, Transaction};
-use types::{Datum, Row};
+use types::{Datum, EvalContext, Row, WithDefinitions};
 
 use super::pages::Pages;
+use super::subjects::{Group, Subjects};
 use crate::row_format::{TableFormat, malformed};
 use crate::{BATCH_ROWS, CancelToken, Pace, row_bytes};
 
-/// The length of the lists of a column without `SET STATISTICS`, and the rows that are sampled for each entry.
-const DEFAULT_TARGET: usize = 100;
+/// The rows that are sampled for each entry of the longest list.
 const ROWS_PER_TARGET: usize = 300;
 
 /// The memory that a sampled value takes besides its stored bytes.
@@ -48,34 +49,37 @@ struct Census {
     sample: Vec<(Key, Option<Bytes>)>,
 }
 
-fn target(column: &ColumnDescriptor) -> usize {
-    column.statistics_target.and_then(|target| usize::try_from(target).ok()).unwrap_or(DEFAULT_TARGET)
-}
-
 impl Analysis<'_> {
     /// The statistics of a table with those of `columns`. The caller fills in when it ran.
-    pub async fn run(&self, table: &Table, mut columns: Vec<&ColumnDescriptor>) -> SqlResult<TableStatistics> {
+    pub async fn run(&self, table: &Table, columns: Vec<&ColumnDescriptor>) -> SqlResult<TableStatistics> {
         let format = TableFormat::new(table, self.catalog)?;
         let _untracked = self.txn.untracked(&[format.primary().span()]);
-        columns.retain(|column| target(column) > 0);
-        let size = columns.iter().map(|column| target(column) * ROWS_PER_TARGET).max().unwrap_or(0);
-        let mut census = self.count(&format, size).await?;
-        let row_bytes = (census.bytes / census.rows.max(1)) as usize + VALUE_OVERHEAD * (columns.len() + 1);
+        let subjects = Subjects::of(self.catalog, table, &columns);
+        let mut census = self.count(&format, subjects.target_max() * ROWS_PER_TARGET).await?;
+        let row_bytes = (census.bytes / census.rows.max(1)) as usize + VALUE_OVERHEAD * (subjects.values.len() + 1);
         self.thin_out(&mut census.sample, (self.memory.available_bytes() / 4 / row_bytes).max(1));
         census.sample.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
-        Ok(TableStatistics {
+        let mut statistics = TableStatistics {
             table: table.oid,
             rows: census.rows as f64,
             bytes: census.bytes as f64,
             read_at: self.txn.timestamp().at,
             analyzed_at: None,
             auto_analyzed_at: None,
-            columns: if census.sample.is_empty() {
-                Vec::new()
-            } else {
-                self.summarise(&format, &columns, &census).await?
-            },
-        })
+            columns: Vec::new(),
+            groups: Vec::new(),
+        };
+        if !census.sample.is_empty() {
+            let (ids, mut held) = (subjects.columns(), self.memory.reservation());
+            let mut samples = self.decode(&format, &ids, &census, &mut held).await?;
+            for subject in &subjects.values {
+                let Some(stored) = &subject.expression else { continue };
+                let values = self.evaluate(table, stored, &ids, &samples[..ids.len()], &mut held).await?;
+                samples.push(values);
+            }
+            self.summarise(subjects, Arc::new(samples), &mut statistics).await?;
+        }
+        Ok(statistics)
     }
 
     /// Reads the whole table, and keeps a reservoir of `size` rows.
@@ -115,17 +119,18 @@ impl Analysis<'_> {
         }
     }
 
-    async fn summarise(
+    /// The sampled values of each column.
+    async fn decode(
         &self,
         format: &TableFormat,
-        columns: &[&ColumnDescriptor],
+        ids: &[ColumnId],
         census: &Census,
-    ) -> SqlResult<Vec<ColumnStatistics>> {
-        let (ids, positions): (Vec<_>, Vec<_>) =
-            columns.iter().filter_map(|column| Some((column.id, format.position(column.id)?))).unzip();
-        let layout = format.primary().layout(&format.table, &ids, &positions)?;
+        held: &mut Reservation,
+    ) -> SqlResult<Vec<Vec<Datum>>> {
+        let positions: Vec<usize> = ids.iter().filter_map(|id| format.position(*id)).collect();
+        let layout = format.primary().layout(&format.table, ids, &positions)?;
         let mut samples: Vec<Vec<Datum>> = vec![Vec::new(); ids.len()];
-        let (mut row, mut held) = (Row::new(), self.memory.reservation());
+        let mut row = Row::new();
         for rows in census.sample.chunks(BATCH_ROWS) {
             self.pace.yield_if_due(self.env, self.cancel).await?;
             let large: Vec<Key> =
@@ -138,17 +143,74 @@ impl Analysis<'_> {
                 samples.iter_mut().zip(row.drain(..)).for_each(|(sample, value)| sample.push(value));
             }
         }
-        let mut summaries = Vec::with_capacity(columns.len());
-        for (column, sample) in columns.iter().zip(samples) {
+        Ok(samples)
+    }
+
+    /// The values of an expression in the sampled rows. There are none if they do not fit into memory, or if it fails for
+    /// a row, as the key of a partial index may.
+    async fn evaluate(
+        &self,
+        table: &Table,
+        stored: &StoredExpr,
+        ids: &[ColumnId],
+        columns: &[Vec<Datum>],
+        held: &mut Reservation,
+    ) -> SqlResult<Vec<Datum>> {
+        let Ok(mut expr) = stored.over(|column| ids.iter().position(|id| *id == column)) else { return Ok(Vec::new()) };
+        let path = SearchPath::empty(table.database);
+        let definitions = self.catalog.definitions(&path);
+        expr.refresh(&definitions);
+        let environment = WithDefinitions(&definitions);
+        let eval = EvalContext::new(EvalContext::detached().settings, &environment);
+        let (mut values, mut bytes, bytes_max) = (Vec::new(), 0, self.memory.available_bytes() / 2);
+        for number in 0..columns.first().map_or(0, Vec::len) {
             self.pace.yield_if_due(self.env, self.cancel).await?;
-            let (id, ty, rows, target) = (column.id, column.ty, census.rows as f64, target(column));
-            let summary = move || summarise(id, ty, &sample, rows, target);
-            summaries.push(if self.is_automatic {
-                self.env.blocking_at(Priority::Background, summary).await
-            } else {
-                summary()
-            });
+            let row: Row = columns.iter().map(|column| column[number].clone()).collect();
+            let value = interrupt::scope(&|| self.cancel.check(), || expr.eval(&row, &eval));
+            bytes += size_of::<Datum>() + value.as_ref().map_or(0, Datum::heap_bytes);
+            match value {
+                Ok(value) if bytes <= bytes_max => values.push(value),
+                _ => return self.cancel.check().map(|()| Vec::new()),
+            }
         }
-        Ok(summaries)
+        held.grow(bytes)?;
+        Ok(values)
+    }
+
+    /// `samples` has the values of each of [`Subjects::values`].
+    async fn summarise(
+        &self,
+        subjects: Subjects,
+        samples: Arc<Vec<Vec<Datum>>>,
+        out: &mut TableStatistics,
+    ) -> SqlResult<()> {
+        let rows = out.rows;
+        for Group { members, kinds, target } in subjects.groups {
+            if members.iter().any(|at| samples[*at].is_empty()) {
+                continue;
+            }
+            let ids: Vec<_> = members.iter().map(|at| (subjects.values[*at].id, subjects.values[*at].ty)).collect();
+            let samples = samples.clone();
+            let summary = move || {
+                let values: Vec<&[Datum]> = members.iter().map(|at| &samples[*at][..]).collect();
+                GroupStatistics::of(ids, kinds, &values, rows, target)
+            };
+            out.groups.push(self.compute(summary).await?);
+        }
+        for (at, subject) in subjects.values.into_iter().enumerate() {
+            if subject.target > 0 && !samples[at].is_empty() {
+                let samples = samples.clone();
+                out.columns.push(self.compute(move || subject.summarise(&samples[at], rows)).await?);
+            }
+        }
+        Ok(())
+    }
+
+    async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> SqlResult<T> {
+        self.pace.yield_if_due(self.env, self.cancel).await?;
+        if self.is_automatic {
+            return Ok(self.env.blocking_at(Priority::Background, work).await);
+        }
+        interrupt::scope(&|| self.cancel.check(), || Ok(work()))
     }
 }

@@ -213,6 +213,7 @@ impl Stages {
             constraint: _,
             options: _,
             parent: _,
+            statistics_targets: _,
             clustered: _,
             collation_version: _,
         } = index;

@@ -1,14 +1,16 @@
 //! The stored form of statistics: one row for each table storage, in the system range.
 //!
 //! The value is a format byte followed by one record in the encoding of [`types::stored`]. A reader ignores fields that a
-//! later release appends to a record.
+//! later release appends to a record, and the statistics of expressions have ids that match no column.
 
-use catalog::ColumnId;
+use catalog::{ColumnId, StatisticsDescriptor, StatisticsKind, StoredExpr};
+use functions::Expr;
+use functions::inverted::OperatorClass;
 use keyspace::encoding::{put_uint, take_uint};
 use keyspace::{IndexId, Key, Span, TableId, Timestamp, index_span};
 use types::{Collation, Datum, Oid, SqlType, stored};
 
-use super::{ColumnStatistics, TableStatistics};
+use super::{ColumnStatistics, Combination, Dependency, GroupStatistics, Members, TableStatistics, TermStatistics};
 
 /// One of the catalog's tables (`catalog_store::rows`).
 const STATISTICS: TableId = TableId(20);
@@ -41,6 +43,7 @@ impl TableStatistics {
             time(self.analyzed_at),
             time(self.auto_analyzed_at),
             record(self.columns.iter().map(ColumnStatistics::to_record)),
+            record(self.groups.iter().map(GroupStatistics::to_record)),
         ]);
         let mut out = vec![FORMAT];
         stored::put(&mut out, &fields);
@@ -50,7 +53,7 @@ impl TableStatistics {
     /// `None` for bytes of another format.
     pub fn decode(bytes: &[u8]) -> Option<TableStatistics> {
         let whole = stored::take(&mut bytes.strip_prefix(&[FORMAT])?).ok()?;
-        let [Datum::Oid(table), rows, bytes, read_at, manual, automatic, columns, ..] = fields(&whole)? else {
+        let [Datum::Oid(table), rows, bytes, read_at, manual, automatic, columns, later @ ..] = fields(&whole)? else {
             return None;
         };
         Some(TableStatistics {
@@ -60,7 +63,8 @@ impl TableStatistics {
             read_at: Timestamp(integer(read_at)?.cast_unsigned()),
             analyzed_at: integer(manual),
             auto_analyzed_at: integer(automatic),
-            columns: fields(columns)?.iter().map(ColumnStatistics::from_record).collect::<Option<_>>()?,
+            columns: list(columns, ColumnStatistics::from_record)?,
+            groups: later.first().and_then(|groups| list(groups, GroupStatistics::from_record)).unwrap_or_default(),
         })
     }
 }
@@ -78,6 +82,12 @@ impl ColumnStatistics {
             record(self.common.iter().map(|(_, fraction)| Datum::Float8(*fraction))),
             record(self.histogram.iter().cloned()),
             self.correlation.map_or(Datum::Null, Datum::Float8),
+            record(self.examples.iter().cloned()),
+            self.terms.as_ref().map_or(Datum::Null, TermStatistics::to_record),
+            self.expression
+                .as_ref()
+                .and_then(|it| it.to_expr().ok())
+                .map_or(Datum::Null, |it| Datum::Bytea(it.encode().into())),
         ])
     }
 
@@ -87,19 +97,94 @@ impl ColumnStatistics {
         else {
             return None;
         };
-        let [nulls, width, distinct, values, fractions, histogram, correlation, ..] = rest else { return None };
+        let [nulls, width, distinct, values, fractions, histogram, correlation, later @ ..] = rest else { return None };
         let common = fields(values)?.iter().zip(fields(fractions)?);
+        let ty = SqlType::from(Oid(*ty)).with_collation(Collation::from_oid(Oid(*collation)));
         Some(ColumnStatistics {
             column: ColumnId(*column),
-            ty: SqlType::from(Oid(*ty)).with_collation(Collation::from_oid(Oid(*collation))),
+            ty,
             null_fraction: float(nulls)?,
             width: float(width)?,
             distinct: float(distinct)?,
             common: common.map(|(value, fraction)| Some((value.clone(), float(fraction)?))).collect::<Option<_>>()?,
             histogram: fields(histogram)?.to_vec(),
             correlation: float(correlation),
+            examples: fields(later.first().unwrap_or(histogram))?.to_vec(),
+            terms: later.get(1).and_then(|terms| TermStatistics::from_record(terms, ty)),
+            expression: later.get(2).and_then(|it| Expr::decode(bytea(it)?).ok()).map(StoredExpr::new),
+            common_keys: Default::default(),
         })
     }
+}
+
+impl TermStatistics {
+    fn to_record(&self) -> Datum {
+        record([
+            Datum::Float8(self.rare),
+            record(self.common.iter().map(|(term, _)| Datum::Bytea(term[..].into()))),
+            record(self.common.iter().map(|(_, fraction)| Datum::Float8(*fraction))),
+        ])
+    }
+
+    /// A type is counted by only one class.
+    fn from_record(record: &Datum, ty: SqlType) -> Option<TermStatistics> {
+        let [rare, terms, fractions, ..] = fields(record)? else { return None };
+        let terms = list(terms, |term| Some(bytea(term)?.to_vec()))?;
+        Some(TermStatistics {
+            class: TermStatistics::class_of(ty).unwrap_or(OperatorClass::Trigram),
+            common: terms.into_iter().zip(list(fractions, float)?).collect(),
+            rare: float(rare)?,
+        })
+    }
+}
+
+impl GroupStatistics {
+    fn to_record(&self) -> Datum {
+        let set = |members: Members| Datum::Int8(members.0.into());
+        let dependency = |it: &Dependency| record([set(it.from), Datum::Int8(it.to as i64), Datum::Float8(it.degree)]);
+        let combination = |it: &Combination| {
+            record([record(it.values.iter().cloned()), Datum::Float8(it.fraction), Datum::Float8(it.independent)])
+        };
+        record([
+            record(self.members.iter().map(|(id, ty)| record([id.0, ty.oid.0, ty.collation.oid().0].map(Datum::Oid)))),
+            Datum::Bytea(self.kinds.iter().map(|kind| kind.letter() as u8).collect()),
+            record(self.distinct.iter().map(|(members, count)| record([set(*members), Datum::Float8(*count)]))),
+            record(self.dependencies.iter().map(dependency)),
+            record(self.common.iter().map(combination)),
+        ])
+    }
+
+    fn from_record(record: &Datum) -> Option<GroupStatistics> {
+        let [members, kinds, distinct, dependencies, common, ..] = fields(record)? else { return None };
+        let width = Some(fields(members)?.len()).filter(|width| *width <= StatisticsDescriptor::KEYS_MAX)?;
+        let below = |value: &Datum, end: usize| usize::try_from(integer(value)?).ok().filter(|it| *it < end);
+        let (set, kinds) = (|value: &Datum| Some(Members(below(value, 1 << width)? as u8)), bytea(kinds)?);
+        Some(GroupStatistics {
+            members: list(members, |it| {
+                let [Datum::Oid(id), Datum::Oid(ty), Datum::Oid(collation), ..] = fields(it)? else { return None };
+                Some((ColumnId(*id), SqlType::from(Oid(*ty)).with_collation(Collation::from_oid(Oid(*collation)))))
+            })?,
+            kinds: StatisticsKind::ALL.into_iter().filter(|kind| kinds.contains(&(kind.letter() as u8))).collect(),
+            distinct: list(distinct, |it| set(fields(it)?.first()?).zip(float(fields(it)?.get(1)?)))?,
+            dependencies: list(dependencies, |it| {
+                let [from, to, degree, ..] = fields(it)? else { return None };
+                Some(Dependency { from: set(from)?, to: below(to, width)?, degree: float(degree)? })
+            })?,
+            common: list(common, |it| {
+                let [values, fraction, independent, ..] = fields(it)? else { return None };
+                let values = fields(values).filter(|values| values.len() == width)?.to_vec();
+                Some(Combination { values, fraction: float(fraction)?, independent: float(independent)? })
+            })?,
+        })
+    }
+}
+
+fn list<T>(record: &Datum, item: impl Fn(&Datum) -> Option<T>) -> Option<Vec<T>> {
+    fields(record)?.iter().map(item).collect()
+}
+
+fn bytea(value: &Datum) -> Option<&[u8]> {
+    if let Datum::Bytea(bytes) = value { Some(bytes) } else { None }
 }
 
 fn record(fields: impl IntoIterator<Item = Datum>) -> Datum {
@@ -126,6 +211,10 @@ mod tests {
     #[test]
     fn statistics_round_trip_and_truncated_bytes_are_rejected() {
         let values: Vec<Datum> = (0..50).map(|number| Datum::text(format!("{}", number.max(30)))).collect();
+        let mut computed = summarise(ColumnId::of_expression(0), SqlType::TEXT, &values, 50.0, 10);
+        computed.expression = Some(StoredExpr::constant(Datum::text("a"), SqlType::TEXT));
+        computed.terms = Some(TermStatistics::of(OperatorClass::Trigram, SqlType::TEXT, &values, 10));
+        let members = vec![(ColumnId(2), SqlType::TEXT), (computed.column, SqlType::TEXT)];
         let statistics = TableStatistics {
             table: Oid(16_400),
             rows: 50.0,
@@ -133,7 +222,17 @@ mod tests {
             read_at: Timestamp(7),
             analyzed_at: None,
             auto_analyzed_at: Some(-1),
-            columns: vec![summarise(ColumnId(2), SqlType::TEXT.with_collation(Collation::C), &values, 50.0, 10)],
+            columns: vec![
+                summarise(ColumnId(2), SqlType::TEXT.with_collation(Collation::C), &values, 50.0, 10),
+                computed,
+            ],
+            groups: vec![GroupStatistics::of(
+                members,
+                StatisticsKind::ALL.to_vec(),
+                &[&values[..], &values[..]],
+                50.0,
+                10,
+            )],
         };
         let bytes = statistics.encode();
         assert_eq!(format!("{:?}", TableStatistics::decode(&bytes)), format!("{:?}", Some(statistics)));

@@ -6,7 +6,7 @@ use types::{Datum, SqlType, compare, keys};
 use super::ColumnStatistics;
 
 /// Larger values are assumed to be unique, and are kept out of the lists.
-const VALUE_BYTES_MAX: usize = 256;
+pub(super) const VALUE_BYTES_MAX: usize = 256;
 
 /// In a partial sample, a value is common only if its count exceeds the average by this many standard deviations.
 const SIGNIFICANCE: f64 = 3.0;
@@ -27,6 +27,10 @@ pub fn summarise(column: ColumnId, ty: SqlType, sample: &[Datum], rows: f64, tar
         common: Vec::new(),
         histogram: Vec::new(),
         correlation: None,
+        expression: None,
+        examples: Vec::new(),
+        terms: None,
+        common_keys: Default::default(),
     };
     // The fields of a composite value can change while the column's type stays the same.
     if !keys::is_sortable(ty) || ty.element().unwrap_or(ty).is_row() {
@@ -40,7 +44,7 @@ pub fn summarise(column: ColumnId, ty: SqlType, sample: &[Datum], rows: f64, tar
     statistics.distinct = distinct(groups.len() as f64 + wide, singles, present, rows * present / size);
     let common = common_groups(&groups, size >= rows, target);
     statistics.common = common.iter().map(|at| (groups[*at][0].1.clone(), groups[*at].len() as f64 / size)).collect();
-    statistics.histogram = histogram(&groups, common, target);
+    (statistics.histogram, statistics.examples) = histogram(&groups, common, target);
     statistics.correlation = correlation(&values);
     statistics
 }
@@ -57,7 +61,7 @@ fn width(value: &Datum, ty: SqlType) -> f64 {
 }
 
 /// Haas and Stokes's estimator: of `sampled` values among `total`, `seen` are different and `singles` occur only once.
-fn distinct(seen: f64, singles: f64, sampled: f64, total: f64) -> f64 {
+pub(super) fn distinct(seen: f64, singles: f64, sampled: f64, total: f64) -> f64 {
     if seen == 0.0 {
         return 0.0;
     }
@@ -74,15 +78,25 @@ fn common_groups(groups: &[&[Sampled<'_>]], is_whole_table: bool, target: usize)
     common
 }
 
-fn histogram(groups: &[&[Sampled<'_>]], mut common: Vec<usize>, target: usize) -> Vec<Datum> {
+/// The bounds of the values that are not common, and as many examples of them.
+fn histogram(groups: &[&[Sampled<'_>]], mut common: Vec<usize>, target: usize) -> (Vec<Datum>, Vec<Datum>) {
     let bounds = (groups.len() - common.len()).min(target + 1);
-    if bounds < 2 {
-        return Vec::new();
-    }
     common.sort_unstable();
     let others = groups.iter().enumerate().filter(|(at, _)| common.binary_search(at).is_err());
     let values: Vec<&Datum> = others.flat_map(|(_, group)| group.iter().map(|(_, value)| *value)).collect();
-    (0..bounds).map(|bound| values[bound * (values.len() - 1) / (bounds - 1)].clone()).collect()
+    let example = |part: usize| {
+        let part_values = &values[part * values.len() / bounds..(part + 1) * values.len() / bounds];
+        part_values[scrambled(part) % part_values.len()].clone()
+    };
+    let bound = |bound: usize| values[bound * (values.len() - 1) / (bounds - 1)].clone();
+    (if bounds < 2 { Vec::new() } else { (0..bounds).map(bound).collect() }, (0..bounds).map(example).collect())
+}
+
+/// A repeatable substitute for a random number, by the mixing steps of SplitMix64.
+pub(super) fn scrambled(number: usize) -> usize {
+    let mix = |bits: u64, factor: u64| (bits ^ (bits >> 30)).wrapping_mul(factor);
+    let factors = [0x9e37_79b9_7f4a_7c15, 0xbf58_476d_1ce4_e5b9, 0x94d0_49bb_1331_11eb];
+    (factors.into_iter().fold(number as u64 + 1, mix) >> 32) as usize
 }
 
 /// Spearman's coefficient between the positions in the sample and those in `sorted`.

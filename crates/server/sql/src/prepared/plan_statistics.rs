@@ -140,7 +140,7 @@ impl PlanStatistics {
 fn shows_statistics(node: &Node) -> bool {
     let Node::VirtualScan { table, columns, .. } = node else { return false };
     match table.name.as_str() {
-        "pg_stats" | "pg_stat_all_tables" | "pg_stat_user_tables" => true,
+        "pg_stats" | "pg_stats_ext" | "pg_stats_ext_exprs" | "pg_stat_all_tables" | "pg_stat_user_tables" => true,
         "pg_class" => {
             let mut read = columns.iter().filter_map(|column| table.column(*column));
             read.any(|column| matches!(column.name.as_str(), "reltuples" | "relpages"))

@@ -81,7 +81,7 @@ impl Server {
         };
         let mut statistics = TableStatistics::clone(&earlier);
         (statistics.rows, statistics.bytes) = (rows as f64, earlier.bytes / earlier.rows * rows as f64);
-        statistics.columns.retain(|known| !changed.contains(&known.column));
+        statistics.retain(|known| known.used_columns().iter().all(|column| !changed.contains(column)));
         // A column without statistics calls for an automatic ANALYZE, as if all rows had changed.
         let is_complete = new.visible_columns().all(|column| statistics.column(column).is_some());
         let changes = self.statistics.get(old).filter(|_| is_complete).map_or(rows, |(_, changes)| changes);

@@ -15,6 +15,7 @@ use catalog::{Deparser, OperatorClass, RelationKind};
 use functions::ExprDefinitions;
 use sqlstate::{SqlError, SqlResult};
 use system_views::Address;
+use system_views::row::ToDatum;
 use types::{Datum, FunctionId, Oid, Row, SqlType};
 
 use super::{Functions, eval_error, integer, oid, text};
@@ -47,6 +48,7 @@ impl Functions {
                 let address = Address { class: first, object: Oid(oid(args[1])), column: integer(args[2]) as i32 };
                 present(address.describe(self.deparser()), Datum::text)
             }
+            "pg_get_statisticsobjdef_expressions" => self.deparser().statistics_expressions(first).to_datum(),
             "pg_get_serial_sequence" => self.serial_sequence(text(args[0]), text(args[1]))?,
             "pg_sequence_parameters" => self.sequence_parameters(first)?,
             "pg_partition_root" => present(self.partition_ancestors(first).last(), |root| Datum::Oid(root.0)),
@@ -114,8 +116,9 @@ impl Functions {
                 let is_found = |name| catalog.resolve_collation(path, None, name).is_some_and(|found| found.oid == oid);
                 Some(catalog.collation(oid).is_none_or(|collation| is_found(&collation.name)))
             }
-            // There are no extended statistics.
-            "statistics_obj" => None,
+            "statistics_obj" => {
+                catalog.statistics_object(oid).map(|object| catalog.is_statistics_visible(path, object))
+            }
             // All objects of the remaining kinds are in `pg_catalog`.
             _ => Some(true),
         }

@@ -15,7 +15,7 @@ use crate::relation::index::define;
 use crate::relation::{columns, partitions, row_type, whole_row};
 use crate::table::alter::alteration::Alteration;
 use crate::user_type::composite;
-use crate::{Editor, options};
+use crate::{Editor, options, statistics};
 
 impl Alteration {
     pub(super) async fn set_type(
@@ -73,6 +73,7 @@ impl Alteration {
             self.rewrite_column(id, value);
         }
         whole_row::retype_column(&editor.catalog, table, id);
+        statistics::retype(editor, &before, table, id)?;
         self.rebind(editor, &before, table, id)
     }
 

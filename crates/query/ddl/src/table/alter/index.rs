@@ -27,7 +27,7 @@ pub fn alter(editor: &mut Editor<'_>, table: Oid, oid: Oid, actions: &[AlterTabl
                 return attach(editor, &table, oid, name);
             }
             AlterTableAction::AlterColumn { name, change: ColumnChange::Hint(ColumnHint::Statistics(target)) } => {
-                check_statistics(index, name, *target)?;
+                set_statistics(index, name, *target)?;
             }
             AlterTableAction::NotSupported(what) => return Err(SqlError::not_supported(what)),
             _ => {
@@ -43,15 +43,17 @@ pub fn alter(editor: &mut Editor<'_>, table: Oid, oid: Oid, actions: &[AlterTabl
     Ok(())
 }
 
-/// SET STATISTICS on the key part with this number. It has no effect, because expressions have no statistics.
-fn check_statistics(index: &IndexDescriptor, number: &Name, target: i64) -> SqlResult<()> {
-    options::column::statistics_target(target)?;
+/// SET STATISTICS on the key part with this number.
+fn set_statistics(index: &mut IndexDescriptor, number: &Name, target: i64) -> SqlResult<()> {
+    let target = options::column::statistics_target(target)?;
     let position = number.as_str().parse::<usize>().ok().and_then(|number| number.checked_sub(1));
     let Some(position) = position.filter(|position| *position < index.columns.len() + index.include.len()) else {
         let message = format!("column number {number} of relation \"{}\" does not exist", index.name);
         return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, message));
     };
-    if index.columns.get(position).is_some_and(|part| index.expression(part).is_some()) {
+    if let Some(part) = index.columns.get(position).copied().filter(|part| index.expression(part).is_some()) {
+        index.statistics_targets.retain(|(id, _)| *id != part.column);
+        index.statistics_targets.extend(target.map(|target| (part.column, target)));
         return Ok(());
     }
     let message = format!("cannot alter statistics on non-expression column {number} of index \"{}\"", index.name);

@@ -43,17 +43,21 @@ impl Parser<'_> {
         Ok(IndexElement { direction: self.direction(), nulls_first: self.nulls_order()?, ..element })
     }
 
-    /// A column or expression with its collation and operator class.
-    pub(crate) fn unordered_index_element(&mut self) -> SyntaxResult<IndexElement> {
-        let at = self.at();
+    pub(crate) fn column_or_expression(&mut self) -> SyntaxResult<IndexExpr> {
         let plain_column = self.could_be_name() && !matches!(self.peek_at(1), TokenKind::LeftParen | TokenKind::Dot);
-        let expr = if plain_column {
+        Ok(if plain_column {
             IndexExpr::Column(self.name()?)
         } else if self.peek() == TokenKind::LeftParen {
             IndexExpr::Expr(self.parenthesized_source_expression()?)
         } else {
             IndexExpr::Expr(self.restricted_source_expression()?)
-        };
+        })
+    }
+
+    /// A column or expression with its collation and operator class.
+    pub(crate) fn unordered_index_element(&mut self) -> SyntaxResult<IndexElement> {
+        let at = self.at();
+        let expr = self.column_or_expression()?;
         let collation = self.collate_clause()?;
         let operator_class = if self.could_be_name() && !self.is(Kw::Nulls) { Some(self.any_name()?) } else { None };
         let has_options = operator_class.is_some() && self.peek() == TokenKind::LeftParen;

@@ -13,6 +13,7 @@ mod publication;
 mod role;
 mod routine;
 mod sequence;
+mod statistics;
 mod subscription;
 mod table;
 mod trigger;
@@ -59,6 +60,7 @@ impl Parser<'_> {
             Kw::Operator if !self.is_one_of_at(1, &[Kw::Class, Kw::Family]) => self.create_operator().map(ddl),
             Kw::Cast => self.create_cast().map(ddl),
             Kw::Collation => self.create_collation().map(ddl),
+            Kw::Statistics => self.create_statistics(),
             Kw::Policy => self.create_policy(),
             Kw::Publication => self.create_publication().map(ddl),
             Kw::Subscription => self.create_subscription().map(ddl),
@@ -85,7 +87,6 @@ impl Parser<'_> {
             Kw::Conversion | Kw::Default => "CREATE CONVERSION",
             Kw::Operator => "CREATE OPERATOR CLASS or FAMILY",
             Kw::Tablespace => "CREATE TABLESPACE",
-            Kw::Statistics => "CREATE STATISTICS",
             Kw::Event => "CREATE EVENT TRIGGER",
             Kw::Access => "CREATE ACCESS METHOD",
             Kw::Server => "CREATE SERVER",
@@ -125,6 +126,7 @@ impl Parser<'_> {
             Kw::Operator if !self.is_one_of_at(1, &[Kw::Class, Kw::Family]) => self.alter_routine(),
             Kw::Trigger => self.alter_trigger(),
             Kw::Collation => self.alter_collation(),
+            Kw::Statistics => self.alter_statistics(),
             Kw::Extension => self.alter_extension(),
             Kw::Policy => self.alter_policy(),
             Kw::Publication => self.alter_publication(),
@@ -137,7 +139,6 @@ impl Parser<'_> {
             | Kw::Language
             | Kw::Procedural
             | Kw::Tablespace
-            | Kw::Statistics
             | Kw::Event
             | Kw::Server
             | Kw::Foreign

@@ -66,6 +66,10 @@ async fn analyze(
     if let Some(earlier) = cx.server().stored_statistics(table).await? {
         let others = table.row_columns().filter(|column| !is_wanted(column));
         statistics.columns.extend(others.filter_map(|column| earlier.column(column).cloned()));
+        if !table.row_columns().all(|column| is_wanted(&column)) {
+            statistics.columns.extend(earlier.columns.iter().filter(|known| known.expression.is_some()).cloned());
+            statistics.groups.clone_from(&earlier.groups);
+        }
         (statistics.analyzed_at, statistics.auto_analyzed_at) = (earlier.analyzed_at, earlier.auto_analyzed_at);
     }
     if options.analyzes {

@@ -35,8 +35,8 @@ impl Functions {
             }),
             "partkeydef" => catalog.table(object).and_then(|table| deparser.partition_key(table)),
             "partition_constraintdef" => catalog.table(object).and_then(|table| deparser.partition_constraint(table)),
-            // There are no extended statistics.
-            "statisticsobjdef" | "statisticsobjdef_columns" | "statisticsobjdef_expressions" => None,
+            "statisticsobjdef" => deparser.statistics_definition(object),
+            "statisticsobjdef_columns" => deparser.statistics_keys(object),
             "function_arg_default" => catalog.routine(object).and_then(|routine| {
                 let parameter = routine.parameters.get(usize::try_from(integer(args[1]) - 1).ok()?)?;
                 Some(deparser.default_expression(parameter.default.as_ref()?))
