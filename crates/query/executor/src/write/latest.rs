@@ -44,20 +44,3 @@ pub(super) async fn rows(
 pub(super) fn scan_spec(ctx: &Context, span: Span) -> ScanSpec {
     ScanSpec { untracked: true, ..ScanSpec::new(ctx.snapshot().with_own_writes(), span) }
 }
-
-/// Visits the entries that a scan returns.
-pub(super) async fn scan(
-    ctx: &Context,
-    spec: ScanSpec,
-    mut visit: impl FnMut(&Key, &Bytes) -> SqlResult<()>,
-) -> SqlResult<()> {
-    let mut scan = ctx.txn().scan(spec);
-    loop {
-        ctx.yield_if_due().await?;
-        let page = scan.next_page().await?;
-        if page.is_empty() {
-            return Ok(());
-        }
-        page.iter().try_for_each(|entry| visit(&entry.key, &entry.value))?;
-    }
-}

@@ -44,7 +44,7 @@ impl TermStatistics {
         let mut order: Vec<usize> = (0..sample.len()).collect();
         order.sort_unstable_by_key(|at| scrambled(*at));
         let mut counts: HashMap<Vec<u8>, usize, FixedState> = HashMap::default();
-        let (mut rows, mut terms, mut bytes) = (0_usize, 0, 0);
+        let (mut rows, mut terms, mut bytes) = (0_usize, 0_usize, 0_usize);
         for value in order.into_iter().map(|at| &sample[at]) {
             let entries = class.entries(value, ty);
             (rows, terms, bytes) = (rows + 1, terms + entries.len(), bytes + value.heap_bytes());

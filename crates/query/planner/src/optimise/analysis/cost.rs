@@ -1,12 +1,13 @@
 //! Estimates of the cost of a plan. The unit is reading one row in index order.
 
 use catalog::IndexDescriptor;
+use smallvec::SmallVec;
+use types::range_keys;
 
-use super::estimate::INVERTED_ROWS;
 use super::indexes::is_unique;
-use super::selectivity::{EQUALITY, Estimator, column_statistics, table_rows};
+use super::selectivity::{EQUALITY, Estimator, key_statistics, of_dependent_columns, table_rows};
 use crate::plan::index::shards_with;
-use crate::plan::{KeyMatch, KeyRange, KeyRanges, Node, Plan, Scan};
+use crate::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Node, Plan, Scan};
 
 /// Fetching a row by its key. Many keys share one request.
 pub const LOOKUP_COST: f64 = 4.0;
@@ -69,20 +70,28 @@ impl Estimator<'_> {
 
     /// Also returns the number of key prefixes.
     fn size_of(self, scan: &Scan, index: &IndexDescriptor, ranges: &[KeyRange]) -> (RangeSize, f64) {
-        let column = |part: usize| column_statistics(scan, index.columns.get(part)?.column);
+        let column = |part: usize| key_statistics(scan, index, index.columns.get(part)?.column);
         let mut size = RangeSize { seeks: 0.0, rows: 0.0, shards: 1.0 };
         let mut all_keys = 0.0;
         for range in ranges {
             let (mut keys, mut fraction) = (1.0, self.of_key_bounds(column(range.equal.len()), &range.bounds));
+            let mut analysed: SmallVec<[_; 4]> = SmallVec::new();
             for (part, values) in range.equal.iter().enumerate() {
                 keys *= self.key_count(values, column(part).is_some());
-                fraction *= self.of_key_match(column(part), values);
+                let own = self.of_key_match(column(part), values);
+                match column(part).filter(|_| !matches!(values, KeyMatch::Any)) {
+                    Some(known) => analysed.push((known.column, own)),
+                    None => fraction *= own,
+                }
             }
+            fraction *= of_dependent_columns(scan, &analysed);
+            let windows =
+                if matches!(range.bounds[..], [KeyBound::Range { .. }, ..]) { range_keys::CLASSES } else { 1 };
             let has_null = range.equal.iter().any(|part| matches!(part, KeyMatch::Null));
             let is_point = is_unique(index) && range.equal.len() == index.columns.len() && !has_null;
             let shards = f64::from(shards_with(index, range.equal.len()));
             all_keys += keys;
-            size.seeks += keys * shards;
+            size.seeks += keys * shards * f64::from(windows);
             size.rows += if is_point { keys } else { (table_rows(scan) * fraction).max(keys) };
             size.shards = size.shards.max(shards);
         }
@@ -106,7 +115,10 @@ impl Estimator<'_> {
     fn scan_cost(self, scan: &Scan) -> f64 {
         match &scan.ranges {
             KeyRanges::Ctids(values) => values.len() as f64 * (1.0 + LOOKUP_COST),
-            KeyRanges::Inverted(_) => LOOKUP_COST + INVERTED_ROWS * (1.0 + LOOKUP_COST),
+            KeyRanges::Inverted(search) => {
+                let size = self.inverted_size(scan, search);
+                (size.requests + size.seeks + size.rows) * LOOKUP_COST + size.entries
+            }
             KeyRanges::All => {
                 let limit = scan.limit_hint.or(scan.rows_expected);
                 limit.map_or(whole_table_rows(scan), |limit| limit as f64) * row_cost(scan.is_covered())

@@ -29,7 +29,7 @@ impl ColumnStatistics {
         Some(fraction + self.uncommon_fraction() * self.position_in_histogram(bound)?)
     }
 
-    fn uncommon_fraction(&self) -> f64 {
+    pub(super) fn uncommon_fraction(&self) -> f64 {
         (1.0 - self.null_fraction - self.common.iter().map(|(_, fraction)| fraction).sum::<f64>()).max(0.0)
     }
 

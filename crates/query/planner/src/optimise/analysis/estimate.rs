@@ -4,17 +4,9 @@ use functions::Expr;
 use types::{Datum, SqlType};
 
 use super::indexes::{TableScan, is_key};
-use super::sargs::plain_column;
 use super::selectivity::{Estimator, UNKNOWN_COUNT, VIRTUAL_ROWS, table_rows};
 use super::set_functions::{ROWS_IN_FROM, ROWS_IN_SELECT};
-use crate::plan::expression::columns;
 use crate::plan::{ApplyKind, Join, JoinKind, KeyRanges, Node, Plan, SetExpr, SetKind, deeper};
-
-/// The rows that a search of inverted indexes is assumed to find. If it finds too many, the executor reads the table.
-pub const INVERTED_ROWS: f64 = 20.0;
-
-/// An expression that is grouped by usually maps many values to one, as `date_trunc` does.
-const COMPUTED_GROUPS_MAX: f64 = 1000.0;
 
 impl Estimator<'_> {
     /// Estimates the rows of a plan by walking all of it.
@@ -87,24 +79,17 @@ impl Estimator<'_> {
         let scan = table.scan;
         let rows = match &scan.ranges {
             KeyRanges::Ctids(values) => values.len() as f64,
-            KeyRanges::Inverted(_) => INVERTED_ROWS,
             KeyRanges::Some(_) => self.size_of_scan(scan).rows * self.optional(scan.filter.as_ref()),
-            KeyRanges::All | KeyRanges::Union(_) | KeyRanges::Intersection(_) => self.filtered_rows(table),
+            KeyRanges::All | KeyRanges::Union(_) | KeyRanges::Intersection(_) | KeyRanges::Inverted(_) => {
+                self.filtered_rows(table)
+            }
         };
         scan.limit_hint.into_iter().chain(scan.rows_expected).fold(rows, |rows, limit| rows.min(limit as f64))
     }
 
     /// The number of different `keys` among so many rows. Without statistics, each is assumed to occur `repeats` times.
     fn groups(self, keys: &[Expr], rows: f64, repeats: f64) -> f64 {
-        let of_key = |key: &Expr| {
-            let mut values = Some(1.0);
-            columns(key, &mut |id| {
-                let distinct = self.sources.distinct(&Expr::Column { index: id, ty: SqlType::UNKNOWN });
-                values = values.zip(distinct).map(|(a, b)| a * b);
-            });
-            values.map(|values| if plain_column(key).is_some() { values } else { values.min(COMPUTED_GROUPS_MAX) })
-        };
-        let known: Option<f64> = keys.iter().map(of_key).product();
+        let known = self.distinct_groups(keys);
         known.filter(|_| self.has_statistics()).map_or(rows / repeats, |groups| groups.min(rows)).max(1.0)
     }
 

@@ -7,6 +7,7 @@ pub mod estimate;
 pub mod fit;
 pub mod implication;
 pub mod indexes;
+pub mod inverted;
 pub mod nulls;
 pub mod sargs;
 pub mod selectivity;

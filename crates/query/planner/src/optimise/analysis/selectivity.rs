@@ -1,21 +1,34 @@
 //! The fraction of the rows for which a condition holds.
 //!
-//! A condition on an analysed column is looked up in its statistics. Any other gets a constant that depends on its shape.
-//! Conditions are assumed to be independent, except the two bounds of one column and the columns of one join key.
+//! The first of these that applies gives the estimate:
+//!
+//! 1. A comparison of an analysed column or expression is looked up in its common values and its histogram.
+//! 2. An operator of an inverted index is looked up in the frequencies of terms, and one of ranges in their bounds.
+//! 3. A cheap condition on one column is evaluated on the values that the statistics keep.
+//! 4. Any other condition gets a constant that depends on its shape.
+//!
+//! Conditions are assumed to be independent, except the two bounds of one column, the columns of one join key, and the
+//! members of a statistics object.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+mod evaluation;
+mod groups;
+mod joins;
+mod ranges;
+mod sources;
 
-use catalog::ColumnId;
+use catalog::{ColumnId, IndexDescriptor};
+use functions::inverted::{OperatorClass, Query};
 use functions::{Expr, Quantifier};
 use smallvec::SmallVec;
-use types::{Datum, EvalContext, FunctionId, TypeCategory, operators};
+use types::range_keys::{self, RangeRelation};
+use types::{Datum, EvalContext, FunctionId, operators};
 
-use super::indexes::{TableScan, is_key};
-use super::sargs::{conditions_of, is_scan_constant, without_widening};
-use super::set_functions::ROWS_IN_FROM;
-use crate::plan::{KeyBound, KeyMatch, Node, Plan, Scan, deeper, like_prefix};
-use crate::statistics::{ColumnStatistics, TableStatistics};
+pub use self::groups::of_dependent_columns;
+pub use self::sources::Sources;
+use super::indexes::TableScan;
+use super::sargs::{conditions_of, is_scan_constant};
+use crate::plan::{KeyBound, KeyMatch, Scan, like_prefix};
+use crate::statistics::ColumnStatistics;
 
 /// The assumed size of a table without statistics, of a system view, and of a CTE in a plan without statistics.
 const TABLE_ROWS: f64 = 10_000.0;
@@ -51,29 +64,6 @@ pub struct Estimator<'e> {
     pub eval: &'e EvalContext<'e>,
 }
 
-/// Where the columns and the CTE rows of a plan come from. Empty if no table of the plan has statistics.
-#[derive(Clone, Default)]
-pub struct Sources {
-    /// By column id.
-    columns: Vec<Option<ColumnOrigin>>,
-    ctes: BTreeMap<usize, CteSource>,
-}
-
-#[derive(Clone)]
-struct CteSource {
-    rows: f64,
-    columns: Vec<Option<ColumnOrigin>>,
-}
-
-#[derive(Clone)]
-struct ColumnOrigin {
-    /// Identifies the scan.
-    scan: usize,
-    table_rows: f64,
-    distinct: f64,
-    statistics: Option<(Arc<TableStatistics>, usize)>,
-}
-
 pub fn table_rows(scan: &Scan) -> f64 {
     match &scan.statistics {
         Some(statistics) => statistics.rows,
@@ -87,140 +77,24 @@ pub fn column_statistics(scan: &Scan, column: ColumnId) -> Option<&ColumnStatist
     scan.statistics.as_ref()?.column(scan.table.column(column)?).filter(|statistics| statistics.distinct > 0.0)
 }
 
-impl Sources {
-    pub fn of(plan: &Plan, eval: &EvalContext<'_>) -> Sources {
-        let mut sources = Sources::default();
-        if plan.nodes().any(|node| node.scan().is_some_and(|scan| scan.statistics.is_some())) {
-            sources.add(plan, eval);
-        }
-        sources
+/// The statistics of a key part of an index, if they describe its values.
+pub fn key_statistics<'s>(scan: &'s Scan, index: &IndexDescriptor, part: ColumnId) -> Option<&'s ColumnStatistics> {
+    match part.expression_position() {
+        None => column_statistics(scan, part).filter(|it| !(scan.is_protected && range_keys::is_range(it.ty))),
+        Some(_) => unprotected_key_statistics(scan, index, part).filter(|statistics| statistics.distinct > 0.0),
     }
+}
 
-    pub fn is_empty(&self) -> bool {
-        self.columns.is_empty()
-    }
-
-    pub fn cte_rows(&self, id: usize) -> f64 {
-        self.ctes.get(&id).map_or(CTE_ROWS, |cte| cte.rows)
-    }
-
-    fn add(&mut self, plan: &Plan, eval: &EvalContext<'_>) {
-        let ctes = if let Node::With { ctes, .. } = &plan.node { &ctes[..] } else { &[] };
-        for (number, input) in plan.node.input_list().into_iter().enumerate() {
-            deeper(|| self.add(input, eval));
-            if let Some(cte) = ctes.get(number) {
-                let rows = Estimator { sources: self, eval }.rows(input);
-                let columns = input.outputs().iter().map(|column| self.of_expr(&column.expr()).cloned()).collect();
-                self.ctes.insert(cte.id, CteSource { rows, columns });
-            }
-        }
-        match &plan.node {
-            Node::CteScan { id } => self.add_cte_scan(*id, &plan.ids),
-            Node::Scan(scan) => self.add_scan(scan, &plan.ids),
-            Node::Project { exprs, .. } | Node::Aggregate { keys: exprs, .. } => {
-                plan.ids.iter().zip(exprs).for_each(|(id, expr)| self.define(*id, expr));
-            }
-            Node::Append(append) => self.add_append(&append.inputs, &plan.ids),
-            Node::Values { rows } => self.add_unique(&plan.ids, rows.len() as f64),
-            Node::VirtualScan { .. } => self.add_unique(&plan.ids, VIRTUAL_ROWS),
-            Node::FunctionScan { calls, .. } => {
-                let rows = Estimator { sources: self, eval }.rows_of_calls(calls, ROWS_IN_FROM);
-                self.add_unique(&plan.ids, rows);
-            }
-            _ => {}
-        }
-    }
-
-    /// The first reader of a CTE shares its column ids, which have their sources already.
-    fn add_cte_scan(&mut self, cte: usize, ids: &[usize]) {
-        let columns = self.ctes.get(&cte).map(|cte| cte.columns.clone()).unwrap_or_default();
-        for (id, source) in ids.iter().zip(columns) {
-            if let Some(source) = source.filter(|_| self.columns.get(*id).is_none_or(Option::is_none)) {
-                self.set(*id, ColumnOrigin { scan: ids[0], ..source });
-            }
-        }
-    }
-
-    /// Columns about which nothing is known are taken for keys, as join columns often are.
-    fn add_unique(&mut self, ids: &[usize], rows: f64) {
-        let rows = rows.max(1.0);
-        ids.iter().for_each(|id| {
-            self.set(*id, ColumnOrigin { scan: ids[0], table_rows: rows, distinct: rows, statistics: None })
-        });
-    }
-
-    /// A column with many values is assumed to have other ones in each input, and one with few the same in all.
-    fn add_append(&mut self, inputs: &[Plan], ids: &[usize]) {
-        let outputs: Vec<_> = inputs.iter().map(Plan::outputs).collect();
-        for (position, id) in ids.iter().enumerate() {
-            let mut all = ColumnOrigin { scan: ids[0], table_rows: 0.0, distinct: 0.0, statistics: None };
-            for part in outputs.iter().filter_map(|columns| self.of_expr(&columns.get(position)?.expr())) {
-                let has_many = part.distinct > part.table_rows / 10.0;
-                all.distinct = if has_many { all.distinct + part.distinct } else { all.distinct.max(part.distinct) };
-                all.table_rows += part.table_rows;
-            }
-            if all.distinct > 0.0 {
-                self.set(*id, all);
-            }
-        }
-    }
-
-    fn add_scan(&mut self, scan: &Scan, ids: &[usize]) {
-        let table_rows = table_rows(scan);
-        for (column, id) in scan.columns.iter().zip(ids) {
-            let known = column_statistics(scan, *column);
-            let position = |table: Arc<TableStatistics>| {
-                let position = table.column_position(scan.table.column(*column)?)?;
-                Some((table, position))
-            };
-            let distinct = match known {
-                _ if is_key(&scan.table, *column) => table_rows,
-                Some(known) => known.distinct,
-                None => table_rows.min(1.0 / EQUALITY),
-            };
-            let statistics = known.and(scan.statistics.clone()).and_then(position);
-            self.set(*id, ColumnOrigin { scan: ids[0], table_rows, distinct, statistics });
-        }
-    }
-
-    /// Records that a column is computed by `expr`.
-    pub fn define(&mut self, id: usize, expr: &Expr) {
-        if let Some(source) = self.of_expr(expr).cloned() {
-            self.set(id, source);
-        }
-    }
-
-    /// Records that a column has only one value, because a condition of its scan says so.
-    pub fn fix(&mut self, id: usize) {
-        if let Some(Some(source)) = self.columns.get_mut(id) {
-            source.distinct = 1.0;
-        }
-    }
-
-    fn set(&mut self, id: usize, source: ColumnOrigin) {
-        self.columns.resize(self.columns.len().max(id + 1), None);
-        self.columns[id] = Some(source);
-    }
-
-    /// Casts among numbers, among times and among strings are looked through. They seldom change the distribution.
-    fn of_expr(&self, expr: &Expr) -> Option<&ColumnOrigin> {
-        match without_widening(expr) {
-            Expr::Column { index, .. } => self.columns.get(*index)?.as_ref(),
-            Expr::Cast { arg, ty, .. } if arg.ty().category() == ty.category() && is_scalar(ty.category()) => {
-                self.of_expr(arg)
-            }
-            _ => None,
-        }
-    }
-
-    /// The number of different values of a column in its table.
-    pub fn distinct(&self, expr: &Expr) -> Option<f64> {
-        self.of_expr(expr).map(|source| source.distinct)
-    }
-
-    pub fn statistics(&self, expr: &Expr) -> Option<&ColumnStatistics> {
-        let (table, position) = self.of_expr(expr)?.statistics.as_ref()?;
-        Some(&table.columns[*position])
+/// The statistics of a key part for a condition that is not leakproof.
+pub(super) fn unprotected_key_statistics<'s>(
+    scan: &'s Scan,
+    index: &IndexDescriptor,
+    part: ColumnId,
+) -> Option<&'s ColumnStatistics> {
+    let statistics = scan.statistics.as_ref().filter(|_| !scan.is_protected)?;
+    match part.expression_position() {
+        Some(position) => statistics.expression(index.expressions.get(position)?),
+        None => statistics.column(scan.table.column(part)?),
     }
 }
 
@@ -275,10 +149,15 @@ impl<'e> Estimator<'e> {
 
     /// The selectivity of a conjunction.
     pub fn of_all<'c>(self, conditions: impl IntoIterator<Item = &'c Expr>) -> f64 {
+        let conditions = conditions.into_iter().flat_map(conditions_of);
+        if self.sources.has_groups { self.of_dependent(conditions.collect()) } else { self.of_independent(conditions) }
+    }
+
+    fn of_independent<'c>(self, conditions: impl IntoIterator<Item = &'c Expr>) -> f64 {
         let mut intervals: SmallVec<[(&ColumnStatistics, Interval); 2]> = SmallVec::new();
         let mut keys: SmallVec<[(&Expr, &Expr); 2]> = SmallVec::new();
         let mut others = 1.0;
-        for condition in conditions.into_iter().flat_map(conditions_of) {
+        for condition in conditions {
             if let Some((column, is_lower, below)) = self.bound(condition) {
                 let at = intervals.iter().position(|(known, _)| std::ptr::eq(*known, column)).unwrap_or_else(|| {
                     intervals.push((column, Interval::default()));
@@ -292,30 +171,6 @@ impl<'e> Estimator<'e> {
             }
         }
         others * self.of_keys(keys) * intervals.iter().map(|(column, bounds)| bounds.fraction(column)).product::<f64>()
-    }
-
-    /// The selectivity of equalities between columns. Several between the same two tables are taken for a foreign key.
-    pub fn of_keys<'c>(self, keys: impl IntoIterator<Item = (&'c Expr, &'c Expr)>) -> f64 {
-        let mut pairs: SmallVec<[([usize; 2], f64); 2]> = SmallVec::new();
-        let mut others = 1.0;
-        for (left, right) in keys {
-            let (a, b) = match (self.sources.of_expr(left), self.sources.of_expr(right)) {
-                (Some(a), Some(b)) => (a, b),
-                (a, b) => {
-                    others *= a.or(b).map_or(EQUALITY, |known| 1.0 / known.distinct);
-                    continue;
-                }
-            };
-            let (scans, own) = ([a.scan.min(b.scan), a.scan.max(b.scan)], 1.0 / a.distinct.max(b.distinct));
-            match pairs.iter_mut().find(|(known, _)| *known == scans) {
-                Some((_, known)) => {
-                    let of_foreign_key = 1.0 / a.table_rows.min(b.table_rows);
-                    *known = (*known * own).max(of_foreign_key.min(known.min(own)));
-                }
-                None => pairs.push((scans, own)),
-            }
-        }
-        others * pairs.iter().map(|(_, selectivity)| selectivity).product::<f64>()
     }
 
     /// The sides of an equality between two expressions that both depend on the row.
@@ -353,7 +208,12 @@ impl<'e> Estimator<'e> {
             Expr::And(_) => self.selectivity(condition),
             Expr::Or(list) => 1.0 - list.iter().map(|part| 1.0 - self.selectivity(part)).product::<f64>(),
             Expr::Not(arg) => 1.0 - self.selectivity(arg),
-            _ => self.by_statistics(condition).map_or_else(|| by_shape(condition), |known| known.clamp(0.0, 1.0)),
+            _ if !self.has_statistics() => by_shape(condition),
+            _ => {
+                let known = self.by_statistics(condition).or_else(|| self.by_parts(condition));
+                let known = known.or_else(|| self.by_evaluation(condition));
+                known.map_or_else(|| by_shape(condition), |known| known.clamp(0.0, 1.0))
+            }
         }
     }
 
@@ -363,9 +223,11 @@ impl<'e> Estimator<'e> {
             false => fraction,
         };
         Some(match condition {
-            Expr::Column { .. } => self.sources.statistics(condition)?.equal_fraction(Some(&Datum::Bool(true))),
+            _ if let Some(column) = self.sources.statistics(condition) => {
+                column.equal_fraction(Some(&Datum::Bool(true)))
+            }
             Expr::IsNull { arg, negated } => {
-                let nulls = self.sources.statistics(arg)?.null_fraction;
+                let nulls = self.sources.of_expr(arg)?.column()?.null_fraction;
                 if *negated { 1.0 - nulls } else { nulls }
             }
             Expr::InList { left, list, negated, .. } => {
@@ -380,11 +242,45 @@ impl<'e> Estimator<'e> {
                     negate(column, symbol == "<>", column.equal_fraction(self.value(value).as_ref()))
                 }
                 (column, symbol @ ("~~" | "!~~"), pattern) => {
-                    negate(column, symbol == "!~~", self.of_prefix(column, pattern).unwrap_or(PATTERN))
+                    let by_prefix = self.of_prefix(column, pattern);
+                    let is_prefix =
+                        matches!(self.value(pattern), Some(Datum::Text(it)) if *it == like_prefix(&it) + "%");
+                    let evaluated = if is_prefix && by_prefix.is_some() { None } else { self.by_evaluation(condition) };
+                    let matching = evaluated.map(|fraction| negate(column, symbol == "!~~", fraction));
+                    negate(
+                        column,
+                        symbol == "!~~",
+                        matching.into_iter().chain(by_prefix).reduce(f64::min).unwrap_or(PATTERN),
+                    )
                 }
                 _ => return None,
             },
         })
+    }
+
+    /// An operator that looks into the values of a column: at their terms, or at their bounds.
+    fn by_parts(self, condition: &Expr) -> Option<f64> {
+        let (searched, function, operand, class) = match condition {
+            Expr::Call { function, args, .. } => match &args[..] {
+                [left, right] if is_scan_constant(left) => (right, operators::commutator(*function)?, left, None),
+                [left, right] => (left, *function, right, None),
+                _ => return None,
+            },
+            // The term of a scalar is that of an equal element.
+            Expr::AnyAll { left, array, operator, quantifier: Quantifier::Any } => {
+                (&**array, *operator, &**left, Some(OperatorClass::Scalar))
+            }
+            _ => return None,
+        };
+        let column = self.sources.unprotected(searched)?;
+        if let Some(relation) = RangeRelation::of(function) {
+            return column.range_fraction(relation, self.value(operand).as_ref());
+        }
+        // Trigrams only bound the fraction from above.
+        let terms = column.terms.as_ref().filter(|terms| terms.class != OperatorClass::Trigram)?;
+        let query =
+            class.unwrap_or(terms.class).query(function, &self.value(operand)?, operand.ty(), self.eval).ok()?;
+        (query != Query::All).then(|| terms.fraction(&query))
     }
 
     fn of_list(self, column: &ColumnStatistics, list: &[Expr]) -> f64 {
@@ -409,6 +305,7 @@ impl<'e> Estimator<'e> {
     /// The fraction of a table that has the given values in one part of an index key.
     pub fn of_key_match(self, column: Option<&ColumnStatistics>, values: &KeyMatch) -> f64 {
         match (column, values) {
+            (_, KeyMatch::Any) => 1.0,
             (None, KeyMatch::Null) => NULLS,
             (None, _) => EQUALITY * self.key_count(values, false),
             (Some(column), KeyMatch::Null) => column.null_fraction,
@@ -421,7 +318,7 @@ impl<'e> Estimator<'e> {
     /// The number of values. The length of an array is looked at only for a column with statistics.
     pub fn key_count(self, values: &KeyMatch, is_analysed: bool) -> f64 {
         match values {
-            KeyMatch::Value(_) | KeyMatch::Null => 1.0,
+            KeyMatch::Value(_) | KeyMatch::Null | KeyMatch::Any => 1.0,
             KeyMatch::OneOf(list) => list.len() as f64,
             KeyMatch::AnyOf(array) => match is_analysed.then(|| self.value(array)) {
                 Some(Some(Datum::Array(array))) => array.elements.len() as f64,
@@ -439,6 +336,10 @@ impl<'e> Estimator<'e> {
                 KeyBound::Lower { value, inclusive } => interval.add(true, below(value, !inclusive)),
                 KeyBound::Upper { value, inclusive } => interval.add(false, below(value, *inclusive)),
                 KeyBound::Like(pattern) => return column.and_then(|it| self.of_prefix(it, pattern)).unwrap_or(BETWEEN),
+                KeyBound::Range { relation, value } => {
+                    let known = column.and_then(|it| it.range_fraction(*relation, self.value(value).as_ref()));
+                    return known.unwrap_or(EQUALITY);
+                }
                 KeyBound::NotNull => {}
             }
         }
@@ -460,10 +361,6 @@ impl<'e> Estimator<'e> {
     }
 }
 
-fn is_scalar(category: TypeCategory) -> bool {
-    matches!(category, TypeCategory::Numeric | TypeCategory::DateTime | TypeCategory::String)
-}
-
 fn extrapolated<T>(items: &[T], fraction: impl Fn(&T) -> f64) -> f64 {
     let first = &items[..items.len().min(LIST_VALUES_MAX)];
     first.iter().map(fraction).sum::<f64>() * items.len() as f64 / first.len().max(1) as f64
@@ -480,7 +377,7 @@ fn by_shape(condition: &Expr) -> f64 {
         Expr::InList { list, negated, .. } => negate(*negated, (EQUALITY * list.len() as f64).min(0.5)),
         Expr::IsNull { negated, .. } => negate(*negated, 0.01),
         Expr::Call { function, .. } => match symbol(*function) {
-            Some("=" | "@>" | "<@" | "&&" | "@@" | "?" | "?|" | "?&") => EQUALITY,
+            Some("=" | "@>" | "<@" | "&&" | "@@" | "@?" | "-|-" | "?" | "?|" | "?&") => EQUALITY,
             Some("<>") => 1.0 - EQUALITY,
             Some("<" | "<=" | ">" | ">=") => RANGE,
             _ => OTHER,

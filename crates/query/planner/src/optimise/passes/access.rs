@@ -4,7 +4,6 @@
 //! the bottom can provide it, the `Sort` is removed. Where scans have the order of a join key or of group keys anyway, the
 //! join becomes a merge join and the aggregate a streaming one.
 
-mod inverted;
 mod path;
 
 use catalog::ColumnId;

@@ -10,12 +10,12 @@ use functions::Expr;
 use keyspace::IndexId;
 use types::KeyFidelity;
 
-use super::{Required, inverted};
+use super::Required;
 use crate::optimise::analysis::cost::{LOOKUP_COST, RangeSize, row_cost, sort_cost};
-use crate::optimise::analysis::estimate::INVERTED_ROWS;
 use crate::optimise::analysis::fit::{Disjunction, Fit};
 use crate::optimise::analysis::implication::implies;
 use crate::optimise::analysis::indexes::{Candidate, TableScan, is_unique};
+use crate::optimise::analysis::inverted;
 use crate::optimise::analysis::sargs::{Sarg, SargKind, without_widening};
 use crate::optimise::analysis::selectivity::table_rows;
 use crate::optimise::logical::{PassContext, refers_to};
@@ -98,7 +98,8 @@ impl Search<'_> {
         if !inverted.is_empty()
             && let Some(search) = inverted::search_for(&inverted, self.conditions)
         {
-            paths.extend(self.by_primary_keys(KeyRanges::Inverted(Box::new(search)), 1.0, INVERTED_ROWS));
+            let size = self.cx.estimator().inverted_size(self.table.scan, &search);
+            paths.extend(self.by_primary_keys(KeyRanges::Inverted(Box::new(search)), size.seeks, size.rows));
         }
         paths.into_iter().min_by(|a, b| a.cost.total_cmp(&b.cost))
     }

@@ -1,0 +1,146 @@
+//! Matches conditions with inverted indexes, and estimates the work of a search.
+
+use functions::Expr;
+use functions::inverted::{OperatorClass, Query};
+use types::{FunctionId, KeyFidelity, SqlType, operators};
+
+use super::indexes::Candidate;
+use super::sargs::is_scan_constant;
+use super::selectivity::{EQUALITY, Estimator, table_rows, unprotected_key_statistics};
+use crate::plan::{Conversion, InvertedSearch, InvertedTerm, Scan};
+use crate::statistics::TermStatistics;
+
+/// The rows that a term is assumed to find in a table without statistics, so that its indexes are preferred.
+const UNANALYSED_ROWS: f64 = 20.0;
+
+/// The executor reads the lists of an intersection in growing pages, until one of them ends. So it reads at least the first
+/// number of entries of each, and on average so many times the shortest list.
+const FIRST_PAGE: f64 = 64.0;
+const OVERSHOOT: f64 = 3.0;
+
+/// The work of a search.
+#[derive(Clone, Copy)]
+pub struct InvertedSize {
+    /// The posting lists, and the entries that are read of them.
+    pub seeks: f64,
+    pub entries: f64,
+    /// The candidates, which are fetched by their primary keys.
+    pub rows: f64,
+    /// The round trips before that fetch.
+    pub requests: f64,
+}
+
+impl Estimator<'_> {
+    pub fn inverted_size(self, scan: &Scan, search: &InvertedSearch) -> InvertedSize {
+        let each = |parts: &[InvertedSearch]| parts.iter().map(|part| self.inverted_size(scan, part)).collect();
+        match search {
+            InvertedSearch::Term(term) => self.size_of_term(scan, term),
+            InvertedSearch::Intersection(parts) => InvertedSize::intersection(each(parts), table_rows(scan)),
+            InvertedSearch::Union(parts) => InvertedSize::union(each(parts), table_rows(scan)),
+        }
+    }
+
+    fn size_of_term(self, scan: &Scan, term: &InvertedTerm) -> InvertedSize {
+        let (rows, operand, index) = (table_rows(scan), self.value(&term.operand), scan.table.index(term.index));
+        let column = index.and_then(|index| unprotected_key_statistics(scan, index, index.columns[term.part].column));
+        let terms = column.and_then(|column| column.terms.as_ref()).filter(|terms| terms.covers(term.class));
+        let query = |value| term.class.query(term.function, value, term.operand.ty(), self.eval).ok();
+        match (column, terms.and_then(|terms| Some((terms, query(operand.as_ref()?)?)))) {
+            (_, Some((terms, query))) => InvertedSize::of_query(terms, &query, rows),
+            (Some(column), None) if term.class == OperatorClass::Scalar && column.distinct > 0.0 => {
+                InvertedSize::of_list(rows * column.equal_fraction(operand.as_ref()))
+            }
+            _ if scan.statistics.is_some() => InvertedSize::of_list(rows * EQUALITY),
+            _ => InvertedSize::of_list(UNANALYSED_ROWS),
+        }
+    }
+}
+
+impl InvertedSize {
+    fn of_list(rows: f64) -> InvertedSize {
+        InvertedSize { seeks: 1.0, entries: rows, rows: rows.max(1.0), requests: 1.0 }
+    }
+
+    fn of_query(terms: &TermStatistics, query: &Query, table_rows: f64) -> InvertedSize {
+        let each = |parts: &[Query]| parts.iter().map(|part| Self::of_query(terms, part, table_rows)).collect();
+        match query {
+            Query::All | Query::Entry(_) | Query::Prefix(_) => Self::of_list(table_rows * terms.fraction(query)),
+            Query::Or(parts) => Self::union(each(parts), table_rows),
+            Query::And(parts) => {
+                let size = Self::intersection(each(parts), table_rows);
+                InvertedSize { rows: size.rows.max(table_rows * terms.fraction(query)), ..size }
+            }
+        }
+    }
+
+    fn union(parts: Vec<InvertedSize>, table_rows: f64) -> InvertedSize {
+        InvertedSize {
+            seeks: parts.iter().map(|part| part.seeks).sum(),
+            entries: parts.iter().map(|part| part.entries).sum(),
+            rows: parts.iter().map(|part| part.rows).sum::<f64>().min(table_rows).max(1.0),
+            requests: parts.iter().map(|part| part.requests).fold(1.0, f64::max),
+        }
+    }
+
+    /// Only the parts that are read to their ends reduce the candidates.
+    fn intersection(parts: Vec<InvertedSize>, table_rows: f64) -> InvertedSize {
+        let length = |part: &InvertedSize| part.entries / part.seeks.max(1.0);
+        let limit = (parts.iter().map(length).fold(table_rows, f64::min) * OVERSHOOT).max(FIRST_PAGE);
+        let complete = parts.iter().filter(|part| length(part) <= limit);
+        InvertedSize {
+            seeks: parts.iter().map(|part| part.seeks).sum(),
+            entries: parts.iter().map(|part| part.entries.min(limit * part.seeks)).sum(),
+            rows: (table_rows * complete.map(|part| part.rows / table_rows).product::<f64>()).max(1.0),
+            requests: 1.0 + (limit / FIRST_PAGE).log10().ceil(),
+        }
+    }
+}
+
+/// A search of `indexes` that finds at least the rows which satisfy all `conditions`; `None` if no index helps.
+pub fn search_for(indexes: &[Candidate<'_>], conditions: &[Expr]) -> Option<InvertedSearch> {
+    let mut searches: Vec<_> = conditions.iter().filter_map(|condition| search_for_one(indexes, condition)).collect();
+    if searches.len() > 1 { Some(InvertedSearch::Intersection(searches)) } else { searches.pop() }
+}
+
+fn search_for_one(indexes: &[Candidate<'_>], condition: &Expr) -> Option<InvertedSearch> {
+    match condition {
+        Expr::And(terms) => search_for(indexes, terms),
+        Expr::Or(terms) => {
+            terms.iter().map(|term| search_for_one(indexes, term)).collect::<Option<_>>().map(InvertedSearch::Union)
+        }
+        Expr::Call { function, args, .. } => {
+            let [left, right] = &args[..] else { return None };
+            let commuted = || term(indexes, operators::commutator(*function)?, right, left);
+            term(indexes, *function, left, right).or_else(commuted).map(InvertedSearch::Term)
+        }
+        _ => None,
+    }
+}
+
+fn term(indexes: &[Candidate<'_>], function: FunctionId, indexed: &Expr, operand: &Expr) -> Option<InvertedTerm> {
+    if !is_scan_constant(operand) || depends_on_collation(function, [indexed, operand]) {
+        return None;
+    }
+    indexes.iter().find_map(|Candidate { index, keys, classes, .. }| {
+        // A widening cast keeps the value, but not its entries in the index.
+        let has_same_entries = |ty: SqlType| {
+            Conversion::between(ty, indexed.ty()) == Some(Conversion::None) || ty.base() == indexed.ty().base()
+        };
+        let column = keys.key_part(indexed).filter(|column| keys.type_of(*column).is_some_and(has_same_entries))?;
+        if !keys.preserves(column, KeyFidelity::Order) {
+            return None;
+        }
+        let mut parts = index.columns.iter().zip(classes);
+        let part = parts.position(|(part, class)| part.column == column && class.supports(function))?;
+        Some(InvertedTerm { index: index.id, part, class: classes[part], function, operand: operand.clone() })
+    })
+}
+
+/// Whether a text comparison follows rules of its collation that the entries of an index, which ignore it, do not share.
+fn depends_on_collation(function: FunctionId, operands: [&Expr; 2]) -> bool {
+    let collations = operands.map(|operand| operand.ty().collation);
+    match functions::by_id(function).map_or("", |entry| entry.source) {
+        "texticlike" => collations.iter().any(|collation| collation.is_linguistic()),
+        _ => collations.iter().any(|collation| !collation.is_deterministic()),
+    }
+}
