@@ -1,16 +1,15 @@
 //! Finds the candidate rows of a search in inverted indexes.
 //!
-//! There are no statistics that say which term of an intersection is rare. So all posting lists are read up to a limit,
-//! which grows until one of them is complete. The complete lists are intersected, and the scan's filter does the rest.
-//! The work is therefore proportional to the shortest list.
+//! The statistics need not know which term of an intersection is rare. All posting lists are read side by side, in pages
+//! that grow, until one of them ends. The complete lists are intersected, and the scan's filter does the rest. The work is
+//! therefore proportional to the shortest list, and each round of pages shares its requests.
 
-use env::BoxFuture;
+use env::Reservation;
 use functions::inverted::Query;
-use futures::future::try_join_all;
 use keyspace::{Key, Span};
 use planner::plan::{InvertedSearch, InvertedTerm};
 use sqlstate::SqlResult;
-use txn::ScanSpec;
+use txn::{KeyValue, ScanSpec};
 use types::Datum;
 
 use super::convert::Position;
@@ -19,21 +18,34 @@ use crate::Context;
 use crate::row_format::missing_index;
 use crate::row_format::{IndexFormat, TableFormat};
 
-const FIRST_LIMIT: usize = 64;
-const LIMIT_GROWTH: usize = 8;
+/// The entries of the first page of a list in an intersection, and the factor by which its pages grow.
+const FIRST_PAGE: usize = 64;
+const PAGE_GROWTH: usize = 6;
+
+/// One round reads about so many entries at most, of at most so many lists.
+const ROUND_ENTRIES: usize = 16_384;
+const ROUND_LISTS: usize = 1024;
 
 /// The most posting lists of an intersection that are read. A few are as selective as many.
 const INTERSECTED_MAX: usize = 32;
 
-/// The memory that a buffered key is assumed to take.
-const KEY_BYTES: usize = 64;
+/// The memory that an entry and its row's key take besides their bytes.
+const ENTRY_OVERHEAD: usize = 128;
 
 /// A set of rows, in terms of spans of inverted indexes.
 enum Postings<'f> {
     All,
-    Span(&'f IndexFormat, Span),
+    List(List<'f>),
     Intersection(Vec<Postings<'f>>),
     Union(Vec<Postings<'f>>),
+}
+
+struct List<'f> {
+    index: &'f IndexFormat,
+    /// They are decoded only if the list is read to its end.
+    entries: Vec<KeyValue>,
+    unread: Span,
+    is_complete: bool,
 }
 
 /// The sorted primary keys of a superset of the matching rows. `None` if the whole table must be read, because the
@@ -48,16 +60,41 @@ pub(super) async fn candidates(
         let operand = ctx.value(&term.operand, &[]).await?;
         queries.push(term.class.query(term.function, &operand, term.operand.ty(), &ctx.eval())?);
     }
-    let postings = Postings::of_search(table, search, &mut queries.into_iter())?;
-    let (mut limit, mut held) = (FIRST_LIMIT, ctx.reservation());
-    while !matches!(postings, Postings::All) && held.grow(limit.saturating_mul(postings.lists() * KEY_BYTES)).is_ok() {
-        if let Some(keys) = postings.read(ctx, table, limit).await? {
-            return Ok(Some(keys));
-        }
-        limit *= LIMIT_GROWTH;
-        held.clear();
+    let mut postings = Postings::of_search(table, search, &mut queries.into_iter())?;
+    if matches!(postings, Postings::All) {
+        return Ok(None);
     }
-    Ok(None)
+    let mut held = ctx.reservation();
+    while !postings.is_complete() {
+        let mut pages = Vec::new();
+        postings.next_pages(false, &mut pages);
+        for pages in pages.chunks_mut(ROUND_LISTS) {
+            if !read_pages(ctx, pages, &mut held).await? {
+                return Ok(None);
+            }
+        }
+    }
+    postings.into_keys(table).map(Some)
+}
+
+/// Reads up to so many further entries of each list. Returns false if they do not fit into memory.
+async fn read_pages(ctx: &Context, pages: &mut [(&mut List<'_>, usize)], held: &mut Reservation) -> SqlResult<bool> {
+    ctx.yield_if_due().await?;
+    let (share, mut specs) = ((ROUND_ENTRIES / pages.len()).max(FIRST_PAGE), Vec::new());
+    for (list, size) in pages.iter() {
+        specs
+            .push(ScanSpec { rows_max: share.min(*size) as u64, ..ScanSpec::new(ctx.snapshot(), list.unread.clone()) });
+    }
+    let found = ctx.txn().scan_many(specs).await?;
+    let bytes = found.iter().flatten().map(|entry| ENTRY_OVERHEAD + entry.key.len() + entry.value.len()).sum();
+    for ((list, size), entries) in pages.iter_mut().zip(found) {
+        match entries.last().filter(|_| entries.len() >= share.min(*size)) {
+            Some(last) => list.unread.start = last.key.successor(),
+            None => list.is_complete = true,
+        }
+        list.entries.extend(entries);
+    }
+    Ok(held.grow(bytes).is_ok())
 }
 
 impl<'f> Postings<'f> {
@@ -96,7 +133,10 @@ impl<'f> Postings<'f> {
         let mut interval = Interval::default();
         interval.above(position(&entry), true);
         interval.below(position(&if is_prefix { entry.prefix_end() } else { entry }), !is_prefix);
-        let span = |prefix| Ok(Postings::Span(index, interval.span(prefix, &index.key[0].0)?));
+        let span = |prefix| {
+            let unread = interval.span(prefix, &index.key[0].0)?;
+            Ok(Postings::List(List { index, entries: Vec::new(), unread, is_complete: false }))
+        };
         index.shard_prefixes().map(span).collect::<SqlResult<_>>().map(Postings::union)
     }
 
@@ -110,66 +150,53 @@ impl<'f> Postings<'f> {
         if parts.iter().any(|part| matches!(part, Postings::All)) { Postings::All } else { Postings::Union(parts) }
     }
 
-    fn lists(&self) -> usize {
+    /// Whether the entries that have been read give all candidates.
+    fn is_complete(&self) -> bool {
         match self {
-            Postings::All | Postings::Span(..) => 1,
-            Postings::Intersection(parts) | Postings::Union(parts) => parts.iter().map(Postings::lists).sum(),
+            Postings::All => false,
+            Postings::List(list) => list.is_complete,
+            Postings::Intersection(parts) => parts.iter().any(Postings::is_complete),
+            Postings::Union(parts) => parts.iter().all(Postings::is_complete),
         }
     }
 
-    /// Sorted primary keys; `None` if that needs more than `limit` entries of a posting list.
-    fn read<'a>(
-        &'a self,
-        ctx: &'a Context,
-        table: &'a TableFormat,
-        limit: usize,
-    ) -> BoxFuture<'a, SqlResult<Option<Vec<Key>>>> {
-        Box::pin(async move {
-            let parts = match self {
-                Postings::All => return Ok(None),
-                Postings::Span(index, span) => return read_list(ctx, table, index, span, limit).await,
-                Postings::Intersection(parts) | Postings::Union(parts) => parts,
-            };
-            let reads: Vec<_> = parts.iter().map(|part| part.read(ctx, table, limit)).collect();
-            let lists = try_join_all(reads).await?.into_iter();
-            Ok(match self {
-                Postings::Intersection(_) => lists.flatten().reduce(|mut keys, other| {
-                    keys.retain(|key| other.binary_search(key).is_ok());
-                    keys
-                }),
-                _ => lists.collect::<Option<Vec<_>>>().map(|lists| sorted(lists.concat())),
-            })
-        })
+    /// The lists that must be read further, each with the size of its next page.
+    fn next_pages<'p>(&'p mut self, is_intersected: bool, pages: &mut Vec<(&'p mut List<'f>, usize)>) {
+        if self.is_complete() {
+            return;
+        }
+        match self {
+            Postings::All => unreachable!("no union or intersection has all rows as a part"),
+            Postings::List(list) => {
+                let size = if is_intersected { FIRST_PAGE.max(list.entries.len() * PAGE_GROWTH) } else { usize::MAX };
+                pages.push((list, size));
+            }
+            Postings::Intersection(parts) => parts.iter_mut().for_each(|part| part.next_pages(true, pages)),
+            Postings::Union(parts) => parts.iter_mut().for_each(|part| part.next_pages(is_intersected, pages)),
+        }
     }
-}
 
-async fn read_list(
-    ctx: &Context,
-    table: &TableFormat,
-    index: &IndexFormat,
-    span: &Span,
-    limit: usize,
-) -> SqlResult<Option<Vec<Key>>> {
-    let locator = table.locator(index)?;
-    let mut scan = ctx.txn().scan(ScanSpec { rows_max: limit as u64, ..ScanSpec::new(ctx.snapshot(), span.clone()) });
-    let mut keys = Vec::new();
-    loop {
-        ctx.yield_if_due().await?;
-        let page = scan.next_page().await?;
-        if page.is_empty() {
-            return Ok(Some(sorted(keys)));
-        }
-        if keys.len() + page.len() >= limit {
-            return Ok(None);
-        }
-        for entry in page {
-            keys.push(locator.row_key(&entry.key, &entry.value)?);
-        }
+    /// The sorted primary keys of a complete set.
+    fn into_keys(self, table: &TableFormat) -> SqlResult<Vec<Key>> {
+        let each = |parts: Vec<Postings<'f>>| -> SqlResult<Vec<Vec<Key>>> {
+            parts.into_iter().filter(Postings::is_complete).map(|part| part.into_keys(table)).collect()
+        };
+        let mut keys: Vec<Key> = match self {
+            Postings::All => unreachable!("the set of all rows is never complete"),
+            Postings::List(List { index, entries, .. }) => {
+                let locator = table.locator(index)?;
+                entries.iter().map(|entry| locator.row_key(&entry.key, &entry.value)).collect::<SqlResult<_>>()?
+            }
+            Postings::Union(parts) => each(parts)?.into_iter().flatten().collect(),
+            Postings::Intersection(parts) => each(parts)?.into_iter().reduce(intersect).unwrap_or_default(),
+        };
+        keys.sort();
+        keys.dedup();
+        Ok(keys)
     }
 }
 
-fn sorted(mut keys: Vec<Key>) -> Vec<Key> {
-    keys.sort();
-    keys.dedup();
+fn intersect(mut keys: Vec<Key>, other: Vec<Key>) -> Vec<Key> {
+    keys.retain(|key| other.binary_search(key).is_ok());
     keys
 }
