@@ -181,10 +181,8 @@ impl Checker<'_> {
         let descriptor = index.descriptor();
         if index.has_exclusion() && !self.is_pending(descriptor.constraint) {
             let kind = if descriptor.unique { "unique" } else { "exclusion" };
-            for row in rows {
-                let checked = check_exclusion(self.ctx, index, row, ExclusionRead::Snapshot).await;
-                checked.map_err(|error| self.violation(kind, &descriptor.name, error))?;
-            }
+            let checked = check_exclusion(self.ctx, index, &Vec::from_iter(rows), ExclusionRead::Snapshot).await;
+            checked.map_err(|error| self.violation(kind, &descriptor.name, error))?;
         }
         Ok(())
     }

@@ -86,9 +86,7 @@ pub(super) async fn add_to_index(
     }
     ctx.txn().put_batch(ctx.snapshot(), entries.iter().map(|(entry, _)| bytes.insertion(entry)))?;
     if index.exclusion.is_some() {
-        for row in rows {
-            check_exclusion(ctx, index, row, ExclusionRead::Snapshot).await?;
-        }
+        check_exclusion(ctx, index, &Vec::from_iter(rows), ExclusionRead::Snapshot).await?;
     }
     if let Some(descriptor) = plan.table.index(id) {
         ctx.shared.host.count_indexed(&plan.table, descriptor, rows.len() as u64);

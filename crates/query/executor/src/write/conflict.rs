@@ -99,7 +99,8 @@ impl Upsert<'_> {
     async fn is_excluded(&self, ctx: &Context, insertion: &Change) -> SqlResult<bool> {
         let row = insertion.new.as_ref().expect("an insertion has a new row");
         for (_, index) in self.arbiters(&insertion.plan).collect::<Vec<_>>() {
-            if index.exclusion.is_some() && find_conflict(ctx, index, row, ExclusionRead::BeforeInsert).await?.is_some()
+            if index.exclusion.is_some()
+                && find_conflict(ctx, index, &[row], ExclusionRead::BeforeInsert).await?.is_some()
             {
                 return Ok(true);
             }

@@ -4,22 +4,26 @@
 //! prefix can conflict. A writer locks the prefix's *guard key* and then reads the latest entries with the prefix. It also
 //! writes a tombstone to the guard key, so that a lock that is lost with its leader fails the commit.
 //!
-//! If any two ranges overlap, then two that are adjacent in the index do, and one of these is unchecked. It is thus enough to
-//! compare each row with its neighbours, provided that all unchecked rows are checked before any row is written again.
+//! A batch of rows takes its guard keys in one request, and [`search`] finds its conflicts in a few more.
 
-use bytes::Bytes;
+mod search;
+
 use catalog::IndexDescriptor;
 use env::FastPath;
 use functions::Expr;
-use keyspace::{Key, Span};
+use keyspace::Key;
 use sqlstate::{SqlError, SqlResult};
-use txn::{LockMode, ScanSpec};
-use types::{Datum, Row};
+use txn::LockMode;
+use types::Row;
 
+use self::search::{Conflict, Probe, Search};
 use super::latest::{self, CLAIM, row_lock};
-use super::plan::{Exclusion, IndexPlan, missing};
-use crate::row_format::{IndexFormat, decode_row};
+use super::plan::{Exclusion, ExclusionScope, IndexPlan, missing};
+use crate::row_format::IndexFormat;
 use crate::{BATCH_ROWS, Context};
+
+/// The rows that are checked together. Each entry that is read is compared with all of them that share its prefix.
+const CHECKED_ROWS: usize = 256;
 
 /// Ends a guard key. No key part begins with this byte, so stored keys remain prefix-free.
 const GUARD: u8 = 0xff;
@@ -48,9 +52,11 @@ impl Exclusion {
     pub fn of(index: &IndexDescriptor, format: &IndexFormat) -> SqlResult<Option<Exclusion>> {
         if index.exclusion.is_empty() {
             let is_deferrable_unique = index.unique && !format.unique;
-            return Ok(is_deferrable_unique.then_some(Exclusion { conditions: Vec::new(), compares_adjacent: false }));
+            return Ok(
+                is_deferrable_unique.then_some(Exclusion { conditions: Vec::new(), scope: ExclusionScope::Prefix })
+            );
         }
-        let (mut conditions, mut are_overlaps) = (Vec::new(), true);
+        let (mut conditions, mut others) = (Vec::new(), Vec::new());
         for (oid, (position, ty)) in index.exclusion.iter().zip(&format.parts) {
             let operator = types::operators::by_oid(*oid).ok_or_else(|| missing("operator"))?;
             if operator.name != "=" {
@@ -60,22 +66,26 @@ impl Exclusion {
                     args: args.into(),
                     ty: types::SqlType::BOOL,
                 });
-                are_overlaps &= operator.name == "&&" && ty.multirange().is_some();
+                others.push((operator.name, *ty));
             }
         }
-        let compares_adjacent = are_overlaps && conditions.len() == 1 && format.is_in_value_order();
-        Ok(Some(Exclusion { conditions, compares_adjacent }))
+        let scope = match others[..] {
+            [("&&" | "-|-", _), ..] if format.is_range_part(format.key.len() - others.len()) => ExclusionScope::Windows,
+            [("&&", ty)] if ty.multirange().is_some() && format.is_in_value_order() => ExclusionScope::Neighbours,
+            _ => ExclusionScope::Prefix,
+        };
+        Ok(Some(Exclusion { conditions, scope }))
     }
 
-    /// Whether it is enough to compare a row with the two that are next to it in the index.
-    fn compares_neighbours(&self, ctx: &Context, index: &IndexPlan, read: ExclusionRead) -> bool {
-        let checks_all = match read {
-            ExclusionRead::Locked | ExclusionRead::Snapshot => true,
-            ExclusionRead::BeforeInsert => !index.descriptor().deferrable,
-            ExclusionRead::AmongUnchecked => false,
+    /// The narrowest scope that is enough for this check.
+    fn scope_for(&self, ctx: &Context, index: &IndexPlan, read: ExclusionRead) -> ExclusionScope {
+        let is_enough = match (self.scope, read) {
+            (ExclusionScope::Prefix, _) | (ExclusionScope::Neighbours, ExclusionRead::AmongUnchecked) => false,
+            (ExclusionScope::Neighbours, ExclusionRead::BeforeInsert) => !index.descriptor().deferrable,
+            (ExclusionScope::Neighbours, ExclusionRead::Locked | ExclusionRead::Snapshot)
+            | (ExclusionScope::Windows, _) => true,
         };
-        self.conditions.is_empty()
-            || self.compares_adjacent && checks_all && ctx.fast_paths().take(FastPath::AdjacentRanges)
+        if is_enough && ctx.fast_paths().take(FastPath::AdjacentRanges) { self.scope } else { ExclusionScope::Prefix }
     }
 
     async fn conflict(&self, ctx: &Context, index_row: &Row, other: &Row) -> SqlResult<bool> {
@@ -89,58 +99,70 @@ impl Exclusion {
     }
 }
 
-/// A row, other than `row` itself, that conflicts with it.
-pub(super) async fn find_conflict(
+/// One of `rows` that conflicts with another row, and that other row. Earlier rows are preferred.
+pub(super) async fn find_conflict<'r>(
     ctx: &Context,
     index: &IndexPlan,
-    row: &Row,
+    rows: &[&'r Row],
     read: ExclusionRead,
-) -> SqlResult<Option<Row>> {
-    let format = index.format();
-    let (Some(exclusion), Some(index_row)) = (&index.exclusion, index.index_row(ctx, row).await?) else {
-        return Ok(None);
-    };
-    if format.has_distinct_null(&index_row) {
-        return Ok(None);
-    }
-    let equal = format.key.len() - exclusion.conditions.len();
-    let values: Vec<Datum> = format.key[..equal].iter().map(|(_, position)| index_row[*position].clone()).collect();
-    let prefix = Key::from(format.prefixes_of(&values)?.swap_remove(0));
-    let entry = format.key_of(&index_row)?;
-    if read == ExclusionRead::Snapshot {
-        return Ok(first_conflict(ctx, index, exclusion, &index_row, &prefix, &entry, read)
-            .await?
-            .map(|(_, other)| other));
-    }
-    // If the prefix includes the whole primary key it is the entry itself, and the primary index rules out a second row.
-    let guard = (prefix != entry).then(|| Key::from([&prefix[..], &[GUARD]].concat()));
-    let (txn, mut awaited) = (ctx.txn(), None::<Key>);
-    loop {
-        let new_guard = txn.unlocked_among(guard.as_slice());
-        latest::get(ctx, guard.as_slice(), Some(CLAIM)).await?;
-        let conflict = first_conflict(ctx, index, exclusion, &index_row, &prefix, &entry, read).await?;
-        match conflict {
-            // A transaction that deletes the row takes no guard key. It may need one next, so ours is released first.
-            Some((row_key, _)) if awaited.as_ref() != Some(&row_key) => {
-                txn.release_awaited(new_guard).await?;
-                wait_for_writer(ctx, &row_key).await?;
-                awaited = Some(row_key);
-            }
-            // The row is skipped. At the higher levels, the guard must order the transaction after the row's writer.
-            Some((_, other))
-                if read == ExclusionRead::BeforeInsert && txn.isolation() == txn::Isolation::ReadCommitted =>
-            {
-                txn.release_awaited(new_guard).await?;
-                return Ok(Some(other));
-            }
-            conflict => {
-                if let Some(guard) = guard {
-                    txn.put(guard, None, false)?;
-                }
-                return Ok(conflict.map(|(_, other)| other));
-            }
+) -> SqlResult<Option<(&'r Row, Row)>> {
+    let Some(exclusion) = &index.exclusion else { return Ok(None) };
+    for rows in rows.chunks(CHECKED_ROWS) {
+        let mut probes = Vec::with_capacity(rows.len());
+        for (number, row) in rows.iter().enumerate() {
+            probes.extend(Probe::of(ctx, index, exclusion, number, row).await?);
+        }
+        probes.sort_by(|a, b| a.prefix.cmp(&b.prefix));
+        let search = Search { ctx, index, exclusion, read, probes: &probes };
+        let conflict = match read {
+            _ if probes.is_empty() => None,
+            ExclusionRead::Snapshot => search.run().await?,
+            _ => search_under_guards(&search).await?,
+        };
+        if let Some(conflict) = conflict {
+            return Ok(Some((rows[conflict.number], conflict.other)));
         }
     }
+    Ok(None)
+}
+
+async fn search_under_guards(search: &Search<'_>) -> SqlResult<Option<Conflict>> {
+    let (ctx, guards) = (search.ctx, guard_keys(search.probes));
+    let (txn, mut awaited) = (ctx.txn(), None::<Key>);
+    loop {
+        let new_guards = txn.unlocked_among(&guards);
+        latest::get(ctx, &guards, Some(CLAIM)).await?;
+        let conflict = search.run().await?;
+        match &conflict {
+            // A transaction that deletes the row takes no guard key. It may need one next, so ours are released first.
+            Some(Conflict { other_key, .. }) if awaited.as_ref() != Some(other_key) => {
+                txn.release_awaited(new_guards).await?;
+                wait_for_writer(ctx, other_key).await?;
+                awaited = Some(other_key.clone());
+                continue;
+            }
+            // The row is skipped. At the higher levels, the guard must order the transaction after the row's writer.
+            Some(_)
+                if search.read == ExclusionRead::BeforeInsert && txn.isolation() == txn::Isolation::ReadCommitted =>
+            {
+                txn.release_awaited(new_guards).await?;
+            }
+            _ => {
+                for guard in guards {
+                    txn.put(guard, None, false)?;
+                }
+            }
+        }
+        return Ok(conflict);
+    }
+}
+
+/// If a prefix includes the whole primary key it is the entry itself, and the primary index rules out a second row.
+fn guard_keys(probes: &[Probe]) -> Vec<Key> {
+    let guarded = probes.iter().filter(|probe| probe.prefix != probe.entry);
+    let mut guards: Vec<Key> = guarded.map(|probe| Key::from([&probe.prefix[..], &[GUARD]].concat())).collect();
+    guards.dedup();
+    guards
 }
 
 /// Returns when no other transaction is changing the row.
@@ -151,78 +173,14 @@ async fn wait_for_writer(ctx: &Context, row_key: &Key) -> SqlResult<()> {
     Ok(ctx.txn().release_awaited(unlocked).await?)
 }
 
-/// The other entries under `prefix`, and the keys of their rows.
-async fn candidates(
-    ctx: &Context,
-    index: &IndexPlan,
-    prefix: &Key,
-    entry: &Key,
-    read: ExclusionRead,
-    only_neighbours: bool,
-) -> SqlResult<(Vec<Key>, Vec<Key>)> {
-    let all = Span::prefix(prefix.clone());
-    let locator = index.table().locator(index.format())?;
-    let (mut entries, mut row_keys) = (Vec::new(), Vec::new());
-    let above = if read == ExclusionRead::BeforeInsert { entry.clone() } else { entry.successor() };
-    let sides = [(Span::new(all.start, entry.clone()), true), (Span::new(above, all.end), false)];
-    for (span, reverse) in sides {
-        let (rows_max, untracked) = (u64::from(only_neighbours), read != ExclusionRead::Snapshot);
-        let spec = ScanSpec { reverse, rows_max, untracked, ..latest::scan_spec(ctx, span) };
-        let add = |entry: &Key, value: &Bytes| {
-            entries.push(entry.clone());
-            locator.row_key(entry, value).map(|key| row_keys.push(key))
-        };
-        latest::scan(ctx, spec, add).await?;
-    }
-    Ok((entries, row_keys))
-}
-
-/// A row with an entry under `prefix` that conflicts with `index_row`, and its key.
-async fn first_conflict(
-    ctx: &Context,
-    index: &IndexPlan,
-    exclusion: &Exclusion,
-    index_row: &Row,
-    prefix: &Key,
-    entry: &Key,
-    read: ExclusionRead,
-) -> SqlResult<Option<(Key, Row)>> {
-    let format = index.format();
-    let mut only_neighbours = exclusion.compares_neighbours(ctx, index, read);
-    loop {
-        let (entries, row_keys) = candidates(ctx, index, prefix, entry, read, only_neighbours).await?;
-        let mut unchanged = 0;
-        for (entries, row_keys) in entries.chunks(BATCH_ROWS).zip(row_keys.chunks(BATCH_ROWS)) {
-            let values = match read {
-                ExclusionRead::Snapshot => ctx.txn().get(ctx.snapshot().with_own_writes(), row_keys, None).await?,
-                _ => latest::get(ctx, row_keys, None).await?,
-            };
-            for ((found, key), value) in entries.iter().zip(row_keys).zip(values) {
-                // The row may have changed since its entry was read.
-                let Some(value) = value else { continue };
-                let other = decode_row(index.table().row_layout()?, key, &value)?;
-                let Some(other_index_row) = index.index_row(ctx, &other).await? else { continue };
-                let current = format.key_of(&other_index_row)?;
-                unchanged += usize::from(current == *found);
-                if current.starts_with(prefix)
-                    && !format.has_distinct_null(&other_index_row)
-                    && exclusion.conflict(ctx, index_row, &other_index_row).await?
-                {
-                    return Ok(Some((key.clone(), other)));
-                }
-            }
-        }
-        // A neighbour that has gone says nothing about the entries beyond it.
-        if !only_neighbours || unchanged == entries.len() {
-            return Ok(None);
-        }
-        only_neighbours = false;
-    }
-}
-
 /// 23P01, or 23505 for a unique constraint, if a stored row conflicts with another. Other indexes pass.
-pub(crate) async fn check_exclusion(ctx: &Context, index: &IndexPlan, row: &Row, read: ExclusionRead) -> SqlResult<()> {
-    let Some(other) = find_conflict(ctx, index, row, read).await? else { return Ok(()) };
+pub(crate) async fn check_exclusion(
+    ctx: &Context,
+    index: &IndexPlan,
+    rows: &[&Row],
+    read: ExclusionRead,
+) -> SqlResult<()> {
+    let Some((row, other)) = find_conflict(ctx, index, rows, read).await? else { return Ok(()) };
     let (descriptor, table) = (index.descriptor(), &index.table().table);
     if descriptor.unique {
         return Err(index.duplicate(ctx, row).await);
@@ -243,10 +201,10 @@ pub(super) async fn is_violated(
     read: ExclusionRead,
 ) -> SqlResult<bool> {
     for row_keys in row_keys.chunks(BATCH_ROWS) {
-        for (_, row) in latest::rows(ctx, index.table(), row_keys, None).await? {
-            if find_conflict(ctx, index, &row, read).await?.is_some() {
-                return Ok(true);
-            }
+        let found = latest::rows(ctx, index.table(), row_keys, None).await?;
+        let rows: Vec<&Row> = found.iter().map(|(_, row)| row).collect();
+        if find_conflict(ctx, index, &rows, read).await?.is_some() {
+            return Ok(true);
         }
     }
     Ok(false)
@@ -255,9 +213,9 @@ pub(super) async fn is_violated(
 /// Checks a deferrable constraint for those of these rows that still exist.
 pub(super) async fn recheck(ctx: &Context, index: &IndexPlan, row_keys: &[Key], read: ExclusionRead) -> SqlResult<()> {
     for row_keys in row_keys.chunks(BATCH_ROWS) {
-        for (_, row) in latest::rows(ctx, index.table(), row_keys, None).await? {
-            check_exclusion(ctx, index, &row, read).await?;
-        }
+        let found = latest::rows(ctx, index.table(), row_keys, None).await?;
+        let rows: Vec<&Row> = found.iter().map(|(_, row)| row).collect();
+        check_exclusion(ctx, index, &rows, read).await?;
     }
     Ok(())
 }

@@ -151,9 +151,20 @@ pub(crate) struct IndexPlan {
 pub(super) struct Exclusion {
     /// The operators other than `=`, over two index rows side by side. Two rows conflict if all of them hold.
     pub(super) conditions: Vec<Expr>,
-    /// The only other operator is `&&` of ranges. Entries are ordered by lower bound, so if any two overlap, then two
-    /// adjacent ones do.
-    pub(super) compares_adjacent: bool,
+    pub(super) scope: ExclusionScope,
+}
+
+/// The entries with which a row is compared, among those that agree with it in the `=` parts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ExclusionScope {
+    /// All of them.
+    Prefix,
+    /// Those whose range touches its own. The first other key part is stored as [`types::range_keys`].
+    Windows,
+    /// The two beside it, for `&&` in an index from before cluster version 8, which is ordered by lower bound. If any two
+    /// ranges overlap, then two adjacent ones do, and one of these is unchecked. So this is enough if all unchecked rows
+    /// are checked before any row is written again.
+    Neighbours,
 }
 
 /// The WHEN conditions of a table's triggers, in the order of the descriptors. They are over OLD followed by NEW.

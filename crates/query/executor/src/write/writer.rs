@@ -259,9 +259,8 @@ impl Writer {
                 continue;
             }
             // Of two rows that conflict, the later one is reported.
-            for row in rows.into_iter().rev() {
-                check_exclusion(ctx, index, row, read).await?;
-            }
+            let latest_first: Vec<_> = rows.into_iter().rev().collect();
+            check_exclusion(ctx, index, &latest_first, read).await?;
         }
         Ok(())
     }

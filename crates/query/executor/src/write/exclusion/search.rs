@@ -1,0 +1,245 @@
+//! Finds a stored row that conflicts with one of a batch, in rounds that each read many spans and then the rows found.
+
+use std::collections::VecDeque;
+use std::ops::RangeInclusive;
+
+use keyspace::{Key, Span};
+use sqlstate::SqlResult;
+use txn::{KeyValue, ScanSpec};
+use types::range_keys::{CLASSES, Extent, Window};
+use types::{Datum, Row, keys};
+
+use super::ExclusionRead;
+use crate::row_format::{IndexFormat, decode_row};
+use crate::write::latest;
+use crate::write::plan::{Exclusion, ExclusionScope, IndexPlan};
+use crate::{BATCH_ROWS, Context};
+
+/// The most spans and entries of one round.
+const ROUND_SPANS: usize = 1024;
+const ROUND_ENTRIES: usize = 16_384;
+
+/// For so many rows it pays to ask first which length classes are in use.
+const CLASS_LOOKUP_ROWS_MIN: usize = 8;
+
+/// A row that is checked.
+pub(super) struct Probe {
+    /// Its position in the batch.
+    number: usize,
+    index_row: Row,
+    /// The key of its entry, and the beginning of that with the `=` parts.
+    pub entry: Key,
+    pub prefix: Key,
+    /// Of the key part after the prefix, if that is a range and not empty.
+    extent: Option<Extent>,
+}
+
+pub(super) struct Search<'s> {
+    pub ctx: &'s Context,
+    pub index: &'s IndexPlan,
+    pub exclusion: &'s Exclusion,
+    pub read: ExclusionRead,
+    /// Sorted by prefix.
+    pub probes: &'s [Probe],
+}
+
+pub(super) struct Conflict {
+    /// The position of the checked row in its batch.
+    pub number: usize,
+    pub other_key: Key,
+    pub other: Row,
+}
+
+/// Entries to compare with some rows that have one prefix.
+struct Stretch<'s> {
+    probes: &'s [Probe],
+    span: Span,
+    reverse: bool,
+}
+
+/// An entry that may conflict with some of the rows.
+struct Suspect<'s> {
+    probes: &'s [Probe],
+    entry: Key,
+    extent: Option<Extent>,
+    row_key: Key,
+}
+
+impl Probe {
+    /// `None` for a row that can conflict with nothing.
+    pub async fn of(
+        ctx: &Context,
+        index: &IndexPlan,
+        exclusion: &Exclusion,
+        number: usize,
+        row: &Row,
+    ) -> SqlResult<Option<Probe>> {
+        let format = index.format();
+        let index_row = index.index_row(ctx, row).await?;
+        let Some(index_row) = index_row.filter(|row| !format.has_distinct_null(row)) else { return Ok(None) };
+        let (equal, others) = format.key.split_at(format.key.len() - exclusion.conditions.len());
+        let values: Vec<Datum> = equal.iter().map(|(_, position)| index_row[*position].clone()).collect();
+        Ok(Some(Probe {
+            number,
+            entry: format.key_of(&index_row)?,
+            prefix: Key::from(format.prefixes_of(&values)?.swap_remove(0)),
+            extent: others.first().and_then(|(_, position)| Extent::of(&index_row[*position])),
+            index_row: index_row.into_owned(),
+        }))
+    }
+}
+
+impl<'s> Search<'s> {
+    pub async fn run(&self) -> SqlResult<Option<Conflict>> {
+        let mut scope = self.exclusion.scope_for(self.ctx, self.index, self.read);
+        let mut pending = self.stretches(scope).await?;
+        while !pending.is_empty() {
+            let suspects = self.read_round(scope, &mut pending).await?;
+            let mut has_changed = false;
+            for suspects in suspects.chunks(BATCH_ROWS) {
+                if let Some(conflict) = self.compare(suspects, &mut has_changed).await? {
+                    return Ok(Some(conflict));
+                }
+            }
+            // A neighbour that has gone says nothing about the entries beyond it.
+            if has_changed && scope == ExclusionScope::Neighbours {
+                scope = ExclusionScope::Prefix;
+                pending = self.stretches(scope).await?;
+            }
+        }
+        Ok(None)
+    }
+
+    async fn stretches(&self, scope: ExclusionScope) -> SqlResult<VecDeque<Stretch<'s>>> {
+        let groups: Vec<&'s [Probe]> = self.probes.chunk_by(|a, b| a.prefix == b.prefix).collect();
+        let mut stretches = VecDeque::new();
+        match scope {
+            ExclusionScope::Prefix => {
+                for probes in groups {
+                    stretches.push_back(Stretch {
+                        probes,
+                        span: Span::prefix(probes[0].prefix.clone()),
+                        reverse: false,
+                    });
+                }
+            }
+            ExclusionScope::Neighbours => {
+                for probes in self.probes.chunks(1) {
+                    let (all, entry) = (Span::prefix(probes[0].prefix.clone()), &probes[0].entry);
+                    let above =
+                        if self.read == ExclusionRead::BeforeInsert { entry.clone() } else { entry.successor() };
+                    stretches.push_back(Stretch { probes, span: Span::new(all.start, entry.clone()), reverse: true });
+                    stretches.push_back(Stretch { probes, span: Span::new(above, all.end), reverse: false });
+                }
+            }
+            ExclusionScope::Windows => {
+                let classes = self.classes_in_use(&groups).await?;
+                for (probes, classes) in groups.into_iter().zip(classes) {
+                    for window in Window::touching(probes.iter().filter_map(|probe| probe.extent).collect(), classes) {
+                        let span = IndexFormat::window_span(&probes[0].prefix, &window);
+                        stretches.push_back(Stretch { probes, span, reverse: false });
+                    }
+                }
+            }
+        }
+        Ok(stretches)
+    }
+
+    /// For each prefix, the classes from that of its first entry to that of its last. The guard keys keep new entries out.
+    async fn classes_in_use(&self, groups: &[&[Probe]]) -> SqlResult<Vec<RangeInclusive<u8>>> {
+        if self.probes.len() < CLASS_LOOKUP_ROWS_MIN {
+            return Ok(vec![1..=CLASSES; groups.len()]);
+        }
+        let mut specs = Vec::new();
+        for probes in groups {
+            let span = IndexFormat::window_span(&probes[0].prefix, &Window::of_classes(1, CLASSES));
+            specs.extend([false, true].map(|reverse| self.spec(&span, reverse, 1)));
+        }
+        let ends = self.ctx.txn().scan_many(specs).await?;
+        let classes = groups.iter().zip(ends.chunks(2)).map(|(probes, ends)| {
+            let class = |end: &Vec<KeyValue>| self.extent_in(&end.first()?.key, &probes[0].prefix).map(Extent::class);
+            class(&ends[0]).unwrap_or(1)..=class(&ends[1]).unwrap_or(CLASSES)
+        });
+        Ok(classes.collect())
+    }
+
+    /// Reads a page of the first stretches, and queues their rests.
+    async fn read_round(
+        &self,
+        scope: ExclusionScope,
+        pending: &mut VecDeque<Stretch<'s>>,
+    ) -> SqlResult<Vec<Suspect<'s>>> {
+        self.ctx.yield_if_due().await?;
+        let round: Vec<Stretch<'s>> = pending.drain(..pending.len().min(ROUND_SPANS)).collect();
+        let limit = if scope == ExclusionScope::Neighbours { 1 } else { ROUND_ENTRIES / round.len() };
+        let specs: Vec<ScanSpec> = round.iter().map(|it| self.spec(&it.span, it.reverse, limit)).collect();
+        let pages = self.ctx.txn().scan_many(specs).await?;
+        let (locator, mut suspects) = (self.index.table().locator(self.index.format())?, Vec::new());
+        for (Stretch { probes, span, reverse }, page) in round.into_iter().zip(pages) {
+            if let Some(last) = page.last().filter(|_| page.len() >= limit && scope != ExclusionScope::Neighbours) {
+                pending.push_back(Stretch { probes, span: Span::new(last.key.successor(), span.end), reverse });
+            }
+            for found in page {
+                let extent =
+                    if scope == ExclusionScope::Windows { self.extent_in(&found.key, &probes[0].prefix) } else { None };
+                if probes.iter().any(|probe| self.may_conflict(probe, &found.key, extent)) {
+                    let row_key = locator.row_key(&found.key, &found.value)?;
+                    suspects.push(Suspect { probes, entry: found.key, extent, row_key });
+                }
+            }
+        }
+        Ok(suspects)
+    }
+
+    /// The conflict of the earliest row. Sets `has_changed` if a suspect's row no longer has its entry.
+    async fn compare(&self, suspects: &[Suspect<'s>], has_changed: &mut bool) -> SqlResult<Option<Conflict>> {
+        let (ctx, index, format) = (self.ctx, self.index, self.index.format());
+        let row_keys: Vec<Key> = suspects.iter().map(|suspect| suspect.row_key.clone()).collect();
+        let values = match self.read {
+            ExclusionRead::Snapshot => ctx.txn().get(ctx.snapshot().with_own_writes(), &row_keys, None).await?,
+            _ => latest::get(ctx, &row_keys, None).await?,
+        };
+        let (mut earliest, mut unchanged) = (None::<Conflict>, 0);
+        for (suspect, value) in suspects.iter().zip(values) {
+            ctx.yield_if_due().await?;
+            let Some(value) = value else { continue };
+            let other = decode_row(index.table().row_layout()?, &suspect.row_key, &value)?;
+            let Some(index_row) = index.index_row(ctx, &other).await? else { continue };
+            let current = format.key_of(&index_row)?;
+            unchanged += usize::from(current == suspect.entry);
+            if !current.starts_with(&suspect.probes[0].prefix) || format.has_distinct_null(&index_row) {
+                continue;
+            }
+            for probe in suspect.probes {
+                if self.may_conflict(probe, &suspect.entry, suspect.extent)
+                    && earliest.as_ref().is_none_or(|known| probe.number < known.number)
+                    && self.exclusion.conflict(ctx, &probe.index_row, &index_row).await?
+                {
+                    earliest = Some(Conflict {
+                        number: probe.number,
+                        other_key: suspect.row_key.clone(),
+                        other: other.clone(),
+                    });
+                }
+            }
+        }
+        *has_changed |= unchanged < suspects.len();
+        Ok(earliest)
+    }
+
+    /// Decides by the key of an entry alone, and by the extent in it if that is known.
+    fn may_conflict(&self, probe: &Probe, entry: &Key, extent: Option<Extent>) -> bool {
+        extent.is_none_or(|extent| probe.extent.is_some_and(|own| own.touches(extent)))
+            && (probe.entry != *entry || self.read == ExclusionRead::BeforeInsert)
+    }
+
+    fn extent_in(&self, entry: &Key, prefix: &Key) -> Option<Extent> {
+        let key = &self.index.format().key;
+        Extent::of_key(&keys::take(&mut &entry[prefix.len()..], &key[key.len() - self.exclusion.conditions.len()].0)?)
+    }
+
+    fn spec(&self, span: &Span, reverse: bool, limit: usize) -> ScanSpec {
+        let untracked = self.read != ExclusionRead::Snapshot;
+        ScanSpec { reverse, rows_max: limit as u64, untracked, ..latest::scan_spec(self.ctx, span.clone()) }
+    }
+}
