@@ -7,8 +7,8 @@
 use functions::{Aggregate, Expr, Volatility};
 use types::{CastMethod, Collation, FunctionId, SqlType, TypeCategory, operators};
 
-use super::expression::is_row_free;
-use super::{ApplyKind, Callee, FrameBound, Node, Plan, SetCall, WindowCall, WindowFunction};
+use super::expression::{conjunction, is_row_free, is_volatile};
+use super::{ApplyKind, Callee, FrameBound, KeyRanges, Node, Plan, SetCall, WindowCall, WindowFunction};
 
 impl Plan {
     /// Whether any node [can fail](Node::can_fail).
@@ -52,6 +52,23 @@ impl Node {
             | Node::InitPlan { .. } => false,
         };
         fails_itself || self.any_expr(can_fail)
+    }
+}
+
+impl KeyRanges {
+    /// Computes the values that can fail only if those of the conditions hold that have no columns. A scan tests these
+    /// first by itself, but partitions are chosen before any scan starts.
+    pub(crate) fn guarded_by(mut self, conditions: &[Expr]) -> KeyRanges {
+        let guards = conditions.iter().filter(|condition| is_row_free(condition) && !is_volatile(condition));
+        if let Some(guard) = conjunction(guards.cloned()) {
+            self.exprs_mut(&mut |value| {
+                if can_fail(value) {
+                    *value =
+                        Expr::Case { whens: vec![(guard.clone(), value.clone())], otherwise: None, ty: value.ty() };
+                }
+            });
+        }
+        self
     }
 }
 

@@ -64,7 +64,7 @@ impl PartitionedScan {
         if fit.is_whole() || !keys.is_searchable(&scheme.columns) {
             KeyRanges::All
         } else {
-            KeyRanges::Some(fit.ranges)
+            KeyRanges::Some(fit.ranges).guarded_by(&self.conditions)
         }
     }
 

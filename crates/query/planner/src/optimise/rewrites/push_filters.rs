@@ -163,12 +163,9 @@ pub fn restrict_partitions(partitioning: &mut Partitioning, ids: &[usize], condi
     let keys = Keys::new(&partitioning.table, &partitioning.columns, ids)
         .with_expressions(&scheme.expressions)
         .with_limits(Some(&partitioning.key_limits));
-    // Partitions are chosen before their scans test the conditions without columns.
-    let has_guard = conditions.iter().any(is_row_free);
-    let usable = conditions.iter().filter(|condition| !has_guard || !may_need_guard(condition));
-    let fit = Fit::of(&scheme.columns, keys.sargs(usable, 0).iter());
+    let fit = Fit::of(&scheme.columns, keys.sargs(conditions, 0).iter());
     if !fit.is_whole() && keys.is_searchable(&scheme.columns) {
-        partitioning.ranges = KeyRanges::Some(fit.ranges);
+        partitioning.ranges = KeyRanges::Some(fit.ranges).guarded_by(conditions);
     }
 }
 
