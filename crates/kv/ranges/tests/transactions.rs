@@ -64,6 +64,42 @@ async fn an_intent_known_to_be_committed_is_read_where_it_is() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn small_reads_take_their_rows_from_a_committed_run() {
+    let (cluster, client) = two_ranges(2, 1).await;
+    client.put("n0001", "old").await.unwrap();
+    let mut rows = keyspace::BlockBuilder::default();
+    for row in 0..2_000 {
+        let value = (row != 1).then_some(&b"new"[..]);
+        let write = keyspace::PackedWrite { value, changes_key: false, must_be_absent: false, is_locked: false };
+        rows.push(format!("n{row:04}").as_bytes(), |out| write.encode(out));
+    }
+    let (txn, at, run) = (client.0.txn(), client.0.now(), rows.finish().unwrap().bytes().clone());
+    let (anchor, lock_table) = (Key::from("a"), LockTableId::NONE);
+    let prewrite = PrewriteRunRequest { txn, at, attempt: 1, anchor, unchanged_since: txn.start(), lock_table, run };
+    let reply = client.0.ask(&Key::from("n"), RangeBody::PrewriteRun(prewrite)).await.unwrap();
+    assert!(matches!(reply, RangeReply::RunPrewritten(RunOutcome::Accepted)));
+    let (between, committed) = (client.0.now(), client.0.now());
+    client.record(txn, "a", RecordOp::Commit { at: committed, attempt: 1 }).await.unwrap();
+    settle().await;
+    let applied = || cluster.store(1).applied(keyspace::RangeId(3));
+    let before = applied();
+
+    assert_eq!(client.get("n0000").await.unwrap().as_deref(), Some("new"));
+    assert_eq!(client.get("n0001").await.unwrap(), None);
+    assert_eq!(client.get_at("n0001", between).await.unwrap().as_deref(), Some("old"));
+    let backwards = ScanOp { span: Span::new("n".into(), "o".into()), reverse: true, rows_max: 2, program: None };
+    let scans = vec![scan_op("n", "o", 2), ReadOp::Scan(backwards), scan_op("n1999", "zz", 9)];
+    let reply = client.read(None, client.0.now(), scans, None).await.unwrap();
+    let keys: Vec<String> =
+        reply.results.iter().flat_map(|result| &result.rows).map(|row| cluster::text(&row.key)).collect();
+    assert_eq!(keys, ["n0000", "n0002", "n1999", "n1998", "n1999", "z"]);
+    assert_eq!(applied(), before, "nothing was written for these readers");
+
+    cluster::until("the leader resolves the run of a dead coordinator", || applied() != before).await;
+    assert_eq!(client.scan("n", "o").await.unwrap().len(), 1_999);
+}
+
+#[tokio::test(start_paused = true)]
 async fn scans_read_a_large_commit_without_resolving_it() {
     let (cluster, client) = two_ranges(2, 1).await;
     client.put("n00007", "deleted").await.unwrap();

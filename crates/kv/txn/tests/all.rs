@@ -7,4 +7,5 @@ mod faults;
 mod hot_path;
 mod large;
 mod nested;
+mod shared_requests;
 mod stories;

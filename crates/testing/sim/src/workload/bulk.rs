@@ -18,6 +18,7 @@ const SCHEMA: &str = "
 
 const AUDIT: &str = "
     DO $$ BEGIN
+        ASSERT (SELECT count(*) IN (0, 3) FROM loaded WHERE id IN (0, 1100, 2198)), 'a batch is torn for point reads';
         ASSERT NOT EXISTS (SELECT FROM loaded GROUP BY batch HAVING count(*) <> 1100 OR sum(amount) <> 0), 'a batch is torn';
         ASSERT NOT EXISTS (SELECT FROM copied GROUP BY batch HAVING count(*) <> 1100 OR sum(amount) <> 0), 'the copy is torn';
     END $$;

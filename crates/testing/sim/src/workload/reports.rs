@@ -1,5 +1,6 @@
 //! Aggregates, joins and top-n queries that run as fragments and shuffles, over a ledger of several ranges that transfers and
 //! bulk statements change. The amounts must add up to zero, and each result must equal that of a scan that reads row by row.
+//! So must those of a batch of subqueries, which share their requests.
 
 use super::recorder::Recorded;
 use super::scripted::{Script, Scripted};
@@ -37,6 +38,9 @@ const AUDIT: &str = "
             UNION ALL SELECT -1, l.id, amount FROM plain l JOIN accounts a ON a.id = account WHERE amount <> 0
             UNION ALL SELECT 1, count(*), sum(a.amount * b.id) FROM ledger a JOIN ledger b ON a.id + 7 = b.id + 0
             UNION ALL SELECT -1, count(*), sum(a.amount * b.id) FROM plain a JOIN plain b ON a.id + 7 = b.id
+            UNION ALL SELECT 1, n, (SELECT sum(amount * id) FROM (SELECT * FROM ledger WHERE id >= n ORDER BY id LIMIT 20) page)
+                FROM generate_series(0, 500, 125) n
+            UNION ALL SELECT -1, id / 125 * 125, sum(amount * id) FROM plain WHERE id < 520 AND id % 125 < 20 GROUP BY 2
             UNION ALL (SELECT 1, id, amount FROM ledger ORDER BY amount, id LIMIT 3)
             UNION ALL (SELECT -1, id, amount FROM plain ORDER BY amount, id LIMIT 3))
         SELECT count(*) INTO differences FROM (SELECT FROM results GROUP BY account, value HAVING sum(way) <> 0) unequal;
