@@ -19,8 +19,9 @@ use self::scan::{Decision, PartitionedScan, counterpart};
 pub use self::scan::{DependentScans, FindPartitions, PartitionChoice};
 pub use self::source::{Partitions, Pruning, StatisticsOf};
 use super::logical::{Definitions, PassContext, column};
+use super::rewrites::restrict_partitions;
 use crate::plan::expression::{conjuncts, constant};
-use crate::plan::{Append, Node, Partitioning, Plan, Scan};
+use crate::plan::{Append, KeyRanges, Node, Partitioning, Plan, Scan};
 
 pub fn expand(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     match &plan.node {
@@ -35,14 +36,19 @@ fn expand_scan(plan: &mut Plan, mut is_recorded: bool, cx: &mut PassContext<'_>)
     let Node::Scan(scan) = &plan.node else { return Ok(()) };
     let Some(scheme) = scan.table.partition_scheme() else { return Ok(()) };
     let conditions = scan.filter.clone().map(conjuncts).unwrap_or_default();
-    let mut parent =
-        PartitionedScan { table: scan.table.clone(), columns: scan.columns.clone(), ids: plan.ids.clone(), conditions };
-    let ranges = parent.ranges(source.catalog);
-    let mut wanted = None;
+    let (mut wanted, mut is_decided) = (None, false);
     if let Some(pruning) = source.pruning {
-        parent.conditions.retain(|condition| pruning.can_evaluate(condition));
+        let known = conditions.iter().filter(|condition| pruning.can_evaluate(condition)).cloned().collect();
+        let parent = PartitionedScan {
+            table: scan.table.clone(),
+            columns: scan.columns.clone(),
+            ids: plan.ids.clone(),
+            conditions: known,
+        };
         let Decision { positions, is_dependent } = parent.decide(source.catalog, pruning.find, pruning.has_values);
-        wanted = Some(positions);
+        // Other values may share the plan that has all partitions.
+        let is_narrowed = positions.as_ref().is_some_and(|positions| positions.len() < scheme.partitions.len());
+        (wanted, is_decided) = (positions, is_narrowed && parent.conditions.len() == conditions.len());
         if is_dependent && !std::mem::replace(&mut is_recorded, true) {
             source.dependent.borrow_mut().0.push(parent);
         }
@@ -55,8 +61,11 @@ fn expand_scan(plan: &mut Plan, mut is_recorded: bool, cx: &mut PassContext<'_>)
         }
     }
     let key_limits = source.catalog.partition_limits(&scan.table, scheme);
-    let partitioning =
-        Partitioning { table: scan.table.clone(), columns: scan.columns.clone(), partitions, ranges, key_limits };
+    let (table, columns) = (scan.table.clone(), scan.columns.clone());
+    let mut partitioning = Partitioning { table, columns, partitions, ranges: KeyRanges::All, key_limits };
+    if !is_decided {
+        restrict_partitions(&mut partitioning, &plan.ids, &conditions);
+    }
     plan.node = match inputs.is_empty() {
         true => Node::Values { rows: Vec::new() },
         false => Node::Append(Append { inputs, partitioning: Some(Box::new(partitioning)), order: Vec::new() }),

@@ -47,6 +47,8 @@ pub struct Prepared {
     /// Set for a template: a statement that stands for all that differ from it only in their literals.
     literals: Option<Box<[TemplateLiteral]>>,
     is_cursor: bool,
+    /// The parameters change while the plan runs, so they must not select its partitions.
+    pub has_varying_parameters: bool,
     /// The `queryid` of `pg_stat_statements`, once it has been needed.
     pub query_id: OnceLock<i64>,
     cursor: OnceLock<Arc<Prepared>>,
@@ -74,6 +76,7 @@ impl Prepared {
             source,
             range: None,
             is_cursor: false,
+            has_varying_parameters: false,
             query_id: OnceLock::new(),
             cursor: OnceLock::new(),
             redeclared: Mutex::default(),
@@ -98,6 +101,10 @@ impl Prepared {
     /// Lets the statement refer to the arguments and variables of a routine.
     pub fn with_variables(self, variables: Arc<dyn Variables + Send + Sync>) -> Prepared {
         Prepared { variables: Some(variables), ..self }
+    }
+
+    pub fn with_varying_parameters(self) -> Prepared {
+        Prepared { has_varying_parameters: true, ..self }
     }
 
     /// Lets the statement read a trigger's transition tables.

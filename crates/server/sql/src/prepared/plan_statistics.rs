@@ -40,6 +40,7 @@ pub struct Optimiser<'a> {
     pub hints: Hints<'a>,
     /// `hints` has the parameters of an execution, so the plan is not the generic one.
     pub has_values: bool,
+    pub has_varying_parameters: bool,
     /// `cairn.optimizer`
     pub is_enabled: bool,
     pub fast_paths: &'a FastPaths,
@@ -61,7 +62,8 @@ impl Optimiser<'_> {
             self.fast_paths.count(FastPath::EarlyPruning);
             executor::wanted_partitions(self.catalog, table, ranges, &self.hints.eval)
         };
-        let is_known_slot = |slot: usize| slot < bound.caller_slots || bound.lifted.iter().any(|it| it.slot == slot);
+        let fixed_slots = if self.has_varying_parameters { 0 } else { bound.caller_slots };
+        let is_known_slot = |slot: usize| slot < fixed_slots || bound.lifted.iter().any(|it| it.slot == slot);
         let pruning = Pruning { find: &find, is_known_slot: &is_known_slot, has_values: self.has_values };
         let partitions =
             Partitions::new(self.catalog, &statistics_of, self.fast_paths.are_enabled().then_some(pruning));

@@ -202,6 +202,7 @@ fn bind_and_optimise(
         statistics: &cx.server().statistics,
         hints,
         has_values: params.is_some(),
+        has_varying_parameters: prepared.has_varying_parameters,
         is_enabled: settings.optimizer,
         fast_paths: cx.fast_paths(),
         cancellation,

@@ -16,7 +16,7 @@ use crate::bind::subquery::PendingSubquery;
 use crate::optimise::implies;
 use crate::plan::expression::conjuncts;
 use crate::plan::write::{Assignment, ConflictAction, OnConflict, RowQuery};
-use crate::plan::{Field, Node, Plan};
+use crate::plan::{Field, Node};
 
 impl Binder<'_> {
     pub(super) fn on_conflict(

@@ -9,6 +9,7 @@ pub mod implication;
 pub mod indexes;
 pub mod inverted;
 pub mod nulls;
+pub mod partition_keys;
 pub mod sargs;
 pub mod selectivity;
 mod set_functions;

@@ -4,8 +4,7 @@ use catalog::{Catalog, ColumnId, SystemColumn, Table};
 use functions::Expr;
 use types::Oid;
 
-use crate::optimise::analysis::fit::Fit;
-use crate::optimise::analysis::sargs::Keys;
+use crate::optimise::analysis::partition_keys::wanted_keys;
 use crate::plan::{KeyRange, KeyRanges, deeper};
 
 /// Values that select more partitions than this, and more than a quarter of all, share the plan that has all partitions.
@@ -30,9 +29,10 @@ pub(super) struct PartitionedScan {
     pub conditions: Vec<Expr>,
 }
 
+#[derive(Default)]
 pub(super) struct Decision {
-    /// Ascending positions in the table's scheme.
-    pub positions: Vec<usize>,
+    /// Ascending positions in the table's scheme. `None` means all.
+    pub positions: Option<Vec<usize>>,
     /// They may differ for another execution.
     pub is_dependent: bool,
 }
@@ -53,39 +53,28 @@ impl DependentScans {
 }
 
 impl PartitionedScan {
-    /// The values of the partition key that the conditions allow.
-    pub fn ranges(&self, catalog: &Catalog) -> KeyRanges {
-        let Some(scheme) = self.table.partition_scheme() else { return KeyRanges::All };
-        let limits = catalog.partition_limits(&self.table, scheme);
-        let keys = Keys::new(&self.table, &self.columns, &self.ids)
-            .with_expressions(&scheme.expressions)
-            .with_limits(Some(&limits));
-        let fit = Fit::of(&scheme.columns, keys.sargs(&self.conditions, 0).iter());
-        if fit.is_whole() || !keys.is_searchable(&scheme.columns) {
-            KeyRanges::All
-        } else {
-            KeyRanges::Some(fit.ranges).guarded_by(&self.conditions)
-        }
-    }
-
     /// Chooses among the direct partitions of the table.
     pub fn decide(&self, catalog: &Catalog, find: FindPartitions<'_>, has_values: bool) -> Decision {
-        let count = self.table.partition_scheme().map_or(0, |scheme| scheme.partitions.len());
-        let (ranges, mut is_dependent) = (self.ranges(catalog), false);
+        let Some(scheme) = self.table.partition_scheme() else { return Decision::default() };
+        let limits = catalog.partition_limits(&self.table, scheme);
+        let ranges = wanted_keys(&self.table, &limits, &self.columns, &self.ids, &self.conditions);
+        let mut is_dependent = false;
         ranges.exprs(&mut |value| is_dependent |= !matches!(value, Expr::Const { .. }));
         let found = match &ranges {
             _ if is_dependent && !has_values => Some(Vec::new()),
             KeyRanges::Some(ranges) => find(&self.table, ranges),
             _ => None,
         };
-        let found = found.filter(|found| !is_dependent || found.len() <= OWN_PLAN_PARTITIONS_MAX.max(count / 4));
-        Decision { positions: found.unwrap_or_else(|| (0..count).collect()), is_dependent }
+        let count_max = OWN_PLAN_PARTITIONS_MAX.max(scheme.partitions.len() / 4);
+        Decision { positions: found.filter(|found| !is_dependent || found.len() <= count_max), is_dependent }
     }
 
     /// Collects the wanted partitions at all levels.
     fn choose(&self, catalog: &Catalog, find: FindPartitions<'_>, chosen: &mut Vec<Oid>) {
         let Some(scheme) = self.table.partition_scheme() else { return };
-        for position in self.decide(catalog, find, true).positions {
+        for position in
+            self.decide(catalog, find, true).positions.unwrap_or_else(|| (0..scheme.partitions.len()).collect())
+        {
             let oid = scheme.partitions[position].table;
             chosen.push(oid);
             if let Some(partition) = catalog.table(oid).filter(|it| it.partition_scheme().is_some()) {

@@ -10,9 +10,9 @@ use types::Datum;
 
 use super::outer_joins::reduced_kind;
 use super::substitution::{has_room, inline};
-use crate::optimise::analysis::fit::Fit;
 use crate::optimise::analysis::nulls::{is_not_null, rejects_nulls};
-use crate::optimise::analysis::sargs::{Keys, conditions_of};
+use crate::optimise::analysis::partition_keys::wanted_keys;
+use crate::optimise::analysis::sargs::conditions_of;
 use crate::optimise::analysis::sides::{Side, side_of};
 use crate::optimise::analysis::uniqueness::may_tell_equals_apart;
 use crate::optimise::logical::{Column, Definitions, PassContext, forwards, refers_to};
@@ -159,13 +159,9 @@ fn is_empty(mut plan: &Plan) -> bool {
 
 /// Records the values of the partition key that the conditions allow, so that the executor can skip partitions.
 pub fn restrict_partitions(partitioning: &mut Partitioning, ids: &[usize], conditions: &[Expr]) {
-    let (KeyRanges::All, Some(scheme)) = (&partitioning.ranges, partitioning.table.partition_scheme()) else { return };
-    let keys = Keys::new(&partitioning.table, &partitioning.columns, ids)
-        .with_expressions(&scheme.expressions)
-        .with_limits(Some(&partitioning.key_limits));
-    let fit = Fit::of(&scheme.columns, keys.sargs(conditions, 0).iter());
-    if !fit.is_whole() && keys.is_searchable(&scheme.columns) {
-        partitioning.ranges = KeyRanges::Some(fit.ranges).guarded_by(conditions);
+    let Partitioning { table, columns, key_limits, ranges, .. } = partitioning;
+    if matches!(ranges, KeyRanges::All) {
+        *ranges = wanted_keys(table, key_limits, columns, ids, conditions).guarded_by(conditions);
     }
 }
 

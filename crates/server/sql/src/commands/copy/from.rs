@@ -45,8 +45,10 @@ pub async fn run(
         check_target(cx, &snapshot.catalog, &table)?;
         let columns = copied_columns(&table, columns)?;
         let declared: Vec<Oid> = columns.iter().map(|column| column.ty.oid).collect();
-        let prepared =
-            Arc::new(Prepared::new(within.source.clone(), insert(name, &columns, copy.filter.as_ref()), declared));
+        let prepared = Arc::new(
+            Prepared::new(within.source.clone(), insert(name, &columns, copy.filter.as_ref()), declared)
+                .with_varying_parameters(),
+        );
         let invocation = runner::admit(cx, Request::new(&prepared, &[]), &mut snapshot).await?;
         // The table may have been altered while the statement waited for its lock.
         if cx.find_table(&snapshot.catalog, name)? == table {
