@@ -76,9 +76,10 @@ impl Operator for Append {
                 self.pending.extend(wanted.into_iter().map(|input| node.map(|node| &node.inputs[input])));
             }
             if let Some(keys) = self.order.take() {
+                let reads_together = self.pending.iter().all(|input| merge::is_plain_read(input));
                 let inputs =
                     std::mem::take(&mut self.pending).iter().map(|input| self.open(input)).collect::<SqlResult<_>>()?;
-                self.current = Some(Box::new(MergeAppend::new(inputs, keys, self.width)));
+                self.current = Some(Box::new(MergeAppend::new(inputs, keys, self.width, reads_together)));
             }
             loop {
                 if let Some(input) = &mut self.current

@@ -1,9 +1,11 @@
 //! Merges inputs that all have one order. Of equal rows, that of the earlier input comes first.
 
+use planner::plan::{Node, Plan};
 use sqlstate::SqlResult;
 use types::Datum;
 
 use crate::ordering::{RowOrder, SortKeys};
+use crate::speculation::{WIDTH_MAX, is_pure};
 use crate::{Batch, BoxOperator, Context, NextBatch, Operator};
 
 pub struct MergeAppend {
@@ -15,6 +17,8 @@ pub struct MergeAppend {
     queue: Vec<usize>,
     /// The inputs whose next batch must be read before another row can be returned.
     drained: Vec<usize>,
+    /// The first batches of the inputs are still to be read, and may share their requests.
+    reads_together: bool,
 }
 
 struct MergeInput {
@@ -29,18 +33,51 @@ impl MergeInput {
     }
 }
 
+/// Whether the plan has no effects and holds only a page at a time, so that many can run at once.
+pub fn is_plain_read(plan: &Plan) -> bool {
+    let streams =
+        |node: &Node| matches!(node, Node::Scan(_) | Node::Project { .. } | Node::Filter { .. } | Node::Limit { .. });
+    plan.nodes().all(streams) && is_pure(plan)
+}
+
 impl MergeAppend {
-    pub fn new(inputs: Vec<BoxOperator>, keys: SortKeys, width: usize) -> MergeAppend {
+    pub fn new(inputs: Vec<BoxOperator>, keys: SortKeys, width: usize, reads_together: bool) -> MergeAppend {
         let drained = (0..inputs.len()).collect();
         let inputs = inputs.into_iter().map(|operator| MergeInput { operator, batch: Batch::default(), position: 0 });
-        MergeAppend { order: keys.order(), keys, width, inputs: inputs.collect(), queue: Vec::new(), drained }
+        MergeAppend {
+            order: keys.order(),
+            keys,
+            width,
+            inputs: inputs.collect(),
+            queue: Vec::new(),
+            drained,
+            reads_together,
+        }
+    }
+
+    async fn first_batches(&mut self, ctx: &Context) -> Vec<SqlResult<Option<Batch>>> {
+        let mut batches = Vec::new();
+        for inputs in self.inputs.chunks_mut(WIDTH_MAX) {
+            let mut reads = Vec::with_capacity(inputs.len());
+            for input in inputs {
+                reads.push(input.operator.next(ctx));
+            }
+            batches.extend(ctx.txn().together(reads).await);
+        }
+        batches
     }
 
     async fn refill(&mut self, ctx: &Context) -> SqlResult<()> {
+        let read = if std::mem::take(&mut self.reads_together) { self.first_batches(ctx).await } else { Vec::new() };
+        let mut read = read.into_iter();
         for index in std::mem::take(&mut self.drained) {
             ctx.yield_if_due().await?;
             let input = &mut self.inputs[index];
-            let Some(batch) = input.operator.next(ctx).await? else { continue };
+            let batch = match read.next() {
+                Some(batch) => batch,
+                None => input.operator.next(ctx).await,
+            };
+            let Some(batch) = batch? else { continue };
             (input.batch, input.position) = (self.keys.extend(ctx, batch).await?, 0);
             debug_assert!(
                 input.batch.iter().is_sorted_by(|a, b| self.order.compare(a, b).is_le()),

@@ -117,7 +117,12 @@ impl OuterRows {
                 None => self.ahead.push_back(None),
                 Some(Some(Ok(run))) => self.ahead.push_back(Some(run)),
                 Some(Some(Err(error))) if ends_statement(&error) => return Err(error),
-                Some(_) => break,
+                Some(Some(Err(_))) => break,
+                Some(None) => {
+                    // The batch has exceeded a limit, as the next one of this size would.
+                    self.width_max = Some((count / 2).max(2));
+                    break;
+                }
             }
         }
         if self.ahead.len() == count {
