@@ -8,10 +8,13 @@ use types::EvalContext;
 
 use super::analysis::indexes::TableScan;
 use super::analysis::selectivity::{Estimator, Sources, table_rows};
-use crate::plan::{Plan, deeper};
+use crate::plan::{Node, Plan, deeper};
 
 /// Estimates that differ by less than about this factor share a plan.
 const CLASS_FACTOR: f64 = 16.0;
+
+/// Each execution estimates the recorded filters, so only this many partitions of a table contribute theirs.
+const PARTITIONS_SAMPLED: usize = 8;
 
 /// The filters with parameters on analysed tables, each with the size of its table.
 #[derive(Default)]
@@ -60,5 +63,11 @@ fn gather(plan: &Plan, filters: &mut Vec<(Expr, f64)>) {
     {
         filters.push((filter.clone(), table_rows(table.scan)));
     }
-    plan.node.input_list().into_iter().for_each(|input| deeper(|| gather(input, filters)));
+    let step = match &plan.node {
+        Node::Append(append) if append.partitioning.is_some() => {
+            append.inputs.len().div_ceil(PARTITIONS_SAMPLED).max(1)
+        }
+        _ => 1,
+    };
+    plan.node.input_list().into_iter().step_by(step).for_each(|input| deeper(|| gather(input, filters)));
 }
