@@ -432,6 +432,25 @@ fn settings_and_statistics_come_back_as_they_were_at_the_restored_time() {
 }
 
 #[test]
+fn statistics_objects_come_back_with_their_data() {
+    support::block_on(async {
+        let (mut cluster, _) = two_clusters().await;
+        cluster.run("CREATE TYPE size AS ENUM ('small', 'large')").await;
+        cluster.run("CREATE TABLE t AS SELECT generate_series(1, 9) AS n, 'large'::size").await;
+        cluster.run("CREATE STATISTICS t_pairs ON size, (n / 10) FROM t").await;
+        cluster.run("ANALYZE t").await;
+        cluster.run("BACKUP TO 'file:a'").await;
+        let listing = "SELECT tablename, statistics_name, most_common_vals FROM pg_stats_ext ORDER BY 1";
+        cluster.run("RESTORE TABLE t AS u FROM 'file:a'").await;
+        assert_eq!(cluster.run(listing).await, "t|t_pairs|{{large,0}}\nu|u_pairs|{{large,0}}");
+        cluster.run("RESTORE DATABASE cairn AS copy FROM 'file:a'").await;
+        cluster.connect("root", "copy").await;
+        cluster.run("DROP DATABASE cairn").await;
+        assert_eq!(cluster.run(listing).await, "t|t_pairs|{{large,0}}");
+    });
+}
+
+#[test]
 fn the_restore_of_a_table_names_what_was_linked_to_it() {
     support::block_on(async {
         let (mut cluster, _) = two_clusters().await;

@@ -42,6 +42,9 @@ CREATE TABLE ships (
     stay interval hour to minute
 );
 ALTER TABLE ships ALTER notes SET STORAGE external, ALTER notes SET STATISTICS 50;
+CREATE STATISTICS ship_costs (ndistinct, mcv) ON toll, stay, (length(notes) + 1) FROM ships;
+ALTER STATISTICS ship_costs SET STATISTICS 20;
+COMMENT ON STATISTICS ship_costs IS 'Longer stays cost more';
 CREATE INDEX ON ships USING gin (manifest jsonb_path_ops);
 CREATE INDEX ON ships USING gin (notes gin_trgm_ops);
 CREATE INDEX ON ships USING gin (words);
