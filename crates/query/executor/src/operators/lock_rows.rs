@@ -119,8 +119,8 @@ impl Operator for LockEach {
     }
 }
 
-/// Whether an outer join null-extends the column. Inner joins are not inspected, because they may have removed those
-/// rows. Null-extended rows that remain are not locked.
+/// Whether an outer join null-extends the column. The optimiser has made it an inner join if a condition above it
+/// removes those rows. Null-extended rows that this does not find are not locked.
 fn is_null_extended(plan: &Plan, column: usize) -> bool {
     match &plan.node {
         Node::Project { input, exprs } => match &exprs[column] {
@@ -135,14 +135,16 @@ fn is_null_extended(plan: &Plan, column: usize) -> bool {
                 JoinKind::Left => column >= left || is_null_extended(&join.left, column),
                 JoinKind::Right => column < left || is_null_extended(&join.right, column - left),
                 JoinKind::Full => true,
-                JoinKind::Inner | JoinKind::Semi | JoinKind::Anti => false,
+                JoinKind::Inner if column >= left => is_null_extended(&join.right, column - left),
+                JoinKind::Inner | JoinKind::Semi | JoinKind::Anti => is_null_extended(&join.left, column),
             }
         }
         Node::LookupJoin { input, kind: JoinKind::Left, .. } => {
             column >= input.fields.len() || is_null_extended(input, column)
         }
+        Node::LookupJoin { input, .. } => column < input.fields.len() && is_null_extended(input, column),
         Node::Apply(apply) => match apply.kind {
-            ApplyKind::Lateral { left_join: false, .. } => false,
+            ApplyKind::Lateral { left_join: false, .. } if column >= apply.outer.fields.len() => false,
             _ => column >= apply.outer.fields.len() || is_null_extended(&apply.outer, column),
         },
         _ => false,

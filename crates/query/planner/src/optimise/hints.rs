@@ -9,10 +9,14 @@ pub struct Hints<'a> {
     pub eval: EvalContext<'a>,
     /// `enable_seqscan` is off.
     pub avoids_seq_scans: bool,
+    /// The rows are fetched through a cursor, perhaps only the first ones.
+    pub is_cursor: bool,
+    /// `cairn.random_costs`: unless it is 0, the seed with which costs are distorted.
+    pub random_costs: u32,
 }
 
 impl Default for Hints<'_> {
     fn default() -> Self {
-        Hints { eval: EvalContext::detached(), avoids_seq_scans: false }
+        Hints { eval: EvalContext::detached(), avoids_seq_scans: false, is_cursor: false, random_costs: 0 }
     }
 }

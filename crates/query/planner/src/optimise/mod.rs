@@ -1,19 +1,21 @@
-//! The optimiser: a fixed sequence of passes over a logical plan.
+//! The optimiser: rewrites that are always good, then one search that makes every choice.
 //!
 //! The binder's plan is correct and naive: each table is read whole, conditions stand where they were written, and each
-//! subquery runs once per row. [`optimise`] gives its columns plan-wide ids, runs the passes, and lowers the result to
-//! column positions again.
+//! subquery runs once per row.
 //!
-//! * `logical` defines the form with column ids, converts to and from it, and validates it.
-//! * `analysis` derives facts: nullability, search arguments, implication, estimates and costs.
-//! * `passes` has the rewrites and their order.
+//! * `logical` defines the form with column ids, validates it, and lowers it to column positions.
+//! * `analysis` derives facts: nullability, search arguments, implication and estimates.
+//! * `rewrites` gives a query its normal form.
+//! * `search` chooses indexes, the order and the methods of joins, and where to sort.
+//! * `finish` prepares the chosen plan for the executor.
 
 mod analysis;
+mod finish;
 mod hints;
 pub(crate) mod logical;
 mod partitions;
-mod passes;
 mod rewrites;
+mod search;
 mod sensitivity;
 #[cfg(test)]
 mod tests;
@@ -21,12 +23,16 @@ mod tests;
 use functions::Expr;
 use sqlstate::SqlResult;
 
+use self::analysis::selectivity::Sources;
+use self::finish::FINISH;
 pub use self::hints::Hints;
 use self::logical::PassContext;
 pub use self::partitions::{DependentScans, FindPartitions, PartitionChoice, Partitions, Pruning, StatisticsOf};
-use self::passes::PASSES;
+use self::rewrites::{Pass, REWRITES};
 pub use self::sensitivity::{ParameterClass, Sensitivity};
 use crate::plan::Plan;
+
+const SEARCH: &[(&str, Pass)] = &[("find statistics", find_statistics), ("search", search::search)];
 
 /// What the caller shares with the optimiser for one statement.
 pub struct Planning<'a> {
@@ -68,7 +74,7 @@ fn optimise_traced(
     if cfg!(debug_assertions) {
         logical::validate(&plan, "bind", cx)?;
     }
-    for (name, pass) in PASSES {
+    for (name, pass) in [REWRITES, SEARCH, FINISH].into_iter().flatten() {
         pass(&mut plan, cx)?;
         if cfg!(debug_assertions) {
             logical::validate(&plan, name, cx)?;
@@ -80,6 +86,13 @@ fn optimise_traced(
     plan.fields = fields;
     planning.slots = cx.slots;
     Ok((plan, std::mem::take(&mut cx.sensitivity)))
+}
+
+/// Traces columns to their tables, and records which parameters the estimates depend on.
+fn find_statistics(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    cx.sources = Sources::of(plan, &cx.hints.eval);
+    cx.sensitivity = Sensitivity::of(plan, &cx.sources);
+    Ok(())
 }
 
 /// Whether `predicate` is known to be true for every row for which all of `known` are.

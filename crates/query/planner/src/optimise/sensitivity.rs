@@ -21,44 +21,55 @@ const PARTITIONS_SAMPLED: usize = 8;
 pub struct Sensitivity {
     sources: Sources,
     filters: Vec<(Expr, f64)>,
+    /// The values of LIMIT and OFFSET that have parameters.
+    counts: Vec<Expr>,
 }
 
-/// For each filter, the order of magnitude of the rows that it selects.
+/// For each filter and count, the order of magnitude of the rows that it selects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ParameterClass(SmallVec<[u8; 8]>);
 
 impl Sensitivity {
     /// `plan` is logical, and has its conditions in its scans.
     pub(super) fn of(plan: &Plan, sources: &Sources) -> Sensitivity {
-        let mut filters = Vec::new();
+        let (mut filters, mut counts) = (Vec::new(), Vec::new());
         if !sources.is_empty() {
             gather(plan, &mut filters);
+            for node in plan.nodes() {
+                if let Node::Limit { limit, offset, .. } = node {
+                    counts.extend(limit.iter().chain(offset).filter(|count| has_parameter(count)).cloned());
+                }
+            }
         }
         let has_choice =
             || plan.nodes().filter_map(|node| node.scan()).map(|scan| scan.table.indexes.len()).sum::<usize>() > 1;
-        if filters.is_empty() || !has_choice() {
+        if filters.is_empty() && counts.is_empty() || !has_choice() {
             return Sensitivity::default();
         }
-        Sensitivity { sources: sources.clone(), filters }
+        Sensitivity { sources: sources.clone(), filters, counts }
     }
 
     /// True if one plan serves all values.
     pub fn is_empty(&self) -> bool {
-        self.filters.is_empty()
+        self.filters.is_empty() && self.counts.is_empty()
     }
 
     pub fn classify(&self, eval: &EvalContext<'_>) -> ParameterClass {
         let estimator = Estimator { sources: &self.sources, eval };
-        let class =
-            |(filter, rows): &(Expr, f64)| (rows * estimator.selectivity(filter)).max(1.0).log(CLASS_FACTOR) as u8;
-        ParameterClass(self.filters.iter().map(class).collect())
+        let selected = self.filters.iter().map(|(filter, rows)| rows * estimator.selectivity(filter));
+        let counted = self.counts.iter().filter_map(|count| estimator.count(count));
+        ParameterClass(selected.chain(counted).map(|rows| rows.max(1.0).log(CLASS_FACTOR) as u8).collect())
     }
+}
+
+fn has_parameter(expr: &Expr) -> bool {
+    expr.any(&mut |part| matches!(part, Expr::Param { .. }))
 }
 
 fn gather(plan: &Plan, filters: &mut Vec<(Expr, f64)>) {
     if let Some(table) = TableScan::of(plan).filter(|table| table.scan.statistics.is_some())
         && let Some(filter) = &table.scan.filter
-        && filter.any(&mut |part| matches!(part, Expr::Param { .. }))
+        && has_parameter(filter)
         && !table.is_single_row()
     {
         filters.push((filter.clone(), table_rows(table.scan)));

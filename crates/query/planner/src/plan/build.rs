@@ -86,7 +86,6 @@ impl Scan {
             reverse: false,
             ordered: false,
             limit_hint: None,
-            rows_expected: None,
             rows_read: 0.0,
             filter_only: Vec::new(),
             lock: None,

@@ -201,8 +201,6 @@ pub struct Scan {
     pub ordered: bool,
     /// The most rows that the consumer reads. It bounds what is fetched and does not change the result.
     pub limit_hint: Option<u64>,
-    /// The rows that the consumer is expected to read before a LIMIT stops it. For estimates only.
-    pub rows_expected: Option<u64>,
     /// The estimated number of entries in `ranges`; 0 in a plan that has not been optimised.
     pub rows_read: f64,
     /// The columns that only the filter reads. They may be NULL in the output.

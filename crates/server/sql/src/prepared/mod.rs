@@ -46,7 +46,8 @@ pub struct Prepared {
     relations: Vec<NamedRelation>,
     /// Set for a template: a statement that stands for all that differ from it only in their literals.
     literals: Option<Box<[TemplateLiteral]>>,
-    is_cursor: bool,
+    /// It is the query of a cursor.
+    pub is_cursor: bool,
     /// The parameters change while the plan runs, so they must not select its partitions.
     pub has_varying_parameters: bool,
     /// The `queryid` of `pg_stat_statements`, once it has been needed.

@@ -66,6 +66,8 @@ pub struct PlanSettings {
     pub optimizer: bool,
     /// `enable_seqscan` is off.
     pub avoids_seq_scans: bool,
+    /// `cairn.random_costs`.
+    pub random_costs: u32,
 }
 
 impl Planned {

@@ -37,6 +37,8 @@ pub(crate) struct Active {
     pub row_security: bool,
     /// `enable_seqscan = off`.
     pub avoids_seq_scans: bool,
+    /// `cairn.random_costs`.
+    pub random_costs: u32,
     /// `cairn.shuffle_rows`; `None` if nothing is shuffled.
     pub shuffle_rows: Option<u64>,
     pub tracking: Tracking,
@@ -76,6 +78,7 @@ impl Active {
             is_replica: false,
             row_security: true,
             avoids_seq_scans: false,
+            random_costs: 0,
             shuffle_rows: None,
             tracking: Tracking { role: Oid(0), statements: false, utility: false, slow_micros: u64::MAX },
         }
@@ -122,6 +125,7 @@ impl Active {
             is_replica: &*text(IDS.replication_role) == "replica",
             row_security: flag(IDS.row_security),
             avoids_seq_scans: !flag(IDS.enable_seqscan),
+            random_costs: number(IDS.random_costs) as u32,
             shuffle_rows: u64::try_from(number(IDS.shuffle_rows)).ok(),
             tracking: Tracking {
                 role: settings.get(IDS.role).identity().or(settings.session_user()).map_or(Oid(0), |role| role.oid),

@@ -196,6 +196,8 @@ fn bind_and_optimise(
     let hints = Hints {
         eval: scope.eval().with_params(params.unwrap_or_default()),
         avoids_seq_scans: settings.avoids_seq_scans,
+        is_cursor: prepared.is_cursor,
+        random_costs: settings.random_costs,
     };
     let optimiser = Optimiser {
         catalog,
@@ -227,6 +229,7 @@ pub(super) fn plan_settings(cx: &StatementContext) -> Arc<PlanSettings> {
         search_path: active.search_path.clone(),
         eval: active.eval.clone(),
         avoids_seq_scans: active.avoids_seq_scans,
+        random_costs: active.random_costs,
         optimizer: active.optimizer,
     };
     let settings = match interned.take() {

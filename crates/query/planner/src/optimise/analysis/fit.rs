@@ -60,7 +60,7 @@ fn most_values(values: &KeyMatch) -> usize {
         KeyMatch::Value(_) | KeyMatch::Null => 1,
         KeyMatch::OneOf(list) | KeyMatch::AnyOf(Expr::Array { elements: list, .. }) => list.len(),
         KeyMatch::AnyOf(Expr::Const { value: types::Datum::Array(array), .. }) => array.elements.len(),
-        KeyMatch::AnyOf(_) => usize::MAX,
+        KeyMatch::AnyOf(_) | KeyMatch::Any => usize::MAX,
     }
 }
 

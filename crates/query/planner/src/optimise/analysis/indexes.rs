@@ -41,19 +41,23 @@ impl<'p> TableScan<'p> {
         Keys::new(&self.scan.table, &self.scan.columns, self.ids)
     }
 
-    /// The indexes of any kind that the scan may read. A partial index is one only if the filter implies its predicate.
-    pub fn candidates(self) -> impl Iterator<Item = Candidate<'p>> {
+    /// Recognises the key parts of an index.
+    pub fn keys_of(self, index: &'p IndexDescriptor) -> Keys<'p> {
+        let limits = self.scan.key_limits.iter().find(|(id, _)| *id == index.id).map(|(_, limits)| limits);
+        let keys = self.keys().with_expressions(&index.expressions).with_limits(limits);
+        keys.with_range_parts(self.scan.table.range_parts(index))
+    }
+
+    /// The indexes of any kind that the scan may read for the rows that meet `conditions`. A partial index is one only if
+    /// these imply its predicate.
+    pub fn candidates_given(self, conditions: &'p [Expr]) -> impl Iterator<Item = Candidate<'p>> {
         let readable = |index: &&IndexDescriptor| index.state == IndexState::Public && index.is_stored_as_declared();
         self.scan.table.indexes.iter().filter(readable).filter_map(move |index| {
             let predicate = match &index.predicate {
                 None => None,
-                Some(stored) => {
-                    Some(self.keys().bind(stored).filter(|predicate| implies(self.conditions(), predicate))?)
-                }
+                Some(stored) => Some(self.keys().bind(stored).filter(|predicate| implies(conditions, predicate))?),
             };
-            let limits = self.scan.key_limits.iter().find(|(id, _)| *id == index.id).map(|(_, limits)| limits);
-            let keys = self.keys().with_expressions(&index.expressions).with_limits(limits);
-            let keys = keys.with_range_parts(self.scan.table.range_parts(index));
+            let keys = self.keys_of(index);
             let classes = inverted_classes(&self.scan.table, index);
             keys.is_searchable(&index.columns).then_some(Candidate { index, keys, predicate, classes })
         })
@@ -61,7 +65,7 @@ impl<'p> TableScan<'p> {
 
     /// The candidates that have one entry for each row, in key order.
     pub fn ordered_candidates(self) -> impl Iterator<Item = Candidate<'p>> {
-        self.candidates().filter(|candidate| candidate.classes.is_empty())
+        self.candidates_given(self.conditions()).filter(|candidate| candidate.classes.is_empty())
     }
 
     /// Whether the filter fixes each key part of a unique index, so that at most one row passes.
@@ -69,14 +73,6 @@ impl<'p> TableScan<'p> {
         self.ordered_candidates().filter(|candidate| is_unique(candidate.index)).any(|candidate| {
             let sargs = candidate.keys.sargs(self.conditions(), 0);
             candidate.index.columns.iter().all(|part| value_of(&sargs, part.column).is_some())
-        })
-    }
-
-    /// Whether the first key part of an index must equal a value for which `test` holds.
-    pub fn finds_by(self, test: &dyn Fn(&Expr) -> bool) -> bool {
-        self.ordered_candidates().any(|candidate| {
-            let sargs = candidate.keys.sargs(self.conditions(), 0);
-            candidate.index.columns.first().and_then(|part| value_of(&sargs, part.column)).is_some_and(test)
         })
     }
 }
@@ -111,6 +107,8 @@ pub fn is_indexed(plan: &Plan, id: usize) -> bool {
         Node::Project { input, exprs } => {
             own.and_then(|position| plain_column(&exprs[position])).is_some_and(|id| is_indexed(input, id))
         }
+        Node::Append(append) => own
+            .is_some_and(|position| append.inputs.iter().any(|input| is_indexed(input, input.outputs()[position].id))),
         Node::Apply(apply) => is_indexed(&apply.outer, id),
         Node::Join(join) => join.kind != JoinKind::Full && (is_indexed(&join.right, id) || is_indexed(&join.left, id)),
         _ => false,

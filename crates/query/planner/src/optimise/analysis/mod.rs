@@ -1,6 +1,5 @@
 //! Facts that passes derive from logical plans and their expressions.
 
-pub mod cost;
 mod datetimes;
 mod distribution;
 pub mod estimate;
@@ -9,7 +8,9 @@ pub mod implication;
 pub mod indexes;
 pub mod inverted;
 pub mod nulls;
+pub mod order;
 pub mod partition_keys;
+pub mod range_size;
 pub mod sargs;
 pub mod selectivity;
 mod set_functions;

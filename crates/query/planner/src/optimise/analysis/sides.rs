@@ -4,7 +4,7 @@
 //! and the text types. A date or timestamp is converted to the type of the other side.
 
 use functions::Expr;
-use types::{FunctionId, SqlType, operators};
+use types::{FunctionId, operators};
 
 use super::datetimes::{comparison_of, widened_key};
 use super::sargs::is_later_datetime;
@@ -44,11 +44,6 @@ pub fn join_key(condition: &Expr, right: &ColumnSet) -> Option<JoinKey> {
         _ => return None,
     };
     of_one_type(on_left.clone(), on_right.clone(), function)
-}
-
-/// The inverse of [`join_key`].
-pub fn key_condition(key: JoinKey) -> Expr {
-    Expr::Call { function: key.equals, args: vec![key.left, key.right], ty: SqlType::BOOL }
 }
 
 fn of_one_type(left: Expr, right: Expr, equals: FunctionId) -> Option<JoinKey> {

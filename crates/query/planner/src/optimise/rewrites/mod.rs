@@ -15,20 +15,20 @@ mod duplicates;
 mod implied_conditions;
 mod init_plans;
 mod inline_ctes;
-pub mod invariant_subqueries;
+mod invariant_subqueries;
 mod late_columns;
-pub mod order_filters;
+mod order_filters;
 mod outer_joins;
-pub mod prune;
+mod prune;
 mod pull_up;
-pub mod push_filters;
+mod push_filters;
 mod simplify;
 mod substitution;
 mod window_limits;
 
 use sqlstate::SqlResult;
 
-pub use self::decorrelate::{Link, Uncorrelated, uncorrelated_form};
+pub use self::decorrelate::{Link, uncorrelated_form};
 pub use self::invariant_subqueries::share_invariant_subqueries;
 pub use self::order_filters::order_filters;
 pub use self::prune::{drop_scan_columns, prune};

@@ -2,7 +2,7 @@
 
 use sqlstate::SqlResult;
 
-use crate::optimise::analysis::cost::COLUMNAR_ROWS_MIN;
+use crate::optimise::analysis::range_size::COLUMNAR_ROWS_MIN;
 use crate::optimise::logical::PassContext;
 use crate::plan::{Node, Plan};
 

@@ -1,14 +1,13 @@
 //! Pushes limits down: a sort becomes a top-n, and a scan fetches no more rows than are needed.
 
-use functions::{Expr, SortKey};
+use functions::Expr;
 use sqlstate::SqlResult;
 use types::{Datum, SqlType};
 
 use crate::optimise::analysis::estimate::number;
-use crate::optimise::analysis::sargs::plain_column;
-use crate::optimise::logical::{Column, Definitions, PassContext};
+use crate::optimise::logical::PassContext;
 use crate::plan::expression::is_volatile;
-use crate::plan::{Append, JoinKind, Node, Plan};
+use crate::plan::{JoinKind, Node, Plan};
 
 pub fn push_limits(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     if let Some((input, rows_max)) = limited_input(plan) {
@@ -20,51 +19,6 @@ pub fn push_limits(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
         push(&mut apply.inner, &count(rows.cast_signed()));
     }
     cx.each_input(plan, push_limits)
-}
-
-/// Repeats `ORDER BY … LIMIT` in each partition of a table, so that an index can provide the first rows of each.
-pub fn limit_each_partition(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
-    if let Some((mut input, rows_max)) = limited_input(plan) {
-        while matches!(input.node, Node::Project { .. }) {
-            input = input.node.inputs_mut().swap_remove(0);
-        }
-        if let Node::Sort { input, keys, .. } = &mut input.node {
-            limit_partitions(input, keys, &rows_max);
-        }
-    }
-    cx.each_input(plan, limit_each_partition)
-}
-
-fn limit_partitions(plan: &mut Plan, keys: &[SortKey], rows_max: &Expr) {
-    let over = |exprs: &[Expr]| {
-        let (mut keys, definitions) = (keys.to_vec(), Definitions::new(&plan.ids, exprs));
-        keys.iter_mut().for_each(|key| definitions.substitute(&mut key.expr));
-        keys
-    };
-    match &mut plan.node {
-        _ if keys.iter().any(|key| plain_column(&key.expr).is_none()) => {}
-        Node::Project { input, exprs } if !exprs.iter().any(is_volatile) => {
-            limit_partitions(input, &over(exprs), rows_max)
-        }
-        Node::Append(Append { inputs, partitioning: Some(_), .. }) => {
-            for input in inputs {
-                let keys = over(&input.outputs().into_iter().map(Column::expr).collect::<Vec<_>>());
-                let sorted = Box::new(Plan::passing(Node::Sort {
-                    input: Box::new(input.take()),
-                    keys,
-                    limit: None,
-                    presorted: 0,
-                }));
-                *input = Plan::passing(Node::Limit {
-                    input: sorted,
-                    limit: Some(rows_max.clone()),
-                    offset: None,
-                    with_ties: None,
-                });
-            }
-        }
-        _ => {}
-    }
 }
 
 /// The input of a LIMIT, and the most rows that are read of it.

@@ -1,0 +1,28 @@
+//! The steps that prepare the chosen plan for the executor. They make no choices.
+
+mod large_scans;
+mod limits;
+
+use sqlstate::SqlResult;
+
+use super::logical::PassContext;
+use super::rewrites::{Pass, order_filters, share_invariant_subqueries};
+use crate::plan::Plan;
+
+pub const FINISH: &[(&str, Pass)] = &[
+    ("order filters", order_filters),
+    ("limits", limits::push_limits),
+    ("invariant subqueries", share_invariant_subqueries),
+    ("large scans", large_scans::mark_large_scans),
+    ("estimates", complete_estimates),
+];
+
+/// Estimates the nodes that had no path of their own.
+fn complete_estimates(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    cx.each_input(plan, complete_estimates)?;
+    if plan.rows == 0.0 {
+        plan.rows = cx.estimator().rows_from_inputs(plan);
+        plan.cost = plan.node.input_list().iter().fold(0.0, |cost, input| cost + input.cost);
+    }
+    Ok(())
+}

@@ -1,0 +1,354 @@
+//! The ways to read one table under some conditions. Plain scans and the inner sides of joins share them.
+//!
+//! They are each ordered index with the ranges that the conditions give it, the same for each OR among the conditions and
+//! with a key part skipped, for an OR the union of the best index of each alternative, the intersection of two indexes, a
+//! search of the inverted indexes, and a list of `ctid`s. If the entries lack a column, each row is also fetched by its
+//! primary key.
+
+use std::rc::Rc;
+
+use catalog::{ColumnId, IndexDescriptor, SystemColumn};
+use functions::Expr;
+use keyspace::IndexId;
+use smallvec::SmallVec;
+
+use super::cost::{Cost, SEEK, SKIP};
+use super::equalities::FAN_OUT;
+use super::parameters::is_parameterised;
+use crate::optimise::analysis::fit::{Disjunction, Fit};
+use crate::optimise::analysis::implication::implies;
+use crate::optimise::analysis::indexes::{Candidate, TableScan};
+use crate::optimise::analysis::inverted::search_for;
+use crate::optimise::analysis::range_size::{RangeSize, is_points};
+use crate::optimise::analysis::sargs::{Sarg, SargKind};
+use crate::optimise::analysis::selectivity::{key_statistics, table_rows};
+use crate::optimise::logical::{PassContext, refers_to};
+use crate::plan::index::covers;
+use crate::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Scan};
+
+/// A filtered scan is charged this fraction of its range before its first row, because the rows that pass may all be at
+/// the far end.
+const EARLY_STOP_FRACTION_MIN: f64 = 0.01;
+
+/// A whole table counts as at least so many rows. A small table may have grown since it was analysed, and a serializable
+/// transaction that has read all of it conflicts with every write to it.
+const WHOLE_TABLE_ROWS_MIN: f64 = 1000.0;
+
+/// For the same reasons, searching a whole table for the first row that passes a filter costs at least this much.
+const WHOLE_TABLE_STARTUP: f64 = 50.0;
+
+/// A partial index is assumed to hold at most this fraction of the rows. Otherwise it would hardly have been created.
+const PARTIAL_FRACTION_MAX: f64 = 0.1;
+
+/// The entries of a covering secondary index are shorter than rows.
+const NARROW_ENTRY: f64 = 0.9;
+
+/// Reading an entry for its primary key, and combining that with others.
+const COLLECT: f64 = 1.1;
+
+/// An intersection must save at least this much, because the estimate assumes that the columns are independent.
+const INTERSECTION_COST_MIN: f64 = 200.0;
+
+pub struct Accesses {
+    pub list: Vec<Rc<Access>>,
+    /// The rows that meet all conditions.
+    pub rows: f64,
+}
+
+pub struct Access {
+    pub index: IndexId,
+    pub ranges: KeyRanges,
+    /// The positions of the conditions that need no filter. Those of the scan come before those of the goal.
+    pub consumed: Vec<usize>,
+    pub entries: f64,
+    pub cost: Cost,
+    /// What reading a small table whole is charged beyond `cost`.
+    pub surcharge: f64,
+    pub is_covering: bool,
+    /// The ranges are whole keys of a unique index.
+    pub is_points: bool,
+    /// The key parts that have one value in all rows that pass.
+    pub fixed: SmallVec<[ColumnId; 4]>,
+}
+
+impl Access {
+    pub fn serves_lookup_join(&self) -> bool {
+        match &self.ranges {
+            KeyRanges::Some(ranges) => {
+                !ranges.iter().flat_map(|range| &range.equal).any(|it| matches!(it, KeyMatch::Any))
+            }
+            KeyRanges::Ctids(_) => true,
+            KeyRanges::All | KeyRanges::Union(_) | KeyRanges::Intersection(_) | KeyRanges::Inverted(_) => false,
+        }
+    }
+}
+
+impl Accesses {
+    /// Under the table's own conditions.
+    pub fn of(table: TableScan<'_>, cx: &PassContext<'_>) -> Accesses {
+        Accesses::new(
+            table,
+            table.conditions(),
+            || table_rows(table.scan) * cx.estimator().of_all(table.conditions()),
+            cx,
+        )
+    }
+
+    /// Under `further` conditions too.
+    pub fn narrowed(&self, table: TableScan<'_>, further: &[Expr], cx: &PassContext<'_>) -> Accesses {
+        Accesses::new(table, &[table.conditions(), further].concat(), || self.rows * cx.estimator().of_all(further), cx)
+    }
+
+    fn new(
+        table: TableScan<'_>,
+        conditions: &[Expr],
+        estimate: impl FnOnce() -> f64,
+        cx: &PassContext<'_>,
+    ) -> Accesses {
+        let list = Generator { table, conditions, cx }.all();
+        // Key ranges know of unique keys. The size of a partial index is too rough a guess.
+        let is_reliable = |it: &&Access| {
+            it.is_points || table.scan.table.index(it.index).is_none_or(|index| index.predicate.is_none())
+        };
+        let mut rows = list.iter().filter(is_reliable).map(|access| access.entries).fold(f64::MAX, f64::min);
+        if rows > 1.0 {
+            rows = rows.min(estimate());
+        }
+        Accesses { list: list.into_iter().map(Rc::new).collect(), rows: rows.max(1.0) }
+    }
+}
+
+struct Generator<'g> {
+    table: TableScan<'g>,
+    conditions: &'g [Expr],
+    cx: &'g PassContext<'g>,
+}
+
+/// An ordered index with the search arguments on its key.
+struct OrderedIndex<'g> {
+    candidate: Candidate<'g>,
+    sargs: Vec<Sarg>,
+}
+
+impl<'g> Generator<'g> {
+    fn all(&self) -> Vec<Access> {
+        // Any other access would number rows that are not wanted, and keep their keys for the rest of the transaction.
+        if let Some(access) = self.by_ctids() {
+            return vec![access];
+        }
+        let (inverted, ordered): (Vec<_>, Vec<_>) =
+            self.table.candidates_given(self.conditions).partition(|it| !it.classes.is_empty());
+        let with_sargs =
+            |candidate: Candidate<'g>| OrderedIndex { sargs: candidate.keys.sargs(self.conditions, 0), candidate };
+        let indexes: Vec<OrderedIndex<'g>> = ordered.into_iter().map(with_sargs).collect();
+        let mut all = Vec::with_capacity(indexes.len());
+        for index in &indexes {
+            let fit = Fit::of(&index.candidate.index.columns, index.sargs.iter());
+            let skipping = self.skipping(index, &fit.ranges[0]);
+            all.extend(self.by_ranges(index, fit).into_iter().chain(skipping));
+        }
+        for number in (0..self.conditions.len()).filter(|number| matches!(self.conditions[*number], Expr::Or(_))) {
+            let or = Disjunction::of(self.conditions, number);
+            all.extend(
+                indexes.iter().filter_map(|index| self.by_ranges(index, or.fit(&index.candidate, &index.sargs)?)),
+            );
+            all.extend(self.union_of(&or, &indexes));
+        }
+        all.extend(self.intersection(&indexes));
+        all.extend(self.inverted(&inverted));
+        // A table whose primary key cannot be searched can still be read.
+        if !indexes.iter().any(|index| index.candidate.index.id == self.table.scan.index) {
+            let rows = table_rows(self.table.scan);
+            let cost = Cost { startup: SEEK, total: SEEK + rows, trips: 1.0 };
+            all.push(self.of_primary(KeyRanges::All, rows, cost));
+        }
+        all
+    }
+
+    fn by_ranges(&self, ordered: &OrderedIndex<'_>, mut fit: Fit) -> Option<Access> {
+        let (scan, index, is_whole) = (self.table.scan, ordered.candidate.index, fit.is_whole());
+        let mut size = self.size(index, &fit.ranges);
+        let mut missing = if is_whole { (WHOLE_TABLE_ROWS_MIN - size.rows).max(0.0) } else { 0.0 };
+        if let Some(predicate) = &ordered.candidate.predicate {
+            let share = self.cx.estimator().selectivity(predicate).min(PARTIAL_FRACTION_MAX);
+            (size.rows, missing) = ((size.rows * share).max(1.0), missing * share);
+            let is_guaranteed = |number: &usize| implies(std::slice::from_ref(predicate), &self.conditions[*number]);
+            fit.consumed.extend((0..self.conditions.len()).filter(is_guaranteed));
+        }
+        let is_primary = index.id == scan.index;
+        let is_covering = is_primary || covers(&scan.table, index, &self.columns_read(&fit.consumed));
+        if !is_covering && matches!(&fit.ranges[..], [range] if may_be_whole(range)) {
+            // A union falls back to reading the table when the pattern turns out to have no prefix.
+            return self.union(vec![(index, fit.ranges)]);
+        }
+        let is_narrow = !is_primary && index.columns.len() + index.include.len() < scan.table.columns.len();
+        let (each, trips) = match (is_covering, is_narrow) {
+            (true, true) => (NARROW_ENTRY, 1.0),
+            (true, false) => (1.0, 1.0),
+            (false, _) => (1.0 + SEEK, 2.0),
+        };
+        let mut cost = Cost { trips, ..Cost::default() }.upfront(size.seeks * SEEK).streaming(size.rows * each);
+        if self.remaining(&fit.consumed).next().is_some() {
+            cost = cost.delayed(EARLY_STOP_FRACTION_MIN).upfront(if is_whole { WHOLE_TABLE_STARTUP } else { 0.0 });
+        }
+        let fixes = |sarg: &&Sarg| matches!(sarg.kind, SargKind::Match(KeyMatch::Value(_) | KeyMatch::Null));
+        Some(Access {
+            index: index.id,
+            is_points: fit.ranges.iter().all(|range| is_points(index, range)),
+            ranges: if is_whole { KeyRanges::All } else { KeyRanges::Some(fit.ranges) },
+            consumed: fit.consumed,
+            entries: size.rows,
+            cost,
+            surcharge: missing * each,
+            is_covering,
+            fixed: ordered.sargs.iter().filter(fixes).map(|sarg| sarg.column).collect(),
+        })
+    }
+
+    /// Continues a range behind the key parts that have no equality, once for each of their values.
+    fn skipping(&self, ordered: &OrderedIndex<'_>, range: &KeyRange) -> Option<Access> {
+        let (Candidate { index, keys, .. }, first) = (&ordered.candidate, range.equal.len());
+        let has_sarg = |part: &usize| ordered.sargs.iter().any(|sarg| sarg.column == index.columns[*part].column);
+        let resumed = (first + 1..index.columns.len()).find(has_sarg).filter(|_| index.shards.is_none())?;
+        let mut values = 1.0;
+        for part in &index.columns[first..resumed] {
+            keys.type_of(part.column).filter(|ty| types::keys::restores(*ty))?;
+            let known = key_statistics(self.table.scan, index, part.column).map(|column| column.distinct);
+            values *= known.or((self.cx.hints.random_costs != 0).then_some(1.0))?;
+        }
+        let rest = Fit::of(&index.columns[resumed..], ordered.sargs.iter()).ranges.pop()?;
+        // The product of two lists could be huge.
+        let has_list =
+            |range: &KeyRange| range.equal.iter().any(|it| matches!(it, KeyMatch::OneOf(_) | KeyMatch::AnyOf(_)));
+        if has_list(range) && has_list(&rest) {
+            return None;
+        }
+        let equal = [range.equal.clone(), vec![KeyMatch::Any; resumed - first], rest.equal].concat();
+        // No condition is consumed: the executor stops skipping if the values turn out to be many.
+        let access = self
+            .by_ranges(ordered, Fit { ranges: vec![KeyRange { equal, bounds: rest.bounds }], consumed: Vec::new() })?;
+        Some(Access { cost: access.cost.streaming(values * (SKIP + access.cost.startup)), ..access })
+    }
+
+    /// Looks up the rows whose `ctid`s a condition lists.
+    fn by_ctids(&self) -> Option<Access> {
+        let ctid = Some(SystemColumn::Ctid.id()).filter(|ctid| self.table.scan.columns.contains(ctid))?;
+        let sargs = self.table.keys().sargs(self.conditions, 0);
+        let values = sargs.into_iter().filter(|sarg| sarg.column == ctid).find_map(|sarg| match sarg.kind {
+            SargKind::Match(KeyMatch::Value(value) | KeyMatch::AnyOf(value)) => Some(vec![value]),
+            SargKind::Match(KeyMatch::OneOf(values)) => Some(values),
+            SargKind::Match(KeyMatch::Null | KeyMatch::Any) | SargKind::Bound(_) => None,
+        })?;
+        let rows = values.len() as f64;
+        Some(Access { is_points: true, ..self.by_primary_keys(KeyRanges::Ctids(values), 0.0, 0.0, rows) })
+    }
+
+    fn size(&self, index: &IndexDescriptor, ranges: &[KeyRange]) -> RangeSize {
+        let size = self.cx.estimator().size_for_costing(self.table.scan, index, ranges);
+        let is_join_key = |part: &KeyMatch| matches!(part, KeyMatch::Value(value) if is_parameterised(value));
+        match self.table.scan.statistics.is_none() && ranges.iter().all(|range| range.equal.iter().any(is_join_key)) {
+            true => RangeSize { rows: size.rows.min(FAN_OUT * ranges.len() as f64), ..size },
+            false => size,
+        }
+    }
+
+    /// The table columns that the consumer or the remaining filter reads.
+    fn columns_read(&self, consumed: &[usize]) -> Vec<ColumnId> {
+        let is_read = |id: usize| {
+            self.cx.needed.contains(id)
+                || self.remaining(consumed).any(|condition| refers_to(condition, |read| read == id))
+        };
+        let columns = self.table.scan.columns.iter().zip(self.table.ids);
+        columns.filter(|(_, id)| is_read(**id)).map(|(column, _)| *column).collect()
+    }
+
+    fn remaining<'c>(&'c self, consumed: &'c [usize]) -> impl Iterator<Item = &'c Expr> {
+        self.conditions
+            .iter()
+            .enumerate()
+            .filter(|(number, _)| !consumed.contains(number))
+            .map(|(_, condition)| condition)
+    }
+
+    /// Each alternative through its best index.
+    fn union_of(&self, or: &Disjunction<'_>, indexes: &[OrderedIndex<'_>]) -> Option<Access> {
+        let mut branches: Vec<(&IndexDescriptor, Vec<KeyRange>)> = Vec::new();
+        for number in 0..or.len() {
+            let fits = indexes.iter().filter_map(|OrderedIndex { candidate, sargs }| {
+                let fit = or.fit_one(number, candidate, sargs)?;
+                Some((self.size(candidate.index, &fit.ranges).rows, candidate.index, fit.ranges))
+            });
+            let (_, index, ranges) = fits.min_by(|a, b| a.0.total_cmp(&b.0))?;
+            match branches.iter_mut().find(|(known, _)| known.id == index.id) {
+                Some((_, known)) => known.extend(ranges),
+                None => branches.push((index, ranges)),
+            }
+        }
+        self.union(branches)
+    }
+
+    fn union(&self, branches: Vec<(&IndexDescriptor, Vec<KeyRange>)>) -> Option<Access> {
+        let sizes = branches.iter().map(|(index, ranges)| self.size(index, ranges));
+        let (seeks, rows) = sizes.fold((0.0, 0.0), |(seeks, rows), size| (seeks + size.seeks, rows + size.rows));
+        let trips = branches.len() as f64;
+        let scans = branches.into_iter().map(|(index, ranges)| self.key_scan(index, ranges)).collect::<Option<_>>()?;
+        Some(self.by_primary_keys(KeyRanges::Union(scans), seeks * SEEK + rows * COLLECT, trips, rows))
+    }
+
+    /// The most selective secondary index, and the most selective one that serves other conditions.
+    fn intersection(&self, indexes: &[OrderedIndex<'_>]) -> Option<Access> {
+        let scan = self.table.scan;
+        if scan.statistics.is_none() || self.conditions.len() < 2 {
+            return None;
+        }
+        let mut fits: Vec<(RangeSize, &IndexDescriptor, Fit)> = Vec::new();
+        for OrderedIndex { candidate: Candidate { index, .. }, sargs } in indexes {
+            let fit = Fit::of(&index.columns, sargs.iter());
+            if index.id != scan.index && !fit.is_whole() && !fit.consumed.is_empty() {
+                fits.push((self.size(index, &fit.ranges), index, fit));
+            }
+        }
+        fits.sort_by(|a, b| a.0.rows.total_cmp(&b.0.rows));
+        let mut fits = fits.into_iter();
+        let first = fits.next()?;
+        let second = fits.find(|(_, _, fit)| fit.consumed.iter().all(|number| !first.2.consumed.contains(number)))?;
+        let work = (first.0.seeks + second.0.seeks) * SEEK + (first.0.rows + second.0.rows) * COLLECT;
+        let served = first.2.consumed.iter().chain(&second.2.consumed).map(|number| &self.conditions[*number]);
+        let rows = (table_rows(scan) * self.cx.estimator().of_all(served)).max(1.0);
+        let scans = vec![self.key_scan(first.1, first.2.ranges)?, self.key_scan(second.1, second.2.ranges)?];
+        Some(self.by_primary_keys(KeyRanges::Intersection(scans), work + INTERSECTION_COST_MIN, 2.0, rows))
+    }
+
+    fn inverted(&self, indexes: &[Candidate<'_>]) -> Option<Access> {
+        let search = if indexes.is_empty() { None } else { search_for(indexes, self.conditions) }?;
+        let size = self.cx.estimator().inverted_size(self.table.scan, &search);
+        let work = size.seeks * SEEK + size.entries * COLLECT;
+        Some(self.by_primary_keys(KeyRanges::Inverted(Box::new(search)), work, size.requests, size.rows))
+    }
+
+    /// A scan of an index that returns primary keys.
+    fn key_scan(&self, index: &IndexDescriptor, ranges: Vec<KeyRange>) -> Option<Scan> {
+        let Scan { table, statistics, .. } = self.table.scan;
+        let primary_key = table.primary()?.columns.iter().map(|part| part.column).collect();
+        let (ranges, statistics) = (KeyRanges::Some(ranges), statistics.clone());
+        Some(Scan { index: index.id, ranges, statistics, ..Scan::new(table.clone(), primary_key) })
+    }
+
+    /// An access that first collects primary keys, with so much work and so many requests, and then fetches their rows.
+    fn by_primary_keys(&self, ranges: KeyRanges, work: f64, trips: f64, rows: f64) -> Access {
+        let rows = rows.min(table_rows(self.table.scan));
+        self.of_primary(ranges, rows, Cost { startup: work, total: work + rows * SEEK, trips: trips + 1.0 })
+    }
+
+    /// An access to the primary index that tests all conditions on the rows.
+    fn of_primary(&self, ranges: KeyRanges, entries: f64, cost: Cost) -> Access {
+        let (index, consumed, fixed) = (self.table.scan.index, Vec::new(), SmallVec::new());
+        Access { index, ranges, consumed, entries, cost, surcharge: 0.0, is_covering: false, is_points: false, fixed }
+    }
+}
+
+/// Whether the range is bounded only by a LIKE pattern that is not known yet.
+fn may_be_whole(range: &KeyRange) -> bool {
+    range.equal.is_empty()
+        && matches!(&range.bounds[..], [KeyBound::Like(pattern)] if !matches!(pattern, Expr::Const { .. }))
+}
