@@ -166,9 +166,20 @@ impl Collation {
 
     /// The first bytes of the sort key under a linguistic collation. Where two of these differ, they give the order.
     pub fn abbreviation(self, text: &str) -> u64 {
-        let mut key = Vec::with_capacity(3 * text.len() + 8);
-        let Ok(()) = self.with_collator(|collator| collator.icu.write_sort_key_to(text, &mut key));
-        interrupt::advance(16 * text.len());
+        const PREFIX_CHARS: usize = 48;
+        const PRIMARY_BYTES_MIN: usize = 32;
+        const LEVEL_SEPARATOR: u8 = 1;
+        let key_of = |text: &str| {
+            interrupt::advance(16 * text.len());
+            let mut key = Vec::with_capacity(3 * text.len() + 8);
+            let Ok(()) = self.with_collator(|collator| collator.icu.write_sort_key_to(text, &mut key));
+            key
+        };
+        // Cutting a long text outside a number changes only the last primary weights, so a prefix with many of them suffices.
+        let cut = text.char_indices().skip(PREFIX_CHARS).find(|(_, letter)| !letter.is_numeric());
+        let suffices =
+            |key: &Vec<u8>| key.get(..PRIMARY_BYTES_MIN).is_some_and(|head| !head.contains(&LEVEL_SEPARATOR));
+        let key = cut.map(|(end, _)| key_of(&text[..end])).filter(suffices).unwrap_or_else(|| key_of(text));
         u64::from_be_bytes(std::array::from_fn(|index| key.get(index).copied().unwrap_or(0)))
     }
 
