@@ -22,3 +22,4 @@ SELECT r.name FROM region r LEFT JOIN (SELECT amount, count(*) FROM event GROUP 
 SELECT * FROM region r LEFT JOIN (SELECT e.id, coalesce(a.name, '') FROM event e JOIN account a ON a.id = e.account) v ON v.id = r.id WHERE r.name = 'r7';
 SELECT DISTINCT id, amount FROM event ORDER BY id LIMIT 10;
 WITH large AS (SELECT * FROM event WHERE amount > 5) SELECT * FROM account a WHERE id = 7 AND EXISTS (SELECT FROM large WHERE account = a.id);
+SELECT count(*) FROM event WHERE EXISTS (SELECT FROM region WHERE name = 'none');

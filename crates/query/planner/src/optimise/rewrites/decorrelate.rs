@@ -22,7 +22,7 @@ use types::{Datum, SqlType, operators};
 
 use self::existence::{keep_existence, keep_values};
 use self::pull::{may_run_once, pull_join_conditions};
-pub use self::uncorrelated::{Link, Uncorrelated, uncorrelated_form};
+pub use self::uncorrelated::{Link, uncorrelated_form};
 use crate::optimise::analysis::nulls::is_never_null;
 use crate::optimise::analysis::sargs::conditions_of;
 use crate::optimise::analysis::simplify::simplify_expr;

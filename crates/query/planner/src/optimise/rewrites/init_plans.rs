@@ -1,4 +1,4 @@
-//! Runs an uncorrelated subquery first if an indexed column is compared with it, so that its value can be a key.
+//! Runs an uncorrelated subquery first if its value can be an index key, or decides by itself whether any row passes.
 //!
 //! `WHERE id = (SELECT …)` and `WHERE id = ANY (ARRAY(SELECT …))` become conditions on a parameter slot, which an
 //! `InitPlan` fills before the scan starts. Other subqueries stay as they are, and run only if a row needs them.
@@ -15,7 +15,7 @@ use crate::plan::{ApplyKind, JoinKind, Node, Plan};
 
 pub fn hoist_key_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     if let Node::Filter { input, condition } = &mut plan.node
-        && gives_key(input, condition)
+        && limits_reads(input, condition)
     {
         let (slot, mut value) = (cx.new_slot(), input.take());
         let parameter = Expr::Param { index: slot, ty: value.fields[0].ty };
@@ -30,15 +30,18 @@ pub fn hoist_key_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlRes
     cx.each_input(plan, hoist_key_subqueries)
 }
 
-/// Whether `input` is an uncorrelated subquery whose value `condition` compares with an indexed column.
-fn gives_key(input: &Plan, condition: &Expr) -> bool {
+/// Whether `input` is an uncorrelated subquery whose value `condition` tests alone, or compares with an indexed column.
+fn limits_reads(input: &Plan, condition: &Expr) -> bool {
     let Node::Apply(apply) = &input.node else { return false };
-    let compares =
-        |term: &Expr| refers_to(term, |id| id == input.ids[0]) && refers_to(term, |id| is_indexed(&apply.outer, id));
+    let is_exists = matches!(apply.kind, ApplyKind::Exists);
+    let limits = |term: &Expr| match refers_to(term, |id| id != input.ids[0]) {
+        true => !is_exists && refers_to(term, |id| is_indexed(&apply.outer, id)),
+        false => apply.outer.nodes().any(|node| node.scan().is_some()),
+    };
     apply.bindings.is_empty()
         && apply.guard.is_none()
-        && matches!(apply.kind, ApplyKind::Scalar | ApplyKind::Array)
-        && conditions_of(condition).iter().any(compares)
+        && (is_exists || matches!(apply.kind, ApplyKind::Scalar | ApplyKind::Array))
+        && conditions_of(condition).iter().any(|term| refers_to(term, |id| id == input.ids[0]) && limits(term))
 }
 
 /// Conditions without columns that hold if the plan has any row. They have moved to its leftmost scan.

@@ -50,6 +50,10 @@ fn pull(plan: &mut Plan, slots: &[usize], cx: &mut PassContext<'_>) -> Option<Ve
     if matches!(plan.node, Node::Append(_)) {
         return pull_from_append(plan, slots, cx);
     }
+    if let Node::InitPlan { slot, body, .. } = &mut plan.node {
+        let pulled = deeper(|| pull(body, slots, cx))?;
+        return (!pulled.iter().any(|condition| has_slot(condition, &[*slot]))).then_some(pulled);
+    }
     let width = matches!(plan.node, Node::Distinct { on: None, .. }).then(|| plan.outputs().len());
     let (mut pulled, inputs) = (Vec::new(), filtered_inputs(&plan.node));
     for input in plan.node.inputs_mut().into_iter().take(inputs) {
