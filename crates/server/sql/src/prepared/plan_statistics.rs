@@ -54,7 +54,8 @@ impl Optimiser<'_> {
         let mut statistics_of = |table: &Table| {
             let entry = self.statistics.entry_of(table).filter(|_| self.is_enabled)?;
             entries.borrow_mut().push((entry.clone(), entry.generation()));
-            entry.current()
+            let current = entry.current()?;
+            Some(current.without_dropped_groups(self.catalog, table).map_or(current, Arc::new))
         };
         let mut plan = std::mem::replace(&mut bound.plan, Plan::one_row());
         plan.attach_statistics(&mut statistics_of);
