@@ -20,6 +20,7 @@ mod report;
 mod roles;
 mod schema;
 mod source;
+mod unreadable;
 
 use std::path::PathBuf;
 
@@ -72,7 +73,10 @@ pub struct Arguments {
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let (from, to) = (Config::of_url(&arguments.from)?, arguments.target.config()?);
     crate::verb::block_on(async {
-        let (source, target) = (Source::connect(from).await?, Peer::connect(&to, "Cairn").await?);
+        let (mut source, target) = (Source::connect(from).await?, Peer::connect(&to, "Cairn").await?);
+        if !arguments.cancel {
+            source.find_unreadable_values(&target).await?;
+        }
         let schemas = Schemas { source: &source, target: &target, pg_dump: &arguments.pg_dump };
         match Replication::find(&source, &target).await? {
             Some(replication) if arguments.cancel => replication.cancel(&Record::load(&target).await?).await,

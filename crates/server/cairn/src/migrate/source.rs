@@ -7,10 +7,10 @@ use security::Verification;
 use tokio_postgres::error::SqlState;
 
 use super::defaults::ISOLATION;
-use super::libpq;
 use super::peer::{DATABASE, Peer};
 use super::record::SUBSCRIPTION;
 use super::report::Report;
+use super::{libpq, unreadable};
 use crate::connect::Config;
 use crate::verb::Failure;
 
@@ -41,6 +41,8 @@ const LOCK_PAUSE: Duration = Duration::from_millis(700);
 
 pub struct Source {
     pub peer: Peer,
+    /// The obstacles that only a scan can find, by table. They are looked for once in each run.
+    unreadable: BTreeMap<String, String>,
 }
 
 /// A table of the source that stores rows.
@@ -65,7 +67,12 @@ impl Source {
         if config.endpoints.len() > 1 {
             return Err(Failure::new("--from must name one host, the primary server"));
         }
-        Ok(Source { peer: Peer::connect(&config, "the source").await? })
+        Ok(Source { peer: Peer::connect(&config, "the source").await?, unreadable: BTreeMap::new() })
+    }
+
+    pub async fn find_unreadable_values(&mut self, target: &Peer) -> Result<(), Failure> {
+        self.unreadable = unreadable::tables(&self.peer, target, RELATIONS).await?;
+        Ok(())
     }
 
     pub async fn another_connection(&self) -> Result<Peer, Failure> {
@@ -125,6 +132,7 @@ impl Source {
         );
         let table = |[sql_name, name, obstacle, identity]: [String; 4]| {
             let [obstacle, unfit_identity] = [obstacle, identity].map(|text| Some(text).filter(|it| !it.is_empty()));
+            let obstacle = obstacle.or_else(|| self.unreadable.get(&sql_name).cloned());
             Table { sql_name, name, obstacle, unfit_identity }
         };
         Ok(self.peer.rows(&query).await?.into_iter().map(table).collect())
