@@ -87,6 +87,13 @@ fn a_row_may_reference_a_later_row_of_the_file() {
 }
 
 #[test]
+fn the_date_order_holds_within_arrays() {
+    let script = r#"psql -Xq -c "CREATE TABLE t (id int, days date[])"
+        printf 'id,days\n1,{02/03/2025}\n' | cairn import - --table t --date-order day-first; psql -XAtc 'TABLE t'"#;
+    Operator::new().prints(script, "1|{2025-03-02}");
+}
+
+#[test]
 fn an_absent_key_gets_the_default_and_sequences_move_past_the_rows() {
     let operator = Operator::new();
     let script = r#"psql -Xq -c "CREATE TABLE t (id serial, down int GENERATED ALWAYS AS IDENTITY (INCREMENT -1), s text DEFAULT 'new')"

@@ -181,6 +181,11 @@ async fn import_table(client: &Client, arguments: &Arguments, source: &Source) -
     let columns = existing.as_ref().map(|table| &table.columns[..]);
     let plan = Plan::of(source, &arguments.options(), columns).map_err(|it| arguments.unreadable(it))?;
     let mut loader = begin(client, arguments, source).await?;
+    if let Some(order) = arguments.options().date_order {
+        // The server reads the dates within arrays, ranges and composite values.
+        let order = if order == DateOrder::DayFirst { "DMY" } else { "MDY" };
+        execute(client, &format!("SET LOCAL DateStyle = {order}")).await?;
+    }
     let create = existing.is_none().then(|| table::create_statement(&table, &plan.columns));
     if let Some(create) = &create {
         execute(client, create).await?;
