@@ -2,12 +2,13 @@
 //!
 //! `state = $1` may select three rows or nearly all. Values that give estimates of about the same size share a plan.
 
-use functions::Expr;
+use functions::{Expr, Volatility};
 use smallvec::SmallVec;
 use types::EvalContext;
 
 use super::analysis::indexes::TableScan;
 use super::analysis::selectivity::{Estimator, Sources, table_rows};
+use crate::plan::expression::{columns, conjunction, conjuncts};
 use crate::plan::{Node, Plan, deeper};
 
 /// Estimates that differ by less than about this factor share a plan.
@@ -16,7 +17,7 @@ const CLASS_FACTOR: f64 = 16.0;
 /// Each execution estimates the recorded filters, so only this many partitions of a table contribute theirs.
 const PARTITIONS_SAMPLED: usize = 8;
 
-/// The filters with parameters on analysed tables, each with the size of its table.
+/// The filters with parameters on analysed tables, each with the rows to which it applies.
 #[derive(Default)]
 pub struct Sensitivity {
     sources: Sources,
@@ -46,6 +47,7 @@ impl Sensitivity {
         if filters.is_empty() && counts.is_empty() || !has_choice() {
             return Sensitivity::default();
         }
+        let filters = filters.into_iter().filter_map(|(filter, rows)| varying_part(filter, rows, sources)).collect();
         Sensitivity { sources: sources.clone(), filters, counts }
     }
 
@@ -64,6 +66,19 @@ impl Sensitivity {
 
 fn has_parameter(expr: &Expr) -> bool {
     expr.any(&mut |part| matches!(part, Expr::Param { .. }))
+}
+
+/// Estimates the conditions on columns that meet no parameter now, and not in each execution. Returns the others.
+fn varying_part(filter: Expr, rows: f64, sources: &Sources) -> Option<(Expr, f64)> {
+    let (conditions, mut compared) = (conjuncts(filter), Vec::new());
+    conditions.iter().filter(|it| has_parameter(it)).for_each(|it| columns(it, &mut |id| compared.push(id)));
+    let (varying, fixed): (Vec<Expr>, Vec<Expr>) = conditions.into_iter().partition(|condition| {
+        has_parameter(condition)
+            || condition.volatility() != Volatility::Immutable
+            || condition.any(&mut |part| matches!(part, Expr::Column { index, .. } if compared.contains(index)))
+    });
+    let passing = Estimator { sources, eval: &EvalContext::detached() }.of_all(&fixed);
+    Some((conjunction(varying)?, rows * passing))
 }
 
 fn gather(plan: &Plan, filters: &mut Vec<(Expr, f64)>) {
