@@ -23,3 +23,5 @@ SELECT * FROM region r LEFT JOIN (SELECT e.id, coalesce(a.name, '') FROM event e
 SELECT DISTINCT id, amount FROM event ORDER BY id LIMIT 10;
 WITH large AS (SELECT * FROM event WHERE amount > 5) SELECT * FROM account a WHERE id = 7 AND EXISTS (SELECT FROM large WHERE account = a.id);
 SELECT count(*) FROM event WHERE EXISTS (SELECT FROM region WHERE name = 'none');
+WITH e AS NOT MATERIALIZED (SELECT * FROM event) SELECT * FROM e a, e b WHERE a.id = 7 AND b.id = a.account;
+SELECT account, amount, count(*) FROM event GROUP BY account, ROLLUP (amount) HAVING account = 7;

@@ -7,9 +7,9 @@ use std::rc::Rc;
 use functions::{Expr, SortKey};
 
 use super::placeholder;
-use crate::optimise::logical::{ColumnSet, renumber};
+use crate::optimise::logical::{ColumnSet, renew_ids};
 use crate::plan::expression::map_columns;
-use crate::plan::{Field, Node, Plan, deeper};
+use crate::plan::{Field, Node, Plan};
 
 /// Allocates the column ids of one statement, counting from 0. Clones share the counter.
 #[derive(Clone, Default)]
@@ -52,17 +52,7 @@ impl ColumnIds {
 
     /// Gives all columns of a plan new ids, so that it can stand beside another plan that has the present ones.
     pub fn renew(&self, plan: &mut Plan) {
-        self.renew_below(plan, &mut BTreeMap::new());
-    }
-
-    fn renew_below(&self, plan: &mut Plan, renewed: &mut BTreeMap<usize, usize>) {
-        for input in plan.node.inputs_mut() {
-            deeper(|| self.renew_below(input, renewed));
-        }
-        for id in &mut plan.ids {
-            *id = *renewed.entry(*id).or_insert_with(|| self.allocate());
-        }
-        renumber(&mut plan.node, &|id| renewed[&id]);
+        renew_ids(plan, &mut || self.allocate());
     }
 }
 

@@ -83,7 +83,7 @@ impl Binder<'_> {
         for CteInScope { name, id, state } in self.scopes.ctes.drain(outside..) {
             if let CteState::Bound { plan, order, .. } = state {
                 let mut written = with.iter().flat_map(|with| &with.ctes);
-                let materialized = written.any(|cte| cte.name.text == name && cte.materialized == Some(true));
+                let materialized = written.find(|cte| cte.name.text == name).and_then(|cte| cte.materialized);
                 ctes.push((order, Cte { id, name, plan: *plan, materialized }));
             }
         }

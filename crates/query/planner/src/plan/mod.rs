@@ -394,8 +394,8 @@ pub struct Cte {
     pub id: usize,
     pub name: String,
     pub plan: Plan,
-    /// `AS MATERIALIZED`: it is computed apart from its readers, whose conditions do not move into it.
-    pub materialized: bool,
+    /// `AS [NOT] MATERIALIZED`: whether it is computed apart from its readers, whose conditions then do not move into it.
+    pub materialized: Option<bool>,
 }
 
 #[derive(Clone, Debug)]

@@ -13,6 +13,8 @@ mod context;
 mod lower;
 mod validate;
 
+use std::collections::BTreeMap;
+
 use functions::Expr;
 use smallvec::{SmallVec, smallvec};
 use types::SqlType;
@@ -22,7 +24,7 @@ pub use self::context::PassContext;
 pub use self::lower::lower;
 pub use self::validate::validate;
 use crate::plan::expression::{conjunction, is_volatile};
-use crate::plan::{ApplyKind, Field, Join, JoinKind, Node, Plan};
+use crate::plan::{ApplyKind, Field, Join, JoinKind, Node, Plan, deeper};
 
 /// A column of a logical plan.
 #[derive(Clone, Copy, Debug)]
@@ -202,6 +204,20 @@ pub fn renumber(node: &mut Node, number: &dyn Fn(usize) -> usize) {
     if !node.is_write() {
         node.exprs_mut(&mut |expr| crate::plan::expression::map_columns(expr, &mut |column| number(column)));
     }
+}
+
+/// Gives all columns of a plan new ids, so that it can stand beside the plan that it was copied from.
+pub fn renew_ids(plan: &mut Plan, allocate: &mut dyn FnMut() -> usize) {
+    fn renew(plan: &mut Plan, renewed: &mut BTreeMap<usize, usize>, allocate: &mut dyn FnMut() -> usize) {
+        for input in plan.node.inputs_mut() {
+            deeper(|| renew(input, renewed, allocate));
+        }
+        for id in &mut plan.ids {
+            *id = *renewed.entry(*id).or_insert_with(&mut *allocate);
+        }
+        renumber(&mut plan.node, &|id| renewed[&id]);
+    }
+    renew(plan, &mut BTreeMap::new(), allocate);
 }
 
 pub fn retain_marked<T>(items: &mut Vec<T>, keep: &[bool]) {

@@ -63,6 +63,6 @@ impl Sharing {
         self.next_id -= 1;
         let reader = Plan::defining(Node::CteScan { id }, subquery.outputs());
         let name = format!("subquery_{}", usize::MAX - self.next_id);
-        self.ctes.push(Cte { id, name, plan: std::mem::replace(subquery, reader), materialized: true });
+        self.ctes.push(Cte { id, name, plan: std::mem::replace(subquery, reader), materialized: Some(true) });
     }
 }

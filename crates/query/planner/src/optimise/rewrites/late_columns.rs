@@ -5,7 +5,7 @@
 use functions::Expr;
 use sqlstate::SqlResult;
 
-use super::pull_up::{input_of, put_above, take_unread_subqueries};
+use super::pull_up::{input_of, put_above, take_top, take_unread_subqueries};
 use crate::optimise::logical::{ColumnSet, PassContext, column, forwards, refers_to};
 use crate::plan::expression::{columns, is_volatile, node_count};
 use crate::plan::{Node, Plan};
@@ -15,9 +15,22 @@ const CHEAP_NODES_MAX: usize = 20;
 
 pub fn postpone_costly_columns(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     cx.each_input(plan, postpone_costly_columns)?;
-    if !matches!(plan.node, Node::Limit { limit: Some(_), .. }) {
-        return Ok(());
+    if matches!(plan.node, Node::Limit { limit: Some(_), .. }) {
+        let outer_list = take_list_above_sort(plan);
+        postpone(plan);
+        outer_list.into_iter().for_each(|projection| put_above(plan, projection));
     }
+    Ok(())
+}
+
+/// Takes out the projection between a LIMIT and the sort of a view or derived table.
+fn take_list_above_sort(limit: &mut Plan) -> Option<Plan> {
+    let Node::Limit { input, with_ties: None, .. } = &mut limit.node else { return None };
+    let is_between = matches!(&input.node, Node::Project { input, .. } if matches!(input.node, Node::Sort { .. }));
+    (is_between && !input.node.is_volatile()).then(|| take_top(input))
+}
+
+fn postpone(plan: &mut Plan) {
     let (mut select_list, mut keys) = (&mut *plan, ColumnSet::default());
     while matches!(select_list.node, Node::Limit { .. } | Node::Sort { .. } | Node::Distinct { on: Some(_), .. }) {
         select_list.node.column_refs(&mut |id| _ = keys.insert(id));
@@ -26,7 +39,6 @@ pub fn postpone_costly_columns(plan: &mut Plan, cx: &mut PassContext<'_>) -> Sql
     for node in take_costly(select_list, &keys).into_iter().rev() {
         put_above(plan, node);
     }
-    Ok(())
 }
 
 /// Takes the costly columns other than `keys` out of a projection. Returns the nodes that compute them, outermost first.

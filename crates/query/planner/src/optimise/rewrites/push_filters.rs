@@ -72,9 +72,12 @@ fn push_into_node(plan: &mut Plan, conditions: Vec<Expr>, cx: &mut PassContext<'
                 .collect();
             push_through(input, conditions, &scalars, |id| scalars.get(id).is_some(), cx)
         }
-        // Without keys there is a row even for an empty input. Grouping sets replace keys by NULL.
-        Node::Aggregate { input, keys, grouping_sets: None, .. } if !keys.is_empty() => {
-            let keys = Definitions::new(ids, keys.iter());
+        // A grouping set without keys has a row even for an empty input. A key that a set lacks is NULL in its rows.
+        Node::Aggregate { input, keys, grouping_sets, .. }
+            if !keys.is_empty() && grouping_sets.iter().flatten().all(|set| !set.is_empty()) =>
+        {
+            let is_common = |key: &usize| grouping_sets.iter().flatten().all(|set| set.contains(key));
+            let keys: Definitions<'_> = (0..keys.len()).filter(is_common).map(|key| (ids[key], &keys[key])).collect();
             push_through(input, conditions, &keys, |id| keys.get(id).is_some(), cx)
         }
         Node::Sort { input, limit: None, .. } | Node::Distinct { input, on: None, .. } => {
