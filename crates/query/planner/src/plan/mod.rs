@@ -44,6 +44,8 @@ pub struct Plan {
     /// Estimates for EXPLAIN and for choosing joins.
     pub rows: f64,
     pub cost: f64,
+    /// The part of `cost` before the first row.
+    pub startup_cost: f64,
 }
 
 /// Copying is recursive and is how plans grow, so it is a checkpoint.

@@ -2,7 +2,7 @@
 
 use functions::Expr;
 use sqlstate::SqlResult;
-use types::{Datum, SqlType};
+use types::{Datum, SqlType, operators};
 
 use crate::optimise::analysis::estimate::number;
 use crate::optimise::logical::PassContext;
@@ -35,10 +35,22 @@ fn count(count: i64) -> Expr {
     Expr::Const { value: Datum::Int8(count), ty: SqlType::INT8 }
 }
 
-/// LIMIT and OFFSET as one count, where both are known.
+/// LIMIT and OFFSET as one count.
 fn together(limit: &Expr, offset: &Expr) -> Option<Expr> {
-    let sum = number(limit)?.checked_add(number(offset)?)?;
-    Some(count(i64::try_from(sum).ok()?))
+    if let (Some(limit), Some(offset)) = (number(limit), number(offset)) {
+        return Some(count(i64::try_from(limit.checked_add(offset)?).ok()?));
+    }
+    // The bounds prevent an overflow. They also replace NULL, which means no limit and no offset.
+    let bounded = |value: Expr, bound: i64, greatest: bool| Expr::Extreme {
+        args: vec![value, count(bound)],
+        greatest,
+        ty: SqlType::INT8,
+    };
+    let args = [limit.clone(), bounded(offset.clone(), 0, true)].map(|value| bounded(value, i64::MAX / 2, false));
+    let plus = operators::by_name("+")
+        .iter()
+        .find(|it| it.left == Some(SqlType::INT8.oid) && it.right == SqlType::INT8.oid)?;
+    Some(Expr::Call { function: plus.function, args: args.into(), ty: SqlType::INT8 }).filter(|sum| !is_volatile(sum))
 }
 
 /// No more than `rows_max` rows of the plan will be read.

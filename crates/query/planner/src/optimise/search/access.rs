@@ -22,6 +22,7 @@ use crate::optimise::analysis::inverted::search_for;
 use crate::optimise::analysis::range_size::{RangeSize, is_points};
 use crate::optimise::analysis::sargs::{Sarg, SargKind};
 use crate::optimise::analysis::selectivity::{key_statistics, table_rows};
+use crate::optimise::analysis::slots::has_slot;
 use crate::optimise::logical::{PassContext, refers_to};
 use crate::plan::index::covers;
 use crate::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Scan};
@@ -72,6 +73,13 @@ pub struct Access {
 }
 
 impl Access {
+    /// Whether one of these parameters decides what is read.
+    pub fn is_keyed_by(&self, slots: &[usize]) -> bool {
+        let mut is_keyed = false;
+        self.ranges.exprs(&mut |expr| is_keyed |= has_slot(expr, slots));
+        is_keyed
+    }
+
     pub fn serves_lookup_join(&self) -> bool {
         match &self.ranges {
             KeyRanges::Some(ranges) => {

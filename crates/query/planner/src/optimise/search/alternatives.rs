@@ -15,7 +15,8 @@ use crate::plan::{Apply, ApplyKind, Node, Plan};
 /// `SELECT max(a) FROM t` as `SELECT (SELECT a FROM t WHERE a IS NOT NULL ORDER BY a DESC LIMIT 1)`.
 pub fn extremes_as_first_rows(plan: &Plan, cx: &mut PassContext<'_>) -> SqlResult<Option<Plan>> {
     let Node::Aggregate { input, keys, grouping_sets: None, aggregates, .. } = &plan.node else { return Ok(None) };
-    let is_plain = |node: &Node| matches!(node, Node::Scan(_) | Node::Project { .. } | Node::Append(_));
+    let is_plain =
+        |node: &Node| matches!(node, Node::Scan(_) | Node::Project { .. } | Node::Filter { .. } | Node::Append(_));
     let orders: Option<Vec<SortKey>> = aggregates.iter().map(extreme_order).collect();
     let Some(orders) = orders.filter(|orders| {
         keys.is_empty()

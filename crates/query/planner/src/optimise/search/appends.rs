@@ -97,7 +97,11 @@ fn combined_cost(inputs: &[Rc<Path>], rows: f64, is_merge: bool) -> Cost {
 
 /// The share of the inputs that run. Conditions that give the partition key leave one.
 fn share_read(append: &Append, ids: &[usize], conditions: &[Expr]) -> f64 {
-    let Some(partitioning) = append.partitioning.as_ref().filter(|_| !conditions.is_empty()) else { return 1.0 };
+    let Some(partitioning) =
+        append.partitioning.as_ref().filter(|it| !conditions.is_empty() && matches!(it.ranges, KeyRanges::All))
+    else {
+        return 1.0;
+    };
     let mut partitioning = (**partitioning).clone();
     restrict_partitions(&mut partitioning, ids, conditions);
     match &partitioning.ranges {

@@ -121,7 +121,7 @@ impl Builder<'_, '_> {
         let bindings = || graph.parameterised(&link.terms, left, right.single().expect("one relation is searched")).1;
         let plan = match method {
             JoinMethod::Lookup => self.lookup_join(kind, outer, inner, &bindings()),
-            JoinMethod::Apply => self.apply(kind, outer, inner, bindings()),
+            JoinMethod::Apply => self.apply(kind, outer, path, bindings()),
             JoinMethod::Hash | JoinMethod::Merge(_) => {
                 let inner = self.plan(inner);
                 let (columns, mut equal, mut rest) = (inner.output_set(), Vec::new(), Vec::new());
@@ -148,8 +148,8 @@ impl Builder<'_, '_> {
         plan
     }
 
-    fn apply(&mut self, kind: JoinKind, outer: Plan, inner: &Path, mut bindings: Vec<(usize, Expr)>) -> Plan {
-        let (mut inner, mut slots) = (Box::new(self.plan(inner)), Vec::new());
+    fn apply(&mut self, kind: JoinKind, outer: Plan, join: &Path, mut bindings: Vec<(usize, Expr)>) -> Plan {
+        let (mut inner, mut slots) = (Box::new(self.plan(&join.inputs[1])), Vec::new());
         for (parameter, value) in &mut bindings {
             let index = self.cx.new_slot();
             slots.push((std::mem::replace(parameter, index), Expr::Param { index, ty: value.ty() }));
@@ -162,7 +162,7 @@ impl Builder<'_, '_> {
         let (id, field) = (self.cx.new_column(), &Field::unnamed(SqlType::BOOL));
         let exists = column(id, SqlType::BOOL);
         let test = if kind == JoinKind::Semi { exists } else { Expr::Not(Box::new(exists)) };
-        Plan::defining(apply(ApplyKind::Exists), [Column { id, field }]).filtered([test])
+        estimated(Plan::defining(apply(ApplyKind::Exists), [Column { id, field }]), join).filtered([test])
     }
 }
 
@@ -184,5 +184,5 @@ fn fill_all_slots(plan: &mut Plan, values: &[(usize, Expr)]) {
 }
 
 fn estimated(plan: Plan, path: &Path) -> Plan {
-    Plan { rows: path.rows, cost: path.cost.at(1.0), ..plan }
+    Plan { rows: path.rows, cost: path.cost.at(1.0), startup_cost: path.cost.at(0.0), ..plan }
 }

@@ -3,13 +3,13 @@
 //! Statistics describe whole tables. Two facts about the query complete them: which columns are keys, for tables without
 //! statistics, and which columns a condition has limited to a list of values.
 
-use functions::Expr;
+use functions::{Expr, Quantifier};
 use types::operators;
 
 use crate::optimise::analysis::indexes::is_key;
 use crate::optimise::analysis::sargs::{conditions_of, is_scan_constant, plain_column};
 use crate::optimise::analysis::selectivity::{Estimator, VIRTUAL_ROWS, table_rows};
-use crate::plan::{Node, Plan};
+use crate::plan::{KeyMatch, Node, Plan};
 
 /// Without statistics: the rows for one value of a join column that is not unique.
 pub const FAN_OUT: f64 = 10.0;
@@ -29,20 +29,20 @@ struct ValueCount {
 
 impl ValueCounts {
     /// Records what a node that returns so many rows says about columns. Its inputs have been recorded.
-    pub fn record(&mut self, plan: &Plan, rows: f64) {
+    pub fn record(&mut self, plan: &Plan, rows: f64, estimator: Estimator<'_>) {
         match &plan.node {
             Node::Scan(scan) => {
                 for (column, id) in scan.columns.iter().zip(&plan.ids) {
                     let repeats = if is_key(&scan.table, *column) { 1.0 } else { FAN_OUT };
                     self.entry(*id).guessed = Some(table_rows(scan) / repeats);
                 }
-                scan.filter.iter().for_each(|filter| self.record_lists(filter));
+                scan.filter.iter().for_each(|filter| self.record_lists(filter, estimator));
             }
             Node::VirtualScan { filter, .. } => {
                 plan.ids.iter().for_each(|id| self.entry(*id).guessed = Some(VIRTUAL_ROWS));
-                filter.iter().for_each(|filter| self.record_lists(filter));
+                filter.iter().for_each(|filter| self.record_lists(filter, estimator));
             }
-            Node::Filter { condition, .. } => self.record_lists(condition),
+            Node::Filter { condition, .. } => self.record_lists(condition, estimator),
             Node::Project { exprs, .. } | Node::Aggregate { keys: exprs, .. } => {
                 plan.ids.iter().zip(exprs).for_each(|(id, expr)| *self.entry(*id) = self.get(expr));
             }
@@ -57,9 +57,9 @@ impl ValueCounts {
         }
     }
 
-    fn record_lists(&mut self, filter: &Expr) {
-        for (id, count) in conditions_of(filter).iter().filter_map(listed_values) {
-            self.entry(id).listed = Some(count.max(1) as f64);
+    fn record_lists(&mut self, filter: &Expr, estimator: Estimator<'_>) {
+        for (id, count) in conditions_of(filter).iter().filter_map(|term| listed_values(term, estimator)) {
+            self.entry(id).listed = Some(count.max(1.0));
         }
     }
 
@@ -73,18 +73,27 @@ impl ValueCounts {
     }
 }
 
-/// The column of `column = value` or `column IN (values)`, and the number of values.
-fn listed_values(condition: &Expr) -> Option<(usize, usize)> {
+/// The column of `column = value`, `column IN (values)` or `column = ANY (array)`, and the number of values.
+fn listed_values(condition: &Expr, estimator: Estimator<'_>) -> Option<(usize, f64)> {
     let (operand, values, function) = match condition {
         Expr::Call { function, args, .. } if args.len() == 2 && is_scan_constant(&args[0]) => {
             (&args[1], &args[..1], function)
         }
         Expr::Call { function, args, .. } if args.len() == 2 => (&args[0], &args[1..], function),
         Expr::InList { left, list, equals, negated: false } => (&**left, &list[..], equals),
+        Expr::AnyAll { left, array, operator, quantifier: Quantifier::Any } => {
+            (&**left, std::slice::from_ref(&**array), operator)
+        }
         _ => return None,
     };
     let is_list = operators::by_function(*function)?.name == "=" && values.iter().all(is_scan_constant);
-    is_list.then_some((plain_column(operand)?, values.len()))
+    let column = plain_column(operand).filter(|_| is_list)?;
+    match condition {
+        Expr::AnyAll { array, .. } => {
+            Some((column, estimator.key_count(&KeyMatch::AnyOf((**array).clone()), estimator.has_statistics())))
+        }
+        _ => Some((column, values.len() as f64)),
+    }
 }
 
 #[derive(Clone, Copy)]

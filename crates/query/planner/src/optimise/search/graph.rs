@@ -23,8 +23,8 @@ use super::relation_set::RelationSet;
 use crate::optimise::logical::ColumnSet;
 use crate::plan::{JoinKey, JoinKind};
 
-/// Keeps the products of many estimates finite and above zero.
-const ROWS_RANGE: (f64, f64) = (1e-30, 1e30);
+/// Keeps the products of many estimates finite.
+pub const ROWS_MAX: f64 = 1e30;
 
 #[derive(Default)]
 pub struct JoinGraph {
@@ -151,7 +151,7 @@ impl JoinGraph {
         terms
     }
 
-    /// The rows of a join whose sides have so many. It is not rounded up to one, so that it hardly depends on the order.
+    /// The rows of a join whose sides have so many. At least one is assumed, so that the joins above still have a price.
     pub fn rows(&self, link: &Link, left: f64, right: f64) -> f64 {
         let selectivity = |terms: &Terms| terms.iter().map(|term| self.selectivity(*term, link)).product::<f64>();
         let rows = match self.dependency(link.right) {
@@ -163,7 +163,7 @@ impl JoinGraph {
                 left * right * (selectivity(&link.terms) * correlation).min(1.0)
             }
         };
-        rows.clamp(ROWS_RANGE.0, ROWS_RANGE.1)
+        rows.clamp(1.0, ROWS_MAX)
     }
 
     /// The rows of all relations together.
@@ -173,7 +173,7 @@ impl JoinGraph {
             let link = self.link(joined, RelationSet::of(number)).expect("the order of the query is legal");
             (joined, rows) = (joined | link.right, self.rows(&link, rows, relation.rows));
         }
-        rows.max(1.0)
+        rows
     }
 
     fn selectivity(&self, term: Term, link: &Link) -> f64 {

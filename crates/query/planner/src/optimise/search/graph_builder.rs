@@ -8,10 +8,11 @@ use super::equalities::Equalities;
 use super::graph::{Class, Dependency, JoinGraph, Member, Predicate, Relation, Term, Terms};
 use super::parameters::{self, parameterise};
 use super::relation_set::RelationSet;
-use crate::optimise::analysis::sargs::plain_column;
+use crate::optimise::analysis::sargs::{conditions_of, plain_column};
 use crate::optimise::analysis::sides::join_key;
 use crate::optimise::logical::ColumnSet;
 use crate::plan::expression::{columns, is_volatile};
+use crate::plan::failure::is_leakproof;
 use crate::plan::{JoinKey, JoinKind};
 
 /// An anti join is assumed to keep at least this share of its rows. Otherwise the query would hardly ask for them.
@@ -143,7 +144,20 @@ impl GraphBuilder {
             or @ Expr::Or(_) => or.clone(),
             other => parameterise(other, is_outer, &mut Vec::new()),
         };
-        equalities.estimator.of_all(&numbers.map(condition).collect::<Vec<_>>())
+        let conditions: Vec<Expr> = numbers.map(condition).collect();
+        let counted: f64 = conditions.iter().map(|condition| self.implied_selectivity(condition, equalities)).product();
+        (equalities.estimator.of_all(&conditions) / counted.max(f64::EPSILON)).min(1.0)
+    }
+
+    /// The selectivity of what an OR implies for single relations. The rewrites have added that to their own conditions.
+    fn implied_selectivity(&self, condition: &Expr, equalities: Equalities<'_>) -> f64 {
+        let Expr::Or(alternatives) = condition else { return 1.0 };
+        let of_relation = |relation: usize| {
+            let is_own = |term: &&Expr| self.relations_of(term) == RelationSet::of(relation) && is_leakproof(term);
+            let fails = |terms: &Expr| 1.0 - equalities.estimator.of_all(conditions_of(terms).iter().filter(is_own));
+            1.0 - alternatives.iter().map(fails).product::<f64>()
+        };
+        self.relations_of(condition).iter().map(of_relation).product()
     }
 
     /// Returns whether the classes now imply the equality. Their members are columns of one type that no outer join of

@@ -17,7 +17,6 @@ use super::memo::GroupId;
 use super::parameters::may_see_more_rows;
 use super::path::{JoinMethod, Path, Paths, Step};
 use super::relation_set::RelationSet;
-use crate::optimise::analysis::slots::has_slot;
 use crate::optimise::logical::refers_to;
 use crate::plan::expression::{ascending, is_row_free, is_volatile};
 use crate::plan::failure::sort_alike;
@@ -125,8 +124,8 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
             rows: self.graph.rows(link, left.rows, right.rows),
             paths: self.search.no_paths(self.goal),
         });
-        let (rows, paths) = (result.rows.max(1.0), &mut result.paths);
-        let matches = self.graph.dependency(right.set).map_or(rows, |it| left.rows.max(1.0) * it.matches);
+        let (rows, paths) = (result.rows, &mut result.paths);
+        let matches = self.graph.dependency(right.set).map_or(rows, |it| left.rows * it.matches);
         let forward = Sides { link, outer: left, inner: right, rows, matches };
         let backward = Sides { outer: right, inner: left, ..forward };
         self.offer_all(&forward, paths);
@@ -282,8 +281,7 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
         let (path, cost) = self.search.paths(input.group, &goal).first_rows(if may_stop { 1.0 } else { f64::MAX });
         let is_narrowed = match &path.step {
             Step::Scan { access, .. } if is_table => {
-                let (slots, mut is_keyed): (Vec<usize>, _) = (bindings.iter().map(|(slot, _)| *slot).collect(), false);
-                access.ranges.exprs(&mut |expr| is_keyed |= has_slot(expr, &slots));
+                let is_keyed = access.is_keyed_by(&bindings.iter().map(|(slot, _)| *slot).collect::<Vec<_>>());
                 if is_keyed && access.serves_lookup_join() {
                     let span = if access.is_points || self.lacks_statistics(relation) { 0.0 } else { SPAN };
                     return Some(Probe { path, method: JoinMethod::Lookup, cost: cost.upfront(span) });

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use functions::Expr;
 use smallvec::SmallVec;
 
-use super::cost::{BUILD, Cost, EVALUATE, PROBE, SEEK, SUBPLAN};
+use super::cost::{BUILD, COMPARE, Cost, EVALUATE, PROBE, SEEK, SUBPLAN};
 use super::dispatch::Search;
 use super::goal::{Goal, substituted, translate_order, within};
 use super::memo::GroupId;
@@ -162,7 +162,7 @@ impl<'m> Search<'m> {
         let cost = match &plan.node {
             Node::VirtualScan { .. } if view_lookups(plan).is_empty() => below.upfront(VIRTUAL_ROWS * VIEW_ROW),
             Node::VirtualScan { .. } => below.upfront(group.rows * VIEW_ROW),
-            Node::Aggregate { .. } => below.upfront(inputs[0].rows * (PROBE + self.distinct_arguments(id))),
+            Node::Aggregate { .. } => below.upfront(inputs[0].rows * (COMPARE + self.distinct_arguments(id))),
             Node::Recursive { .. } => inputs[0].cost.streaming(inputs[1].cost.at(1.0) * ITERATIONS),
             Node::Modify(_) => below.upfront(group.rows * SEEK),
             _ => below.streaming(group.rows),

@@ -12,11 +12,13 @@ use super::access::Accesses;
 use super::alternatives::{count_after_distinct, extremes_as_first_rows, is_distinct_count, observes_order};
 use super::cost::Noise;
 use super::equalities::{Equalities, ValueCounts};
+use super::graph::ROWS_MAX;
 use super::graph_builder::GraphBuilder;
 use super::memo::{Group, GroupId, GroupKind, Memo};
 use super::relation_set::RelationSet;
 use crate::optimise::analysis::indexes::TableScan;
 use crate::optimise::analysis::order::has_observable_order;
+use crate::optimise::analysis::slots::bound_by;
 use crate::optimise::logical::{ColumnSet, InputUse, PassContext, forwards};
 use crate::optimise::rewrites::{Link, uncorrelated_form};
 use crate::plan::expression::conjuncts;
@@ -102,7 +104,7 @@ impl Registrar<'_, '_> {
         let is_repeatable =
             self.has_joins && inputs.iter().all(|input| self.memo.groups[*input].is_repeatable) && node.is_repeatable();
         if self.has_joins {
-            self.counts.record(&node, rows);
+            self.counts.record(&node, rows, self.cx.estimator());
         }
         self.memo.groups.push(Group { kind, inputs, rows, columns, is_repeatable });
         self.memo.nodes.push(node);
@@ -163,7 +165,7 @@ impl Registrar<'_, '_> {
             }
             _ => {}
         }
-        self.cx.estimator().rows_from_inputs(plan).clamp(1.0, 1e30)
+        self.cx.estimator().rows_from_inputs(plan).clamp(1.0, ROWS_MAX)
     }
 
     /// A correlated subquery runs for each row, or in another form once.
@@ -176,9 +178,25 @@ impl Registrar<'_, '_> {
         });
         let Some(form) = form else { return self.add_operator(plan, is_observed) };
         let keeps_order = is_observed && has_observable_order(&apply.outer);
+        let (slots, is_lookup) =
+            (bound_by(apply), matches!((&form.link, &form.inner.node), (Link::LeftJoin(_), Node::Scan(_))));
         let once = form.attach(self.share_input(&mut plan, is_observed)?, plan.ids[0]);
+        let first = self.memo.groups.len();
         let for_each_row = self.add_operator(plan, is_observed)?;
+        // A table of unknown size is not read whole if an index finds its rows.
+        if !is_lookup
+            && !self.memo.noise.is_on()
+            && (first..for_each_row).any(|id| self.is_searched_without_statistics(id, &slots))
+        {
+            return Ok(for_each_row);
+        }
         self.add_alternative(GroupKind::Alternatives, for_each_row, once, keeps_order)
+    }
+
+    fn is_searched_without_statistics(&self, id: GroupId, slots: &[usize]) -> bool {
+        let GroupKind::Table(accesses) = &self.memo.groups[id].kind else { return false };
+        self.memo.nodes[id].node.scan().is_some_and(|scan| scan.statistics.is_none())
+            && accesses.list.iter().any(|access| access.is_keyed_by(slots))
     }
 
     fn add_aggregate(&mut self, mut plan: Plan) -> SqlResult<GroupId> {

@@ -56,7 +56,7 @@ pub(super) fn node(shown: &Shown<'_>, style: &ExplainStyle<'_>, relationship: Op
     object.extend([("Parallel Aware", Value::Flag(false)), ("Async Capable", Value::Flag(false))]);
     object.extend(of_relation);
     if style.costs {
-        object.push(("Startup Cost", Value::Real(0.0, 2)));
+        object.push(("Startup Cost", Value::Real(plan.startup_cost, 2)));
         object.push(("Total Cost", Value::Real(plan.cost, 2)));
         object.push(("Plan Rows", Value::Count(plan.rows.round() as u64)));
         object.push(("Plan Width", Value::Count(width_of(plan) as u64)));

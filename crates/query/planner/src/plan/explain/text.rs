@@ -16,7 +16,7 @@ fn node(shown: &Shown<'_>, style: &ExplainStyle<'_>, depth: usize, lines: &mut V
     let plan = shown.plan;
     if style.costs {
         let (rows, width) = (plan.rows.round() as u64, width_of(plan));
-        line.push_str(&format!("  (cost=0.00..{:.2} rows={rows} width={width})", plan.cost));
+        line.push_str(&format!("  (cost={:.2}..{:.2} rows={rows} width={width})", plan.startup_cost, plan.cost));
     }
     if let Some(actual) = style.actual {
         line.push(' ');

@@ -132,7 +132,11 @@ impl<'e> Estimator<'e> {
                 scanned.group.distinct.iter().find(|(set, _)| *set == members).map(|known| (scanned, *known))
             });
             let Some((scanned, (_, combinations))) = counted.max_by_key(|(_, (members, _))| members.count()) else {
-                return Some(count * origins.iter().map(|origin| origin.distinct).product::<f64>());
+                // The columns of one table have no more combinations than it has rows.
+                origins.sort_by_key(|origin| origin.scan);
+                let of_table =
+                    |own: &[&ColumnOrigin]| own.iter().map(|it| it.distinct).product::<f64>().min(own[0].table_rows);
+                return Some(count * origins.chunk_by(|a, b| a.scan == b.scan).map(of_table).product::<f64>());
             };
             count *= combinations;
             origins.retain(|origin| scanned.position(origin).is_none());
