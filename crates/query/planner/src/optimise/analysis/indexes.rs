@@ -85,7 +85,8 @@ pub fn is_unique(index: &IndexDescriptor) -> bool {
 /// Whether a table column is a key of the whole table.
 pub fn is_key(table: &TableDescriptor, column: ColumnId) -> bool {
     let on_column = |index: &IndexDescriptor| matches!(&index.columns[..], [part] if part.column == column);
-    table.indexes.iter().any(|index| is_unique(index) && index.predicate.is_none() && on_column(index))
+    column == SystemColumn::Ctid.id()
+        || table.indexes.iter().any(|index| is_unique(index) && index.predicate.is_none() && on_column(index))
 }
 
 /// Whether a column comes unchanged from a table that has an index on it, and conditions on it reach that table.

@@ -27,9 +27,8 @@ use crate::optimise::logical::{PassContext, refers_to};
 use crate::plan::index::covers;
 use crate::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Scan};
 
-/// A filtered scan is charged this fraction of its range before its first row, because the rows that pass may all be at
-/// the far end.
-const EARLY_STOP_FRACTION_MIN: f64 = 0.01;
+/// A filtered scan is charged up to this fraction of its range before its first row.
+const HEDGED_FRACTION: f64 = 0.01;
 
 /// A whole table counts as at least so many rows. A small table may have grown since it was analysed, and a serializable
 /// transaction that has read all of it conflicts with every write to it.
@@ -197,7 +196,7 @@ impl<'g> Generator<'g> {
         };
         let mut cost = Cost { trips, ..Cost::default() }.upfront(size.seeks * SEEK).streaming(size.rows * each);
         if self.remaining(&fit.consumed).next().is_some() {
-            cost = cost.delayed(EARLY_STOP_FRACTION_MIN).upfront(if is_whole { WHOLE_TABLE_STARTUP } else { 0.0 });
+            cost = cost.hedged(HEDGED_FRACTION).upfront(if is_whole { WHOLE_TABLE_STARTUP } else { 0.0 });
         }
         let fixes = |sarg: &&Sarg| matches!(sarg.kind, SargKind::Match(KeyMatch::Value(_) | KeyMatch::Null));
         Some(Access {

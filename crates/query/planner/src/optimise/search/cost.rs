@@ -46,6 +46,9 @@ const COLUMNAR_ROWS_MAX: f64 = 30_000_000.0;
 /// Filtering one cached row in columns, plus a share of reading it into the cache, which later scans profit from.
 const COLUMNAR_ROW: f64 = 0.012;
 
+/// See [`Cost::hedged`].
+const HEDGE_PER_ROOT: f64 = 4.0;
+
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Cost {
     /// The work before the first row.
@@ -84,6 +87,12 @@ impl Cost {
     /// For an operator that reads `fraction` of these rows before it returns one.
     pub fn delayed(self, fraction: f64) -> Cost {
         Cost { startup: self.work(fraction), ..self }
+    }
+
+    /// For an operator that discards rows. Those that pass may all be at the far end, so `fraction` of the work is charged
+    /// before the first. The charge grows only with the root of a large input, or it would exceed a scan in columns.
+    pub fn hedged(self, fraction: f64) -> Cost {
+        Cost { startup: self.startup.max((self.total * fraction).min(self.total.sqrt() * HEDGE_PER_ROOT)), ..self }
     }
 
     /// For a consumer that stops after `fraction` of the rows.

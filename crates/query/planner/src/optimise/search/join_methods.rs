@@ -31,8 +31,8 @@ const SMALL_BUILD_ROWS: f64 = 10_000.0;
 /// The executor reads the outer input ahead for its keys if the inner one is so many times larger.
 const READ_AHEAD_RATIO: f64 = 4.0;
 
-/// A join that discards rows is charged this fraction before its first one, because the matches may all be at the far end.
-const EARLY_STOP_FRACTION_MIN: f64 = 0.001;
+/// A join that discards rows is charged up to this fraction before its first one.
+const HEDGED_FRACTION: f64 = 0.001;
 
 /// Against a table without statistics, a list of values counts as no longer than this. The table's size is a guess, and a
 /// long list is a sign of a large one.
@@ -180,7 +180,7 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
     ) {
         let mut cost = cost.streaming(sides.rows * OUTPUT);
         if sides.rows < inputs[0].rows * 0.9 {
-            cost.startup = cost.startup.max(cost.total * EARLY_STOP_FRACTION_MIN);
+            cost = cost.hedged(HEDGED_FRACTION);
         }
         let step = Step::Join { group: self.group, left: sides.outer.set, right: sides.inner.set, method };
         let sorted = if self.goal.is_ordered() { inputs[0].sorted } else { 0 };
