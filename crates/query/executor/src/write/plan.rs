@@ -43,6 +43,7 @@ pub(crate) struct WritePlan {
     pub(super) replica_identity: [SqlResult<()>; 2],
     /// Resolved on first use, because that needs the formats of other tables.
     pub(super) foreign_keys: OnceLock<Vec<Arc<ForeignKey>>>,
+    pub(super) declared_keys: OnceLock<Vec<Arc<ForeignKey>>>,
     pub(super) referencing_keys: OnceLock<Vec<Arc<ForeignKey>>>,
 }
 

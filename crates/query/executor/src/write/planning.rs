@@ -75,6 +75,7 @@ impl WritePlan {
             replica_identity: [PublishedAction::Update, PublishedAction::Delete]
                 .map(|action| ctx.shared.catalog.check_replica_identity(table, action)),
             foreign_keys: OnceLock::new(),
+            declared_keys: OnceLock::new(),
             referencing_keys: OnceLock::new(),
         })
     }
@@ -83,6 +84,14 @@ impl WritePlan {
     pub(super) fn foreign_keys(&self, ctx: &Context) -> SqlResult<&[Arc<ForeignKey>]> {
         resolve_once(&self.foreign_keys, || {
             self.table.foreign_keys.iter().map(|key| ForeignKey::new(ctx, &self.table, key)).collect()
+        })
+    }
+
+    /// The table's own foreign keys, without the copies that it has for each partition of a referenced table.
+    pub(super) fn declared_keys(&self, ctx: &Context) -> SqlResult<&[Arc<ForeignKey>]> {
+        resolve_once(&self.declared_keys, || {
+            let declared = self.table.foreign_keys.iter().filter(|key| !self.table.is_derived_key(key));
+            declared.map(|key| ForeignKey::new(ctx, &self.table, key)).collect()
         })
     }
 

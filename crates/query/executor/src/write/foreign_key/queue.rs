@@ -68,7 +68,7 @@ impl ReferentialQueue {
             }
         }
         if changes.iter().any(|change| change.new.is_some()) {
-            for key in plan.foreign_keys(ctx)?.iter().filter(|key| key.declared.is_none()) {
+            for key in plan.declared_keys(ctx)? {
                 self.record_children(ctx, plan, key, changes)?;
             }
         }
