@@ -15,11 +15,6 @@ impl Plan {
         self.fields.iter().map(|field| field.ty).collect()
     }
 
-    /// References to all output columns, by position.
-    pub fn columns(&self) -> Vec<Expr> {
-        self.fields.iter().enumerate().map(|(index, field)| Expr::Column { index, ty: field.ty }).collect()
-    }
-
     /// Whether any node writes or locks rows.
     pub fn has_effects(&self) -> bool {
         self.nodes().any(|node| node.is_write() || matches!(node, Node::LockRows { .. }))
@@ -36,22 +31,6 @@ impl Plan {
             node.any_expr(Expr::calls_routine)
                 || node.set_calls().any(|call| matches!(call.function, Callee::Routine(_)))
                 || node.aggregates().any(|call| call.user.is_some())
-        })
-    }
-
-    /// Whether the choice of indexes may depend on the values of literals, so that they must not become parameters.
-    /// Index predicates and key expressions are matched against constants.
-    pub fn depends_on_literals(&self) -> bool {
-        self.nodes().any(|node| match node {
-            Node::Append(append) => {
-                let scheme =
-                    append.partitioning.as_ref().and_then(|partitioning| partitioning.table.partition_scheme());
-                scheme.is_some_and(|scheme| !scheme.expressions.is_empty())
-            }
-            _ => {
-                let mut indexes = node.scan().into_iter().flat_map(|scan| &scan.table.indexes);
-                indexes.any(|index| index.predicate.is_some() || !index.expressions.is_empty())
-            }
         })
     }
 }
