@@ -6,6 +6,7 @@ use planner::plan::Node;
 use planner::plan::expression::{is_volatile, substitute};
 use planner::plan::failure::can_fail;
 use sqlstate::SqlResult;
+use types::SqlType;
 
 use super::project::{Project, input_column};
 use super::shuffle::Stage;
@@ -37,6 +38,7 @@ pub async fn partial_groups(
             && Accumulator::new(call).is_ok_and(|state| state.has_partial_form())
     };
     let shrinks = keys.is_empty()
+        || keys.iter().any(is_part_of_document)
         || ctx.fast_paths().are_eager()
         || plan.rows <= input.rows / 2.0 && (*ordered || plan.rows <= GROUPS_MAX);
     let Some(source) = Source::of(ctx, plan.input(0)).filter(|_| shrinks && aggregates.iter().all(has_partial_form))
@@ -48,6 +50,13 @@ pub async fn partial_groups(
     }
     let reduction = Reduction::Aggregate { keys: keys.clone(), calls: aggregates.clone() };
     source.open(ctx, reduction, key_filters, plan.rows <= FEW_TUPLES as f64, scope).await
+}
+
+/// The number of groups of such a key is unknown, but even a group for each row is smaller than the documents.
+fn is_part_of_document(key: &Expr) -> bool {
+    let mut is_document =
+        |part: &Expr| matches!(part, Expr::Column { ty, .. } if matches!(ty.base(), SqlType::JSONB | SqlType::JSON));
+    !is_document(key) && key.any(&mut is_document)
 }
 
 /// An operator that returns at least the first `limit` rows of `input` by `keys`, unsorted.
