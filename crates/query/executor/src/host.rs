@@ -67,6 +67,11 @@ pub trait Host: Send + Sync {
         None
     }
 
+    /// True if both the current role and the one outside SECURITY DEFINER routines may update and delete every row.
+    fn may_replace_rows(&self, _table: &TableDescriptor) -> bool {
+        false
+    }
+
     /// Restores the session's present settings when the result is dropped.
     fn preserve_settings(&self) -> Option<Box<dyn Send>> {
         None

@@ -3,10 +3,13 @@
 //! A statement that runs triggers between its rows opens a [`ClaimBatch`]. Until that ends, the statement and those nested in
 //! it may buffer a new row unchecked. The batch then locks the keys and reads their committed state, beneath the buffered
 //! rows. Nothing in between can catch the error, so a duplicate undoes everything that has seen it.
+//!
+//! Until then a duplicate hides the committed row, and a notice can tell what the session was able to read meanwhile. If that
+//! row grants access, say by naming an owner, this is a leak. So only a session that could replace the row anyway may postpone.
 
 use env::FastPath;
 use keyspace::Key;
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use types::Datum;
 
 use super::change::Change;
@@ -45,10 +48,9 @@ impl<'c> ClaimBatch<'c> {
         }
     }
 
-    /// Checks the remaining keys. A duplicate among them precedes an error that a later row has caused.
+    /// Checks the remaining keys. A duplicate among them precedes a later error, which it may have caused.
     pub async fn finish<T>(self, ctx: &Context, outcome: SqlResult<T>) -> SqlResult<T> {
-        let is_caused_by_row = |state: &str| ["2", "44", "P0"].iter().any(|class| state.starts_with(class));
-        if outcome.as_ref().err().is_none_or(|error| is_caused_by_row(error.state()))
+        if !outcome.as_ref().is_err_and(rules_out_requests)
             && let Some(claims) = self.take_at_least(1)
         {
             Box::pin(check(ctx, claims)).await?;
@@ -72,6 +74,11 @@ impl Drop for ClaimBatch<'_> {
     }
 }
 
+/// Whether the statement must end without waiting for locks: it has been cancelled, has lost a conflict, or has met an outage.
+fn rules_out_requests(error: &SqlError) -> bool {
+    ["08", "40", "53", "55P03", "57", "58"].iter().any(|class| error.state().starts_with(class))
+}
+
 /// Hands distinct keys to the open batch, each with its change and the position of its index. Returns false if the caller
 /// must check them itself.
 pub(super) fn postpone<'w>(
@@ -92,7 +99,10 @@ pub(super) fn postpone<'w>(
         for (key, Change { plan, new, .. }, index) in keys {
             let key = Key::from(key);
             // The error for a key expression would evaluate it under the role of the outer statement.
-            if !plan.indexes[index].is_plain() || ctx.txn().first_writer(&key)?.is_some() {
+            if !plan.indexes[index].is_plain()
+                || !ctx.shared.host.may_replace_rows(&plan.table)
+                || ctx.txn().first_writer(&key)?.is_some()
+            {
                 return Ok(false);
             }
             let kept = |(at, value): (usize, &Datum)| {

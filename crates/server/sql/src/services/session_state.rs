@@ -144,6 +144,11 @@ impl SessionState {
         self.inner.lock().settings.role().unwrap_or(&self.user).clone()
     }
 
+    /// `current_user` outside all SECURITY DEFINER routines.
+    pub fn outer_role(&self) -> Identity {
+        self.inner.lock().settings.outer_role().unwrap_or(&self.user).clone()
+    }
+
     /// `session_user`: the role that logged in, unless SET SESSION AUTHORIZATION has changed it.
     pub fn session_user(&self) -> Identity {
         self.inner.lock().settings.session_user().unwrap_or(&self.user).clone()

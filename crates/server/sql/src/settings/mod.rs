@@ -257,7 +257,12 @@ impl Settings {
 
     /// `current_user`.
     pub fn role(&self) -> Option<&Identity> {
-        self.definer.as_ref().or_else(|| self.get(IDS.role).identity()).or_else(|| self.session_user())
+        self.definer.as_ref().or_else(|| self.outer_role())
+    }
+
+    /// `current_user` outside all SECURITY DEFINER routines.
+    pub fn outer_role(&self) -> Option<&Identity> {
+        self.get(IDS.role).identity().or_else(|| self.session_user())
     }
 
     /// `pg_settings.source`.

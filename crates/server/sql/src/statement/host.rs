@@ -192,6 +192,19 @@ impl Host for SessionHost {
         Some(Box::new(self.cx.act_as(role)))
     }
 
+    fn may_replace_rows(&self, table: &TableDescriptor) -> bool {
+        let (state, catalog) = (self.cx.state(), &self.functions.catalog);
+        [state.role().oid, state.outer_role().oid].into_iter().all(|role| {
+            let principal = catalog.principal(state.database.oid, role);
+            let mut ancestors =
+                std::iter::successors(Some(table), |table| Some(&**catalog.table(table.partition_of?)?));
+            ancestors.any(|table| {
+                let has = |privilege| principal.has(&Securable::Relation(table.oid), privilege);
+                has(Privileges::UPDATE) && has(Privileges::DELETE) && !principal.is_subject_to_policies(table)
+            })
+        })
+    }
+
     fn preserve_settings(&self) -> Option<Box<dyn Send>> {
         Some(Box::new(self.cx.preserve_settings()))
     }
