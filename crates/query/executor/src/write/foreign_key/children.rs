@@ -2,21 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use keyspace::Key;
+use bytes::Bytes;
+use keyspace::{Key, Span};
 use sqlstate::SqlResult;
-use txn::{KeyValue, LockMode, ScanSpec};
+use txn::{LockMode, ScanSpec};
 use types::rows::take_tuple;
 use types::{Datum, Row};
 
 use super::access::ChildAccess;
 use crate::hash_key::{KeyMap, has_null};
 use crate::row_format::{decode_row, malformed};
+use crate::spans::SpanScans;
 use crate::write::latest::{self, row_lock};
 use crate::write::plan::ForeignKey;
 use crate::{Context, Spool};
-
-/// The first pages of this many spans are read together.
-const SPANS_TOGETHER: usize = 256;
 
 /// A row of the child table.
 pub(super) struct Child {
@@ -95,20 +94,13 @@ impl<'k> Children<'k> {
     async fn search(&mut self, ctx: &Context, parent_keys: &[&Row]) -> SqlResult<()> {
         let access = ChildAccess::choose(ctx, self.key);
         let program = access.program(ctx, parent_keys).await?;
-        for spans in access.spans(ctx, parent_keys)?.chunks(SPANS_TOGETHER) {
-            let specs =
-                spans.iter().map(|span| ScanSpec { program: program.clone(), ..latest::scan_spec(ctx, span.clone()) });
-            let mut scans: Vec<txn::Scan> = specs.map(|spec| ctx.txn().scan(spec)).collect();
-            let reads: Vec<_> = scans.iter_mut().map(txn::Scan::next_page).collect();
-            let pages = ctx.txn().together(reads).await;
-            for (mut scan, page) in scans.into_iter().zip(pages) {
-                let mut page = page?;
-                while !page.is_empty() {
-                    ctx.yield_if_due().await?;
-                    self.add_page(ctx, &access, &page, program.is_some()).await?;
-                    page = scan.next_page().await?;
-                }
-            }
+        let spec = ScanSpec { program: program.clone(), ..latest::scan_spec(ctx, Span::default()) };
+        let mut scans = SpanScans::new(spec, Vec::new());
+        scans.extend(access.spans(ctx, parent_keys)?);
+        while !scans.has_ended() {
+            ctx.yield_if_due().await?;
+            let page = scans.next(ctx).await?;
+            self.add_page(ctx, &access, &page, program.is_some()).await?;
         }
         Ok(())
     }
@@ -118,12 +110,12 @@ impl<'k> Children<'k> {
         &mut self,
         ctx: &Context,
         access: &ChildAccess<'_>,
-        page: &[KeyValue],
+        page: &[(Key, Bytes)],
         is_pushed: bool,
     ) -> SqlResult<()> {
         let format = &self.key.child.format;
         let locator = format.locator(access.index())?;
-        let row_key = |entry: &KeyValue| locator.row_key(&entry.key, &entry.value);
+        let row_key = |(key, value): &(Key, Bytes)| locator.row_key(key, value);
         if access.is_exact() {
             return page.iter().try_for_each(|entry| self.add_candidate(ctx, &row_key(entry)?));
         }
@@ -134,10 +126,10 @@ impl<'k> Children<'k> {
             rows.retain(|(_, row)| self.parent_of(ctx, row).is_some());
             return rows.iter().try_for_each(|(row_key, _)| self.add_candidate(ctx, row_key));
         }
-        for entry in page {
+        for entry @ (key, value) in page {
             let reference = match is_pushed {
-                true => take_tuple(&entry.value, columns.layout.width).map_err(|_| malformed(&entry.key))?,
-                false => decode_row(&columns.layout, &entry.key, &entry.value)?,
+                true => take_tuple(value, columns.layout.width).map_err(|_| malformed(key))?,
+                false => decode_row(&columns.layout, key, value)?,
             };
             if self.referenced_by(ctx, &reference).is_some() {
                 self.add_candidate(ctx, &row_key(entry)?)?;
