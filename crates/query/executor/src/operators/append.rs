@@ -14,6 +14,7 @@ use crate::ordering::SortKeys;
 use crate::plan_ref::node_part;
 use crate::pruning::wanted_inputs;
 use crate::scope::Opener;
+use crate::spill::Meter;
 use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
 pub struct Append {
@@ -21,7 +22,7 @@ pub struct Append {
     /// An `Append` node, until its inputs have been chosen.
     node: Option<PlanRef<plan::Append>>,
     /// Set until the inputs have been opened, if they are to be merged.
-    order: Option<SortKeys>,
+    order: Option<(SortKeys, Meter)>,
     width: usize,
     current: Option<BoxOperator>,
     scope: Scope,
@@ -42,7 +43,7 @@ impl Append {
             _ => None,
         });
         Append {
-            order: order.map(|keys| SortKeys::new(keys, plan.width())),
+            order: order.map(|keys| (SortKeys::new(keys, plan.width()), scope.meter(plan))),
             width: plan.width(),
             pending,
             node,
@@ -75,11 +76,13 @@ impl Operator for Append {
                 };
                 self.pending.extend(wanted.into_iter().map(|input| node.map(|node| &node.inputs[input])));
             }
-            if let Some(keys) = self.order.take() {
+            if let Some((keys, meter)) = self.order.take() {
                 let reads_together = self.pending.iter().all(|input| merge::is_plain_read(input));
                 let inputs =
                     std::mem::take(&mut self.pending).iter().map(|input| self.open(input)).collect::<SqlResult<_>>()?;
-                self.current = Some(Box::new(MergeAppend::new(inputs, keys, self.width, reads_together)));
+                let merge = MergeAppend::new(ctx, inputs, keys, self.width, meter);
+                self.current =
+                    Some(Box::new(if reads_together { merge.reading_together(&self.demand) } else { merge }));
             }
             loop {
                 if let Some(input) = &mut self.current

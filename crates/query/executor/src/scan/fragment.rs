@@ -163,6 +163,7 @@ impl FragmentScan {
             && !ctx.txn().shares_requests()
             && self.started.len() < env.knobs().scan_tasks
             && memory.available_bytes() >= SPARE_BYTES_MIN
+            && Prefetch::has_room(memory)
             && let Some(part) = self.waiting.pop_front()
         {
             self.started.push_back(Prefetch::start(env, part, memory.clone(), bytes_max as u32));

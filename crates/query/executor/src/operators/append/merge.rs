@@ -1,12 +1,25 @@
-//! Merges inputs that all have one order. Of equal rows, that of the earlier input comes first.
+//! Merges inputs that all have one order.
+//!
+//! A merge holds a batch of each input. If these outgrow the statement's memory, it reads the rest of one input after another
+//! into a sort, which can spill.
+
+use std::ops::Range;
 
 use planner::plan::{Node, Plan};
 use sqlstate::SqlResult;
 use types::Datum;
 
-use crate::ordering::{RowOrder, SortKeys};
+use crate::ordering::{RowOrder, SortKeys, Sorted, Sorter};
 use crate::speculation::{WIDTH_MAX, is_pure};
-use crate::{Batch, BoxOperator, Context, NextBatch, Operator};
+use crate::spill::Meter;
+use crate::{BATCH_ROWS, Batch, BoxOperator, Context, Demand, NextBatch, Operator};
+
+/// The batches may take this fraction of the memory that is free at the start, or else so many bytes. The inputs hold pages besides.
+const MEMORY_DIVISOR: usize = 4;
+const BYTES_MIN: usize = 1 << 20;
+
+/// The inputs that are read at once are asked for about so many rows in all.
+const ROWS_TOGETHER: usize = 32 * BATCH_ROWS;
 
 pub struct MergeAppend {
     keys: SortKeys,
@@ -15,15 +28,22 @@ pub struct MergeAppend {
     inputs: Vec<MergeInput>,
     /// The inputs that have a row, with that of the smallest row last.
     queue: Vec<usize>,
-    /// The inputs whose next batch must be read before another row can be returned.
-    drained: Vec<usize>,
-    /// The first batches of the inputs are still to be read, and may share their requests.
-    reads_together: bool,
+    /// The inputs whose next batch must be read before another row can be returned: all at first, and later one.
+    drained: Range<usize>,
+    /// How many inputs may be read at once, in shared requests.
+    concurrency: usize,
+    /// The size of the batches of all inputs.
+    bytes: usize,
+    bytes_max: usize,
+    /// All remaining rows, once the merge has given up.
+    sorted: Option<Sorted>,
+    meter: Meter,
 }
 
 struct MergeInput {
     operator: BoxOperator,
     batch: Batch,
+    bytes: usize,
     position: usize,
 }
 
@@ -41,51 +61,64 @@ pub fn is_plain_read(plan: &Plan) -> bool {
 }
 
 impl MergeAppend {
-    pub fn new(inputs: Vec<BoxOperator>, keys: SortKeys, width: usize, reads_together: bool) -> MergeAppend {
-        let drained = (0..inputs.len()).collect();
-        let inputs = inputs.into_iter().map(|operator| MergeInput { operator, batch: Batch::default(), position: 0 });
+    pub fn new(ctx: &Context, inputs: Vec<BoxOperator>, keys: SortKeys, width: usize, meter: Meter) -> MergeAppend {
+        let input = |operator| MergeInput { operator, batch: Batch::default(), bytes: 0, position: 0 };
         MergeAppend {
             order: keys.order(),
             keys,
             width,
-            inputs: inputs.collect(),
+            drained: 0..inputs.len(),
+            inputs: inputs.into_iter().map(input).collect(),
             queue: Vec::new(),
-            drained,
-            reads_together,
+            concurrency: 1,
+            bytes: 0,
+            bytes_max: BYTES_MIN.max(ctx.shared.memory.available_bytes() / MEMORY_DIVISOR),
+            sorted: None,
+            meter,
         }
     }
 
-    async fn first_batches(&mut self, ctx: &Context) -> Vec<SqlResult<Option<Batch>>> {
-        let mut batches = Vec::new();
-        for inputs in self.inputs.chunks_mut(WIDTH_MAX) {
-            let mut reads = Vec::with_capacity(inputs.len());
-            for input in inputs {
-                reads.push(input.operator.next(ctx));
-            }
-            batches.extend(ctx.txn().together(reads).await);
-        }
-        batches
+    /// For inputs that are [plain reads](is_plain_read), and have this demand.
+    pub fn reading_together(self, demand: &Demand) -> MergeAppend {
+        MergeAppend { concurrency: (ROWS_TOGETHER / demand.rows().min(BATCH_ROWS)).min(WIDTH_MAX), ..self }
     }
 
     async fn refill(&mut self, ctx: &Context) -> SqlResult<()> {
-        let read = if std::mem::take(&mut self.reads_together) { self.first_batches(ctx).await } else { Vec::new() };
-        let mut read = read.into_iter();
-        for index in std::mem::take(&mut self.drained) {
+        while !self.drained.is_empty() {
             ctx.yield_if_due().await?;
-            let input = &mut self.inputs[index];
-            let batch = match read.next() {
-                Some(batch) => batch,
-                None => input.operator.next(ctx).await,
-            };
-            let Some(batch) = batch? else { continue };
-            (input.batch, input.position) = (self.keys.extend(ctx, batch).await?, 0);
-            debug_assert!(
-                input.batch.iter().is_sorted_by(|a, b| self.order.compare(a, b).is_le()),
-                "an input is sorted"
-            );
-            self.enqueue(index);
+            if self.bytes > self.bytes_max {
+                self.sorted = Some(Box::pin(self.sort_rest(ctx)).await?);
+                break;
+            }
+            let now = self.drained.start..self.drained.end.min(self.drained.start + self.concurrency);
+            self.drained.start = now.end;
+            let batches = next_batches(ctx, &mut self.inputs[now.clone()]).await;
+            for (index, batch) in now.zip(batches) {
+                let Some(batch) = batch? else { continue };
+                let batch = self.keys.extend(ctx, batch).await?;
+                debug_assert!(batch.iter().is_sorted_by(|a, b| self.order.compare(a, b).is_le()), "an input is sorted");
+                let input = &mut self.inputs[index];
+                (input.bytes, input.batch, input.position) = (batch.bytes(), batch, 0);
+                self.bytes += input.bytes;
+                self.enqueue(index);
+            }
         }
         Ok(())
+    }
+
+    /// No remaining row precedes one that has been returned.
+    async fn sort_rest(&mut self, ctx: &Context) -> SqlResult<Sorted> {
+        let mut sorter = Sorter::new(ctx, self.keys.order(), &self.meter);
+        self.drained = 0..0;
+        for mut input in std::mem::take(&mut self.inputs) {
+            if !input.batch.is_empty() {
+                sorter.push(ctx, input.batch.split_off(input.position)).await?;
+            }
+            while let Some(batch) = input.operator.next(ctx).await? {
+                sorter.push(ctx, self.keys.extend(ctx, batch).await?).await?;
+            }
+        }
+        sorter.finish(ctx, self.width).await
     }
 
     fn enqueue(&mut self, index: usize) {
@@ -96,10 +129,24 @@ impl MergeAppend {
     }
 }
 
+async fn next_batches(ctx: &Context, inputs: &mut [MergeInput]) -> Vec<SqlResult<Option<Batch>>> {
+    if let [only] = inputs {
+        return vec![only.operator.next(ctx).await];
+    }
+    let mut reads = Vec::with_capacity(inputs.len());
+    for input in inputs {
+        reads.push(input.operator.next(ctx));
+    }
+    ctx.txn().together(reads).await
+}
+
 impl Operator for MergeAppend {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             self.refill(ctx).await?;
+            if let Some(sorted) = &mut self.sorted {
+                return sorted.next(ctx).await;
+            }
             let mut output = Batch::default();
             while !output.is_full()
                 && let Some(index) = self.queue.pop()
@@ -108,7 +155,8 @@ impl Operator for MergeAppend {
                 output.push(input.batch.take_row(input.position).take(self.width));
                 input.position += 1;
                 if input.position == input.batch.len() {
-                    self.drained.push(index);
+                    self.bytes -= input.bytes;
+                    (input.batch, self.drained) = (Batch::default(), index..index + 1);
                     break;
                 }
                 self.enqueue(index);

@@ -8,6 +8,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::part::{Page, Part};
 
+/// Reading ahead leaves this fraction of the memory to the operators, however many scans are open.
+const SPARED_DIVISOR: usize = 8;
+
 /// The task stops when this is dropped, which is how a statement is cancelled.
 pub struct Prefetch(mpsc::UnboundedReceiver<SqlResult<Option<Queued>>>);
 
@@ -19,6 +22,10 @@ struct Queued {
 }
 
 impl Prefetch {
+    pub fn has_room(memory: &Budget) -> bool {
+        memory.available_bytes() >= memory.used_bytes() / (SPARED_DIVISOR - 1)
+    }
+
     /// The task queues up to `bytes_max`. A page for which `memory` has no room waits until the queue is empty.
     pub fn start(env: &Env, mut part: Part, memory: Budget, bytes_max: u32) -> Prefetch {
         part.track_rest();
@@ -27,7 +34,8 @@ impl Prefetch {
             let read = async {
                 while let Some(page) = part.next().await? {
                     let mut held = memory.reservation();
-                    let bytes = u32::try_from(page.bytes).ok().filter(|_| held.grow(page.bytes).is_ok());
+                    let is_charged = Prefetch::has_room(&memory) && held.grow(page.bytes).is_ok();
+                    let bytes = u32::try_from(page.bytes).ok().filter(|_| is_charged);
                     let room = room.clone().acquire_many_owned(bytes.map_or(bytes_max, |bytes| bytes.min(bytes_max)));
                     let queued = Queued { page, _held: held, _room: room.await.expect("it is never closed") };
                     let _consumer_is_gone = sender.send(Ok(Some(queued)));
