@@ -10,6 +10,11 @@ async fn the_optimiser_does_not_change_results() {
 }
 
 #[tokio::test]
+async fn random_costs_do_not_change_results() {
+    fuzz("SET cairn.random_costs = 7", Reference::Unoptimised, 301, 1000).await;
+}
+
+#[tokio::test]
 async fn fast_paths_do_not_change_results() {
     fuzz("SET cairn.fast_paths = on", Reference::WithoutFastPaths, 101, 1000).await;
 }
