@@ -37,7 +37,7 @@ pub fn decorrelate(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
         Node::Filter { input, condition } => semi_join(input, condition, cx),
         Node::Apply(apply) => {
             match apply.kind {
-                ApplyKind::Exists => keep_existence(&mut apply.inner),
+                ApplyKind::Exists => keep_existence(&mut apply.inner, cx)?,
                 ApplyKind::Compare { .. } => keep_values(&mut apply.inner),
                 ApplyKind::Scalar | ApplyKind::Array | ApplyKind::Lateral { .. } => {}
             }

@@ -20,8 +20,12 @@ pub fn common_conditions(
     cx: &mut PassContext<'_>,
 ) -> Option<Expr> {
     let Node::Append(append) = &mut plan.node else { return None };
+    // A column is computed for every row, also if the condition would have skipped that operand.
+    let skips =
+        |part: &Expr| matches!(part, Expr::Or(_) | Expr::Case { .. } | Expr::Coalesce { .. }) && has_slot(part, slots);
+    let is_lazy = conditions.iter().any(|condition| condition.any(&mut |part| skips(part)));
     let (mut shape, operands) = common_shape(conditions, &|part| matches!(part, Expr::Column { .. }))
-        .or_else(|| common_shape(conditions, &|part| !has_slot(part, slots) && !can_fail(part)))?;
+        .or_else(|| common_shape(conditions, &|part| !(has_slot(part, slots) || is_lazy && can_fail(part))))?;
     let mut columns = Vec::new();
     for (gap, first) in operands[0].iter().enumerate() {
         if is_row_free(first) && operands.iter().all(|of_input| of_input[gap].same_as(first)) {

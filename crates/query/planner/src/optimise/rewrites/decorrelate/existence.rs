@@ -1,12 +1,26 @@
 //! Removes the steps of a subquery that EXISTS, ANY and ALL cannot observe.
 
 use functions::Expr;
+use sqlstate::SqlResult;
 use types::Datum;
 
+use crate::optimise::logical::PassContext;
+use crate::optimise::rewrites::prune::prune;
 use crate::plan::{Append, ApplyKind, Node, Plan, SetKind, deeper};
 
-/// Removes the nodes that cannot change whether there is a row.
-pub fn keep_existence(plan: &mut Plan) {
+/// Removes the nodes and columns that cannot change whether there is a row.
+pub fn keep_existence(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    remove_final_steps(plan);
+    // An unread column of a view that can fail would keep the subquery from becoming a join.
+    if plan.can_fail() {
+        *plan = plan.take().forwarding(|_| false);
+        prune(plan, cx)?;
+        remove_final_steps(plan);
+    }
+    Ok(())
+}
+
+fn remove_final_steps(plan: &mut Plan) {
     let is_positive = |limit: &Expr| matches!(limit, Expr::Const { value: Datum::Int8(1..) | Datum::Int4(1..), .. });
     if !plan.is_repeatable() {
         return;
