@@ -13,12 +13,15 @@ use crate::replica::leadership::Ticket;
 const USES_PER_CHECK: u64 = 16;
 
 impl Page<'_> {
-    /// The parts of `span` that a scan jumps over have no row.
+    /// The parts of `span` that a scan jumps over have no row. A visible intent replaces the stored row: its resolution
+    /// reaches the storage caches, from which empty spans are learned, before it reaches the engine.
     pub(super) fn check_empty_spans(&self, span: &Span) -> KvResult<()> {
         let Some(ticket) = self.sample() else { return Ok(()) };
         self.empty.check_invariants();
         for part in self.empty.empty_parts(span, self.read.at) {
-            let is_empty = self.scan_engine(&part, |_| Ok(Visit::StopBefore))?;
+            let is_empty = self.scan_engine(&part, |row| {
+                Ok(if self.intents.visible.contains_key(row.key) { Visit::Drop } else { Visit::StopBefore })
+            })?;
             assert!(is_empty || !self.is_valid(&ticket), "{part:?} is cached as empty, but has a row");
         }
         Ok(())
