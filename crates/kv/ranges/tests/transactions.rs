@@ -63,13 +63,11 @@ async fn an_intent_known_to_be_committed_is_read_where_it_is() {
     assert_eq!(client.get("x").await.unwrap(), None);
 }
 
-#[tokio::test(start_paused = true)]
-async fn small_reads_take_their_rows_from_a_committed_run() {
-    let (cluster, client) = two_ranges(2, 1).await;
-    client.put("n0001", "old").await.unwrap();
+/// Commits a run of 2,000 writes without resolving it. Returns a timestamp between its prewrite and its commit.
+async fn commit_run(client: &Client, deleted: std::ops::Range<usize>) -> keyspace::Timestamp {
     let mut rows = keyspace::BlockBuilder::default();
     for row in 0..2_000 {
-        let value = (row != 1).then_some(&b"new"[..]);
+        let value = (!deleted.contains(&row)).then_some(&b"new"[..]);
         let write = keyspace::PackedWrite { value, changes_key: false, must_be_absent: false, is_locked: false };
         rows.push(format!("n{row:04}").as_bytes(), |out| write.encode(out));
     }
@@ -81,6 +79,25 @@ async fn small_reads_take_their_rows_from_a_committed_run() {
     let (between, committed) = (client.0.now(), client.0.now());
     client.record(txn, "a", RecordOp::Commit { at: committed, attempt: 1 }).await.unwrap();
     settle().await;
+    between
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_scan_for_one_row_passes_the_deletions_of_a_committed_run_at_once() {
+    let (_cluster, client) = two_ranges(2, 1).await;
+    for row in 0..5 {
+        client.put(&format!("n{row:04}"), "old").await.unwrap();
+    }
+    commit_run(&client, 0..5).await;
+    let reply = client.read(None, client.0.now(), vec![scan_op("n", "o", 1)], None).await.unwrap();
+    assert_eq!(reply.results[0].rows.first().map(|row| cluster::text(&row.key)).as_deref(), Some("n0005"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn small_reads_take_their_rows_from_a_committed_run() {
+    let (cluster, client) = two_ranges(2, 1).await;
+    client.put("n0001", "old").await.unwrap();
+    let between = commit_run(&client, 1..2).await;
     let applied = || cluster.store(1).applied(keyspace::RangeId(3));
     let before = applied();
 

@@ -5,7 +5,7 @@
 //! still in the intent index after the fence, which shows that no later write has replaced one.
 
 use env::probe;
-use keyspace::{Block, Key, Span};
+use keyspace::{Block, Key, PackedWrite, Span};
 use rpc::KvResult;
 use rpc::range::{ReadOp, ReadRequest};
 
@@ -36,6 +36,7 @@ impl CommittedRuns {
                 ReadOp::Scan(_) => continue,
                 ReadOp::Get { .. } | ReadOp::Writer { .. } => false,
             };
+            let is_narrowed = matches!(op, ReadOp::Scan(scan) if scan.span != *span);
             let mut runs = request.replica.intents.runs_in(span);
             if reverse {
                 runs.reverse();
@@ -49,6 +50,10 @@ impl CommittedRuns {
                         return Ok(loaded);
                     }
                     let Some(rows) = stored_rows(request, run.clone()).await? else { return Ok(loaded) };
+                    // The span was narrowed to the first stored rows, so the scan would pass these deletions a few at a time.
+                    if is_narrowed && only_deletes(&rows, span) {
+                        return Ok(loaded);
+                    }
                     probe!("read_a_committed_run");
                     loaded.0.push((run.clone(), rows));
                 }
@@ -74,6 +79,11 @@ async fn stored_rows(request: &Evaluation<'_>, run: RunIntent) -> KvResult<Optio
         Ok(intent.and_then(|intent| intent.value).and_then(Block::decode))
     };
     request.shared.env.blocking(load).await.map_err(engine_error)
+}
+
+fn only_deletes(rows: &Block, span: &Span) -> bool {
+    let (entries, mut within) = (rows.entries(), rows.entries().within(span));
+    !within.is_empty() && within.all(|position| PackedWrite::decode(entries.get(position).1).value.is_none())
 }
 
 /// Returns true if `span` now ends within the run.
