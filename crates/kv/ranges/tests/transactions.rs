@@ -105,7 +105,7 @@ async fn small_reads_take_their_rows_from_a_committed_run() {
     assert_eq!(client.get("n0001").await.unwrap(), None);
     assert_eq!(client.get_at("n0001", between).await.unwrap().as_deref(), Some("old"));
     let backwards = ScanOp { span: Span::new("n".into(), "o".into()), reverse: true, rows_max: 2, program: None };
-    let scans = vec![scan_op("n", "o", 2), ReadOp::Scan(backwards), scan_op("n1999", "zz", 9)];
+    let scans = vec![scan_op("n", "o", 2), ReadOp::Scan(backwards), scan_op("n1999", "~~", 9)];
     let reply = client.read(None, client.0.now(), scans, None).await.unwrap();
     let keys: Vec<String> =
         reply.results.iter().flat_map(|result| &result.rows).map(|row| cluster::text(&row.key)).collect();
