@@ -20,9 +20,6 @@ pub(super) const TYPE: CustomType = CustomType {
 
 const DIMENSIONS_MAX: usize = 16_000;
 
-const LANES: usize = 8;
-type Lanes = [f32; LANES];
-
 /// At least one element; all are finite.
 #[derive(Debug)]
 pub struct Vector(pub Vec<f32>);
@@ -57,8 +54,7 @@ impl Vector {
 
     /// The sums of `N` terms over the pairs of elements, in one pass.
     ///
-    /// The compiler may not reorder additions of floats. Independent partial sums let it use vector instructions, and give
-    /// the same result on every processor.
+    /// The terms are added in their order. Indexes and generated columns store the results, so the rounding must not change.
     #[inline]
     pub fn sums_with<const N: usize>(
         &self,
@@ -66,9 +62,8 @@ impl Vector {
         terms: impl Fn(f32, f32) -> [f32; N],
     ) -> SqlResult<[f64; N]> {
         self.check_dimensions(other)?;
-        let ((a, a_rest), (b, b_rest)) = (self.0.as_chunks::<LANES>(), other.0.as_chunks::<LANES>());
-        let mut sums = partial_sums(a, b, &terms).map(|lanes| lanes.iter().sum::<f32>());
-        for (a, b) in a_rest.iter().zip(b_rest) {
+        let mut sums = [-0.0_f32; N];
+        for (a, b) in self.0.iter().zip(&other.0) {
             sums.iter_mut().zip(terms(*a, *b)).for_each(|(sum, term)| *sum += term);
         }
         Ok(sums.map(f64::from))
@@ -95,18 +90,6 @@ impl Vector {
     pub fn divided(&self, divisor: f64) -> Vector {
         Vector(self.0.iter().map(|value| (f64::from(*value) / divisor) as f32).collect())
     }
-}
-
-/// If this is inlined, the compiler vectorises across the `N` sums instead of the lanes.
-#[inline(never)]
-fn partial_sums<const N: usize>(a: &[Lanes], b: &[Lanes], terms: &impl Fn(f32, f32) -> [f32; N]) -> [Lanes; N] {
-    let mut sums = [[0.0; LANES]; N];
-    for (a, b) in a.iter().zip(b) {
-        for (number, sum) in sums.iter_mut().enumerate() {
-            *sum = std::array::from_fn(|lane| sum[lane] + terms(a[lane], b[lane])[number]);
-        }
-    }
-    sums
 }
 
 fn parse(text: &str, ctx: &EvalContext<'_>) -> SqlResult<Vector> {
