@@ -238,6 +238,6 @@ fn is_total(function: FunctionId) -> bool {
     // A stale ctid is an error wherever the statement meets it, so its check may run for any row.
     functions::by_id(function).is_some_and(|entry| {
         entry.volatility != Volatility::Volatile
-            && (entry.leakproof || matches!(entry.name, "lower" | "upper" | "now" | "checked_ctid"))
+            && (entry.leakproof || matches!(entry.name, "lower" | "upper" | "now" | "cardinality" | "checked_ctid"))
     })
 }

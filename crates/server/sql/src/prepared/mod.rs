@@ -1,6 +1,7 @@
 //! Parsed statements with their cached plans, and the node's cache of them.
 
 mod cache;
+mod keyed_plans;
 mod literals;
 mod partition_plans;
 mod plan_statistics;
@@ -48,7 +49,7 @@ pub struct Prepared {
     literals: Option<Box<[TemplateLiteral]>>,
     /// It is the query of a cursor.
     pub is_cursor: bool,
-    /// The parameters change while the plan runs, so they must not select its partitions.
+    /// The parameters change while the plan runs, so they must not select a plan.
     pub has_varying_parameters: bool,
     /// The `queryid` of `pg_stat_statements`, once it has been needed.
     pub query_id: OnceLock<i64>,

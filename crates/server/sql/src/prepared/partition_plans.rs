@@ -6,27 +6,23 @@
 use std::sync::Arc;
 
 use catalog::{Catalog, Table};
-use parking_lot::Mutex;
 use planner::optimise::{DependentScans, PartitionChoice};
 use planner::plan::KeyRange;
 use sqlstate::SqlResult;
 use types::EvalContext;
 
-use super::{PLAN_BYTES_MAX, PlanSettings, Planned};
-
-/// The most plans of one statement. The oldest makes room for a new one.
-const PLANS_MAX: usize = 128;
+use super::keyed_plans::KeyedPlans;
+use super::{PlanSettings, Planned};
 
 #[derive(Default)]
 pub struct PartitionPlans {
     scans: DependentScans,
-    /// The newest is last.
-    plans: Mutex<Vec<(PartitionChoice, Arc<Planned>)>>,
+    plans: KeyedPlans<PartitionChoice>,
 }
 
 impl PartitionPlans {
     pub fn new(scans: DependentScans) -> PartitionPlans {
-        PartitionPlans { scans, plans: Mutex::default() }
+        PartitionPlans { scans, plans: KeyedPlans::default() }
     }
 
     pub fn are_needed(&self) -> bool {
@@ -42,19 +38,6 @@ impl PartitionPlans {
         make: impl FnOnce() -> SqlResult<Arc<Planned>>,
     ) -> SqlResult<Arc<Planned>> {
         let find = |table: &Table, ranges: &[KeyRange]| executor::wanted_partitions(catalog, table, ranges, eval);
-        let choice = self.scans.choose(catalog, &find);
-        let known = self.plans.lock().iter().rfind(|(known, _)| *known == choice).map(|(_, planned)| planned.clone());
-        if let Some(planned) = known.filter(|planned| planned.is_valid(catalog, settings)) {
-            return Ok(planned);
-        }
-        let planned = make()?;
-        let mut plans = self.plans.lock();
-        plans.retain(|(known, _)| *known != choice);
-        plans.push((choice, planned.clone()));
-        while plans.len() > PLANS_MAX || plans.iter().map(|(_, planned)| planned.bytes).sum::<usize>() > PLAN_BYTES_MAX
-        {
-            plans.remove(0);
-        }
-        Ok(planned)
+        self.plans.plan_for(self.scans.choose(catalog, &find), catalog, settings, make)
     }
 }

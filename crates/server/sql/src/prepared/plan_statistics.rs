@@ -8,12 +8,16 @@ use env::{FastPath, FastPaths};
 use executor::statistics::{StatisticsCache, StatisticsEntry};
 use parking_lot::Mutex;
 use planner::bind::Bound;
-use planner::optimise::{Hints, ParameterClass, Partitions, Planning, Pruning, Sensitivity, optimise_for, unoptimised};
+use planner::optimise::{
+    Hints, ParameterClass, ParameterTests, Partitions, Planning, Pruning, Sensitivity, TestOutcomes, optimise_for,
+    unoptimised,
+};
 use planner::plan::{KeyRange, Node, Plan};
 use sqlstate::SqlResult;
 use types::EvalContext;
 
 use super::Planned;
+use super::keyed_plans::KeyedPlans;
 use super::partition_plans::PartitionPlans;
 
 /// The most variants of one plan. The oldest makes room for a new one.
@@ -26,6 +30,8 @@ pub struct PlanStatistics {
     has_join: bool,
     /// The plan reads a system view that shows statistics.
     pub shows_statistics: bool,
+    pub parameter_tests: ParameterTests,
+    pub plans_by_outcomes: KeyedPlans<TestOutcomes>,
     pub partition_plans: PartitionPlans,
     sensitivity: Sensitivity,
     /// The class of the values for which the plan was made; `None` for a generic plan.
@@ -64,6 +70,10 @@ impl Optimiser<'_> {
             executor::wanted_partitions(self.catalog, table, ranges, &self.hints.eval)
         };
         let fixed_slots = if self.has_varying_parameters { 0 } else { bound.caller_slots };
+        let parameter_tests = match self.is_enabled {
+            true => ParameterTests::settle(&mut plan, fixed_slots, self.has_values.then_some(&self.hints.eval)),
+            false => ParameterTests::default(),
+        };
         let is_known_slot = |slot: usize| slot < fixed_slots || bound.lifted.iter().any(|it| it.slot == slot);
         let pruning = Pruning { find: &find, is_known_slot: &is_known_slot, has_values: self.has_values };
         let partitions =
@@ -84,6 +94,8 @@ impl Optimiser<'_> {
             has_join: entries.len() > 1,
             entries,
             shows_statistics: self.is_enabled && bound.plan.nodes().any(shows_statistics),
+            parameter_tests,
+            plans_by_outcomes: KeyedPlans::default(),
             partition_plans: PartitionPlans::new(dependent),
             class: self.has_values.then(|| sensitivity.classify(&self.hints.eval)),
             sensitivity,

@@ -106,6 +106,7 @@ fn specialise(
     catalog: &Arc<Catalog>,
     generic: Invocation,
 ) -> SqlResult<Invocation> {
+    let generic = with_tests_settled(cx, prepared, catalog, generic)?;
     let generic = with_partitions(cx, prepared, catalog, generic)?;
     let statistics = &generic.planned.statistics;
     // The parameters of WHERE CURRENT OF are filled later.
@@ -115,6 +116,25 @@ fn specialise(
     let make = || make_plan(cx, prepared, catalog, plan_settings(cx), Some(&generic.slots));
     let planned = statistics.variant(&cx.eval_scope().eval().with_params(&generic.slots), make)?;
     Ok(planned.map(|planned| Invocation::new(planned, &generic.slots)).unwrap_or(generic))
+}
+
+/// Replaces a generic plan by one that is simplified by the outcomes of its tests of parameters.
+fn with_tests_settled(
+    cx: &StatementContext,
+    prepared: &Prepared,
+    catalog: &Arc<Catalog>,
+    generic: Invocation,
+) -> SqlResult<Invocation> {
+    let statistics = &generic.planned.statistics;
+    if statistics.parameter_tests.is_empty() {
+        return Ok(generic);
+    }
+    let settings = plan_settings(cx);
+    let outcomes = statistics.parameter_tests.outcomes(&cx.eval_scope().eval().with_params(&generic.slots));
+    let make = || make_plan(cx, prepared, catalog, settings.clone(), Some(&generic.slots));
+    let planned = statistics.plans_by_outcomes.plan_for(outcomes, catalog, &settings, make)?;
+    note_use(cx, &planned);
+    Ok(Invocation::new(planned, &generic.slots))
 }
 
 /// Replaces a generic plan by one that has the partitions which this execution reads.
@@ -154,7 +174,7 @@ fn note_use(cx: &StatementContext, planned: &Planned) {
     }
 }
 
-/// `params` guide the estimates, and select partitions.
+/// `params` guide the estimates, settle the tests of parameters, and select partitions.
 fn make_plan(
     cx: &StatementContext,
     prepared: &Prepared,

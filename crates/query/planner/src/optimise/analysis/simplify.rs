@@ -34,6 +34,9 @@ pub fn simplify_expr(expr: &mut Expr) {
         Expr::Call { function, args, ty } if args.iter().any(is_null) && is_strict(*function) => {
             *expr = constant(Datum::Null, *ty);
         }
+        Expr::Case { whens, otherwise: None, ty } if whens.iter().all(|(when, _)| is_skipped(when)) => {
+            *expr = constant(Datum::Null, *ty);
+        }
         _ => match selected_operand(expr).filter(|operand| has_same_type(operand, expr)).cloned() {
             Some(operand) => *expr = operand,
             None => fold(expr),
@@ -48,14 +51,11 @@ fn selected_operand(expr: &Expr) -> Option<&Expr> {
             Expr::Row { fields, .. } if !is_volatile(arg) => fields.get(*index),
             _ => None,
         },
-        Expr::Case { whens, otherwise, .. } => {
-            let is_skipped = |when: &Expr| matches!(when, Expr::Const { value: Datum::Bool(false) | Datum::Null, .. });
-            match whens.iter().find(|(when, _)| !is_skipped(when)) {
-                Some((Expr::Const { .. }, then)) => Some(then),
-                Some(_) => None,
-                None => otherwise.as_deref(),
-            }
-        }
+        Expr::Case { whens, otherwise, .. } => match whens.iter().find(|(when, _)| !is_skipped(when)) {
+            Some((Expr::Const { .. }, then)) => Some(then),
+            Some(_) => None,
+            None => otherwise.as_deref(),
+        },
         Expr::Coalesce { args, .. } => {
             let mut candidates = args.iter().filter(|arg| !is_null(arg));
             let first = candidates.next()?;
@@ -69,6 +69,10 @@ fn selected_operand(expr: &Expr) -> Option<&Expr> {
 fn has_same_type(a: &Expr, b: &Expr) -> bool {
     let (a, b) = (a.argument_type(), b.argument_type());
     a == b || a.oid == b.oid && a.collation == b.collation && !element_of(a).is_row()
+}
+
+fn is_skipped(when: &Expr) -> bool {
+    matches!(when, Expr::Const { value: Datum::Bool(false) | Datum::Null, .. })
 }
 
 fn is_null(expr: &Expr) -> bool {

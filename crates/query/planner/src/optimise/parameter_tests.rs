@@ -1,0 +1,239 @@
+//! Simplifies a bound plan by what the values of its parameters decide.
+//!
+//! ```text
+//! $1 IS NULL OR owner = $1                    true, or owner = $1
+//! owner = coalesce($1, owner)                 owner = owner, or owner = $1
+//! ORDER BY CASE WHEN $1 = 'age' THEN age END  age, or NULL
+//! state = $1                                  state = 'open', if that is the value and a partial index has this predicate
+//! ```
+//!
+//! Only the outcomes of such *tests* enter the plan, so it serves all values with the same outcomes. Which tests a plan has
+//! must not depend on any outcome, because the caller chooses among plans by the tests of the generic one.
+
+use functions::Expr;
+use smallvec::SmallVec;
+use types::{Datum, EvalContext, SqlType, Volatility};
+
+use super::analysis::implication::implies;
+use super::analysis::indexes::TableScan;
+use super::analysis::simplify::simplify_expr;
+use super::logical::ColumnSet;
+use crate::plan::expression::{boolean, columns, conjunction, conjuncts, constant, is_row_free};
+use crate::plan::failure::{can_fail, is_leakproof};
+use crate::plan::{Join, Node, Plan, deeper};
+
+/// Each execution evaluates all tests. Any further ones stay in the plan.
+const TESTS_MAX: usize = 64;
+
+#[derive(Default)]
+pub struct ParameterTests(Vec<Test>);
+
+/// Executions with equal outcomes can share a plan.
+#[derive(Debug, PartialEq, Eq)]
+pub struct TestOutcomes(SmallVec<[Outcome; 16]>);
+
+enum Test {
+    /// A condition on parameters alone.
+    Condition(Expr),
+    /// Whether a comparison of a column with parameters implies a term of an index predicate.
+    Implication { comparison: Expr, term: Expr },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Outcome {
+    /// The plan stays as it is.
+    Undecided,
+    Value(Option<bool>),
+    Implied,
+    Equivalent,
+}
+
+impl ParameterTests {
+    /// Finds the tests of a bound plan whose first `parameters` slots are fixed when it starts. With `values`, it also
+    /// simplifies the plan by their outcomes.
+    pub fn settle(plan: &mut Plan, parameters: usize, values: Option<&EvalContext<'_>>) -> ParameterTests {
+        let mut finder = Finder { parameters, values, terms: Vec::new(), tests: Vec::new() };
+        if parameters > 0 && plan.nodes().any(|node| node.scan().is_some()) {
+            predicate_terms(plan, &mut finder.terms);
+            finder.visit(plan, &mut ColumnSet::default());
+        }
+        ParameterTests(finder.tests)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn outcomes(&self, values: &EvalContext<'_>) -> TestOutcomes {
+        TestOutcomes(self.0.iter().map(|test| test.outcome(values)).collect())
+    }
+}
+
+impl Test {
+    fn outcome(&self, values: &EvalContext<'_>) -> Outcome {
+        match self {
+            Test::Condition(condition) => match condition.eval(&[], values) {
+                Ok(Datum::Bool(value)) => Outcome::Value(Some(value)),
+                Ok(Datum::Null) => Outcome::Value(None),
+                _ => Outcome::Undecided,
+            },
+            Test::Implication { comparison, term } => {
+                let comparison = with_values(comparison, values);
+                if !implies(std::slice::from_ref(&comparison), term) {
+                    return Outcome::Undecided;
+                }
+                if implies(std::slice::from_ref(term), &comparison) { Outcome::Equivalent } else { Outcome::Implied }
+            }
+        }
+    }
+}
+
+fn with_values(expr: &Expr, values: &EvalContext<'_>) -> Expr {
+    let mut expr = expr.clone();
+    expr.walk_mut(&mut |part| {
+        if let Expr::Param { index, ty } = *part
+            && let Some(value) = values.params.get(index)
+        {
+            *part = constant(value.clone(), ty);
+        }
+    });
+    simplify_expr(&mut expr);
+    expr
+}
+
+/// Collects the terms of index predicates that a value of one column can prove, each with the id of that column.
+fn predicate_terms(plan: &Plan, terms: &mut Vec<(usize, Expr)>) {
+    if let Some(table) = TableScan::of(plan) {
+        let predicates =
+            table.scan.table.indexes.iter().filter_map(|index| table.keys().bind(index.predicate.as_ref()?));
+        for term in predicates.flat_map(conjuncts) {
+            if let Some(id) = only_column(&term)
+                && is_leakproof(&term)
+                && !matches!(term, Expr::IsNull { .. })
+                && !terms.iter().any(|(_, known)| known.same_as(&term))
+            {
+                terms.push((id, term));
+            }
+        }
+    }
+    plan.node.input_list().into_iter().for_each(|input| deeper(|| predicate_terms(input, terms)));
+}
+
+fn only_column(expr: &Expr) -> Option<usize> {
+    let mut read = Vec::new();
+    columns(expr, &mut |id| read.push(id));
+    read.first().copied().filter(|first| read.iter().all(|id| id == first))
+}
+
+struct Finder<'f, 'e> {
+    parameters: usize,
+    values: Option<&'f EvalContext<'e>>,
+    terms: Vec<(usize, Expr)>,
+    tests: Vec<Test>,
+}
+
+impl Finder<'_, '_> {
+    /// Visits conditions and sort keys. The other expressions cannot change how tables are read.
+    fn visit(&mut self, plan: &mut Plan, sorted: &mut ColumnSet) {
+        match &mut plan.node {
+            Node::Filter { condition, .. } | Node::Join(Join { condition: Some(condition), .. }) => {
+                self.filter(condition)
+            }
+            Node::Apply(apply) => {
+                if let Some(guard) = &mut apply.guard {
+                    self.branches(guard, true);
+                    simplify_expr(guard);
+                }
+                // Without its guard, a subquery can become a join.
+                if matches!(apply.guard, Some(Expr::Const { value: Datum::Bool(true), .. })) {
+                    apply.guard = None;
+                }
+            }
+            Node::Sort { keys, .. } => keys.iter().for_each(|key| columns(&key.expr, &mut |id| _ = sorted.insert(id))),
+            Node::Project { exprs, .. } => {
+                let keys = exprs.iter_mut().zip(&plan.ids).filter(|(_, id)| sorted.contains(**id));
+                keys.for_each(|(key, _)| self.branches(key, false));
+            }
+            _ => {}
+        }
+        plan.node.inputs_mut().into_iter().for_each(|input| deeper(|| self.visit(input, sorted)));
+    }
+
+    /// Visits a condition of which it only matters whether it is true.
+    fn filter(&mut self, condition: &mut Expr) {
+        if let Expr::And(terms) = condition {
+            return terms.iter_mut().for_each(|term| deeper(|| self.filter(term)));
+        }
+        let is_comparison = matches!(condition, Expr::Call { .. } | Expr::InList { .. } | Expr::AnyAll { .. });
+        match !self.terms.is_empty() && is_comparison && is_leakproof(condition) && self.varies_by_parameters(condition)
+        {
+            true => self.add_implied_terms(condition),
+            false => self.branches(condition, false),
+        }
+    }
+
+    fn add_implied_terms(&mut self, comparison: &mut Expr) {
+        let compared = only_column(comparison);
+        let terms: Vec<Expr> =
+            self.terms.iter().filter(|(id, _)| Some(*id) == compared).map(|it| it.1.clone()).collect();
+        let (mut written, mut implied) = (Some(comparison.clone()), Vec::new());
+        for term in terms {
+            match self.record(Test::Implication { comparison: comparison.clone(), term: term.clone() }) {
+                Outcome::Undecided | Outcome::Value(_) => continue,
+                Outcome::Equivalent => written = None,
+                Outcome::Implied => {}
+            }
+            implied.push(term);
+        }
+        *comparison =
+            conjunction(written.into_iter().chain(implied)).expect("the comparison or its equivalent remains");
+    }
+
+    /// Visits the tests that choose a branch of an OR, a CASE or a COALESCE. `is_in_branch`: `expr` is part of one.
+    fn branches(&mut self, expr: &mut Expr, is_in_branch: bool) {
+        if is_in_branch && expr.ty() == SqlType::BOOL && self.is_known(expr) {
+            if let Outcome::Value(value) = self.record(Test::Condition(expr.clone())) {
+                *expr = value.map_or(constant(Datum::Null, SqlType::BOOL), boolean);
+            }
+            return;
+        }
+        if let Some(first) = self.optional_value(expr).cloned() {
+            let is_null = Expr::IsNull { arg: Box::new(first.clone()), negated: false };
+            if self.record(Test::Condition(is_null)) == Outcome::Value(Some(false)) {
+                *expr = first;
+            }
+        } else if !matches!(expr, Expr::Let { .. }) {
+            let is_in_branch = is_in_branch || matches!(expr, Expr::Or(_) | Expr::Case { .. });
+            expr.for_each_child_mut(&mut |part| deeper(|| self.branches(part, is_in_branch)));
+        }
+    }
+
+    /// The parameter of `coalesce($1, column)`.
+    fn optional_value<'x>(&self, expr: &'x Expr) -> Option<&'x Expr> {
+        let Expr::Coalesce { args, ty } = expr else { return None };
+        let first = args.first()?;
+        let has_same_type = (first.ty().oid, first.ty().collation) == (ty.oid, ty.collation) && !ty.is_row();
+        (has_same_type && self.is_known(first) && !is_row_free(expr)).then_some(first)
+    }
+
+    fn is_known(&self, expr: &Expr) -> bool {
+        is_row_free(expr) && self.varies_by_parameters(expr)
+    }
+
+    /// Whether an expression has parameters, depends on nothing else but columns, and cannot fail.
+    fn varies_by_parameters(&self, expr: &Expr) -> bool {
+        expr.any(&mut |part| matches!(part, Expr::Param { .. }))
+            && !expr.any(&mut |part| matches!(part, Expr::Param { index, .. } if *index >= self.parameters))
+            && !can_fail(expr)
+            && expr.volatility() == Volatility::Immutable
+    }
+
+    fn record(&mut self, test: Test) -> Outcome {
+        if self.tests.len() == TESTS_MAX {
+            return Outcome::Undecided;
+        }
+        let outcome = self.values.map_or(Outcome::Undecided, |values| test.outcome(values));
+        self.tests.push(test);
+        outcome
+    }
+}
