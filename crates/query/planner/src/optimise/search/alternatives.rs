@@ -31,7 +31,10 @@ pub fn extremes_as_first_rows(plan: &Plan, cx: &mut PassContext<'_>) -> SqlResul
     for ((key, aggregate), output) in orders.into_iter().zip(aggregates).zip(plan.own_columns()) {
         let not_null = Expr::IsNull { arg: Box::new(key.expr.clone()), negated: true };
         let mut rows = (**input).clone().filtered((!is_never_null(&key.expr, input)).then_some(not_null));
-        push_filters(&mut rows, cx)?;
+        // A filter that is still outside its scan may have stopped at a security barrier, which is gone by now.
+        if !input.nodes().any(|node| matches!(node, Node::Filter { .. })) {
+            push_filters(&mut rows, cx)?;
+        }
         let sorted = Plan::passing(Node::Sort { input: Box::new(rows), keys: vec![key], limit: None, presorted: 0 });
         let limit = Some(constant(Datum::Int8(1), SqlType::INT8));
         let first = Plan::passing(Node::Limit { input: Box::new(sorted), limit, offset: None, with_ties: None });
