@@ -75,7 +75,8 @@ impl<'m> Search<'m> {
             _ => may_see_more_rows(condition),
         };
         let (mut paths, order) = (self.no_paths(goal), translate_order(&goal.order, translate));
-        if goal.is_ordered() && order.is_empty() {
+        // A sort above row locks has all rows locked, also if a limit then takes only the first.
+        if goal.is_ordered() && (order.is_empty() || matches!(node, Node::LockRows { .. })) {
             return paths;
         }
         let (conditions, kept) = goal.split_conditions(|condition| translate(condition).filter(may_pass));
