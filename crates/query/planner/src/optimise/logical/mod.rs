@@ -24,7 +24,7 @@ pub use self::context::PassContext;
 pub use self::lower::lower;
 pub use self::validate::validate;
 use crate::plan::expression::{conjunction, is_volatile};
-use crate::plan::{ApplyKind, Field, Join, JoinKind, Node, Plan, deeper};
+use crate::plan::{ApplyKind, Field, Join, JoinKind, Node, Plan, SetExpr, deeper};
 
 /// A column of a logical plan.
 #[derive(Clone, Copy, Debug)]
@@ -231,6 +231,14 @@ pub struct Definitions<'e>(Vec<(usize, &'e Expr)>);
 impl<'e> Definitions<'e> {
     pub fn new(ids: &[usize], exprs: impl IntoIterator<Item = &'e Expr>) -> Definitions<'e> {
         ids.iter().copied().zip(exprs).collect()
+    }
+
+    /// The columns of a `ProjectSet` that no set-returning function computes.
+    pub fn of_scalars(ids: &[usize], exprs: &'e [SetExpr]) -> Definitions<'e> {
+        let each_column = exprs.iter().flat_map(|expr| std::iter::repeat_n(expr, expr.width())).zip(ids);
+        each_column
+            .filter_map(|(expr, id)| if let SetExpr::Scalar(expr) = expr { Some((*id, expr)) } else { None })
+            .collect()
     }
 
     pub fn get(&self, id: usize) -> Option<&'e Expr> {

@@ -18,9 +18,7 @@ use crate::optimise::analysis::uniqueness::may_tell_equals_apart;
 use crate::optimise::logical::{Column, Definitions, PassContext, forwards, refers_to};
 use crate::plan::expression::{boolean, conjunction, conjuncts, constant, is_row_free, is_volatile};
 use crate::plan::failure::{can_fail, is_leakproof};
-use crate::plan::{
-    Append, Apply, ApplyKind, Join, JoinKind, KeyRanges, Node, Partitioning, Plan, Scan, SetExpr, SetKind,
-};
+use crate::plan::{Append, Apply, ApplyKind, Join, JoinKind, KeyRanges, Node, Partitioning, Plan, Scan, SetKind};
 
 pub fn push_filters(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     push(plan, Vec::new(), cx)
@@ -66,10 +64,7 @@ fn push_into_node(plan: &mut Plan, conditions: Vec<Expr>, cx: &mut PassContext<'
             push_through(input, conditions, &Definitions::new(ids, exprs.iter()), |_| true, cx)
         }
         Node::ProjectSet { input, exprs } => {
-            let each_column = exprs.iter().flat_map(|expr| std::iter::repeat_n(expr, expr.width())).zip(ids);
-            let scalars: Definitions<'_> = each_column
-                .filter_map(|(expr, id)| if let SetExpr::Scalar(expr) = expr { Some((*id, expr)) } else { None })
-                .collect();
+            let scalars = Definitions::of_scalars(ids, exprs);
             push_through(input, conditions, &scalars, |id| scalars.get(id).is_some(), cx)
         }
         // A grouping set without keys has a row even for an empty input. A key that a set lacks is NULL in its rows.

@@ -1,4 +1,4 @@
-//! Turns an upper bound on `row_number()` or `rank()` over all rows into a LIMIT.
+//! Turns an upper bound on `row_number()` or `rank()` over a single partition into a LIMIT.
 //!
 //! The condition stays, so the limit only has to be large enough. It stands below the window if no call looks at later
 //! rows, and the window's sort is then a top-n.
@@ -8,9 +8,10 @@ use sqlstate::SqlResult;
 use types::{CastMethod, Datum, SqlType, operators};
 
 use super::pull_up::input_of;
-use crate::optimise::analysis::sargs::{conditions_of, is_scan_constant};
+use crate::optimise::analysis::sargs::{conditions_of, is_scan_constant, plain_column};
 use crate::optimise::analysis::simplify::simplify_expr;
-use crate::optimise::logical::{PassContext, forwards};
+use crate::optimise::analysis::uniqueness::determined_by;
+use crate::optimise::logical::{ColumnSet, PassContext, forwards};
 use crate::plan::expression::constant;
 use crate::plan::{Node, Plan, WindowCall, WindowFunction};
 
@@ -23,12 +24,16 @@ pub fn limit_ranked_rows(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult
 }
 
 fn limit_window(window: &mut Plan, conditions: &[Expr]) -> Option<()> {
-    let Node::Window { calls, .. } = &window.node else { return None };
+    let Node::Window { input, calls, .. } = &window.node else { return None };
     let (ranking, bound) = calls.iter().zip(&window.ids).find_map(|(call, id)| {
         let is_ranking = name(call) == Some("row_number") || name(call) == Some("rank") && !call.order_by.is_empty();
         conditions.iter().find_map(|term| upper_bound(term, *id)).filter(|_| is_ranking).map(|bound| (call, bound))
     })?;
-    if !calls.iter().all(|call| call.partition_by.is_empty() && sort_alike(call, ranking)) || !window.is_repeatable() {
+    let fixed = determined_by(input, &ColumnSet::default());
+    let is_fixed = |key: &Expr| plain_column(key).is_some_and(|id| fixed.contains(id));
+    if !calls.iter().all(|call| call.partition_by.iter().all(is_fixed) && sort_alike(call, ranking))
+        || !window.is_repeatable()
+    {
         return None;
     }
     let (keys, limit) = (ranking.order_by.clone(), Some(row_count(bound)?));

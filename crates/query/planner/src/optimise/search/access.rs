@@ -65,6 +65,8 @@ pub struct Access {
     /// What reading a small table whole is charged beyond `cost`.
     pub surcharge: f64,
     pub is_covering: bool,
+    /// It may turn out to fetch every row by its key, a risk that only its order justifies.
+    pub is_only_for_order: bool,
     /// The ranges are whole keys of a unique index.
     pub is_points: bool,
     /// The key parts that have one value in all rows that pass.
@@ -152,12 +154,18 @@ impl<'g> Generator<'g> {
         for index in &indexes {
             let fit = Fit::of(&index.candidate.index.columns, index.sargs.iter());
             let skipping = self.skipping(index, &fit.ranges[0]);
-            all.extend(self.by_ranges(index, fit).into_iter().chain(skipping));
+            let access = self.by_ranges(index, fit);
+            if let (true, KeyRanges::Some(ranges)) = (access.is_only_for_order, &access.ranges) {
+                // A union falls back to reading the table when the pattern turns out to have no prefix.
+                all.extend(self.union(vec![(index.candidate.index, ranges.clone())]));
+            }
+            all.push(access);
+            all.extend(skipping);
         }
         for number in (0..self.conditions.len()).filter(|number| matches!(self.conditions[*number], Expr::Or(_))) {
             let or = Disjunction::of(self.conditions, number);
             all.extend(
-                indexes.iter().filter_map(|index| self.by_ranges(index, or.fit(&index.candidate, &index.sargs)?)),
+                indexes.iter().filter_map(|index| Some(self.by_ranges(index, or.fit(&index.candidate, &index.sargs)?))),
             );
             all.extend(self.union_of(&or, &indexes));
         }
@@ -172,7 +180,7 @@ impl<'g> Generator<'g> {
         all
     }
 
-    fn by_ranges(&self, ordered: &OrderedIndex<'_>, mut fit: Fit) -> Option<Access> {
+    fn by_ranges(&self, ordered: &OrderedIndex<'_>, mut fit: Fit) -> Access {
         let (scan, index, is_whole) = (self.table.scan, ordered.candidate.index, fit.is_whole());
         let mut size = self.size(index, &fit.ranges);
         let mut missing = if is_whole { (WHOLE_TABLE_ROWS_MIN - size.rows).max(0.0) } else { 0.0 };
@@ -184,10 +192,6 @@ impl<'g> Generator<'g> {
         }
         let is_primary = index.id == scan.index;
         let is_covering = is_primary || covers(&scan.table, index, &self.columns_read(&fit.consumed));
-        if !is_covering && matches!(&fit.ranges[..], [range] if may_be_whole(range)) {
-            // A union falls back to reading the table when the pattern turns out to have no prefix.
-            return self.union(vec![(index, fit.ranges)]);
-        }
         let is_narrow = !is_primary && index.columns.len() + index.include.len() < scan.table.columns.len();
         let (each, trips) = match (is_covering, is_narrow) {
             (true, true) => (NARROW_ENTRY, 1.0),
@@ -199,8 +203,9 @@ impl<'g> Generator<'g> {
             cost = cost.hedged(HEDGED_FRACTION).upfront(if is_whole { WHOLE_TABLE_STARTUP } else { 0.0 });
         }
         let fixes = |sarg: &&Sarg| matches!(sarg.kind, SargKind::Match(KeyMatch::Value(_) | KeyMatch::Null));
-        Some(Access {
+        Access {
             index: index.id,
+            is_only_for_order: !is_covering && matches!(&fit.ranges[..], [range] if may_be_whole(range)),
             is_points: fit.ranges.iter().all(|range| is_points(index, range)),
             ranges: if is_whole { KeyRanges::All } else { KeyRanges::Some(fit.ranges) },
             consumed: fit.consumed,
@@ -209,7 +214,7 @@ impl<'g> Generator<'g> {
             surcharge: missing * each,
             is_covering,
             fixed: ordered.sargs.iter().filter(fixes).map(|sarg| sarg.column).collect(),
-        })
+        }
     }
 
     /// Continues a range behind the key parts that have no equality, once for each of their values.
@@ -233,7 +238,7 @@ impl<'g> Generator<'g> {
         let equal = [range.equal.clone(), vec![KeyMatch::Any; resumed - first], rest.equal].concat();
         // No condition is consumed: the executor stops skipping if the values turn out to be many.
         let access = self
-            .by_ranges(ordered, Fit { ranges: vec![KeyRange { equal, bounds: rest.bounds }], consumed: Vec::new() })?;
+            .by_ranges(ordered, Fit { ranges: vec![KeyRange { equal, bounds: rest.bounds }], consumed: Vec::new() });
         Some(Access { cost: access.cost.streaming(values * (SKIP + access.cost.startup)), ..access })
     }
 
@@ -350,7 +355,18 @@ impl<'g> Generator<'g> {
     /// An access to the primary index that tests all conditions on the rows.
     fn of_primary(&self, ranges: KeyRanges, entries: f64, cost: Cost) -> Access {
         let (index, consumed, fixed) = (self.table.scan.index, Vec::new(), SmallVec::new());
-        Access { index, ranges, consumed, entries, cost, surcharge: 0.0, is_covering: false, is_points: false, fixed }
+        Access {
+            index,
+            ranges,
+            consumed,
+            entries,
+            cost,
+            surcharge: 0.0,
+            is_covering: false,
+            is_only_for_order: false,
+            is_points: false,
+            fixed,
+        }
     }
 }
 

@@ -15,24 +15,25 @@ use crate::optimise::analysis::sargs::plain_column;
 use crate::optimise::analysis::uniqueness::may_tell_equals_apart;
 use crate::optimise::logical::Definitions;
 use crate::optimise::rewrites::restrict_partitions;
-use crate::plan::{Append, KeyRanges, Plan};
+use crate::plan::{KeyRanges, Node, Plan, SetKind};
 
 /// For a consumer that may stop, there is a path with each input's best for each of these fractions.
 const FRACTIONS: [f64; 3] = [1.0, 0.01, 0.0];
 
 impl<'m> Search<'m> {
-    pub fn append_paths(&mut self, id: GroupId, append: &Append, goal: &Goal) -> Paths<'m> {
-        let (ids, mut paths) = (&self.memo.nodes[id].ids, self.no_paths(goal));
+    /// All rows of all inputs of an `Append` or a UNION.
+    pub fn append_paths(&mut self, id: GroupId, goal: &Goal) -> Paths<'m> {
+        let (Plan { node, ids, .. }, mut paths) = (&self.memo.nodes[id], self.no_paths(goal));
         // A merge evaluates its keys for rows that a node above may discard, so they must not be able to fail.
         let order = translate_order(&goal.order, |expr| plain_column(expr).map(|_| expr.clone()));
         if goal.is_ordered() && order.is_empty() {
             return paths;
         }
         let own = Goal { order, conditions: goal.conditions.clone(), ..*goal };
-        let inputs = self.memo.groups[id].inputs.iter().zip(&append.inputs);
+        let inputs = self.memo.groups[id].inputs.iter().zip(node.input_list());
         let choices: Vec<Paths<'m>> =
             inputs.map(|(group, input)| self.in_order(*group, &by_position(&own, ids, input), Sorting::Full)).collect();
-        let share = share_read(append, ids, &goal.conditions);
+        let share = share_read(node, ids, &goal.conditions);
         for fraction in if goal.may_stop { &FRACTIONS[..] } else { &FRACTIONS[..1] } {
             let inputs: Vec<Rc<Path>> = choices.iter().map(|paths| paths.cheapest_for(*fraction).clone()).collect();
             // One sort above does the same with less memory.
@@ -50,11 +51,14 @@ impl<'m> Search<'m> {
 
     pub fn set_operation_paths(&mut self, id: GroupId, goal: &Goal) -> Paths<'m> {
         let (group, plan, mut paths) = (&self.memo.groups[id], &self.memo.nodes[id], self.no_paths(goal));
-        if goal.is_ordered() {
-            return paths;
-        }
         let (passed, kept) =
             goal.split_conditions(|it| (may_see_more_rows(it) && !may_tell_equals_apart(it)).then(|| it.clone()));
+        if goal.is_ordered() {
+            if goal.may_stop && matches!(plan.node, Node::SetOperation { kind: SetKind::Union, all: false, .. }) {
+                paths = self.merged_union_paths(id, &Goal { order: goal.order.clone(), conditions: passed, ..*goal });
+            }
+            return self.filtered(paths, &kept, goal);
+        }
         let (own, inputs) = (Goal::all_rows(passed), group.inputs.iter().zip(plan.node.input_list()));
         let inputs: Vec<Rc<Path>> = inputs
             .map(|(group, input)| self.cheapest(*group, &by_position(&own, &plan.ids, input).conditions))
@@ -64,6 +68,19 @@ impl<'m> Search<'m> {
         let rows = self.rows_above(id, group.inputs[0], &inputs[0]);
         paths.offer(Path::new(Step::Node { group: id, ordered: false }, inputs, rows, cost));
         self.filtered(paths, &kept, goal)
+    }
+
+    /// A UNION as a merge of its inputs, from which duplicates are dropped as they come.
+    fn merged_union_paths(&mut self, id: GroupId, goal: &Goal) -> Paths<'m> {
+        let keys: Vec<Expr> = self.memo.nodes[id].own_columns().map(|column| column.expr()).collect();
+        let (merges, mut paths) = (self.append_paths(id, goal), self.no_paths(goal));
+        // No limit reaches the sorts of the inputs, so one top-n above is better than sorting them all.
+        let is_sorted_whole = |input: &Rc<Path>| matches!(input.step, Step::Sort { presorted: 0, .. });
+        for merge in merges.iter().filter(|merge| !merge.inputs.iter().all(is_sorted_whole)) {
+            let (rows, cost) = (merge.rows.min(self.memo.groups[id].rows), merge.cost.streaming(merge.rows * BUILD));
+            paths.offer(Path { rows, ..Path::above(merge, Step::Unique(keys.clone()), cost) });
+        }
+        paths
     }
 }
 
@@ -96,7 +113,8 @@ fn combined_cost(inputs: &[Rc<Path>], rows: f64, is_merge: bool) -> Cost {
 }
 
 /// The share of the inputs that run. Conditions that give the partition key leave one.
-fn share_read(append: &Append, ids: &[usize], conditions: &[Expr]) -> f64 {
+fn share_read(node: &Node, ids: &[usize], conditions: &[Expr]) -> f64 {
+    let Node::Append(append) = node else { return 1.0 };
     let Some(partitioning) =
         append.partitioning.as_ref().filter(|it| !conditions.is_empty() && matches!(it.ranges, KeyRanges::All))
     else {

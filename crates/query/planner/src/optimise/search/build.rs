@@ -14,7 +14,7 @@ use crate::optimise::logical::{Column, PassContext, column};
 use crate::optimise::rewrites::{drop_scan_columns, restrict_partitions};
 use crate::plan::expression::conjunction;
 use crate::plan::failure::is_leakproof;
-use crate::plan::{Apply, ApplyKind, Field, Join, JoinKey, JoinKind, Node, Plan, deeper};
+use crate::plan::{Append, Apply, ApplyKind, Field, Join, JoinKey, JoinKind, Node, Plan, deeper};
 
 pub fn build(path: &Path, memo: Memo, cx: &mut PassContext<'_>) -> Plan {
     Builder { nodes: memo.nodes, groups: &memo.groups, cx }.plan(path)
@@ -57,6 +57,10 @@ impl Builder<'_, '_> {
             }
             Step::Append { group, order, conditions } => {
                 let mut plan = self.node(*group, path);
+                if let Node::SetOperation { left, right, .. } = &mut plan.node {
+                    let inputs = vec![left.take(), right.take()];
+                    plan.node = Node::Append(Append { inputs, partitioning: None, order: Vec::new() });
+                }
                 let Node::Append(append) = &mut plan.node else { unreachable!("the group is an append") };
                 append.order.clone_from(order);
                 if let Some(partitioning) = append.partitioning.as_mut().filter(|_| !conditions.is_empty()) {

@@ -42,7 +42,7 @@ impl<'m> Search<'m> {
                 self.distinct_paths(id, &on.clone().unwrap_or_else(all_columns), goal)
             }
             Node::Window { calls, .. } => self.window_paths(id, calls, goal),
-            Node::Append(append) => self.append_paths(id, append, goal),
+            Node::Append(_) => self.append_paths(id, goal),
             Node::SetOperation { .. } => self.set_operation_paths(id, goal),
             Node::Values { .. }
             | Node::VirtualScan { .. }
@@ -67,6 +67,9 @@ impl<'m> Search<'m> {
         let columns = &self.memo.groups[input].columns;
         let translate = |expr: &Expr| match node {
             Node::Project { exprs, .. } => substituted(expr, &Definitions::new(&plan.ids, exprs)),
+            Node::ProjectSet { exprs, .. } => {
+                within(&substituted(expr, &Definitions::of_scalars(&plan.ids, exprs))?, columns)
+            }
             _ => within(expr, columns),
         };
         let may_pass = |condition: &Expr| match node {

@@ -44,7 +44,7 @@ pub enum Step {
         group: GroupId,
         ordered: bool,
     },
-    /// The group's Append, which merges by `order` and skips partitions by `conditions`.
+    /// An Append of the group's inputs, which merges by `order` and skips partitions by `conditions`.
     Append {
         group: GroupId,
         order: Vec<SortKey>,

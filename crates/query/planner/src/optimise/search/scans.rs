@@ -25,7 +25,7 @@ impl<'m> Search<'m> {
         let table = TableScan::of(&self.memo.nodes[group]).expect("the group is a table");
         let parameterised = (!goal.conditions.is_empty()).then(|| own.narrowed(table, &goal.conditions, self.cx));
         let (accesses, mut paths) = (parameterised.as_ref().unwrap_or(own), self.no_paths(goal));
-        for access in &accesses.list {
+        for access in accesses.list.iter().filter(|access| goal.is_ordered() || !access.is_only_for_order) {
             let order = provided_order(table, access, &goal.order);
             let (reverse, cost) = (order.map(|(_, reverse)| reverse), self.scan_cost(table, access, goal));
             paths.offer_with(cost, order.map_or(0, |(sorted, _)| sorted), || {
