@@ -13,7 +13,7 @@ pub mod partition_keys;
 pub mod range_size;
 pub mod sargs;
 pub mod selectivity;
-mod set_functions;
+pub mod set_functions;
 pub mod sides;
 pub mod simplify;
 pub mod slots;

@@ -7,7 +7,7 @@ use types::{Collation, Datum, FunctionId, KeyFidelity, SqlType, operators};
 
 use super::datetimes::without_range_test;
 use super::simplify::simplify_expr;
-use crate::plan::expression::{boolean, is_row_free, is_volatile};
+use crate::plan::expression::{boolean, constant, is_row_free, is_volatile};
 use crate::plan::failure::{keeps_value, sort_alike};
 use crate::plan::{Conversion, KeyBound, KeyMatch, like_prefix};
 
@@ -161,7 +161,7 @@ impl<'t> Keys<'t> {
             }
             // IS NULL of a row value tests its fields.
             Expr::IsNull { arg, negated } if !arg.ty().is_row() => {
-                let column = self.key_part(arg).filter(|column| !self.is_declared_not_null(*column))?;
+                let column = self.key_part(arg).filter(|column| !(*negated && self.is_declared_not_null(*column)))?;
                 (column, if *negated { SargKind::Bound(KeyBound::NotNull) } else { SargKind::Match(KeyMatch::Null) })
             }
             Expr::IsBool { arg, value: Some(value), negated: false } => (self.key_part(arg)?, is(*value)),
@@ -205,6 +205,11 @@ impl<'t> Keys<'t> {
                 && may_have_prefix(value) =>
             {
                 found(column, SargKind::Bound(KeyBound::Like(value.clone())), false);
+            }
+            name @ ("^@" | "~") if value.ty().base() == SqlType::TEXT && sort_alike(collation, Collation::C) => {
+                let Expr::Const { value: Datum::Text(text), .. } = value else { return None };
+                let prefix = if name == "~" { regex_prefix(text)? } else { &text[..] };
+                found(column, SargKind::Bound(KeyBound::Like(pattern_for(prefix)?)), false);
             }
             _ => {}
         }
@@ -265,6 +270,21 @@ fn may_have_prefix(pattern: &Expr) -> bool {
         Expr::Const { value: Datum::Text(pattern), .. } => !like_prefix(pattern).is_empty(),
         _ => true,
     }
+}
+
+/// A text that every match of an anchored regular expression begins with.
+fn regex_prefix(pattern: &str) -> Option<&str> {
+    let rest = pattern.strip_prefix('^').filter(|rest| !rest.contains('|'))?;
+    let end = rest.find(|it: char| !it.is_ascii_alphanumeric() && !" -/:@_".contains(it)).unwrap_or(rest.len());
+    // A quantifier may make the last character optional, also behind a comment in parentheses.
+    let is_optional = rest[end..].starts_with(['*', '+', '?', '{', '(']);
+    Some(&rest[..end.checked_sub(usize::from(is_optional))?])
+}
+
+/// The LIKE pattern for the texts that begin with `prefix`, unless that is empty.
+fn pattern_for(prefix: &str) -> Option<Expr> {
+    let pattern = prefix.replace('\\', "\\\\").replace('%', "\\%").replace('_', "\\_") + "%";
+    (!prefix.is_empty()).then(|| constant(Datum::Text(pattern.into()), SqlType::TEXT))
 }
 
 /// The terms of a simplified condition.

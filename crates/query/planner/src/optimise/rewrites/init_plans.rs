@@ -9,9 +9,10 @@ use sqlstate::SqlResult;
 use super::push_filters::push_filters;
 use crate::optimise::analysis::indexes::is_indexed;
 use crate::optimise::analysis::sargs::{conditions_of, is_scan_constant};
-use crate::optimise::logical::{PassContext, refers_to};
+use crate::optimise::analysis::uniqueness::is_unique_on;
+use crate::optimise::logical::{ColumnSet, PassContext, refers_to};
 use crate::plan::expression::conjunction;
-use crate::plan::{ApplyKind, JoinKind, Node, Plan};
+use crate::plan::{Apply, ApplyKind, JoinKind, Node, Plan};
 
 pub fn hoist_key_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     if let Node::Filter { input, condition } = &mut plan.node
@@ -39,9 +40,23 @@ fn limits_reads(input: &Plan, condition: &Expr) -> bool {
         false => apply.outer.nodes().any(|node| node.scan().is_some()),
     };
     apply.bindings.is_empty()
-        && apply.guard.is_none()
+        && apply.guard.as_ref().is_none_or(|guard| only_saves_work(guard, apply))
         && (is_exists || matches!(apply.kind, ApplyKind::Scalar | ApplyKind::Array))
         && conditions_of(condition).iter().any(|term| refers_to(term, |id| id == input.ids[0]) && limits(term))
+}
+
+/// Whether a guard merely skips a harmless subquery for the rows that another operand of AND or OR has decided.
+fn only_saves_work(guard: &Expr, apply: &Apply) -> bool {
+    let is_undecided = |term: &Expr| matches!(term, Expr::IsBool { negated: true, .. }) && !is_scan_constant(term);
+    let has_valid_result = match apply.kind {
+        ApplyKind::Scalar => is_unique_on(&apply.inner, &ColumnSet::default()),
+        ApplyKind::Array => apply.inner.outputs().iter().all(|column| column.field.ty.element().is_none()),
+        ApplyKind::Exists | ApplyKind::Compare { .. } | ApplyKind::Lateral { .. } => false,
+    };
+    conditions_of(guard).iter().all(is_undecided)
+        && has_valid_result
+        && !apply.inner.can_fail()
+        && apply.inner.is_repeatable()
 }
 
 /// Conditions without columns that hold if the plan has any row. They have moved to its leftmost scan.

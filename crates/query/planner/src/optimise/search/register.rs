@@ -18,7 +18,8 @@ use super::memo::{Group, GroupId, GroupKind, Memo};
 use super::relation_set::RelationSet;
 use crate::optimise::analysis::indexes::TableScan;
 use crate::optimise::analysis::order::has_observable_order;
-use crate::optimise::analysis::slots::bound_by;
+use crate::optimise::analysis::set_functions::ROWS_IN_SELECT;
+use crate::optimise::analysis::slots::{bound_by, has_slot};
 use crate::optimise::logical::{ColumnSet, InputUse, PassContext, forwards};
 use crate::optimise::rewrites::{Link, uncorrelated_form};
 use crate::plan::expression::conjuncts;
@@ -45,7 +46,8 @@ pub fn register(plan: Plan, cx: &mut PassContext<'_>) -> SqlResult<(Memo, GroupI
     let has_joins = plan.nodes().any(|node| matches!(node, Node::Join(_) | Node::Apply(_)));
     let memo = Memo { groups: Vec::new(), nodes: Vec::new(), noise: Noise::new(cx.hints.random_costs) };
     let (counts, cte_rows) = Default::default();
-    let mut registrar = Registrar { memo, cx, has_joins, counts, cte_rows, classes: 0, copy_depth: 0 };
+    let mut registrar =
+        Registrar { memo, cx, has_joins, counts, cte_rows, outer_slots: Vec::new(), classes: 0, copy_depth: 0 };
     let root = registrar.add(plan, true)?;
     Ok((registrar.memo, root))
 }
@@ -56,6 +58,8 @@ struct Registrar<'r, 'c> {
     has_joins: bool,
     counts: ValueCounts,
     cte_rows: BTreeMap<usize, f64>,
+    /// The slots that the subqueries so far fill from their outer rows.
+    outer_slots: Vec<usize>,
     classes: usize,
     copy_depth: usize,
 }
@@ -124,6 +128,9 @@ impl Registrar<'_, '_> {
     fn add_operator(&mut self, mut plan: Plan, is_observed: bool) -> SqlResult<GroupId> {
         self.note_reads(&plan.node);
         let node = &plan.node;
+        if let Node::Apply(apply) = node {
+            self.outer_slots.extend(bound_by(apply));
+        }
         let keeps_input_order = match node {
             Node::Aggregate { input, .. } | Node::Distinct { input, .. } => has_observable_order(input),
             _ => false,
@@ -159,6 +166,10 @@ impl Registrar<'_, '_> {
     fn estimate(&mut self, plan: &Plan) -> f64 {
         match &plan.node {
             Node::CteScan { id } if self.cte_rows.contains_key(id) => return self.cte_rows[id],
+            // A value of a row has few elements, unlike a list that the client sends.
+            Node::FunctionScan { calls, .. } if plan.node.any_expr(|arg| has_slot(arg, &self.outer_slots)) => {
+                return self.cx.estimator().rows_of_calls(calls, ROWS_IN_SELECT);
+            }
             // The other form of a node has new columns.
             Node::Project { exprs, .. } | Node::Aggregate { keys: exprs, .. } if self.copy_depth > 0 => {
                 plan.ids.iter().zip(exprs).for_each(|(id, expr)| self.cx.sources.define(*id, expr));
