@@ -1,0 +1,29 @@
+-- Conditions and orders that reach an index only indirectly.
+CREATE TABLE task (id int PRIMARY KEY, owner int NOT NULL, name text NOT NULL, state text NOT NULL, links int[]);
+INSERT INTO task SELECT i, i / 4, 'n' || lpad(i::text, 5, '0'), CASE WHEN i <= 5 THEN 'open' ELSE 'done' END, ARRAY[i + 1, i + 2]
+    FROM generate_series(1, {rows}) i;
+CREATE INDEX ON task (owner);
+CREATE UNIQUE INDEX ON task (name);
+CREATE INDEX ON task (id) WHERE state = 'open';
+PREPARE optional (int, text) AS SELECT * FROM task WHERE ($1 IS NULL OR owner = $1) AND name = coalesce($2, name);
+PREPARE related (int) AS SELECT * FROM task t WHERE $1 IS NULL OR EXISTS (SELECT FROM task u WHERE u.owner = t.id AND u.id = $1);
+PREPARE sorted (text) AS SELECT * FROM task ORDER BY CASE WHEN $1 = 'id' THEN id END, CASE WHEN $1 = 'name' THEN name END DESC LIMIT 5;
+PREPARE in_state (text) AS SELECT * FROM task WHERE state = $1;
+PREPARE completions (text) AS SELECT * FROM task WHERE name LIKE $1 ORDER BY name DESC LIMIT 5;
+-- measured
+EXECUTE optional (7, NULL);
+EXECUTE optional (NULL, 'n00007');
+EXECUTE related (40);
+EXECUTE sorted ('id');
+EXECUTE sorted ('name');
+EXECUTE in_state ('open');
+EXECUTE completions ('n0%');
+SELECT * FROM task WHERE name ~ '^n0001[0-4]';
+SELECT * FROM task WHERE starts_with(name, 'n0001');
+SELECT * FROM task WHERE owner IS NULL;
+SELECT * FROM task WHERE id = 5 OR owner = (SELECT id FROM task WHERE name = 'n00009');
+SELECT * FROM task WHERE id = 5 OR owner = ANY (ARRAY(SELECT id FROM task WHERE owner = 3));
+SELECT u.name FROM task t, unnest(t.links) link, task u WHERE t.id < 10 AND u.id = link;
+SELECT id FROM task UNION SELECT owner FROM task ORDER BY 1 LIMIT 10;
+SELECT id, unnest(links) FROM task ORDER BY name LIMIT 10;
+SELECT * FROM (SELECT id, row_number() OVER (PARTITION BY state ORDER BY id DESC) n FROM task WHERE state = 'done') t WHERE n <= 3;
