@@ -10,7 +10,10 @@ PREPARE related (int) AS SELECT * FROM task t WHERE $1 IS NULL OR EXISTS (SELECT
 PREPARE sorted (text) AS SELECT * FROM task ORDER BY CASE WHEN $1 = 'id' THEN id END, CASE WHEN $1 = 'name' THEN name END DESC LIMIT 5;
 PREPARE in_state (text) AS SELECT * FROM task WHERE state = $1;
 PREPARE completions (text) AS SELECT * FROM task WHERE name LIKE $1 ORDER BY name DESC LIMIT 5;
+PREPARE of_owners (int[]) AS SELECT * FROM unnest($1) wanted JOIN task ON owner = wanted;
 -- measured
+EXECUTE of_owners ('{3, 5, 8}');
+SELECT * FROM task WHERE (owner = 5) = true;
 EXECUTE optional (7, NULL);
 EXECUTE optional (NULL, 'n00007');
 EXECUTE related (40);

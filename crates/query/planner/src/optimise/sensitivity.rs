@@ -9,7 +9,7 @@ use types::EvalContext;
 use super::analysis::indexes::TableScan;
 use super::analysis::selectivity::{Estimator, Sources, table_rows};
 use crate::plan::expression::{columns, conjunction, conjuncts};
-use crate::plan::{Node, Plan, deeper};
+use crate::plan::{Node, Plan, SetCall, deeper};
 
 /// Estimates that differ by less than about this factor share a plan.
 const CLASS_FACTOR: f64 = 16.0;
@@ -24,19 +24,23 @@ pub struct Sensitivity {
     filters: Vec<(Expr, f64)>,
     /// The values of LIMIT and OFFSET that have parameters.
     counts: Vec<Expr>,
+    /// The calls of `unnest` that have parameters. Those of one node are taken to be equally long.
+    lists: Vec<SetCall>,
 }
 
-/// For each filter and count, the order of magnitude of the rows that it selects.
+/// For each filter, count and list, the order of magnitude of the rows that it selects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ParameterClass(SmallVec<[u8; 8]>);
 
 impl Sensitivity {
     /// `plan` is logical, and has its conditions in its scans.
     pub(super) fn of(plan: &Plan, sources: &Sources) -> Sensitivity {
-        let (mut filters, mut counts) = (Vec::new(), Vec::new());
+        let (mut filters, mut counts, mut lists) = (Vec::new(), Vec::new(), Vec::new());
         if !sources.is_empty() {
             gather(plan, &mut filters);
             for node in plan.nodes() {
+                let is_list = |call: &&SetCall| call.function.name() == "unnest" && call.args.iter().any(has_parameter);
+                lists.extend(node.set_calls().find(is_list).cloned());
                 if let Node::Limit { limit, offset, .. } = node {
                     counts.extend(limit.iter().chain(offset).filter(|count| has_parameter(count)).cloned());
                 }
@@ -44,23 +48,26 @@ impl Sensitivity {
         }
         let has_choice =
             || plan.nodes().filter_map(|node| node.scan()).map(|scan| scan.table.indexes.len()).sum::<usize>() > 1;
-        if filters.is_empty() && counts.is_empty() || !has_choice() {
+        if filters.is_empty() && counts.is_empty() && lists.is_empty() || !has_choice() {
             return Sensitivity::default();
         }
         let filters = filters.into_iter().filter_map(|(filter, rows)| varying_part(filter, rows, sources)).collect();
-        Sensitivity { sources: sources.clone(), filters, counts }
+        Sensitivity { sources: sources.clone(), filters, counts, lists }
     }
 
     /// True if one plan serves all values.
     pub fn is_empty(&self) -> bool {
-        self.filters.is_empty() && self.counts.is_empty()
+        self.filters.is_empty() && self.counts.is_empty() && self.lists.is_empty()
     }
 
     pub fn classify(&self, eval: &EvalContext<'_>) -> ParameterClass {
         let estimator = Estimator { sources: &self.sources, eval };
         let selected = self.filters.iter().map(|(filter, rows)| rows * estimator.selectivity(filter));
         let counted = self.counts.iter().filter_map(|count| estimator.count(count));
-        ParameterClass(selected.chain(counted).map(|rows| rows.max(1.0).log(CLASS_FACTOR) as u8).collect())
+        let listed = self.lists.iter().map(|call| estimator.rows_of_calls([call], f64::MAX));
+        ParameterClass(
+            selected.chain(counted).chain(listed).map(|rows| rows.max(1.0).log(CLASS_FACTOR) as u8).collect(),
+        )
     }
 }
 

@@ -60,7 +60,7 @@ impl Node {
             || matches!(self, Node::Sample { sample, .. } if sample.seed.is_none())
     }
 
-    pub(super) fn set_calls(&self) -> impl Iterator<Item = &SetCall> {
+    pub(crate) fn set_calls(&self) -> impl Iterator<Item = &SetCall> {
         let (in_from, in_select): (&[SetCall], &[SetExpr]) = match self {
             Node::FunctionScan { calls, .. } => (calls, &[]),
             Node::ProjectSet { exprs, .. } => (&[], exprs),

@@ -1,6 +1,7 @@
 //! Estimates of the rows that set-returning functions return.
 //!
-//! Parameters are not looked at, because the plan also serves their other values.
+//! A plan has variants for the length of an array that it unnests. Other parameters are not looked at, because the plan also
+//! serves their other values.
 
 use functions::Expr;
 use types::Datum;
@@ -30,6 +31,10 @@ impl Estimator<'_> {
                 steps.is_finite().then(|| steps.floor().min(i64::MAX as f64) + 1.0)
             }
             ("unnest", [Expr::Const { value: Datum::Array(array), .. }]) => Some(array.elements.len() as f64),
+            ("unnest", [array]) if self.has_statistics() => match self.value(array)? {
+                Datum::Array(array) => Some(array.elements.len() as f64),
+                _ => None,
+            },
             _ => None,
         }
     }

@@ -47,6 +47,13 @@ pub fn simplify_expr(expr: &mut Expr) {
 /// The operand that is the value of the expression for every row, if there is one.
 fn selected_operand(expr: &Expr) -> Option<&Expr> {
     match expr {
+        // `(a < b) = true`
+        Expr::Call { function, args, .. } => {
+            let [test, Expr::Const { value: Datum::Bool(true), .. }] = &args[..] else { return None };
+            let is_condition = matches!(test, Expr::And(_) | Expr::Or(_))
+                || test.builtin_function().and_then(operators::by_function).is_some();
+            (is_condition && operators::by_function(*function)?.name == "=").then_some(test)
+        }
         Expr::Field { arg, index, .. } => match &**arg {
             Expr::Row { fields, .. } if !is_volatile(arg) => fields.get(*index),
             _ => None,
