@@ -7,7 +7,7 @@ use super::graph::{JoinGraph, Link, Term};
 use super::memo::{Group, GroupId, GroupKind, Memo};
 use super::path::{JoinMethod, Path, Step};
 use super::relation_set::RelationSet;
-use super::scans::view_lookups;
+use super::system_views::view_lookups;
 use crate::optimise::analysis::sides::join_key;
 use crate::optimise::analysis::slots::fill_slots;
 use crate::optimise::logical::{Column, PassContext, column};
@@ -45,15 +45,20 @@ impl Builder<'_, '_> {
             }
             Step::Node { group, ordered: is_ordered } => {
                 let mut plan = self.node(*group, path);
-                let lookups = view_lookups(&plan);
-                match &mut plan.node {
-                    Node::Aggregate { ordered, .. } | Node::Distinct { ordered, .. } | Node::Window { ordered, .. } => {
-                        *ordered = *is_ordered;
-                    }
-                    Node::VirtualScan { equal, .. } => *equal = lookups,
-                    _ => {}
+                if let Node::Aggregate { ordered, .. } | Node::Distinct { ordered, .. } | Node::Window { ordered, .. } =
+                    &mut plan.node
+                {
+                    *ordered = *is_ordered;
                 }
                 plan
+            }
+            Step::View { group, conditions, .. } => {
+                let mut plan = self.nodes[*group].take();
+                let lookups = view_lookups(&plan, conditions);
+                if let Node::VirtualScan { equal, .. } = &mut plan.node {
+                    *equal = lookups;
+                }
+                estimated(plan, path).filtered(conditions.iter().cloned())
             }
             Step::Append { group, order, conditions } => {
                 let mut plan = self.node(*group, path);

@@ -7,7 +7,6 @@ use std::rc::Rc;
 
 use columnar::fragment::KeyFilter;
 use functions::Expr;
-use types::SqlType;
 
 use super::cost::{BUILD, Cost, MERGE, OUTPUT, PAIR, PROBE, SPAN, SUBPLAN};
 use super::dispatch::Search;
@@ -198,11 +197,20 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
             JoinKind::Left | JoinKind::Anti => (is_turned, !is_turned),
             JoinKind::Right | JoinKind::Full => (false, false),
         };
-        let filters_inner = filters_inner && !self.goal.may_stop && outer.rows * READ_AHEAD_RATIO < inner.rows;
-        let (outer_rows, outer_cost) =
-            key_filtered(outer, sides.matches, || filters_outer && keys().any(|it| takes_key_filter(it.0)));
-        let (inner_rows, inner_cost) =
-            key_filtered(inner, sides.matches, || filters_inner && keys().any(|it| takes_key_filter(it.1)));
+        // A view gets no keys if they turn out to be many, which a join that runs for each outer row cannot afford.
+        let may_hint = self.goal.conditions.is_empty();
+        let hints_outer = filters_outer && matches!(outer.step, Step::View { .. });
+        let outer_hinted = self.search.hinted_cost(outer, keys().map(|it| it.0), inner.rows);
+        let inner_hinted = self.search.hinted_cost(inner, keys().map(|it| it.1), outer.rows);
+        let reads_ahead = filters_inner && !self.goal.may_stop && outer.rows * READ_AHEAD_RATIO < inner.rows;
+        let (outer_rows, outer_cost) = match outer_hinted.filter(|_| may_hint && hints_outer) {
+            Some(cost) => (sides.matches.min(outer.rows), cost),
+            None => key_filtered(outer, sides.matches, || filters_outer && keys().any(|it| takes_key_filter(it.0))),
+        };
+        let (inner_rows, inner_cost) = match inner_hinted.filter(|_| may_hint && filters_inner && !hints_outer) {
+            Some(cost) => (sides.matches.min(inner.rows), cost),
+            None => key_filtered(inner, sides.matches, || reads_ahead && keys().any(|it| takes_key_filter(it.1))),
+        };
         let each = if keys().next().is_some() { PROBE } else { inner_rows * PAIR };
         let cost = outer_cost.after(inner_cost).upfront(inner_rows * BUILD).streaming(outer_rows * each);
         self.offer(sides, JoinMethod::Hash, [outer, inner], cost, paths);
@@ -288,7 +296,7 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
                 }
                 is_keyed && !has_effects
             }
-            _ => path.cost.total * 2.0 <= input.whole.cost.total,
+            _ => path.cost.total * 2.0 <= input.whole.cost.total && !path.generates_whole_view(),
         };
         is_narrowed.then(|| Probe { path, method: JoinMethod::Apply, cost: cost.upfront(SUBPLAN) })
     }
@@ -317,7 +325,7 @@ fn key_filtered(input: &Path, matches: f64, gets_keys: impl FnOnce() -> bool) ->
     }
 }
 
-/// Tables are filtered by integers and times, and system views by OIDs.
+/// Tables are filtered by integers and times.
 fn takes_key_filter(key: &Expr) -> bool {
-    matches!(key, Expr::Column { ty, .. } if KeyFilter::serves(*ty) || *ty == SqlType::OID)
+    matches!(key, Expr::Column { ty, .. } if KeyFilter::serves(*ty))
 }

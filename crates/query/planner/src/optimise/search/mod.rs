@@ -37,6 +37,7 @@ mod path;
 mod register;
 mod relation_set;
 mod scans;
+mod system_views;
 
 use sqlstate::SqlResult;
 

@@ -11,17 +11,12 @@ use super::goal::{Goal, substituted, translate_order, within};
 use super::memo::GroupId;
 use super::parameters::may_see_more_rows;
 use super::path::{Path, Paths, Step};
-use super::scans::view_lookups;
-use crate::optimise::analysis::selectivity::VIRTUAL_ROWS;
 use crate::optimise::logical::Definitions;
 use crate::plan::failure::is_leakproof;
 use crate::plan::{Apply, ApplyKind, Node};
 
 /// The assumed number of iterations of a recursive query.
 const ITERATIONS: f64 = 10.0;
-
-/// Generating one row of a system view.
-const VIEW_ROW: f64 = 4.0;
 
 impl<'m> Search<'m> {
     pub fn operator_paths(&mut self, id: GroupId, goal: &Goal) -> Paths<'m> {
@@ -44,8 +39,8 @@ impl<'m> Search<'m> {
             Node::Window { calls, .. } => self.window_paths(id, calls, goal),
             Node::Append(_) => self.append_paths(id, goal),
             Node::SetOperation { .. } => self.set_operation_paths(id, goal),
+            Node::VirtualScan { table, .. } => self.view_paths(id, table, goal),
             Node::Values { .. }
-            | Node::VirtualScan { .. }
             | Node::FunctionScan { .. }
             | Node::CteScan { .. }
             | Node::WorkingTable { .. }
@@ -164,19 +159,12 @@ impl<'m> Search<'m> {
         let inputs: SmallVec<[Rc<Path>; 2]> = group.inputs.iter().map(|input| self.cheapest(*input, &[])).collect();
         let below = inputs.iter().fold(Cost::default(), |cost, input| cost.after(input.cost));
         let cost = match &plan.node {
-            Node::VirtualScan { .. } if view_lookups(plan).is_empty() => below.upfront(VIRTUAL_ROWS * VIEW_ROW),
-            Node::VirtualScan { .. } => below.upfront(group.rows * VIEW_ROW),
             Node::Aggregate { .. } => below.upfront(inputs[0].rows * (COMPARE + self.distinct_arguments(id))),
             Node::Recursive { .. } => inputs[0].cost.streaming(inputs[1].cost.at(1.0) * ITERATIONS),
             Node::Modify(_) => below.upfront(group.rows * SEEK),
             _ => below.streaming(group.rows),
         };
-        // A system view generates only the rows for the keys that a join gives it.
-        let filtered_cost = matches!(plan.node, Node::VirtualScan { .. }).then_some(VIEW_ROW);
-        paths.offer(Path {
-            filtered_cost,
-            ..Path::new(Step::Node { group: id, ordered: false }, inputs, group.rows, cost)
-        });
+        paths.offer(Path::new(Step::Node { group: id, ordered: false }, inputs, group.rows, cost));
         self.filtered(paths, &goal.conditions, goal)
     }
 }

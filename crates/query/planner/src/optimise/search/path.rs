@@ -10,6 +10,7 @@ use super::cost::{Cost, Noise};
 use super::goal::Goal;
 use super::memo::GroupId;
 use super::relation_set::RelationSet;
+use crate::plan::deeper;
 
 /// Of more paths than these fractions, only those stay that are the cheapest for reading one of them.
 const FRACTIONS: [f64; 6] = [0.0, 1e-4, 1e-3, 1e-2, 0.1, 1.0];
@@ -38,6 +39,12 @@ pub enum Step {
         access: Rc<Access>,
         reverse: Option<bool>,
         conditions: Vec<Expr>,
+    },
+    /// A system view under the `conditions` of the goal. Unless it `is_keyed`, it generates all its rows.
+    View {
+        group: GroupId,
+        conditions: Vec<Expr>,
+        is_keyed: bool,
     },
     /// The group's own node. With `ordered`, it relies on the order of its input.
     Node {
@@ -86,6 +93,12 @@ impl Path {
     /// A step that keeps the rows of its input, and their order.
     pub fn above(input: &Rc<Path>, step: Step, cost: Cost) -> Path {
         Path { step, inputs: smallvec![input.clone()], cost, filtered_cost: None, ..**input }
+    }
+
+    /// Whether a step of the path may generate all rows of a system view.
+    pub fn generates_whole_view(&self) -> bool {
+        matches!(self.step, Step::View { is_keyed: false, .. })
+            || self.inputs.iter().any(|input| deeper(|| input.generates_whole_view()))
     }
 
     /// Whether a step of the path sorts.

@@ -16,6 +16,7 @@ use super::graph::ROWS_MAX;
 use super::graph_builder::GraphBuilder;
 use super::memo::{Group, GroupId, GroupKind, Memo};
 use super::relation_set::RelationSet;
+use super::system_views::is_view_keyed_by;
 use crate::optimise::analysis::indexes::TableScan;
 use crate::optimise::analysis::order::has_observable_order;
 use crate::optimise::analysis::set_functions::ROWS_IN_SELECT;
@@ -205,7 +206,9 @@ impl Registrar<'_, '_> {
     }
 
     fn is_searched_without_statistics(&self, id: GroupId, slots: &[usize]) -> bool {
-        let GroupKind::Table(accesses) = &self.memo.groups[id].kind else { return false };
+        let GroupKind::Table(accesses) = &self.memo.groups[id].kind else {
+            return is_view_keyed_by(&self.memo.nodes[id], slots);
+        };
         self.memo.nodes[id].node.scan().is_some_and(|scan| scan.statistics.is_none())
             && accesses.list.iter().any(|access| access.is_keyed_by(slots))
     }

@@ -1,8 +1,8 @@
 //! Paths of tables: the accesses that suit a goal, and the orders that they have.
 
-use catalog::{ColumnId, SystemColumn};
+use catalog::SystemColumn;
 use functions::{Expr, SortKey};
-use types::{KeyFidelity, SqlType};
+use types::KeyFidelity;
 
 use super::access::{Access, Accesses};
 use super::cost::{Cost, SEEK, columnar_share};
@@ -12,9 +12,9 @@ use super::memo::GroupId;
 use super::path::{Path, Paths, Step};
 use crate::optimise::analysis::implication::implies;
 use crate::optimise::analysis::indexes::{TableScan, is_unique};
-use crate::optimise::analysis::sargs::{Keys, conditions_of, is_scan_constant, without_widening};
+use crate::optimise::analysis::sargs::{is_scan_constant, without_widening};
 use crate::plan::index::{key_columns, shards_with};
-use crate::plan::{KeyMatch, KeyRanges, Node, Plan};
+use crate::plan::{KeyMatch, KeyRanges};
 
 /// Added for reading a whole index in no particular order under `enable_seqscan = off`.
 const AVOIDED_COST: f64 = 1e10;
@@ -113,20 +113,4 @@ fn provided_order(table: TableScan<'_>, access: &Access, order: &[SortKey]) -> O
         sorted += 1;
     }
     Some((sorted, reverse.unwrap_or(false)))
-}
-
-/// The equalities by which a system view may look its rows up. The filter keeps them.
-pub fn view_lookups(plan: &Plan) -> Vec<(ColumnId, Expr)> {
-    let Node::VirtualScan { table, columns, filter: Some(filter), .. } = &plan.node else { return Vec::new() };
-    let (keys, mut equalities) = (Keys::new(table, columns, &plan.ids), Vec::<(ColumnId, Expr)>::new());
-    for sarg in keys.sargs(conditions_of(filter), 0) {
-        if let Some(value) = sarg.value()
-            && let Some(ty) = keys.type_of(sarg.column)
-            && (value.ty().base() == ty.base() || ty == SqlType::OID || ty.is_string())
-            && !equalities.iter().any(|(known, _)| *known == sarg.column)
-        {
-            equalities.push((sarg.column, value.clone()));
-        }
-    }
-    equalities
 }
