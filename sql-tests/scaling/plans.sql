@@ -10,6 +10,9 @@ CREATE INDEX ON loan (guarantor_id);
 CREATE INDEX ON loan (day);
 CREATE INDEX ON visit (loan_id);
 CREATE VIEW guarded WITH (security_barrier) AS SELECT * FROM loan WHERE reader_id IN (SELECT id FROM reader WHERE name <> 'n1');
+CREATE TABLE seat (id int PRIMARY KEY, hall int, tier int);
+INSERT INTO seat SELECT n, n / 6, n % 3 FROM generate_series(1, {rows}) n;
+CREATE INDEX ON seat (hall, tier DESC);
 -- measured
 SELECT d, count(l.id) FROM generate_series(10, 40, 10) d LEFT JOIN loan l ON l.day >= d AND l.day < d + 5 GROUP BY d;
 SELECT l.fee FROM reader r JOIN loan l ON l.reader_id = r.id OR l.guarantor_id = r.id WHERE r.id < 5;
@@ -34,3 +37,4 @@ SELECT id FROM loan l WHERE NOT EXISTS (SELECT FROM visit v WHERE v.loan_id = l.
 SELECT r.name, v.id FROM loan l LEFT JOIN visit v ON v.loan_id = l.id JOIN reader r ON r.id = l.reader_id ORDER BY l.day LIMIT 10;
 SELECT EXISTS (SELECT FROM reader r JOIN loan l ON l.reader_id = r.id WHERE l.fee > 1);
 SELECT * FROM visit WHERE id = 77;
+SELECT tier, hall, count(*) FROM seat GROUP BY tier, hall LIMIT 10;

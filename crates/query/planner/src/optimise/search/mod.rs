@@ -27,6 +27,7 @@ mod equalities;
 mod goal;
 mod graph;
 mod graph_builder;
+mod index_orders;
 mod join_methods;
 mod join_order;
 mod memo;

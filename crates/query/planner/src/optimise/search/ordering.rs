@@ -7,6 +7,7 @@ use functions::{Expr, SortKey};
 use super::cost::{BUILD, COMPARE, DISTINCT_ARGUMENT, PROBE};
 use super::dispatch::Search;
 use super::goal::{Goal, common_prefix, grouping_order, substituted, translate_order};
+use super::index_orders::grouping_orders;
 use super::memo::{GroupId, GroupKind};
 use super::path::{Path, Paths, Step};
 use crate::optimise::analysis::uniqueness::may_tell_equals_apart;
@@ -86,8 +87,10 @@ impl<'m> Search<'m> {
             paths.offer(Path { cost: hashed.cost.delayed(1.0), ..hashed });
         }
         let wanted = translate_order(&goal.order, translate);
-        let below = Goal { order: grouping_order(keys, &wanted), conditions, ..*goal };
-        self.offer_adjacent_groups(id, &below, common_prefix(&below.order, &wanted), goal, &mut paths);
+        for order in grouping_orders(self.memo, input, keys, &wanted, goal.may_stop) {
+            let below = Goal { order, conditions: conditions.clone(), ..*goal };
+            self.offer_adjacent_groups(id, &below, common_prefix(&below.order, &wanted), goal, &mut paths);
+        }
         self.filtered(paths, &kept, goal)
     }
 
@@ -99,10 +102,12 @@ impl<'m> Search<'m> {
             _ => &goal.order,
         };
         let mut paths = self.no_paths(goal);
-        let below = Goal { order: grouping_order(keys, preferred), conditions, ..*goal };
-        self.offer_adjacent_groups(id, &below, common_prefix(&below.order, &goal.order), goal, &mut paths);
+        for order in grouping_orders(self.memo, input, keys, preferred, goal.may_stop) {
+            let below = Goal { order, conditions: conditions.clone(), ..*goal };
+            self.offer_adjacent_groups(id, &below, common_prefix(&below.order, &goal.order), goal, &mut paths);
+        }
         // With a hash table, too, each new row is returned at once.
-        for path in self.paths(input, &Goal { order: goal.order.clone(), ..below }).iter() {
+        for path in self.paths(input, &Goal { order: goal.order.clone(), conditions, ..*goal }).iter() {
             paths.offer(self.grouped(id, path, false));
         }
         self.filtered(paths, &kept, goal)
