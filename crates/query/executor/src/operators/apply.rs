@@ -4,6 +4,7 @@ mod lateral;
 mod membership;
 mod memo;
 mod outer_rows;
+mod spilled_keys;
 mod started;
 mod subquery;
 mod value;
@@ -23,6 +24,6 @@ pub fn open(outer: BoxOperator, plan: &PlanRef, scope: &Scope, opener: Opener, d
     let subquery = Subquery::new(node.clone(), Evaluator::for_node(&plan.node), scope, opener);
     match node.kind {
         ApplyKind::Lateral { left_join, .. } => Box::new(LateralJoin::new(outer, subquery, left_join, demand)),
-        _ => Box::new(SubqueryValue::new(outer, subquery, demand)),
+        _ => Box::new(SubqueryValue::new(outer, subquery, scope.meter(plan), demand)),
     }
 }

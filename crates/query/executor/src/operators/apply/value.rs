@@ -12,6 +12,7 @@ use super::outer_rows::OuterRows;
 use super::subquery::Subquery;
 use crate::deferred_error::DeferredError;
 use crate::eval::{array_of, is_inequality};
+use crate::spill::Meter;
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, collect};
 
 pub struct SubqueryValue {
@@ -23,13 +24,14 @@ pub struct SubqueryValue {
     is_started: bool,
     /// The rows of an uncorrelated IN or NOT IN subquery.
     members: Option<Box<Membership>>,
+    meter: Meter,
     error: DeferredError,
 }
 
 impl SubqueryValue {
-    pub fn new(outer: BoxOperator, subquery: Subquery, demand: &Demand) -> SubqueryValue {
+    pub fn new(outer: BoxOperator, subquery: Subquery, meter: Meter, demand: &Demand) -> SubqueryValue {
         let (outer, error) = (OuterRows::new(outer, demand), DeferredError::default());
-        SubqueryValue { outer, subquery, cached: None, memo: None, is_started: false, members: None, error }
+        SubqueryValue { outer, subquery, cached: None, memo: None, is_started: false, members: None, meter, error }
     }
 
     /// Starts no subquery once the demand is met.
@@ -107,10 +109,12 @@ impl SubqueryValue {
     ) -> SqlResult<Option<bool>> {
         if self.members.is_none() && !self.subquery.is_correlated() && Membership::serves(operators, all) {
             let mut inner = self.subquery.open(ctx, outer, &Demand::default()).await?;
-            self.members = Some(Box::new(Membership::read(&mut *inner, self.subquery.node.inner.types(), ctx).await?));
+            let types = self.subquery.node.inner.types();
+            let members = Box::pin(Membership::read(&mut *inner, types, ctx, &self.meter)).await?;
+            self.members = Some(Box::new(members));
         }
         if let Some(members) = &mut self.members {
-            return Ok(members.contains(left).map(|found| found != all));
+            return Ok(members.contains(ctx, left).await?.map(|found| found != all));
         }
         let mut is_unknown = false;
         let (comparison, mut both) =

@@ -35,7 +35,7 @@ const COPY_DEPTH_MAX: usize = 2;
 /// The most nodes of a subquery that is copied.
 const COPIED_NODES_MAX: usize = 2000;
 
-/// The most rows of a subquery that is hashed in memory.
+/// The most rows of a subquery that is hashed. Lookups are slow once its table has spilled.
 const HASHED_ROWS_MAX: f64 = 1_000_000.0;
 
 /// With fewer rows, a set for each group serves `count(DISTINCT …)` well.

@@ -34,7 +34,7 @@ pub struct Uncorrelated {
 pub enum Link {
     /// A left join with these conditions, in which each outer row has at most one match.
     LeftJoin(Vec<Expr>),
-    /// An `Apply` without bindings, which defines `column`. Its hash table does not spill.
+    /// An `Apply` without bindings, which defines `column`.
     Mark { kind: ApplyKind, guard: Option<Expr>, column: usize },
 }
 
