@@ -89,6 +89,12 @@ pub fn observes_order(aggregate: &Aggregate) -> bool {
     !matches!(builtin_name(aggregate), Some("count" | "sum" | "avg" | "min" | "max" | "bool_and" | "bool_or"))
 }
 
+/// Whether the node has an aggregate whose result grows with the rows of its group.
+pub fn collects_rows(node: &Node) -> bool {
+    let Node::Aggregate { aggregates, .. } = node else { return false };
+    aggregates.iter().any(|call| builtin_name(call).is_some_and(|name| name.ends_with("_agg")))
+}
+
 fn builtin_name(aggregate: &Aggregate) -> Option<&'static str> {
     types::aggregates::by_kind(aggregate.function).filter(|_| aggregate.user.is_none()).map(|entry| entry.function.name)
 }

@@ -9,7 +9,9 @@ use smallvec::{SmallVec, smallvec};
 use sqlstate::SqlResult;
 
 use super::access::Accesses;
-use super::alternatives::{count_after_distinct, extremes_as_first_rows, is_distinct_count, observes_order};
+use super::alternatives::{
+    collects_rows, count_after_distinct, extremes_as_first_rows, is_distinct_count, observes_order,
+};
 use super::cost::Noise;
 use super::equalities::{Equalities, ValueCounts};
 use super::graph::ROWS_MAX;
@@ -192,25 +194,28 @@ impl Registrar<'_, '_> {
         let keeps_order = is_observed && has_observable_order(&apply.outer);
         let (slots, is_lookup) =
             (bound_by(apply), matches!((&form.link, &form.inner.node), (Link::LeftJoin(_), Node::Scan(_))));
+        let collects = form.inner.nodes().any(collects_rows);
         let once = form.attach(self.share_input(&mut plan, is_observed)?, plan.ids[0]);
         let first = self.memo.groups.len();
         let for_each_row = self.add_operator(plan, is_observed)?;
-        // A table of unknown size is not read whole if an index finds its rows.
-        if !is_lookup
-            && !self.memo.noise.is_on()
-            && (first..for_each_row).any(|id| self.is_searched_without_statistics(id, &slots))
+        // If an index finds the rows, two risks are not taken: reading a table of unknown size whole, and collecting the
+        // rows of a group that no outer row asks for, which may not fit into memory.
+        let avoids_unknown = !is_lookup && !self.memo.noise.is_on();
+        let lacks_statistics =
+            |id: GroupId| self.memo.nodes[id].node.scan().is_none_or(|scan| scan.statistics.is_none());
+        if (first..for_each_row)
+            .any(|id| (collects || avoids_unknown && lacks_statistics(id)) && self.is_keyed_by(id, &slots))
         {
             return Ok(for_each_row);
         }
         self.add_alternative(GroupKind::Alternatives, for_each_row, once, keeps_order)
     }
 
-    fn is_searched_without_statistics(&self, id: GroupId, slots: &[usize]) -> bool {
-        let GroupKind::Table(accesses) = &self.memo.groups[id].kind else {
-            return is_view_keyed_by(&self.memo.nodes[id], slots);
-        };
-        self.memo.nodes[id].node.scan().is_some_and(|scan| scan.statistics.is_none())
-            && accesses.list.iter().any(|access| access.is_keyed_by(slots))
+    fn is_keyed_by(&self, id: GroupId, slots: &[usize]) -> bool {
+        match &self.memo.groups[id].kind {
+            GroupKind::Table(accesses) => accesses.list.iter().any(|access| access.is_keyed_by(slots)),
+            _ => is_view_keyed_by(&self.memo.nodes[id], slots),
+        }
     }
 
     fn add_aggregate(&mut self, mut plan: Plan) -> SqlResult<GroupId> {
