@@ -31,6 +31,11 @@ impl Entries {
         Entries { points, position: 0, spans, scans: None, reverse, expected: usize::MAX }
     }
 
+    /// The spans to read, until the first read begins.
+    pub fn unread_spans(&self) -> &[Span] {
+        &self.spans
+    }
+
     /// See [`SpanScans::expect`].
     pub fn expecting(self, entries: usize) -> Entries {
         Entries { expected: entries.max(1), ..self }

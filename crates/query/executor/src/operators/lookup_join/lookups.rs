@@ -1,8 +1,10 @@
 //! Reads the table rows for a batch of input rows: one round of requests for their index entries, and one for the rows.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
 use keyspace::Key;
 use planner::plan::Scan;
 use sqlstate::{SqlError, SqlResult};
@@ -30,6 +32,8 @@ pub struct Lookups {
     /// For consecutive input rows.
     pub pending: VecDeque<Matches>,
     quota: Quota,
+    /// Some of the pending lookups have the same entries.
+    has_copies: bool,
 }
 
 /// How many table rows to fetch next.
@@ -78,12 +82,19 @@ impl Matches {
 
 impl Lookups {
     pub fn new(ctx: &Context, scan: PlanRef<Scan>) -> SqlResult<Lookups> {
-        Ok(Lookups { reader: Reader::new(ctx, &scan)?, scan, pending: VecDeque::new(), quota: Quota::InAll(0) })
+        Ok(Lookups {
+            reader: Reader::new(ctx, &scan)?,
+            scan,
+            pending: VecDeque::new(),
+            quota: Quota::InAll(0),
+            has_copies: false,
+        })
     }
 
     /// Begins the lookups for at least one row of `outer`, from `first` on.
     pub async fn begin(&mut self, ctx: &Context, outer: &Batch, first: usize, quota: Quota) -> SqlResult<()> {
         debug_assert!(self.pending.is_empty(), "the earlier input rows have been joined");
+        self.has_copies = false;
         self.quota = match (self.quota, quota) {
             (Quota::InAll(reached), Quota::InAll(rows)) => Quota::InAll(reached.max(rows.saturating_mul(GROWTH))),
             _ => quota,
@@ -120,17 +131,55 @@ impl Lookups {
     /// Continues the first lookup, and others in the same requests.
     pub async fn read_more(&mut self, ctx: &Context) -> SqlResult<()> {
         ctx.yield_if_due().await?;
-        let mut reads = Vec::new();
-        for matches in self.pending.iter_mut().take_while(|matches| matches.entries.is_empty()) {
-            if matches.rest.is_some() {
-                reads.push(matches.read_entries(ctx));
+        let waiting = self.pending.iter().take_while(|matches| matches.entries.is_empty()).count();
+        let (mut is_due, repeats) = (vec![true; waiting], self.repeats(ctx, waiting));
+        repeats.iter().for_each(|(at, _)| is_due[*at] = false);
+        self.read_entries(ctx, &is_due).await?;
+        is_due.fill(false);
+        for (at, first) in repeats {
+            if self.pending[first].rest.is_none() {
+                let entries = self.pending[first].entries.clone();
+                self.pending[at] = Matches { entries, ..Matches::default() };
+                self.has_copies = true;
+            } else {
+                // Spans of more than one page are read again.
+                is_due[at] = !self.pending[first].entries.is_empty();
             }
         }
-        run_ahead(ctx, reads).await.into_iter().collect::<SqlResult<()>>()?;
+        if is_due.contains(&true) {
+            self.read_entries(ctx, &is_due).await?;
+        }
         let (entries, owners) = self.take_entries();
         let rows = self.fetch(ctx, entries, owners).await?;
         ctx.shared.host.count_reads(&self.scan, 0, rows);
         Ok(())
+    }
+
+    /// Among the first `count` lookups, pairs each with the first that is about to read the same spans. Under a quota
+    /// there are none, since a first page then seldom has all entries.
+    fn repeats(&self, ctx: &Context, count: usize) -> Vec<(usize, usize)> {
+        let (mut firsts, mut repeats) = (BTreeMap::new(), Vec::new());
+        if count < 2 || !matches!(self.quota, Quota::InAll(usize::MAX)) || !ctx.fast_paths().are_enabled() {
+            return repeats;
+        }
+        for (at, matches) in self.pending.iter().take(count).enumerate() {
+            if let Some(spans) = matches.rest.as_deref().map(Entries::unread_spans).filter(|spans| !spans.is_empty()) {
+                let first: usize = *firsts.entry(spans).or_insert(at);
+                repeats.extend((first < at).then_some((at, first)));
+            }
+        }
+        repeats
+    }
+
+    /// Reads a page for each lookup that is due, in shared requests.
+    async fn read_entries(&mut self, ctx: &Context, is_due: &[bool]) -> SqlResult<()> {
+        let mut reads = Vec::new();
+        for (matches, is_due) in self.pending.iter_mut().zip(is_due) {
+            if *is_due && matches.rest.is_some() {
+                reads.push(matches.read_entries(ctx));
+            }
+        }
+        run_ahead(ctx, reads).await.into_iter().collect()
     }
 
     /// The entries within the quota, and for each the position of its lookup. The rows that are held count against it.
@@ -170,8 +219,33 @@ impl Lookups {
     }
 
     async fn fetch(&mut self, ctx: &Context, entries: Vec<(Key, Bytes)>, owners: Vec<usize>) -> SqlResult<u64> {
-        let rows = self.reader.rows(ctx, entries, self.scan.lock.is_some()).await?;
-        owners.iter().zip(rows).for_each(|(at, row)| self.pending[*at].rows.push(row));
+        let is_locking = self.scan.lock.is_some();
+        if self.has_copies {
+            let (distinct, positions) = without_repeats(&entries);
+            let rows = self.reader.rows(ctx, distinct, is_locking).await?;
+            for (at, position) in owners.iter().zip(positions) {
+                let KeyedRow { key, row } = &rows[position];
+                self.pending[*at].rows.push(KeyedRow { key: key.clone(), row: row.clone() });
+            }
+        } else {
+            let rows = self.reader.rows(ctx, entries, is_locking).await?;
+            owners.iter().zip(rows).for_each(|(at, row)| self.pending[*at].rows.push(row));
+        }
         Ok(owners.len() as u64)
     }
+}
+
+/// The different entries, and the position of each entry among them.
+fn without_repeats(entries: &[(Key, Bytes)]) -> (Vec<(Key, Bytes)>, Vec<usize>) {
+    let mut known: HashMap<&[u8], usize, FixedState> =
+        HashMap::with_capacity_and_hasher(entries.len(), FixedState::default());
+    let (mut distinct, mut positions) = (Vec::new(), Vec::with_capacity(entries.len()));
+    for entry in entries {
+        let position = *known.entry(&entry.0[..]).or_insert(distinct.len());
+        if position == distinct.len() {
+            distinct.push(entry.clone());
+        }
+        positions.push(position);
+    }
+    (distinct, positions)
 }
