@@ -119,9 +119,9 @@ impl Leaves {
     }
 
     /// The last leaf that starts below `end`. It counts as read if it reaches `end`.
-    pub fn below(&self, end: &[u8]) -> Option<&Arc<Leaf>> {
-        let (_, cached) = self.by_start.range::<[u8], _>((Unbounded, Excluded(end))).next_back()?;
-        Some(if *cached.leaf.span.end >= *end { cached.read() } else { &cached.leaf })
+    pub fn below(&self, end: &Key) -> Option<&Arc<Leaf>> {
+        let (_, cached) = self.by_start.range::<Key, _>(..end).next_back()?;
+        Some(if cached.leaf.span.end >= *end { cached.read() } else { &cached.leaf })
     }
 
     /// The end of the last leaf that starts below `key`.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use keyspace::{Key, Span, compare_keys};
+use keyspace::{Key, Span, compare_keys, index_prefix};
 
 use super::leaf::{LEAF_BYTES, Leaf, Newest};
 use super::leaves::{Leaves, Load};
@@ -63,7 +63,21 @@ impl<'l> LeafReader<'l> {
             }
             self.end_of_gap(&leaves, key)
         };
-        self.load(key, &end, LEAF_BYTES, Load::OnDemand)
+        let leaf = self.load(key, &end, LEAF_BYTES, Load::OnDemand)?;
+        self.read_beyond(&leaf);
+        Ok(leaf)
+    }
+
+    /// If a loaded leaf ends with the span, loads the next one of its index while the cache has free space. Otherwise every
+    /// short scan would miss once, however close it is to earlier ones.
+    fn read_beyond(&self, leaf: &Leaf) {
+        let end = &self.span.end;
+        if leaf.span.end != *end || self.was_refused || self.is_one_off || !self.cache.leaves().has_free_space() {
+            return;
+        }
+        let Some(index) = index_prefix(&leaf.span.start) else { return };
+        let rest = Span::new(end.clone(), Key::from(index).prefix_end());
+        let _error_is_in_other_rows = LeafReader::new(self.cache, self.latest, &rest).read_ahead(end.clone(), 1);
     }
 
     /// The cached leaf at `key` has the newest versions of its span, unless a write is on its way to the engine.
@@ -131,7 +145,9 @@ impl<'l> LeafReader<'l> {
             None => self.span.start.clone(),
         };
         let start = self.step_back(lowest, end)?;
-        self.load(&start, end, usize::MAX, Load::OnDemand)
+        let leaf = self.load(&start, end, usize::MAX, Load::OnDemand)?;
+        self.read_beyond(&leaf);
+        Ok(leaf)
     }
 
     /// The key from which the entries up to `end` make about a leaf, or else `lowest`.

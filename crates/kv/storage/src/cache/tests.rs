@@ -190,6 +190,16 @@ fn a_lookup_loads_the_following_rows_and_closes_gaps() {
 }
 
 #[test]
+fn a_short_scan_loads_the_following_rows_of_its_index() {
+    for is_forward in [true, false] {
+        let cache = cached(&MemoryDisk::new(), SIZES[0]);
+        write(&cache, &put(0..200, u64::MAX, 5));
+        assert_eq!(scan(&cache, &Span::new(key(10), key(12)), is_forward).len(), 2);
+        assert_eq!([9, 12, 99, 100].map(|row| cache.has_cached(&key(row))), [false, true, true, false]);
+    }
+}
+
+#[test]
 fn a_long_scan_that_reads_ahead_leaves_the_hot_rows_cached() {
     let cache = cached(&MemoryDisk::new(), SIZES[0]);
     write(&cache, &put(0..1000, u64::MAX, 4000));
