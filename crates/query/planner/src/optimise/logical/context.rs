@@ -19,6 +19,8 @@ pub struct PassContext<'a> {
     pub columns: usize,
     /// After pruning: the columns that are read outside the scan that defines them.
     pub needed: ColumnSet,
+    /// During the search: the columns that the conditions of joins read.
+    pub joined: ColumnSet,
     pub sources: Sources,
     pub sensitivity: Sensitivity,
     pub hints: Hints<'a>,
@@ -35,12 +37,13 @@ impl<'a> PassContext<'a> {
         partitions: &'a Partitions<'a>,
         cancellation: &'a dyn Fn() -> SqlResult<()>,
     ) -> PassContext<'a> {
-        let (needed, sources, sensitivity) = Default::default();
+        let (needed, joined, sources, sensitivity) = Default::default();
         PassContext {
             slots,
             columns: columns_in(plan),
             partitions,
             needed,
+            joined,
             sources,
             sensitivity,
             hints,

@@ -177,7 +177,20 @@ impl<'g> Generator<'g> {
             let cost = Cost { startup: SEEK, total: SEEK + rows, trips: 1.0 };
             all.push(self.of_primary(KeyRanges::All, rows, cost));
         }
+        if self.table.scan.statistics.is_none() {
+            // The first of equal accesses wins. A join column is likely to have more values than another, such as a status.
+            all.sort_by_key(|access| !self.fetches_by_join_column(access));
+        }
         all
+    }
+
+    /// Whether the access fetches the rows for one value of a join column, with which its index begins.
+    fn fetches_by_join_column(&self, access: &Access) -> bool {
+        let TableScan { scan, ids } = self.table;
+        let Some(first) = scan.table.index(access.index).and_then(|index| index.columns.first()) else { return false };
+        !access.is_covering
+            && access.fixed.contains(&first.column)
+            && scan.columns.iter().zip(ids).any(|(column, id)| *column == first.column && self.cx.joined.contains(*id))
     }
 
     fn by_ranges(&self, ordered: &OrderedIndex<'_>, mut fit: Fit) -> Access {

@@ -283,6 +283,7 @@ impl Registrar<'_, '_> {
         }
         tree.joins += 1;
         self.note_reads(&plan.node);
+        plan.node.column_refs(&mut |id| _ = self.cx.joined.insert(id));
         let Node::Join(join) = plan.node else { unreachable!("the node is a join") };
         assert!(join.equal.is_empty(), "only the search chooses join keys");
         let conditions = join.condition.map_or(Vec::new(), conjuncts);
