@@ -161,6 +161,16 @@ impl Leaves {
             let span = Span::new(leaf.span.start.clone(), next.leaf.span.end.clone());
             (leaf, queue) = (Arc::new(Leaf::of(span, leaf.entries().chain(next.leaf.entries()))), next.queue);
         }
+        // Scans of a moving window extend the cached span a little at a time.
+        let before = self.by_start.range::<Key, _>(..&leaf.span.start).next_back().filter(|(_, previous)| {
+            previous.leaf.span.end == leaf.span.start && previous.leaf.data_bytes() + leaf.data_bytes() <= LEAF_BYTES
+        });
+        if let Some(start) = before.map(|(start, _)| start.clone()) {
+            let previous = self.remove(&start);
+            let span = Span::new(start, leaf.span.end.clone());
+            let joined = Leaf::of(span, previous.leaf.entries().chain(leaf.entries()));
+            (leaf, queue) = (Arc::new(joined), queue.max(previous.queue));
+        }
         self.enqueue(leaf, queue, load);
         self.evict();
         true

@@ -200,6 +200,13 @@ fn a_short_scan_loads_the_following_rows_of_its_index() {
 }
 
 #[test]
+fn scans_of_a_growing_span_leave_one_leaf() {
+    let cache = cached(&MemoryDisk::new(), SIZES[0]);
+    (1..500).for_each(|end| drop(scan(&cache, &Span::new(key(0), key(end)), true)));
+    assert!(cache.spans.leaves().end_of(&key(0)) >= Some(&key(499)));
+}
+
+#[test]
 fn a_long_scan_that_reads_ahead_leaves_the_hot_rows_cached() {
     let cache = cached(&MemoryDisk::new(), SIZES[0]);
     write(&cache, &put(0..1000, u64::MAX, 4000));
