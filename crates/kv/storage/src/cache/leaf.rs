@@ -123,7 +123,12 @@ impl Leaf {
         if key.starts_with(&self.span.start[..self.shared]) {
             let wanted = abbreviate(key, self.shared);
             ties.start = self.abbreviations.partition_point(|own| *own < wanted);
-            ties.end = ties.start + self.abbreviations[ties.start..].iter().take_while(|own| **own == wanted).count();
+            // Ties are rare, but in a leaf whose span is much wider than its keys, all of them may tie.
+            let rest = &self.abbreviations[ties.start..];
+            ties.end = match rest.get(1) == Some(&wanted) {
+                true => ties.start + rest.partition_point(|own| *own == wanted),
+                false => ties.start + usize::from(rest.first() == Some(&wanted)),
+            };
         }
         let found = self.slots[ties.clone()].binary_search_by(|slot| compare_keys(self.key(slot), key));
         found.map(|position| ties.start + position).map_err(|position| ties.start + position)
