@@ -31,6 +31,18 @@ fn sort_keys_agree_with_comparisons() {
     }
 }
 
+#[test]
+fn abbreviations_agree_with_comparisons() {
+    let starts = ["abcdefg", "abcdefgh", "ABCDEFGHI", "äbcdefghi", "a-b c-d e-f g-h", "000000000", "1234567890"];
+    let texts: Vec<String> = starts.into_iter().flat_map(|start| SAMPLES.map(|end| [start, end].concat())).collect();
+    for locale in ["und", "und-u-ks-level1", "und-u-ka-shifted", "und-u-kn", "cs", "da"] {
+        let collation = user_defined(locale, true);
+        let mut sorted = texts.clone();
+        sorted.sort_by(|a, b| collation.compare(a, b));
+        assert!(sorted.iter().map(|text| collation.abbreviation(text)).is_sorted(), "{locale}");
+    }
+}
+
 /// Indexes store sort keys. If an update of the ICU crates changes them, the version must change too.
 #[test]
 fn the_version_identifies_the_sort_keys() {

@@ -175,12 +175,20 @@ impl Collation {
             let Ok(()) = self.with_collator(|collator| collator.icu.write_sort_key_to(text, &mut key));
             key
         };
+        let text = self.deciding_ascii_prefix(text).unwrap_or(text);
         // Cutting a long text outside a number changes only the last primary weights, so a prefix with many of them suffices.
         let cut = text.char_indices().skip(PREFIX_CHARS).find(|(_, letter)| !letter.is_numeric());
         let suffices =
             |key: &Vec<u8>| key.get(..PRIMARY_BYTES_MIN).is_some_and(|head| !head.contains(&LEVEL_SEPARATOR));
         let key = cut.map(|(end, _)| key_of(&text[..end])).filter(suffices).unwrap_or_else(|| key_of(text));
         u64::from_be_bytes(std::array::from_fn(|index| key.get(index).copied().unwrap_or(0)))
+    }
+
+    /// A prefix with more letters and digits than an abbreviation has bytes, if each of them yields at least one byte.
+    fn deciding_ascii_prefix(self, text: &str) -> Option<&str> {
+        let ascii = text.bytes().take_while(u8::is_ascii).enumerate();
+        let (last, _) = ascii.filter(|(_, byte)| byte.is_ascii_alphanumeric()).nth(size_of::<u64>())?;
+        self.with_collator(|collator| collator.rules.weighs_ascii_singly()).then_some(&text[..=last])
     }
 
     fn with_collator<T>(self, run: impl FnOnce(&Collator) -> T) -> T {

@@ -172,6 +172,12 @@ impl CollationRules {
         TAILORINGS.split(' ').nth(self.tailoring).unwrap_or("und")
     }
 
+    /// Whether each ASCII letter and digit has a primary weight that does not depend on the ASCII characters after it.
+    pub(super) fn weighs_ascii_singly(self) -> bool {
+        let [.., numeric] = self.options;
+        self.tailoring == 0 && numeric == 0
+    }
+
     pub(super) fn collator(self) -> CollatorBorrowed<'static> {
         use {AlternateHandling::*, MaxVariable::*, Strength::*};
         let [strength, alternate, max_variable, case_level, case_first, numeric] = self.options;
