@@ -185,6 +185,18 @@ pub(crate) fn put_numeric(out: &mut Vec<u8>, value: &Numeric) {
     }
 }
 
+/// Validates a number with its tag, and steps over it. Returns the heap memory that it would take.
+#[inline]
+pub(crate) fn skip_numeric(input: &mut &[u8]) -> Result<usize, Malformed> {
+    match take_u8(input)? {
+        tag::NUMERIC => {
+            let _scale = take_u8(input)?;
+            if (1..=size_of::<i128>()).contains(&take_body(input)?.len()) { Ok(0) } else { Err(Malformed) }
+        }
+        other => Ok(take_numeric(other, input)?.heap_bytes()),
+    }
+}
+
 pub(crate) fn mantissa(bytes: &[u8]) -> Result<i128, Malformed> {
     if bytes.is_empty() || bytes.len() > 16 {
         return Err(Malformed);

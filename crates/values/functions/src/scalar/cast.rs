@@ -111,11 +111,14 @@ fn call_cast(
 }
 
 fn through_text(value: &Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
-    let text = value.text_form(from, ctx)?;
     // The modifier is applied afterwards, as for an explicit cast. An interval literal needs it during input, because
     // it gives a bare number its unit: interval '5' minute.
     let is_interval_literal = from == SqlType::UNKNOWN && to.base() == SqlType::INTERVAL;
-    Datum::parse(&text, if is_interval_literal { to } else { to.base() }, ctx)
+    let to = if is_interval_literal { to } else { to.base() };
+    match value {
+        Datum::Text(text) => Datum::parse(text, to, ctx),
+        other => Datum::parse(&other.text_form(from, ctx)?, to, ctx),
+    }
 }
 
 fn elements(value: &Datum, from: SqlType, to: SqlType, explicit: bool, ctx: &EvalContext<'_>) -> SqlResult<Datum> {

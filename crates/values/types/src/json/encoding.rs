@@ -13,8 +13,8 @@ use super::Jsonb;
 use super::extent::Extent;
 use super::members::{Members, Pair};
 use crate::stored_parts::{
-    Malformed, put_body, put_numeric, put_tagged_bytes, put_uint, tag, take_body, take_count, take_numeric, take_text,
-    take_u8, whole,
+    Malformed, put_body, put_numeric, put_tagged_bytes, put_uint, skip_numeric, take_body, take_count, take_numeric,
+    take_text, take_u8, whole,
 };
 
 const NULL: u8 = 0;
@@ -146,7 +146,7 @@ fn measure(kind: u8, input: &mut &[u8], levels: usize) -> Result<Extent, Malform
         let value = match take_u8(input)? {
             NULL | FALSE | TRUE => Extent::scalar(0),
             STRING => Extent::string(text_length(input)?),
-            NUMBER => Extent::scalar(take_numeric(take_u8(input)?, input)?.heap_bytes()),
+            NUMBER => Extent::scalar(skip_numeric(input)?),
             inner @ (ARRAY | OBJECT) if levels > 1 => measure(inner, input, levels - 1)?,
             _ => return Err(Malformed),
         };
@@ -165,10 +165,7 @@ fn text_length(input: &mut &[u8]) -> Result<usize, Malformed> {
 fn skip(input: &mut &[u8]) -> Result<(), Malformed> {
     match take_u8(input)? {
         STRING => take_body(input).map(drop),
-        NUMBER => match take_u8(input)? {
-            tag::NUMERIC => take_u8(input).and_then(|_| take_body(input)).map(drop),
-            other => take_numeric(other, input).map(drop),
-        },
+        NUMBER => skip_numeric(input).map(drop),
         ARRAY => (0..take_count(input)?).try_for_each(|_| skip(input)),
         OBJECT => (0..take_count(input)?).try_for_each(|_| take_body(input).and_then(|_| skip(input))),
         _ => Ok(()),
