@@ -217,6 +217,18 @@ impl Slot {
         Ok(())
     }
 
+    /// Audits the slot, and then drops all slots, because they keep dropped tables from being cleared. Concurrent clients and
+    /// unknown outcomes leave some unread.
+    async fn finish(&self, gateways: &Gateways, node: usize) -> Option<()> {
+        let has_slot = self.progress.lock().slot.is_some();
+        if has_slot {
+            self.audit(gateways, node).await?;
+            self.progress.lock().slot = None;
+        }
+        let drop_all = "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots";
+        execute(gateways, node, drop_all.to_owned()).await?.ok()
+    }
+
     /// `None` if it has to be tried again.
     async fn audit(&self, gateways: &Gateways, node: usize) -> Option<()> {
         self.consume(gateways, node, 0.0).await?;
@@ -275,13 +287,10 @@ impl Recorded for Slot {
 
     fn read_all<'a>(&'a self, _gateway: &'a Gateway) -> BoxFuture<'a, bool> {
         Box::pin(async move {
-            let started = {
-                let progress = self.progress.lock();
-                progress.gateways.clone().filter(|_| progress.slot.is_some())
-            };
+            let started = self.progress.lock().gateways.clone();
             let Some(gateways) = started else { return true };
             for attempt in 0..AUDIT_ATTEMPTS {
-                if self.audit(&gateways, attempt % gateways.len()).await.is_some() {
+                if self.finish(&gateways, attempt % gateways.len()).await.is_some() {
                     return true;
                 }
             }
