@@ -18,14 +18,20 @@ use crate::{Batch, Context};
 /// The abbreviated key of a row, and the index of the row or of its cursor.
 pub type Entry = (u64, usize);
 
-/// Whether the optimiser may have removed a sort above `plan`, or the query itself has given its rows an order.
+/// Whether the optimiser may have removed a sort above `plan`, because its rows have the order.
+pub fn may_be_sorted(plan: &Plan) -> bool {
+    plan.nodes().any(|node| matches!(node, Node::Sort { .. }) || node.scan().is_some_and(|scan| scan.ordered))
+}
+
+/// Whether the rows [may be sorted](may_be_sorted), or have the order in which the query generates them.
 pub fn may_be_ordered(plan: &Plan) -> bool {
-    plan.nodes().any(|node| match node {
-        Node::Sort { .. } | Node::Window { .. } | Node::CteScan { .. } | Node::Recursive { .. } => true,
+    let generates_order = |node: &Node| match node {
+        Node::Window { .. } | Node::CteScan { .. } | Node::Recursive { .. } => true,
         Node::FunctionScan { .. } | Node::ProjectSet { .. } => true,
         Node::Values { rows } => rows.len() > 1,
-        _ => node.scan().is_some_and(|scan| scan.ordered),
-    })
+        _ => false,
+    };
+    may_be_sorted(plan) || plan.nodes().any(generates_order)
 }
 
 /// Compares rows by some of their columns.

@@ -4,6 +4,7 @@
 //! it again. If the plan relies on the order of the left input, its rows are numbered and the result is sorted back.
 
 use functions::Expr;
+use planner::plan::JoinKind;
 use sqlstate::SqlResult;
 use types::key_index::put_key;
 use types::{Datum, SqlType};
@@ -11,7 +12,7 @@ use types::{Datum, SqlType};
 use super::Join;
 use super::spec::JoinSpec;
 use crate::operator::BufferedInput;
-use crate::ordering::{RowOrder, Sorter, may_be_ordered};
+use crate::ordering::{RowOrder, Sorter, may_be_ordered, may_be_sorted};
 use crate::spill::{Partitioner, Run};
 use crate::{BATCH_ROWS, Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 
@@ -35,7 +36,9 @@ pub async fn join(
         divide(ctx, spec, &spec.right_keys, &batch, &mut partitioner).await?;
     }
     let rights = partitioner.take_runs()?;
-    let restores_order = spec.level == 0 && !spec.returns_unmatched() && may_be_ordered(&spec.node.left);
+    // Other joins may stand for a subquery, which leaves any order as it is.
+    let has_order = if spec.node.kind == JoinKind::Inner { may_be_sorted } else { may_be_ordered };
+    let restores_order = spec.level == 0 && !spec.returns_unmatched() && has_order(&spec.node.left);
     let mut numbers = 0..;
     while let Some(mut batch) = left.next(ctx, usize::MAX).await? {
         if restores_order {
