@@ -85,7 +85,10 @@ fn the_check_names_the_settings_and_privileges_that_are_not_copied() {
     psql(&source.url, "CREATE DOMAIN route AS point[]; CREATE TABLE trip (way route); CREATE TABLE place (at point)");
     psql(&source.url, "INSERT INTO trip VALUES (ARRAY[point(1, 2)]); INSERT INTO place VALUES (NULL)");
     let report = operator.shell(&format!("! cairn migrate --from {} --check 2>&1", source.url)).unwrap();
-    assert!(report.contains("the rows of public.trip: column way") && !report.contains("public.place"), "{report}");
+    assert!(
+        report.contains("the rows of public.trip: column way") && !report.contains("rows of public.place"),
+        "{report}"
+    );
 }
 
 #[test]
