@@ -91,6 +91,7 @@ struct Modify {
     state: State,
 }
 
+#[expect(clippy::large_enum_variant, reason = "there is one for each write of a plan")]
 enum State {
     NotStarted,
     Running(Modification),
