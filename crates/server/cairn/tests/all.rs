@@ -37,6 +37,7 @@ mod recorded;
 mod recover;
 mod references;
 mod retention;
+mod scaling;
 mod secure_cluster;
 mod shell;
 mod slt;

@@ -25,7 +25,6 @@ mod privileges;
 mod psql;
 mod read_committed;
 mod repeatable_read_ddl;
-mod scaling;
 mod sessions;
 mod sharded;
 mod shared_snapshots;

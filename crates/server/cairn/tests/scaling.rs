@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use sql::session::Session;
+use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
-use crate::support::{block_on, connect, run, server};
+use crate::process::Node;
 
-const SIZES: [usize; 2] = [1000, 10_000];
+const ROWS: usize = 1000;
 const REQUESTS_MAX: u64 = 12;
 
 fn statements(script: &str) -> impl Iterator<Item = &str> {
@@ -23,15 +23,22 @@ fn total(plan: &str, label: &str) -> u64 {
     totals.and_then(|line| number_after(line, label)).unwrap_or_else(|| panic!("no {label} in\n{plan}"))
 }
 
-async fn output(session: &mut Session, text: &str) -> String {
-    let answer = run(session, text).await.unwrap_or_else(|error| panic!("{text}: {error}"));
-    answer.rows.into_iter().flatten().flatten().collect::<Vec<_>>().join("\n")
+async fn output(session: &Client, text: &str) -> String {
+    let messages = session.simple_query(text).await.unwrap_or_else(|error| panic!("{text}: {error:?}"));
+    let lines = messages.iter().filter_map(|message| match message {
+        SimpleQueryMessage::Row(row) => row.get(0),
+        _ => None,
+    });
+    lines.collect::<Vec<_>>().join("\n")
 }
 
 async fn analysed_plans(setup: &str, measured: &str, rows: usize) -> Vec<String> {
     let sized = |script: &str| script.replace("{rows}", &rows.to_string());
-    let server = server(Vec::new()).await;
-    let session = &mut connect(&server).await;
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let node = Node::start(folder.path(), &[]);
+    let (client, connection) = tokio_postgres::connect(&node.url, NoTls).await.expect("the node accepts a session");
+    tokio::spawn(connection);
+    let session = &client;
     for statement in statements(&sized(setup)).chain(["ANALYZE"]) {
         output(session, statement).await;
     }
@@ -44,8 +51,8 @@ async fn analysed_plans(setup: &str, measured: &str, rows: usize) -> Vec<String>
     plans
 }
 
-#[test]
-fn work_does_not_grow_with_the_tables() {
+#[tokio::test]
+async fn work_does_not_grow_with_the_tables() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../sql-tests/scaling");
     let mut paths: Vec<PathBuf> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "sql"));
@@ -54,7 +61,8 @@ fn work_does_not_grow_with_the_tables() {
     for path in paths {
         let script = std::fs::read_to_string(&path).unwrap();
         let (setup, measured) = script.split_once("\n-- measured\n").expect("a script has measured statements");
-        let [small, large] = SIZES.map(|rows| block_on(analysed_plans(setup, measured, rows)));
+        let small = analysed_plans(setup, measured, ROWS).await;
+        let large = analysed_plans(setup, measured, 10 * ROWS).await;
         for ((statement, small), large) in statements(measured).zip(small).zip(large) {
             let requests_max = number_after(statement, "-- requests:").unwrap_or(REQUESTS_MAX);
             if total(&large, "entries=") > 2 * total(&small, "entries=") + 50
