@@ -19,6 +19,8 @@ pub struct Options {
     /// Commands that configure its session, such as a small memory budget.
     pub settings: String,
     pub reference: Reference,
+    /// Whether statements use what PostgreSQL 16 to 18 added.
+    pub additions: bool,
     /// Seed of the first round.
     pub seed: u64,
     pub statements: usize,
@@ -58,7 +60,7 @@ pub async fn run(options: &Options, mut observe: impl FnMut(&Report, Option<&Fin
     while report.statements < options.statements && report.findings < options.max_findings && has_time() {
         pair.reset().await?;
         let length = STATEMENTS_PER_ROUND.min(options.statements - report.statements);
-        if let Some(mut case) = run_round(&mut pair, seed, length, &mut report).await {
+        if let Some(mut case) = run_round(&mut pair, Round::new(seed, options.additions), length, &mut report).await {
             let shrunk = shrink(&mut pair, &mut case, options.shrink_budget).await;
             report.findings += 1;
             observe(&report, Some(&Finding { seed, case }));
@@ -73,8 +75,7 @@ pub async fn run(options: &Options, mut observe: impl FnMut(&Report, Option<&Fin
 }
 
 /// Runs one round until its first finding, or until the databases legitimately diverge.
-async fn run_round(pair: &mut Pair, seed: u64, length: usize, report: &mut Report) -> Option<Case> {
-    let mut round = Round::new(seed);
+async fn run_round(pair: &mut Pair, mut round: Round, length: usize, report: &mut Report) -> Option<Case> {
     let mut script = Vec::new();
     for _ in 0..length {
         let step = round.next_step();

@@ -22,6 +22,9 @@ struct Arguments {
     /// Compare with PostgreSQL 15 at this URL. By default, the reference is Cairn with its optimiser off.
     #[arg(long)]
     postgres: Option<String>,
+    /// Also generate what PostgreSQL 16 to 18 added. A PostgreSQL reference must then be version 18.
+    #[arg(long)]
+    additions: bool,
     /// Compare with Cairn with its fast paths off.
     #[arg(long, conflicts_with = "postgres")]
     fast_paths: bool,
@@ -53,6 +56,7 @@ async fn main() -> ExitCode {
             None if arguments.fast_paths => Reference::WithoutFastPaths,
             None => Reference::Unoptimised,
         },
+        additions: arguments.additions,
         seed: arguments.seed,
         statements: arguments.statements.unwrap_or(arguments.seconds.map_or(DEFAULT_STATEMENTS, |_| usize::MAX)),
         time_limit: arguments.seconds.map(Duration::from_secs),

@@ -40,10 +40,10 @@ pub enum Change {
 }
 
 impl Round {
-    pub fn new(seed: u64) -> Round {
+    pub fn new(seed: u64, additions: bool) -> Round {
         Round {
             random: Random::new(seed),
-            schema: Schema::default(),
+            schema: Schema { additions, ..Schema::default() },
             prelude: PRELUDE.into_iter(),
             steps: 0,
             committed: None,

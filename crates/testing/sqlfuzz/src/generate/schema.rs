@@ -92,6 +92,8 @@ pub struct Relation {
 
 #[derive(Clone, Debug, Default)]
 pub struct Schema {
+    /// Whether statements may use what PostgreSQL 16 to 18 added.
+    pub additions: bool,
     pub tables: Vec<Table>,
     pub views: Vec<Relation>,
     pub has_sequences: bool,
