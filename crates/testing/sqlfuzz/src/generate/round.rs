@@ -187,7 +187,7 @@ mod tests {
     use super::*;
 
     fn script(seed: u64) -> Vec<String> {
-        let mut round = Round::new(seed);
+        let mut round = Round::new(seed, false);
         let mut next = || {
             let step = round.next_step();
             round.apply(step.change);
