@@ -68,6 +68,11 @@ pub trait Network: Send + Sync + 'static {
     /// Dropping the future does not cancel the request, unless it is a call to this node.
     fn call(&self, to: NodeId, request: Request) -> BoxFuture<'_, Result<Response, NetworkError>>;
 
+    /// False if a call to another node would first have to connect, and so may well fail.
+    fn is_connected(&self, _to: NodeId) -> bool {
+        true
+    }
+
     /// Sends raft messages without waiting. They may be lost.
     fn send_raft(&self, to: NodeId, envelopes: Vec<RaftEnvelope>);
 }

@@ -304,6 +304,10 @@ impl Network for RelayingTransport {
         }
     }
 
+    fn is_connected(&self, to: NodeId) -> bool {
+        self.transport.is_connected(to)
+    }
+
     fn send_raft(&self, to: NodeId, envelopes: Vec<RaftEnvelope>) {
         self.transport.send_raft(to, envelopes);
     }

@@ -12,7 +12,7 @@
 //! the service is told when that begins and ends ([`LinkHealth`]).
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -47,6 +47,7 @@ pub struct Link {
     peer_is_up: Notify,
     /// The service was last told [`LinkHealth::Lossy`].
     is_lossy: AtomicBool,
+    pending_calls: AtomicUsize,
 }
 
 /// Raft messages that wait for the connection.
@@ -92,11 +93,22 @@ impl Link {
             queued: Mutex::default(),
             peer_is_up: Notify::new(),
             is_lossy: AtomicBool::new(false),
+            pending_calls: AtomicUsize::new(0),
         }
+    }
+
+    pub fn pending_calls(&self) -> usize {
+        self.pending_calls.load(Ordering::Relaxed)
+    }
+
+    pub fn is_up(&self) -> bool {
+        matches!(*self.state.borrow(), State::Up(_))
     }
 
     pub async fn call(self: &Arc<Self>, request: Request) -> Result<Response, NetworkError> {
         let unreachable = NetworkError::Unreachable(self.peer);
+        self.pending_calls.fetch_add(1, Ordering::Relaxed);
+        let _pending = PendingCall(&self.pending_calls);
         let connection = self.connection().await?;
         let (id, reply) = connection.begin().ok_or(unreachable.clone())?;
         let _forget = Forget { connection: &connection, id };
@@ -129,7 +141,7 @@ impl Link {
 
     /// Ends the current backoff, or skips the next one if a connection attempt is under way.
     pub fn end_backoff(&self) {
-        if !matches!(*self.state.borrow(), State::Up(_)) {
+        if !self.is_up() {
             self.peer_is_up.notify_one();
         }
     }
@@ -261,7 +273,7 @@ impl Link {
         let frames = futures::stream::iter([greeting]).chain(batches);
         let greet = async {
             let reply = match self.class {
-                Class::Requests => client.requests(frames).await,
+                Class::Timestamps | Class::Requests(_) => client.requests(frames).await,
                 Class::Raft(_) => client.raft(frames).await,
             };
             let mut incoming = reply?.into_inner();
@@ -356,5 +368,14 @@ impl Drop for Forget<'_> {
         if let Some(waiting) = self.connection.waiting.lock().as_mut() {
             waiting.remove(&self.id);
         }
+    }
+}
+
+/// Counts a call for as long as it lasts.
+struct PendingCall<'a>(&'a AtomicUsize);
+
+impl Drop for PendingCall<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }

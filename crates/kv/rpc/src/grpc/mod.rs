@@ -15,6 +15,8 @@
 //! * [`greeting`] is the handshake, in which both sides exchange identities and versions.
 //!
 //! Each [`Lane`] of raft messages has its own connection, so that rows, log entries and snapshots never delay a heartbeat.
+//! Timestamps have one too, because every transaction waits for one. One task at the peer decodes a connection's requests and
+//! evaluates the brief ones, so other requests spread over several connections, but only under load: fewer make larger batches.
 
 mod acceptor;
 mod greeting;
@@ -58,11 +60,17 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 const STREAM_WINDOW_BYTES: u32 = 8 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
+/// The most connections to one peer for requests other than timestamps.
+const REQUEST_LINKS: u8 = 8;
+/// The pending calls on a connection from which the next connection is used.
+const PENDING_CALLS_MAX: usize = 32;
 
 /// The class of traffic on a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Class {
-    Requests,
+    Timestamps,
+    /// The number is below [`REQUEST_LINKS`].
+    Requests(u8),
     Raft(Lane),
 }
 
@@ -150,10 +158,20 @@ impl Shared {
         links.entry((to, class)).or_insert_with(|| Arc::new(Link::new(self, to, class))).clone()
     }
 
+    /// The first link that is not busy, or else the least busy one.
+    fn link_for(self: &Arc<Self>, to: NodeId, request: &Request) -> Arc<Link> {
+        if matches!(request, Request::Cluster(ClusterRequest::Timestamps { .. })) {
+            return self.link(to, Class::Timestamps);
+        }
+        let links = || (0..REQUEST_LINKS).map(|number| self.link(to, Class::Requests(number)));
+        let free = links().find(|link| link.pending_calls() < PENDING_CALLS_MAX);
+        free.or_else(|| links().min_by_key(|link| link.pending_calls())).expect("there is a link")
+    }
+
     /// `peer` has connected to this node, so it is up: links to it stop backing off.
     fn greeted_by(&self, peer: NodeId) {
         let links = self.links.read();
-        let to_peer = links.range((peer, Class::Requests)..).take_while(|((to, _), _)| *to == peer);
+        let to_peer = links.range((peer, Class::Timestamps)..).take_while(|((to, _), _)| *to == peer);
         to_peer.for_each(|(_, link)| link.end_backoff());
     }
 
@@ -186,8 +204,11 @@ impl Network for GrpcNetwork {
                 None => Box::pin(future::ready(Err(NetworkError::Unreachable(to)))),
             };
         }
-        let link = self.0.link(to, Class::Requests);
-        Box::pin(async move { link.call(request).await })
+        Box::pin(async move { self.0.link_for(to, &request).call(request).await })
+    }
+
+    fn is_connected(&self, to: NodeId) -> bool {
+        self.0.link(to, Class::Requests(0)).is_up()
     }
 
     fn send_raft(&self, to: NodeId, envelopes: Vec<RaftEnvelope>) {

@@ -88,6 +88,24 @@ async fn requests_cross() {
 }
 
 #[tokio::test]
+async fn requests_take_more_connections_under_load_and_timestamps_have_their_own() {
+    let (one, two) = (start(7, 1).await, start(7, 2).await);
+    introduce(&[&one, &two]);
+    let classes = || Vec::from_iter(one.network.0.links.read().keys().map(|(_, class)| *class));
+    let call = || one.network.call(NodeId(2), Request::Cluster(ClusterRequest::ClusterState));
+    for _ in 0..2 * PENDING_CALLS_MAX {
+        call().await.unwrap();
+    }
+    Echo::ask(&one.network, NodeId(2), 1).await.unwrap();
+    assert_eq!(classes(), [Class::Timestamps, Class::Requests(0)]);
+
+    let mut calls = Vec::from_iter((0..=2 * PENDING_CALLS_MAX).map(|_| call()));
+    assert!(calls.iter_mut().all(|call| futures::FutureExt::now_or_never(call).is_none()));
+    assert_eq!(classes()[1..], [0, 1, 2].map(Class::Requests));
+    future::try_join_all(calls).await.unwrap();
+}
+
+#[tokio::test]
 async fn the_first_raft_message_of_each_lane_arrives() {
     let (one, two) = (start(7, 1).await, start(7, 2).await);
     introduce(&[&one, &two]);
