@@ -69,6 +69,8 @@ pub struct Knobs {
     pub disk_stall_timeout: Duration,
     /// True if leaders use leases. Otherwise every read asks a quorum, and nothing is assumed about clocks.
     pub leader_lease: bool,
+    /// Appends that no commit waits for are sent in batches.
+    pub defers_appends: bool,
     /// The ticks by which a lease is shorter than the followers' vote refusal, before the allowance for drift.
     pub lease_spare_ticks: u64,
     /// The largest difference between the rates of two nodes' monotonic clocks, in thousandths. chrony slews by at most
@@ -186,6 +188,7 @@ impl Default for Knobs {
             sleep_ticks: 100,
             disk_reserve: Reloadable::new(256 << 20),
             leader_lease: true,
+            defers_appends: true,
             lease_spare_ticks: 1,
             clock_drift_permille: 100,
             oracle_window: Duration::from_secs(3),

@@ -2,7 +2,7 @@
 //!
 //! A gRPC message costs tens of microseconds on each side, whatever its size. So senders append to the stream's
 //! [`Outbox`], and everything in it is sent as one frame when the connection is ready. Nothing waits for a batch to
-//! fill: an idle stream sends a single message at once.
+//! fill: an idle stream sends a single message at once, unless that is [deferred](Outbox::push_deferred).
 //!
 //! ```text
 //! batch   = message …
@@ -112,11 +112,25 @@ struct State {
 
 impl Outbox {
     pub fn push(&self, kind: Kind, id: u64, body: &impl Wire, version: u8) -> Result<(), NotSent> {
-        self.append(kind, id, |bytes| codec::encode_into(body, version, bytes))
+        self.append(kind, id, false, |bytes| codec::encode_into(body, version, bytes))
+    }
+
+    /// Queues a raft message until the next ordinary message, a full frame or [`Outbox::flush`], without waking the stream.
+    pub fn push_deferred(&self, body: &impl Wire, version: u8) -> Result<(), NotSent> {
+        self.append(Kind::Raft, 0, true, |bytes| codec::encode_into(body, version, bytes))
+    }
+
+    pub fn flush(&self) {
+        let mut state = self.state.lock();
+        if state.bytes > 0
+            && let Some(stream) = state.stream.take()
+        {
+            stream.wake();
+        }
     }
 
     pub fn push_refusal(&self, id: u64, why: &str) -> Result<(), NotSent> {
-        self.append(Kind::Refusal, id, |bytes| bytes.extend_from_slice(why.as_bytes()))
+        self.append(Kind::Refusal, id, false, |bytes| bytes.extend_from_slice(why.as_bytes()))
     }
 
     /// Like `push`, but waits while the outbox is full.
@@ -141,7 +155,7 @@ impl Outbox {
         self.room.notify_waiters();
     }
 
-    fn append(&self, kind: Kind, id: u64, body: impl FnOnce(&mut Vec<u8>)) -> Result<(), NotSent> {
+    fn append(&self, kind: Kind, id: u64, is_deferred: bool, body: impl FnOnce(&mut Vec<u8>)) -> Result<(), NotSent> {
         let mut state = self.state.lock();
         if state.closed {
             return Err(NotSent::Closed);
@@ -168,6 +182,9 @@ impl Outbox {
             state.closed_frames.push_back(frame.into());
         }
         state.bytes += added;
+        if is_deferred && state.closed_frames.is_empty() {
+            return Ok(());
+        }
         let stream = state.stream.take();
         drop(state);
         if let Some(stream) = stream {
@@ -244,6 +261,18 @@ mod tests {
         assert_eq!(messages(batch), expected);
         drop(frames);
         assert_eq!(outbox.push_refusal(9, ""), Err(NotSent::Closed));
+    }
+
+    #[test]
+    fn deferred_messages_wake_the_stream_once() {
+        let (outbox, message) = (Arc::new(Outbox::default()), Bytes::from_static(b"append"));
+        let mut frames = Frames(outbox.clone());
+        assert!(frames.next().now_or_never().is_none());
+        (0..10).for_each(|_| outbox.push_deferred(&message, codec::VERSION).unwrap());
+        assert!(outbox.state.lock().stream.is_some());
+        outbox.flush();
+        assert!(outbox.state.lock().stream.is_none());
+        assert_eq!(messages(frames.next().now_or_never().unwrap().unwrap()).len(), 10);
     }
 
     #[test]

@@ -47,6 +47,9 @@ pub enum Lane {
     Control,
     /// Appends of any size. A follower rejects an append that has overtaken an earlier one.
     Log,
+    /// Appends that no commit waits for. They keep their order with those of [`Lane::Log`], but may be held for some
+    /// milliseconds, so that the follower receives, syncs and acknowledges many at once.
+    DeferredLog,
     /// Parts of snapshots.
     Snapshot,
 }

@@ -23,6 +23,7 @@ mod backfill;
 mod log;
 mod logger;
 mod messages;
+mod quickest;
 mod refusal;
 
 use std::collections::BTreeMap;
@@ -47,6 +48,7 @@ pub use log::{Outgoing, command_in};
 pub use messages::{
     RaftMessage, Vote, decode_message, decode_vote, encode_message, is_encoded_append, vote_in, withhold_commit,
 };
+use quickest::Quickest;
 use refusal::Refusal;
 
 /// Why a replica is quarantined. It keeps its state for inspection and no longer takes part in its range.
@@ -183,6 +185,7 @@ pub struct Consensus {
     /// nothing until it receives a snapshot.
     lacks_state: bool,
     refusal: Refusal,
+    quickest: Quickest,
     known: KnownCommit,
     /// A defect found by a method that cannot return it; see [`Consensus::deferred`].
     defect: Option<Defect>,
@@ -285,8 +288,18 @@ impl Consensus {
         let refusal = Refusal::begin(timing.silence, hard_state.term, now);
         // The applied state was flushed, including the membership.
         let known = KnownCommit { members_since: applied, kept: applied, written: None, is_due: false, number: 0 };
-        let mut consensus =
-            Consensus { raft, timing, election_timeout, standing, elapsed, lacks_state, refusal, known, defect };
+        let mut consensus = Consensus {
+            raft,
+            timing,
+            election_timeout,
+            standing,
+            elapsed,
+            lacks_state,
+            refusal,
+            quickest: Quickest::default(),
+            known,
+            defect,
+        };
         consensus.draw_timeout(draw);
         Ok(consensus)
     }
@@ -313,6 +326,11 @@ impl Consensus {
             // entries.
             MessageType::MsgHeartbeat if message.term >= self.raft.raft.term && message.commit > self.last_index() => {
                 return Err(Defect::LostEntries { last: self.last_index(), commit: message.commit });
+            }
+            MessageType::MsgAppendResponse
+                if !message.reject && self.raft.raft.prs().conf().voters().contains(message.from) =>
+            {
+                self.quickest.acknowledged(message.from, message.index);
             }
             _ => {}
         }
@@ -360,6 +378,7 @@ impl Consensus {
     pub fn tick(&mut self, now: Mono, draw: RandomBelow<'_>) -> Result<(), Defect> {
         let raft = &mut self.raft;
         guarded(|| raft.tick())?;
+        self.quickest.tick(self.last_index());
         let elapsed = self.raft.raft.election_elapsed;
         if elapsed < self.elapsed {
             self.draw_timeout(draw);
@@ -629,6 +648,7 @@ impl Consensus {
         let standing = self.current_standing();
         if standing != self.standing {
             self.standing = standing;
+            self.quickest = Quickest::default();
             output.standing = Some(standing);
         }
         Ok(Some(output))
@@ -756,6 +776,15 @@ impl Consensus {
         let raft = &self.raft.raft;
         let is_forsaken = raft.leader_id == raft::INVALID_ID || raft.election_elapsed as u64 > self.election_timeout;
         !raft.promotable() && is_forsaken
+    }
+
+    /// True for an append that a commit will probably not wait for.
+    pub fn may_defer(&self, message: &Message) -> bool {
+        let raft = &self.raft.raft;
+        !message.entries.is_empty()
+            && !self.is_transferring()
+            && !raft.has_pending_conf()
+            && self.quickest.may_defer(message.to, message.index, raft.prs().conf().voters().ids().len() / 2)
     }
 
     /// True during a leader transfer.

@@ -23,6 +23,13 @@ impl Outbox {
         self.queues.entry(to.0).or_default().push(message.envelope(range, (self.node, from), to));
     }
 
+    /// Lets the transport hold the append that was just queued for `node`.
+    pub fn defer_last(&mut self, node: NodeId) {
+        if let Some(envelope) = self.queues.get_mut(&node).and_then(|queue| queue.last_mut()) {
+            envelope.lane = rpc::Lane::DeferredLog;
+        }
+    }
+
     pub fn flush(&mut self, env: &Env, network: &dyn Network) {
         if !self.queues.is_empty() && buggify!(env, "messages_leave_with_the_next_turn", 0.02) {
             return;

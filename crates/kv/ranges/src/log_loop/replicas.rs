@@ -239,6 +239,11 @@ impl Replicas {
         let Some(peer) = self.peers.get(&range) else { return };
         let Some(node) = peer.node_of(to) else { return };
         self.outbox.push(range, peer.replica.id, (node, to), message);
+        if self.shared.env.knobs().defers_appends
+            && matches!(message, PeerMessage::Raft(message) if peer.consensus.may_defer(message))
+        {
+            self.outbox.defer_last(node);
+        }
     }
 
     pub fn send(&mut self) {

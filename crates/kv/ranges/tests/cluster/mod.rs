@@ -171,7 +171,9 @@ impl Network for Wires {
                 let lost = random.random_range(0..1000) < self.world.loss_permille.load(Ordering::SeqCst);
                 (lost, Duration::from_micros(random.random_range(200..3_000)))
             };
-            let lost = lost || envelope.lane == Lane::Log && self.world.lost_appends.lock().contains(&to);
+            let lost = lost
+                || matches!(envelope.lane, Lane::Log | Lane::DeferredLog)
+                    && self.world.lost_appends.lock().contains(&to);
             if lost || self.world.cut.lock().contains(&(self.from, to)) || self.world.is_lost_part(&envelope) {
                 continue;
             }

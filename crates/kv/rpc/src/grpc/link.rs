@@ -33,6 +33,8 @@ use crate::{Lane, LinkHealth, NetworkError, RaftEnvelope, Request, Response, cod
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 const GREETING_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long [`Lane::DeferredLog`] is held. A commit is delayed by that much when the quickest follower stalls.
+const DEFERRAL: Duration = Duration::from_millis(8);
 
 pub struct Link {
     shared: Weak<Shared>,
@@ -71,6 +73,7 @@ struct Connection {
     ids: AtomicU64,
     /// Raft resends an oversized message with every heartbeat; it is logged once.
     has_logged_too_large: AtomicBool,
+    is_flush_scheduled: AtomicBool,
     /// The callers that wait for responses, by request id. `None` once the connection has ended.
     waiting: Mutex<Option<BTreeMap<u64, oneshot::Sender<Reply>>>>,
 }
@@ -146,8 +149,13 @@ impl Link {
         }
     }
 
-    fn push_raft(&self, connection: &Connection, envelope: &RaftEnvelope) {
-        match connection.outbox.push(Kind::Raft, 0, envelope, connection.version) {
+    fn push_raft(&self, connection: &Arc<Connection>, envelope: &RaftEnvelope) {
+        let Connection { outbox, version, .. } = &**connection;
+        let pushed = match envelope.lane {
+            Lane::DeferredLog => outbox.push_deferred(envelope, *version).map(|()| self.flush_later(connection)),
+            Lane::Control | Lane::Log | Lane::Snapshot => outbox.push(Kind::Raft, 0, envelope, *version),
+        };
+        match pushed {
             Ok(()) => self.report(LinkHealth::Restored),
             Err(NotSent::Closed | NotSent::Full) => self.report(LinkHealth::Lossy),
             Err(NotSent::TooLarge { bytes }) => {
@@ -156,6 +164,19 @@ impl Link {
                     tracing::error!(%peer, %range, bytes, "a raft message is too large to send: the range cannot replicate");
                 }
             }
+        }
+    }
+
+    fn flush_later(&self, connection: &Arc<Connection>) {
+        if !connection.is_flush_scheduled.swap(true, Ordering::SeqCst)
+            && let Some(shared) = self.shared.upgrade()
+        {
+            let (scheduler, connection) = (shared.scheduler.clone(), connection.clone());
+            shared.scheduler.spawn("rpc flush", async move {
+                scheduler.sleep(DEFERRAL).await;
+                connection.is_flush_scheduled.store(false, Ordering::SeqCst);
+                connection.outbox.flush();
+            });
         }
     }
 
@@ -303,6 +324,7 @@ impl Link {
             version: known.version,
             ids: AtomicU64::new(1),
             has_logged_too_large: AtomicBool::new(false),
+            is_flush_scheduled: AtomicBool::new(false),
             waiting: Mutex::new(Some(BTreeMap::new())),
         };
         Ok((Arc::new(connection), incoming))

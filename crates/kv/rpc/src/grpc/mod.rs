@@ -219,7 +219,8 @@ impl Network for GrpcNetwork {
             return;
         }
         for envelope in envelopes {
-            self.0.link(to, Class::Raft(envelope.lane)).send_raft(envelope);
+            let lane = if envelope.lane == Lane::DeferredLog { Lane::Log } else { envelope.lane };
+            self.0.link(to, Class::Raft(lane)).send_raft(envelope);
         }
     }
 }

@@ -114,6 +114,20 @@ async fn the_first_raft_message_of_each_lane_arrives() {
 }
 
 #[tokio::test]
+async fn deferred_appends_keep_their_order_and_need_no_later_message() {
+    let (one, two) = (start(7, 1).await, start(7, 2).await);
+    introduce(&[&one, &two]);
+    let mut sent = Vec::new();
+    for lanes in [&[Lane::DeferredLog, Lane::Log][..], &[Lane::DeferredLog], &[Lane::DeferredLog; 2]] {
+        for lane in lanes {
+            sent.push(sent.len() + 1);
+            one.network.send_raft(NodeId(2), vec![envelope(*lane, sent.len())]);
+        }
+        until(|| two.echo.raft_message_sizes() == sent).await;
+    }
+}
+
+#[tokio::test]
 async fn small_appends_do_not_overtake_large_ones() {
     let (one, two) = (start(7, 1).await, start(7, 2).await);
     introduce(&[&one, &two]);

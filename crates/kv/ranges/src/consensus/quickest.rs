@@ -1,0 +1,54 @@
+//! Which followers a leader's commits wait for (docs/internals/decisions/0091-deferred-appends.md).
+//!
+//! A commit needs only a quorum. Appends to the other followers may be held briefly, so that each handles many entries with one
+//! wake-up and one sync. The followers are ranked by who first acknowledged the most, so one that stalls loses its rank as
+//! soon as the held appends are acknowledged. The first append after a tick goes to all at once, which lets a quicker
+//! follower win its rank back. A quiet range thus defers nothing.
+
+/// The ranking of one leader's voters. It only affects when messages are sent, so it may be stale.
+#[derive(Default)]
+pub struct Quickest {
+    /// Replica ids with their acknowledged indexes, the quickest first.
+    ranking: Vec<(u64, u64)>,
+    /// The end of the log at the last tick.
+    ticked_at_index: u64,
+}
+
+impl Quickest {
+    pub fn acknowledged(&mut self, voter: u64, index: u64) {
+        match self.ranking.iter_mut().find(|(id, _)| *id == voter) {
+            Some((_, matched)) => *matched = index.max(*matched),
+            None => self.ranking.push((voter, index)),
+        }
+        self.ranking.sort_by_key(|(_, matched)| std::cmp::Reverse(*matched));
+    }
+
+    pub fn tick(&mut self, last_index: u64) {
+        self.ticked_at_index = last_index;
+    }
+
+    /// True if `needed` other followers are expected to acknowledge the entries after `index` first.
+    pub fn may_defer(&self, follower: u64, index: u64, needed: usize) -> bool {
+        index > self.ticked_at_index
+            && self.ranking.get(..needed).is_some_and(|quorum| quorum.iter().all(|(id, _)| *id != follower))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_quorum_gets_each_append_at_once_and_a_stalled_follower_is_replaced() {
+        let mut quickest = Quickest::default();
+        let deferred = |quickest: &Quickest, index| [2, 3].map(|follower| quickest.may_defer(follower, index, 1));
+        assert_eq!(deferred(&quickest, 5), [false, false], "no follower has responded");
+        quickest.acknowledged(3, 6);
+        quickest.acknowledged(2, 6);
+        assert_eq!(deferred(&quickest, 6), [true, false]);
+        quickest.acknowledged(2, 7);
+        assert_eq!(deferred(&quickest, 7), [false, true]);
+        quickest.tick(8);
+        assert_eq!([deferred(&quickest, 8), deferred(&quickest, 9)], [[false, false], [false, true]]);
+    }
+}
