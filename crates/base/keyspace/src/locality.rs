@@ -45,6 +45,11 @@ impl Locality {
 }
 
 impl Constraint {
+    /// The nodes that have the tier `region=name`.
+    pub fn region(name: &str) -> Constraint {
+        Constraint { key: "region".to_owned(), value: name.to_owned(), prohibited: false }
+    }
+
     pub fn is_met(&self, locality: &Locality) -> bool {
         locality.tiers.iter().any(|(key, value)| *key == self.key && *value == self.value) != self.prohibited
     }

@@ -12,7 +12,7 @@ use env::Mono;
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId};
 use rpc::cluster::{RangeSummary, ReplicaStatus};
 use rpc::codec::{self, DecodeError};
-use rpc::range::{RangeDescriptor, ReplicaRole};
+use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 
 /// The prefix of the metadata keys that hold descriptors.
 pub const RANGES: &str = "range/";
@@ -172,6 +172,15 @@ impl Directory {
             }
         }
         lagging
+    }
+
+    /// A copy that lacks some replicas.
+    pub(crate) fn without(&self, is_left_out: impl Fn(RangeId, &ReplicaDescriptor) -> bool) -> Directory {
+        let mut copy = self.clone();
+        for (range, entry) in &mut copy.ranges {
+            entry.descriptor.replicas.retain(|replica| !is_left_out(*range, replica));
+        }
+        copy
     }
 
     pub fn get(&self, range: RangeId) -> Option<&Entry> {

@@ -151,6 +151,11 @@ impl Placement {
         self.0.must_lead()?.govern(&self.0, rules).await
     }
 
+    /// Sets the region that holds the voters. Only the leader of the system range accepts it.
+    pub async fn set_primary_region(&self, region: Option<String>) -> KvResult<()> {
+        self.0.must_lead()?.set_primary_region(&self.0, region).await
+    }
+
     /// The split keys that the rules require, each with the range that contains it.
     pub fn missing_splits(&self) -> Vec<(RangeId, Key)> {
         self.0.leading().map_or_else(Vec::new, |leading| leading.missing_splits())

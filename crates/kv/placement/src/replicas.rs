@@ -12,6 +12,7 @@
 //! * A manual move (`Wish`) takes precedence over balancing.
 //! * Replicas are placed where their table's rules allow, and as far apart as possible (`topology`), for example in
 //!   different zones.
+//! * A primary region holds the voters, and the nodes elsewhere have non-voting replicas (`primary`).
 //! * Replicas are balanced by count and size (`spread`), as long as no range's placement gets worse. Leaders
 //!   follow their gateways, and are otherwise balanced by load and count (`leaders`).
 //!
@@ -21,6 +22,7 @@
 
 mod leaders;
 mod node_model;
+mod primary;
 mod spread;
 mod topology;
 
@@ -37,6 +39,8 @@ use crate::directory::{Directory, Entry};
 use crate::loads::MainGateway;
 pub use leaders::FOLLOWED_PERCENT;
 use node_model::NodeModel;
+pub(crate) use primary::rules_in;
+use primary::without_non_voters;
 pub(crate) use topology::rules_for;
 use topology::{Misfit, after_move};
 
@@ -106,6 +110,8 @@ pub struct Situation<'a> {
     pub low_disks: &'a BTreeSet<NodeId>,
     /// The placement rules of tables, in key order. They apply to ranges that are entirely within one table.
     pub rules: &'a [(Span, PlacementRules)],
+    /// `cairn.primary_region`.
+    pub primary_region: Option<&'a str>,
     pub directory: &'a Directory,
     /// The recent keys per second of each range.
     pub loads: &'a BTreeMap<RangeId, u64>,
@@ -120,6 +126,14 @@ pub struct Situation<'a> {
     /// True once every live node has reported. Before that, the first nodes to report would look overloaded.
     pub may_balance: bool,
     pub limits: Limits,
+}
+
+impl Situation<'_> {
+    /// True if the node's replicas must move, because it is dead or decommissioning.
+    fn must_drain(&self, node: &NodeInfo) -> bool {
+        Duration::from_millis(node.silent_ms) >= self.repair_after
+            || self.modes.get(&node.node) == Some(&NodeMode::Decommissioning)
+    }
 }
 
 /// Limits that keep rebalancing from crowding out foreground work.
@@ -160,6 +174,14 @@ impl Limits {
 
 /// One decision at most for each range.
 pub fn plan(situation: &Situation<'_>) -> Vec<Decision> {
+    let mut decisions = without_non_voters(situation, plan_voters);
+    if situation.primary_region.is_some() {
+        primary::plan_non_voters(situation, &mut decisions);
+    }
+    decisions
+}
+
+fn plan_voters(situation: &Situation<'_>) -> Vec<Decision> {
     let mut model = NodeModel::new(situation);
     let mut decisions = Vec::new();
     let mut busy = BTreeSet::new();
@@ -179,6 +201,10 @@ pub fn plan(situation: &Situation<'_>) -> Vec<Decision> {
 
 /// Why a decommissioning node's replicas cannot move. `None` if they are moving or gone.
 pub fn why_it_stays(situation: &Situation<'_>, node: NodeId) -> Option<String> {
+    without_non_voters(situation, |situation| why_voters_stay(situation, node))
+}
+
+fn why_voters_stay(situation: &Situation<'_>, node: NodeId) -> Option<String> {
     let model = NodeModel::new(situation);
     let holds = |entry: &&Entry| entry.descriptor.replicas.iter().any(|replica| replica.node == node);
     situation.directory.entries().filter(holds).find_map(|entry| {
@@ -202,12 +228,14 @@ pub fn why_it_stays(situation: &Situation<'_>, node: NodeId) -> Option<String> {
 
 /// The ranges that violate their table's rules, each with the reason.
 pub fn violations(situation: &Situation<'_>) -> Vec<(RangeId, String)> {
-    if situation.rules.is_empty() {
+    if situation.rules.is_empty() && situation.primary_region.is_none() {
         return Vec::new();
     }
-    let model = NodeModel::new(situation);
-    let violation = |entry: &Entry| Some((entry.descriptor.id, model.violation(entry)?));
-    situation.directory.entries().filter_map(violation).collect()
+    without_non_voters(situation, |situation| {
+        let model = NodeModel::new(situation);
+        let violation = |entry: &Entry| Some((entry.descriptor.id, model.violation(entry)?));
+        situation.directory.entries().filter_map(violation).collect()
+    })
 }
 
 /// Ranges that have fewer voters than they should, and how many they lack. A damaged replica does not count as a voter; one on a
@@ -382,7 +410,7 @@ impl NodeModel<'_> {
 
     /// The reason for moving the replica off `node`.
     fn why_moved(&self, entry: &Entry, node: NodeId, before: Misfit, after: Misfit) -> String {
-        let rules = self.topology.rules(entry.descriptor.id).map(|ruled| ruled.rules);
+        let rules = self.topology.rules(entry.descriptor.id).map(|ruled| &ruled.rules);
         if after.misplaced < before.misplaced {
             let constraints = rules.map(|rules| rules.constraints.to_string()).unwrap_or_default();
             return format!("{node} does not match {constraints}");
@@ -405,7 +433,7 @@ impl NodeModel<'_> {
     /// How a range violates its table's rules, if it does.
     fn violation(&self, entry: &Entry) -> Option<String> {
         let ruled = self.topology.rules(entry.descriptor.id)?;
-        let wanted = self.asked(entry);
+        let wanted = if entry.descriptor.id == SYSTEM_RANGE { self.wanted(entry) } else { self.asked(entry) };
         let constraints = &ruled.rules.constraints;
         let replicas = &entry.descriptor.replicas;
         let misplaced: Vec<String> = replicas

@@ -23,7 +23,7 @@ use crate::ids::Allocated;
 use crate::loads::Loads;
 use crate::protections::Protections;
 use crate::registry::{LOCALITIES, LOST_NODES, LastTimestamps, NODE_MODES, NODES, News};
-use crate::replicas::{lacking_voters, rules_for, violations, why_it_stays};
+use crate::replicas::{lacking_voters, rules_for, rules_in, violations, why_it_stays};
 use crate::version::{self, VERSION};
 use crate::{
     Action, Cycle, Deadlocks, Decision, Directory, Ids, Limits, Registry, Situation, SystemRange, plan, recovery,
@@ -37,6 +37,8 @@ const BY_HAND: Duration = Duration::from_secs(600);
 
 /// The metadata key of the tables' placement rules, from which a new leader starts.
 const RULES: &str = "rules";
+/// The same for the primary region, as a list of at most one name.
+const PRIMARY_REGION: &str = "primary-region";
 
 /// A leader is moved for a load difference of this fraction of the split threshold.
 const LOAD_MARGIN_DIVISOR: u64 = 10;
@@ -68,6 +70,7 @@ struct State {
     pinned: BTreeMap<RangeId, Mono>,
     /// In key order.
     rules: Vec<(Span, PlacementRules)>,
+    primary_region: Option<String>,
     /// The open sessions of the nodes that reject new ones.
     sessions: BTreeMap<NodeId, u64>,
     /// The cluster version, which may not be persisted yet. A build that does not support it cannot join.
@@ -98,6 +101,7 @@ impl State {
             low_disks: &self.registry.low_disks(shared.env.now()).into_keys().collect(),
             unheard: &self.registry.unheard(),
             rules: &self.rules,
+            primary_region: self.primary_region.as_deref(),
             directory: &self.directory,
             loads: &self.loads.rates(shared.env.now()),
             gateways: &self.loads.main_gateways(shared.env.now()),
@@ -152,6 +156,8 @@ impl Leading {
         registry.mark_lost(range.lost_nodes());
         let rules: Option<Vec<(Span, PlacementRules)>> =
             range.metadata(RULES)?.map(codec::decode_record).transpose().map_err(corrupt)?;
+        let primary_region: Option<Vec<String>> =
+            range.metadata(PRIMARY_REGION)?.map(codec::decode_record).transpose().map_err(corrupt)?;
         let mut directory = Directory::default();
         for (_, descriptor) in range.metadata_entries(RANGES)? {
             directory.load(descriptor).map_err(corrupt)?;
@@ -176,6 +182,7 @@ impl Leading {
             wishes: BTreeMap::new(),
             pinned: BTreeMap::new(),
             rules: rules.unwrap_or_default(),
+            primary_region: primary_region.unwrap_or_default().pop(),
             sessions: BTreeMap::new(),
             version,
         };
@@ -361,6 +368,12 @@ impl Leading {
         self.keep(shared, RULES, |state| state.rules.clone()).await
     }
 
+    pub async fn set_primary_region(&self, shared: &Shared, region: Option<String>) -> KvResult<()> {
+        self.state.lock().primary_region = region;
+        shared.news.notify_one();
+        self.keep(shared, PRIMARY_REGION, |state| Vec::from_iter(state.primary_region.clone())).await
+    }
+
     /// The missing split keys that would give each range the rules of only one table.
     pub fn missing_splits(&self) -> Vec<(RangeId, Key)> {
         let state = self.state.lock();
@@ -519,7 +532,12 @@ impl Leading {
                     (true, false) => {}
                 }
                 let locality = state.registry.localities().remove(&to).unwrap_or_default();
-                if let Some(rules) = rules_for(&state.rules, &entry.descriptor.span)
+                let own = rules_for(&state.rules, &entry.descriptor.span);
+                let primary = state.primary_region.as_deref().and_then(|region| rules_in(region, own));
+                if primary.is_some_and(|rules| !rules.constraints.are_met(&locality)) {
+                    return Err(refused(format!("{to} is outside the primary region")));
+                }
+                if let Some(rules) = own
                     && !rules.constraints.are_met(&locality)
                 {
                     return Err(refused(format!(

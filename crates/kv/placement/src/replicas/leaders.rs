@@ -85,7 +85,9 @@ impl<'a> NodeModel<'a> {
             return None;
         }
         let to = self.successor(entry, from).filter(|to| self.takes_leaders(*to) && self.topology.may_lead(id, *to))?;
-        let why = format!("its table prefers {}", self.topology.rules(id)?.rules.leader_preference);
+        let ruled = self.topology.rules(id)?;
+        let owner = if ruled.is_primary { "the cluster" } else { "its table" };
+        let why = format!("{owner} prefers {}", ruled.rules.leader_preference);
         Some(Move { entry, from, to, why })
     }
 

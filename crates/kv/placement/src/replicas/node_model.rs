@@ -1,7 +1,6 @@
 //! The planner's model of each node, which it updates as it adds actions.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use keyspace::NodeId;
 use rpc::cluster::NodeMode;
@@ -66,10 +65,9 @@ impl<'a> NodeModel<'a> {
     pub fn new(situation: &'a Situation<'a>) -> NodeModel<'a> {
         let seat = |node: &rpc::cluster::NodeInfo| {
             let mode = situation.modes.get(&node.node).copied().unwrap_or(NodeMode::Active);
-            let is_gone = Duration::from_millis(node.silent_ms) >= situation.repair_after;
             let seat = Seat {
                 is_live: node.live,
-                must_drain: is_gone || mode == NodeMode::Decommissioning,
+                must_drain: situation.must_drain(node),
                 has_reported: !situation.unheard.contains(&node.node),
                 has_space: !situation.low_disks.contains(&node.node),
                 mode,

@@ -1,5 +1,7 @@
 //! Planner tests on a model cluster, which executes the decisions until none is left.
 
+mod primary;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -21,6 +23,7 @@ struct Cluster {
     unheard: BTreeSet<NodeId>,
     low_disks: BTreeSet<NodeId>,
     rules: Vec<(Span, PlacementRules)>,
+    primary_region: Option<&'static str>,
     wishes: BTreeMap<RangeId, (NodeId, NodeId)>,
     pinned: BTreeSet<RangeId>,
     limits: Limits,
@@ -57,6 +60,7 @@ impl Cluster {
             unheard: BTreeSet::new(),
             low_disks: BTreeSet::new(),
             rules: Vec::new(),
+            primary_region: None,
             wishes: BTreeMap::new(),
             pinned: BTreeSet::new(),
             limits: Limits::default(),
@@ -185,6 +189,7 @@ impl Cluster {
             unheard: &self.unheard,
             low_disks: &self.low_disks,
             rules: &self.rules,
+            primary_region: self.primary_region,
             directory: &self.directory,
             loads: &self.rates,
             gateways: &self.gateways,

@@ -5,11 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use keyspace::{Locality, NodeId, PlacementRules, RangeId, Span};
-use rpc::cluster::NodeMode;
+use keyspace::{Constraint, Locality, NodeId, PlacementRules, RangeId, Span};
+use rpc::cluster::{NodeInfo, NodeMode};
 use rpc::range::ReplicaDescriptor;
 
-use super::Situation;
+use super::{Situation, primary};
 
 /// An upper bound of the pairs of replicas in a range.
 const PAIRS_MAX: u64 = 64;
@@ -31,14 +31,16 @@ pub(super) struct Topology<'a> {
     places: BTreeMap<NodeId, usize>,
     /// The closeness of each pair of groups.
     nearness: Vec<Vec<u64>>,
-    rules: Vec<Ruled<'a>>,
+    rules: Vec<Ruled>,
     /// The rules that apply to each range.
     of_range: BTreeMap<RangeId, usize>,
 }
 
 /// Rules, and the nodes that meet them.
-pub(super) struct Ruled<'a> {
-    pub rules: &'a PlacementRules,
+pub(super) struct Ruled {
+    pub rules: PlacementRules,
+    /// The rules are those of the primary region.
+    pub is_primary: bool,
     pub may_hold: BTreeSet<NodeId>,
     pub may_lead: BTreeSet<NodeId>,
     /// The count of eligible nodes that are not decommissioning.
@@ -60,18 +62,25 @@ impl<'a> Topology<'a> {
         let (places, nearness) = model_places(situation.nodes.iter().map(|info| (&at(info.node).tiers[..], info.node)));
         let localities = situation.localities;
         let mut topology = Topology { localities, places, nearness, rules: Vec::new(), of_range: BTreeMap::new() };
-        if situation.rules.is_empty() {
+        // A region that has lost all its nodes constrains nothing.
+        let region = situation.primary_region.filter(|region| {
+            let region = Constraint::region(region);
+            situation.nodes.iter().any(|info| region.is_met(at(info.node)) && !situation.must_drain(info))
+        });
+        if situation.rules.is_empty() && region.is_none() {
             return topology;
         }
-        let mut known: BTreeMap<&PlacementRules, usize> = BTreeMap::new();
+        let mut known: BTreeMap<Option<&PlacementRules>, Option<usize>> = BTreeMap::new();
         for entry in situation.directory.entries() {
-            let Some(rules) = rules_for(situation.rules, &entry.descriptor.span) else { continue };
-            let next = topology.rules.len();
-            let number = *known.entry(rules).or_insert(next);
-            if number == next {
-                topology.rules.push(Ruled::new(rules, situation));
-            }
-            topology.of_range.insert(entry.descriptor.id, number);
+            let own = rules_for(situation.rules, &entry.descriptor.span);
+            let number = *known.entry(own).or_insert_with(|| {
+                topology.rules.push(match region.and_then(|region| primary::rules_in(region, own)) {
+                    Some(rules) => Ruled::new(rules, true, situation),
+                    None => Ruled::new(own?.clone(), false, situation),
+                });
+                Some(topology.rules.len() - 1)
+            });
+            topology.of_range.extend(number.map(|number| (entry.descriptor.id, number)));
         }
         topology
     }
@@ -96,7 +105,7 @@ impl<'a> Topology<'a> {
         Locality { tiers: at(a)[..shared(at(a), at(b))].to_vec() }
     }
 
-    pub fn rules(&self, range: RangeId) -> Option<&Ruled<'a>> {
+    pub fn rules(&self, range: RangeId) -> Option<&Ruled> {
         self.of_range.get(&range).map(|number| &self.rules[*number])
     }
 
@@ -137,15 +146,23 @@ impl<'a> Topology<'a> {
     }
 }
 
-impl<'a> Ruled<'a> {
-    fn new(rules: &'a PlacementRules, situation: &Situation<'_>) -> Ruled<'a> {
+impl Ruled {
+    fn new(rules: PlacementRules, is_primary: bool, situation: &Situation<'_>) -> Ruled {
         let at = |node: NodeId| situation.localities.get(&node).unwrap_or(&NOWHERE);
         let members = || situation.nodes.iter().map(|info| info.node);
-        let may_hold: BTreeSet<NodeId> = members().filter(|node| rules.constraints.are_met(at(*node))).collect();
+        let mut may_hold: BTreeSet<NodeId> = members().filter(|node| rules.constraints.are_met(at(*node))).collect();
+        if is_primary {
+            may_hold.extend(primary::substitutes(situation, &rules, &may_hold));
+        }
         let may_lead = members().filter(|node| rules.leader_preference.are_met(at(*node))).collect();
-        let stays = |node: &&NodeId| situation.modes.get(*node) != Some(&NodeMode::Decommissioning);
-        let members_that_stay = may_hold.iter().filter(stays).count();
-        Ruled { rules, may_hold, may_lead, members_that_stay }
+        // A dead node of the primary region may have a substitute, and must not count twice.
+        let stays = |info: &&NodeInfo| match is_primary {
+            true => !situation.must_drain(info),
+            false => situation.modes.get(&info.node) != Some(&NodeMode::Decommissioning),
+        };
+        let members_that_stay =
+            situation.nodes.iter().filter(stays).filter(|info| may_hold.contains(&info.node)).count();
+        Ruled { rules, is_primary, may_hold, may_lead, members_that_stay }
     }
 }
 

@@ -10,7 +10,7 @@ use rpc::{KvError, KvResult};
 
 use super::{Evaluation, engine_error};
 use crate::format::command::{Body, MetadataChange};
-use crate::format::merging::{KEPT_APART, Merging, Step, voting_nodes};
+use crate::format::merging::{KEPT_APART, Merging, Step, may_merge};
 use crate::format::state;
 use crate::input::Input;
 use crate::proposal::{Held, Proposal};
@@ -124,7 +124,7 @@ async fn subsume(
     let before = request.replica.descriptor();
     let is_done = |now: &RangeDescriptor| now.span.contains(&right.span.start);
     if !is_done(&before) {
-        if voting_nodes(&before).is_none() || voting_nodes(&before) != voting_nodes(&right) {
+        if !may_merge(&before, &right, request.shared.cluster_version()) {
             return Err(refused("the replicas of the two ranges are not on the same nodes"));
         }
         let step = Step::Subsume { right: right.clone(), low_water, attempt };

@@ -23,7 +23,7 @@
 //! is frozen by an attempt that the left range does not know, the merge has succeeded. Late requests are rejected,
 //! because both epochs have changed.
 
-use keyspace::{Epoch, Key, NodeId, RangeId, Timestamp};
+use keyspace::{Epoch, Key, RangeId, Timestamp};
 use rpc::range::{RangeDescriptor, ReplicaRole};
 
 use crate::format::codec::{Reader, Result, put_bytes, put_descriptor, put_u64, put_varint};
@@ -202,12 +202,20 @@ impl Step {
     }
 }
 
-/// The nodes of a range, if all its replicas are voters.
-pub fn voting_nodes(descriptor: &RangeDescriptor) -> Option<Vec<NodeId>> {
-    let all_vote = descriptor.replicas.iter().all(|replica| replica.role == ReplicaRole::Voter);
-    let mut nodes: Vec<NodeId> = descriptor.replicas.iter().map(|replica| replica.node).collect();
-    nodes.sort_unstable();
-    all_vote.then_some(nodes)
+/// True if the ranges have their voters on the same nodes, and their learners too.
+pub fn are_colocated(left: &RangeDescriptor, right: &RangeDescriptor) -> bool {
+    left.replicas.len() == right.replicas.len()
+        && left
+            .replicas
+            .iter()
+            .all(|one| right.replicas.iter().any(|other| (one.node, one.role) == (other.node, other.role)))
+}
+
+/// Like [`are_colocated`], before a merge is proposed. Nodes of earlier versions would not apply one with learners.
+pub fn may_merge(left: &RangeDescriptor, right: &RangeDescriptor, cluster_version: u32) -> bool {
+    are_colocated(left, right)
+        && (cluster_version >= keyspace::cluster_version::V8
+            || left.replicas.iter().all(|replica| replica.role == ReplicaRole::Voter))
 }
 
 fn put_epoch(out: &mut Vec<u8>, epoch: Epoch) {

@@ -17,7 +17,7 @@ use keyspace::cluster_version::V8;
 use keyspace::{Epoch, Key, NodeId, RangeId, SYSTEM_RANGE};
 use placement::Placement;
 use ranges::Store;
-use ranges::format::merging::{Merging, voting_nodes};
+use ranges::format::merging::{Merging, may_merge};
 use rpc::cluster::{ClusterRequest, Wish};
 use rpc::range::{AdminReply, AdminRequest, MergeStep, RangeBody, RangeDescriptor, RangeReply, RangeRequest};
 use rpc::{KvError, KvResult, Network, Request, Response};
@@ -164,7 +164,7 @@ impl Merges {
         if right.span.start != left.span.end {
             return Err(changed());
         }
-        if voting_nodes(&left).is_none() || voting_nodes(&left) != voting_nodes(&right) {
+        if !may_merge(&left, &right, self.contact.version()) {
             return Err(refused(&format!("the replicas of {} and {} are not on the same nodes", left.id, right.id)));
         }
         self.check_protections().await?;

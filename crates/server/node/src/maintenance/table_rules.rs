@@ -1,5 +1,5 @@
 //! Passes the placement rules of tables (`WITH (constraints = 'region=eu')`) from the catalog to the planner. The
-//! leader of the system range does it for the whole cluster.
+//! leader of the system range does it for the whole cluster, and likewise for the setting `cairn.primary_region`.
 //!
 //! `placement` knows no tables and the catalog no nodes: what they have in common are spans of keys. Ranges are split
 //! where a table with rules begins and ends, so that each range has the rules of one table.
@@ -12,7 +12,7 @@ use keyspace::{PlacementRules, Span, Timestamp, catalog_version_key};
 use placement::Placement;
 use ranges::Store;
 use tokio::sync::watch;
-use txn::{TxnClient, TxnResult};
+use txn::{TxnClient, TxnError, TxnResult};
 
 use crate::maintenance::thresholds::storage_span;
 use crate::oracle::unavailable;
@@ -25,8 +25,8 @@ pub struct TableRules {
     pub sql: Arc<sql::session::Server>,
 }
 
-/// The last change of the catalog that was passed on, and the term of the leader that knows it.
-type Told = Option<(u64, Timestamp)>;
+/// The term of the leader, with the last change of the catalog and the primary region that were passed on to it.
+type Told = Option<(u64, Timestamp, Option<String>)>;
 
 impl TableRules {
     pub async fn run(self, mut stopping: watch::Receiver<bool>) {
@@ -48,10 +48,15 @@ impl TableRules {
         let Some(term) = term else { return Ok(()) };
         // Reading the local version key is cheap.
         let newest = self.store.system_key(&catalog_version_key(), None).map_err(unavailable)?.newest;
-        if *told != Some((term, newest)) {
+        if *told != Some((term, newest, self.sql.primary_region())) {
+            // This node's copy of the settings may be older than what the previous leader has stored.
+            let loaded = self.sql.load_settings().await;
+            loaded.map_err(|error| TxnError::Unavailable { why: error.to_string(), range: None })?;
+            let region = self.sql.primary_region();
+            self.placement.set_primary_region(region.clone()).await.map_err(unavailable)?;
             let catalog = self.sql.catalogs().at(self.txn.timestamp().await?, None).await?;
             self.placement.govern(rules(&catalog)).await.map_err(unavailable)?;
-            *told = Some((term, newest));
+            *told = Some((term, newest, region));
         }
         self.cut().await;
         Ok(())

@@ -12,7 +12,7 @@ use std::time::Duration;
 use catalog_store::rows::{parse_setting, setting_key, setting_value};
 use env::{BoxFuture, Knobs, Reloadable};
 use keyspace::cluster_version::V8;
-use keyspace::{Span, Timestamp};
+use keyspace::{Constraint, Locality, Span, Timestamp};
 use sqlstate::{SqlError, SqlResult};
 use txn::{Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnOptions};
 
@@ -30,6 +30,7 @@ const KNOBS: [(&str, fn(&Knobs) -> &Reloadable); 4] = [
 ];
 
 const HISTORY_RETENTION: &str = "cairn.history_retention";
+const PRIMARY_REGION: &str = "cairn.primary_region";
 
 impl Server {
     /// The settings that a new session starts with. The first caller on a node waits until they have been read.
@@ -50,6 +51,25 @@ impl Server {
     /// `cairn.history_retention`, as this node has last read it.
     pub fn history_retention(&self) -> Duration {
         self.settings.values().integer(HISTORY_RETENTION).map_or(self.config.env.knobs().gc_ttl, Duration::from_millis)
+    }
+
+    /// `cairn.primary_region`, as this node has last read it.
+    pub fn primary_region(&self) -> Option<String> {
+        self.settings.values().text(PRIMARY_REGION).filter(|region| !region.is_empty())
+    }
+
+    async fn check_region(&self, region: &str) -> SqlResult<()> {
+        let nodes = match &self.views().cluster {
+            Some(cluster) => cluster.nodes().await?,
+            None => Vec::new(),
+        };
+        let live = nodes.iter().filter(|node| node.live);
+        let mut localities = live.filter_map(|node| node.locality.as_ref()?.parse::<Locality>().ok());
+        if localities.any(|locality| Constraint::region(region).is_met(&locality)) {
+            return Ok(());
+        }
+        Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("no live node is in region \"{region}\""))
+            .with_hint("Start nodes with --locality region=NAME. The view cairn.nodes shows their localities."))
     }
 
     /// Reads the stored settings, and applies them to this node.
@@ -84,8 +104,13 @@ impl Server {
 
     /// Stores the text of a setting. No text removes its value, and no name removes all values.
     pub(crate) async fn store_setting(&self, name: Option<&str>, text: Option<&str>) -> SqlResult<()> {
-        if name == Some(HISTORY_RETENTION) && !self.is_version_active(V8).await {
-            return Err(SqlError::not_supported("cairn.history_retention in a cluster with nodes of an older version"));
+        if let Some(name @ (HISTORY_RETENTION | PRIMARY_REGION)) = name
+            && !self.is_version_active(V8).await
+        {
+            return Err(SqlError::not_supported(format!("{name} in a cluster with nodes of an older version")));
+        }
+        if let Some(region) = text.filter(|text| name == Some(PRIMARY_REGION) && !text.is_empty()) {
+            self.check_region(region).await?;
         }
         let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
         let txn = self.config.txn.begin(options).await?;

@@ -48,6 +48,11 @@ impl ClusterValues {
         as_unsigned(&self.values.get(&SettingId::of(name))?.0)
     }
 
+    /// The value of a setting as text, if it has been set.
+    pub fn text(&self, name: &str) -> Option<String> {
+        Some(self.values.get(&SettingId::of(name))?.0.setting())
+    }
+
     pub fn integer_or_default(&self, name: &str) -> u64 {
         let default = || as_unsigned(&built_in()[usize::from(SettingId::of(name).0)]);
         self.integer(name).or_else(default).unwrap_or(0)

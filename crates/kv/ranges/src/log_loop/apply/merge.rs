@@ -9,7 +9,7 @@ use storage::Engine;
 
 use super::{ApplyResult, Changes, Effect};
 use crate::consensus::{Committed, Defect};
-use crate::format::merging::{Step, voting_nodes};
+use crate::format::merging::{Step, are_colocated};
 use crate::format::state::{self, Identity};
 use crate::log_loop::peer::Peer;
 
@@ -46,8 +46,7 @@ fn subsume(
 ) -> Result<ApplyResult, Defect> {
     let left = peer.descriptor();
     let is_allowed = peer.identity.merging.as_ref().is_some_and(|merging| merging.allows(&right, attempt));
-    let nodes = voting_nodes(left);
-    let fits = left.span.end == right.span.start && nodes.is_some() && nodes == voting_nodes(&right);
+    let fits = left.span.end == right.span.start && are_colocated(left, &right);
     // An earlier entry of this turn has removed this replica, so it must not grow.
     let is_member = left.replicas.iter().any(|replica| replica.replica == peer.replica.id);
     if !is_allowed || !fits || !is_member || peer.consensus.is_joint() {
