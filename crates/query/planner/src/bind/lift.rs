@@ -1,13 +1,15 @@
 //! Literal lifting: turns literals into parameters, so that statements that differ only in them share a plan.
 //!
 //! A literal is lifted only where its value cannot affect types, column names, the matching of expressions between
-//! clauses, or the choice of an index. Its conversion to the target type stays outside the plan, in [`Lifted::value`].
-//! A value that fails to convert is therefore planned the ordinary way and raises the ordinary error.
+//! clauses, or the choice of an index. What the optimiser would fold stays outside the plan, in [`Lifted::value`]: the
+//! conversion to the target type, and immutable operators and functions. So `id > 3 * 20` becomes `id > $1`. A statement
+//! whose value cannot be computed is planned the ordinary way and raises the ordinary error.
 //!
 //! The binder counts the copies of each literal. A plan serves other values of a literal only if all its copies are lifted.
 
 use catalog::{ColumnId, StoredExpr, Table};
-use functions::Expr;
+use functions::{Expr, Volatility};
+use smallvec::SmallVec;
 use syntax::ast::{self, ExprKind};
 use types::{Datum, EvalContext, SqlType};
 
@@ -19,21 +21,26 @@ use crate::plan::expression::is_row_free;
 /// Longer IN lists stay constant, because the optimiser sorts them for binary search.
 pub(super) const IN_LIST_MAX: usize = 32;
 
-/// A literal that became a parameter. One literal may be listed more than once, with different slots.
+/// Literals that are nested more deeply stay constant.
+const DEPTH_MAX: usize = 8;
+
+/// A parameter that is computed from literals. One literal may contribute to several.
 #[derive(Clone, Debug)]
 pub struct Lifted {
+    pub slot: usize,
+    pub literals: Vec<LiftedLiteral>,
+    /// Its parameters are the `literals`.
+    computation: Expr,
+}
+
+#[derive(Clone, Debug)]
+pub struct LiftedLiteral {
     /// The byte offset of the literal's token in the source. The sign of a number is not part of the token.
     pub at: ast::At,
-    pub slot: usize,
-    /// The type of the slot.
-    pub ty: SqlType,
     /// The plan also has this literal as a constant, so it serves no other value of it.
     pub has_constant_copy: bool,
     kind: Kind,
-    /// The type of the literal before `conversion`.
-    source: SqlType,
-    /// Converts parameter 0 from `source` to `ty`.
-    conversion: Expr,
+    ty: SqlType,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -43,23 +50,31 @@ enum Kind {
 }
 
 impl Lifted {
-    /// The slot's value for another literal of the same kind (number or string) at this position. `text` is the digits
-    /// of a number or the contents of a string. Returns `None` if the plan does not apply to that literal.
-    pub fn value(&self, text: &str, ctx: &EvalContext<'_>) -> Option<Datum> {
-        let value = match self.kind {
+    /// The slot's value for other literals of the same kinds (number or string) at these positions. Each text is the
+    /// digits of a number or the contents of a string. Returns `None` if the plan does not apply to those literals.
+    pub fn value(&self, texts: &[&str], ctx: &EvalContext<'_>) -> Option<Datum> {
+        debug_assert_eq!(texts.len(), self.literals.len());
+        let values = self.literals.iter().zip(texts).map(|(literal, text)| literal.value(text, ctx));
+        let mut values: SmallVec<[Datum; 2]> = values.collect::<Option<_>>()?;
+        match &self.computation {
+            Expr::Param { .. } => values.pop(),
+            computation => computation.eval(&[], &ctx.with_params(&values)).ok(),
+        }
+    }
+}
+
+impl LiftedLiteral {
+    fn value(&self, text: &str, ctx: &EvalContext<'_>) -> Option<Datum> {
+        match self.kind {
             Kind::Number { negative } => {
                 let number = if negative { literal::number(&format!("-{text}")) } else { literal::number(text) };
                 match number {
-                    Expr::Const { value, ty } if ty == self.source => value,
-                    _ => return None,
+                    Expr::Const { value, ty } if ty == self.ty => Some(value),
+                    _ => None,
                 }
             }
-            Kind::Text if literal::is_read_verbatim(self.source) => Datum::text(text),
-            Kind::Text => Datum::parse(text, self.source, ctx).ok()?,
-        };
-        match &self.conversion {
-            Expr::Param { .. } => Some(value),
-            conversion => conversion.eval(&[], &ctx.with_params(&[value])).ok(),
+            Kind::Text if literal::is_read_verbatim(self.ty) => Some(Datum::text(text)),
+            Kind::Text => Datum::parse(text, self.ty, ctx).ok(),
         }
     }
 }
@@ -76,7 +91,7 @@ impl Binder<'_> {
 
     /// Marks the lifted literals of which some copy has stayed a constant.
     pub(super) fn mark_constant_copies(&mut self) {
-        for lifted in &mut self.literals.lifted {
+        for lifted in self.literals.lifted.iter_mut().flat_map(|lifted| &mut lifted.literals) {
             lifted.has_constant_copy = self.literals.constant_copies.get(&lifted.at).is_some_and(|copies| *copies > 0);
         }
     }
@@ -84,9 +99,8 @@ impl Binder<'_> {
     /// Lifts a literal that is compared or combined with an expression over columns. `bound` is the operator's call.
     pub(super) fn lift_operands(&mut self, bound: &mut Expr, symbol: &str, left: &ast::Expr, right: &ast::Expr) {
         let is_liftable = match symbol {
-            "=" | "<>" | "<" | "<=" | ">" | ">=" => true,
-            "+" | "-" | "*" | "/" | "%" | "||" => self.level().clause == Clause::Update,
-            _ => false,
+            "=" | "<>" | "<" | "<=" | ">" | ">=" | "@>" | "<@" | "&&" | "@@" | "@?" => true,
+            _ => is_arithmetic(symbol) && self.level().clause == Clause::Update,
         };
         if let (true, Expr::Call { args, .. }) = (is_liftable, bound)
             && let [a, b] = &mut args[..]
@@ -96,31 +110,51 @@ impl Binder<'_> {
         }
     }
 
-    /// Lifts `bound` if `written` is a literal and `other`, the other operand, refers to columns.
+    /// Lifts the literals of `bound` if `other`, the other operand, refers to columns.
     pub(super) fn lift_beside(&mut self, bound: &mut Expr, written: &ast::Expr, other: &Expr) {
         if self.may_lift() && !is_row_free(other) && !self.needs_constant(other) {
             self.lift(bound, written);
         }
     }
 
-    /// Lifts `bound` if `written` is a literal. `bound` must already have its final type.
+    /// Lifts the literals of `bound`, which must already have its final type.
     pub(super) fn lift(&mut self, bound: &mut Expr, written: &ast::Expr) {
-        if !self.may_lift() {
-            return;
+        if self.may_lift() {
+            self.lift_parts(bound, written, 0);
         }
+    }
+
+    /// Lifts the OFFSET of the outermost query, which differs from page to page. A LIMIT has few values.
+    pub(super) fn lift_offset(&mut self, bound: &mut Expr, written: &ast::Expr, enclosing_levels: usize) {
+        if self.environment.lifts_literals && enclosing_levels == 0 {
+            self.lift_parts(bound, written, 0);
+        }
+    }
+
+    /// Lifts the largest parts that can be computed before the statement runs, as the interval of `now() - 2 * '1 day'`.
+    fn lift_parts(&mut self, bound: &mut Expr, written: &ast::Expr, depth: usize) {
         if let Expr::CheckDomain { arg, .. } = bound {
-            return self.lift(arg, written);
+            return self.lift_parts(arg, written, depth);
         }
-        let Some((at, kind)) = literal_token(written, self.environment.source) else { return };
-        let mut conversion = bound.clone();
-        let Some(source) = parameterize(&mut conversion) else { return };
-        if matches!(kind, Kind::Number { .. }) && literal::is_read_verbatim(source) {
+        let source = self.environment.source;
+        let is_literal = literal_token(written, source).is_some();
+        // The body of an inlined function does not correspond to the syntax of its call.
+        if !is_literal && (self.findings.inlined_calls > 0 || depth == DEPTH_MAX || !is_row_free(bound)) {
             return;
         }
-        let (slot, ty) = (self.new_slot(), bound.ty());
-        self.literals.lifted.push(Lifted { at, slot, ty, has_constant_copy: false, kind, source, conversion });
-        *self.literals.constant_copies.entry(at).or_default() -= 1;
-        *bound = Expr::Param { index: slot, ty };
+        if is_literal || bound.volatility() == Volatility::Immutable {
+            let (mut computation, mut literals) = (bound.clone(), Vec::new());
+            if parameterize(&mut computation, written, source, &mut literals, depth).is_some() && !literals.is_empty() {
+                literals.iter().for_each(|it| *self.literals.constant_copies.entry(it.at).or_default() -= 1);
+                let slot = self.new_slot();
+                self.literals.lifted.push(Lifted { slot, literals, computation });
+                *bound = Expr::Param { index: slot, ty: bound.ty() };
+            }
+        } else if matches!(written.kind, ExprKind::Binary(_)) {
+            for (operand, written) in operands(bound, written).unwrap_or_default() {
+                self.lift_parts(operand, written, depth + 1);
+            }
+        }
     }
 
     /// Select lists, GROUP BY and ORDER BY are matched with each other by structure, including their subqueries.
@@ -179,18 +213,54 @@ fn literal_token(written: &ast::Expr, source: &str) -> Option<(ast::At, Kind)> {
     }
 }
 
-/// Replaces the constant below a chain of casts by parameter 0, and returns its type.
-fn parameterize(expr: &mut Expr) -> Option<SqlType> {
-    if literal::names_objects(expr.ty()) {
+fn is_arithmetic(symbol: &str) -> bool {
+    matches!(symbol, "+" | "-" | "*" | "/" | "%" | "||")
+}
+
+/// Pairs the operands of an operator, a function or an array constructor with their syntax.
+fn operands<'b, 'w>(bound: &'b mut Expr, written: &'w ast::Expr) -> Option<Vec<(&'b mut Expr, &'w ast::Expr)>> {
+    let (bound, written): (_, Vec<&ast::Expr>) = match (bound, &written.kind) {
+        (bound, ExprKind::Cast(arg, _)) => return operands(bound, arg),
+        (Expr::Call { args, .. }, ExprKind::Binary(binary)) if is_arithmetic(&binary.operator.symbol) => {
+            (args, vec![&binary.left, &binary.right])
+        }
+        (Expr::Array { elements, .. }, ExprKind::Array(items)) => (elements, items.iter().collect()),
+        (Expr::Call { function, args, .. }, ExprKind::Call(call))
+            if call.arg_names.is_empty() && call.name.last()?.as_str() == functions::by_id(*function)?.name =>
+        {
+            (args, call.args.iter().collect())
+        }
+        _ => return None,
+    };
+    (bound.len() == written.len()).then(|| bound.iter_mut().zip(written).collect())
+}
+
+/// Replaces the constants of `expr` by parameters, and appends their literals. `None` if it has any other leaf.
+fn parameterize(
+    expr: &mut Expr,
+    written: &ast::Expr,
+    source: &str,
+    literals: &mut Vec<LiftedLiteral>,
+    depth: usize,
+) -> Option<()> {
+    let ty = expr.ty();
+    if literal::names_objects(ty) || depth > DEPTH_MAX {
         return None;
     }
     match expr {
-        Expr::Cast { arg, .. } => parameterize(arg),
-        Expr::Const { ty, .. } => {
-            let ty = *ty;
-            *expr = Expr::Param { index: 0, ty };
-            Some(ty)
+        Expr::Cast { arg, .. } => parameterize(arg, written, source, literals, depth + 1),
+        Expr::Const { .. } => {
+            let (at, kind) = literal_token(written, source)?;
+            if matches!(kind, Kind::Number { .. }) && literal::is_read_verbatim(ty) {
+                return None;
+            }
+            *expr = Expr::Param { index: literals.len(), ty };
+            literals.push(LiftedLiteral { at, has_constant_copy: false, kind, ty });
+            Some(())
         }
-        _ => None,
+        _ => {
+            let mut operands = operands(expr, written)?.into_iter();
+            operands.try_for_each(|(operand, written)| parameterize(operand, written, source, literals, depth + 1))
+        }
     }
 }

@@ -28,6 +28,9 @@ impl Binder<'_> {
         if limit.is_none() && offset.is_none() {
             return Ok(plan);
         }
+        if let (Some(offset), Some(written)) = (&mut offset, around.offset) {
+            self.lift_offset(offset, written, own.unwrap_or(self.scopes.levels.len()));
+        }
         if around.with_ties && keys.is_empty() {
             return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "WITH TIES cannot be specified without ORDER BY clause"));
         }

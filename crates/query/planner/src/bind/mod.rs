@@ -89,7 +89,7 @@ pub use self::domain::declared_output_type;
 pub use self::environment::{Environment, NamedRelation};
 pub use self::inline::is_immutable_when_inlined;
 use self::late_columns::LateColumns;
-pub use self::lift::Lifted;
+pub use self::lift::{Lifted, LiftedLiteral};
 pub use self::lookup::{bind_collation, bind_type};
 pub use self::policy::bind_policy;
 pub use self::procedure::{BoundCall, bind_procedure_call};

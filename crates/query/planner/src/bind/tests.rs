@@ -84,14 +84,16 @@ fn only_literals_that_cannot_change_the_plan_are_lifted() {
         "select a = 1 from t where 2 = 3 and d::text like '4%' group by a = 1 having count(*) > 5",
         "select (select 1 from t u where u.a = 2) from t where exists (select from t v where v.a = ^3)",
         "select * from t where tableoid = 't'::regclass",
-        "insert into t values (^1, 2 + 3, ^'2020-01-01'::date)",
+        "insert into t values (^1, ^2 + ^3, ^'2020-01-01'::date)",
+        "select * from t where a > ^1 * abs(^2) and d < current_date - ^3 and b = coalesce(4, 5) limit 6 offset ^7",
+        "select * from (select * from t offset 1) u where array[a] @> array[^2, ^3 % ^4]",
         "update t set a = a + ^1, b = ^2 where b = ^3",
     ] {
         let source = marked.replace('^', "");
         let expected: Vec<u32> =
             marked.match_indices('^').zip(0..).map(|((at, _), before)| at as u32 - before).collect();
         let lifted = bound_with(&source, |environment| environment.lift_literals()).unwrap().lifted;
-        let mut positions: Vec<u32> = lifted.iter().map(|lifted| lifted.at).collect();
+        let mut positions: Vec<u32> = lifted.iter().flat_map(|lifted| &lifted.literals).map(|it| it.at).collect();
         positions.sort_unstable();
         assert_eq!(positions, expected, "{marked}");
     }
@@ -101,7 +103,7 @@ fn only_literals_that_cannot_change_the_plan_are_lifted() {
 fn a_lifted_literal_rejects_values_that_need_another_plan() {
     let source = "select * from t where a = -1 and b = '2'";
     let lifted = bound_with(source, |environment| environment.lift_literals()).unwrap().lifted;
-    let value = |number: usize, text| lifted[number].value(text, &EvalContext::detached());
+    let value = |number: usize, text| lifted[number].value(&[text], &EvalContext::detached());
     assert!(matches!(value(0, "2147483648"), Some(Datum::Int4(i32::MIN))));
     assert!(matches!(value(1, "7"), Some(Datum::Int4(7))));
     assert!(value(0, "2147483649").is_none() && value(0, "1.5").is_none() && value(1, "x").is_none());

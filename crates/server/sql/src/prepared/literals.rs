@@ -4,7 +4,8 @@
 //! of the plan, which therefore serves only texts that have the same values there. A literal that is a parameter in one
 //! place and a constant in another counts as a constant.
 
-use planner::bind::Lifted;
+use planner::bind::{Lifted, LiftedLiteral};
+use smallvec::SmallVec;
 use syntax::Fingerprint;
 use types::{Datum, EvalContext};
 
@@ -25,7 +26,8 @@ pub(super) struct TemplateLiteral {
 /// How a plan uses the literals of its template, which are numbered in the order of the text.
 #[derive(Default)]
 pub struct Lifting {
-    parameters: Vec<(usize, Lifted)>,
+    /// Each with the numbers of its literals.
+    parameters: Vec<(Vec<usize>, Lifted)>,
     constants: Vec<usize>,
 }
 
@@ -50,16 +52,16 @@ impl Lifting {
     pub(super) fn new(template: &Prepared, lifted: Vec<Lifted>) -> Lifting {
         let Some(literals) = &template.literals else { return Lifting::default() };
         let mut is_constant = vec![true; literals.len()];
-        let number = |lifted: Lifted| {
+        let mut number = |lifted: &LiftedLiteral| {
             // An unknown position leaves the slot without a value, and makes `fill` fail.
             let number =
                 literals.binary_search_by_key(&(lifted.at as usize), |literal| literal.at).unwrap_or(usize::MAX);
             if let Some(is_constant) = is_constant.get_mut(number) {
                 *is_constant = lifted.has_constant_copy;
             }
-            (number, lifted)
+            number
         };
-        let parameters = lifted.into_iter().map(number).collect();
+        let parameters = lifted.into_iter().map(|it| (it.literals.iter().map(&mut number).collect(), it)).collect();
         Lifting { parameters, constants: (0..literals.len()).filter(|number| is_constant[*number]).collect() }
     }
 
@@ -71,8 +73,9 @@ impl Lifting {
 
     /// Converts the lifted literals into `slots`. `None` if one of them does not fit the plan.
     pub fn fill(&self, literals: &Literals<'_>, eval: &EvalContext<'_>, slots: &mut [Datum]) -> Option<()> {
-        for (number, lifted) in &self.parameters {
-            slots[lifted.slot] = lifted.value(&literals.fingerprint.literals.get(*number)?.value, eval)?;
+        for (numbers, lifted) in &self.parameters {
+            let texts = numbers.iter().map(|number| Some(&*literals.fingerprint.literals.get(*number)?.value));
+            slots[lifted.slot] = lifted.value(&texts.collect::<Option<SmallVec<[&str; 4]>>>()?, eval)?;
         }
         Some(())
     }
