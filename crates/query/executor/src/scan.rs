@@ -24,7 +24,7 @@ use planner::plan::{self, failure::can_fail};
 use sqlstate::SqlResult;
 use txn::{LockMode, LockSpec, LockWait};
 
-use self::request::{Page, Request};
+use self::request::{Page, Request, limit_of};
 use self::source::Source;
 use crate::deferred_error::DeferredError;
 use crate::expressions::Predicate;
@@ -58,6 +58,7 @@ enum State {
 struct Running {
     reader: Reader,
     source: Source,
+    limit: Option<u64>,
     /// The entries of a page whose rows have not been fetched yet, and how many were fetched last.
     unfetched: Vec<(Key, Bytes)>,
     fetched_last: usize,
@@ -112,16 +113,17 @@ impl Scan {
         ctx.shared.host.count_reads(&self.node, 1, 0);
         let mut reader = Reader::new(ctx, &self.node)?;
         let targets = scan_targets(ctx, &self.node, reader.index(), &[]).await?;
+        let limit = limit_of(ctx, &self.node);
         // A range that does not know where the consumer stops would raise the errors of rows beyond that.
-        let may_stop_early = self.demand.rows() < usize::MAX && self.node.limit_hint.is_none();
+        let may_stop_early = self.demand.rows() < usize::MAX && limit.is_none();
         if let (Some(filter), Targets::Spans(_)) = (&self.node.filter, &targets)
             && !(may_stop_early && can_fail(filter))
         {
             reader.push_down(ctx, filter, self.lock.is_some()).await;
         }
-        let request = Request { node: &self.node, reader: &reader, lock: self.lock, demand: self.demand.rows() };
+        let request = Request { node: &self.node, reader: &reader, lock: self.lock, demand: self.demand.rows(), limit };
         let source = Source::open(ctx, &request, targets).await?;
-        Ok(State::Running(Running { reader, source, unfetched: Vec::new(), fetched_last: 0 }))
+        Ok(State::Running(Running { reader, source, limit, unfetched: Vec::new(), fetched_last: 0 }))
     }
 
     /// The rows of the next page that pass the filter, perhaps none, and the outcome of filtering. `None` at the end.
@@ -164,7 +166,7 @@ impl Running {
         ctx.yield_if_due().await?;
         let mut page = Page { entries: std::mem::take(&mut self.unfetched), is_pushed: false, is_locked: false };
         if page.entries.is_empty() {
-            let request = Request { node, reader: &self.reader, lock, demand: demand.rows() };
+            let request = Request { node, reader: &self.reader, lock, demand: demand.rows(), limit: self.limit };
             let Some(read) = self.source.next(ctx, &request).await? else { return Ok(None) };
             ctx.shared.host.count_reads(node, 0, read.entries.len() as u64);
             page = read;
@@ -178,7 +180,8 @@ impl Running {
 
     /// Drops up to `count` entries of a scan without a filter or a lock. Returns their number.
     async fn skip(&mut self, ctx: &Context, node: &plan::Scan, count: usize) -> SqlResult<usize> {
-        let (request, mut left) = (Request { node, reader: &self.reader, lock: None, demand: count }, count);
+        let (request, mut left) =
+            (Request { node, reader: &self.reader, lock: None, demand: count, limit: self.limit }, count);
         while left > 0 {
             ctx.yield_if_due().await?;
             let Some(mut page) = self.source.next(ctx, &request).await? else { break };

@@ -6,8 +6,10 @@ use bytes::Bytes;
 use keyspace::Key;
 use planner::plan;
 use txn::{LockMode, LockSpec, LockWait};
+use types::Datum;
 
 use super::reader::Reader;
+use crate::Context;
 
 /// The options of a scan's read requests.
 pub(super) struct Request<'r> {
@@ -16,6 +18,8 @@ pub(super) struct Request<'r> {
     pub lock: Option<(LockMode, LockWait)>,
     /// The rows that the consumer needs now.
     pub demand: usize,
+    /// The [`limit_of`] the scan.
+    pub limit: Option<u64>,
 }
 
 /// Consecutive entries of a scan.
@@ -38,13 +42,21 @@ impl Request<'_> {
     /// The most rows to fetch; 0 for no limit. If the gateway filters, the number of rows needed is unknown.
     pub fn rows_max(&self, is_pushed: bool) -> u64 {
         let all_wanted = is_pushed || self.node.filter.is_none();
-        if all_wanted { self.node.limit_hint.unwrap_or(0) } else { 0 }
+        if all_wanted { self.limit.unwrap_or(0) } else { 0 }
     }
 
     /// The rows after which the consumer may stop.
     pub fn rows_wanted(&self) -> Option<usize> {
-        let rows = self.node.limit_hint.map_or(self.demand, |hint| self.demand.min(hint as usize));
+        let rows = self.limit.map_or(self.demand, |hint| self.demand.min(hint as usize));
         (rows < usize::MAX).then_some(rows)
+    }
+}
+
+/// The most rows that the consumer of a scan reads. The LIMIT itself raises the error of an invalid count.
+pub(super) fn limit_of(ctx: &Context, node: &plan::Scan) -> Option<u64> {
+    match node.limit_hint.as_ref()?.eval(&[], &ctx.eval()) {
+        Ok(Datum::Int8(rows)) => u32::try_from(rows).ok().map(u64::from),
+        _ => None,
     }
 }
 

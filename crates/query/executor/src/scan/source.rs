@@ -51,7 +51,9 @@ impl Source {
         let mut scans = SpanScans::new(spec, if skip.is_some() { Vec::new() } else { spans });
         match request.rows_wanted().map(|rows| rows.saturating_mul(ENTRIES_PER_ROW)) {
             Some(entries) if has_many_spans || ctx.txn().shares_requests() => scans.expect(entries),
-            Some(entries) if node.filter.is_none() => scans.expect(entries.max(PAGE_ENTRIES_MIN)),
+            Some(entries) if node.filter.is_none() || request.lock.is_none() && !reader.is_covering() => {
+                scans.expect(entries.max(PAGE_ENTRIES_MIN))
+            }
             _ => {}
         }
         Ok(Source::Spans { scans, skip })

@@ -32,7 +32,8 @@ pub fn shards_with(index: &IndexDescriptor, fixed: usize) -> u32 {
 impl Scan {
     /// The estimated rows that the ranges could process in columns. It is 0 unless the scan reads to its end without locks.
     pub fn bulk_rows(&self) -> usize {
-        if self.lock.is_none() && self.limit_hint.is_none() { self.rows_read.ceil() as usize } else { 0 }
+        let is_bounded = matches!(self.limit_hint, Some(functions::Expr::Const { .. }));
+        if self.lock.is_none() && !is_bounded { self.rows_read.ceil() as usize } else { 0 }
     }
 
     /// The number of shards in which each range is searched, if there are several.

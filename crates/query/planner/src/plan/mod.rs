@@ -201,8 +201,9 @@ pub struct Scan {
     pub reverse: bool,
     /// The rows are wanted in the order of the index, which a sharded one does not have by itself.
     pub ordered: bool,
-    /// The most rows that the consumer reads. It bounds what is fetched and does not change the result.
-    pub limit_hint: Option<u64>,
+    /// The most rows that the consumer reads. It bounds what is fetched and does not change the result. It may have
+    /// parameters, and NULL means no bound.
+    pub limit_hint: Option<Expr>,
     /// The estimated number of entries in `ranges`; 0 in a plan that has not been optimised.
     pub rows_read: f64,
     /// The columns that only the filter reads. They may be NULL in the output.

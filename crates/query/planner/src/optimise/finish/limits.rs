@@ -1,6 +1,6 @@
 //! Pushes limits down: a sort becomes a top-n, and a scan fetches no more rows than are needed.
 
-use functions::Expr;
+use functions::{Expr, Volatility};
 use sqlstate::SqlResult;
 use types::{Datum, SqlType, operators};
 
@@ -62,15 +62,20 @@ fn push(plan: &mut Plan, rows_max: &Expr) {
         Node::Append(append) => append.inputs.iter_mut().for_each(|input| push(input, rows_max)),
         // These may discard input rows, so the limit goes no further.
         Node::Sort { limit, .. } | Node::LockRows { limit, .. } if limit.is_none() => *limit = Some(rows_max.clone()),
-        Node::Scan(scan) => {
-            let hint = number(rows_max);
-            scan.limit_hint = match (scan.limit_hint, hint) {
-                (Some(known), Some(hint)) => Some(known.min(hint)),
-                (known, hint) => known.or(hint),
-            };
-        }
+        Node::Scan(scan) => match (scan.limit_hint.as_ref().and_then(number), number(rows_max)) {
+            (known, Some(rows)) => scan.limit_hint = Some(count(rows.min(known.unwrap_or(rows)).cast_signed())),
+            (None, None) if depends_only_on_parameters(rows_max) => scan.limit_hint = Some(rows_max.clone()),
+            (_, None) => {}
+        },
         // Each outer row yields at least one row.
         Node::LookupJoin { input, kind: JoinKind::Left, .. } => push(input, rows_max),
         _ => {}
     }
+}
+
+/// Whether a scan that evaluates the count again is sure to get the same value.
+fn depends_only_on_parameters(count: &Expr) -> bool {
+    count.volatility() == Volatility::Immutable
+        && count.any(&mut |part| matches!(part, Expr::Param { .. }))
+        && !count.any(&mut |part| matches!(part, Expr::Routine { .. } | Expr::CheckDomain { .. }))
 }

@@ -330,7 +330,7 @@ impl Viewer<'_> {
             details.push(("Index Cond", one(key_ranges::condition(self.catalog, scan, outer))));
         }
         details.extend(scan.filter.iter().map(|filter| ("Filter", one(expression(self.catalog, filter, &names)))));
-        if let Some(limit) = scan.limit_hint {
+        if let Some(Expr::Const { value: types::Datum::Int8(limit), .. }) = &scan.limit_hint {
             details.push(("Limit Hint", one(limit.to_string())));
         }
         details.extend(scan.shards_read().map(|shards| ("Shards", one(shards.to_string()))));
