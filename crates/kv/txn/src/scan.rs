@@ -6,6 +6,7 @@
 //! Pages start small and grow, so that a short scan reads little and a long one needs few requests.
 
 mod emptied;
+mod pages;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use bytes::Bytes;
 use env::{BoxFuture, FastPath};
 use keyspace::{Key, Span, Timestamp};
 use rpc::leader::Backoff;
-use rpc::range::{KeyValue, LockSpec, LockWait, Newer, RangeReply, ReadOp, ReadReply, ScanOp};
+use rpc::range::{KeyValue, LockSpec, LockWait, Newer, RangeReply, ReadOp, ReadReply, ReadResult, ScanOp};
 
 use crate::error::unexpected;
 use crate::read::CHECK_TRIES_MAX;
@@ -196,7 +197,10 @@ impl Scan {
                     }
                     return Err(self.core.newer_version(newer));
                 }
-                return self.take(reply, left, piece);
+                let Ok([result]) = <[ReadResult; 1]>::try_from(reply.results) else {
+                    return Err(TxnError::Corrupt { what: "a response to a scan has no result".to_owned() });
+                };
+                return self.take(result, left, piece);
             }
         })
     }
@@ -306,10 +310,7 @@ impl Scan {
         Ok(newer)
     }
 
-    fn take(&mut self, mut reply: ReadReply, left: Span, piece: Span) -> TxnResult<()> {
-        let result = reply.results.pop().filter(|_| reply.results.is_empty());
-        let result =
-            result.ok_or_else(|| TxnError::Corrupt { what: "a response to a scan has no result".to_owned() })?;
+    fn take(&mut self, result: ReadResult, left: Span, piece: Span) -> TxnResult<()> {
         let covered = match (&result.resume, self.spec.reverse) {
             (None, _) => piece,
             (Some(resume), false) => Span::new(piece.start, resume.start.clone()),

@@ -49,9 +49,10 @@ fn bytes_used(ctx: &Context) -> usize {
 }
 
 impl Allowance<'_> {
-    async fn run<F: Future>(&self, position: usize, future: F) -> Option<F::Output> {
-        let (mut future, mut checks, pace) = (std::pin::pin!(future), 0_u32, &self.ctx.shared.pace);
-        let poll = std::future::poll_fn(|task| {
+    /// As an `async fn` this would hold the future twice.
+    fn run<F: Future>(&self, position: usize, future: F) -> impl Future<Output = Option<F::Output>> {
+        let (mut future, mut checks, pace) = (Box::pin(future), 0_u32, &self.ctx.shared.pace);
+        std::future::poll_fn(move |task| {
             if position > 0 && (checks > CHECKS_MAX || bytes_used(self.ctx) > self.bytes_max) {
                 self.kept.fetch_min(position, Relaxed);
             }
@@ -62,7 +63,6 @@ impl Allowance<'_> {
             let outcome = future.as_mut().poll(task);
             checks = checks.saturating_add(pace.checks().wrapping_sub(before));
             outcome.map(Some)
-        });
-        poll.await
+        })
     }
 }

@@ -61,12 +61,27 @@ impl Entries {
             self.position += keys.len();
             return Ok(Some(keys.iter().zip(values).filter_map(|(key, value)| Some((key.clone(), value?))).collect()));
         }
-        let scans = self.scans.get_or_insert_with(|| {
+        self.scans(ctx).next(ctx).await.map(Some)
+    }
+
+    /// Begins to read the spans, unless that has happened. See [`SpanScans::open_first`].
+    pub fn open_first<'e>(&'e mut self, ctx: &Context, scans: &mut Vec<&'e mut txn::Scan>) {
+        if !self.spans.is_empty() {
+            scans.extend(self.scans(ctx).open_first(ctx));
+        }
+    }
+
+    /// The next entries, perhaps none, that need no request.
+    pub fn fetched(&mut self) -> SqlResult<Vec<(Key, Bytes)>> {
+        self.scans.as_mut().map_or(Ok(Vec::new()), SpanScans::fetched)
+    }
+
+    fn scans(&mut self, ctx: &Context) -> &mut SpanScans {
+        self.scans.get_or_insert_with(|| {
             let spec = ScanSpec { reverse: self.reverse, ..ScanSpec::new(ctx.snapshot(), Span::default()) };
             let mut scans = SpanScans::new(spec, std::mem::take(&mut self.spans));
             scans.expect(self.expected);
             scans
-        });
-        scans.next(ctx).await.map(Some)
+        })
     }
 }

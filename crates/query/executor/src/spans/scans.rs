@@ -82,6 +82,21 @@ impl SpanScans {
         }
     }
 
+    /// Opens the first spans, and returns their scans for [`txn::Scan::fetch_pages`].
+    pub fn open_first(&mut self, ctx: &Context) -> impl Iterator<Item = &mut txn::Scan> + use<'_> {
+        debug_assert!(self.open.is_empty(), "nothing has been read");
+        self.open_next(ctx);
+        self.open.iter_mut().map(|span| &mut span.scan)
+    }
+
+    /// The next entries, perhaps none, that need no request.
+    pub fn fetched(&mut self) -> SqlResult<Vec<(Key, Bytes)>> {
+        for span in self.open.iter_mut().filter(|span| span.page.is_empty()) {
+            span.page = span.scan.fetched_page()?;
+        }
+        Ok(self.take_entries())
+    }
+
     fn take_entries(&mut self) -> Vec<(Key, Bytes)> {
         let mut entries = Vec::new();
         while entries.len() < BATCH_ROWS

@@ -71,6 +71,15 @@ impl Matches {
         self.error = Some(error);
     }
 
+    /// Returns false if the next entries need a request.
+    fn take_fetched(&mut self) -> SqlResult<bool> {
+        if let Some(rest) = &mut self.rest {
+            self.entries = rest.fetched()?.into();
+        }
+        self.rest.take_if(|rest| rest.has_ended());
+        Ok(self.rest.is_none() || !self.entries.is_empty())
+    }
+
     async fn read_entries(&mut self, ctx: &Context) -> SqlResult<()> {
         if let Some(rest) = &mut self.rest {
             self.entries = rest.next(ctx).await?.unwrap_or_default().into();
@@ -173,9 +182,18 @@ impl Lookups {
 
     /// Reads a page for each lookup that is due, in shared requests.
     async fn read_entries(&mut self, ctx: &Context, is_due: &[bool]) -> SqlResult<()> {
+        if ctx.fast_paths().are_enabled() {
+            let mut scans = Vec::new();
+            for (matches, is_due) in self.pending.iter_mut().zip(is_due) {
+                if let (true, Some(rest)) = (*is_due, &mut matches.rest) {
+                    rest.open_first(ctx, &mut scans);
+                }
+            }
+            txn::Scan::fetch_pages(scans).await?;
+        }
         let mut reads = Vec::new();
         for (matches, is_due) in self.pending.iter_mut().zip(is_due) {
-            if *is_due && matches.rest.is_some() {
+            if *is_due && !matches.take_fetched()? {
                 reads.push(matches.read_entries(ctx));
             }
         }
