@@ -52,9 +52,9 @@ enum Kind {
 impl Lifted {
     /// The slot's value for other literals of the same kinds (number or string) at these positions. Each text is the
     /// digits of a number or the contents of a string. Returns `None` if the plan does not apply to those literals.
-    pub fn value(&self, texts: &[&str], ctx: &EvalContext<'_>) -> Option<Datum> {
-        debug_assert_eq!(texts.len(), self.literals.len());
-        let values = self.literals.iter().zip(texts).map(|(literal, text)| literal.value(text, ctx));
+    pub fn value<'t>(&self, texts: impl IntoIterator<Item = &'t str>, ctx: &EvalContext<'_>) -> Option<Datum> {
+        let mut texts = texts.into_iter();
+        let values = self.literals.iter().map(|literal| literal.value(texts.next()?, ctx));
         let mut values: SmallVec<[Datum; 2]> = values.collect::<Option<_>>()?;
         match &self.computation {
             Expr::Param { .. } => values.pop(),
@@ -226,7 +226,7 @@ fn operands<'b, 'w>(bound: &'b mut Expr, written: &'w ast::Expr) -> Option<Vec<(
         }
         (Expr::Array { elements, .. }, ExprKind::Array(items)) => (elements, items.iter().collect()),
         (Expr::Call { function, args, .. }, ExprKind::Call(call))
-            if call.arg_names.is_empty() && call.name.last()?.as_str() == functions::by_id(*function)?.name =>
+            if call.arg_names.is_empty() && call.name.last()?.text == types::functions::by_id(*function)?.name =>
         {
             (args, call.args.iter().collect())
         }

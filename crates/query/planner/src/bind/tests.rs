@@ -103,7 +103,7 @@ fn only_literals_that_cannot_change_the_plan_are_lifted() {
 fn a_lifted_literal_rejects_values_that_need_another_plan() {
     let source = "select * from t where a = -1 and b = '2'";
     let lifted = bound_with(source, |environment| environment.lift_literals()).unwrap().lifted;
-    let value = |number: usize, text| lifted[number].value(&[text], &EvalContext::detached());
+    let value = |number: usize, text| lifted[number].value([text], &EvalContext::detached());
     assert!(matches!(value(0, "2147483648"), Some(Datum::Int4(i32::MIN))));
     assert!(matches!(value(1, "7"), Some(Datum::Int4(7))));
     assert!(value(0, "2147483649").is_none() && value(0, "1.5").is_none() && value(1, "x").is_none());

@@ -5,7 +5,6 @@
 //! place and a constant in another counts as a constant.
 
 use planner::bind::{Lifted, LiftedLiteral};
-use smallvec::SmallVec;
 use syntax::Fingerprint;
 use types::{Datum, EvalContext};
 
@@ -74,8 +73,8 @@ impl Lifting {
     /// Converts the lifted literals into `slots`. `None` if one of them does not fit the plan.
     pub fn fill(&self, literals: &Literals<'_>, eval: &EvalContext<'_>, slots: &mut [Datum]) -> Option<()> {
         for (numbers, lifted) in &self.parameters {
-            let texts = numbers.iter().map(|number| Some(&*literals.fingerprint.literals.get(*number)?.value));
-            slots[lifted.slot] = lifted.value(&texts.collect::<Option<SmallVec<[&str; 4]>>>()?, eval)?;
+            let texts = numbers.iter().map_while(|number| Some(&*literals.fingerprint.literals.get(*number)?.value));
+            slots[lifted.slot] = lifted.value(texts, eval)?;
         }
         Some(())
     }
