@@ -226,7 +226,7 @@ fn operands<'b, 'w>(bound: &'b mut Expr, written: &'w ast::Expr) -> Option<Vec<(
         }
         (Expr::Array { elements, .. }, ExprKind::Array(items)) => (elements, items.iter().collect()),
         (Expr::Call { function, args, .. }, ExprKind::Call(call))
-            if call.arg_names.is_empty() && call.name.last()?.text == types::functions::by_id(*function)?.name =>
+            if call.arg_names.is_empty() && call.name.last()?.text == functions::by_id(*function)?.name =>
         {
             (args, call.args.iter().collect())
         }
