@@ -22,6 +22,7 @@ pub const BUGGIFIED: &[&str] = &[
     "few_keys_are_many",
     "writes_are_stalled",
     "campaigns_early",
+    "raft_thread_preempted",
     "messages_leave_with_the_next_turn",
     "hesitated_before_registering",
     "hesitated_before_proposing",

@@ -85,6 +85,10 @@ pub struct Knobs {
     /// A log loop that sends no heartbeats syncs up to this many entries on its own thread, and more on another thread.
     /// 0 always uses another thread.
     pub inline_sync_entries: usize,
+    /// The threads that run raft and apply writes. With 0 the log loop does that itself.
+    pub raft_threads: usize,
+    /// The entries of work, at least 1, beyond which a Raft thread leaves ranges and their apply to further threads.
+    pub turn_entries: usize,
     /// The bytes of applied log that are kept for lagging followers, so that they need no snapshot.
     pub log_keep_bytes: u64,
     /// The same for all ranges of a node. Unresponsive followers get at most half of it.
@@ -195,6 +199,8 @@ impl Default for Knobs {
             entry_bytes_max: 1 << 20,
             lock_part_bytes: 512 << 10,
             inline_sync_entries: 16,
+            raft_threads: 2,
+            turn_entries: 32,
             log_keep_bytes: 64 << 20,
             log_total_bytes: 1 << 30,
             flush_bytes: 256 << 20,

@@ -86,6 +86,7 @@ impl Host for Os {
         let run = move || {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_time()
+                .thread_name(format!("{name} disk"))
                 .on_thread_stop(interrupt::end_thread)
                 .build()
                 .expect("a thread of ours can have a runtime of its own");

@@ -10,6 +10,8 @@ pub const PROBES: &[&str] = &[
     "lease_renewed",
     "vote_refused_during_lease",
     "apply_postponed_by_write_stall",
+    "applied_beside_raft",
+    "raft_threads_overlapped",
     "campaigned",
     "campaign_delayed_by_lease",
     "transfer_to_unready_replica_refused",

@@ -29,7 +29,7 @@ impl Inflow {
         self.inbox_bytes.fetch_update(SeqCst, SeqCst, add).is_ok()
     }
 
-    /// Counts messages that leave the inbox. Only the log loop calls this and [`Inflow::set_unapplied`].
+    /// Counts messages that leave the inbox.
     pub fn release(&self, envelopes: &[RaftEnvelope]) {
         if self.inbox_bytes.fetch_sub(size(envelopes), SeqCst) + self.unapplied_bytes.load(SeqCst) >= BYTES_MAX {
             self.drained.notify_waiters();

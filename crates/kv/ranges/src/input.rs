@@ -1,4 +1,4 @@
-//! The events that the log loop receives from the request path, the network and its own background tasks.
+//! The events that the log loop and the Raft threads receive from the request path, the network and background tasks.
 
 use keyspace::{NodeId, RangeId, ReplicaId, Timestamp};
 use rpc::range::RangeDescriptor;
@@ -9,12 +9,27 @@ use crate::consensus::{MemberStep, RaftMessage};
 use crate::format::state::{Applied, Identity, Installing};
 use crate::proposal::Proposal;
 
-/// An event for the log loop.
-pub enum Input {
+/// An event that needs only the replicas that it names, so that any Raft thread can handle it.
+pub enum RaftInput {
     Propose(Proposal),
     /// Proposes one command in each of several ranges, so that all take effect or none. In the latter case each fails with
     /// [`KvError::Refused`](rpc::KvError::Refused).
     ProposeTogether(Vec<Proposal>),
+    /// Asks a quorum whether this replica is still the leader in `term`.
+    Confirm {
+        range: RangeId,
+        term: u64,
+        reply: oneshot::Sender<bool>,
+    },
+    /// Only messages of raft itself.
+    Messages(Vec<RaftEnvelope>),
+    /// A follower waits for the commit index, so it should not have to wait for the next heartbeat.
+    BroadcastCommit(RangeId),
+}
+
+/// An event for the log loop.
+pub enum Input {
+    Raft(RaftInput),
     /// Proposes a split, or another command that changes the epoch. The range serves nothing until it is applied.
     ProposeSplit(Proposal),
     /// Proposes to freeze the range for a merge, unless it has locks.
@@ -23,20 +38,12 @@ pub enum Input {
         proposal: Proposal,
         steps: Vec<MemberStep>,
     },
-    /// Asks a quorum whether this replica is still the leader in `term`.
-    Confirm {
-        range: RangeId,
-        term: u64,
-        reply: oneshot::Sender<bool>,
-    },
     Messages(Vec<RaftEnvelope>),
     /// Appends to `node` are being lost, or get through again.
     LinkChanged {
         node: NodeId,
         health: LinkHealth,
     },
-    /// A follower waits for the commit index, so it should not have to wait for the next heartbeat.
-    BroadcastCommit(RangeId),
     Transfer {
         range: RangeId,
         to: ReplicaId,
@@ -59,8 +66,10 @@ pub enum Input {
     },
     /// Flushes the engine, and truncates the logs as on a low disk.
     FreeLogs(oneshot::Sender<()>),
-    /// Another thread has released `Shared::ingesting`.
-    Ingested,
+    /// Asks for a turn: a Raft thread has left work, or another thread has released `Shared::ingesting`.
+    Wake,
+    /// A Raft thread has met an error of the engine.
+    Failed(storage::Error),
     Installed {
         range: RangeId,
         outcome: storage::Result<Box<Installing>>,
@@ -93,4 +102,10 @@ pub enum Input {
     Leave,
     /// Flushes everything and ends the loop.
     Stop(oneshot::Sender<()>),
+}
+
+impl Input {
+    pub fn propose(proposal: Proposal) -> Input {
+        Input::Raft(RaftInput::Propose(proposal))
+    }
 }

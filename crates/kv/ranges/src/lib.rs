@@ -3,7 +3,7 @@
 //! A range is a span of keys that a raft group replicates. This crate is one node's part in all of its groups.
 //!
 //! ```text
-//!   requests (many tasks)                                 the log loop (one task)
+//!   requests (many tasks)                                 the log loop and the Raft threads
 //!   Store::handle ──► evaluate ──► Replica ◄────────────── Peer ── Consensus ── raft
 //!        │               │          leadership, locks,       │
 //!        │               │          timestamp cache,         │ one write, one sync
@@ -19,7 +19,7 @@
 //! | [`store`], [`recovery`] | the public interface; offline recovery after a lost quorum |
 //! | `evaluate` | serves requests, one file per kind |
 //! | `log_loop` | drives raft for all replicas: persists, sends, applies |
-//! | `shared`, `input`, `proposal` | what requests and the log loop share and send to each other |
+//! | `shared`, `inbox`, `input`, `proposal` | what requests and the log loop share and send to each other |
 //! | `admission`, `committed`, `disk_space`, `metrics`, `status_index` | state for the whole node |
 //! | [`replica`] | the in-memory state of one replica |
 //! | [`peer_message`], [`consensus`] | messages between replicas; a synchronous wrapper around raft |
@@ -39,6 +39,7 @@ pub mod consensus;
 mod disk_space;
 mod evaluate;
 pub mod format;
+mod inbox;
 mod inflow;
 mod input;
 mod log_loop;

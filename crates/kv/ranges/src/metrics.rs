@@ -9,6 +9,7 @@ pub struct StoreMetrics {
     sync_seconds: Histogram,
     pub entries_synced: Counter,
     pub entries_applied: Counter,
+    pub entries_applied_serially: Counter,
     pub messages_dropped: Counter,
     pub follower_reads: Counter,
     pub replicas_awake: Gauge,
@@ -20,6 +21,8 @@ impl StoreMetrics {
             sync_seconds: metrics.seconds("log_sync_seconds", "Time one sync of the raft log took"),
             entries_synced: metrics.counter("log_entries_synced", "Raft log entries written and synced"),
             entries_applied: metrics.counter("log_entries_applied", "Raft log entries applied"),
+            entries_applied_serially: metrics
+                .counter("log_entries_applied_serially", "Raft log entries applied while the Raft threads were paused"),
             messages_dropped: metrics
                 .counter("raft_messages_dropped", "Raft messages dropped because too many were waiting"),
             replicas_awake: metrics.gauge("replicas_awake", "Replicas on this node that do not sleep"),

@@ -157,6 +157,11 @@ impl PeerMessage {
     }
 }
 
+/// True for an encoded [`PeerMessage::Raft`].
+pub fn is_raft(message: &[u8]) -> bool {
+    message.starts_with(&[RAFT])
+}
+
 /// True for an encoded append or chunk, which never travels in [`Lane::Control`].
 pub fn carries_data(message: &[u8]) -> bool {
     message.starts_with(&[CHUNK]) || message.strip_prefix(&[RAFT]).is_some_and(is_encoded_append)

@@ -13,7 +13,7 @@ use keyspace::{Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, TxnId};
 use parking_lot::{Mutex, RwLock};
 use rpc::cluster::TimestampReply;
 use rpc::range::{RangeBody, RangeDescriptor, RangeResponse};
-use rpc::{BoxFuture, KvError, KvResult, Network};
+use rpc::{BoxFuture, KvResult, Network};
 use storage::{Engine, SortedBatch};
 use tokio::sync::{mpsc, watch};
 
@@ -23,6 +23,8 @@ use crate::committed::Committed;
 use crate::consensus::Timing;
 use crate::disk_space::DiskSpace;
 use crate::format::state::{self, Identity};
+use crate::inbox::Inbox;
+pub use crate::inbox::stopping;
 use crate::inflow::Inflow;
 use crate::input::Input;
 use crate::metrics::StoreMetrics;
@@ -77,7 +79,7 @@ pub struct Shared {
     pub on_fatal: Box<dyn Fn(storage::Error) + Send + Sync>,
     pub pinned_memory: PinnedMemory,
     pub cluster: OnceLock<Arc<dyn ClusterAccess>>,
-    pub inbox: mpsc::UnboundedSender<Input>,
+    pub inbox: Arc<Inbox>,
     pub deadlocks: Arc<Deadlocks>,
     pub committed: Committed,
     pub(crate) column_cache: ColumnCache,
@@ -86,8 +88,8 @@ pub struct Shared {
     /// The time of the log loop's last tick, or the start of its running disk write. `None` after the loop has ended.
     pub moved_at: Mutex<Option<Mono>>,
     pub inflow: Inflow,
-    /// RocksDB blocks all writes while it ingests a file, and syncs meanwhile. The log loop applies only if it gets this at once.
-    pub ingesting: Mutex<()>,
+    /// RocksDB blocks all writes while it ingests a file, and syncs meanwhile. Entries are applied only if this is free.
+    pub ingesting: RwLock<()>,
     /// See [`Store::replicas_catching_up`].
     pub replicas_catching_up: AtomicUsize,
     cluster_version: AtomicU32,
@@ -111,7 +113,7 @@ impl Shared {
     /// Also returns the receiving end of the log loop's inbox.
     pub(crate) fn new(config: StoreConfig) -> storage::Result<(Arc<Shared>, mpsc::UnboundedReceiver<Input>)> {
         let StoreConfig { env, node, engine, network, pinned_memory, on_fatal } = config;
-        let (inbox, inputs) = mpsc::unbounded_channel();
+        let (inbox, inputs) = Inbox::new(env.knobs().raft_threads);
         let metrics = StoreMetrics::new(env.metrics());
         let started_at = env.now();
         let shared = Arc::new(Shared {
@@ -123,14 +125,14 @@ impl Shared {
             on_fatal,
             pinned_memory,
             cluster: OnceLock::new(),
-            inbox,
+            inbox: Arc::new(inbox),
             deadlocks: Arc::default(),
             committed: Committed::default(),
             column_cache: ColumnCache::default(),
             system_term: Arc::new(watch::Sender::new(None)),
             moved_at: Mutex::new(Some(started_at)),
             inflow: Inflow::default(),
-            ingesting: Mutex::default(),
+            ingesting: RwLock::default(),
             replicas_catching_up: AtomicUsize::new(0),
             cluster_version: AtomicU32::new(0),
             metrics,
@@ -167,17 +169,17 @@ impl Shared {
     }
 
     pub fn send(&self, input: Input) -> KvResult<()> {
-        self.inbox.send(input).map_err(|_| stopping())
+        self.inbox.send(input)
     }
 
     /// Ingests versions. It may block, but never the log loop.
     pub(crate) fn ingest(&self, versions: SortedBatch) -> storage::Result<()> {
         let versions = self.engine.prepare(versions);
         let outcome = {
-            let _exclusive = self.ingesting.lock();
+            let _exclusive = self.ingesting.write();
             self.engine.ingest(&versions)
         };
-        let _stopped = self.inbox.send(Input::Ingested);
+        let _stopped = self.inbox.send(Input::Wake);
         outcome
     }
 
@@ -251,8 +253,4 @@ impl Shared {
             replicas.by_start.remove(&descriptor.span.start);
         }
     }
-}
-
-pub fn stopping() -> KvError {
-    KvError::Stopping { why: "the node is shutting down".to_owned() }
 }

@@ -104,6 +104,8 @@ pub fn draw_knobs(random: &mut Random) -> Knobs {
     knobs.caches_rows = knobs.column_cache_bytes > 0;
     knobs.scan_tasks = random.between(1, 4) as usize;
     knobs.inline_sync_entries = [0, 16][random.below(2) as usize];
+    knobs.raft_threads = [0, 1, 2, 3, 4, 4][random.below(6) as usize];
+    knobs.turn_entries = [1, 1, 3, 32][random.below(4) as usize];
     knobs
 }
 

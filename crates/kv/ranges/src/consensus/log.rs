@@ -34,6 +34,8 @@ pub struct LogStorage {
     applied: u64,
     /// False while the node is sending as many snapshots as it may.
     snapshots_allowed: bool,
+    /// True while the engine may be ahead of `applied`, so that no snapshot can be taken.
+    pub is_applying: bool,
     outgoing: Mutex<Vec<Outgoing>>,
     /// True if raft must not read entries from disk in order to send them.
     is_backfill_paced: bool,
@@ -50,6 +52,7 @@ impl LogStorage {
             members,
             applied,
             snapshots_allowed: true,
+            is_applying: false,
             outgoing: Mutex::default(),
             is_backfill_paced: false,
             fetched: Mutex::default(),
@@ -164,7 +167,8 @@ impl Storage for LogStorage {
     /// it in chunks.
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
         let term = self.log.term(self.applied).map_err(other)?;
-        let Some(term) = term.filter(|_| self.snapshots_allowed && self.applied >= request_index) else {
+        let Some(term) = term.filter(|_| self.snapshots_allowed && !self.is_applying && self.applied >= request_index)
+        else {
             return Err(StorageError::SnapshotTemporarilyUnavailable.into());
         };
         self.outgoing.lock().push(Outgoing { to, index: self.applied, state: self.engine.snapshot() });

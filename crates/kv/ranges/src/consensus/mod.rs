@@ -679,6 +679,15 @@ impl Consensus {
         guarded(|| raft.on_persist_ready(number))
     }
 
+    /// Reports that another thread writes committed entries to the engine, until the next call of [`Consensus::applied`].
+    pub fn begin_applying(&mut self) {
+        self.raft.mut_store().is_applying = true;
+    }
+
+    pub fn is_applying(&self) -> bool {
+        self.raft.store().is_applying
+    }
+
     /// Reports that the entries up to `index` are applied. They are evicted from memory, except for those that
     /// followers will probably need.
     pub fn applied(&mut self, index: u64) -> Result<(), Defect> {
@@ -687,6 +696,7 @@ impl Consensus {
         let slowest = self.slowest_match().unwrap_or(index);
         let store = self.raft.mut_store();
         store.set_applied(index);
+        store.is_applying = false;
         let keep_from = if store.log().cache_bytes() > CACHE_BYTES_MAX { index } else { index.min(slowest) };
         store.log_mut().shrink_cache(keep_from);
         Ok(())

@@ -10,7 +10,7 @@ use super::fence::{Covered, unless};
 use super::lock::BRIEF_WAIT;
 use super::{Evaluation, Obstacle, engine_error};
 use crate::format::state;
-use crate::input::Input;
+use crate::input::{Input, RaftInput};
 use crate::replica::timestamp_cache::Read;
 
 /// It uses the handshake of a reader of the whole range (rule 12), without reading.
@@ -36,7 +36,7 @@ pub async fn close(request: &Evaluation<'_>, close: CloseRequest) -> KvResult<Ra
         };
         let applied = state::applied(&*fenced.snapshot(), replica.range).map_err(engine_error)?;
         if request.confirm(&ticket).await {
-            request.shared.send(Input::BroadcastCommit(replica.range))?;
+            request.shared.send(Input::Raft(RaftInput::BroadcastCommit(replica.range)))?;
             return Ok(RangeReply::Closed { at: up_to, index: applied.index });
         }
     }

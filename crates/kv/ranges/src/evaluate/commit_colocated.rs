@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 
 use super::writes::{Registration, versions};
 use super::{Evaluation, WaitPolicy};
-use crate::input::Input;
+use crate::input::{Input, RaftInput};
 use crate::proposal::{Completion, Held, Proposal};
 use crate::replica::in_flight::InFlightWrite;
 use crate::replica::leadership::Ticket;
@@ -131,7 +131,7 @@ async fn propose(first: &Evaluation<'_>, parts: &[Part<'_>], registered: Vec<Reg
     let (shared, bytes) = (first.shared, proposals.iter().map(|proposal| proposal.encoded.len()).sum());
     hesitate!(&shared.env, "hesitated_before_proposing", 0.002);
     let proposal = pin!(async move {
-        shared.send(Input::ProposeTogether(proposals)).map_err(refused)?;
+        shared.send(Input::Raft(RaftInput::ProposeTogether(proposals))).map_err(refused)?;
         for (range, outcome) in outcomes {
             match outcome.await {
                 Ok(Ok(())) => {}

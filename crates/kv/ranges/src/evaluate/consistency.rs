@@ -78,7 +78,7 @@ impl Checker<'_> {
         let value = Bytes::copy_from_slice(&id.to_be_bytes());
         let body = Body::Metadata { name: Bytes::from_static(COMPARED), change: MetadataChange::Put(value) };
         let encoded = body.encode(ticket.term, ticket.epoch);
-        request.send_proposal(&ticket, encoded, Held::default(), Input::Propose).await?;
+        request.send_proposal(&ticket, encoded, Held::default(), Input::propose).await?;
         let replicas = request.replica.descriptor().replicas.clone();
         let ask = |replica: ReplicaDescriptor| async move { (replica, self.checksum_of(range, replica, id).await) };
         let responses = join_all(replicas.into_iter().map(ask)).await;

@@ -13,7 +13,7 @@ use storage::{Batch, Latest};
 use tokio::sync::oneshot;
 
 use crate::format::command::Body;
-use crate::input::Input;
+use crate::input::{Input, RaftInput};
 use crate::proposal::{Completion, Held, Proposal};
 use crate::replica::Replica;
 use crate::replica::in_flight::Waiting;
@@ -151,7 +151,7 @@ impl<'a> Evaluation<'a> {
 
     pub async fn ask_quorum(&self, term: u64) -> bool {
         let (reply, confirmed) = oneshot::channel();
-        let asked = self.shared.send(Input::Confirm { range: self.replica.range, term, reply });
+        let asked = self.shared.send(Input::Raft(RaftInput::Confirm { range: self.replica.range, term, reply }));
         asked.is_ok() && confirmed.await.unwrap_or(false)
     }
 
@@ -235,7 +235,7 @@ impl<'a> Evaluation<'a> {
         hesitate!(&self.shared.env, "hesitated_before_proposing", 0.002);
         let encoded = self.encode_writes(ticket, writes, &mut held)?;
         let bytes = encoded.len();
-        self.when_admitted(bytes, pin!(self.send_proposal(ticket, encoded, held, Input::Propose))).await
+        self.when_admitted(bytes, pin!(self.send_proposal(ticket, encoded, held, Input::propose))).await
     }
 
     /// Runs the proposal of an entry of `bytes` under [admission control](crate::admission).

@@ -129,7 +129,7 @@ pub async fn raise_gc_threshold(request: &Evaluation<'_>, ticket: &Ticket, thres
         return Ok(());
     }
     let encoded = Body::GcThreshold(threshold).encode(ticket.term, ticket.epoch);
-    request.send_proposal(ticket, encoded, Held::default(), Input::Propose).await
+    request.send_proposal(ticket, encoded, Held::default(), Input::propose).await
 }
 
 /// See [`AdminRequest::RaiseGcThreshold`](rpc::range::AdminRequest::RaiseGcThreshold).
@@ -165,7 +165,7 @@ pub async fn exceeds(
 pub async fn store_pass(request: &Evaluation<'_>, pass: Bytes) -> KvResult<()> {
     let ticket = request.admit().await?;
     let body = Body::Metadata { name: Bytes::from_static(LAST_PASS), change: MetadataChange::Put(pass) };
-    request.send_proposal(&ticket, body.encode(ticket.term, ticket.epoch), Held::default(), Input::Propose).await
+    request.send_proposal(&ticket, body.encode(ticket.term, ticket.epoch), Held::default(), Input::propose).await
 }
 
 async fn collect_some(

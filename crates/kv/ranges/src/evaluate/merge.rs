@@ -51,7 +51,7 @@ pub async fn keep_apart(request: &Evaluation<'_>, is_wanted: bool) -> KvResult<A
     }
     let (name, value) = (Bytes::from_static(KEPT_APART), Bytes::copy_from_slice(&[u8::from(is_wanted)]));
     let encoded = Body::Metadata { name, change: MetadataChange::Put(value) }.encode(ticket.term, ticket.epoch);
-    request.send_proposal(&ticket, encoded, Held::default(), Input::Propose).await?;
+    request.send_proposal(&ticket, encoded, Held::default(), Input::propose).await?;
     Ok(AdminReply::Done)
 }
 
@@ -61,7 +61,7 @@ async fn begin(request: &Evaluation<'_>, right: Key, right_epoch: Epoch, attempt
     }
     let ticket = request.admit().await?;
     if !request.replica.merging().is_some_and(|merging| merging.is_open(attempt)) {
-        propose(request, &ticket, Step::Begin { right, right_epoch, attempt }, Input::Propose).await?;
+        propose(request, &ticket, Step::Begin { right, right_epoch, attempt }, Input::propose).await?;
     }
     Ok(AdminReply::Descriptors(vec![(*request.replica.descriptor()).clone()]))
 }
@@ -145,7 +145,7 @@ async fn cancel(request: &Evaluation<'_>, attempt: u64) -> KvResult<AdminReply> 
                 return Ok(AdminReply::Canceled { was_open: true });
             }
             Some(merging) if merging.is_open(attempt) => {
-                match propose(request, &ticket, Step::Cancel { attempt }, Input::Propose).await {
+                match propose(request, &ticket, Step::Cancel { attempt }, Input::propose).await {
                     // The merge has just succeeded, or another node has ended it.
                     Err(KvError::Refused { .. }) => {}
                     Ok(()) => probe!("merge_canceled"),

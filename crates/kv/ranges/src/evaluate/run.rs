@@ -126,7 +126,7 @@ pub(super) async fn propose_run(request: &Evaluation<'_>, ticket: &Ticket, run: 
     };
     let (encoded, prepared) = shared.env.blocking(encode).await;
     let (bytes, held) = (expanded_len(&encoded), Held { pending, prepared, ..held });
-    request.when_admitted(bytes, pin!(request.send_proposal(ticket, encoded, held, Input::Propose))).await
+    request.when_admitted(bytes, pin!(request.send_proposal(ticket, encoded, held, Input::propose))).await
 }
 
 pub(super) fn compresses_runs(request: &Evaluation<'_>) -> bool {

@@ -73,5 +73,5 @@ pub async fn note_removed(request: &Evaluation<'_>, ticket: &Ticket, bytes: u64,
 
 async fn put(request: &Evaluation<'_>, ticket: &Ticket, difference: Counted) -> KvResult<()> {
     let body = Body::Metadata { name: Bytes::from_static(COUNTED), change: MetadataChange::Put(difference.encode()) };
-    request.send_proposal(ticket, body.encode(ticket.term, ticket.epoch), Held::default(), Input::Propose).await
+    request.send_proposal(ticket, body.encode(ticket.term, ticket.epoch), Held::default(), Input::propose).await
 }

@@ -195,6 +195,10 @@ pub fn expanded_len(encoded: &[u8]) -> usize {
     }
 }
 
+pub fn is_writes(encoded: &[u8]) -> bool {
+    encoded.get(HEADER_LEN - 1) == Some(&WRITES)
+}
+
 pub fn is_run(encoded: &[u8]) -> bool {
     matches!(encoded.get(HEADER_LEN - 1), Some(&(RUN | COMPRESSED_RUN)))
 }

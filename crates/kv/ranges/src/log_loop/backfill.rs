@@ -9,7 +9,6 @@ use keyspace::{NodeId, RangeId, ReplicaId};
 use storage::{LogEntry, LogStore};
 
 use super::job::Job;
-use super::peer::Peer;
 use super::replicas::Replicas;
 use crate::consensus::{SentEntries, WantedEntries};
 
@@ -53,12 +52,14 @@ struct Append {
 }
 
 impl Backfill {
-    pub fn note_requests(&mut self, peer: &mut Peer) {
-        for follower in peer.consensus.take_backfill_requests() {
-            if let Some(node) = peer.node_of(follower) {
-                self.windows.entry(node).or_default().waiting.insert((peer.replica.range, follower));
-            }
+    pub fn take_requests(&mut self, replicas: &mut Replicas) {
+        for (node, range, follower) in replicas.backfill_requests.drain(..) {
+            self.windows.entry(node).or_default().waiting.insert((range, follower));
         }
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.windows.is_empty()
     }
 
     /// Starts to read what fits into the windows, unless a read is running.

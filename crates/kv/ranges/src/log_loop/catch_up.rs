@@ -16,6 +16,7 @@ use keyspace::RangeId;
 use rpc::range::ReplicaRole;
 
 use super::peer::{Halt, Peer};
+use super::peers::Peers;
 use crate::shared::Shared;
 
 /// Ticks between two checks.
@@ -54,14 +55,14 @@ impl CatchUp {
     }
 
     /// Marks every replica that may be behind as not caught up.
-    pub fn restart(&mut self, shared: &Shared, peers: &BTreeMap<RangeId, Peer>) {
+    pub fn restart(&mut self, shared: &Shared, peers: &Peers) {
         self.tracked = peers.iter().filter(|(_, peer)| may_be_behind(peer)).map(|(range, _)| *range).collect();
         self.pending = self.tracked.iter().map(|range| (*range, Progress::default())).collect();
         self.in_contact_at = shared.env.now();
         self.publish(shared);
     }
 
-    pub fn tick(&mut self, shared: &Shared, peers: &BTreeMap<RangeId, Peer>, tick: u64, now: Mono) {
+    pub fn tick(&mut self, shared: &Shared, peers: &Peers, tick: u64, now: Mono) {
         if now.since(self.in_contact_at) > shared.env.knobs().node_expiry {
             return self.restart(shared, peers);
         }

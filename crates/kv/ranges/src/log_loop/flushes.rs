@@ -48,6 +48,11 @@ impl Flushes {
         self.applied_bytes += bytes;
     }
 
+    /// Counts what another thread has applied.
+    pub fn absorb(&mut self, other: &mut Flushes) {
+        self.applied_bytes += std::mem::take(&mut other.applied_bytes);
+    }
+
     /// `free_bytes` is `None` if a flush might not fit. No flush is brought forward then.
     pub fn note_disk(&mut self, free_bytes: Option<u64>, is_low: bool) {
         self.bytes_max = free_bytes.map(|free| (free / FREE_SPACE_DIVISOR).max(BYTES_MIN));

@@ -33,6 +33,10 @@ impl Lifecycle {
         self.kept.is_some()
     }
 
+    pub fn fail(&mut self, error: storage::Error) {
+        self.fatal = Some(error);
+    }
+
     pub fn check_health(&mut self) -> storage::Result<()> {
         self.fatal.take().map_or(Ok(()), Err)
     }

@@ -5,14 +5,15 @@ use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::RaftEnvelope;
 
 use super::lifecycle::{self, Lifecycle};
-use super::peer::Halt;
+use super::peer::{Halt, Peer};
 use super::replicas::Replicas;
 use super::sleep::{self, Sleeper};
 use super::snapshot::Receiver;
 use super::snapshot_sender::Transfers;
-use super::stepper::{Stepper, notify_if_not_member};
+use super::stepper::{Stepper, notify_if_not_member, step};
 use crate::consensus::vote_is_requested;
 use crate::peer_message::PeerMessage;
+use crate::shared::Shared;
 
 pub struct Router<'l> {
     pub replicas: &'l mut Replicas,
@@ -27,17 +28,8 @@ pub struct Router<'l> {
 impl Router<'_> {
     /// Handles a message from the network, which is validated before it is used.
     pub fn receive(&mut self, envelope: RaftEnvelope, now: Mono) {
-        let RaftEnvelope { range, from, to, message, lane: _ } = envelope;
-        if to.0 != self.replicas.shared.node || self.replicas.shared.lost_nodes.contains(&from.0) {
-            return;
-        }
-        let message = match PeerMessage::decode(message) {
-            Ok(message) => message,
-            Err(error) => {
-                tracing::warn!(%range, from = %from.0, %error, "dropped a message");
-                return;
-            }
-        };
+        let (range, from, to) = (envelope.range, envelope.from, envelope.to);
+        let Some(message) = decode(&self.replicas.shared, envelope) else { return };
         if let PeerMessage::NodeHeartbeat { incarnation } = message {
             return self.sleeper.receive_heartbeat(self.replicas, from.0, incarnation);
         }
@@ -71,22 +63,7 @@ impl Router<'_> {
             }
             return;
         };
-        // Replica ids are never reused, so they identify messages for an earlier replica.
-        if peer.replica.id != to.1 || matches!(peer.halted, Some(Halt::Defect)) {
-            return;
-        }
-        match &message {
-            // A quarantined replica sends this too, so it is no sign of health.
-            PeerMessage::Introduce(_) => peer.learn_address(from.1, from.0),
-            // A candidate does not hear this replica, so it must not count as a follower that keeps up.
-            PeerMessage::Raft(message) if vote_is_requested(message) => peer.learn_address(from.1, from.0),
-            _ => peer.heard_of(from.1, from.0),
-        }
-        if let PeerMessage::Raft(message) = &message
-            && !message.entries.is_empty()
-            && self.replicas.shared.disk_space.holds_back(peer.descriptor())
-        {
-            probe!("append_dropped_on_full_disk");
+        if !admit(&self.replicas.shared, peer, from, to.1, &message) {
             return;
         }
         if self.is_stalled && matches!(&message, PeerMessage::Raft(message) if !message.entries.is_empty()) {
@@ -125,4 +102,51 @@ impl Router<'_> {
     fn receiver(&mut self) -> Receiver<'_> {
         Receiver { replicas: self.replicas, stepper: self.stepper }
     }
+}
+
+/// Handles a message of raft on a Raft thread, which holds its replica.
+pub fn receive_raft(replicas: &mut Replicas, envelope: RaftEnvelope, now: Mono) {
+    let (range, from, to) = (envelope.range, envelope.from, envelope.to);
+    let Some(message) = decode(&replicas.shared, envelope) else { return };
+    let peer = replicas.peers.get_mut(&range).expect("the log loop gets the messages for unknown ranges");
+    if admit(&replicas.shared, peer, from, to.1, &message)
+        && let PeerMessage::Raft(message) = message
+        && message.snapshot.is_none()
+    {
+        step(replicas, range, from.1, message, now, false);
+    }
+}
+
+/// `None` if the message is malformed, for another node, or from a lost one.
+fn decode(shared: &Shared, envelope: RaftEnvelope) -> Option<PeerMessage> {
+    let RaftEnvelope { range, from, to, message, lane: _ } = envelope;
+    if to.0 != shared.node || shared.lost_nodes.contains(&from.0) {
+        return None;
+    }
+    PeerMessage::decode(message)
+        .inspect_err(|error| tracing::warn!(%range, from = %from.0, %error, "dropped a message"))
+        .ok()
+}
+
+/// Notes that the sender is alive. Returns false if the replica must ignore the message.
+fn admit(shared: &Shared, peer: &mut Peer, from: (NodeId, ReplicaId), to: ReplicaId, message: &PeerMessage) -> bool {
+    // Replica ids are never reused, so they identify messages for an earlier replica.
+    if peer.replica.id != to || matches!(peer.halted, Some(Halt::Defect)) {
+        return false;
+    }
+    match message {
+        // A quarantined replica sends this too, so it is no sign of health.
+        PeerMessage::Introduce(_) => peer.learn_address(from.1, from.0),
+        // A candidate does not hear this replica, so it must not count as a follower that keeps up.
+        PeerMessage::Raft(message) if vote_is_requested(message) => peer.learn_address(from.1, from.0),
+        _ => peer.heard_of(from.1, from.0),
+    }
+    if let PeerMessage::Raft(message) = message
+        && !message.entries.is_empty()
+        && shared.disk_space.holds_back(peer.descriptor())
+    {
+        probe!("append_dropped_on_full_disk");
+        return false;
+    }
+    true
 }

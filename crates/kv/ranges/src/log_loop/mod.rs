@@ -1,4 +1,7 @@
-//! The log loop: one task drives all replicas of a node.
+//! The log loop and the Raft threads drive the replicas of a node.
+//!
+//! The Raft threads (`pool/`) carry the writes, each for a few replicas at a time. The log loop pauses them for whatever needs
+//! all replicas: ticks, flushes, snapshots, and changes of ranges. Both work in turns:
 //!
 //! ```text
 //!   drain everything that has arrived: proposals, messages, ticks, finished syncs, confirmations
@@ -10,11 +13,11 @@
 //!      └─ one write with what a quorum has, then the answers to the proposers
 //! ```
 //!
-//! * **Group commit.** While a sync runs, the loop keeps stepping, appending and applying. Everything appended
+//! * **Group commit.** While a sync runs, all threads keep stepping, appending and applying. Everything appended
 //!   meanwhile shares the next sync.
-//! * **A sole voter's commit** costs one hop to this loop and one wake-up, because the loop syncs a few entries on its
-//!   own thread. It applies first, so that no committed entry waits for the sync of later ones.
-//! * **A node that only follows** syncs on the loop's thread too, and applies entries in groups. A leader with followers
+//! * **A sole voter's commit** costs one hop to a Raft thread and one wake-up, because that thread syncs a few entries
+//!   itself. It applies first, so that no committed entry waits for the sync of later ones.
+//! * **A node that only follows** syncs inline too, and applies entries in groups. A leader with followers
 //!   syncs on another thread, so that a slow disk does not stop its heartbeats.
 //! * **All other disk work has other threads**: ingestion and changes of replicas (`state_writer.rs`), old entries for followers
 //!   (`backfill.rs`) and the engine's status (`engine_status.rs`). No statement can occupy those threads.
@@ -43,6 +46,8 @@ mod messages;
 mod node_heartbeats;
 mod outbox;
 mod peer;
+mod peers;
+mod pool;
 mod removals;
 mod replicas;
 mod sleep;
@@ -58,13 +63,12 @@ mod turn;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use env::{BoxFuture, Mono};
+use env::BoxFuture;
 use keyspace::RangeId;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::consensus::Defect;
-use crate::input::Input;
-use crate::proposal::Proposal;
+use crate::input::{Input, RaftInput};
 use crate::shared::{HOUSEKEEPING_TICKS, Shared};
 use apply::Applier;
 use backfill::{Backfill, Fetched};
@@ -74,20 +78,22 @@ use lifecycle::Lifecycle;
 pub use lifecycle::waiting_identity;
 use messages::Router;
 use peer::Peer;
+use pool::Pool;
 use replicas::Replicas;
 use sleep::Sleeper;
 use snapshot::Receiver;
 use snapshot_sender::Transfers;
 use state_writer::Written;
 use stepper::Stepper;
-use sync_pipeline::SyncGroup;
 use tick::Ticker;
 use turn::Turn;
 
 /// Waits for events, and hands each to the part that handles it.
 pub struct LogLoop {
     inbox: mpsc::UnboundedReceiver<Input>,
+    /// It has no peers while the pool is running.
     replicas: Replicas,
+    pool: Pool,
     lifecycle: Lifecycle,
     colocated: Colocated,
     applier: Applier,
@@ -107,7 +113,7 @@ pub struct LogLoop {
 )]
 enum Event {
     Tick,
-    Synced(storage::Result<(Mono, SyncGroup)>),
+    Synced(storage::Result<()>),
     Written(Written<Replicas>),
     Fetched(Vec<Fetched>),
     Monitored(storage::Result<()>),
@@ -120,10 +126,12 @@ const INPUTS_PER_TURN: usize = 1024;
 impl LogLoop {
     pub fn new(shared: Arc<Shared>, inbox: mpsc::UnboundedReceiver<Input>) -> LogLoop {
         let (incarnation, now) = (shared.env.random_u64(), shared.env.now());
+        let replicas = Replicas::new(shared);
         LogLoop {
             inbox,
-            ticker: Ticker::new(shared.timing(), now),
-            replicas: Replicas::new(shared),
+            ticker: Ticker::new(replicas.shared.timing(), now),
+            pool: Pool::new(&replicas),
+            replicas,
             lifecycle: Lifecycle::default(),
             colocated: Colocated::default(),
             applier: Applier::default(),
@@ -136,10 +144,11 @@ impl LogLoop {
         }
     }
 
-    /// Opens the replicas on disk.
+    /// Opens the replicas on disk, and starts the Raft threads.
     pub fn start(&mut self) -> storage::Result<()> {
         lifecycle::load(&mut self.replicas)?;
         self.stepper.start(&self.replicas);
+        self.pool.spawn_threads(&self.replicas);
         Ok(())
     }
 
@@ -163,7 +172,7 @@ impl LogLoop {
     /// Turns until there is nothing to do.
     fn run_until_idle(&mut self) -> storage::Result<()> {
         while !self.replicas.dirty.is_empty() || !self.replicas.writer.is_idle() {
-            self.turn().run()?;
+            self.run_turn()?;
         }
         Ok(())
     }
@@ -172,6 +181,9 @@ impl LogLoop {
     pub async fn run(mut self) {
         let _stop_the_node = StopOnPanic(self.replicas.shared.clone());
         let outcome = self.drive().await;
+        if self.pool.is_running() {
+            let _fail_their_senders = self.pool.pause(&mut self.replicas).await;
+        }
         let stopping = self.stopping.take();
         *self.replicas.shared.moved_at.lock() = None;
         self.replicas.abandon();
@@ -190,12 +202,21 @@ impl LogLoop {
         loop {
             let event = self.next_event(&mut next_tick).await;
             let ticks = matches!(event, Some(Event::Tick));
+            if self.pool.is_running() {
+                if let Some(event @ (Event::Synced(_) | Event::Monitored(_))) = event {
+                    self.take_event(event)?;
+                    continue;
+                }
+                let inputs = self.pool.pause(&mut self.replicas).await?;
+                self.transfers.take_requests(&mut self.replicas);
+                inputs.into_iter().for_each(|input| self.take(Input::Raft(input)));
+            }
             if let Some(event) = event {
                 self.take_event(event)?;
             }
             self.drain();
-            self.lifecycle.check_health()?;
-            self.turn().run()?;
+            self.run_turn()?;
+            self.hand_over()?;
             if ticks {
                 // Measured from the end of the tick's work. Otherwise, with thousands of awake replicas, every turn
                 // would start with a tick.
@@ -204,6 +225,7 @@ impl LogLoop {
             if self.stopping.is_some()
                 && self.replicas.dirty.is_empty()
                 && self.replicas.syncs.running_since().is_none()
+                && !self.replicas.syncs.has_work()
                 && self.replicas.writer.is_idle()
             {
                 return self.replicas.shared.engine.flush();
@@ -211,17 +233,79 @@ impl LogLoop {
         }
     }
 
+    /// Lends the replicas to the Raft threads, unless the log loop needs them in every turn for now.
+    fn hand_over(&mut self) -> storage::Result<()> {
+        // Most turns leave replicas to poll once more, which is not worth waking a thread.
+        if self.may_lend() && (self.pool.end_bypass() || !self.replicas.dirty.is_empty()) {
+            self.drain();
+            self.run_turn()?;
+        }
+        if self.may_lend() {
+            self.pool.resume(&mut self.replicas);
+        } else {
+            for input in self.pool.bypass() {
+                self.take(Input::Raft(input));
+            }
+        }
+        Ok(())
+    }
+
+    fn may_lend(&self) -> bool {
+        self.replicas.shared.env.knobs().raft_threads > 0
+            && self.replicas.to_apply.is_empty()
+            && self.backfill.is_idle()
+            && !self.applier.is_stalled()
+            && !self.stepper.is_leaving()
+            && self.stopping.is_none()
+    }
+
+    fn run_turn(&mut self) -> storage::Result<()> {
+        self.lifecycle.check_health()?;
+        self.turn().deliver_synced();
+        let mut log = self.turn().poll_all()?;
+        self.transfers.take_requests(&mut self.replicas);
+        let flush = truncate::truncate_logs(&mut self.replicas, &mut log)?;
+        self.turn().append(&log)?;
+        if let Some(flush) = flush {
+            if !flush.frees_space && !self.lifecycle.is_replaying() {
+                truncate::reclaim_space(&self.replicas);
+            }
+            for waiter in flush.waiters {
+                let _nobody_waits = waiter.send(());
+            }
+        }
+        for range in self.applier.apply(&mut self.replicas, &mut self.lifecycle)? {
+            self.stepper.deliver_held(&mut self.replicas, range);
+        }
+        self.turn().sync()?;
+        let replicas = &mut self.replicas;
+        if self.lifecycle.is_replaying() {
+            for callback in replicas.writer.write_inline(&*replicas.shared.engine)? {
+                callback(replicas);
+            }
+            // The replicas that have waited for these writes.
+            replicas.dirty.extend(&replicas.to_apply);
+            return Ok(());
+        }
+        // Only now, so that its changes of a log follow those of this turn.
+        replicas.writer.start(&replicas.shared.env, &replicas.shared.engine);
+        self.backfill.take_requests(replicas);
+        self.backfill.fetch(replicas);
+        truncate::flush_if_due(replicas);
+        Ok(())
+    }
+
     /// Waits for an event, unless a replica is to be polled. Syncs follow each other without a pause, so they come after the rarer jobs.
     async fn next_event(&mut self, next_tick: &mut BoxFuture<'static, ()>) -> Option<Event> {
-        let Self { replicas: Replicas { syncs, writer, dirty, .. }, backfill, monitor, inbox, .. } = self;
-        let has_work = !dirty.is_empty();
+        let Self { replicas: Replicas { syncs, writer, dirty, .. }, backfill, monitor, inbox, pool, .. } = self;
+        let has_work = !pool.is_running() && (!dirty.is_empty() || syncs.has_work());
         tokio::select! {
             biased;
             () = next_tick => Some(Event::Tick),
             outcome = monitor.finished() => Some(Event::Monitored(outcome)),
             written = writer.finished() => Some(Event::Written(written)),
             fetched = backfill.fetched() => Some(Event::Fetched(fetched)),
-            outcome = syncs.finished() => Some(Event::Synced(outcome)),
+            outcome = syncs.job_finished() => Some(Event::Synced(outcome)),
             () = std::future::ready(()), if has_work => None,
             input = inbox.recv() => Some(Event::Input(input)),
         }
@@ -238,8 +322,11 @@ impl LogLoop {
             Event::Written(callbacks) => callbacks?.into_iter().for_each(|callback| callback(&mut self.replicas)),
             Event::Fetched(fetched) => self.backfill.send(&mut self.replicas, fetched),
             Event::Synced(outcome) => {
-                let (since, group) = outcome?;
-                self.turn().synced(since, group);
+                outcome?;
+                self.turn().end_sync();
+                if self.pool.is_running() {
+                    self.pool.note_synced();
+                }
             }
             Event::Input(Some(input)) => self.take(input),
             // All senders are gone.
@@ -259,31 +346,20 @@ impl LogLoop {
 
     fn take(&mut self, input: Input) {
         match input {
-            Input::Propose(proposal) => self.propose(proposal, Peer::propose),
-            Input::ProposeTogether(group) => self.colocated.add(group),
-            Input::ProposeSplit(proposal) => self.propose(proposal, Peer::propose_and_pause),
-            Input::ProposeFreeze(proposal) => self.propose(proposal, Peer::propose_freeze),
+            Input::ProposeSplit(proposal) => self.replicas.propose(proposal, Peer::propose_and_pause),
+            Input::ProposeFreeze(proposal) => self.replicas.propose(proposal, Peer::propose_freeze),
             Input::ProposeMembers { proposal, steps } => {
-                self.propose(proposal, |peer, proposal| peer.propose_members(proposal, &steps))
+                self.replicas.propose(proposal, |peer, proposal| peer.propose_members(proposal, &steps))
             }
-            Input::Confirm { range, term, reply } => {
-                self.replicas.mark_active(range);
-                if let Some(peer) = self.replicas.touch(range) {
-                    peer.confirm(term, reply);
-                }
-            }
-            Input::Messages(envelopes) => {
+            Input::Messages(envelopes) | Input::Raft(RaftInput::Messages(envelopes)) => {
                 self.replicas.shared.inflow.release(&envelopes);
                 let now = self.replicas.shared.env.now();
                 for envelope in envelopes {
                     self.router().receive(envelope, now);
                 }
             }
+            Input::Raft(input) => self.turn().take(input),
             Input::LinkChanged { node, health } => self.replicas.link_changed(node, health),
-            Input::BroadcastCommit(range) => {
-                self.replicas.mark_active(range);
-                self.replicas.broadcast_commit(range);
-            }
             Input::Transfer { range, to } => {
                 self.replicas.mark_active(range);
                 if let Some(peer) = self.replicas.touch(range) {
@@ -310,7 +386,8 @@ impl LogLoop {
                 flush.waiters.push(waiter);
             }
             // The turn that follows applies what had to wait.
-            Input::Ingested => {}
+            Input::Wake => {}
+            Input::Failed(error) => self.lifecycle.fail(error),
             Input::Flushed { applied, outcome } => truncate::flushed(&mut self.replicas, applied, outcome),
             Input::Installed { range, outcome } => snapshot::installed(&mut self.replicas, range, outcome),
             Input::ReadyForSnapshot { range, from, id, accept } => {
@@ -334,20 +411,11 @@ impl LogLoop {
         }
     }
 
-    fn propose(&mut self, proposal: Proposal, how: impl FnOnce(&mut Peer, Proposal)) {
-        let range = proposal.range;
-        self.replicas.mark_active(range);
-        match self.replicas.touch(range) {
-            Some(peer) => how(peer, proposal),
-            None => proposal.completion.failed(rpc::KvError::RangeNotFound { range }),
-        }
-    }
-
     fn tick(&mut self) {
         let replicas = &mut self.replicas;
         let now = replicas.shared.env.now();
         self.applier.check_write_stall(&replicas.shared, self.monitor.status.is_stalled);
-        self.applier.schedule_postponed(replicas);
+        apply::schedule_postponed(replicas);
         self.ticker.tick(replicas, now);
         self.monitor.tick(&replicas.shared, replicas.ticks);
         if replicas.ticks.is_multiple_of(HOUSEKEEPING_TICKS) {
@@ -361,8 +429,8 @@ impl LogLoop {
     }
 
     fn turn(&mut self) -> Turn<'_> {
-        let Self { replicas, lifecycle, colocated, applier, stepper, transfers, backfill, .. } = self;
-        Turn { replicas, lifecycle, colocated, applier, stepper, transfers, backfill }
+        let Self { replicas, lifecycle, colocated, applier, .. } = self;
+        Turn { replicas, colocated, is_stalled: applier.is_stalled(), is_replaying: lifecycle.is_replaying() }
     }
 
     fn router(&mut self) -> Router<'_> {

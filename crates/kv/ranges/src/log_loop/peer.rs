@@ -54,6 +54,8 @@ pub struct Peer {
     /// The leader transfer in progress.
     pub leader_transfer: Option<LeaderTransfer>,
     pub sleep: Sleep,
+    /// The highest commit index that a leader has sent since the last tick.
+    pub heard_commit: Option<u64>,
     pub left_locks: Option<LeftLocks>,
     /// The node of each replica, including those that are being removed.
     addresses: BTreeMap<ReplicaId, NodeId>,
@@ -145,6 +147,7 @@ impl Peer {
             inherits_locks_in: None,
             leader_transfer: None,
             sleep: Sleep::default(),
+            heard_commit: None,
             left_locks: None,
             addresses: BTreeMap::new(),
             ticks: 0,

@@ -1,4 +1,4 @@
-//! The replicas of a node, and the work that is queued for them.
+//! The replicas that one thread holds, and the work that is queued for them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,24 +12,29 @@ use storage::{Batch, Durability, RaftLog};
 use super::flushes::Flushes;
 use super::outbox::Outbox;
 use super::peer::Peer;
+use super::peers::Peers;
 use super::state_writer::StateWriter;
 use super::sync_pipeline::SyncPipeline;
-use crate::consensus::{Consensus, Defect};
+use crate::consensus::{Consensus, Defect, Outgoing, RaftMessage};
 use crate::format::merging::Merging;
 use crate::format::state::{self, Applied, Identity};
 use crate::peer_message::PeerMessage;
+use crate::proposal::Proposal;
 use crate::shared::Shared;
 
-/// The table that the other parts of the log loop work on.
+/// The table that the other parts of the log loop work on. That of a Raft thread has only the replicas of its
+/// current turn, and the log loop [absorbs](Replicas::absorb) what is queued in it.
 pub struct Replicas {
     pub shared: Arc<Shared>,
-    pub peers: BTreeMap<RangeId, Peer>,
+    pub peers: Peers,
     /// Replicas whose log cannot be opened.
     pub broken: BTreeMap<RangeId, Identity>,
     /// Ranges that were merged into others, with the descriptor to send to their remaining replicas.
     pub subsumed: BTreeMap<RangeId, RangeDescriptor>,
     /// Replicas to poll in the next turn.
     pub dirty: BTreeSet<RangeId>,
+    /// Replicas with entries to apply.
+    pub to_apply: BTreeSet<RangeId>,
     /// Replicas that tick.
     pub awake: BTreeSet<RangeId>,
     /// The ticks since the loop started.
@@ -40,15 +45,26 @@ pub struct Replicas {
     pub syncs: SyncPipeline,
     pub writer: StateWriter<Replicas>,
     pub flushes: Flushes,
+    pub snapshot_requests: Vec<SnapshotRequest>,
+    /// The followers that need old entries.
+    pub backfill_requests: Vec<(NodeId, RangeId, ReplicaId)>,
+}
+
+/// A snapshot that raft wants to send.
+pub struct SnapshotRequest {
+    pub range: RangeId,
+    pub message: RaftMessage,
+    pub state: Option<Outgoing>,
 }
 
 impl Replicas {
     pub fn new(shared: Arc<Shared>) -> Replicas {
         Replicas {
-            peers: BTreeMap::new(),
+            peers: Peers::default(),
             broken: BTreeMap::new(),
             subsumed: BTreeMap::new(),
             dirty: BTreeSet::new(),
+            to_apply: BTreeSet::new(),
             awake: BTreeSet::new(),
             ticks: 0,
             has_followers: false,
@@ -56,7 +72,46 @@ impl Replicas {
             syncs: SyncPipeline::default(),
             writer: StateWriter::default(),
             flushes: Flushes::default(),
+            snapshot_requests: Vec::new(),
+            backfill_requests: Vec::new(),
             shared,
+        }
+    }
+
+    /// An empty table for another thread, which shares the syncs of the log.
+    pub fn sibling(&self) -> Replicas {
+        Replicas { syncs: self.syncs.sibling(), ..Replicas::new(self.shared.clone()) }
+    }
+
+    /// Takes the replicas of `other`, and everything that a turn can queue there.
+    pub fn absorb(&mut self, other: &mut Replicas) {
+        self.peers.absorb(&mut other.peers);
+        self.dirty.extend(std::iter::from_fn(|| other.dirty.pop_last()));
+        self.to_apply.extend(std::iter::from_fn(|| other.to_apply.pop_last()));
+        self.awake.extend(std::iter::from_fn(|| other.awake.pop_last()));
+        self.has_followers |= std::mem::take(&mut other.has_followers);
+        self.outbox.absorb(&mut other.outbox);
+        self.writer.absorb(&mut other.writer);
+        self.flushes.absorb(&mut other.flushes);
+        self.snapshot_requests.append(&mut other.snapshot_requests);
+        self.backfill_requests.append(&mut other.backfill_requests);
+    }
+
+    /// True if a Raft thread has left work that only the log loop can do, and that should not wait for its next tick.
+    pub fn needs_log_loop(&self) -> bool {
+        !self.to_apply.is_empty()
+            || !self.writer.is_idle()
+            || !self.snapshot_requests.is_empty()
+            || !self.backfill_requests.is_empty()
+    }
+
+    /// Hands a proposal to its replica.
+    pub fn propose(&mut self, proposal: Proposal, how: impl FnOnce(&mut Peer, Proposal)) {
+        let range = proposal.range;
+        self.mark_active(range);
+        match self.touch(range) {
+            Some(peer) => how(peer, proposal),
+            None => proposal.completion.failed(rpc::KvError::RangeNotFound { range }),
         }
     }
 
@@ -106,13 +161,13 @@ impl Replicas {
                 let log_bytes = self.shared.engine.logs().bytes_through(replica.range.0, applied.index);
                 let peer = Peer::new(replica, identity, applied, consensus, log_bytes, self.shared.lease());
                 self.awake.insert(peer.replica.range);
-                let previous = self.peers.insert(peer.replica.range, peer);
-                assert!(previous.is_none(), "a node has one replica of a range");
+                self.peers.insert(Box::new(peer));
                 Ok(())
             }
             Err(defect) => {
                 tracing::error!(range = %replica.range, %defect, "quarantined a replica");
                 replica.set_defect(defect.to_string());
+                self.syncs.remove(replica.range);
                 self.broken.insert(replica.range, identity);
                 Err(defect)
             }
@@ -141,7 +196,7 @@ impl Replicas {
     }
 
     /// Stops driving a replica, and leaves its state on disk.
-    pub fn unload(&mut self, range: RangeId) -> Option<Peer> {
+    pub fn unload(&mut self, range: RangeId) -> Option<Box<Peer>> {
         self.shared.remove_replica(range);
         self.broken.remove(&range);
         self.dirty.remove(&range);

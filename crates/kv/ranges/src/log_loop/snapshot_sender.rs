@@ -11,8 +11,8 @@ use rpc::RaftEnvelope;
 use tokio::sync::{Semaphore, mpsc};
 
 use super::peer::Peer;
-use super::replicas::Replicas;
-use crate::consensus::{Outgoing, RaftMessage};
+use super::replicas::{Replicas, SnapshotRequest};
+use crate::consensus::RaftMessage;
 use crate::format::state::{self, Identity, Installing};
 use crate::input::Input;
 use crate::peer_message::PeerMessage;
@@ -53,15 +53,16 @@ pub struct Transfers {
 }
 
 impl Transfers {
-    /// Starts sending the snapshot that raft has requested. `state` is the range at that point.
-    pub fn send_snapshot(
-        &mut self,
-        replicas: &mut Replicas,
-        range: RangeId,
-        to: ReplicaId,
-        accept: RaftMessage,
-        state: Option<Outgoing>,
-    ) {
+    /// Starts sending the snapshots that raft has requested.
+    pub fn take_requests(&mut self, replicas: &mut Replicas) {
+        for request in std::mem::take(&mut replicas.snapshot_requests) {
+            self.send_snapshot(replicas, request);
+        }
+    }
+
+    fn send_snapshot(&mut self, replicas: &mut Replicas, request: SnapshotRequest) {
+        let SnapshotRequest { range, message: accept, state } = request;
+        let to = ReplicaId(accept.to);
         let Some(peer) = replicas.peers.get_mut(&range) else { return };
         let head = state.and_then(|outgoing| {
             let head = head_of(&*outgoing.state, peer, to, outgoing.index).ok()?;

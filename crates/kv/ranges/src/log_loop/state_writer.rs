@@ -64,6 +64,11 @@ impl<C: 'static> StateWriter<C> {
         self.write(Vec::new(), Batch::new(), Durability::Logged, then);
     }
 
+    /// Queues the writes of `other`, which never starts any itself.
+    pub fn absorb(&mut self, other: &mut StateWriter<C>) {
+        self.queue.append(&mut other.queue);
+    }
+
     /// True if a write of the range is queued or running.
     pub fn holds(&self, range: RangeId) -> bool {
         self.running_ranges.contains(&range) || self.queue.iter().any(|(ranges, _)| ranges.contains(&range))

@@ -27,7 +27,12 @@ impl Stepper {
         self.catch_up.restart(&replicas.shared, &replicas.peers);
     }
 
-    pub fn tick(&mut self, replicas: &Replicas, now: Mono) {
+    pub fn tick(&mut self, replicas: &mut Replicas, now: Mono) {
+        for range in &replicas.awake {
+            if let Some(commit) = replicas.peers.get_mut(range).and_then(|peer| peer.heard_commit.take()) {
+                self.catch_up.heard_leader(*range, commit, replicas.ticks, now);
+            }
+        }
         self.early.forget_before(replicas.ticks.saturating_sub(replicas.shared.env.knobs().election_ticks));
         self.catch_up.tick(&replicas.shared, &replicas.peers, replicas.ticks, now);
     }
@@ -47,24 +52,11 @@ impl Stepper {
     }
 
     pub fn step(&mut self, replicas: &mut Replicas, range: RangeId, from: ReplicaId, message: RaftMessage, now: Mono) {
-        let Some(peer) = replicas.peers.get_mut(&range) else { return };
-        if peer.halted.is_some() || message.from != from.0 || message.to != peer.replica.id.0 {
-            return;
-        }
-        if is_from_a_leader(&message) && message.term >= peer.consensus.term() {
-            self.catch_up.heard_leader(range, message.commit, replicas.ticks, now);
-        }
-        notify_if_not_member(replicas, range, from);
-        sleep::wake_for(replicas, range, &message);
-        let hears = |peer: &Peer| peer.consensus.may_take_over(now) && !self.is_leaving;
-        if is_from_a_leader(&message) && !replicas.peers.get(&range).is_some_and(hears) {
-            // Sent before the response from which the leader learns that we are up.
-            replicas.enqueue(range, from, &PeerMessage::Unready);
-        }
-        let Some(peer) = replicas.touch(range) else { return };
-        if let Err(defect) = peer.consensus.step(message, now) {
-            replicas.quarantine(range, &defect);
-        }
+        step(replicas, range, from, message, now, self.is_leaving);
+    }
+
+    pub fn is_leaving(&self) -> bool {
+        self.is_leaving
     }
 
     /// Tells sleeping leaders that this node is leaving. They send no heartbeat whose response could carry that.
@@ -75,6 +67,35 @@ impl Stepper {
         for (range, leader) in leaders.collect::<Vec<_>>() {
             replicas.enqueue(range, leader, &PeerMessage::Unready);
         }
+    }
+}
+
+/// Passes a message to its replica. `is_leaving` is true if the node is about to stop.
+pub fn step(
+    replicas: &mut Replicas,
+    range: RangeId,
+    from: ReplicaId,
+    message: RaftMessage,
+    now: Mono,
+    is_leaving: bool,
+) {
+    let Some(peer) = replicas.peers.get_mut(&range) else { return };
+    if peer.halted.is_some() || message.from != from.0 || message.to != peer.replica.id.0 {
+        return;
+    }
+    if is_from_a_leader(&message) && message.term >= peer.consensus.term() {
+        peer.heard_commit = peer.heard_commit.max(Some(message.commit));
+    }
+    notify_if_not_member(replicas, range, from);
+    sleep::wake_for(replicas, range, &message);
+    let hears = |peer: &Peer| peer.consensus.may_take_over(now) && !is_leaving;
+    if is_from_a_leader(&message) && !replicas.peers.get(&range).is_some_and(hears) {
+        // Sent before the response from which the leader learns that we are up.
+        replicas.enqueue(range, from, &PeerMessage::Unready);
+    }
+    let Some(peer) = replicas.touch(range) else { return };
+    if let Err(defect) = peer.consensus.step(message, now) {
+        replicas.quarantine(range, &defect);
     }
 }
 

@@ -1,12 +1,22 @@
 //! Group commit: tracks the log writes that wait for an fsync, and the one fsync that may be running.
 //!
-//! Everything that is written while a sync runs shares the next one.
+//! Everything that is written while a sync runs shares the next one, whichever thread has written it. An output passes
+//! through four stages:
+//!
+//! ```text
+//!   polled ──► waiting ──► running ──► synced ──► the thread that holds its replica next
+//!          ▲ the thread has written its batch to the log
+//! ```
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use env::{BoxFuture, Mono};
+use env::{Env, Mono};
 use keyspace::{RangeId, ReplicaId};
+use parking_lot::Mutex;
+use storage::Engine;
 
+use super::job::Job;
 use crate::consensus::RaftMessage;
 use crate::format::state::Installing;
 
@@ -21,91 +31,152 @@ pub struct Unsynced {
 }
 
 /// The writes that one sync covers.
-pub type SyncGroup = BTreeMap<RangeId, Unsynced>;
+type SyncGroup = BTreeMap<RangeId, Unsynced>;
 
+/// One thread's access to the syncs of the node.
 #[derive(Default)]
 pub struct SyncPipeline {
+    /// Each output with its count of entries.
+    polled: Vec<(RangeId, Unsynced, usize)>,
+    stages: Arc<Mutex<Stages>>,
+    /// The running sync, if this thread has handed it to another.
+    job: Job<storage::Result<()>>,
+}
+
+#[derive(Default)]
+struct Stages {
     /// Written since the last sync began.
     waiting: SyncGroup,
     waiting_entries: usize,
     /// True if a sync is due even if no output waits for it.
     is_requested: bool,
-    running: Option<RunningSync>,
-}
-
-struct RunningSync {
-    since: Mono,
-    group: SyncGroup,
-    done: BoxFuture<'static, storage::Result<()>>,
+    running: SyncGroup,
+    running_since: Option<Mono>,
+    /// In the order of their syncs.
+    synced: Vec<(RangeId, Unsynced)>,
 }
 
 impl SyncPipeline {
+    /// The access of another thread.
+    pub fn sibling(&self) -> SyncPipeline {
+        SyncPipeline { stages: self.stages.clone(), ..SyncPipeline::default() }
+    }
+
     /// Queues a replica's output, which has `entries` log entries, behind its earlier output.
     pub fn add(&mut self, range: RangeId, output: Unsynced, entries: usize) {
-        self.waiting_entries += entries;
-        let Some(earlier) = self.waiting.get_mut(&range) else {
-            self.waiting.insert(range, output);
+        self.polled.push((range, output, entries));
+    }
+
+    /// Reports that the log has the writes of all added outputs, so that the next sync of any thread covers them.
+    pub fn publish(&mut self) {
+        if self.polled.is_empty() {
             return;
-        };
-        assert!(earlier.number <= output.number, "raft's Ready numbers never decrease");
-        earlier.number = output.number;
-        earlier.after_sync.extend(output.after_sync);
-        earlier.snapshot = earlier.snapshot.take().or(output.snapshot);
+        }
+        let mut stages = self.stages.lock();
+        for (range, output, entries) in self.polled.drain(..) {
+            stages.waiting_entries += entries;
+            let Some(earlier) = stages.waiting.get_mut(&range) else {
+                stages.waiting.insert(range, output);
+                continue;
+            };
+            assert!(earlier.number <= output.number, "raft's Ready numbers never decrease");
+            earlier.number = output.number;
+            earlier.after_sync.extend(output.after_sync);
+            earlier.snapshot = earlier.snapshot.take().or(output.snapshot);
+        }
     }
 
     /// Asks for a sync of what is written so far.
     pub fn request(&mut self) {
-        self.is_requested = true;
+        self.stages.lock().is_requested = true;
     }
 
-    /// True if some output of the range waits for the running sync or for the next.
+    /// True if a published output of the range has not taken effect yet.
     pub fn holds(&self, range: RangeId) -> bool {
-        self.waiting.contains_key(&range) || self.running.as_ref().is_some_and(|sync| sync.group.contains_key(&range))
-    }
-
-    pub fn waiting_ranges(&self) -> impl Iterator<Item = RangeId> {
-        self.waiting.keys().copied()
-    }
-
-    pub fn waiting_entries(&self) -> usize {
-        self.waiting_entries
+        let Stages { waiting, running, synced, .. } = &*self.stages.lock();
+        waiting.contains_key(&range) || running.contains_key(&range) || synced.iter().any(|(it, _)| *it == range)
     }
 
     /// When the running sync began, if there is one.
     pub fn running_since(&self) -> Option<Mono> {
-        self.running.as_ref().map(|sync| sync.since)
+        self.stages.lock().running_since
     }
 
-    /// Takes the writes for the next sync, with their count of entries. `None` if there are none or a sync is running.
-    pub fn take_group(&mut self) -> Option<(SyncGroup, usize)> {
-        let is_due = self.running.is_none() && (std::mem::take(&mut self.is_requested) || !self.waiting.is_empty());
-        is_due.then(|| (std::mem::take(&mut self.waiting), std::mem::take(&mut self.waiting_entries)))
+    /// True if a sync should begin.
+    pub fn is_due(&self) -> bool {
+        self.stages.lock().is_due()
     }
 
-    /// Records a sync that runs on another thread.
-    pub fn start(&mut self, group: SyncGroup, since: Mono, done: BoxFuture<'static, storage::Result<()>>) {
-        let previous = self.running.replace(RunningSync { since, group, done });
-        assert!(previous.is_none(), "one sync runs at a time");
+    /// True if a sync should begin, or outputs are synced.
+    pub fn has_work(&self) -> bool {
+        let stages = self.stages.lock();
+        stages.is_due() || !stages.synced.is_empty()
     }
 
-    /// Waits for the running sync, and returns its start time and writes. It is cancel-safe, and pending while no sync runs.
-    pub async fn finished(&mut self) -> storage::Result<(Mono, SyncGroup)> {
-        let Some(running) = &mut self.running else { return std::future::pending().await };
-        let outcome = (&mut running.done).await;
-        let RunningSync { since, group, .. } = self.running.take().expect("the sync was running");
-        outcome.map(|()| (since, group))
+    /// The count of entries of the sync that is due, and whether `test` holds for all its ranges.
+    pub fn inspect_due(&self, test: impl Fn(&RangeId) -> bool) -> Option<(usize, bool)> {
+        let stages = self.stages.lock();
+        stages.is_due().then(|| (stages.waiting_entries, stages.waiting.keys().all(test)))
+    }
+
+    /// Returns a count of entries if a sync is due. The caller must then sync the log and call [`SyncPipeline::end`].
+    pub fn begin(&mut self, now: Mono) -> Option<usize> {
+        let stages = &mut *self.stages.lock();
+        stages.is_due().then(|| {
+            (stages.running, stages.running_since) = (std::mem::take(&mut stages.waiting), Some(now));
+            stages.is_requested = false;
+            std::mem::take(&mut stages.waiting_entries)
+        })
+    }
+
+    /// Syncs the log on another thread.
+    pub fn start_job(&mut self, env: &Env, engine: Arc<dyn Engine>) {
+        self.job.start(env, move || engine.sync());
+    }
+
+    /// Waits for that sync. It is cancel-safe, and pending while there is none.
+    pub async fn job_finished(&mut self) -> storage::Result<()> {
+        self.job.finished().await
+    }
+
+    /// Reports that the running sync has succeeded. Returns its start time.
+    pub fn end(&mut self) -> Mono {
+        let stages = &mut *self.stages.lock();
+        stages.synced.extend(std::mem::take(&mut stages.running));
+        stages.running_since.take().expect("a sync was running")
+    }
+
+    pub fn visit_synced(&self, visit: impl FnMut(RangeId)) {
+        self.stages.lock().synced.iter().map(|(range, _)| *range).for_each(visit);
+    }
+
+    /// Takes the synced outputs of some ranges.
+    pub fn take_synced(&mut self, is_wanted: impl Fn(RangeId) -> bool) -> Vec<(RangeId, Unsynced)> {
+        self.stages.lock().synced.extract_if(.., |(range, _)| is_wanted(*range)).collect()
     }
 
     /// A replica has a new raft instance, which counts its `Ready`s from 1. Queued messages are still sent.
     pub fn reset_numbers(&mut self, range: RangeId) {
-        let running = self.running.as_mut().and_then(|sync| sync.group.get_mut(&range));
-        for output in self.waiting.get_mut(&range).into_iter().chain(running) {
+        assert!(self.polled.is_empty(), "entries are applied after the log is written");
+        let Stages { waiting, running, synced, .. } = &mut *self.stages.lock();
+        let synced = synced.iter_mut().filter(|(it, _)| *it == range).map(|(_, output)| output);
+        for output in synced.chain(waiting.get_mut(&range)).chain(running.get_mut(&range)) {
             output.number = 0;
         }
     }
 
-    /// Discards the waiting output of a replica that was removed.
+    /// Discards the outputs of a replica that is no longer driven.
     pub fn remove(&mut self, range: RangeId) {
-        self.waiting.remove(&range);
+        self.polled.retain(|(it, ..)| *it != range);
+        let mut stages = self.stages.lock();
+        stages.waiting.remove(&range);
+        stages.running.remove(&range);
+        stages.synced.retain(|(it, _)| *it != range);
+    }
+}
+
+impl Stages {
+    fn is_due(&self) -> bool {
+        self.running_since.is_none() && (self.is_requested || !self.waiting.is_empty())
     }
 }

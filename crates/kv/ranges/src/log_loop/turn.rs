@@ -1,19 +1,16 @@
-//! One turn of the log loop: poll raft, write the logs, send messages, sync, apply.
+//! The steps of a turn, on a Raft thread or the log loop: take inputs, poll raft, write the logs, send messages, sync.
 
-use env::{Mono, Priority, buggify, moment};
+use env::{Mono, buggify, moment};
 use keyspace::{RangeId, ReplicaId};
 use storage::{Batch, Durability};
 
-use super::apply::Applier;
-use super::backfill::Backfill;
 use super::colocated::Colocated;
-use super::lifecycle::Lifecycle;
-use super::replicas::Replicas;
-use super::snapshot_sender::Transfers;
-use super::stepper::Stepper;
-use super::sync_pipeline::{SyncGroup, Unsynced};
-use super::{election, snapshot, truncate};
+use super::peer::Peer;
+use super::replicas::{Replicas, SnapshotRequest};
+use super::sync_pipeline::Unsynced;
+use super::{apply, election, messages, snapshot};
 use crate::consensus::{Outgoing, Output, RaftMessage, vote_in, withhold_commit};
+use crate::input::RaftInput;
 use crate::peer_message::PeerMessage;
 
 /// The committed entries that a follower collects before it applies them.
@@ -21,16 +18,39 @@ const FOLLOWER_APPLY_ENTRIES: usize = 32;
 
 pub struct Turn<'l> {
     pub replicas: &'l mut Replicas,
-    pub lifecycle: &'l mut Lifecycle,
     pub colocated: &'l mut Colocated,
-    pub applier: &'l mut Applier,
-    pub stepper: &'l mut Stepper,
-    pub transfers: &'l mut Transfers,
-    pub backfill: &'l mut Backfill,
+    /// True while the engine takes no writes.
+    pub is_stalled: bool,
+    pub is_replaying: bool,
 }
 
 impl Turn<'_> {
-    pub fn run(&mut self) -> storage::Result<()> {
+    pub fn take(&mut self, input: RaftInput) {
+        match input {
+            RaftInput::Propose(proposal) => self.replicas.propose(proposal, Peer::propose),
+            RaftInput::ProposeTogether(group) => self.colocated.add(group),
+            RaftInput::Confirm { range, term, reply } => {
+                self.replicas.mark_active(range);
+                if let Some(peer) = self.replicas.touch(range) {
+                    peer.confirm(term, reply);
+                }
+            }
+            RaftInput::Messages(envelopes) => {
+                self.replicas.shared.inflow.release(&envelopes);
+                let now = self.replicas.shared.env.now();
+                for envelope in envelopes {
+                    messages::receive_raft(self.replicas, envelope, now);
+                }
+            }
+            RaftInput::BroadcastCommit(range) => {
+                self.replicas.mark_active(range);
+                self.replicas.broadcast_commit(range);
+            }
+        }
+    }
+
+    /// Polls the dirty replicas. Returns the changes of their logs, for [`Turn::append`].
+    pub fn poll_all(&mut self) -> storage::Result<Batch> {
         let mut log = Batch::new();
         // Read before any message of this turn is sent, because leases start here.
         let now = self.replicas.shared.env.now();
@@ -39,41 +59,34 @@ impl Turn<'_> {
             self.poll(range, now, &mut log);
         }
         self.colocated.check_polled(self.replicas)?;
-        let flush = truncate::truncate_logs(self.replicas, &mut log)?;
+        Ok(log)
+    }
+
+    /// Writes the log and sends the messages that need no sync. The caller applies next, and then calls [`Turn::sync`].
+    pub fn append(&mut self, log: &Batch) -> storage::Result<()> {
         if !log.is_empty() {
-            self.replicas.shared.engine.write(&log, Durability::Logged)?;
+            self.replicas.shared.engine.write(log, Durability::Logged)?;
             moment!(&self.replicas.shared.env, "proposed");
         }
-        if let Some(flush) = flush {
-            if !flush.frees_space && !self.lifecycle.is_replaying() {
-                truncate::reclaim_space(self.replicas);
-            }
-            for waiter in flush.waiters {
-                let _nobody_waits = waiter.send(());
-            }
-        }
+        self.replicas.syncs.publish();
         self.replicas.send();
         // A sync on another thread runs beside the apply. One on this thread follows it only if a proposer may be waiting.
-        if !self.syncs_inline() || !self.applier.serves_a_leader(self.replicas) {
-            self.begin_sync()?;
+        match self.syncs_inline() {
+            Some(inline) if !inline || !apply::serves_a_leader(self.replicas) => self.begin_sync(inline),
+            _ => Ok(()),
         }
-        for range in self.applier.apply(self.replicas, self.lifecycle)? {
-            self.stepper.deliver_held(self.replicas, range);
-        }
-        self.begin_sync()?;
-        if self.lifecycle.is_replaying() {
-            for callback in self.replicas.writer.write_inline(&*self.replicas.shared.engine)? {
-                callback(self.replicas);
-            }
-            // The replicas that have waited for these writes.
-            self.replicas.dirty.extend(self.applier.scheduled());
-            return Ok(());
-        }
-        // Only now, so that its changes of a log follow those of this turn.
-        self.replicas.writer.start(&self.replicas.shared.env, &self.replicas.shared.engine);
-        self.backfill.fetch(self.replicas);
-        truncate::flush_if_due(self.replicas);
-        Ok(())
+    }
+
+    /// Starts a sync of everything written since the last one began, unless a sync is running.
+    pub fn sync(&mut self) -> storage::Result<()> {
+        self.syncs_inline().map_or(Ok(()), |inline| self.begin_sync(inline))
+    }
+
+    /// Reports that the sync which this thread has begun has succeeded.
+    pub fn end_sync(&mut self) {
+        let since = self.replicas.syncs.end();
+        self.replicas.shared.metrics.note_sync(self.replicas.shared.env.now().since(since));
+        moment!(&self.replicas.shared.env, "synced");
     }
 
     fn poll(&mut self, range: RangeId, now: Mono, log: &mut Batch) {
@@ -82,12 +95,16 @@ impl Turn<'_> {
         if peer.halted.is_some() {
             return peer.check_invariants(self.replicas.shared.env.knobs());
         }
-        if self.applier.throttles_replay(peer) {
+        if !self.is_stalled && apply::throttles_replay(peer) {
             return;
         }
-        peer.advance_transfer(self.replicas.shared.env.knobs(), self.replicas.shared.cluster_version());
+        if !peer.consensus.is_applying() {
+            peer.advance_transfer(self.replicas.shared.env.knobs(), self.replicas.shared.cluster_version());
+        }
         peer.ask_for_confirmation(now);
-        self.backfill.note_requests(peer);
+        for follower in peer.consensus.take_backfill_requests() {
+            self.replicas.backfill_requests.extend(peer.node_of(follower).map(|node| (node, range, follower)));
+        }
         // The reset of the log must be atomic with the snapshot's marker, which the state writer writes.
         let mut snapshot_log = Batch::new();
         let log = if peer.consensus.holds_snapshot() { &mut snapshot_log } else { log };
@@ -133,7 +150,7 @@ impl Turn<'_> {
         // While appends keep arriving, a follower applies several with one write. The next tick ends the wait.
         let is_streaming = entries_to_sync > 0 && !peer.consensus.is_leader();
         if peer.unapplied.len() >= if is_streaming { FOLLOWER_APPLY_ENTRIES } else { 1 } {
-            self.applier.schedule(range);
+            self.replicas.to_apply.insert(range);
         }
         assert!(snapshot.is_none() == snapshot_log.is_empty(), "raft returns the snapshot that it holds");
         if let Some(at) = snapshot {
@@ -150,40 +167,42 @@ impl Turn<'_> {
         self.replicas.syncs.add(range, unsynced, entries_to_sync);
     }
 
-    /// True if the loop's own thread does the next sync, which saves two thread switches. A slow disk then blocks the loop, so
-    /// no other node may depend on its heartbeats. A replay polls no futures, so it always syncs inline.
-    fn syncs_inline(&self) -> bool {
+    /// True if this thread does the next sync itself, which saves two thread switches, and `None` if no sync is due. A slow disk
+    /// then delays the ticks, so no other node may depend on its heartbeats. A replay polls no futures, so it always syncs inline.
+    fn syncs_inline(&self) -> Option<bool> {
         let Replicas { syncs, peers, shared, has_followers, .. } = &*self.replicas;
-        let few = syncs.waiting_entries().max(1) <= shared.env.knobs().inline_sync_entries;
-        let alone = |range| peers.get(&range).is_none_or(|peer| peer.consensus.is_sole_voter());
-        let is_no_election = || syncs.waiting_entries() > 0 || syncs.waiting_ranges().all(alone);
-        self.lifecycle.is_replaying() || few && !has_followers && is_no_election()
+        let (entries, are_alone) =
+            syncs.inspect_due(|range| peers.get(range).is_some_and(|peer| peer.consensus.is_sole_voter()))?;
+        let few = entries.max(1) <= shared.env.knobs().inline_sync_entries;
+        let is_no_election = entries > 0 || are_alone;
+        Some(self.is_replaying || few && !has_followers && is_no_election)
     }
 
-    /// Starts a sync of everything written since the last one began, unless a sync is running.
-    fn begin_sync(&mut self) -> storage::Result<()> {
-        let inline = self.syncs_inline();
-        let Some((group, entries)) = self.replicas.syncs.take_group() else { return Ok(()) };
-        self.replicas.shared.metrics.entries_synced.inc_by(entries as u64);
-        let since = self.replicas.shared.env.now();
-        if env::sabotage("skip_sync") {
-            self.synced(since, group);
-        } else if inline {
-            self.replicas.shared.engine.sync()?;
-            self.synced(since, group);
-        } else {
-            let engine = self.replicas.shared.engine.clone();
-            let done = self.replicas.shared.env.blocking_at(Priority::Reserved, move || engine.sync());
-            self.replicas.syncs.start(group, since, done);
+    fn begin_sync(&mut self, inline: bool) -> storage::Result<()> {
+        let Replicas { syncs, shared, .. } = &mut *self.replicas;
+        let Some(entries) = syncs.begin(shared.env.now()) else { return Ok(()) };
+        shared.metrics.entries_synced.inc_by(entries as u64);
+        if !env::sabotage("skip_sync") {
+            if !inline {
+                syncs.start_job(&shared.env, shared.engine.clone());
+                return Ok(());
+            }
+            shared.engine.sync()?;
         }
+        self.end_sync();
+        self.deliver_synced();
         Ok(())
     }
 
-    pub fn synced(&mut self, since: Mono, group: SyncGroup) {
-        self.replicas.shared.metrics.note_sync(self.replicas.shared.env.now().since(since));
-        moment!(&self.replicas.shared.env, "synced");
+    /// Lets the synced outputs of this thread's replicas take effect. A turn begins with this.
+    pub fn deliver_synced(&mut self) {
+        let Replicas { syncs, peers, .. } = &mut *self.replicas;
+        let group = syncs.take_synced(|range| peers.contains(range));
+        if group.is_empty() {
+            return;
+        }
         let is_vote = |message: &RaftMessage| vote_in(message).is_some_and(|vote| vote.voter != vote.candidate);
-        let voted = group.values().flat_map(|unsynced| &unsynced.after_sync).any(is_vote);
+        let voted = group.iter().flat_map(|(_, unsynced)| &unsynced.after_sync).any(is_vote);
         for (range, Unsynced { replica, number, after_sync, snapshot }) in group {
             self.persisted(range, replica, number);
             self.enqueue_raft(range, after_sync, Vec::new());
@@ -212,13 +231,8 @@ impl Turn<'_> {
             }
             if message.snapshot.is_some() {
                 let place = outgoing.iter().position(|state| state.to == message.to);
-                self.transfers.send_snapshot(
-                    self.replicas,
-                    range,
-                    to,
-                    message,
-                    place.map(|place| outgoing.swap_remove(place)),
-                );
+                let state = place.map(|place| outgoing.swap_remove(place));
+                self.replicas.snapshot_requests.push(SnapshotRequest { range, message, state });
             } else {
                 self.replicas.enqueue(range, to, &PeerMessage::Raft(message));
             }

@@ -71,7 +71,7 @@ impl Store {
         let encoded = Body::Metadata { name, change }.encode(term, epoch);
         let (reply, applied) = oneshot::channel();
         let completion = Completion { held: Held::default(), reply };
-        self.shared.send(Input::Propose(Proposal { range, term, epoch, encoded, completion }))?;
+        self.shared.send(Input::propose(Proposal { range, term, epoch, encoded, completion }))?;
         applied.await.unwrap_or_else(|_| Err(stopping()))
     }
 

@@ -24,9 +24,9 @@ use crate::evaluate::engine_error;
 use crate::evaluate::sequence::write_back_all;
 use crate::format::merging::Merging;
 use crate::format::state::{Applied, INITIAL_INDEX, INITIAL_TERM, Identity, Members};
-use crate::input::Input;
+use crate::input::{Input, RaftInput};
 use crate::log_loop::{LogLoop, waiting_identity};
-use crate::peer_message::carries_data;
+use crate::peer_message::{carries_data, is_raft};
 use crate::replica::leadership::LeaderView;
 use crate::replica::{Replica, StatusMark};
 use crate::shared::{ClusterAccess, Shared, StoreConfig, stopping};
@@ -83,7 +83,11 @@ impl Store {
             self.shared.metrics.messages_dropped.inc_by(envelopes.len() as u64);
             return;
         }
-        let _stopped = self.shared.inbox.send(Input::Messages(envelopes));
+        // A mixed batch stays whole, so that its messages keep their order.
+        let _stopped = self.shared.send(match envelopes.iter().all(|envelope| is_raft(&envelope.message)) {
+            true => Input::Raft(RaftInput::Messages(envelopes)),
+            false => Input::Messages(envelopes),
+        });
     }
 
     /// See [`rpc::Service::raft_capacity`].
@@ -305,7 +309,7 @@ impl Store {
             return true;
         }
         let (reply, confirmed) = oneshot::channel();
-        if self.shared.inbox.send(Input::Confirm { range, term, reply }).is_err() {
+        if self.shared.inbox.send(Input::Raft(RaftInput::Confirm { range, term, reply })).is_err() {
             return false;
         }
         confirmed.await.unwrap_or(false)

@@ -120,6 +120,9 @@ pub struct Arguments {
     /// [default: 64MiB]
     #[arg(long, env = "CAIRN_SNAPSHOT_RATE", value_name = "SIZE", value_parser = parse_size)]
     snapshot_rate: Option<u64>,
+    /// Threads that replicate and apply writes. 0 leaves that to the log loop [default: a third of the cores]
+    #[arg(long, env = "CAIRN_RAFT_THREADS", value_name = "COUNT")]
+    raft_threads: Option<u8>,
     /// Run no backups, change feeds, subscriptions, row TTL or other jobs on this node. It can still pause and cancel them
     #[arg(long, env = "CAIRN_NO_JOBS")]
     no_jobs: bool,
@@ -177,6 +180,7 @@ pub struct File {
     range_bytes_max: Option<String>,
     range_load_max: Option<u64>,
     snapshot_rate: Option<String>,
+    raft_threads: Option<u8>,
     #[serde(default)]
     no_jobs: bool,
 }
@@ -254,10 +258,14 @@ impl Settings {
             runs_jobs: !(arguments.no_jobs || file.no_jobs),
             ..defaults
         };
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let mut knobs = Knobs {
             column_cache_bytes: config.cache_bytes / 4,
             caches_rows: config.cache_bytes > 0,
-            scan_tasks: std::thread::available_parallelism().map_or(1, usize::from).clamp(4, 32),
+            scan_tasks: cores.clamp(4, 32),
+            raft_threads: arguments.raft_threads.or(file.raft_threads).map_or(cores.div_ceil(3), usize::from),
+            // More cores fill the memtables faster. The engine flushes earlier if they reach their share of the memory.
+            flush_bytes: (cores as u64 * 32).clamp(256, 512) << 20,
             ..Knobs::default()
         };
         let in_file = file.disk_reserve.as_deref().map(parse_size_or_zero).transpose().map_err(Failure::new)?;

@@ -7,10 +7,11 @@
 //! Readers rely on that order (`replica/intents.rs`).
 
 mod checksum;
+mod job;
 mod merge;
 mod run;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -30,9 +31,11 @@ use crate::format::command::{self, Body, Command, MetadataChange, sets_metadata}
 use crate::format::size::{COUNTED, Counted};
 use crate::format::state::{self, Applied, INITIAL_INDEX, INITIAL_TERM, Identity, Members};
 use crate::proposal::Completion;
+use crate::replica::Replica;
 use crate::replica::checksums::COMPARED;
 use crate::replica::intents::IntentHead;
 use crate::shared::Shared;
+pub use job::{ApplyJob, detach, finish_job, run_jobs};
 
 /// An effect of an entry outside the engine. Effects are processed in log order.
 pub enum Effect {
@@ -114,45 +117,11 @@ const ENTRIES_KEPT: usize = 16;
 
 #[derive(Default)]
 pub struct Applier {
-    /// Replicas with entries to apply.
-    to_apply: BTreeSet<RangeId>,
     /// True while the engine takes no writes, as of the last tick.
     is_stalled: bool,
 }
 
 impl Applier {
-    pub fn schedule(&mut self, range: RangeId) {
-        self.to_apply.insert(range);
-    }
-
-    pub fn scheduled(&self) -> impl Iterator<Item = RangeId> {
-        self.to_apply.iter().copied()
-    }
-
-    /// Schedules the entries that followers have put off. Raft does not campaign while a membership change is unapplied, so
-    /// they must not wait for a leader's next message.
-    pub fn schedule_postponed(&mut self, replicas: &Replicas) {
-        let has_entries = |range: &&RangeId| replicas.peers.get(range).is_some_and(|peer| !peer.unapplied.is_empty());
-        if !env::sabotage("apply_only_after_a_message") {
-            self.to_apply.extend(replicas.awake.iter().filter(has_entries));
-        }
-    }
-
-    /// True if a replica with entries to apply is a leader.
-    pub fn serves_a_leader(&self, replicas: &Replicas) -> bool {
-        self.to_apply.iter().filter_map(|range| replicas.peers.get(range)).any(|peer| peer.consensus.is_leader())
-    }
-
-    /// True if a restarted follower must not be polled before its ingestion ends. Raft would load its whole log meanwhile.
-    pub fn throttles_replay(&self, peer: &Peer) -> bool {
-        peer.ingestion.is_some()
-            && !self.is_stalled
-            && !peer.consensus.is_leader()
-            && !peer.consensus.holds_snapshot()
-            && peer.unapplied.back().is_some_and(|entry| entry.index < peer.opened_at)
-            && peer.unapplied_bytes() >= REPLAY_BYTES_MAX
-    }
-
     pub fn is_stalled(&self) -> bool {
         self.is_stalled
     }
@@ -169,92 +138,133 @@ impl Applier {
 
     /// Applies the committed entries of many ranges with one write, unless the engine is stalled or ingests a file. Returns
     /// the ranges that splits have created.
-    pub fn apply(&mut self, replicas: &mut Replicas, lifecycle: &mut Lifecycle) -> storage::Result<Vec<RangeId>> {
-        if self.to_apply.is_empty() {
+    pub fn apply(&self, replicas: &mut Replicas, lifecycle: &mut Lifecycle) -> storage::Result<Vec<RangeId>> {
+        if replicas.to_apply.is_empty() {
             return Ok(Vec::new());
         }
         if self.is_stalled {
             probe!("apply_postponed_by_write_stall");
             return Ok(Vec::new());
         }
-        let shared = replicas.shared.clone();
-        let created = match shared.ingesting.try_lock() {
-            Some(_no_ingestion) => self.apply_now(replicas, lifecycle)?,
-            None => Vec::new(),
-        };
-        let waiting = self.to_apply.iter().filter_map(|range| replicas.peers.get(range));
+        let created = apply_now(replicas, Some(lifecycle))?;
+        let waiting = replicas.to_apply.iter().filter_map(|range| replicas.peers.get(range));
         let followers = waiting.filter(|peer| !peer.consensus.is_leader());
-        shared.inflow.set_unapplied(followers.map(Peer::unapplied_bytes).sum());
-        Ok(created)
-    }
-
-    fn apply_now(&mut self, replicas: &mut Replicas, lifecycle: &mut Lifecycle) -> storage::Result<Vec<RangeId>> {
-        let mut changes = Changes::default();
-        let (mut applied, mut defects) = (Vec::new(), Vec::new());
-        for range in std::mem::take(&mut self.to_apply) {
-            let Some(peer) = replicas.peers.get_mut(&range).filter(|peer| peer.halted.is_none()) else { continue };
-            let is_ready = prepare_next(&replicas.shared, &mut replicas.writer, peer);
-            let entries = if is_ready { take_for_one_turn(&mut peer.unapplied) } else { Vec::new() };
-            if !peer.unapplied.is_empty() {
-                self.to_apply.insert(range);
-            }
-            let Some(last) = entries.last().map(|entry| entry.index) else { continue };
-            replicas.shared.metrics.entries_applied.inc_by(entries.len() as u64);
-            match apply_entries(&replicas.shared.engine, peer, entries, &mut changes) {
-                Ok(()) => applied.push((range, last)),
-                Err(defect) => defects.push((range, defect)),
-            }
-        }
-        for (range, defect) in defects {
-            replicas.quarantine(range, &defect);
-        }
-        let Changes { mut batch, logs, effects, subsumed, freed_bytes } = changes;
-        // Last, so that it also removes what those replicas wrote in this turn.
-        subsumed.iter().for_each(|(replica, gone)| state::subsume(&mut batch, *replica, gone));
-        if !logs.is_empty() {
-            // A crash may lose this and keep the state. `lifecycle::open` then begins the log again.
-            replicas.shared.engine.write(&logs, Durability::Logged)?;
-            replicas.syncs.request();
-        }
-        if !batch.is_empty() {
-            replicas.flushes.note_applied(batch.bytes() as u64 + freed_bytes.saturating_mul(FREED_WEIGHT));
-            replicas.shared.engine.write(&batch, Durability::Unlogged)?;
-        }
-        for (range, index) in applied {
-            let Some(peer) = replicas.peers.get_mut(&range) else { continue };
-            peer.replica.set_applied(&peer.applied);
-            match peer.consensus.applied(index) {
-                Ok(()) => replicas.mark_dirty(range),
-                Err(defect) => replicas.quarantine(range, &defect),
-            }
-        }
-        let mut created = Vec::new();
-        for effect in effects {
-            if let Effect::Split { right, .. } = &effect {
-                created.push(right.id);
-            }
-            take_effect(replicas, lifecycle, effect)?;
-        }
+        replicas.shared.inflow.set_unapplied(followers.map(Peer::unapplied_bytes).sum());
         Ok(created)
     }
 }
 
-fn take_effect(replicas: &mut Replicas, lifecycle: &mut Lifecycle, effect: Effect) -> storage::Result<()> {
+/// Schedules the entries that followers have put off. Raft does not campaign while a membership change is unapplied, so
+/// they must not wait for a leader's next message.
+pub fn schedule_postponed(replicas: &mut Replicas) {
+    let Replicas { peers, awake, to_apply, .. } = replicas;
+    if !env::sabotage("apply_only_after_a_message") {
+        to_apply.extend(awake.iter().filter(|range| peers.get(range).is_some_and(|peer| !peer.unapplied.is_empty())));
+    }
+}
+
+/// True if a replica with entries to apply is a leader.
+pub fn serves_a_leader(replicas: &Replicas) -> bool {
+    replicas.to_apply.iter().filter_map(|range| replicas.peers.get(range)).any(|peer| peer.consensus.is_leader())
+}
+
+/// True if a restarted follower must not be polled before its ingestion ends. Raft would load its whole log meanwhile.
+pub fn throttles_replay(peer: &Peer) -> bool {
+    peer.ingestion.is_some()
+        && !peer.consensus.is_leader()
+        && !peer.consensus.holds_snapshot()
+        && peer.unapplied.back().is_some_and(|entry| entry.index < peer.opened_at)
+        && peer.unapplied_bytes() >= REPLAY_BYTES_MAX
+}
+
+/// Applies on a Raft thread. A range with other entries than plain writes stays scheduled, for the log loop.
+pub fn apply_plain_writes(replicas: &mut Replicas) -> storage::Result<()> {
+    if replicas.to_apply.is_empty() { Ok(()) } else { apply_now(replicas, None).map(drop) }
+}
+
+/// True if the unapplied entries change only the data of their own range.
+fn has_only_plain_writes(peer: &Peer) -> bool {
+    peer.unapplied.iter().all(|entry| matches!(&entry.content, Content::Command(it) if command::is_writes(it)))
+}
+
+/// Only the log loop has the `lifecycle`.
+fn apply_now(replicas: &mut Replicas, mut lifecycle: Option<&mut Lifecycle>) -> storage::Result<Vec<RangeId>> {
+    let shared = replicas.shared.clone();
+    let Some(_no_ingestion) = shared.ingesting.try_read() else { return Ok(Vec::new()) };
+    let mut changes = Changes::default();
+    let (mut applied, mut defects) = (Vec::new(), Vec::new());
+    for range in std::mem::take(&mut replicas.to_apply) {
+        let Some(peer) = replicas.peers.get_mut(&range).filter(|peer| peer.halted.is_none()) else { continue };
+        if peer.consensus.is_applying() {
+            // The end of its job schedules it again.
+            continue;
+        }
+        let is_ready = match lifecycle {
+            Some(_) => prepare_next(&shared, &mut replicas.writer, peer),
+            None => has_only_plain_writes(peer),
+        };
+        let entries = if is_ready { take_for_one_turn(&mut peer.unapplied) } else { Vec::new() };
+        if !peer.unapplied.is_empty() {
+            replicas.to_apply.insert(range);
+        }
+        let Some(last) = entries.last().map(|entry| entry.index) else { continue };
+        replicas.shared.metrics.entries_applied.inc_by(entries.len() as u64);
+        if lifecycle.is_some() {
+            shared.metrics.entries_applied_serially.inc_by(entries.len() as u64);
+        }
+        match apply_entries(&replicas.shared.engine, peer, entries, &mut changes) {
+            Ok(()) => applied.push((range, last)),
+            Err(defect) => defects.push((range, defect)),
+        }
+    }
+    for (range, defect) in defects {
+        replicas.quarantine(range, &defect);
+    }
+    let Changes { mut batch, logs, effects, subsumed, freed_bytes } = changes;
+    // Last, so that it also removes what those replicas wrote in this turn.
+    subsumed.iter().for_each(|(replica, gone)| state::subsume(&mut batch, *replica, gone));
+    if !logs.is_empty() {
+        // A crash may lose this and keep the state. `lifecycle::open` then begins the log again.
+        replicas.shared.engine.write(&logs, Durability::Logged)?;
+        replicas.syncs.request();
+    }
+    if !batch.is_empty() {
+        replicas.flushes.note_applied(batch.bytes() as u64 + freed_bytes.saturating_mul(FREED_WEIGHT));
+        replicas.shared.engine.write(&batch, Durability::Unlogged)?;
+    }
+    for (range, index) in applied {
+        let Some(peer) = replicas.peers.get_mut(&range) else { continue };
+        peer.replica.set_applied(&peer.applied);
+        match peer.consensus.applied(index) {
+            Ok(()) => replicas.mark_dirty(range),
+            Err(defect) => replicas.quarantine(range, &defect),
+        }
+    }
+    let mut created = Vec::new();
+    for effect in effects {
+        if let Effect::Split { right, .. } = &effect {
+            created.push(right.id);
+        }
+        take_effect(replicas, lifecycle.as_deref_mut(), effect)?;
+    }
+    Ok(created)
+}
+
+fn take_effect(replicas: &mut Replicas, lifecycle: Option<&mut Lifecycle>, effect: Effect) -> storage::Result<()> {
     match effect {
         Effect::Intent { range, key, head } => {
             if let Some(peer) = replicas.peers.get(&range) {
-                match head {
-                    Some(head) => peer.replica.intents.insert(&key, head),
-                    None => peer.replica.intents.remove(&key),
-                }
+                note_intent(&peer.replica, &key, head);
             }
         }
         Effect::Record { range, key, value } => {
             if let Some(peer) = replicas.peers.get(&range) {
-                note_record(peer, &key, value)?;
+                note_record(&peer.replica, &key, value)?;
             }
         }
-        Effect::Described { range, index } => lifecycle.described(replicas, range, index),
+        Effect::Described { range, index } => {
+            lifecycle.expect("only the log loop changes ranges").described(replicas, range, index)
+        }
         Effect::Split { left, right, right_replica } => {
             lifecycle::split(replicas, left, right, right_replica)?;
             moment!(&replicas.shared.env, "split_applied");
@@ -339,13 +349,20 @@ fn conclude(completion: Completion, response: ApplyResult) {
     }
 }
 
-fn note_record(peer: &Peer, key: &Bytes, value: Option<Bytes>) -> storage::Result<()> {
+fn note_intent(replica: &Replica, key: &Key, head: Option<IntentHead>) {
+    match head {
+        Some(head) => replica.intents.insert(key, head),
+        None => replica.intents.remove(key),
+    }
+}
+
+fn note_record(replica: &Replica, key: &Bytes, value: Option<Bytes>) -> storage::Result<()> {
     let Some((_, txn)) = key.split_last_chunk::<8>() else { return Ok(()) };
     let is_decided = match value {
         Some(value) => mvcc::Record::decode(&value)?.is_decided(),
         None => true,
     };
-    peer.replica.records.changed(keyspace::TxnId(u64::from_be_bytes(*txn)), is_decided);
+    replica.records.changed(keyspace::TxnId(u64::from_be_bytes(*txn)), is_decided);
     Ok(())
 }
 
