@@ -59,6 +59,7 @@ fast_paths! {
     EmptiedSpan: "emptied span", 16;
     CatalogKeyHint: "catalog key hint", 1;
     PointUpdate: "point update", 1;
+    UnreadValue: "unread value", 1;
     PlainRow: "plain row", 1;
     // Rows in the batch. Fewer gain nothing, and their keys mostly need locks.
     DirectInsert: "direct insert", 64;

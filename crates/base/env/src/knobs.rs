@@ -103,6 +103,8 @@ pub struct Knobs {
     pub scan_page_bytes: usize,
     /// Rows in one page of a scan's answer.
     pub scan_page_rows: usize,
+    /// A value of this many bytes is stored outside its row.
+    pub large_value_bytes: usize,
     /// The parts of one large scan that are read at the same time.
     pub scan_tasks: usize,
     /// The memory for the decoded columns of spans that large scans have read.
@@ -208,6 +210,7 @@ impl Default for Knobs {
             snapshot_rate: Reloadable::new(64 << 20),
             scan_page_bytes: 1 << 20,
             scan_page_rows: 10_000,
+            large_value_bytes: 8 << 10,
             scan_tasks: 4,
             column_cache_bytes: 64 << 20,
             caches_rows: true,

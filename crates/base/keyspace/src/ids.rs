@@ -40,6 +40,8 @@ id!(
 
 impl IndexId {
     pub const PRIMARY: IndexId = IndexId(1);
+    /// The chunks of the values that are stored outside their rows. They follow all indexes of the table.
+    pub const LARGE_VALUES: IndexId = IndexId(1 << 31);
 }
 
 /// The version of a range's descriptor. A request carries the epoch that its sender knows, and is rejected under any

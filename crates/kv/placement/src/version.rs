@@ -27,6 +27,7 @@ use rpc::cluster::Versions;
 /// | 8 | change notes (`proto/changes.proto`), slots that move by themselves, and the request for running transactions |
 /// | 8 | implicit locks: their requests, and insert intentions in a transferred lock table |
 /// | 8 | settings and statistics in the catalog layers of backups |
+/// | 8 | large values outside their rows; large objects |
 /// | 8 | change feeds that skip rows, compress, or log in with a certificate or a token |
 /// | 8 | typed keys in indexes and partitions; linguistic collations in composite and range types |
 /// | 8 | scoped protections, the stored expiry of history, and collection on demand (`proto/retention.proto`) |

@@ -103,6 +103,24 @@ impl Core {
         })
     }
 
+    /// Reads at the snapshot, without adding the keys to the read set.
+    pub fn get_untracked<'a>(
+        &'a self,
+        snapshot: Snapshot,
+        keys: &'a [Key],
+    ) -> BoxFuture<'a, TxnResult<Vec<Option<Bytes>>>> {
+        Box::pin(async move {
+            let (at, own, ask) = self.read_buffer(keys, false, snapshot)?;
+            let found = self.read_positions(keys, ask, at, None).await?;
+            let mut values = vec![None; keys.len()];
+            for (position, value) in found.rows.into_iter().map(|(position, value)| (position, Some(value))).chain(own)
+            {
+                values[position] = value;
+            }
+            Ok(values)
+        })
+    }
+
     /// The transaction that wrote each row, or `None` where the snapshot sees no row.
     pub fn writers<'a>(&'a self, snapshot: Snapshot, keys: &'a [Key]) -> BoxFuture<'a, TxnResult<Vec<Option<TxnId>>>> {
         Box::pin(async move {

@@ -152,6 +152,24 @@ impl Scan {
         Ok(Vec::new())
     }
 
+    /// After a request has failed: the scan that would return the remaining rows.
+    pub fn rest(&self) -> Option<ScanSpec> {
+        let span = self.left.clone().filter(|_| self.covered.is_none())?;
+        let rows_max = if self.spec.rows_max == 0 { 0 } else { self.rows_left };
+        Some(ScanSpec { span, rows_max, snapshot: self.snapshot.get(), ..self.spec.clone() })
+    }
+
+    /// Continues with `left`. The caller has read the part of [`Scan::rest`] before it, and has found so many `rows`.
+    pub fn resume_at(&mut self, left: Span, rows: usize) {
+        assert!(self.covered.is_none(), "no fetched row is passed over");
+        (self.left, self.ahead) = ((!left.is_empty()).then_some(left), ReadAhead::default());
+        self.rows_left -= rows as u64;
+    }
+
+    pub(crate) fn origin(&self) -> (Arc<Core>, Snapshot) {
+        (self.core.clone(), self.snapshot.get())
+    }
+
     /// Adds the unread part of the span to the read set. Another task may then continue a scan without locks while the
     /// transaction goes on. Otherwise a refresh could miss a page that is in flight.
     pub fn track_rest(&self) {

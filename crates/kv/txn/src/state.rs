@@ -47,6 +47,8 @@ pub(crate) struct State {
     pub commit_floor: Timestamp,
     /// See `Transaction::reserve_positions`.
     pub positions: usize,
+    /// The last result of `Transaction::next_serial`.
+    pub serial: u64,
     pub is_id_revealed: bool,
     /// The command that new writes and locks are tagged with.
     pub command: CommandId,
@@ -121,6 +123,7 @@ impl State {
             nested_timestamp: Timestamp::ZERO,
             nested_catalogs: Vec::new(),
             positions: 0,
+            serial: 0,
             is_id_revealed: false,
             commit_floor: Timestamp::ZERO,
             command: CommandId::FIRST,

@@ -1,7 +1,7 @@
 //! The context in which operators run, and the accounting of the rows that they hold.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use catalog::{Catalog, TableDescriptor};
 use env::{Budget, Env, FastPath, FastPaths, Reservation};
@@ -44,6 +44,8 @@ pub struct Shared {
     pub is_schema_change: bool,
     /// The transaction's counter of hidden row ids.
     pub row_ids: Arc<AtomicU64>,
+    /// The statement has read or locked a row with large values, so a row that it changes may have some.
+    pub has_met_large_values: AtomicBool,
     /// The transaction's queue of deferred events. With `None`, every check runs at the end of the statement.
     pub deferred: Option<Arc<DeferredChecks>>,
     pub formats: Arc<Formats>,
@@ -92,6 +94,7 @@ impl Context {
             statement_time: shared.statement_time,
             transaction_time: shared.transaction_time,
             row_ids: shared.row_ids.clone(),
+            has_met_large_values: false.into(),
             deferred: None,
             formats: Arc::default(),
             write_plans: Arc::default(),

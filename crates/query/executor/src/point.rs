@@ -7,16 +7,19 @@ use catalog::{Catalog, ColumnId, Table};
 use env::FastPath;
 use functions::Expr;
 use keyspace::Key;
+use planner::plan::expression;
 use planner::plan::write::{Assignment, Operation};
 use planner::plan::{Conversion, KeyMatch, KeyRange, KeyRanges, Node, Plan, Scan};
 use sqlstate::SqlResult;
 use txn::{LockMode, LockSpec, LockWait, Snapshot, Transaction};
 use types::keys::KeyColumn;
+use types::references::has_references;
 use types::rows::Layout;
 use types::{Datum, EvalContext, Row};
 
+use crate::large_values::{self, ALL, OldRow, ValueWriter, is_unread};
 use crate::may_wait;
-use crate::row_format::{Formats, TableFormat, decode_row};
+use crate::row_format::{Formats, TableFormat};
 use crate::write::{Stage, Stages};
 
 pub struct PointRead {
@@ -69,12 +72,26 @@ impl PointRead {
         }
     }
 
-    pub fn row(&self, key: &Key, value: &Bytes) -> SqlResult<Row> {
-        let row = decode_row(&self.layout, key, value)?;
-        Ok(match &self.output {
+    /// The result, unless it includes a large value.
+    pub fn row(&self, key: &Key, value: &Bytes) -> SqlResult<Option<Row>> {
+        let row = self.project(large_values::decode(&self.layout, key, value)?);
+        Ok((!has_references(value) || !row.iter().any(is_unread)).then_some(row))
+    }
+
+    /// The result with its large values.
+    pub async fn load_row(&self, txn: &Transaction, snapshot: Snapshot, key: &Key, value: &Bytes) -> SqlResult<Row> {
+        let mut row = large_values::decode(&self.layout, key, value)?;
+        if has_references(value) {
+            large_values::load(&txn.side_reads(snapshot), &self.layout, std::slice::from_mut(&mut row), ALL).await?;
+        }
+        Ok(self.project(row))
+    }
+
+    fn project(&self, row: Row) -> Row {
+        match &self.output {
             None => row,
             Some(positions) => positions.iter().map(|position| row[*position].clone()).collect(),
-        })
+        }
     }
 }
 
@@ -123,7 +140,11 @@ impl PointUpdate {
         let Some(value) = txn.get(snapshot, std::slice::from_ref(&key), Some(lock)).await?.pop().flatten() else {
             return Ok(Some(false));
         };
-        let old = self.read.row(&key, &value)?;
+        let mut old = large_values::decode(&self.read.layout, &key, &value)?;
+        if has_references(&value) {
+            let (reads, is_read) = (txn.side_reads(snapshot), |position: usize| self.reads(position));
+            large_values::load(&reads, &self.read.layout, std::slice::from_mut(&mut old), &is_read).await?;
+        }
         let mut new = old.clone();
         for Assignment { column, value } in &self.assignments {
             new[*column] = value.eval(&old, eval)?;
@@ -131,11 +152,22 @@ impl PointUpdate {
         if self.not_null.iter().any(|position| new[*position].is_null()) {
             return Ok(None);
         }
-        txn.put_as(snapshot, key, Some(self.read.format.primary().value_of(&new)), false)?;
+        let (old, mut encoded) = (OldRow { values: &old, stored: &value }, Vec::with_capacity(value.len() + 16));
+        ValueWriter::new(txn, snapshot).put_row(&mut encoded, self.read.format.primary(), Some(old), &new)?;
+        txn.put_as(snapshot, key, Some(encoded.into()), false)?;
         if self.is_published {
             txn.reserve_positions(1);
         }
         Ok(Some(true))
+    }
+
+    /// Whether an assignment reads the column at this position.
+    fn reads(&self, position: usize) -> bool {
+        let mut is_read = false;
+        for assignment in &self.assignments {
+            expression::columns(&assignment.value, &mut |column| is_read |= column == position);
+        }
+        is_read
     }
 
     pub fn table(&self) -> &Table {

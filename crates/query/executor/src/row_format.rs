@@ -147,7 +147,7 @@ pub fn missing_index() -> SqlError {
     SqlError::new(sqlstate::INTERNAL_ERROR, "a scan reads an index that does not exist")
 }
 
-/// Reads the columns of `layout` from an index entry; XX001 if it is malformed.
+/// Reads the columns of `layout` from an index entry; XX001 if it is malformed, or if one is a large value.
 pub fn decode_row(layout: &Layout, key: &Key, value: &[u8]) -> SqlResult<Row> {
     let mut row = Row::new();
     layout.decode(key, value, &mut row).map_err(|_| malformed(key))?;

@@ -8,7 +8,7 @@ use keyspace::Key;
 use txn::{Isolation, LockSpec};
 use types::Row;
 
-use super::row_format::malformed;
+use super::large_values::read_row;
 use super::spans::{Targets, targets};
 use super::{Context, PlanRef};
 use catalog::SystemColumn;
@@ -87,6 +87,7 @@ impl RowLocks {
         let found = ctx.txn().get(ctx.snapshot(), keys, Some(lock)).await;
         let error = match found.map_err(SqlError::from) {
             Ok(found) => {
+                found.iter().flatten().for_each(|row| ctx.note_stored_row(row));
                 return Ok(found.iter().map(|row| row.as_ref().map_or(Locked::Gone, |_| Locked::AsRead)).collect());
             }
             Err(error) if error.0.retry == Retry::Statement => error,
@@ -123,6 +124,7 @@ impl RowLocks {
         let read = ctx.txn().get(ctx.snapshot(), keys, None).await?;
         // Like a constraint check, this reads the latest version, and the transaction commits above it.
         let newest = ctx.txn().get_latest(ctx.snapshot(), keys, Some(lock)).await?;
+        newest.iter().flatten().for_each(|row| ctx.note_stored_row(row));
         let mut locked = Vec::with_capacity(keys.len());
         for ((key, read), newest) in keys.iter().zip(read).zip(newest) {
             locked.push(match newest {
@@ -188,8 +190,7 @@ async fn row_of(ctx: &Context, plan: &Plan, key: &Key, value: &Bytes) -> SqlResu
 
 async fn scanned(ctx: &Context, scan: &Scan, key: &Key, value: &Bytes) -> SqlResult<Option<Row>> {
     let format = ctx.shared.formats.get(&scan.table, &ctx.shared.catalog)?;
-    let mut whole = Row::new();
-    format.row_layout()?.decode(key, value, &mut whole).map_err(|_| malformed(key))?;
+    let whole = read_row(ctx, format.row_layout()?, key, value).await?;
     let missing = || SqlError::new(sqlstate::INTERNAL_ERROR, "a scan uses an index or a column that does not exist");
     // Conditions that have become bounds of the index are not in the filter any more.
     let index = format.index(scan.index).ok_or_else(missing)?;

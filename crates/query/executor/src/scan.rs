@@ -10,6 +10,7 @@
 
 mod fragment;
 mod merge;
+mod pending;
 mod push_down;
 mod reader;
 mod request;
@@ -24,15 +25,18 @@ use planner::plan::{self, failure::can_fail};
 use sqlstate::SqlResult;
 use txn::{LockMode, LockSpec, LockWait};
 
+use self::pending::PendingRows;
 use self::request::{Page, Request, limit_of};
 use self::source::Source;
 use crate::deferred_error::DeferredError;
 use crate::expressions::Predicate;
+use crate::large_values::is_unread;
 use crate::operator::KeyFilters;
 use crate::spans::{Targets, scan_targets};
 use crate::{Batch, Context, Demand, NextBatch, Operator, PlanRef};
 
 pub use self::fragment::{FragmentScan, Part, Wanted, plan_fragment, wanted_columns};
+pub use self::pending::Consumer;
 pub use self::push_down::{fragment_over, program_over, self_contained};
 pub use self::reader::{KeyedRow, Reader};
 pub use self::skip_locked::SkipLockedScan;
@@ -43,6 +47,7 @@ pub struct Scan {
     filter: Option<Predicate>,
     key_filters: KeyFilters,
     demand: Demand,
+    consumer: Option<Consumer>,
     state: State,
     error: DeferredError,
 }
@@ -62,13 +67,14 @@ struct Running {
     /// The entries of a page whose rows have not been fetched yet, and how many were fetched last.
     unfetched: Vec<(Key, Bytes)>,
     fetched_last: usize,
+    pending: Option<Box<PendingRows>>,
 }
 
 impl Scan {
     pub fn new(node: PlanRef<plan::Scan>) -> Scan {
         let (filter, error) = (node.try_map(|node| node.filter.as_ref()).map(Predicate::new), DeferredError::default());
         let (key_filters, demand) = (KeyFilters::new(), Demand::default());
-        Scan { lock: node.lock, node, filter, key_filters, demand, state: State::NotStarted, error }
+        Scan { lock: node.lock, node, filter, key_filters, demand, consumer: None, state: State::NotStarted, error }
     }
 
     /// A scan whose consumer may stop early.
@@ -82,8 +88,9 @@ impl Scan {
     }
 
     /// A scan for a statement that is going to change the rows.
-    pub fn locking(node: PlanRef<plan::Scan>, mode: LockMode) -> Scan {
-        Scan { lock: node.lock.or(Some((mode, LockWait::Block { timeout: None }))), ..Scan::new(node) }
+    pub fn locking(node: PlanRef<plan::Scan>, mode: LockMode, consumer: Consumer) -> Scan {
+        let lock = node.lock.or(Some((mode, LockWait::Block { timeout: None })));
+        Scan { lock, consumer: Some(consumer), ..Scan::new(node) }
     }
 
     /// The ranges evaluate the filter if they can. Otherwise they send the columns that it needs.
@@ -123,7 +130,7 @@ impl Scan {
         }
         let request = Request { node: &self.node, reader: &reader, lock: self.lock, demand: self.demand.rows(), limit };
         let source = Source::open(ctx, &request, targets).await?;
-        Ok(State::Running(Running { reader, source, limit, unfetched: Vec::new(), fetched_last: 0 }))
+        Ok(State::Running(Running { reader, source, limit, unfetched: Vec::new(), fetched_last: 0, pending: None }))
     }
 
     /// The rows of the next page that pass the filter, perhaps none, and the outcome of filtering. `None` at the end.
@@ -134,16 +141,33 @@ impl Scan {
                 Some(batch) => (batch, false),
                 None => return Ok(None),
             },
+            State::Running(Running { pending: Some(_), .. }) => {
+                return Box::pin(self.read_pending(ctx)).await.map(Some);
+            }
             State::Running(running) => {
                 let Some(page) = running.next_page(ctx, &self.node, self.lock, &self.demand).await? else {
                     return Ok(None);
                 };
-                let is_pushed = page.is_pushed;
-                if let Some(wanted) = self.lock.filter(|_| !page.is_locked) {
-                    let filter = self.filter.as_mut().filter(|_| !is_pushed);
-                    return Box::pin(locked_rows(ctx, &running.reader, page, filter, wanted)).await.map(Some);
+                let Page { entries, is_pushed, is_locked } = page;
+                let lock = self.lock.filter(|_| !is_locked);
+                if lock.is_none()
+                    && let Some(batch) = running.reader.batch(&entries, is_pushed)?
+                {
+                    (batch, is_pushed)
+                } else {
+                    let mut rows = running.reader.page_rows(ctx, entries, is_pushed, lock.is_some()).await?;
+                    if ctx.has_met_large_values() && rows.iter().any(|keyed| keyed.row.iter().any(is_unread)) {
+                        let pending = running.pending.insert(Box::new(PendingRows::new(rows, is_pushed, is_locked)));
+                        pending.choose_columns(ctx, &self.node, self.filter.is_some(), self.consumer.as_ref())?;
+                        return Box::pin(self.read_pending(ctx)).await.map(Some);
+                    }
+                    if lock.is_some() {
+                        let filter = self.filter.as_mut().filter(|_| !is_pushed);
+                        let outcome = Box::pin(filter_and_lock(ctx, &mut rows, filter, lock)).await?;
+                        return Ok(Some((without_keys(rows), outcome)));
+                    }
+                    (without_keys(rows), is_pushed)
                 }
-                (running.reader.batch(ctx, page.entries, is_pushed).await?, is_pushed)
             }
         };
         let outcome = match self.filter.as_mut().filter(|_| !is_filtered) {
@@ -151,6 +175,21 @@ impl Scan {
             None => Ok(()),
         };
         Ok(Some((batch, outcome)))
+    }
+
+    /// [`Scan::read`] within a page that has large values.
+    async fn read_pending(&mut self, ctx: &Context) -> SqlResult<(Batch, SqlResult<()>)> {
+        ctx.yield_if_due().await?;
+        let State::Running(Running { reader, pending: slot, .. }) = &mut self.state else {
+            unreachable!("only a running scan has a page");
+        };
+        let pending = slot.as_mut().expect("the page has rows left");
+        let mut rows = pending.take(ctx, reader, self.demand.rows()).await?;
+        let filter = self.filter.as_mut().filter(|_| !pending.is_pushed);
+        let outcome = filter_and_lock(ctx, &mut rows, filter, self.lock.filter(|_| !pending.is_locked)).await?;
+        pending.complete(ctx, reader, &mut rows).await?;
+        slot.take_if(|pending| pending.is_empty());
+        Ok((without_keys(rows), outcome))
     }
 }
 
@@ -194,7 +233,7 @@ impl Running {
 
     /// Whether the end is known without a further request.
     fn has_ended(&self) -> bool {
-        self.unfetched.is_empty() && self.source.has_ended()
+        self.unfetched.is_empty() && self.pending.is_none() && self.source.has_ended()
     }
 }
 
@@ -203,33 +242,33 @@ pub async fn lock(ctx: &Context, rows: &mut Vec<KeyedRow>, mode: LockMode, wait:
     let keys: Vec<Key> = rows.iter().map(|row| row.key.clone()).collect();
     let lock = LockSpec { mode, wait, absent_too: false };
     let found = ctx.txn().get(ctx.snapshot(), &keys, Some(lock)).await?;
+    found.iter().flatten().for_each(|row| ctx.note_stored_row(row));
     let mut found = found.into_iter();
     // No row has a newer version, or the request would have failed with a statement retry.
     rows.retain(|_| found.next().flatten().is_some());
     Ok(())
 }
 
-/// The rows of a page that pass the filter, locked, and the outcome of filtering.
-async fn locked_rows(
+/// Keeps the rows that pass the filter, and locks them. Returns the outcome of filtering.
+async fn filter_and_lock(
     ctx: &Context,
-    reader: &Reader,
-    page: Page,
+    rows: &mut Vec<KeyedRow>,
     filter: Option<&mut Predicate>,
-    (mode, wait): (LockMode, LockWait),
-) -> SqlResult<(Batch, SqlResult<()>)> {
-    let mut rows = match page.is_pushed {
-        true => reader.pushed_rows(ctx, page.entries).await?,
-        false => reader.rows(ctx, page.entries, true).await?,
-    };
+    wanted: Option<(LockMode, LockWait)>,
+) -> SqlResult<SqlResult<()>> {
     let mut outcome = Ok(());
     if let Some(filter) = filter {
-        let read = std::mem::take(&mut rows);
-        outcome = filter.select(ctx, &mut read.into_iter(), &mut rows).await;
+        let read = std::mem::take(rows);
+        outcome = filter.select(ctx, &mut read.into_iter(), rows).await;
     }
-    if !rows.is_empty() {
-        lock(ctx, &mut rows, mode, wait).await?;
+    if let Some((mode, wait)) = wanted.filter(|_| !rows.is_empty()) {
+        lock(ctx, rows, mode, wait).await?;
     }
-    Ok((rows.into_iter().map(|keyed| keyed.row).collect(), outcome))
+    Ok(outcome)
+}
+
+fn without_keys(rows: Vec<KeyedRow>) -> Batch {
+    rows.into_iter().map(|keyed| keyed.row).collect()
 }
 
 impl Operator for Scan {

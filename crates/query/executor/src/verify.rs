@@ -7,19 +7,21 @@ mod values;
 
 use bytes::Bytes;
 use catalog::{ForeignKeyDescriptor, IndexState, Table};
-use keyspace::Key;
+use keyspace::{IndexId, Key, Span, index_span};
 use sqlstate::{SqlError, SqlResult};
 use txn::{KeyValue, ScanSpec};
 use types::key_index::KeyIndex;
-use types::{Datum, Row, SqlType, Volatility, stored};
+use types::rows::Layout;
+use types::{Datum, Row, SqlType, Volatility, references, stored};
 
 use self::values::fits;
-use crate::row_format::{IndexFormat, decode_row};
+use crate::Context;
+use crate::large_values::{ALL, Wanted, chunk_count, is_undecodable, read_row, read_rows, rows_in_group};
+use crate::row_format::IndexFormat;
 use crate::spill::{Meter, WorkMemory};
 use crate::write::{
     ExclusionRead, ForeignKey, IndexPlan, NamedKey, WritePlan, check_exclusion, is_constraint_violation,
 };
-use crate::{BATCH_ROWS, Context};
 
 /// 23503 unless every row of `table` satisfies the foreign key.
 pub async fn validate_foreign_key(ctx: &Context, table: &Table, key: &ForeignKeyDescriptor) -> SqlResult<()> {
@@ -28,7 +30,8 @@ pub async fn validate_foreign_key(ctx: &Context, table: &Table, key: &ForeignKey
     // Many rows have the same parent. Their values are compared as stored, because the parent may have another collation.
     let (mut seen, mut memory) = (KeyIndex::new(vec![SqlType::BYTEA]), WorkMemory::new(ctx, &Meter::default()));
     let mut encoded = Vec::new();
-    while let Some(mut rows) = scan.next_rows(ctx, key.child.format.row_layout()?).await? {
+    let is_in_key = |position: usize| key.child.columns.contains(&position);
+    while let Some(mut rows) = scan.next_rows(ctx, key.child.format.row_layout()?, &is_in_key).await? {
         rows.retain(|row| {
             encoded.clear();
             key.child.columns.iter().for_each(|column| stored::put(&mut encoded, &row[*column]));
@@ -47,7 +50,7 @@ pub async fn validate_partition(ctx: &Context, partition: &Table) -> SqlResult<(
     for table in ctx.shared.catalog.partition_tree(partition).into_iter().filter(|table| table.stores_rows()) {
         let plan = WritePlan::of(ctx, table)?;
         let mut scan = Entries::of(ctx, plan.format().primary());
-        while let Some(rows) = scan.next_rows(ctx, plan.format().row_layout()?).await? {
+        while let Some(rows) = scan.next_rows(ctx, plan.format().row_layout()?, ALL).await? {
             for row in &rows {
                 if !plan.is_within_bounds(ctx, row).await? {
                     let message =
@@ -82,11 +85,13 @@ impl Checker<'_> {
         let keys = keys.map(|key| ForeignKey::new(ctx, table, key)).collect::<SqlResult<Vec<_>>>()?;
         let complete = self.plan.indexes[1..].iter().filter(|index| index.descriptor().state == IndexState::Public);
         let mut indexes: Vec<(&IndexPlan, usize)> = complete.map(|index| (index, 0)).collect();
-        let mut scan = Entries::of(ctx, self.plan.format().primary());
+        let (mut scan, mut chunks) = (Entries::of(ctx, self.plan.format().primary()), 0);
         while let Some(entries) = scan.next(ctx).await? {
             let mut rows = Vec::with_capacity(entries.len());
             for entry in &entries {
                 rows.push(self.check_row(&entry.key, &entry.value).await?);
+                chunks += references::split(&entry.value)
+                    .map_or(0, |(outside, _)| outside.iter().map(chunk_count).sum::<usize>());
             }
             for (index, count) in &mut indexes {
                 *count += self.check_entries_exist(index, &rows).await?;
@@ -102,7 +107,28 @@ impl Checker<'_> {
                 self.check_entries_have_rows(index).await?;
             }
         }
-        Ok(())
+        self.check_chunks(chunks).await
+    }
+
+    /// The chunks that the rows refer to have been read, so there is no other one if the counts agree.
+    async fn check_chunks(&self, expected: usize) -> SqlResult<()> {
+        let table = &self.plan.table;
+        let span = index_span(table.storage().expect("the table stores rows"), IndexId::LARGE_VALUES);
+        let found = Entries::within(self.ctx, span).count(self.ctx).await?;
+        if found == expected {
+            return Ok(());
+        }
+        let message = format!("the large values of table \"{}\" do not match its rows", table.name);
+        let detail = format!("The rows refer to {expected} chunks, and {found} are stored.");
+        Err(self.error(sqlstate::DATA_CORRUPTED, message, detail))
+    }
+
+    /// `None` if the row or one of its large values is damaged.
+    async fn decode(&self, key: &Key, value: &[u8]) -> SqlResult<Option<Row>> {
+        match read_row(self.ctx, self.plan.format().row_layout()?, key, value).await {
+            Err(error) if is_undecodable(&error) => Ok(None),
+            row => row.map(Some),
+        }
     }
 
     /// Whether the constraint is deferred and has yet to be checked.
@@ -113,8 +139,7 @@ impl Checker<'_> {
     /// Decodes an entry of the primary index and checks the row by itself.
     async fn check_row(&self, key: &Key, value: &[u8]) -> SqlResult<Row> {
         let (ctx, plan) = (self.ctx, self.plan);
-        let row =
-            decode_row(plan.format().row_layout()?, key, value).map_err(|_| self.bad_row(key, "cannot be decoded"))?;
+        let row = self.decode(key, value).await?.ok_or_else(|| self.bad_row(key, "cannot be decoded"))?;
         for (column, value) in plan.table.row_columns().zip(&row) {
             let name = &column.name;
             if value.is_null() && column.not_null {
@@ -201,7 +226,7 @@ impl Checker<'_> {
     /// The first of these index entries that is not exactly an entry of an existing row.
     async fn first_without_row(&self, index: &IndexPlan, entries: &[(Key, Bytes)]) -> SqlResult<Option<Key>> {
         let format = self.plan.format();
-        let (locator, layout) = (format.locator(index.format())?, format.row_layout()?);
+        let locator = format.locator(index.format())?;
         let mut row_keys = Vec::with_capacity(entries.len());
         for (key, value) in entries {
             let Ok(row_key) = locator.row_key(key, value) else { return Ok(Some(key.clone())) };
@@ -209,7 +234,8 @@ impl Checker<'_> {
         }
         let stored = self.read(&row_keys).await?;
         for (((key, value), row_key), stored) in entries.iter().zip(&row_keys).zip(stored) {
-            let Some(row) = stored.and_then(|stored| decode_row(layout, row_key, &stored).ok()) else {
+            let Some(stored) = stored else { return Ok(Some(key.clone())) };
+            let Some(row) = self.decode(row_key, &stored).await? else {
                 return Ok(Some(key.clone()));
             };
             if !index.entries(self.ctx, &row).await?.iter().any(|own| own.key == *key && own.value == *value) {
@@ -264,7 +290,11 @@ struct Entries {
 
 impl Entries {
     fn of(ctx: &Context, index: &IndexFormat) -> Entries {
-        let scan = ctx.txn().scan(ScanSpec::new(ctx.snapshot().with_own_writes(), index.span()));
+        Entries::within(ctx, index.span())
+    }
+
+    fn within(ctx: &Context, span: Span) -> Entries {
+        let scan = ctx.txn().scan(ScanSpec::new(ctx.snapshot().with_own_writes(), span));
         Entries { scan, page: Vec::new().into_iter() }
     }
 
@@ -273,13 +303,14 @@ impl Entries {
         if self.page.as_slice().is_empty() {
             self.page = self.scan.next_page().await?.into_iter();
         }
-        let batch: Vec<KeyValue> = self.page.by_ref().take(BATCH_ROWS).collect();
+        let count = rows_in_group(self.page.as_slice().iter().map(|entry| &entry.value[..]));
+        let batch: Vec<KeyValue> = self.page.by_ref().take(count).collect();
         Ok((!batch.is_empty()).then_some(batch))
     }
 
-    async fn next_rows(&mut self, ctx: &Context, layout: &types::rows::Layout) -> SqlResult<Option<Vec<Row>>> {
-        let decode = |entries: Vec<KeyValue>| entries.iter().map(|it| decode_row(layout, &it.key, &it.value)).collect();
-        self.next(ctx).await?.map(decode).transpose()
+    async fn next_rows(&mut self, ctx: &Context, layout: &Layout, wanted: Wanted<'_>) -> SqlResult<Option<Vec<Row>>> {
+        let Some(entries) = self.next(ctx).await? else { return Ok(None) };
+        read_rows(ctx, layout, &entries, wanted).await.map(Some)
     }
 
     async fn count(mut self, ctx: &Context) -> SqlResult<usize> {

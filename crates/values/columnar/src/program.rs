@@ -93,6 +93,12 @@ impl Runner {
                 return Ok(false);
             }
         }
+        if types::references::has_references(value) {
+            // The gateway reads the large values that it needs.
+            out.push(rows::WHOLE_ROW);
+            out.extend_from_slice(value);
+            return Ok(true);
+        }
         let mut located = Located { row: &mut self.row, stored_at: &mut self.stored_at };
         if self.filter_layout.key.is_empty() {
             program.layout.read(key, value, &mut located)?;

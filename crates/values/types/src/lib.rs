@@ -42,6 +42,7 @@ mod oid;
 mod part_types;
 mod quoted;
 pub mod range_keys;
+pub mod references;
 pub mod regular;
 mod remap;
 #[cfg(test)]

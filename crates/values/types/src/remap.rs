@@ -6,20 +6,28 @@ use crate::stored::{
     DEPTH_MAX, Malformed, narrow, put, put_body, put_int, put_tagged_bytes, put_tagged_int, put_type, put_uint, skip,
     tag, take, take_body, take_count, take_int, take_type, take_u8, take_uint,
 };
-use crate::{Collation, Datum, Oid, SqlType};
+use crate::{Collation, Datum, Oid, SqlType, references};
 
 /// Returns the new OID for an old one. It is called for built-in OIDs too.
 pub type OidMap<'a> = &'a mut dyn FnMut(Oid) -> Oid;
 
 /// The value of a row ([`crate::rows`]) with the type OIDs in its enums, arrays and ranges replaced. Keys hold no OIDs.
-pub fn remap_row(mut row: &[u8], map: OidMap<'_>) -> Result<Vec<u8>, Malformed> {
+pub fn remap_row(row: &[u8], map: OidMap<'_>) -> Result<Vec<u8>, Malformed> {
     let mut out = Vec::with_capacity(row.len());
-    out.push(take_u8(&mut row)?);
+    let (mut outside, mut row) = references::split(row)?;
+    outside.iter_mut().flat_map(|it| &mut it.types).for_each(|(_, present)| *present = map(*present));
+    references::start(&mut out, &outside);
     while !row.is_empty() {
         put_uint(&mut out, take_uint(&mut row)?);
         copy_value(&mut row, &mut out, map, 0)?;
     }
     Ok(out)
+}
+
+/// The same for one stored value.
+pub fn remap_value(mut value: &[u8], map: OidMap<'_>) -> Result<Vec<u8>, Malformed> {
+    let mut out = Vec::with_capacity(value.len());
+    copy_value(&mut value, &mut out, map, 0).map(|()| out)
 }
 
 fn copy_value(input: &mut &[u8], out: &mut Vec<u8>, map: OidMap<'_>, depth: u32) -> Result<(), Malformed> {

@@ -5,17 +5,21 @@
 //! tuple  = value value value …
 //! ```
 //!
+//! A row with large values begins with their [`references`].
+//!
 //! A row that was written before a column was added lacks that column, and a [`Layout`] supplies its default. The
 //! layout also says whether each column is in the key or the value, so a range can run a program without the schema.
 
 use keyspace::encoding;
 
 use crate::keys::{self, KeyColumn};
+use crate::references::{self, PLAIN as VERSION};
 use crate::stored::{self, Malformed};
 use crate::word::Kind;
 use crate::{CompositeLayout, Datum, PartTypes, Row};
 
-const VERSION: u8 = 1;
+/// In place of a tuple, a push-down program may return this byte and the stored row. No value begins with it.
+pub const WHOLE_ROW: u8 = 0xff;
 
 /// Begins the value of a row; columns follow by [`put_column`], ids ascending.
 #[inline]
@@ -28,6 +32,13 @@ pub fn start(out: &mut Vec<u8>) {
 pub fn put_column(out: &mut Vec<u8>, id: u32, value: &Datum) {
     stored::put_uint(out, u64::from(id));
     stored::put(out, value);
+}
+
+/// Consumes what [`put_column`] has written, and returns the id and the stored value.
+pub fn take_column<'v>(input: &mut &'v [u8]) -> Result<(u64, &'v [u8]), Malformed> {
+    let id = stored::take_uint(input)?;
+    let value = *input;
+    stored::skip(input).map(|()| (id, &value[..value.len() - input.len()]))
 }
 
 #[inline]
@@ -105,9 +116,26 @@ impl Layout {
         if self.value.is_empty() { Ok(()) } else { self.read_value(value, row) }
     }
 
+    /// The part of a row that has its columns. Fails if one that the layout reads is stored outside the row.
+    #[inline]
+    pub fn inline_columns<'v>(&self, value: &'v [u8]) -> Result<&'v [u8], Malformed> {
+        value.strip_prefix(&[VERSION]).map_or_else(|| self.skip_references(value), Ok)
+    }
+
+    #[cold]
+    fn skip_references<'v>(&self, value: &'v [u8]) -> Result<&'v [u8], Malformed> {
+        let (outside, columns) = references::split(value)?;
+        if outside.iter().any(|it| self.position_of(it.column).is_some()) { Err(Malformed) } else { Ok(columns) }
+    }
+
+    /// The position in the output row of a column that is read from the value.
+    pub fn position_of(&self, column: u32) -> Option<usize> {
+        self.value.iter().find(|(id, ..)| *id == column).map(|(_, position, _)| *position)
+    }
+
     #[inline]
     pub fn read_value(&self, value: &[u8], row: &mut (impl Fields + ?Sized)) -> Result<(), Malformed> {
-        let mut rest = value.strip_prefix(&[VERSION]).ok_or(Malformed)?;
+        let mut rest = self.inline_columns(value)?;
         let mut wanted = &self.value[..];
         while let [(wanted_id, position, default), later @ ..] = wanted {
             let before = rest;
@@ -137,7 +165,8 @@ impl Layout {
         Ok(())
     }
 
-    fn take_with_parts(&self, column: u32, input: &mut &[u8]) -> Result<Datum, Malformed> {
+    /// Consumes the stored value of a column, and restores the types of its parts.
+    pub fn take_with_parts(&self, column: u32, input: &mut &[u8]) -> Result<Datum, Malformed> {
         let mut value = stored::take(input)?;
         if let Some(layout) = of_column(&self.composites, column) {
             value = layout.restore(&value);

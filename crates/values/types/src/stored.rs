@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-pub use crate::remap::{OidMap, remap_row};
+pub use crate::remap::{OidMap, remap_row, remap_value};
 pub use crate::stored_parts::{
     Malformed, put_body, put_int, put_uint, take_body, take_count, take_int, take_u8, take_uint,
 };
@@ -261,6 +261,7 @@ impl Datum {
             (Datum::Bytea(a), Datum::Bytea(b)) => Arc::ptr_eq(a, b) || a == b,
             (Datum::Jsonb(a), Datum::Jsonb(b)) if Arc::ptr_eq(a, b) => true,
             (Datum::Array(a), Datum::Array(b)) if Arc::ptr_eq(a, b) => true,
+            (Datum::Custom(a), Datum::Custom(b)) if Arc::ptr_eq(a, b) => true,
             _ => {
                 let (mut a, mut b) = (Vec::new(), Vec::new());
                 put(&mut a, self);

@@ -39,7 +39,7 @@ pub(super) fn catalog_spans(cluster_version: u32) -> Vec<Span> {
 pub(super) fn stored_indexes(table: &TableDescriptor) -> Vec<IndexId> {
     match table.kind {
         RelationKind::Sequence(_) => vec![IndexId::PRIMARY],
-        _ => table.indexes.iter().map(|index| index.id).collect(),
+        _ => table.indexes.iter().map(|index| index.id).chain([IndexId::LARGE_VALUES]).collect(),
     }
 }
 

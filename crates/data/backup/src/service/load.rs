@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use jobs::{Job, Lease};
 use keyspace::encoding::{put_uint, take_uint};
-use keyspace::{BlockBuilder, Key, PackedWrite, Timestamp};
+use keyspace::{BlockBuilder, IndexId, Key, PackedWrite, Timestamp};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 use txn::TxnOptions;
@@ -114,6 +114,8 @@ fn relocate(version: &Version, plan: &RestorePlan) -> SqlResult<Option<Write>> {
     put_uint(&mut key, relocation.new_storage);
     key.extend_from_slice(rest);
     let value = match &version.value {
+        // The references in the rows translate the types within large values.
+        chunk if index == IndexId::LARGE_VALUES.0 => chunk.clone(),
         Some(row) if relocation.has_user_types && !plan.types.is_empty() && !row.is_empty() => {
             Some(remap_row(row, &mut |oid| translate(&plan.types, oid)).map_err(|_| malformed())?.into())
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use executor::change_notes;
+use executor::large_values::inline_at;
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Span, TableId, Timestamp};
 use sqlstate::SqlResult;
@@ -53,7 +54,9 @@ impl<'s> RoundBuilder<'s> {
                 pages.push(txn.changes(request));
             }
             let Some(page) = pages.next().await.transpose()? else { break };
-            page.changes.into_iter().try_for_each(|change| self.add_write(change))?;
+            for change in page.changes {
+                self.add_write(change).await?;
+            }
             page.resume.into_iter().for_each(|resume| requests.push_front(resume));
         }
         for (before, schema) in schemas.iter().zip(&schemas[1..]) {
@@ -65,10 +68,15 @@ impl<'s> RoundBuilder<'s> {
     }
 
     /// Rows in new storage may have been written ahead of their transaction, so up to its commit they are not taken from here.
-    fn add_write(&mut self, KeyChange { key, at, old, new }: KeyChange) -> SqlResult<()> {
+    async fn add_write(&mut self, KeyChange { key, at, mut old, mut new }: KeyChange) -> SqlResult<()> {
         let is_note = new.is_some() && self.notes.as_ref().is_some_and(|notes| notes.contains(&key));
         if !is_note && !Versions::around(&self.schemas, at).keeps_storage(&key) {
             return Ok(());
+        }
+        for (row, visible_at) in [(&mut old, at.before()), (&mut new, at)] {
+            if let Some(stored) = row.take_if(|_| !is_note) {
+                *row = Some(inline_at(&self.service.txn, visible_at, &key, stored).await?);
+            }
         }
         let key = Bytes::copy_from_slice(&key);
         let [old, new] = [old, new].map(|value| value.map(|value| Entry { key: key.clone(), value }));

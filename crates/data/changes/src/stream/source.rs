@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, ReplicaIdentity, Table, TableDescriptor};
 use executor::TableFormat;
+use executor::large_values::{inline_at, rows_in_group};
 use keyspace::{IndexId, Key, Span, TableId, Timestamp, index_span};
 use sqlstate::{SqlError, SqlResult};
 use txn::{ExportRequest, TxnClient};
@@ -84,19 +85,36 @@ impl TableSource {
     }
 }
 
-/// The rows of a span that are visible at one timestamp.
-pub(crate) struct TableScan(Option<ExportRequest>);
+/// The rows of a span that are visible at one timestamp, with their large values inline.
+pub(crate) struct TableScan {
+    next: Option<ExportRequest>,
+    at: Timestamp,
+    /// The rest of the last response.
+    stored: Vec<(Key, bytes::Bytes)>,
+}
 
 impl TableScan {
     pub fn new(span: Span, at: Timestamp) -> TableScan {
-        TableScan((!span.is_empty()).then(|| ExportRequest::new(span, None, at)))
+        TableScan { next: (!span.is_empty()).then(|| ExportRequest::new(span, None, at)), at, stored: Vec::new() }
     }
 
     /// Keys and values. A page may be empty although more follow.
     pub async fn next_page(&mut self, txn: &TxnClient) -> SqlResult<Option<Vec<(Key, bytes::Bytes)>>> {
-        let Some(request) = self.0.clone() else { return Ok(None) };
-        let page = txn.export(request).await?;
-        self.0 = page.resume;
-        Ok(Some(page.versions.into_iter().filter_map(|version| Some((version.key, version.value?))).collect()))
+        if self.stored.is_empty() {
+            let Some(request) = self.next.clone() else { return Ok(None) };
+            let page = txn.export(request).await?;
+            self.next = page.resume;
+            self.stored = page.versions.into_iter().filter_map(|version| Some((version.key, version.value?))).collect();
+        }
+        if !self.stored.iter().any(|(_, row)| types::references::has_references(row)) {
+            return Ok(Some(std::mem::take(&mut self.stored)));
+        }
+        let count = rows_in_group(self.stored.iter().map(|(_, row)| &row[..]));
+        let mut rows = Vec::with_capacity(count);
+        for (key, row) in &self.stored[..count] {
+            rows.push((key.clone(), inline_at(txn, self.at, key, row.clone()).await?));
+        }
+        self.stored.drain(..count);
+        Ok(Some(rows))
     }
 }

@@ -267,10 +267,21 @@ impl IndexFormat {
     pub fn put_value(&self, out: &mut Vec<u8>, row: &[Datum]) {
         rows::start(out);
         for (id, position) in &self.value {
-            match self.composites.iter().find(|(column, _)| *column == id.0) {
-                Some((_, layout)) => rows::put_column(out, id.0, &layout.to_stored(&row[*position])),
-                None => rows::put_column(out, id.0, &row[*position]),
-            }
+            rows::put_column(out, id.0, &self.stored_form(*id, &row[*position]));
+        }
+    }
+
+    /// The columns of an entry's value by ascending id, with their positions.
+    pub fn value_columns(&self) -> &[(ColumnId, usize)] {
+        &self.value
+    }
+
+    /// A value as [`IndexFormat::put_value`] encodes it.
+    #[inline]
+    pub fn stored_form<'v>(&self, column: ColumnId, value: &'v Datum) -> Cow<'v, Datum> {
+        match self.composites.iter().find(|(id, _)| *id == column.0) {
+            Some((_, layout)) => Cow::Owned(layout.to_stored(value)),
+            None => Cow::Borrowed(value),
         }
     }
 

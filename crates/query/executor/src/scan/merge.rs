@@ -13,6 +13,7 @@ use txn::ScanSpec;
 
 use super::request::{Page, Request, in_order};
 use crate::Context;
+use crate::large_values::next_page;
 use crate::row_format::IndexFormat;
 use sqlstate::SqlResult;
 
@@ -126,7 +127,7 @@ impl Shard {
                 let spec = ScanSpec { span: span.clone(), ..pages.clone() };
                 (ctx.txn().scan(spec), pages.rows_max)
             });
-            let page = scan.next_page().await?;
+            let page = next_page(scan).await?;
             let Some(last) = page.last() else {
                 self.left.pop_front();
                 self.scan = None;

@@ -9,10 +9,12 @@ use functions::Expr;
 use keyspace::{Key, Span};
 use planner::plan::Scan;
 use sqlstate::{SqlError, SqlResult};
-use types::rows::{Layout, take_tuple};
+use types::references::has_references;
+use types::rows::{Layout, WHOLE_ROW, take_tuple};
 use types::{Datum, Row, stored};
 
 use super::push_down;
+use crate::large_values::{ALL, Wanted};
 use crate::row_format::{ColumnAccess, IndexFormat, TableFormat, decode_row, malformed, missing_index};
 use crate::{Batch, Context};
 
@@ -80,26 +82,60 @@ impl Reader {
         program.inspect(|_| ctx.fast_paths().count(FastPath::FilterPushDown))
     }
 
-    /// The rows of index entries, at least one, or of what the program has made of them, without their keys.
-    pub(super) async fn batch(&self, ctx: &Context, entries: Vec<(Key, Bytes)>, is_pushed: bool) -> SqlResult<Batch> {
-        let Some(layout) = self.entry_layout() else {
-            let rows =
-                if is_pushed { self.pushed_rows(ctx, entries).await? } else { self.rows(ctx, entries, false).await? };
-            return Ok(rows.into_iter().map(|keyed| keyed.row).collect());
-        };
+    /// The rows of index entries, at least one, or of what the program has made of them, without their keys. `None` unless
+    /// the entries have all that is needed.
+    pub(super) fn batch(&self, entries: &[(Key, Bytes)], is_pushed: bool) -> SqlResult<Option<Batch>> {
+        let Some(layout) = self.entry_layout() else { return Ok(None) };
         let mut values = Vec::with_capacity(entries.len() * layout.width);
-        for (key, value) in &entries {
+        for (key, value) in entries {
             let decoded = match is_pushed {
+                true if value.first() == Some(&WHOLE_ROW) => return Ok(None),
+                false if has_references(value) => return Ok(None),
                 true => stored::take_many(&mut &value[..], layout.width, &mut values),
                 false => layout.append(key, value, &mut values),
             };
             decoded.map_err(|_| malformed(key))?;
         }
-        Ok(Batch::from_values(values, entries.len()))
+        Ok(Some(Batch::from_values(values, entries.len())))
     }
 
     /// The rows of index entries, in their order.
     pub async fn rows(
+        &self,
+        ctx: &Context,
+        entries: Vec<(Key, Bytes)>,
+        with_primary_keys: bool,
+    ) -> SqlResult<Vec<KeyedRow>> {
+        let mut rows = self.stored_rows(ctx, entries, with_primary_keys).await?;
+        self.load(ctx, &mut rows, ALL).await?;
+        Ok(rows)
+    }
+
+    /// The rows of a page, with their large values unread.
+    pub(super) async fn page_rows(
+        &self,
+        ctx: &Context,
+        entries: Vec<(Key, Bytes)>,
+        is_pushed: bool,
+        with_primary_keys: bool,
+    ) -> SqlResult<Vec<KeyedRow>> {
+        match is_pushed {
+            true => self.pushed_rows(ctx, entries).await,
+            false => self.stored_rows(ctx, entries, with_primary_keys).await,
+        }
+    }
+
+    /// Loads the large values of some columns.
+    pub(super) async fn load(&self, ctx: &Context, rows: &mut [KeyedRow], wanted: Wanted<'_>) -> SqlResult<()> {
+        if ctx.has_met_large_values() {
+            let mut values: Vec<Row> = rows.iter_mut().map(|keyed| std::mem::take(&mut keyed.row)).collect();
+            ctx.load(&self.access.layout, &mut values, wanted).await?;
+            rows.iter_mut().zip(values).for_each(|(keyed, row)| keyed.row = row);
+        }
+        Ok(())
+    }
+
+    async fn stored_rows(
         &self,
         ctx: &Context,
         entries: Vec<(Key, Bytes)>,
@@ -114,20 +150,21 @@ impl Reader {
             }
         } else {
             for (key, value) in entries {
-                rows.push(KeyedRow { row: decode_row(&self.access.layout, &key, &value)?, key });
+                rows.push(KeyedRow { row: ctx.decode(&self.access.layout, &key, &value)?, key });
             }
         }
         self.add_system_columns(ctx, rows).await
     }
 
     /// The rows that ranges have produced with [`Reader::program`].
-    pub(super) async fn pushed_rows(&self, ctx: &Context, entries: Vec<(Key, Bytes)>) -> SqlResult<Vec<KeyedRow>> {
+    async fn pushed_rows(&self, ctx: &Context, entries: Vec<(Key, Bytes)>) -> SqlResult<Vec<KeyedRow>> {
         let mut rows = Vec::with_capacity(entries.len());
         for (key, value) in entries {
-            rows.push(KeyedRow {
-                row: take_tuple(&value, self.access.layout.width).map_err(|_| malformed(&key))?,
-                key,
-            });
+            let row = match &value[..] {
+                [WHOLE_ROW, stored @ ..] => ctx.decode(&self.access.layout, &key, stored)?,
+                tuple => take_tuple(tuple, self.access.layout.width).map_err(|_| malformed(&key))?,
+            };
+            rows.push(KeyedRow { key, row });
         }
         self.add_system_columns(ctx, rows).await
     }
@@ -144,7 +181,7 @@ impl Reader {
                 let message = format!("an index entry points to the row {key}, which does not exist");
                 return Err(SqlError::new(sqlstate::DATA_CORRUPTED, message));
             };
-            rows.push(KeyedRow { row: decode_row(&self.access.layout, &key, &value)?, key });
+            rows.push(KeyedRow { row: ctx.decode(&self.access.layout, &key, &value)?, key });
         }
         Ok(())
     }

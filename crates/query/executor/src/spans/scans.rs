@@ -4,11 +4,11 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use keyspace::{Key, Span};
-use sqlstate::SqlResult;
-use txn::{KeyValue, ScanSpec, TxnError};
+use sqlstate::{SqlError, SqlResult};
+use txn::{KeyValue, ScanSpec};
 
 use crate::speculation::{WIDTH_MAX, run_ahead};
-use crate::{BATCH_ROWS, Context};
+use crate::{BATCH_ROWS, Context, large_values};
 
 /// So many spans cost less than a further request.
 const WIDTH_MIN: usize = 8;
@@ -28,7 +28,7 @@ struct OpenSpan {
     scan: txn::Scan,
     page: Vec<KeyValue>,
     /// It is raised when the consumer reaches the span.
-    error: Option<Box<TxnError>>,
+    error: Option<SqlError>,
 }
 
 impl SpanScans {
@@ -72,7 +72,7 @@ impl SpanScans {
                 self.open_next(ctx);
             }
             if let Some(error) = self.open[0].error.take() {
-                return Err((*error).into());
+                return Err(error);
             }
             ctx.step().await?;
             match self.open.len() {
@@ -135,9 +135,9 @@ impl SpanScans {
 
 impl OpenSpan {
     async fn read(&mut self) {
-        match self.scan.next_page().await {
+        match large_values::next_page(&mut self.scan).await {
             Ok(page) => self.page = page,
-            Err(error) => self.error = Some(Box::new(error)),
+            Err(error) => self.error = Some(error),
         }
     }
 }

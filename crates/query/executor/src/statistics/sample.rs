@@ -14,7 +14,8 @@ use types::{Datum, EvalContext, Row, WithDefinitions};
 
 use super::pages::Pages;
 use super::subjects::{Group, Subjects};
-use crate::row_format::{TableFormat, malformed};
+use crate::large_values::{self, ALL, outside_bytes, unread_bytes};
+use crate::row_format::TableFormat;
 use crate::{BATCH_ROWS, CancelToken, Pace, row_bytes};
 
 /// The rows that are sampled for each entry of the longest list.
@@ -45,6 +46,8 @@ pub struct Analysis<'a> {
 struct Census {
     rows: u64,
     bytes: u64,
+    /// The bytes of large values that would be loaded for a sample of all rows.
+    loaded_bytes: u64,
     /// A large value is left out, and read again if its row stays in the sample.
     sample: Vec<(Key, Option<Bytes>)>,
 }
@@ -56,7 +59,8 @@ impl Analysis<'_> {
         let _untracked = self.txn.untracked(&[format.primary().span()]);
         let subjects = Subjects::of(self.catalog, table, &columns);
         let mut census = self.count(&format, subjects.target_max() * ROWS_PER_TARGET).await?;
-        let row_bytes = (census.bytes / census.rows.max(1)) as usize + VALUE_OVERHEAD * (subjects.values.len() + 1);
+        let row_bytes = ((census.bytes + census.loaded_bytes) / census.rows.max(1)) as usize
+            + VALUE_OVERHEAD * (subjects.values.len() + 1);
         self.thin_out(&mut census.sample, (self.memory.available_bytes() / 4 / row_bytes).max(1));
         census.sample.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
         let mut statistics = TableStatistics {
@@ -98,6 +102,7 @@ impl Analysis<'_> {
             for entry in page {
                 census.rows += 1;
                 census.bytes += (entry.key.len() + entry.value.len()) as u64;
+                census.loaded_bytes += outside_bytes(&entry.value).min(LOADED_BYTES_MAX) as u64;
                 // Copies, because the entry may share its memory with the whole page.
                 let value = || (entry.value.len() <= value_bytes_max).then(|| Bytes::copy_from_slice(&entry.value));
                 let row = || (Key::from(&entry.key[..]), value());
@@ -130,17 +135,25 @@ impl Analysis<'_> {
         let positions: Vec<usize> = ids.iter().filter_map(|id| format.position(*id)).collect();
         let layout = format.primary().layout(&format.table, ids, &positions)?;
         let mut samples: Vec<Vec<Datum>> = vec![Vec::new(); ids.len()];
-        let mut row = Row::new();
+        let reads = self.txn.side_reads(self.snapshot);
         for rows in census.sample.chunks(BATCH_ROWS) {
             self.pace.yield_if_due(self.env, self.cancel).await?;
             let large: Vec<Key> =
                 rows.iter().filter(|(_, value)| value.is_none()).map(|(key, _)| key.clone()).collect();
             let mut fetched = self.txn.get(self.snapshot, &large, None).await?.into_iter();
+            let mut decoded = Vec::with_capacity(rows.len());
             for (key, value) in rows {
                 let Some(value) = value.clone().or_else(|| fetched.next()?) else { continue };
-                layout.decode(key, &value, &mut row).map_err(|_| malformed(key))?;
+                let mut row = large_values::decode(&layout, key, &value)?;
+                if outside_bytes(&value) > LOADED_BYTES_MAX {
+                    omit_largest_values(&mut row, &format.table, ids, key);
+                }
+                decoded.push(row);
+            }
+            large_values::load(&reads, &layout, &mut decoded, ALL).await?;
+            for row in decoded {
                 held.grow(row_bytes(&row))?;
-                samples.iter_mut().zip(row.drain(..)).for_each(|(sample, value)| sample.push(value));
+                samples.iter_mut().zip(row).for_each(|(sample, value)| sample.push(value));
             }
         }
         Ok(samples)
@@ -212,5 +225,26 @@ impl Analysis<'_> {
             return Ok(self.env.blocking_at(Priority::Background, work).await);
         }
         interrupt::scope(&|| self.cancel.check(), || Ok(work()))
+    }
+}
+
+/// The most bytes of large values that are loaded for one sampled row.
+const LOADED_BYTES_MAX: usize = 64 << 10;
+
+/// Replaces the values beyond [`LOADED_BYTES_MAX`]. Like PostgreSQL, this takes them to be distinct: a string becomes one that
+/// is unique and too long for a histogram. A value of another type counts as NULL.
+fn omit_largest_values(row: &mut Row, table: &Table, ids: &[ColumnId], key: &Key) {
+    let mut bytes_left = LOADED_BYTES_MAX;
+    for (value, id) in row.iter_mut().zip(ids) {
+        if let Some(left) = bytes_left.checked_sub(unread_bytes(std::slice::from_ref(value), ALL)) {
+            bytes_left = left;
+            continue;
+        }
+        let unique = format!("{:1024}", key.to_string());
+        *value = match table.column(*id).map(|column| column.ty.base()) {
+            Some(types::SqlType::TEXT | types::SqlType::VARCHAR) => Datum::text(unique),
+            Some(types::SqlType::BYTEA) => Datum::Bytea(unique.as_bytes().into()),
+            _ => Datum::Null,
+        };
     }
 }

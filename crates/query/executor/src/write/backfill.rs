@@ -14,7 +14,7 @@ use super::latest::{self, CLAIM, row_lock};
 use super::plan::IndexPlan;
 use super::plan::{WritePlan, missing};
 use crate::Context;
-use crate::row_format::decode_row;
+use crate::large_values::{read_rows, rows_in_group};
 
 /// A run of consecutive rows that CREATE INDEX CONCURRENTLY indexes in one transaction (protocol rule 36).
 pub struct BackfillBatch {
@@ -35,16 +35,21 @@ pub async fn backfill(ctx: &Context, table: &Table, index: IndexId, batch: &Back
         lock: batch.locks.then_some(row_lock(LockMode::Share)),
         ..ScanSpec::new(ctx.snapshot().with_own_writes(), span)
     });
+    let used = &plan.indexes.iter().find(|it| it.format().id == index).ok_or_else(|| missing("index"))?.columns;
     let (mut count, mut last) = (0, None);
     loop {
         let page = scan.next_page().await?;
         if page.is_empty() {
             return Ok(last.filter(|_| count >= batch.rows).map(|key: Key| key.successor()));
         }
-        ctx.yield_if_due().await?;
-        let rows = page.iter().map(|entry| decode_row(layout, &entry.key, &entry.value));
-        let rows = rows.collect::<SqlResult<Vec<_>>>()?;
-        add_to_index(ctx, &plan, index, &rows, Build::Concurrent).await?;
+        let mut left = &page[..];
+        while !left.is_empty() {
+            ctx.yield_if_due().await?;
+            let (group, rest) = left.split_at(rows_in_group(left.iter().map(|entry| &entry.value[..])));
+            let rows = read_rows(ctx, layout, group, &|position| used.contains(&position)).await?;
+            add_to_index(ctx, &plan, index, &rows, Build::Concurrent).await?;
+            left = rest;
+        }
         count += page.len() as u64;
         last = page.into_iter().next_back().map(|entry| entry.key);
     }

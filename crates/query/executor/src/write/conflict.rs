@@ -4,7 +4,6 @@
 //! each sees the keys that earlier rows have claimed or freed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use keyspace::Key;
 use planner::plan::write::{CheckedRow, ConflictAction, OnConflict};
@@ -22,7 +21,8 @@ use super::plan::WritePlan;
 use super::store::StoreOptions;
 use super::subplans::Subplans;
 use super::writer::Writer;
-use crate::row_format::{decode_row, malformed};
+use crate::large_values::read_row;
+use crate::row_format::malformed;
 use crate::{Context, PlanRef};
 
 pub(super) struct Upsert<'a> {
@@ -362,11 +362,12 @@ async fn lock_holders(ctx: &Context, proposed: &[Proposed], keys: &Keys) -> SqlR
     }
     let wanted: Vec<Key> = plans.keys().copied().cloned().collect();
     let found = ctx.txn().get(ctx.snapshot().with_own_writes(), &wanted, Some(row_lock(LockMode::NoKeyUpdate))).await?;
-    let decode = |((key, plan), value): ((&Key, &Arc<WritePlan>), Option<bytes::Bytes>)| {
+    let mut rows = BTreeMap::new();
+    for ((key, plan), value) in plans.into_iter().zip(found) {
         let value = value.ok_or_else(|| malformed(key))?;
-        Ok((key.clone(), decode_row(plan.format().row_layout()?, key, &value)?))
-    };
-    plans.into_iter().zip(found).map(decode).collect()
+        rows.insert(key.clone(), read_row(ctx, plan.format().row_layout()?, key, &value).await?);
+    }
+    Ok(rows)
 }
 
 fn affected_twice() -> SqlError {

@@ -83,6 +83,9 @@ pub(super) fn shown(ctx: &Context, value: &Datum, ty: types::SqlType) -> String 
     if value.is_null() {
         return "null".to_owned();
     }
+    if crate::large_values::is_unread(value) {
+        return "...".to_owned();
+    }
     let text = value.describe(ty, &ctx.eval());
     if text.len() <= SHOWN_BYTES_MAX {
         return text;

@@ -13,6 +13,7 @@ use super::plan::{IndexPlan, WritePlan, missing};
 use super::stages::{Stage, Stages};
 use super::writer::{Writer, row_id};
 use crate::batch::COMPUTED_BYTES;
+use crate::large_values::ValueWriter;
 use crate::{Batch, Context};
 
 /// The direct path for a batch of this many rows of a statement that needs `stages`.
@@ -46,7 +47,7 @@ pub(super) async fn try_write(ctx: &Context, node: &Modify, writer: &Writer, row
     let plan = &*writer.root;
     match node.operation {
         Operation::Insert(_) | Operation::Load => return try_insert(ctx, writer, rows).await,
-        Operation::Delete if !writer.has_nested_commands(ctx) => {
+        Operation::Delete if !writer.has_nested_commands(ctx) && !ctx.has_met_large_values() => {
             plan.indexes.iter().try_for_each(|index| delete_entries(ctx, index, &rows))?;
             ctx.shared.host.count_writes(ctx, &plan.table, 0, 0, rows.len() as u64);
         }
@@ -74,6 +75,10 @@ async fn try_insert(ctx: &Context, writer: &Writer, mut rows: Batch) -> SqlResul
     }
     let (mut bytes, mut entries) = (Encoded::for_rows(count), Vec::new());
     plan.indexes.iter().try_for_each(|index| bytes.add_rows(index.format(), &rows, &mut entries))?;
+    let values = ValueWriter::new(txn, writer.snapshot);
+    if entries[..count].iter().any(|entry| values.has_large_value(bytes.get(&entry.value))) {
+        return Ok(Some(rows));
+    }
     // A hidden row id is unique by construction.
     entries[..count].iter_mut().for_each(|entry| entry.is_unique = !has_row_id);
     let mut claims: Vec<&[u8]> = entries.iter().filter(|it| it.is_unique).map(|it| bytes.get(&it.key)).collect();

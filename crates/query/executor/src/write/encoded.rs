@@ -8,6 +8,7 @@ use types::Datum;
 
 use super::index::Entry;
 use crate::Batch;
+use crate::large_values::{OldRow, ValueWriter};
 use crate::row_format::IndexFormat;
 
 /// Where a key or a value is in the buffer.
@@ -54,10 +55,24 @@ impl Encoded {
     }
 
     #[inline]
-    pub fn add_value(&mut self, format: &IndexFormat, index_row: &[Datum]) -> Extent {
+    fn add_value(&mut self, format: &IndexFormat, index_row: &[Datum]) -> Extent {
         let start = self.0.len();
         format.put_value(&mut self.0, index_row);
         start..self.0.len()
+    }
+
+    /// Adds the value of a row in the primary index. See [`ValueWriter::put_row`].
+    #[inline]
+    pub fn add_table_row(
+        &mut self,
+        values: &ValueWriter<'_>,
+        primary: &IndexFormat,
+        old: Option<OldRow<'_>>,
+        new: &[Datum],
+    ) -> SqlResult<Extent> {
+        let start = self.0.len();
+        values.put_row(&mut self.0, primary, old, new)?;
+        Ok(start..self.0.len())
     }
 
     /// Adds the entry of an index row.

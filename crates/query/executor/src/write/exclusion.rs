@@ -201,7 +201,7 @@ pub(super) async fn is_violated(
     read: ExclusionRead,
 ) -> SqlResult<bool> {
     for row_keys in row_keys.chunks(BATCH_ROWS) {
-        let found = latest::rows(ctx, index.table(), row_keys, None).await?;
+        let found = latest::rows(ctx, index.table(), row_keys, None, &|at| index.columns.contains(&at)).await?;
         let rows: Vec<&Row> = found.iter().map(|(_, row)| row).collect();
         if find_conflict(ctx, index, &rows, read).await?.is_some() {
             return Ok(true);
@@ -213,7 +213,7 @@ pub(super) async fn is_violated(
 /// Checks a deferrable constraint for those of these rows that still exist.
 pub(super) async fn recheck(ctx: &Context, index: &IndexPlan, row_keys: &[Key], read: ExclusionRead) -> SqlResult<()> {
     for row_keys in row_keys.chunks(BATCH_ROWS) {
-        let found = latest::rows(ctx, index.table(), row_keys, None).await?;
+        let found = latest::rows(ctx, index.table(), row_keys, None, &|at| index.columns.contains(&at)).await?;
         let rows: Vec<&Row> = found.iter().map(|(_, row)| row).collect();
         check_exclusion(ctx, index, &rows, read).await?;
     }

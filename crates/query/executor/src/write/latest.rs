@@ -8,7 +8,8 @@ use txn::{LockMode, LockSpec, LockWait, ScanSpec};
 use types::Row;
 
 use crate::Context;
-use crate::row_format::{TableFormat, decode_row};
+use crate::large_values::{Wanted, missing_chunk, try_load};
+use crate::row_format::TableFormat;
 
 /// Locks a key whether it exists or not, so that concurrent writers of one unique key wait for each other.
 pub(super) const CLAIM: LockSpec = LockSpec { absent_too: true, ..row_lock(LockMode::Update) };
@@ -25,20 +26,46 @@ pub(super) async fn get(ctx: &Context, keys: &[Key], lock: Option<LockSpec>) -> 
     Ok(ctx.txn().get_latest(ctx.snapshot().with_own_writes(), keys, lock).await?)
 }
 
-/// The rows with these primary keys that still exist, each with its key.
+/// The rows with these primary keys that still exist, each with its key. Only the `wanted` columns have their large values.
 pub(super) async fn rows(
     ctx: &Context,
     format: &TableFormat,
     keys: &[Key],
     lock: Option<LockSpec>,
+    wanted: Wanted<'_>,
 ) -> SqlResult<Vec<(Key, Row)>> {
     ctx.yield_if_due().await?;
     // A key written before a TRUNCATE or a rewrite has another prefix, and names no row any more.
     let keys: Vec<Key> = keys.iter().filter(|key| key.starts_with(format.primary().prefix())).cloned().collect();
     let values = get(ctx, &keys, lock).await?;
-    let layout = format.row_layout()?;
-    let found = keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?)));
-    found.map(|(key, value)| decode_row(layout, &key, &value).map(|row| (key, row))).collect()
+    let rows = decode(ctx, format, &keys, values, wanted).await?;
+    Ok(keys.into_iter().zip(rows).filter_map(|(key, row)| Some((key, row?))).collect())
+}
+
+/// Decodes the `values` that were found under `keys`. If a large value has been replaced since, its row is read again.
+pub(super) async fn decode(
+    ctx: &Context,
+    format: &TableFormat,
+    keys: &[Key],
+    mut values: Vec<Option<Bytes>>,
+    wanted: Wanted<'_>,
+) -> SqlResult<Vec<Option<Row>>> {
+    let (layout, snapshot) = (format.row_layout()?, ctx.snapshot().with_own_writes());
+    loop {
+        let mut rows = Vec::with_capacity(keys.len());
+        for (key, value) in keys.iter().zip(&values) {
+            rows.push(value.as_ref().map_or(Ok(Row::new()), |value| ctx.decode(layout, key, value))?);
+        }
+        if !ctx.has_met_large_values() || try_load(&ctx.txn().side_reads(snapshot), layout, &mut rows, wanted).await? {
+            return Ok(rows.into_iter().zip(values).map(|(row, value)| value.map(|_| row)).collect());
+        }
+        ctx.yield_if_due().await?;
+        let newer = get(ctx, keys, None).await?;
+        if newer == values {
+            return Err(missing_chunk());
+        }
+        values = newer;
+    }
 }
 
 pub(super) fn scan_spec(ctx: &Context, span: Span) -> ScanSpec {

@@ -33,6 +33,7 @@ mod store;
 mod subplans;
 mod target;
 mod trigger;
+mod unused;
 mod writer;
 
 pub use self::deferred::{DeferredAtSavepoint, DeferredChecks, Due};

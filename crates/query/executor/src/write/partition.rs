@@ -14,8 +14,8 @@ use super::named_key::part_name;
 use super::plan::{ParentLink, Partitioning, WritePlan, missing, position_of};
 use super::planning::evaluable;
 use crate::Context;
+use crate::large_values::read_row;
 use crate::partition_bounds::PartitionBounds;
-use crate::row_format::decode_row;
 
 pub use crate::partition_key::supports_hash_partitioning;
 
@@ -113,7 +113,7 @@ impl WritePlan {
         let Ok(key) = self.row_key(row) else { return Ok(false) };
         let found = ctx.txn().get(ctx.snapshot(), std::slice::from_ref(&key), None).await?;
         let Some(value) = found.into_iter().next().flatten() else { return Ok(false) };
-        let stored = decode_row(self.format().row_layout()?, &key, &value)?;
+        let stored = read_row(ctx, self.format().row_layout()?, &key, &value).await?;
         // A hidden row id is unique in the whole tree, but two partitions may each have a primary key of their own.
         let columns: Vec<usize> = (0..self.visible).collect();
         Ok(self.width > self.visible || !differ(&stored, row, &columns))

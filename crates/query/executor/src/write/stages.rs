@@ -70,6 +70,9 @@ impl Stages {
             FastPath::PlainRow => {
                 storage | UniqueEntries | ComputedEntries | Exclusion | Triggers | References | Referenced | Published
             }
+            FastPath::UnreadValue => {
+                storage | UniqueEntries | ComputedEntries | Generated | Checks | References | Referenced | Returning
+            }
             FastPath::DirectInsert => storage | UniqueEntries | Referenced | Published,
             FastPath::DirectDelete => storage | Bounds | Generated | Checks | References,
             FastPath::DirectIndexBuild => Entries.into(),

@@ -4,22 +4,24 @@
 //! one of them is waited for, and the check then sees its outcome at every isolation level (protocol rule 21). A large
 //! transaction checks the keys of new rows without locks, and leaves concurrent writers to its commit (rule 50).
 
+use bytes::Bytes;
 use catalog::IndexState;
 use env::FastPath;
 use keyspace::{Key, PackedWrite};
 use smallvec::SmallVec;
 use sqlstate::SqlResult;
-use txn::Snapshot;
+use txn::{LockMode, Snapshot};
 use types::Row;
 
 use super::change::{Change, differ};
 use super::claims::postpone;
 use super::encoded::{Encoded, EncodedEntry, Extent};
 use super::index::Entries;
-use super::latest::{self, CLAIM};
+use super::latest::{self, CLAIM, row_lock};
 use super::plan::IndexPlan;
 use super::stages::Stage;
 use crate::Context;
+use crate::large_values::{OldRow, ValueWriter};
 
 #[derive(Clone, Copy, Default)]
 pub(super) struct StoreOptions<'a> {
@@ -60,7 +62,10 @@ struct Unverified {
     new: Entries,
 }
 
-struct Writes {
+struct Writes<'t> {
+    values: ValueWriter<'t>,
+    /// The stored form of each change's old row. Empty if none can have large values.
+    old_rows: Vec<Option<Bytes>>,
     bytes: Encoded,
     /// Buffered first, because another row may claim a freed key.
     removed: SmallVec<[Write; 2]>,
@@ -77,7 +82,10 @@ pub(super) async fn store(
     changes: &[Change],
     options: StoreOptions<'_>,
 ) -> SqlResult<()> {
-    let mut writes = Writes::for_changes(changes.len());
+    let mut writes = Writes::for_changes(changes.len(), ValueWriter::new(ctx.txn(), snapshot));
+    if ctx.has_met_large_values() {
+        writes.old_rows = Box::pin(stored_old_rows(ctx, changes)).await?;
+    }
     for (number, change) in changes.iter().enumerate().filter(|(_, change)| change.plan.stores_rows()) {
         match (&change.old, &change.new) {
             (None, Some(row))
@@ -111,10 +119,29 @@ pub(super) async fn store(
     Ok(ctx.txn().put_batch(snapshot, packed)?)
 }
 
-impl Writes {
-    fn for_changes(count: usize) -> Writes {
+/// Reads the old rows again, for their references. They are locked, so asking for the lock saves a fresh timestamp.
+async fn stored_old_rows(ctx: &Context, changes: &[Change]) -> SqlResult<Vec<Option<Bytes>>> {
+    let (mut numbers, mut keys) = (Vec::new(), Vec::new());
+    for (number, change) in changes.iter().enumerate() {
+        if let Some(old) = change.old.as_ref().filter(|_| change.plan.stores_rows()) {
+            numbers.push(number);
+            keys.push(change.old_key.clone().map_or_else(|| change.plan.row_key(old), Ok)?);
+        }
+    }
+    let mut rows = vec![None; changes.len()];
+    if !keys.is_empty() {
+        let found = latest::get(ctx, &keys, Some(row_lock(LockMode::NoKeyUpdate))).await?;
+        numbers.into_iter().zip(found).for_each(|(number, row)| rows[number] = row);
+    }
+    Ok(rows)
+}
+
+impl<'t> Writes<'t> {
+    fn for_changes(count: usize, values: ValueWriter<'t>) -> Writes<'t> {
         let written = SmallVec::with_capacity(count);
         Writes {
+            values,
+            old_rows: Vec::new(),
             bytes: Encoded::for_rows(count),
             removed: SmallVec::new(),
             written,
@@ -222,8 +249,12 @@ impl Writes {
             }
             self.removed.push(Write { changes_key: true, ..write(key, None) });
         }
+        let stored = self.old_rows.get(number).and_then(Option::as_deref);
         if let Some((key, new)) = new_key.zip(change.new.as_ref()) {
-            self.written.push(write(key, Some(self.bytes.add_value(primary, new))));
+            let old = change.old.as_deref().zip(stored).map(|(values, stored)| OldRow { values, stored });
+            self.written.push(write(key, Some(self.bytes.add_table_row(&self.values, primary, old, new)?)));
+        } else if let Some(stored) = stored {
+            self.values.delete_row(primary, stored)?;
         }
         Ok(moves)
     }

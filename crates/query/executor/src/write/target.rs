@@ -12,9 +12,10 @@ use types::Row;
 use super::latest::row_lock;
 use super::plan::WritePlan;
 use super::subplans::Subplans;
+use super::unused::unused_columns;
 use crate::plan_ref::node_part;
 use crate::row_locks::{OnNewer, RowLocks};
-use crate::scan::Scan;
+use crate::scan::{Consumer, Scan};
 use crate::{Batch, BoxOperator, Context, Demand, PlanRef};
 
 /// A row of a `Modify` node's input.
@@ -49,7 +50,8 @@ impl Input {
             (Node::Scan(scan), Some(mode))
                 if scan.table.oid == node.table.oid && scope.on_newer == OnNewer::Restart =>
             {
-                let scan = Scan::locking(node_part!(plan, Node::Scan(scan) => scan), mode);
+                let consumer = Consumer { node: node.clone(), unused_columns };
+                let scan = Scan::locking(node_part!(plan, Node::Scan(scan) => scan), mode, consumer);
                 (scope.measured(&plan, Box::new(scan)), None)
             }
             _ => (subplans.open(&plan, demand)?, mode.map(|mode| (RowLocks::new(plan.clone(), scope.on_newer), mode))),

@@ -22,6 +22,7 @@ use super::stages::Stage;
 use super::store::{StoreOptions, store};
 use super::trigger::Firing;
 use crate::Context;
+use crate::large_values::{ALL, is_unread};
 
 /// Writes to one table on behalf of one command: a statement, or a referential action.
 pub(super) struct Writer {
@@ -77,7 +78,12 @@ impl Writer {
             if is_outside && change.old.is_some() {
                 return Err(plan.out_of_bounds(ctx, row));
             }
-            if let Err(error) = plan.check_row(ctx, row, self.is_load).await {
+            if let Err(mut error) = plan.check_row(ctx, row, self.is_load).await {
+                if row.iter().any(is_unread) {
+                    // The error shows the whole row.
+                    ctx.load(plan.format().row_layout()?, std::slice::from_mut(row), ALL).await?;
+                    error = Box::pin(plan.check_row(ctx, row, self.is_load)).await.err().unwrap_or(error);
+                }
                 // Policies are checked later, for the whole batch, but their error takes precedence.
                 Box::pin(self.check_policies(ctx, vec![&change])).await?;
                 return Err(error);

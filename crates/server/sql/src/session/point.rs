@@ -39,17 +39,17 @@ async fn read(cx: &StatementContext, request: Request<'_>) -> SqlResult<Option<E
     let timestamp = match prefetched.map(|prefetched| prefetched.timestamp).or_else(|| client.local_timestamp()) {
         Some(timestamp) => timestamp,
         None => match Box::pin(read_ahead_of_the_timestamp(cx, request)).await? {
-            Optimistic::Done(execution) => return Ok(Some(execution)),
+            Optimistic::Done(execution) => return Ok(execution),
             Optimistic::ReadAt(timestamp) => timestamp,
         },
     };
     let Some(lookup) = Lookup::plan(cx, request, &snapshot::catalog_at(cx, timestamp).await?)? else { return Ok(None) };
     let value = client.read_one(timestamp.at, &lookup.key).await?;
-    lookup.finish(cx, value).map(Some)
+    lookup.finish(cx, value)
 }
 
 enum Optimistic {
-    Done(Execution),
+    Done(Option<Execution>),
     /// The statement must be planned under the catalog at this timestamp.
     ReadAt(CatalogTimestamp),
 }
@@ -82,10 +82,14 @@ impl Lookup {
         Ok(point.key(&invocation.slots)?.map(|key| Lookup { planned: invocation.planned, key }))
     }
 
-    fn finish(self, cx: &StatementContext, value: Option<Bytes>) -> SqlResult<Execution> {
-        cx.fast_paths().count(FastPath::PointRead);
+    /// `None` if the result includes a large value, which only a transaction can read.
+    fn finish(self, cx: &StatementContext, value: Option<Bytes>) -> SqlResult<Option<Execution>> {
         let point = self.planned.point().expect("the key was made by it");
         let row = value.map(|value| point.row(&self.key, &value)).transpose()?;
-        Ok(Execution::of_point_read(self.planned, row))
+        if matches!(row, Some(None)) {
+            return Ok(None);
+        }
+        cx.fast_paths().count(FastPath::PointRead);
+        Ok(Some(Execution::of_point_read(self.planned, row.flatten())))
     }
 }

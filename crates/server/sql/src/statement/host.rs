@@ -55,6 +55,7 @@ pub fn executor_context(
         is_schema_change: false,
         autocommit: cx.placement.is_alone && !explicit && cx.session.transaction().retries.aborted.1 == 0,
         row_ids: open.row_ids.clone(),
+        has_met_large_values: false.into(),
         deferred: Some(deferred).filter(|_| !cx.session.is_restricted()),
         formats: planned.map(|planned| planned.formats.clone()).unwrap_or_default(),
         write_plans: planned.map(|planned| planned.write_plans.clone()).unwrap_or_default(),

@@ -47,7 +47,13 @@ async fn read(
     let value =
         cx.guard(snapshot.open.txn.get(snapshot.reads, std::slice::from_ref(&key), None)).await?.pop().flatten();
     cx.server().usage.count_point_read(cx.state().id, &planned.plan, value.is_some());
-    let row = value.map(|value| point.row(&key, &value)).transpose()?;
+    let row = match &value {
+        Some(value) => Some(match point.row(&key, value)? {
+            Some(row) => row,
+            None => Box::pin(cx.guard(point.load_row(&snapshot.open.txn, snapshot.reads, &key, value))).await?,
+        }),
+        None => None,
+    };
     cx.fast_paths().count(FastPath::PointRead);
     Ok(Some(Execution::of_point_read(planned.clone(), row)))
 }

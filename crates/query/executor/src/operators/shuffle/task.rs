@@ -101,6 +101,7 @@ async fn context(
         autocommit: false,
         is_schema_change: false,
         row_ids: Arc::default(),
+        has_met_large_values: false.into(),
         deferred: None,
         formats: Arc::default(),
         write_plans: Arc::default(),

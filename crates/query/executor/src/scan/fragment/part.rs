@@ -7,6 +7,7 @@ use sqlstate::SqlResult;
 use types::Datum;
 use types::stored::Malformed;
 
+use crate::large_values::next_page;
 use crate::row_format::malformed;
 use crate::{BATCH_ROWS, Batch};
 
@@ -39,7 +40,7 @@ impl Part {
     /// `None` at the end.
     pub async fn next(&mut self) -> SqlResult<Option<Page>> {
         while let Some(scan) = self.scans.front_mut() {
-            let entries = scan.next_page().await?;
+            let entries = next_page(scan).await?;
             if entries.is_empty() {
                 self.scans.pop_front();
                 // A range on this node responds without suspending the task, and there may be many empty spans.

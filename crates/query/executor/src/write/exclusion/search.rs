@@ -10,7 +10,7 @@ use types::range_keys::{CLASSES, Extent, Window};
 use types::{Datum, Row, keys};
 
 use super::ExclusionRead;
-use crate::row_format::{IndexFormat, decode_row};
+use crate::row_format::IndexFormat;
 use crate::write::latest;
 use crate::write::plan::{Exclusion, ExclusionScope, IndexPlan};
 use crate::{BATCH_ROWS, Context};
@@ -199,11 +199,11 @@ impl<'s> Search<'s> {
             ExclusionRead::Snapshot => ctx.txn().get(ctx.snapshot().with_own_writes(), &row_keys, None).await?,
             _ => latest::get(ctx, &row_keys, None).await?,
         };
+        let rows = latest::decode(ctx, index.table(), &row_keys, values, &|at| index.columns.contains(&at)).await?;
         let (mut earliest, mut unchanged) = (None::<Conflict>, 0);
-        for (suspect, value) in suspects.iter().zip(values) {
+        for (suspect, other) in suspects.iter().zip(rows) {
             ctx.yield_if_due().await?;
-            let Some(value) = value else { continue };
-            let other = decode_row(index.table().row_layout()?, &suspect.row_key, &value)?;
+            let Some(other) = other else { continue };
             let Some(index_row) = index.index_row(ctx, &other).await? else { continue };
             let current = format.key_of(&index_row)?;
             unchanged += usize::from(current == suspect.entry);

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use keyspace::{Key, Span};
 use sqlstate::SqlResult;
 use txn::{LockMode, ScanSpec};
-use types::rows::take_tuple;
+use types::references::has_references;
+use types::rows::{WHOLE_ROW, take_tuple};
 use types::{Datum, Row};
 
 use super::access::ChildAccess;
@@ -67,7 +68,10 @@ impl<'k> Children<'k> {
                 _ => unreachable!("a candidate is one key"),
             };
             let row_keys: Vec<Key> = candidates.iter().map(row_key).collect();
-            let rows = latest::rows(ctx, &self.key.child.format, &row_keys, lock.map(row_lock)).await?;
+            // Rows are locked in order to be changed, and that needs all their values.
+            let columns = &self.key.child;
+            let is_wanted = |position: usize| lock.is_some() || columns.columns.contains(&position);
+            let rows = latest::rows(ctx, &columns.format, &row_keys, lock.map(row_lock), &is_wanted).await?;
             // A row may have changed while its lock was awaited, so its reference is compared again.
             let child = |(_, row)| Some(Child { parent: self.parent_of(ctx, &row)?, row });
             let children: Vec<Child> = rows.into_iter().filter_map(child).collect();
@@ -120,9 +124,12 @@ impl<'k> Children<'k> {
             return page.iter().try_for_each(|entry| self.add_candidate(ctx, &row_key(entry)?));
         }
         let columns = format.access(access.number, &self.key.descriptor.columns)?;
-        if !columns.is_covering {
+        let is_incomplete =
+            |value: &[u8]| if is_pushed { value.first() == Some(&WHOLE_ROW) } else { has_references(value) };
+        if !columns.is_covering || page.iter().any(|(_, value)| is_incomplete(value)) {
+            let wanted = &self.key.child.columns;
             let row_keys = page.iter().map(row_key).collect::<SqlResult<Vec<Key>>>()?;
-            let mut rows = latest::rows(ctx, format, &row_keys, None).await?;
+            let mut rows = latest::rows(ctx, format, &row_keys, None, &|at| wanted.contains(&at)).await?;
             rows.retain(|(_, row)| self.parent_of(ctx, row).is_some());
             return rows.iter().try_for_each(|(row_key, _)| self.add_candidate(ctx, row_key));
         }

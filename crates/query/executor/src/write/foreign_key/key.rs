@@ -13,7 +13,6 @@ use types::casts::CastContext;
 use types::{BuiltIn, CastMethod, Datum, Oid, Row, SqlType};
 
 use super::parents::ParentRead;
-use crate::row_format::decode_row;
 use crate::write::deferred::Constraint;
 use crate::write::latest;
 use crate::write::plan::{ChildColumns, ForeignKey, Parents, missing, position_of};
@@ -121,7 +120,8 @@ impl ForeignKey {
             return Box::pin(self.check_all_children(ctx)).await;
         }
         for row_keys in row_keys.chunks(BATCH_ROWS) {
-            let rows = latest::rows(ctx, &self.child.format, row_keys, None).await?;
+            let rows =
+                latest::rows(ctx, &self.child.format, row_keys, None, &|at| self.child.columns.contains(&at)).await?;
             self.check_rows(ctx, rows.iter().map(|(_, row)| row).collect(), ParentRead::Locked).await?;
         }
         Ok(())
@@ -129,7 +129,6 @@ impl ForeignKey {
 
     async fn check_all_children(&self, ctx: &Context) -> SqlResult<()> {
         let format = &self.child.format;
-        let layout = format.row_layout()?;
         let mut scan = ctx.txn().scan(latest::scan_spec(ctx, format.primary().span()));
         loop {
             ctx.yield_if_due().await?;
@@ -137,9 +136,9 @@ impl ForeignKey {
             if page.is_empty() {
                 return Ok(());
             }
-            let rows = page.iter().map(|entry| decode_row(layout, &entry.key, &entry.value));
-            let rows = rows.collect::<SqlResult<Vec<Row>>>()?;
-            self.check_rows(ctx, rows.iter().collect(), ParentRead::Locked).await?;
+            let (keys, values): (Vec<Key>, _) = page.into_iter().map(|entry| (entry.key, Some(entry.value))).unzip();
+            let rows = latest::decode(ctx, format, &keys, values, &|at| self.child.columns.contains(&at)).await?;
+            self.check_rows(ctx, rows.iter().flatten().collect(), ParentRead::Locked).await?;
         }
     }
 

@@ -1,0 +1,62 @@
+//! Reads that complete the rows of another read, under the same snapshot.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use keyspace::Key;
+use rpc::range::LockSpec;
+
+use crate::state::Core;
+use crate::{Scan, ScanSpec, Snapshot, Transaction, TxnResult};
+
+/// A handle on a transaction and one of its snapshots. A task that has only a [`Scan`] can get one.
+pub struct SideReads {
+    core: Arc<Core>,
+    snapshot: Snapshot,
+}
+
+impl Transaction {
+    pub fn side_reads(&self, snapshot: Snapshot) -> SideReads {
+        SideReads { core: self.core().clone(), snapshot }
+    }
+
+    /// A number that this transaction has not returned before, not even in work that was rolled back.
+    pub fn next_serial(&self) -> u64 {
+        let mut state = self.core().state.lock();
+        state.serial += 1;
+        state.serial
+    }
+
+    #[inline]
+    pub fn knobs(&self) -> &env::Knobs {
+        self.core().client.env.knobs()
+    }
+}
+
+impl SideReads {
+    pub fn of(scan: &Scan) -> SideReads {
+        let (core, snapshot) = scan.origin();
+        SideReads { core, snapshot }
+    }
+
+    /// Reads keys that are written once, and are created and deleted together with a row that the caller has read. That
+    /// row stands for them in the read set. It may be newer than the snapshot, so absent keys are read again at the latest
+    /// timestamp.
+    pub async fn get_immutable(&self, keys: &[Key]) -> TxnResult<Vec<Option<Bytes>>> {
+        let values = self.core.get_untracked(self.snapshot, keys).await?;
+        if values.iter().all(Option::is_some) {
+            return Ok(values);
+        }
+        let latest = self.core.get_many(self.snapshot.with_own_writes(), keys, None, true).await?;
+        Ok(values.into_iter().zip(latest).map(|(value, latest)| value.or(latest)).collect())
+    }
+
+    /// See [`Transaction::get`].
+    pub async fn get(&self, keys: &[Key], lock: Option<LockSpec>) -> TxnResult<Vec<Option<Bytes>>> {
+        self.core.get_many(self.snapshot, keys, lock, false).await
+    }
+
+    pub fn scan(&self, spec: ScanSpec) -> Scan {
+        Scan::new(self.core.clone(), spec)
+    }
+}
