@@ -150,7 +150,7 @@ fn extents(table: &TableDescriptor, parts: Parts) -> Vec<Extent> {
         let rows_of = is_dense.then_some(table.oid);
         extents.push(Extent { storage, index: index.id, counted, rows_of, holds_rows: position == 0 });
     }
-    if parts != Parts::Indexes && table.columns.iter().any(|column| column.ty.length() < 0) {
+    if parts != Parts::Indexes && table.columns.iter().any(|column| column.ty.entry().is_none_or(|it| it.len < 0)) {
         let index = IndexId::LARGE_VALUES;
         extents.push(Extent { storage, index, counted: Counted::Both, rows_of: None, holds_rows: false });
     }
