@@ -85,6 +85,9 @@ pub struct Arguments {
     /// confirmed by a quorum [default: on]
     #[arg(long, env = "CAIRN_LEADER_LEASE", value_name = "on|off")]
     leader_lease: Option<Switch>,
+    /// Send log entries in batches to the followers that commits do not wait for [default: on]
+    #[arg(long, env = "CAIRN_DEFER_APPENDS", value_name = "on|off")]
+    defer_appends: Option<Switch>,
     /// Time within which a client must log in [default: 60]
     #[arg(long, env = "CAIRN_AUTHENTICATION_TIMEOUT", value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=600))]
     authentication_timeout: Option<u64>,
@@ -169,6 +172,7 @@ pub struct File {
     #[serde(default)]
     insecure: bool,
     leader_lease: Option<Switch>,
+    defer_appends: Option<Switch>,
     authentication_timeout: Option<u64>,
     max_connections: Option<usize>,
     join_timeout: Option<u64>,
@@ -282,6 +286,9 @@ impl Settings {
         }
         if let Some(switch) = arguments.leader_lease.or(file.leader_lease) {
             knobs.leader_lease = switch == Switch::On;
+        }
+        if let Some(switch) = arguments.defer_appends.or(file.defer_appends) {
+            knobs.defers_appends = switch == Switch::On;
         }
         if let Some(ttl) = arguments.gc_ttl_ms {
             knobs.gc_ttl = Duration::from_millis(ttl);
