@@ -60,6 +60,8 @@ fast_paths! {
     CatalogKeyHint: "catalog key hint", 1;
     PointUpdate: "point update", 1;
     UnreadValue: "unread value", 1;
+    ForwardedWrite: "forwarded write", 1;
+    BeginWithLock: "begin with lock", 1;
     PlainRow: "plain row", 1;
     // Rows in the batch. Fewer gain nothing, and their keys mostly need locks.
     DirectInsert: "direct insert", 64;

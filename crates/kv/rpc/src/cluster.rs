@@ -6,6 +6,7 @@ use bytes::Bytes;
 use keyspace::{Key, Locality, NodeId, RangeId, ReplicaId, Timestamp, TxnId};
 
 use crate::KvResult;
+use crate::forward::{ForwardRequest, ForwardResponse};
 use crate::range::{LockMode, RangeDescriptor};
 use crate::retention::{Retention, RetentionRequest, StepRequest, StepStatus};
 
@@ -84,6 +85,8 @@ pub enum ClusterRequest {
     Disk { node: NodeId, free_bytes: Option<u64> },
     /// To a node: a request to its SQL layer, encoded by `sql`.
     Sessions { question: Bytes },
+    /// To a node: runs a statement in a transaction of its own. A copy is not run again. Requires cluster version 8.
+    Forward(ForwardRequest),
     /// To a node: lists its traffic samples that end after `after_ms`. Requires cluster version 6.
     Traffic { after_ms: u64 },
     /// To a node: its replicas of these ranges were removed. Each comes with the later descriptor that shows it. A node of an
@@ -187,6 +190,7 @@ pub enum ClusterReply {
     Protections {
         protections: Vec<Protection>,
     },
+    Forwarded(ForwardResponse),
     Retention(Box<Retention>),
     CollectionStep(StepStatus),
     Traffic {

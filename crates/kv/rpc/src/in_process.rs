@@ -42,6 +42,8 @@ pub struct Passage<'a> {
     pub is_raft: bool,
     /// True for a response.
     pub is_answer: bool,
+    /// The request that this message is, or responds to.
+    pub request: Option<&'a Request>,
 }
 
 type Judge = dyn Fn(Passage<'_>) -> Fate + Send + Sync;
@@ -172,18 +174,19 @@ impl InProcessEndpoint {
         let (wires, from, node) = (self.wires.clone(), self.address.clone(), self.node());
         let cluster = self.cluster.load(Ordering::Acquire);
         self.wires.scheduler.spawn("in-process request", async move {
-            let there = Passage { from: &from, to: &to, is_raft: false, is_answer: false };
+            let there = Passage { from: &from, to: &to, is_raft: false, is_answer: false, request: Some(&request) };
             let outcome = match wires.carry(there).await {
                 Err(()) => Err(Lost::Refused),
                 Ok(false) => {
                     wires.scheduler.sleep(SILENCE).await;
                     Err(Lost::Silent)
                 }
-                Ok(true) => answer_at(&wires, &to, expected, cluster, node, request).await,
+                Ok(true) => answer_at(&wires, &to, expected, cluster, node, request.clone()).await,
             };
             let outcome = match outcome {
                 Ok(response) => {
-                    let back = Passage { from: &to, to: &from, is_raft: false, is_answer: true };
+                    let back =
+                        Passage { from: &to, to: &from, is_raft: false, is_answer: true, request: Some(&request) };
                     match wires.carry(back).await {
                         Err(()) => Err(Lost::Refused),
                         Ok(true) => Ok(response),
@@ -255,7 +258,7 @@ impl Network for InProcessEndpoint {
                 service.raft(from, envelopes.into_iter().map(copy).collect());
             }
         };
-        let passage = Passage { from: &self.address, to: &address, is_raft: true, is_answer: false };
+        let passage = Passage { from: &self.address, to: &address, is_raft: true, is_answer: false, request: None };
         match wires.fate(passage) {
             Fate::Drop | Fate::Refuse => {}
             Fate::Deliver => hand_over(&wires, &address),

@@ -16,6 +16,7 @@
 //! [`NetworkError::Unreachable`] or [`NetworkError::Timeout`] it is unknown whether the request was executed.
 
 pub mod cluster;
+pub mod forward;
 pub mod leader;
 pub mod range;
 pub mod retention;

@@ -77,6 +77,12 @@ pub enum RangeBody {
     FreshGet {
         key: Key,
     },
+    /// Begins a transaction at a fresh timestamp, which the leader fetches, and locks one row for it unless that is locked. A
+    /// copy leaves an orphaned lock, which the next waiter removes. Requires cluster version 8.
+    FreshLock {
+        key: Key,
+        mode: LockMode,
+    },
     Changes(ChangesRequest),
     CommitColocated(ColocatedRequest),
     /// Announces that `txn` inserts into an index without explicit locks, beginning with `keys`, which ascend and are in that
@@ -115,6 +121,11 @@ pub enum RangeReply {
     FreshValue {
         timestamp: TimestampReply,
         value: Option<Bytes>,
+    },
+    /// Without `read`, the transaction must request the lock again.
+    FreshLock {
+        timestamp: TimestampReply,
+        read: Option<Box<ReadReply>>,
     },
     Changed(ChangesReply),
     Intended(Intention),

@@ -48,6 +48,9 @@ impl TxnClient {
             router,
             metrics,
             lockers,
+            spare_ids: Default::default(),
+            received_ids: Default::default(),
+            recent: Mutex::default(),
             inserters: Mutex::default(),
             load_control,
             scratch: None,
@@ -125,13 +128,23 @@ impl TxnClient {
         };
         let settled = self.shared.settled_before(fresh.at);
         let is_long_past = options.as_of.is_some_and(|at| at <= settled) && options.reads_for.is_none();
+        Ok(self.open(fresh.at.into(), timestamp, is_long_past.then_some(settled), options))
+    }
+
+    pub(crate) fn open(
+        &self,
+        id: TxnId,
+        timestamp: CatalogTimestamp,
+        settled: Option<Timestamp>,
+        options: TxnOptions,
+    ) -> Transaction {
         let core = Core {
             client: self.shared.clone(),
-            id: TxnId::from(fresh.at),
+            id,
             isolation: options.isolation,
             read_only: options.read_only || options.as_of.is_some(),
             historic: options.as_of.is_some(),
-            settled: is_long_past.then_some(settled),
+            settled,
             reads_for: options.reads_for,
             state: Mutex::new(State::new(
                 timestamp,
@@ -141,7 +154,7 @@ impl TxnClient {
             )),
             fast_paths: options.fast_paths,
         };
-        Ok(Transaction::new(Arc::new(core), self.protect_reads(timestamp.at)))
+        Transaction::new(Arc::new(core), self.protect_reads(timestamp.at))
     }
 
     /// Keeps the GC threshold below `at`, for a timestamp that is used outside a transaction. A fresh timestamp is safe until

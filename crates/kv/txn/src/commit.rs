@@ -142,6 +142,7 @@ impl Commit<'_> {
             metrics.commits_read_only.inc();
             return Ok(self.timestamp.at);
         }
+        self.within_deadline(self.timestamp)?;
         self.write_ahead().await?;
         let positions = self.core.state.lock().positions;
         let needs_space = positions >= Timestamp::SPACING as usize;
@@ -211,6 +212,14 @@ impl Commit<'_> {
         self.version_key.is_some() || is_below || has_older_copy || !state.pins.is_empty()
     }
 
+    /// The gateway of a forwarded transaction may run the statement again once the deadline has passed.
+    fn within_deadline(&self, timestamp: CatalogTimestamp) -> TxnResult<()> {
+        match timestamp.at <= self.core.state.lock().commit_deadline {
+            true => Ok(()),
+            false => Err(KvError::TxnAborted.into()),
+        }
+    }
+
     /// True if the next attempt should still use one round.
     fn may_try_one_round(&self) -> bool {
         self.attempt < ONE_ROUND_ATTEMPTS && !buggify!(&self.core.client.env, "commit_takes_two_rounds", 0.4)
@@ -241,7 +250,9 @@ impl Commit<'_> {
         if self.version_key.is_some() {
             self.core.client.oracle.announce_catalog_change(self.core.id).await?;
         }
-        self.timestamp = self.core.fresh_timestamp().await?;
+        let fresh = self.core.fresh_timestamp().await?;
+        self.within_deadline(fresh)?;
+        self.timestamp = fresh;
         self.is_behind = true;
         let may_write_over = match self.core.isolation {
             // If the overwritten key was read, the refresh fails.

@@ -31,6 +31,8 @@
 //! | `bulk.rs`, `implicit_locks.rs` | writes in batches, and inserts without explicit locks |
 //! | `read.rs`, `scan.rs`, `read_ahead.rs` | point reads and scans |
 //! | `together.rs`, `read_group.rs` | concurrent reads that share their requests |
+//! | `forward.rs`, `forwarded_ids.rs`, `begin_with_lock.rs` | transactions that run or begin at the leader of a row |
+//! | `staleness.rs`, `recent_snapshot.rs` | reads of bounded staleness |
 //! | `delegate.rs` | reads that other nodes make for a transaction |
 //! | `skip_locked.rs`, `sequence.rs` | job queues and sequences |
 //! | `export.rs`, `changes.rs` | all versions of a span, for backups and change streams |
@@ -50,6 +52,12 @@ mod snapshot;
 mod state;
 mod transaction;
 mod vacancies;
+
+mod begin_with_lock;
+mod forward;
+mod forwarded_ids;
+mod recent_snapshot;
+mod staleness;
 
 mod load_control;
 mod oracle;
@@ -106,6 +114,7 @@ pub use rpc::range::{
 pub use client::TxnClient;
 pub use delegate::DelegatedRead;
 pub use error::{Conflict, TxnError, TxnResult};
+pub use forward::{Forwarded, Forwarding, ProxyTicket};
 pub use hold::{Keep, LockHandle, TxnSummary};
 pub use options::{Isolation, TxnOptions};
 pub use oracle::{CatalogTimestamp, GuardedTxn, Oracle, SchemaGuard};
@@ -121,4 +130,5 @@ pub use side_reads::SideReads;
 pub use skip_locked::Untracked;
 pub use snapshot::{CommandId, Snapshot, WrittenBy};
 pub use snapshot_reads::SnapshotReads;
+pub use staleness::StaleSnapshot;
 pub use transaction::{ReadsNow, Savepoint, Transaction};

@@ -12,6 +12,7 @@ pub(crate) struct Metrics {
     pub commits_ahead: Counter,
     pub commit_rounds: Counter,
     pub intents: Counter,
+    pub writes_forwarded: Counter,
     pub timestamps: Counter,
     pub rollbacks: Counter,
     pub outcomes_unknown: Counter,
@@ -41,6 +42,10 @@ impl Metrics {
             commits_ahead: counter("commits_ahead", "Commits that wrote new tables or indexes ahead of the commit"),
             commit_rounds: counter("commit_rounds", "Rounds of messages that commits waited for"),
             intents: counter("intents", "Intents that commits wrote, counted for each attempt"),
+            writes_forwarded: counter(
+                "writes_forwarded",
+                "Statements that were sent to the leader of their row to run there",
+            ),
             timestamps,
             rollbacks: counter("rollbacks", "Transactions that were rolled back"),
             outcomes_unknown: counter("outcomes_unknown", "Commits whose outcome could not be learned"),

@@ -334,6 +334,7 @@ impl Core {
         {
             let read = FollowerReadRequest { read: request(), further: settled };
             if let Some(reply) = Box::pin(router.read_here(route, read)).await {
+                self.client.recent.lock().note_range(&route.span().start, self.client.env.now());
                 return Ok(Sent::Reply(RangeReply::Read(reply)));
             }
         }

@@ -8,10 +8,12 @@ use keyspace::{Timestamp, TxnId};
 use parking_lot::Mutex;
 
 use crate::buffer::Buffer;
+use crate::forwarded_ids::{ReceivedIds, SpareIds};
 use crate::load_control::LoadControl;
 use crate::lockers::Lockers;
 use crate::metrics::Metrics;
 use crate::oracle::{CatalogTimestamp, Oracle};
+use crate::recent_snapshot::RecentSnapshot;
 use crate::route::Router;
 use crate::scratch::Scratch;
 use crate::state::Core;
@@ -24,6 +26,9 @@ pub(crate) struct Client {
     pub router: Router,
     pub metrics: Arc<Metrics>,
     pub lockers: Lockers,
+    pub spare_ids: SpareIds,
+    pub received_ids: ReceivedIds,
+    pub recent: Mutex<RecentSnapshot>,
     /// The transactions that may hold implicit locks.
     pub inserters: Mutex<BTreeMap<TxnId, Weak<Core>>>,
     pub load_control: Arc<LoadControl>,

@@ -45,6 +45,8 @@ pub(crate) struct State {
     pub nested_catalogs: Vec<CatalogTimestamp>,
     /// The lowest permitted commit timestamp: the highest one at which a constraint was checked or a nested statement read.
     pub commit_floor: Timestamp,
+    /// The highest permitted commit timestamp. Only a forwarded transaction has a limit.
+    pub commit_deadline: Timestamp,
     /// See `Transaction::reserve_positions`.
     pub positions: usize,
     /// The last result of `Transaction::next_serial`.
@@ -126,6 +128,7 @@ impl State {
             serial: 0,
             is_id_revealed: false,
             commit_floor: Timestamp::ZERO,
+            commit_deadline: Timestamp::MAX,
             command: CommandId::FIRST,
             boundaries: Boundaries::new(),
             statements_begun: 0,
@@ -168,7 +171,10 @@ impl State {
     pub fn set_restart_point(&mut self) {
         self.boundaries.statement = self.next_command();
         self.reads.begin_statement();
-        self.reread = None;
+        // The first statement's lock may have come with the start timestamp.
+        if self.statements_begun > 0 {
+            self.reread = None;
+        }
     }
 
     /// Buffers a write of the statement whose snapshot has the command `author`, by default the current one.

@@ -224,7 +224,9 @@ impl Node {
         self.0.contact.set_life(life.first);
         self.0.contact.note_response(self.0.env.now());
         catalog_store::bootstrap(&self.0.txn).await.map_err(|error| error.to_string())?;
-        self.0.sql.prepare_for_sessions().await.map_err(|error| error.to_string())
+        self.0.sql.prepare_for_sessions().await.map_err(|error| error.to_string())?;
+        self.0.txn.accept_forwarded(life.first);
+        Ok(())
     }
 
     /// True when there is nothing more to wait for.

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use keyspace::NodeId;
+use keyspace::{Key, NodeId};
 use placement::{Peers, Placement};
 use ranges::Store;
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse};
@@ -138,6 +138,12 @@ impl Membership {
             }
             ClusterRequest::Sessions { question } => {
                 Ok(ClusterReply::Sessions { answer: self.sql.answer(question).await })
+            }
+            ClusterRequest::Forward(request) => {
+                let anchor = Key::from(&request.anchor[..]);
+                self.store.note_forwarded(from, &anchor);
+                let run = |ticket| self.sql.run_forwarded(ticket, &anchor, &request.statement);
+                Ok(ClusterReply::Forwarded(self.txn.serve_forwarded(&request, run).await))
             }
             ClusterRequest::RefuseSessions => {
                 let open = self.sql.refuse_sessions(self.refusal) as u64;

@@ -460,9 +460,12 @@ fn name_of(request: &Request) -> &'static str {
     match request {
         Request::Cluster(ClusterRequest::Timestamps { .. }) => "Timestamps",
         Request::Cluster(ClusterRequest::Heartbeat(_)) => "Heartbeat",
+        Request::Cluster(ClusterRequest::Forward(_)) => "Forward",
         Request::Cluster(_) => "Cluster",
         Request::Range(request) => match &request.body {
-            RangeBody::Read(_) | RangeBody::LockRow(_) | RangeBody::FreshGet { .. } => "Read",
+            RangeBody::Read(_) | RangeBody::LockRow(_) | RangeBody::FreshGet { .. } | RangeBody::FreshLock { .. } => {
+                "Read"
+            }
             RangeBody::Refresh(_) => "Refresh",
             RangeBody::ReleaseLocks(_) => "ReleaseLocks",
             RangeBody::KeepLocks(_) => "KeepLocks",

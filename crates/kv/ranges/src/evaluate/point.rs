@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use env::{buggify, probe};
 use keyspace::{Key, TxnId};
+use rpc::cluster::TimestampReply;
 use rpc::range::{
     KeyValue, LockMode, LockSpec, LockWait, RangeReply, ReadOp, ReadReply, ReadRequest, ReadResult, Reread,
 };
@@ -102,14 +103,34 @@ async fn serve(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadRepl
     }
 }
 
-/// Reads a key at a timestamp that is fetched here, which costs no message if this node is also the oracle.
-pub async fn fresh_get(request: &Evaluation<'_>, key: Key) -> KvResult<RangeReply> {
+/// Fetches a timestamp for the sender, which costs no message if this node is also the oracle.
+async fn senders_timestamp(request: &Evaluation<'_>) -> KvResult<TimestampReply> {
     request.admit().await?;
     // The sender's deadline starts at its first failure.
     let env = &request.shared.env;
-    let timestamp = env.timeout(env.knobs().rpc_timeout / 2, request.fresh_timestamp()).await.unwrap_or_else(|| {
+    env.timeout(env.knobs().rpc_timeout / 2, request.fresh_timestamp()).await.unwrap_or_else(|| {
         Err(KvError::Unavailable { range: request.replica.range, why: KvError::OracleUnavailable.to_string() })
-    })?;
+    })
+}
+
+/// Begins the sender's transaction with a lock. It does not queue, because the sender could not show or end that wait.
+pub async fn fresh_lock(request: &Evaluation<'_>, key: Key, mode: LockMode) -> KvResult<RangeReply> {
+    let timestamp = senders_timestamp(request).await?;
+    let (at, txn) = (timestamp.first, TxnId::from(timestamp.first));
+    if !request.replica.locks.conflicting_holders(txn, &key, mode).is_empty() {
+        return Ok(RangeReply::FreshLock { timestamp, read: None });
+    }
+    probe!("locked_at_leaders_timestamp");
+    let lock = LockSpec { mode, wait: LockWait::Block { timeout: Some(Duration::from_millis(1)) }, absent_too: false };
+    let reads = vec![ReadOp::Get { key, program: None }];
+    let read = serve(request, ReadRequest { at, txn: Some(txn), reads, lock: Some(lock), bytes_max: 0 });
+    let read = request.shared.env.timeout(BRIEF_WAIT, read).await.and_then(Result::ok);
+    Ok(RangeReply::FreshLock { timestamp, read: read.map(Box::new) })
+}
+
+/// Reads a key at a timestamp that is fetched here.
+pub async fn fresh_get(request: &Evaluation<'_>, key: Key) -> KvResult<RangeReply> {
+    let timestamp = senders_timestamp(request).await?;
     probe!("read_at_leaders_timestamp");
     let reads = vec![ReadOp::Get { key, program: None }];
     let reply = serve(request, ReadRequest { at: timestamp.first, txn: None, reads, lock: None, bytes_max: 0 }).await?;

@@ -46,6 +46,8 @@ struct Sampling {
     /// The sampling interval, derived from the last window.
     stride: u64,
     samples: Vec<(Span, NodeId)>,
+    /// The count of writes that the first node has forwarded to the second.
+    forwarded: BTreeMap<(NodeId, NodeId), u64>,
 }
 
 impl Load {
@@ -55,6 +57,11 @@ impl Load {
 
     pub fn note_span(&self, env: &Env, from: NodeId, span: &Span) {
         self.note(env, from, || span.clone());
+    }
+
+    /// Credits `gateway` with the requests that `proxy` is about to make for it.
+    pub fn note_forwarded(&self, gateway: NodeId, proxy: NodeId) {
+        *self.window.lock().forwarded.entry((gateway, proxy)).or_default() += 1;
     }
 
     fn note(&self, env: &Env, from: NodeId, what: impl FnOnce() -> Span) {
@@ -108,9 +115,16 @@ impl Load {
         self.next.store(0, Ordering::Relaxed);
         sampling.stride = requests / SAMPLES;
         let (samples, senders): (Vec<Span>, Vec<NodeId>) = std::mem::take(&mut sampling.samples).into_iter().unzip();
-        let mut gateways = BTreeMap::new();
+        let mut gateways: BTreeMap<NodeId, u64> = BTreeMap::new();
         senders.into_iter().for_each(|node| *gateways.entry(node).or_default() += 1);
         gateways.values_mut().for_each(|count| *count = *count * requests / samples.len() as u64);
+        for ((gateway, proxy), writes) in std::mem::take(&mut sampling.forwarded) {
+            let Some(of_proxy) = gateways.get_mut(&proxy) else { continue };
+            // A write locks its key, and then commits it.
+            let credited = (2 * writes).min(*of_proxy);
+            *of_proxy -= credited;
+            *gateways.entry(gateway).or_default() += credited;
+        }
         Window { requests, samples, gateways }
     }
 }

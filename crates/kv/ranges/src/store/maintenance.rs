@@ -3,7 +3,7 @@
 //! The methods that write run at the range's leader. They fail with `NotLeader` elsewhere, and otherwise as any write may.
 
 use bytes::Bytes;
-use keyspace::{Key, RangeId, Span, Timestamp};
+use keyspace::{Key, NodeId, RangeId, Span, Timestamp};
 use mvcc::Measured;
 use rpc::{KvError, KvResult};
 
@@ -16,6 +16,13 @@ use crate::replica::checksums::Comparison;
 use crate::replica::load::Window;
 
 impl Store {
+    /// Counts a write that this node runs for `gateway` as that node's load, so that the leader can follow it.
+    pub fn note_forwarded(&self, gateway: NodeId, key: &Key) {
+        if let Some(replica) = self.shared.replica_of(key).filter(|replica| replica.leadership.ticket().is_some()) {
+            replica.load.note_forwarded(gateway, self.shared.node);
+        }
+    }
+
     /// Raises the GC threshold. Transactions that began at or below it can no longer write to the range.
     pub async fn raise_gc_threshold(&self, range: RangeId, threshold: Timestamp) -> KvResult<()> {
         let request = Evaluation::local(&self.shared, range)?;

@@ -2,6 +2,7 @@
 
 use super::wire::{wire_enum, wire_protobuf, wire_struct};
 use crate::cluster::*;
+use crate::forward::{ForwardRequest, ForwardResponse};
 use crate::retention::{Hold, Retention, RetentionRequest, StepRequest, StepStatus};
 
 wire_enum!(ClusterRequest {
@@ -44,6 +45,7 @@ wire_enum!(ClusterRequest {
     33 => RemovedReplicas { replicas },
     34 => WallClock,
     35 => LaggingVoters,
+    60 => Forward(request),
 });
 wire_enum!(ClusterReply {
     1 => Timestamps(reply),
@@ -73,6 +75,7 @@ wire_enum!(ClusterReply {
     22 => Traffic { samples },
     23 => WallClock { unix_ms },
     24 => LaggingVoters { voters },
+    60 => Forwarded(response),
 });
 
 wire_struct!(TimestampReply { first, count, catalog, unsettled });
@@ -85,6 +88,7 @@ wire_enum!(IdKind {
 });
 wire_struct!(JoinRequest { token, rpc_address, sql_address, http_address, versions });
 wire_struct!(Protection { owner, at, expires });
+wire_protobuf!(ForwardRequest, ForwardResponse);
 wire_protobuf!(Hold, Retention, RetentionRequest, StepRequest, StepStatus);
 wire_struct!(Demand { range, gateway, keys });
 wire_struct!(Versions { min, max });

@@ -31,6 +31,7 @@ wire_enum!(RangeBody {
     21 => PrewriteRun(request),
     16 => LockRow(request),
     17 => FreshGet { key },
+    40 => FreshLock { key, mode },
     24 => Changes(request),
     25 => CommitColocated(request),
     26 => IntendInserts { txn, keys },
@@ -52,6 +53,7 @@ wire_enum!(RangeReply {
     18 => RunPrewritten(outcome),
     13 => Reread(reread),
     14 => FreshValue { timestamp, value },
+    40 => FreshLock { timestamp, read },
     21 => Changed(reply),
     22 => Intended(intention),
 });

@@ -194,7 +194,9 @@ fn serve_request(shared: &Shared, peer: Handshake, outbox: &Arc<Outbox>, id: u64
 /// True if the request computes for some microseconds at most, before it ends or waits.
 fn is_brief(request: &Request) -> bool {
     let body = match request {
-        Request::Cluster(request) => return !matches!(request, ClusterRequest::PassOn { .. }),
+        Request::Cluster(request) => {
+            return !matches!(request, ClusterRequest::PassOn { .. } | ClusterRequest::Forward(_));
+        }
         Request::Range(RangeRequest { body, .. }) => body,
     };
     match body {
@@ -205,7 +207,9 @@ fn is_brief(request: &Request) -> bool {
         RangeBody::CommitOneRange(commit) => {
             commit.writes.mutations.len() + commit.writes.locked.len() <= BRIEF_KEYS_MAX
         }
-        RangeBody::LockRow(_) | RangeBody::FreshGet { .. } | RangeBody::Sequence(_) => true,
+        RangeBody::LockRow(_) | RangeBody::FreshGet { .. } | RangeBody::FreshLock { .. } | RangeBody::Sequence(_) => {
+            true
+        }
         _ => false,
     }
 }

@@ -10,12 +10,13 @@
 //!
 //! A request to a replica on this node goes through the same [`Network`], as a plain function call.
 
+mod forward;
 mod search;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use env::{BoxFuture, Env};
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -111,6 +112,8 @@ pub(crate) struct Router {
     /// By first key. Entries do not overlap.
     routes: RwLock<BTreeMap<Key, Arc<Route>>>,
     metrics: Arc<Metrics>,
+    /// True once a range was seen to have a replica on another node.
+    has_peers: AtomicBool,
     pub readers: Readers,
     /// Sentences about what keeps old versions on the disks, for [`KvError::DiskFull`].
     pub space_holders: RwLock<String>,
@@ -124,8 +127,8 @@ impl Router {
         directory: Arc<dyn Directory>,
         metrics: Arc<Metrics>,
     ) -> Router {
-        let (routes, readers, space_holders) = Default::default();
-        Router { env, node, network, directory, routes, metrics, readers, space_holders }
+        let (routes, has_peers, readers, space_holders) = Default::default();
+        Router { env, node, network, directory, routes, metrics, has_peers, readers, space_holders }
     }
 
     pub fn cluster_version(&self) -> u32 {
@@ -196,6 +199,9 @@ impl Router {
     /// Caches a descriptor, unless the cache has a newer one of the same range or of a range that has subsumed it. A
     /// range never loses its start key except in a merge, so the latter contains that key under a later epoch.
     pub fn learn(&self, descriptor: RangeDescriptor, leader: Option<NodeId>) {
+        if descriptor.replicas.iter().any(|replica| replica.node != self.node) {
+            self.has_peers.store(true, Ordering::Relaxed);
+        }
         let mut routes = self.routes.write();
         let before = routes.range::<Key, _>(..&descriptor.span.start).next_back().map(|(start, _)| start.clone());
         let first = before.unwrap_or_else(|| descriptor.span.start.clone());

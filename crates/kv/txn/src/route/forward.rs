@@ -1,0 +1,42 @@
+//! Routes a forwarded write. Unlike other requests, it is sent only once.
+
+use std::sync::atomic::Ordering;
+
+use keyspace::NodeId;
+use rpc::cluster::{ClusterReply, ClusterRequest};
+use rpc::forward::{ForwardRequest, ForwardResponse};
+use rpc::{Request, Response};
+
+use super::{Route, Router};
+
+impl Router {
+    pub fn has_peers(&self) -> bool {
+        self.has_peers.load(Ordering::Relaxed)
+    }
+
+    pub fn cached_leader(&self, key: &[u8]) -> Option<NodeId> {
+        self.cached(key)?.leader()
+    }
+
+    /// The leader, if it is another node and nothing suggests that it has moved or failed.
+    pub fn remote_leader(&self, route: &Route) -> Option<NodeId> {
+        let leader = route.leader().filter(|leader| *leader != self.node)?;
+        let is_confirmed = !self.follows(route) || self.directory.leader_here(route.descriptor.id) == Some(leader);
+        (is_confirmed && self.network.is_connected(leader)).then_some(leader)
+    }
+
+    /// A lost response has the status `Unknown`.
+    pub async fn forward(&self, route: &Route, to: NodeId, request: ForwardRequest) -> ForwardResponse {
+        let call = self.network.call(to, Request::Cluster(ClusterRequest::Forward(request)));
+        let other_leader = || self.directory.leader_here(route.descriptor.id).filter(|leader| *leader != to);
+        let response = match self.env.timeout_unless(self.env.knobs().rpc_timeout, call, other_leader).await {
+            Ok(Ok(Response::Cluster(Ok(ClusterReply::Forwarded(response))))) => response,
+            _ => ForwardResponse::default(),
+        };
+        if response.leader != to.0 {
+            // The next request finds the leader, and learns of a split on its way.
+            route.set_leader(None);
+        }
+        response
+    }
+}

@@ -1,0 +1,103 @@
+//! Reads of bounded staleness, which need no message while they are in steady use.
+//!
+//! A timestamp sees every commit that was acknowledged before it was requested, so its staleness is measured on this node's
+//! monotonic clock alone. A background task keeps one recent timestamp ready:
+//!
+//! ```text
+//!   fetch a timestamp ─► let it age ─► close it at the local replicas in use ─► publish it ─► again
+//! ```
+//!
+//! It ages because closing it pushes the commits of all transactions that began before it.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use env::{BoxFuture, Env, probe};
+use futures::FutureExt;
+use futures::future::join_all;
+use keyspace::{Key, Timestamp, TxnId};
+use rpc::range::{FollowerReadRequest, ReadRequest};
+
+use crate::shared::Client;
+use crate::{CatalogTimestamp, Transaction, TxnClient, TxnOptions, TxnResult};
+
+/// A tighter bound reads at the leaders, because closing timestamps that often would starve writers.
+const LOCAL_BOUND_MIN: Duration = Duration::from_secs(1);
+/// The longest time that a timestamp ages.
+const AGING_MAX: Duration = Duration::from_secs(3);
+
+/// A read timestamp that was at most `bound` old when it was chosen.
+#[derive(Clone, Copy, Debug)]
+pub struct StaleSnapshot {
+    pub timestamp: CatalogTimestamp,
+    pub bound: Duration,
+}
+
+impl TxnClient {
+    pub fn stale_snapshot(&self, bound: Duration) -> BoxFuture<'_, TxnResult<StaleSnapshot>> {
+        Box::pin(async move {
+            let (shared, now) = (&self.shared, self.shared.env.now());
+            if bound < LOCAL_BOUND_MIN {
+                return Ok(StaleSnapshot { timestamp: shared.fresh().await?, bound });
+            }
+            let (starts_task, recent) = {
+                let mut recent = shared.recent.lock();
+                (recent.note_demand(bound, now), recent.within(bound, now))
+            };
+            if starts_task {
+                shared.env.spawn("recent snapshot", keep_recent(shared.env.clone(), Arc::downgrade(shared)).map(drop));
+            }
+            if let Some(timestamp) = recent.filter(|recent| shared.router.readers.has_covered(recent.at)) {
+                probe!("stale_snapshot_reused");
+                return Ok(StaleSnapshot { timestamp, bound });
+            }
+            let timestamp = shared.fresh().await?;
+            shared.recent.lock().advance(timestamp, now);
+            Ok(StaleSnapshot { timestamp, bound })
+        })
+    }
+
+    /// Begins a read-only transaction without a request. Its id comes from the unused space after its timestamp, and may
+    /// repeat among such transactions.
+    pub fn begin_stale(&self, snapshot: StaleSnapshot, options: TxnOptions) -> Transaction {
+        let at = snapshot.timestamp.at;
+        let offset = {
+            let mut recent = self.shared.recent.lock();
+            recent.readers += 1;
+            recent.readers % u64::from(Timestamp::SPACING)
+        };
+        let settled = (snapshot.bound >= LOCAL_BOUND_MIN).then_some(at);
+        self.open(TxnId(at.0 + offset), snapshot.timestamp, settled, TxnOptions { as_of: Some(at), ..options })
+    }
+}
+
+/// A published timestamp gets two periods of aging old, which leaves half of the bound for round trips.
+async fn keep_recent(env: Env, client: Weak<Client>) -> Option<()> {
+    // Of the published timestamp.
+    let mut protection = None;
+    loop {
+        let (shared, requested) = (client.upgrade()?, env.now());
+        let bound = shared.recent.lock().tightest_bound(requested)?;
+        let fetched = shared.fresh().await.map(|timestamp| (timestamp, shared.router.readers.protect(timestamp.at)));
+        drop(shared);
+        env.sleep((bound / 4).min(AGING_MAX)).await;
+
+        let (shared, Ok((timestamp, protected))) = (client.upgrade()?, fetched) else { continue };
+        let ranges = shared.recent.lock().ranges_in_use(env.now());
+        let closing: Vec<_> = ranges.into_iter().map(|start| close(&shared, start, timestamp.at)).collect();
+        // Otherwise the older timestamp serves better, for as long as the bounds permit it.
+        let is_closed = join_all(closing).await.into_iter().all(|is_closed| is_closed);
+        if is_closed {
+            shared.recent.lock().advance(timestamp, requested);
+        }
+        drop(std::mem::replace(&mut protection, is_closed.then_some(protected)));
+    }
+}
+
+/// A follower read of nothing makes the replica close its timestamp. Returns false if that fails.
+async fn close(client: &Client, start: Key, at: Timestamp) -> bool {
+    let router = &client.router;
+    let Some(route) = router.cached(&start).filter(|route| router.follows(route)) else { return true };
+    let read = ReadRequest { at, txn: None, reads: Vec::new(), lock: None, bytes_max: 0 };
+    router.read_here(&route, FollowerReadRequest { read, further: at }).await.is_some()
+}
