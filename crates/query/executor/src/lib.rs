@@ -60,7 +60,7 @@ pub use operator::{BoxOperator, BufferedInput, NextBatch, Operator, collect};
 pub use operators::{ScanFragment, fragments, open, open_for, shuffle};
 pub use pace::Pace;
 pub use plan_ref::PlanRef;
-pub use point::{PointRead, PointUpdate};
+pub use point::{PointRead, PointUpdate, RowWrite};
 pub use profile::Profile;
 pub use pruning::wanted_partitions;
 pub use routine_result::{ReturnedRows, RoutineResult};

@@ -175,6 +175,51 @@ impl PointUpdate {
     }
 }
 
+/// An UPDATE or DELETE whose condition includes the whole primary key, whatever else the write has to maintain or check.
+pub struct RowWrite {
+    /// Makes the key, and the RETURNING list from the new row.
+    read: PointRead,
+}
+
+impl RowWrite {
+    /// `None` for other plans, and if RETURNING has more than columns of the updated row.
+    pub fn of(plan: &Plan, catalog: &Catalog, formats: &Formats) -> Option<RowWrite> {
+        let Node::Modify(node) = &plan.node else { return None };
+        let is_eligible = matches!(node.operation, Operation::Update(_))
+            || matches!(node.operation, Operation::Delete) && node.returning.is_empty();
+        let mut input = &node.input;
+        while let Node::Filter { input: below, .. } = &input.node {
+            input = &**below;
+        }
+        let Node::Scan(scan) = &input.node else { return None };
+        if !is_eligible || scan.table.oid != node.table.oid || plan.fields.iter().any(|field| field.ty.has_parts()) {
+            return None;
+        }
+        let format = formats.get(&scan.table, catalog).ok()?;
+        let key = primary_key_parts(scan, &format)?;
+        let returned = node.returning.iter().map(column).collect::<Option<Vec<_>>>()?;
+        let mut positions = returned.clone();
+        positions.sort_unstable();
+        positions.dedup();
+        let columns =
+            positions.iter().map(|position| format.columns.get(*position).copied()).collect::<Option<Vec<_>>>()?;
+        let layout = format.primary().layout(&scan.table, &columns, &positions).ok()?;
+        let output = returned.iter().map(|position| positions.partition_point(|other| other < position)).collect();
+        Some(RowWrite { read: PointRead { format, key, layout, output: Some(output) } })
+    }
+
+    /// See [`PointRead::key`].
+    pub fn key(&self, params: &[Datum]) -> SqlResult<Option<Key>> {
+        self.read.key(params)
+    }
+
+    /// The RETURNING list of the row that is stored as `value`. It fails if a column is stored outside the row.
+    pub fn returned(&self, key: &Key, value: &[u8]) -> SqlResult<Row> {
+        let row = crate::row_format::decode_row(&self.read.layout, key, value)?;
+        Ok(self.read.output.iter().flatten().map(|position| row[*position].clone()).collect())
+    }
+}
+
 fn column(expr: &Expr) -> Option<usize> {
     match expr {
         Expr::Column { index, .. } => Some(*index),
@@ -183,11 +228,14 @@ fn column(expr: &Expr) -> Option<usize> {
 }
 
 fn key_parts(scan: &Scan, format: &TableFormat) -> Option<Vec<Part>> {
+    primary_key_parts(scan, format).filter(|_| scan.filter.is_none() && scan.lock.is_none())
+}
+
+fn primary_key_parts(scan: &Scan, format: &TableFormat) -> Option<Vec<Part>> {
     let KeyRanges::Some(ranges) = &scan.ranges else { return None };
     let [KeyRange { equal, .. }] = &ranges[..] else { return None };
     let primary = format.primary();
-    let is_plain = scan.index == primary.id && scan.filter.is_none() && scan.lock.is_none();
-    if !is_plain || equal.len() != primary.key.len() {
+    if scan.index != primary.id || equal.len() != primary.key.len() {
         return None;
     }
     let part = |(value, (column, _)): (&KeyMatch, &(KeyColumn, usize))| match value {

@@ -142,7 +142,7 @@ impl Membership {
             ClusterRequest::Forward(request) => {
                 let anchor = Key::from(&request.anchor[..]);
                 self.store.note_forwarded(from, &anchor);
-                let run = |ticket| self.sql.run_forwarded(ticket, &anchor, &request.statement);
+                let run = self.sql.proxy_for(&anchor, &request.statement);
                 Ok(ClusterReply::Forwarded(self.txn.serve_forwarded(&request, run).await))
             }
             ClusterRequest::RefuseSessions => {

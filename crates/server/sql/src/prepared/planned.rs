@@ -1,9 +1,10 @@
 //! A plan, what the runner needs to know about it, and the conditions under which it can be reused.
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, CatalogReads, Securable, TableUses};
-use executor::{Formats, PointRead, PointUpdate};
+use executor::{Formats, PointRead, PointUpdate, RowWrite};
 use functions::Expr;
 use planner::bind::{Bound, CurrentOf, CursorKey};
 use planner::plan::{Field, Node, Plan};
@@ -47,6 +48,9 @@ pub struct Planned {
     pub write_plans: Arc<executor::write::WritePlans>,
     /// The query id and the plan id of `pg_stat_statements`, once they have been needed.
     pub identity: OnceLock<(i64, u64)>,
+    pub row_write: Option<RowWrite>,
+    /// A proxy has found that the statement needs the client's own session.
+    pub needs_client: AtomicBool,
     point: OnceLock<Option<PointRead>>,
     point_update: Option<PointUpdate>,
     /// The descriptors and name lookups from which the plan was made.
@@ -93,6 +97,8 @@ impl Planned {
         let formats = Arc::<Formats>::default();
         let point_update = PointUpdate::of(&plan, catalog, &formats);
         Planned {
+            row_write: RowWrite::of(&plan, catalog, &formats),
+            needs_client: AtomicBool::new(calls_volatile_routine),
             bytes: 0,
             tag: tag(prepared.statement.as_ref()),
             changes_rows: !matches!(prepared.statement, Some(Statement::Query(_))),

@@ -12,6 +12,7 @@ use txn::{Isolation, LockHandle, LockMode};
 use types::Oid;
 
 use super::activity::{Activity, Phase};
+use super::proxies::Proxies;
 use super::session_state::{OpenTransaction, SessionState};
 use super::shared_snapshot::{SharedSnapshot, SnapshotId};
 use super::table_locks::{Announcement, modes_of};
@@ -41,6 +42,7 @@ pub(crate) struct Registry {
     node: NodeId,
     next: AtomicU32,
     sessions: Mutex<BTreeMap<u32, Weak<SessionState>>>,
+    pub proxies: Proxies,
     cancel_keys: Mutex<BTreeMap<u32, u32>>,
     /// The totals of the closed sessions of each database. It is locked before `sessions`.
     closed: Mutex<BTreeMap<Oid, Totals>>,
@@ -68,6 +70,7 @@ impl Registry {
             node,
             next: AtomicU32::new(1),
             sessions: Mutex::default(),
+            proxies: Proxies::default(),
             cancel_keys: Mutex::default(),
             closed: Mutex::default(),
             baselines: Mutex::default(),
@@ -121,7 +124,7 @@ impl Registry {
 
     /// This node's open transactions whose use of the table conflicts with the announced lock, with their modes.
     pub fn users_of(&self, announcement: Announcement) -> Vec<(LockHandle, LockMode)> {
-        let open = self.all().into_iter().filter_map(|session| session.open());
+        let open = self.with_proxies().into_iter().filter_map(|session| session.open());
         let conflicting = |open: OpenTransaction| {
             let used = open.used.upgrade()?;
             let uses = used.uses();
@@ -195,6 +198,11 @@ impl Registry {
 
     fn all(&self) -> Vec<Arc<SessionState>> {
         self.sessions.lock().values().filter_map(Weak::upgrade).collect()
+    }
+
+    /// All sessions that may have a transaction.
+    fn with_proxies(&self) -> Vec<Arc<SessionState>> {
+        [self.all(), self.proxies.busy()].concat()
     }
 
     fn find(&self, session: u32) -> Option<Arc<SessionState>> {
@@ -278,7 +286,7 @@ impl SessionView for Registry {
                 uses: uses.into_iter().collect(),
             })
         };
-        self.all().iter().filter_map(row).collect()
+        self.with_proxies().iter().filter_map(row).collect()
     }
 
     fn owners(&self) -> Vec<OwnerRow> {

@@ -1,7 +1,7 @@
 //! The part of a session that built-in functions use, and that other sessions can inspect.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use env::{FastPaths, Reservation};
@@ -32,6 +32,8 @@ pub(crate) struct SessionState {
     /// Microseconds since 2000.
     pub started_at: i64,
     txn: AtomicU64,
+    /// Only a proxy session has it. It is set when a statement has needed the client's own session.
+    misses_client: Option<AtomicBool>,
     pub advisory: Arc<AdvisoryLocks>,
     pub cancel: Arc<CancelToken>,
     pub random: SeededRandom,
@@ -120,6 +122,7 @@ impl SessionState {
             client_address,
             started_at,
             txn: AtomicU64::new(0),
+            misses_client: None,
             advisory: Arc::default(),
             cancel: CancelToken::new(),
             random: SeededRandom::default(),
@@ -128,6 +131,27 @@ impl SessionState {
             inner: Mutex::new(inner),
             open: Mutex::new(None),
         }
+    }
+
+    pub fn into_proxy(mut self) -> SessionState {
+        self.misses_client = Some(AtomicBool::new(false));
+        self
+    }
+
+    pub fn is_proxy(&self) -> bool {
+        self.misses_client.is_some()
+    }
+
+    /// Fails in a proxy session. It precedes whatever may use more of a session than its role and the values of its settings.
+    pub fn require_client(&self) -> SqlResult<()> {
+        let Some(misses_client) = &self.misses_client else { return Ok(()) };
+        misses_client.store(true, Ordering::Relaxed);
+        Err(sqlstate::SqlError::not_supported("this function in a forwarded statement"))
+    }
+
+    /// True if [`SessionState::require_client`] has failed, even if its error was caught.
+    pub fn misses_client(&self) -> bool {
+        self.misses_client.as_ref().is_some_and(|misses| misses.load(Ordering::Relaxed))
     }
 
     pub fn settings<T>(&self, ask: impl FnOnce(&mut Settings) -> T) -> T {

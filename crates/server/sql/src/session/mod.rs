@@ -7,6 +7,7 @@
 //! messages up to Sync, and then call [`Session::sync`].
 
 mod extended;
+mod forwarded;
 mod inspect;
 mod job;
 mod login;

@@ -10,7 +10,7 @@ use crate::statement::execution::Consumer;
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::runner;
 use crate::statement::{Execution, Placement, Prepared, Request, ResultWriter, StatementContext, StoredResult};
-use crate::statement::{name_location, transaction};
+use crate::statement::{forward, name_location, transaction};
 
 impl Session {
     /// Sends everything up to CommandComplete, or returns the rows if `results` [stores](ResultWriter::storing) them.
@@ -104,7 +104,10 @@ impl Attempt for Drain<'_, '_> {
                 }
                 execution
             }
-            None => runner::start(cx, self.request, Consumer::Draining, Some(self.results)).await?,
+            None => match forward::try_elsewhere(cx, self.request).await? {
+                Some(execution) => execution,
+                None => runner::start(cx, self.request, Consumer::Draining, Some(self.results)).await?,
+            },
         };
         if let Some(planned) = execution.planned() {
             if planned.locks || planned.calls_volatile_routine {

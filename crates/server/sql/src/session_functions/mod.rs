@@ -22,6 +22,16 @@ use crate::prepared::Planned;
 use crate::services::{Server, SessionState};
 use crate::settings::Active;
 
+/// The functions of this module that a proxy session computes as the client's own would.
+const PROXY_FUNCTIONS: [&str; 6] = [
+    "current_user",
+    "session_user",
+    "current_database",
+    "current_schema",
+    "show_config_by_name",
+    "show_config_by_name_missing_ok",
+];
+
 /// The session as the expressions of one statement see it.
 pub(crate) struct Functions {
     pub server: Arc<Server>,
@@ -121,6 +131,7 @@ impl Functions {
         if entry.strict && args.iter().any(|arg| arg.is_null()) {
             return Ok(Vec::new());
         }
+        self.state.require_client()?;
         let rows = self.call_catalog_set(entry.source, args);
         rows.ok_or_else(|| SqlError::not_supported(format!("function {}", entry.name)))
     }
@@ -209,6 +220,9 @@ impl Environment for Functions {
         let entry = builtin(function)?;
         if entry.strict && args.iter().any(|arg| arg.is_null()) {
             return Ok(Datum::Null);
+        }
+        if self.state.is_proxy() && !PROXY_FUNCTIONS.contains(&entry.source) {
+            self.state.require_client()?;
         }
         let schema = |schema: &Oid| self.catalog.schema_by_oid(*schema).map(|schema| schema.name.clone());
         Ok(match entry.source {
@@ -330,6 +344,7 @@ impl Environment for Functions {
     }
 
     fn seedable_random_u64(&self) -> SqlResult<u64> {
+        self.state.require_client()?;
         self.state.random.next().map_or_else(|| self.random_u64(), Ok)
     }
 

@@ -9,6 +9,7 @@ mod check;
 mod cluster;
 mod definition;
 mod ids;
+mod image;
 mod login;
 mod overrides;
 mod privileges;

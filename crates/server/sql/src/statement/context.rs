@@ -80,7 +80,7 @@ impl StatementContext {
             state.begin_transaction_attempt();
             transaction.passed_points.clear();
         }
-        transaction.retries = Default::default();
+        (transaction.retries, transaction.beginning) = Default::default();
         let in_block = transaction.block.as_ref().is_some_and(|block| block.explicit);
         StatementContext {
             session: session.clone(),

@@ -107,6 +107,11 @@ impl Execution {
         Execution { count: is_found.into(), ..Execution::new(ResultShape::Planned(planned)) }
     }
 
+    /// A write of one row that has run on another node, with its RETURNING list.
+    pub(super) fn of_forwarded(planned: Arc<Planned>, row: Option<Row>) -> Execution {
+        Execution { count: 1, ..Execution::of_point_read(planned, row) }
+    }
+
     pub fn of_point_read(planned: Arc<Planned>, row: Option<Row>) -> Execution {
         Execution { ready: row.into_iter().collect(), ..Execution::new(ResultShape::Planned(planned)) }
     }

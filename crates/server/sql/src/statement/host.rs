@@ -69,6 +69,7 @@ impl SessionHost {
     /// Requires EXECUTE. Every call of a user-defined function passes here, also one from a stored expression, which the
     /// binder does not see.
     fn authorize_call(&self, routine: &Routine) -> SqlResult<()> {
+        self.cx.state().require_client()?;
         // The calls in a plan were authorised when it started. Another role may fetch from its cursor.
         if self.functions.planned.as_ref().is_some_and(|planned| planned.routines.contains(&routine.oid)) {
             return Ok(());
@@ -127,6 +128,9 @@ impl Host for SessionHost {
         function: FunctionId,
         args: &'a [Datum],
     ) -> Option<BoxFuture<'a, SqlResult<Datum>>> {
+        if let Err(error) = self.cx.state().require_client() {
+            return Some(Box::pin(std::future::ready(Err(error))));
+        }
         session_functions::blocking::call(&self.functions, ctx, function, args)
             .or_else(|| super::text_search::call(|| self.caller(ctx, None), ctx, function, args))
             .or_else(|| super::replication::call(|| self.caller(ctx, None), ctx, function, args))
@@ -179,6 +183,7 @@ impl Host for SessionHost {
         call: &'a TriggerCall<'a>,
     ) -> BoxFuture<'a, SqlResult<Option<Row>>> {
         Box::pin(async move {
+            self.cx.state().require_client()?;
             let _as_owner = self.cx.restrict_call(|| Some(call.table.owner));
             let cx = self.caller(ctx, Some(call.table.oid));
             let result = cx.session.dispatch.call_trigger(&cx, call).await;
@@ -217,6 +222,7 @@ impl Host for SessionHost {
     fn virtual_rows<'a>(&'a self, table: Oid, equal: &'a [(ColumnId, Datum)]) -> BoxFuture<'a, SqlResult<Vec<Row>>> {
         let Functions { server, state, catalog, .. } = &self.functions;
         Box::pin(async move {
+            state.require_client()?;
             let host = ServerViews::of_session(server, state.id);
             let cx = VirtualContext { catalog, path: self.functions.path(), user: state.role().oid, host: &host };
             system_views::rows(&cx, table, equal).await

@@ -42,6 +42,12 @@ pub struct TransactionState {
     /// The snapshot that the last statement used, with the transaction's own changes.
     pub catalog: Option<Arc<Catalog>>,
     pub prefetched: Option<Prefetched>,
+    /// How the next transaction begins, if not with a request to the oracle.
+    pub(super) beginning: Option<Beginning>,
+    /// The snapshot that the last AS OF SYSTEM TIME clause has chosen, if that was `with_max_staleness`.
+    pub(super) stale: Option<txn::StaleSnapshot>,
+    /// What a proxy needs to know of the session, with the generation of the settings in it.
+    pub(super) image: Option<(u64, Vec<u8>)>,
     pub retries: Retries,
     /// The restart points of finished steps and statements, oldest first, for as long as the transaction may be retried.
     pub(super) passed_points: Vec<RestartPoint>,
@@ -54,6 +60,12 @@ impl TransactionState {
     pub(super) fn pass_restart_point(&mut self) {
         self.passed_points.extend(self.retries.restart_point.take());
     }
+}
+
+pub(super) enum Beginning {
+    /// Its first statement updates this row.
+    WithLock(keyspace::Key),
+    Forwarded(txn::ProxyTicket),
 }
 
 /// A timestamp that Parse has fetched, and that also serves the Execute which had already arrived.

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use catalog::Catalog;
 use catalog_store::UsedTables;
 use sqlstate::{SqlError, SqlResult, TRY_AGAIN};
-use txn::{Isolation, Snapshot, TxnOptions};
+use txn::{Isolation, LockMode, Snapshot, TxnOptions};
 
 use super::block::Open;
 use super::portal::PortalChanges;
-use super::session_context::RestartPoint;
+use super::session_context::{Beginning, RestartPoint};
 use super::{StatementContext, privileges, transaction};
 use crate::services::table_locks::Announcer;
 
@@ -69,7 +69,7 @@ pub fn current(cx: &StatementContext, open: Open) -> StatementSnapshot {
 /// The block's transaction, which begins now if it has not yet.
 pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
     let lock_timeout = cx.state().active().lock_timeout;
-    let (options, is_explicit, mut prefetched) = {
+    let (options, is_explicit, mut prefetched, mut beginning, stale) = {
         let state = &mut *cx.session.transaction();
         let block = state.block.as_ref().expect("a transaction is part of a block");
         if let Some(open) = block.open() {
@@ -84,19 +84,33 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
             fast_paths: cx.fast_paths().clone(),
             ..TxnOptions::default()
         };
-        (options, block.explicit, state.prefetched.take())
+        let stale = state.stale.filter(|stale| options.as_of == Some(stale.timestamp.at));
+        (options, block.explicit, state.prefetched.take(), state.beginning.take(), stale)
     };
     let server = cx.server();
     let (txn, used) = loop {
         let options = options.clone();
-        let txn = match prefetched.take() {
-            Some(prefetched) => server.config.txn.begin_at(prefetched.timestamp, options)?,
-            None if is_explicit => cx.guard(server.config.txn.begin_block(options)).await?,
-            None => cx.guard(server.config.txn.begin(options)).await?,
+        let client = &server.config.txn;
+        let txn = match (stale, prefetched.take(), beginning.take()) {
+            (_, _, Some(Beginning::Forwarded(ticket))) => client.begin_forwarded(ticket, options),
+            // Its gateway could not find a transaction with another id.
+            _ if cx.state().is_proxy() => {
+                return Err(SqlError::new(
+                    sqlstate::SERIALIZATION_FAILURE,
+                    "a forwarded transaction cannot begin again",
+                ));
+            }
+            (Some(stale), ..) => client.begin_stale(stale, options),
+            (_, Some(prefetched), _) => client.begin_at(prefetched.timestamp, options)?,
+            (_, _, Some(Beginning::WithLock(key))) => {
+                cx.guard(client.begin_with_lock(key, LockMode::NoKeyUpdate, options)).await?
+            }
+            _ if is_explicit => cx.guard(client.begin_block(options)).await?,
+            _ => cx.guard(client.begin(options)).await?,
         };
         let used = UsedTables::new(server.catalogs.clone(), txn.isolation());
         cx.state().set_txn(&txn, &used);
-        if !server.running.has_missed(txn.id()) {
+        if stale.is_some() || !server.running.has_missed(txn.id()) {
             break (txn, used);
         }
     };
