@@ -5,15 +5,18 @@
 //!
 //! * an interval, `'-10s'`, relative to now;
 //! * `follower_read_timestamp()`: 4.2 seconds ago, so that a local replica can serve the read;
+//! * `with_max_staleness('10s')`: a timestamp of at most that age, which this node can serve without any request;
 //! * a point in time, `'2026-11-21 04:00'`, in the session's time zone unless it names one;
 //! * an oracle timestamp, as errors, `cairn.transactions` and the log show them.
 //!
 //! "Now" comes from the oracle, not from this node's clock. A point in time means the first timestamp of its millisecond.
 
+use std::time::Duration;
+
 use keyspace::Timestamp;
 use planner::bind;
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::SourceExpr;
+use syntax::ast::{ExprKind, SourceExpr};
 use txn::CatalogTimestamp;
 use types::{Datum, EvalContext, NoEnvironment, SqlType};
 
@@ -38,7 +41,8 @@ pub async fn planning_timestamp(
 ) -> SqlResult<CatalogTimestamp> {
     let of_statement = timestamp_of(cx, clause_of(prepared)).await?;
     if let Some(at) = of_statement.or_else(|| cx.session.block(|block| block.modes.system_time).flatten()) {
-        return Ok(CatalogTimestamp { at, catalog: Timestamp::ZERO, unsettled: true });
+        let stale = cx.session.transaction().stale.map(|stale| stale.timestamp).filter(|stale| stale.at == at);
+        return Ok(stale.unwrap_or(CatalogTimestamp { at, catalog: Timestamp::ZERO, unsettled: true }));
     }
     let table_lock_ends = cx.server().table_locks.ends();
     let timestamp = cx.guard(cx.server().config.txn.timestamp()).await?;
@@ -58,6 +62,12 @@ fn clause_of(prepared: &Prepared) -> Option<&SourceExpr> {
 pub async fn timestamp_of(cx: &StatementContext, clause: Option<&SourceExpr>) -> SqlResult<Option<Timestamp>> {
     let Some(clause) = clause else { return Ok(None) };
     Box::pin(async move {
+        cx.session.transaction().stale = None;
+        if let Some(bound) = staleness_bound(cx, clause)? {
+            let stale = cx.guard(cx.server().config.txn.stale_snapshot(bound)).await?;
+            cx.session.transaction().stale = Some(stale);
+            return Ok(Some(stale.timestamp.at));
+        }
         let now = cx.guard(cx.server().config.txn.timestamp()).await?;
         let catalog = cx.guard(cx.server().catalogs.at(now, cx.session.catalog().as_ref())).await?;
         let (expr, ty) = bind::bind_alone(&catalog, &cx.search_path(&catalog), &clause.text)?;
@@ -66,6 +76,23 @@ pub async fn timestamp_of(cx: &StatementContext, clause: Option<&SourceExpr>) ->
         to_timestamp(expr.eval(&[], &eval)?, ty, now.at, &eval).map(Some)
     })
     .await
+}
+
+/// The argument of `with_max_staleness`, if the clause is such a call. The function returns the earliest time that it permits.
+fn staleness_bound(cx: &StatementContext, clause: &SourceExpr) -> SqlResult<Option<Duration>> {
+    let ExprKind::Call(call) = &clause.expr.kind else { return Ok(None) };
+    if call.name.last().is_none_or(|name| name.as_str() != "with_max_staleness") {
+        return Ok(None);
+    }
+    let (catalog, active) = (cx.catalog(), cx.state().active());
+    let (expr, _) = bind::bind_alone(&catalog, &cx.search_path(&catalog), &clause.text)?;
+    match expr.eval(&[], &EvalContext::new(&active.eval, &NoEnvironment).with_times(0, 0))? {
+        Datum::TimestampTz(earliest @ ..0) => Ok(Some(Duration::from_micros(earliest.unsigned_abs()))),
+        _ => Err(SqlError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            "AS OF SYSTEM TIME: the staleness must be a positive interval",
+        )),
+    }
 }
 
 /// Microseconds since 2000.

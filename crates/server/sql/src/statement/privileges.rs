@@ -61,12 +61,26 @@ pub(super) async fn make_current(cx: &StatementContext, open: &Open, catalog: Ar
     if catalog.is_superuser(role) && server.catalogs.newest().is_some_and(|newest| newest.is_superuser(role)) {
         return Ok(catalog);
     }
-    let now = Box::pin(cx.guard(server.catalogs.latest(None))).await?;
+    let now = Box::pin(cx.guard(catalog_of_privileges(cx, open))).await?;
     let Some(current) = catalog.with_privileges_of(&now, open.txn.is_historic()).map(Arc::new) else {
         return Ok(catalog);
     };
     cx.session.set_catalog(Some(current.clone()));
     Ok(current)
+}
+
+/// The latest catalog. For a read of bounded staleness it may be as stale as the rows, up to a limit.
+async fn catalog_of_privileges(cx: &StatementContext, open: &Open) -> txn::TxnResult<Arc<Catalog>> {
+    const STALENESS_MAX: std::time::Duration = std::time::Duration::from_secs(60);
+    let server = cx.server();
+    let stale = cx.session.transaction().stale;
+    match stale.filter(|stale| open.txn.is_historic() && stale.timestamp.at == open.txn.timestamp().at) {
+        Some(stale) => {
+            let recent = server.config.txn.stale_snapshot(stale.bound.min(STALENESS_MAX)).await?;
+            server.catalogs.at(recent.timestamp, None).await
+        }
+        None => server.catalogs.latest(None).await,
+    }
 }
 
 fn hide_values(principal: &Principal<'_>, mut error: SqlError) -> SqlError {

@@ -11,6 +11,10 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("now", |call; | TimestampTz(call.ctx.transaction_time)),
     scalar!("statement_timestamp", |call; | TimestampTz(call.ctx.statement_time)),
     scalar!("follower_read_timestamp", |call; | TimestampTz(call.ctx.statement_time - FOLLOWER_READ_MICROS)),
+    scalar!("with_max_staleness", |call; bound: &types::Interval| {
+        let zone = &call.ctx.settings.time_zone;
+        types::timestamptz_plus_interval(call.ctx.statement_time, &bound.checked_neg()?, zone).map(TimestampTz)
+    }),
     scalar!("clock_timestamp", |call; | TimestampTz(call.ctx.environment.clock_time(call.ctx))),
     scalar!("drandom", |call; | (call.ctx.environment.seedable_random_u64()? >> 12) as f64 / (1_u64 << 52) as f64),
     ("pg_typeof", |call, _| Ok(Datum::Oid(call.arg_type(0).oid.0))),
