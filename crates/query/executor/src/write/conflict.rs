@@ -27,6 +27,8 @@ use crate::{Context, PlanRef};
 
 pub(super) struct Upsert<'a> {
     pub clause: PlanRef<OnConflict>,
+    /// Empty for all unique indexes and exclusion constraints.
+    pub arbiters: &'a [keyspace::IndexId],
     pub subplans: &'a Subplans,
     pub writer: &'a Writer,
     /// Not locked while a subquery of DO UPDATE runs, because that may read a data-modifying CTE.
@@ -224,7 +226,7 @@ impl Upsert<'_> {
     fn arbiters<'p>(&'p self, plan: &'p WritePlan) -> impl Iterator<Item = (usize, &'p IndexPlan)> {
         let is_arbiter = move |(_, index): &(usize, &IndexPlan)| {
             let descriptor = index.descriptor();
-            match &self.clause.arbiters[..] {
+            match self.arbiters {
                 // The index on the hidden row id has no OID.
                 [] => descriptor.oid.0 != 0 && (descriptor.unique || index.exclusion.is_some()),
                 arbiters => plan.index_in(&self.writer.root, descriptor).is_some_and(|id| arbiters.contains(&id)),

@@ -325,8 +325,10 @@ impl Modification {
             Operation::Insert(Some(clause)) => clause,
             _ => unreachable!("the statement has ON CONFLICT"),
         });
+        let arbiters = clause.arbiters_for(&self.node.table, &ctx.eval())?;
         Upsert {
-            clause,
+            clause: clause.clone(),
+            arbiters: &arbiters,
             subplans: &self.subplans,
             writer: &self.writer,
             queue: &self.queue,

@@ -28,6 +28,7 @@ use self::analysis::selectivity::Sources;
 use self::finish::FINISH;
 pub use self::hints::Hints;
 use self::logical::PassContext;
+pub(crate) use self::parameter_tests::with_values;
 pub use self::parameter_tests::{ParameterTests, TestOutcomes};
 pub use self::partitions::{DependentScans, FindPartitions, PartitionChoice, Partitions, Pruning, StatisticsOf};
 use self::rewrites::{Pass, REWRITES};

@@ -88,7 +88,7 @@ impl Test {
     }
 }
 
-fn with_values(expr: &Expr, values: &EvalContext<'_>) -> Expr {
+pub(crate) fn with_values(expr: &Expr, values: &EvalContext<'_>) -> Expr {
     let mut expr = expr.clone();
     expr.walk_mut(&mut |part| {
         if let Expr::Param { index, ty } = *part

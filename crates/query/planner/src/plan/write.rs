@@ -76,6 +76,9 @@ pub enum MergeAction {
 pub struct OnConflict {
     /// Empty for all unique indexes and exclusion constraints.
     pub arbiters: Vec<IndexId>,
+    /// The terms of the conflict target's WHERE clause over a table row, if they have parameters. A partial index among
+    /// `arbiters` then counts only in the executions whose values imply its predicate.
+    pub conditions: Vec<Expr>,
     pub action: ConflictAction,
 }
 

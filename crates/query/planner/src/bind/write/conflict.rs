@@ -1,11 +1,13 @@
 //! ON CONFLICT: the inference of arbiter indexes, and DO UPDATE.
 
+use std::borrow::Cow;
+
 use catalog::{IndexColumn, IndexDescriptor, IndexState, Privileges, Table};
 use functions::Expr;
 use keyspace::IndexId;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ConflictTarget};
-use types::SqlType;
+use types::{EvalContext, SqlType};
 
 use super::target::Target;
 use crate::bind::Binder;
@@ -13,7 +15,7 @@ use crate::bind::columns::Positions;
 use crate::bind::scope::{Clause, Scope};
 use crate::bind::stage::{Applied, apply_subqueries};
 use crate::bind::subquery::PendingSubquery;
-use crate::optimise::implies;
+use crate::optimise::{implies, with_values};
 use crate::plan::expression::conjuncts;
 use crate::plan::write::{Assignment, ConflictAction, OnConflict, RowQuery};
 use crate::plan::{Field, Node};
@@ -32,6 +34,7 @@ impl Binder<'_> {
         target.old_row = rows.ids[..row.len()].to_vec();
         let (target, positions) = (&*target, Positions::in_output_of(&rows));
         let scope = self.new_row_scope(target, alias, rows.clone())?;
+        let mut conditions = Vec::new();
         let arbiters = match &clause.target {
             None if clause.update.is_some() => {
                 let message = "ON CONFLICT DO UPDATE requires inference specification or constraint name";
@@ -45,7 +48,10 @@ impl Binder<'_> {
                 vec![arbiter.id]
             }
             Some(ConflictTarget::Columns { items, filter, at }) => {
-                self.inferred_arbiters(items, filter.as_ref(), *at, &target.table, scope.clone(), &positions)?
+                let arbiters;
+                (arbiters, conditions) =
+                    self.inferred_arbiters(items, filter.as_ref(), *at, &target.table, scope.clone(), &positions)?;
+                arbiters
             }
         };
         check_arbiters(&target.table, &arbiters, clause.update.is_some())?;
@@ -53,7 +59,7 @@ impl Binder<'_> {
             None => ConflictAction::DoNothing,
             Some(update) => self.conflict_update(update, target, scope, RowQuery { id, plan: Box::new(rows) })?,
         };
-        Ok(OnConflict { arbiters, action })
+        Ok(OnConflict { arbiters, conditions, action })
     }
 
     fn conflict_update(
@@ -123,7 +129,8 @@ impl Binder<'_> {
         Err(self.error_at(name.at, sqlstate::UNDEFINED_OBJECT, message))
     }
 
-    /// The unique indexes with exactly these key parts, in any order, whose predicate follows from `filter`.
+    /// The unique indexes with exactly these key parts, in any order, whose predicate follows from `filter`. Also
+    /// returns [`OnConflict::conditions`].
     fn inferred_arbiters(
         &mut self,
         items: &[ast::OrderItem],
@@ -132,7 +139,7 @@ impl Binder<'_> {
         table: &Table,
         scope: Scope,
         positions: &Positions,
-    ) -> SqlResult<Vec<IndexId>> {
+    ) -> SqlResult<(Vec<IndexId>, Vec<Expr>)> {
         if items.iter().any(|item| item.direction != ast::Direction::Default || item.nulls_first.is_some()) {
             let message = "ASC/DESC and NULLS FIRST/LAST are not allowed in ON CONFLICT clause";
             return Err(self.error_at(at, sqlstate::INVALID_COLUMN_REFERENCE, message));
@@ -144,18 +151,48 @@ impl Binder<'_> {
             Ok((keys, conjuncts(binder.condition(condition, "WHERE", written.at)?)))
         })?;
         positions.resolve(keys.iter_mut().chain(&mut known));
-        let mut arbiters = Vec::new();
+        let (mut arbiters, mut has_parameters) = (Vec::new(), false);
+        for term in &mut known {
+            term.walk_mut(&mut |part| {
+                if let Expr::Param { index, .. } = part
+                    && let Some(slot) = self.slots.parameter_in(*index)
+                {
+                    (*index, has_parameters) = (slot, true);
+                }
+            });
+        }
         for index in table.named_indexes().filter(|index| index.unique && index.state != IndexState::WriteOnly) {
-            if has_keys(table, index, &keys)? && has_implied_predicate(table, index, &known)? {
+            if has_keys(table, index, &keys)? && (has_parameters || has_implied_predicate(table, index, &known)?) {
                 arbiters.push(index.id);
             }
         }
-        if arbiters.is_empty() {
-            let message = "there is no unique or exclusion constraint matching the ON CONFLICT specification";
-            return Err(SqlError::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
-        }
-        Ok(arbiters)
+        Ok((at_least_one(arbiters)?, if has_parameters { known } else { Vec::new() }))
     }
+}
+
+impl OnConflict {
+    /// The arbiters of an execution with the parameters in `values`.
+    pub fn arbiters_for(&self, table: &Table, values: &EvalContext<'_>) -> SqlResult<Cow<'_, [IndexId]>> {
+        if self.conditions.is_empty() {
+            return Ok(Cow::Borrowed(&self.arbiters));
+        }
+        let known: Vec<Expr> = self.conditions.iter().map(|term| with_values(term, values)).collect();
+        let mut arbiters = Vec::new();
+        for index in table.indexes.iter().filter(|index| self.arbiters.contains(&index.id)) {
+            if has_implied_predicate(table, index, &known)? {
+                arbiters.push(index.id);
+            }
+        }
+        at_least_one(arbiters).map(Cow::Owned)
+    }
+}
+
+fn at_least_one(arbiters: Vec<IndexId>) -> SqlResult<Vec<IndexId>> {
+    if arbiters.is_empty() {
+        let message = "there is no unique or exclusion constraint matching the ON CONFLICT specification";
+        return Err(SqlError::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
+    }
+    Ok(arbiters)
 }
 
 fn has_keys(table: &Table, index: &IndexDescriptor, keys: &[Expr]) -> SqlResult<bool> {
