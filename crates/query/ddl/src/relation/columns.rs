@@ -257,8 +257,9 @@ pub fn identity(always: bool) -> Identity {
 }
 
 pub fn set_default(editor: &Editor<'_>, column: &mut ColumnDescriptor, default: &SourceExpr) -> SqlResult<()> {
-    // DEFAULT NULL is stored only where it overrides the default of a domain.
-    let is_redundant = matches!(default.expr.kind, ExprKind::Null) && column.domain.is_none();
+    // As in PostgreSQL, DEFAULT NULL is stored where it overrides the default of a domain, or is cast to a modifier.
+    let has_modifier = column.ty.typmod >= 0 && column.ty.oid != types::SqlType::INTERVAL.oid;
+    let is_redundant = matches!(default.expr.kind, ExprKind::Null) && column.domain.is_none() && !has_modifier;
     let bound = editor.bind_default(default, &column.name, column.declared_type())?;
     column.default = (!is_redundant).then(|| StoredExpr::new(bound));
     Ok(())

@@ -95,7 +95,16 @@ impl Binder<'_> {
             None => value,
         };
         let checked = |arg| Expr::CheckDomain { arg: Box::new(arg), domain, each_element: !to.is_domain() };
-        Ok(self.try_coerce(expr, base, context, at)?.map(collated).map(checked))
+        let untyped = match &expr {
+            Expr::Param { index, ty: SqlType::UNKNOWN } => self.parameter_in(*index),
+            _ => None,
+        };
+        let untyped = untyped.filter(|parameter| self.params[*parameter].is_none_or(|ty| ty == SqlType::UNKNOWN));
+        let converted = self.try_coerce(expr, base, context, at)?;
+        if let Some(parameter) = untyped {
+            self.params[parameter] = Some(to.base());
+        }
+        Ok(converted.map(collated).map(checked))
     }
 
     /// Converts between `record` and other row types, field by field.
@@ -162,7 +171,7 @@ impl Binder<'_> {
             {
                 // The parameter got its type elsewhere in the statement, after this reference was bound.
                 Some(known) if known != SqlType::UNKNOWN => {
-                    self.coerce(Expr::Param { index, ty: known }, to, context, at)
+                    self.coerce(Expr::Param { index, ty: self.erase_domain(known) }, to, context, at)
                 }
                 _ => {
                     self.params[parameter] = Some(to.base());

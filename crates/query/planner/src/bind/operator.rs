@@ -41,7 +41,7 @@ impl Binder<'_> {
                 && *ty == SqlType::UNKNOWN
                 && let Some(known) = self.parameter_in(*index).and_then(|parameter| self.params[parameter])
             {
-                *ty = known;
+                *ty = self.erase_domain(known);
             }
         }
         // Only a user-defined operator can be declared for a domain.

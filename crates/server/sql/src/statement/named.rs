@@ -94,6 +94,6 @@ impl NamedStatements {
             parameter_types: statement.param_types().iter().map(|ty| ty.oid).collect(),
             from_sql: statement.from_sql,
         };
-        self.0.lock().iter().map(row).collect()
+        self.0.lock().iter().filter(|(name, _)| !name.is_empty()).map(row).collect()
     }
 }

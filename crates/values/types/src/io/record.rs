@@ -66,7 +66,6 @@ pub(super) fn send(out: &mut Vec<u8>, fields: &RecordValue, ty: SqlType, ctx: &E
     let declared = field_types(ty, ctx)?.filter(|types| types.len() == fields.len());
     for (position, field) in fields.iter().enumerate() {
         let ty = declared.as_ref().map_or_else(|| field.natural_type(), |types| types[position]);
-        let ty = if ty == SqlType::UNKNOWN { SqlType::TEXT } else { ty };
         out.extend_from_slice(&ty.oid.0.to_be_bytes());
         write_sized(out, field, ty, ctx)?;
     }
