@@ -162,10 +162,9 @@ pub fn result_fields<'a>(
         let session = cx.session();
         Ok(match prepared.utility() {
             Some(Utility::Show(name)) => Some(variable::fields(cx, name.as_deref())?),
-            Some(Utility::Fetch(fetch)) if !fetch.is_move => session
-                .portals
-                .with(fetch.cursor.as_str(), |portal| Some(portal.cursor.as_ref()?.fields.clone()))
-                .flatten(),
+            Some(Utility::Fetch(fetch)) if !fetch.is_move => {
+                session.portals.with(fetch.cursor.as_str(), |portal| portal.fields().map(<[Field]>::to_vec)).flatten()
+            }
             Some(Utility::Execute { name, .. }) => {
                 let described = session.statements.get(name.as_str()).ok().and_then(|statement| statement.described);
                 described.and_then(|planned| planned.fields().map(<[Field]>::to_vec))

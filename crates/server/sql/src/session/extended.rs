@@ -201,6 +201,7 @@ impl Session {
         transaction::queue_notifications(cx.session())?;
         self.report(out)?;
         let (shape, rows) = (execution.shape().clone(), sent as u64);
+        portal.advance(rows);
         if sent == rows_max { out.suspended() } else { out.complete(shape.tag_in(rows, &mut self.tag)) }?;
         Ok(Produced { shape: Some(shape), rows })
     }

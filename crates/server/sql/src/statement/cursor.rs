@@ -65,9 +65,13 @@ pub async fn fetch(cx: &StatementContext, name: &str, direction: FetchDirection)
     let mut borrowed = cx.session.portals.borrow(name).ok_or_else(|| no_such_cursor(name))?;
     let portal = &mut *borrowed;
     let (serial, must_record) = (portal.serial, prepare_change(cx, portal));
+    if portal.cursor.is_none() {
+        Box::pin(adopt(cx, portal)).await?;
+    }
     let (Some(cursor), Progress::Running(execution)) = (&mut portal.cursor, &mut portal.progress) else {
-        let message = format!("portal \"{name}\" cannot be fetched from by SQL");
-        return Err(SqlError::new(sqlstate::INVALID_CURSOR_STATE, message));
+        return Err(SqlError::not_supported(format!(
+            "fetching by SQL from portal \"{name}\", which has been run to its end,"
+        )));
     };
     execution.check_not_failed()?;
     let mut passed = Vec::new();
@@ -83,6 +87,24 @@ pub async fn fetch(cx: &StatementContext, name: &str, direction: FetchDirection)
     let mut rows = fetched?;
     rows.iter_mut().for_each(|row| row.truncate(cursor.fields.len()));
     Ok((cursor.fields.clone(), rows))
+}
+
+/// Makes a portal of the protocol's Bind a cursor that moves only forward. Execute messages can still continue it.
+async fn adopt(cx: &StatementContext, portal: &mut Portal) -> SqlResult<()> {
+    let Some(fields) = portal.described.as_ref().filter(|planned| !planned.writes).and_then(|planned| planned.fields())
+    else {
+        return Err(SqlError::not_supported("fetching by SQL from a portal that is not a query"));
+    };
+    let fields = fields.to_vec();
+    if let Progress::Bound(params) = &portal.progress {
+        let request = Request { described: portal.described.as_deref(), ..Request::new(&portal.prepared, params) };
+        let execution = runner::start(cx, request, Consumer::Portal { first: 0 }, None).await?;
+        portal.progress = Progress::Running(Box::new(execution));
+    }
+    let (options, position) = (CursorOptions { scroll: Some(false), ..CursorOptions::default() }, portal.rows_sent);
+    portal.cursor =
+        Some(Box::new(Cursor { options, declared_at: cx.started_at, fields, seen: None, current: None, position }));
+    Ok(())
 }
 
 pub fn close(cx: &StatementContext, name: &str) -> SqlResult<()> {

@@ -24,6 +24,8 @@ pub struct Portal {
     pub described: Option<Arc<Planned>>,
     pub progress: Progress,
     pub cursor: Option<Box<Cursor>>,
+    /// The rows that Execute messages have taken.
+    pub(super) rows_sent: u64,
     /// The number of savepoints that enclose it. `None` for a cursor that has outlived its transaction.
     depth: Option<usize>,
     /// Portals are numbered in the order of their creation.
@@ -41,6 +43,19 @@ pub enum Progress {
 }
 
 impl Portal {
+    /// Records that an Execute message has taken rows.
+    pub fn advance(&mut self, rows: u64) {
+        self.rows_sent += rows;
+        if let Some(cursor) = self.cursor.as_mut().filter(|cursor| !cursor.is_scrollable()) {
+            (cursor.position, cursor.current) = (cursor.position + rows, None);
+        }
+    }
+
+    /// The columns that FETCH returns.
+    pub fn fields(&self) -> Option<&[planner::plan::Field]> {
+        self.cursor.as_ref().map(|cursor| &cursor.fields[..]).or_else(|| self.described.as_ref()?.fields())
+    }
+
     fn is_holdable(&self) -> bool {
         self.cursor.as_ref().is_some_and(|cursor| cursor.options.hold)
     }
@@ -115,8 +130,16 @@ impl Portals {
         };
         let _charge = if name.is_empty() { None } else { Some(memory.charge(bytes(), "cursor")?) };
         let table = &mut *self.0.lock();
-        let portal =
-            Portal { prepared, described, progress, cursor: None, depth: Some(depth), serial: table.created, _charge };
+        let portal = Portal {
+            prepared,
+            described,
+            progress,
+            cursor: None,
+            rows_sent: 0,
+            depth: Some(depth),
+            serial: table.created,
+            _charge,
+        };
         table.created += 1;
         table.by_name.insert(name.to_owned(), portal);
         Ok(())
