@@ -161,7 +161,8 @@ fn is_conflict(wire: &mut Wire, text: &str, details: &[&str]) {
     begin(wire, text);
     let fields = fields(wire);
     let has = |wanted: &str| fields.iter().any(|field| field == wanted);
-    assert!(has("C: 40001") && has("H: The transaction might succeed if retried."), "{text}: {fields:#?}");
+    let suggests_retry = fields.iter().any(|field| field.starts_with("H: The transaction might succeed if retried."));
+    assert!(has("C: 40001") && suggests_retry, "{text}: {fields:#?}");
     let detail = fields.iter().find_map(|field| field.strip_prefix("D: ")).unwrap_or_default();
     for part in details {
         assert!(detail.contains(part), "{text}: {detail:?} does not contain {part:?}");

@@ -4,7 +4,7 @@ use catalog::{Catalog, RelationKind, Table};
 use catalog_store::rows::parse_table_lock_key;
 use executor::write::NamedKey;
 use keyspace::{Key, RangeId, table_span};
-use sqlstate::SqlError;
+use sqlstate::{SCHEMA_CHANGED, SqlError, TRY_AGAIN};
 use txn::TxnError;
 use types::EvalContext;
 
@@ -21,7 +21,8 @@ pub(super) fn commit_error(session: &SessionContext, error: TxnError) -> SqlErro
 }
 
 /// Names the row on which two transactions conflicted, or the table of a range that is unavailable.
-pub fn name_location(session: &SessionContext, mut error: SqlError) -> SqlError {
+pub fn name_location(session: &SessionContext, error: SqlError) -> SqlError {
+    let mut error = suggest_isolation(session, error);
     if let Some(range) = error.0.range.take() {
         return name_range(session, error, range);
     }
@@ -42,6 +43,21 @@ pub fn name_location(session: &SessionContext, mut error: SqlError) -> SqlError 
         error.0.message = format!("could not obtain lock on row in relation \"{table}\"");
     }
     error.on_table(&schema, &table)
+}
+
+/// Applications written for PostgreSQL's default level seldom retry, so a conflict at SERIALIZABLE names the alternative.
+fn suggest_isolation(session: &SessionContext, error: SqlError) -> SqlError {
+    if error.0.hint.as_deref() != Some(TRY_AGAIN) || error.0.message == SCHEMA_CHANGED {
+        return error;
+    }
+    if !session.block_is(|block| block.status().is_serializable) {
+        return error;
+    }
+    let database = types::quote_identifier(&session.state.database.name);
+    error.with_hint(format!(
+        "{TRY_AGAIN} For an application that does not retry, choose PostgreSQL's default level with: \
+         ALTER DATABASE {database} SET default_transaction_isolation = 'read committed'"
+    ))
 }
 
 /// Names the table only if the range holds no other.
