@@ -8,7 +8,7 @@ use syntax::ast::{CreateRoutine, Name, RoutineBody, TypeName};
 use types::{Oid, SqlType, TypeCategory};
 
 use crate::Editor;
-use crate::routine::{attributes, parameters, signature};
+use crate::routine::{alias, attributes, parameters, signature};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateRoutine) -> SqlResult<()> {
     let schema = editor.creation_schema(&create.name).await?;
@@ -22,11 +22,15 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateRoutine) -> SqlResul
     };
     routine.result = result_type(editor, create, &routine)?;
     parameters::check_polymorphism(editor, &routine)?;
-    check_pseudo_types(editor, &routine)?;
+    let linked = create.language.as_ref().map(Name::as_str).filter(|name| alias::is_linked(name));
+    check_pseudo_types(editor, &routine).map_err(|error| linked.map_or(error, alias::unsupported))?;
     attributes::apply(editor, &mut routine, &create.options)?;
     replace_existing(editor, &mut routine, create.or_replace)?;
     match &create.body {
         None => return Err(SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, "no function body specified")),
+        Some(body) if let Some(language) = linked => {
+            routine.source = alias::body(editor, &routine, language, body)?;
+        }
         Some(RoutineBody::Linked { .. }) => {
             let message = format!("only one AS item needed for language \"{}\"", routine.language.name());
             return Err(SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, message));
@@ -54,7 +58,8 @@ fn language(create: &CreateRoutine) -> SqlResult<Language> {
         None => Err(SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, "no language specified")),
         Some("sql") => Ok(Language::Sql),
         Some("plpgsql") => Ok(Language::PlPgSql),
-        Some(name @ ("c" | "internal" | "plperl" | "plperlu" | "plpython3u" | "pltcl" | "plv8")) => {
+        Some(name) if alias::is_linked(name) => Ok(Language::Sql),
+        Some(name @ ("plperl" | "plperlu" | "plpython3u" | "pltcl" | "plv8")) => {
             Err(SqlError::not_supported(format!("language \"{name}\"")).with_hint("Use sql or plpgsql."))
         }
         Some(name) => Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("language \"{name}\" does not exist"))),

@@ -1,6 +1,7 @@
 //! Functions, procedures, aggregates, operators and casts.
 
 pub mod aggregate;
+mod alias;
 pub mod attributes;
 pub mod cast;
 pub mod create;
