@@ -10,21 +10,26 @@ use types::{Datum, FunctionId, SqlType};
 
 use crate::Context;
 
-/// True if the expression calls a routine or a volatile built-in function.
+/// True if the expression calls a routine, or a built-in function that may wait.
 pub fn may_wait(expr: &Expr) -> bool {
     match expr {
         Expr::Const { .. } | Expr::Column { .. } | Expr::Param { .. } => false,
         _ => expr.any(&mut |part| match part {
             Expr::Routine { .. } => true,
-            Expr::Call { function, .. } => is_volatile(*function),
+            Expr::Call { function, .. } => function_may_wait(*function),
             Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| may_wait(&check.condition)),
             _ => false,
         }),
     }
 }
 
-fn is_volatile(function: FunctionId) -> bool {
-    functions::by_id(function).is_some_and(|entry| entry.volatility == Volatility::Volatile)
+fn function_may_wait(function: FunctionId) -> bool {
+    functions::by_id(function).is_some_and(|entry| match entry.volatility {
+        Volatility::Immutable => false,
+        // These ask all nodes for their counters.
+        Volatility::Stable => entry.source.starts_with("pg_stat_get_"),
+        Volatility::Volatile => true,
+    })
 }
 
 pub async fn value(ctx: &Context, expr: &Expr, row: &[Datum]) -> SqlResult<Datum> {

@@ -105,7 +105,7 @@ fn analyzed(cx: &ViewContext<'_>, table: &TableDescriptor, column: &str) -> Opti
     })
 }
 
-pub(super) fn zero(column: &ColumnDescriptor) -> Datum {
+pub fn zero(column: &ColumnDescriptor) -> Datum {
     match column.ty {
         SqlType::INT8 => Datum::Int8(0),
         SqlType::FLOAT8 => Datum::Float8(0.0),

@@ -16,7 +16,7 @@ use crate::services::{Effect, Signal, peers};
 
 type Call<'a> = BoxFuture<'a, SqlResult<Datum>>;
 
-/// Starts the call if the function is one of these and has no NULL argument. All of them are volatile and strict.
+/// Starts the call if the function is one of these and has no NULL argument. All of them are strict.
 pub fn call<'a>(session: &'a Functions, ctx: &'a Context, function: FunctionId, args: &'a [Datum]) -> Option<Call<'a>> {
     let source = functions::by_id(function).filter(|_| !args.iter().any(Datum::is_null))?.source;
     Some(match source {
@@ -28,6 +28,7 @@ pub fn call<'a>(session: &'a Functions, ctx: &'a Context, function: FunctionId, 
         "pg_blocking_pids" | "pg_isolation_test_session_is_blocked" => Box::pin(blockers(session, args)),
         "pg_cancel_backend" => Box::pin(send_signal(session, Signal::Cancel, args)),
         "pg_terminate_backend" => Box::pin(send_signal(session, Signal::Terminate, args)),
+        _ if source.starts_with("pg_stat_get_") => return super::counters::call(ctx, source, args),
         _ if source.starts_with("pg_advisory_") || source.starts_with("pg_try_advisory_") => {
             Box::pin(advisory(session, source, args))
         }

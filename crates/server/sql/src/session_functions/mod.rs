@@ -4,6 +4,7 @@
 
 pub mod blocking;
 mod catalog_info;
+mod counters;
 mod definitions;
 mod monitoring;
 mod sequence;
